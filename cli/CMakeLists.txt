@@ -204,11 +204,12 @@ skep_library(skep_cli
     packages/node_tree.c
     packages/npm.c
     packages/packages.c
-    packages/pip.c
     packages/python.c
     packages/python_tools.c
+    packages/python_version.c
     packages/registry.c
     packages/requirements.c
+    packages/uv.c
     ${CMAKE_CURRENT_BINARY_DIR}/programs.c
     pool/pool_runner.c
     pool/provider.c

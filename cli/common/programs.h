@@ -5,7 +5,7 @@
 #ifndef CLI_COMMON_PROGRAMS_H
 #define CLI_COMMON_PROGRAMS_H
 
-extern const char program_pyproject[], program_run_pip[], program_site_tree[],
-    program_volume_tool[];
+extern const char program_pyproject[], program_pip_settings[], program_run_uv[],
+    program_site_tree[], program_volume_tool[];
 
 #endif

@@ -1,6 +1,7 @@
 /* packages.conda: micromamba creates an environment for the prefix that the cell has. */
 #include "cli/packages/build.h"
 #include "cli/packages/lock_names.h"
+#include "cli/packages/python.h"
 
 #include "common/formats/yamldoc.h"
 #include "common/function/layer_kind.h"
@@ -59,9 +60,23 @@ static struct status environment_take(struct build *b, const struct yamldoc *d)
     return list_take(b, d, dependencies, &b->wanted, &b->project->conda_pip);
 }
 
+/* The environment of a function that only needs another Python than its nodes have. */
+static void python_only_inputs(struct build *b)
+{
+    const char *version = b->project->python_version != NULL ? b->project->python_version : "3";
+    b->project->conda_gpu = false;
+    b->lock_name = build_text(b, PYTHON_LOCK_FORMAT, version);
+    words_add(b, &b->wanted, build_text(b, "python=%s", version));
+    build_input(b, b->wanted.items[0]);
+}
+
 static struct status conda_inputs(struct build *b)
 {
     const struct project *p = b->project;
+    if (p->spec->packages_conda_count == 0) {
+        python_only_inputs(b);
+        return status_ok();
+    }
     words_add_all(b, &b->wanted, b->named.items);
     if (b->file != NULL) {
         struct yamldoc *d;
@@ -202,8 +217,7 @@ static struct status conda_install(struct build *b)
 {
     struct words command = {0};
     const char *specs = build_text(b, "%s/specs.txt", b->work);
-    TRY(build_need_tool(b, "micromamba",
-                        "install it from conda-forge, as the documentation of Mamba describes"));
+    TRY(build_need_tool(b, "micromamba", MICROMAMBA_ADVICE));
     TRY(build_write(b, specs, b->lock != NULL ? b->lock : words_join(b, &b->wanted)));
     WORDS_ADD(b, &command, cuda_setting(b), "MAMBA_REGISTER_ENVS=false", "micromamba", "create",
               "--yes", "--no-pyc", "--prefix", b->tree, "--relocate-prefix", LAYER_CONDA_FOLDER,

@@ -58,12 +58,28 @@ static void own_use(struct build *b, const char *lock)
     b->lock = b->project->locked || e->tool_locks || (!b->unstable && flaw == NULL) ? lock : NULL;
 }
 
+static bool is_foreign(const struct build *b)
+{
+    return b->on_disk != NULL && !b->ecosystem->tool_locks &&
+           strstr(b->on_disk, "Written by skep deploy") == NULL;
+}
+
+bool lock_file_holds(struct build *b)
+{
+    return status_is_ok(own_read(b)) && (current_lock(b) != NULL || is_foreign(b));
+}
+
+/* A project that has locked all that its manifest names passes --locked. */
+static bool is_implied(const struct build *b)
+{
+    return b->ecosystem == &ecosystem_conda && b->project->spec->packages_conda_count == 0;
+}
+
 struct status lock_file_read(struct build *b)
 {
     TRY(own_read(b));
     const char *lock = current_lock(b);
-    const bool foreign = b->on_disk != NULL && !b->ecosystem->tool_locks &&
-                         strstr(b->on_disk, "Written by skep deploy") == NULL;
+    const bool foreign = is_foreign(b);
     const bool has_lock = lock != NULL || foreign;
     if (b->native.lock_name != NULL && (b->native.usable || b->native.required || !has_lock)) {
         if (b->on_disk != NULL) {
@@ -92,7 +108,7 @@ struct status lock_file_read(struct build *b)
         (void)fprintf(stderr, "packages.%s: skep did not write %s, and installs it as it is\n",
                       b->ecosystem->name, b->lock_name);
     }
-    return b->lock != NULL || !b->project->locked
+    return b->lock != NULL || !b->project->locked || is_implied(b)
                ? status_ok()
                : status_fail(b->msg, STATUS_FAILED, "%s is %s; deploy without --locked to write it",
                              b->lock_name, b->on_disk == NULL ? "missing" : "out of date");
@@ -101,7 +117,8 @@ struct status lock_file_read(struct build *b)
 bool lock_file_write(struct build *b)
 {
     const char *text = build_text(b, "%s%s", b->header, b->lock);
-    if (b->foreign || (b->on_disk != NULL && strcmp(text, b->on_disk) == 0)) {
+    if (b->foreign || (b->project->locked && is_implied(b)) ||
+        (b->on_disk != NULL && strcmp(text, b->on_disk) == 0)) {
         return false;
     }
     if (!status_is_ok(build_write(b, b->lock_name, text))) {

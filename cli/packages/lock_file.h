@@ -9,6 +9,8 @@
 /* After ecosystem.inputs. Sets b->lock if a file holds for the present inputs, and otherwise
  * b->outdated. Clears b->native unless the project's own lock file is used. */
 NODISCARD struct status lock_file_read(struct build *b);
+/* After ecosystem.inputs: whether b->lock_name would be installed as it is. Prints nothing. */
+bool lock_file_holds(struct build *b);
 /* Returns whether the file changed. A read-only directory gets only a warning. */
 bool lock_file_write(struct build *b);
 

@@ -1,36 +1,20 @@
-/* packages.python: chooses the target Python and the installer, and finishes the layer's tree. */
+/* packages.python: reads the inputs, chooses the installer, and finishes the layer's tree. */
 #include "cli/packages/python.h"
 #include "cli/common/programs.h"
+#include "cli/packages/uv.h"
 
 #include "common/function/layer_kind.h"
-#include "common/host_programs.h"
 #include "common/mem.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-#define VERSION_FILE ".python-version"
+/* ---- Inputs ---- */
 
-/* ---- The target Python ---- */
-
-static const char *version_of(struct build *b, const char *python)
-{
-    const char *said = build_ask(b, (const char *[]){python, "-V", NULL});
-    return said == NULL || strchr(said, ' ') == NULL
-               ? NULL
-               : build_python_version(b, strchr(said, ' ') + 1);
-}
-
-static const char *own_version(struct build *b)
-{
-    char own[HOST_PYTHON_BYTES];
-    const char *version = version_of(b, host_python(own));
-    return version != NULL ? version : version_of(b, "python3");
-}
-
-static struct status ask(struct build *b, const char *const *words, json_t **out)
+struct status python_project_ask(struct build *b, const char *const *words, json_t **out)
 {
     char *text = NULL;
     TRY(build_python(b, program_pyproject, words, &text));
@@ -38,59 +22,6 @@ static struct status ask(struct build *b, const char *const *words, json_t **out
     return *out != NULL ? status_ok()
                         : status_fail(b->msg, STATUS_FAILED, "python3 gave no answer in JSON");
 }
-
-/* The file has a version such as 3.11 or cpython@3.11, or a range that this machine's satisfies. */
-static struct status version_read(struct build *b, const char **out)
-{
-    char *text;
-    TRY(build_read(b, VERSION_FILE, &text));
-    const struct words lines = build_lines(b, text);
-    const char *line = lines.count > 0 ? lines.items[0] : "?";
-    *out = build_python_version(b, line + strspn(line, "cpython@-= "));
-    if (*out == NULL && strchr("<>~!", line[0]) != NULL && own_version(b) != NULL) {
-        json_auto_t *answer = NULL;
-        TRY(ask(b, (const char *[]){"allows", line, own_version(b), NULL}, &answer));
-        *out = json_is_true(json_object_get(answer, "allows")) ? own_version(b) : NULL;
-    }
-    return *out != NULL ? status_ok()
-                        : status_fail(b->msg, STATUS_INVALID,
-                                      VERSION_FILE
-                                      ": is neither a version nor a range that includes this "
-                                      "machine's Python; write the nodes' version, such as 3.11");
-}
-
-/* The nodes are assumed to have the Python of this machine, unless something says otherwise. */
-static struct status version_choose(struct build *b)
-{
-    struct project *p = b->project;
-    const char *slash = strrchr(p->spec->python, '/');
-    const char *name = slash != NULL ? slash + 1 : p->spec->python;
-    if (p->conda_python == NULL && strncmp(name, "python", strlen("python")) == 0) {
-        const char *named = build_python_version(b, name + strlen("python"));
-        p->python_version = named != NULL ? named : p->python_version;
-    }
-    if (p->python_version == NULL && access(build_path(b, VERSION_FILE), F_OK) == 0) {
-        TRY(version_read(b, &p->python_version));
-    }
-    p->python_version = p->python_version != NULL ? p->python_version : own_version(b);
-    return p->python_version != NULL
-               ? status_ok()
-               : status_fail(b->msg, STATUS_UNSUPPORTED,
-                             "python3 is not installed; on Debian: apt install python3-pip");
-}
-
-static const char *program_find(struct build *b)
-{
-    const char *version = b->project->python_version, *program = b->project->conda_python;
-    const char *const names[] = {"/usr/bin/python3", build_text(b, "python%s", version), "python3"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0] && program == NULL; i++) {
-        const char *found = version_of(b, names[i]);
-        program = found != NULL && strcmp(found, version) == 0 ? names[i] : NULL;
-    }
-    return program;
-}
-
-/* ---- Inputs ---- */
 
 static const char *answer_text(struct build *b, const json_t *answer, const char *key)
 {
@@ -122,9 +53,9 @@ static struct status pyproject_read(struct build *b, const char *lock_name, stru
     json_auto_t *answer = NULL;
     char *text;
     TRY(build_read(b, p->pyproject, &text));
-    TRY(ask(b,
-            (const char *[]){"read", build_path(b, p->pyproject), b->project->python_version, NULL},
-            &answer));
+    TRY(python_project_ask(
+        b, (const char *[]){"read", build_path(b, p->pyproject), b->project->python_version, NULL},
+        &answer));
     const char *error = answer_text(b, answer, "error"), *root = answer_text(b, answer, "root");
     const char *refusal = answer_text(b, answer, "refusal");
     const char *objection = answer_text(b, answer, "objection");
@@ -171,6 +102,33 @@ static struct status file_read_wanted(struct build *b, struct words *wanted)
     return status_ok();
 }
 
+/* The interpreter that the environment links to, as a path in the instance. Empty if the layer
+ * extends another environment: an image's has no known path, and conda's packages find their
+ * libraries and data by sys.prefix. */
+static const char *base_python(struct build *b)
+{
+    const struct function_spec *s = b->project->spec;
+    if (s->python[0] != '\0') {
+        return "";
+    }
+    if (b->project->conda_lock != NULL) {
+        const bool is_bare =
+            s->packages_conda_count == 0 ||
+            (s->packages_conda_count == 1 &&
+             strncmp(s->packages_conda[0].text, "python=", strlen("python=")) == 0);
+        return is_bare ? LAYER_CONDA_FOLDER "/bin/python3" : "";
+    }
+    return s->packages_debian_count > 0 || !python_is_given(s)
+               ? build_text(b, "/usr/bin/python%s", b->project->python_version)
+               : "";
+}
+
+static const char *system_packages(struct build *b)
+{
+    const struct function_spec *s = b->project->spec;
+    return s->packages_isolated && !python_is_given(s) ? "false" : "true";
+}
+
 static struct status python_inputs(struct build *b)
 {
     const struct project *project = b->project;
@@ -178,7 +136,7 @@ static struct status python_inputs(struct build *b)
     struct words wanted = {0};
     *p = (struct python_build){.package = "null", .place = ""};
     b->own = p;
-    TRY(version_choose(b));
+    TRY(python_version_settle(b));
     TRY(b->file != NULL ? file_read_wanted(b, &wanted) : status_ok());
     if (p->tool != NULL && project->conda_pip.count > 0) {
         b->native.usable = false;
@@ -188,7 +146,9 @@ static struct status python_inputs(struct build *b)
     words_add_all(b, &wanted, project->conda_pip.items);
     TRY(requirements_scan(b, &wanted));
     build_input(b, project->python_version);
-    build_input(b, project->conda_lock != NULL ? project->conda_lock : "");
+    const bool has_conda = project->conda_lock != NULL && project->spec->packages_conda_count > 0;
+    build_input(b, has_conda ? project->conda_lock : "");
+    build_variant(b, build_text(b, "venv %s %s", base_python(b), system_packages(b)));
     return status_ok();
 }
 
@@ -254,7 +214,9 @@ static struct status script_adapt(struct build *b, const char *path)
 {
     static const char shell[] = "#!/bin/sh\n'''exec' ", shell_end[] = "\n' '''";
     struct bytes raw;
-    if (!status_is_ok(build_read_raw(b, path, &raw))) {
+    struct stat st;
+    if (lstat(path, &st) != 0 || S_ISLNK(st.st_mode) ||
+        !status_is_ok(build_read_raw(b, path, &raw))) {
         return status_ok();
     }
     const char *text = (const char *)raw.data;
@@ -275,7 +237,9 @@ static struct status tree_finish(struct build *b)
     const struct python_build *p = b->own;
     char *local = NULL;
     TRY(build_python(b, program_site_tree,
-                     (const char *[]){"finish", b->work, p->package, p->place, NULL}, &local));
+                     WORDS("finish", b->work, p->package, p->place, b->project->python_version,
+                           base_python(b), system_packages(b)),
+                     &local));
     /* Skep's own lock file has the digests of local files. */
     b->unstable = b->unstable || strstr(local, "directory") != NULL ||
                   (b->foreign && strstr(local, "file") != NULL);
@@ -290,23 +254,29 @@ static struct status python_install(struct build *b)
 {
     struct python_build *p = b->own;
     const char *version = b->project->python_version;
-    p->program = program_find(b);
-    TRY(b->native.lock_name != NULL ? python_tool_run(b) : pip_run(b));
+    p->program = python_program_find(b);
+    (void)fprintf(stderr, "packages.python: using %s\n", python_version_text(b));
+    const struct status s = b->native.lock_name != NULL ? python_tool_run(b) : uv_install_lock(b);
+    if (s.code == STATUS_FAILED && b->lock == NULL) {
+        const struct errmsg why = *b->msg;
+        return status_fail(b->msg, s.code, "%s. The packages must suit %s", why.text,
+                           python_version_text(b));
+    }
+    TRY(s);
     TRY(tree_finish(b));
-    if (p->program != NULL) {
-        build_bytecode(b, p->program, b->tree, LAYER_PYTHON_FOLDER);
-    } else {
+    b->python = p->program;
+    if (p->program == NULL) {
         b->inferior = true;
         (void)fprintf(stderr,
                       "warning: this machine has no python%s, so the layer has no bytecode and "
                       "cold starts are slower\n",
                       version);
     }
-    return build_write(b, build_text(b, "%s/" VERSION_FILE, b->tree), version);
+    return status_ok();
 }
 
 const struct ecosystem ecosystem_python = {.name = "python",
-                                           .tool = "pip",
+                                           .tool = "uv",
                                            .inputs = python_inputs,
                                            .lock_flaw = python_lock_flaw,
                                            .install = python_install};

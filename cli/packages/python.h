@@ -1,4 +1,4 @@
-/* What the files of packages.python share: python.c reads the inputs, and pip.c or python_tools.c
+/* What the files of packages.python share: python.c reads the inputs, and uv.c or python_tools.c
  * installs them.
  *
  * Thread: one, blocking. */
@@ -6,6 +6,11 @@
 #define CLI_PACKAGES_PYTHON_H
 
 #include "cli/packages/build.h"
+
+#define PYTHON_VERSION_FILE ".python-version"
+#define PYTHON_LOCK_FORMAT "python-%s.lock" /* of a conda environment with only that version */
+#define MICROMAMBA_ADVICE                                                                          \
+    "install it from conda-forge, as mamba.readthedocs.io describes, or deploy with --remote"
 
 /* The state of a build, at build.own. */
 struct python_build {
@@ -23,11 +28,24 @@ struct python_build {
  * the only file name to consider. program: NULL, or the only tool. */
 void python_tool_find(struct build *b, const char *root, const char *named, const char *program);
 bool python_tool_reads(const char *file_name);
-/* These install into b->work/parts. pip_run first resolves, unless b->lock is set. */
+/* Installs into b->work/parts. */
 NODISCARD struct status python_tool_run(struct build *b);
-NODISCARD struct status pip_run(struct build *b);
-/* Installs exactly these requirements. */
-NODISCARD struct status pip_install_only(struct build *b, const struct words *requirements);
+/* Runs pyproject.py. The caller owns the answer. */
+NODISCARD struct status python_project_ask(struct build *b, const char *const *words, json_t **out);
+
+/* Whether the manifest provides the interpreter, by an image, conda or the key python. */
+bool python_is_given(const struct function_spec *spec);
+/* Sets the project's python_version for any other function, before its builds. b is a build of
+ * packages.python that serves only this call. nodes: their versions, the most common first; empty
+ * if they are not known. from_conda: the function needs a conda layer with that Python. */
+NODISCARD struct status python_version_choose(struct build *b, const struct words *nodes,
+                                              bool *from_conda);
+/* Sets the project's python_version, unless an earlier step has decided it. */
+NODISCARD struct status python_version_settle(struct build *b);
+/* The version and the reason for it. */
+const char *python_version_text(struct build *b);
+/* An interpreter of that version on this machine, or NULL. */
+const char *python_program_find(struct build *b);
 
 /* The lines of a requirements file, with continued lines joined. */
 struct words requirements_lines(struct build *b, const char *text);

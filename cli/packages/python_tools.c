@@ -2,6 +2,7 @@
  * requirements file would lose which index each package comes from, and the tool's credentials. */
 #include "cli/common/programs.h"
 #include "cli/packages/python.h"
+#include "cli/packages/uv.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -55,7 +56,8 @@ void python_tool_find(struct build *b, const char *root, const char *named, cons
             b->native = (struct native_lock){
                 .lock_name = path,
                 .tool = t->program,
-                .usable = t->install != NULL && build_has_tool(b, t->program),
+                .usable =
+                    t->install != NULL && build_has_tool(b, t->is_uv ? uv_program(b) : t->program),
                 .advice = build_text(b, "%srun `%s" EXPORTED,
                                      t->install != NULL
                                          ? build_text(b, "install %s, or elsewhere ", t->program)
@@ -134,7 +136,8 @@ static struct status home_prepare(struct build *b, const char **home)
 
 /* Each tool installs into the active environment, unless one of the user's settings names
  * another. */
-static struct words command_begin(struct build *b, const char *venv)
+static struct status tool_run(struct build *b, const char *venv, const char *home,
+                              const char *const *words)
 {
     const struct python_build *p = b->own;
     struct words command = {0};
@@ -142,11 +145,17 @@ static struct words command_begin(struct build *b, const char *venv)
               "--unset=UV_SYSTEM_PYTHON", "--unset=PYTHONPATH",
               build_text(b, "VIRTUAL_ENV=%s", venv),
               build_text(b, "UV_PROJECT_ENVIRONMENT=%s", venv),
-              build_text(b, "UV_PYTHON=%s/bin/python", venv), "UV_LINK_MODE=copy",
+              build_text(b, "UV_PYTHON=%s/bin/python", venv), "UV_LINK_MODE=hardlink",
               "UV_COMPILE_BYTECODE=0", build_text(b, "POETRY_VIRTUALENVS_PATH=%s/none", b->work),
               build_text(b, "PDM_PYTHON=%s/bin/python", venv), "PDM_CHECK_UPDATE=0",
-              "PDM_INSTALL_CACHE=0", p->tool->program);
-    return command;
+              "PDM_INSTALL_CACHE=0");
+    if (p->tool->is_uv) {
+        TRY(uv_project_words(b, &command));
+    } else {
+        words_add(b, &command, p->tool->program);
+    }
+    words_add_all(b, &command, words);
+    return build_run(b, p->tool->program, home, &command);
 }
 
 static struct status venv_make(struct build *b, const char *venv)
@@ -155,10 +164,10 @@ static struct status venv_make(struct build *b, const char *venv)
     struct words command = {0};
     const char *version = b->project->python_version;
     if (p->program != NULL) {
-        WORDS_ADD(b, &command, p->program, "-I", "-m", "venv", "--without-pip", venv);
+        WORDS_ADD(b, &command, p->program, "-IB", "-m", "venv", "--without-pip", venv);
         return build_run(b, "python3 -m venv", b->work, &command);
     }
-    WORDS_ADD(b, &command, "uv", "venv", "--no-project", "--python", version, venv);
+    WORDS_ADD(b, &command, uv_program(b), "venv", "--no-project", "--python", version, venv);
     if (!p->tool->is_uv || !status_is_ok(build_run(b, "uv", b->work, &command))) {
         return status_fail(b->msg, STATUS_UNSUPPORTED,
                            "%s needs python%s on this machine; install it, or run `%s" EXPORTED,
@@ -172,28 +181,28 @@ static struct status directories_install(struct build *b, const char *venv, cons
                                          char *listed)
 {
     const struct python_build *p = b->own;
-    struct words paths = {0}, command = command_begin(b, venv);
+    struct words paths = {0}, command = {0};
     for (const char *path; (path = strsep(&listed, "\n")) != NULL;) {
         if (path[0] != '\0' && (strcmp(path, home) != 0 || p->pyproject == NULL)) {
             words_add(b, &paths, path);
         }
     }
     if (paths.count == 0 || !p->tool->is_uv) {
-        return paths.count == 0 ? status_ok() : pip_install_only(b, &paths);
+        return paths.count == 0 ? status_ok() : uv_install_only(b, &paths);
     }
     WORDS_ADD(b, &command, "pip", "install", "--no-deps", "--reinstall", "--target",
               build_text(b, "%s/parts/directories", b->work));
     words_add_all(b, &command, paths.items);
-    return build_run(b, "uv", home, &command);
+    return tool_run(b, venv, home, command.items);
 }
 
 /* Without an index, uv can only confirm that the dependencies are installed. */
 static struct status pylock_check(struct build *b, const char *venv, const char *home)
 {
-    struct words command = command_begin(b, venv);
+    struct words command = {0};
     WORDS_ADD(b, &command, "pip", "install", "--dry-run", "--no-index", "--no-sources",
               "--requirement", "pyproject.toml");
-    return status_is_ok(build_run(b, "uv", home, &command))
+    return status_is_ok(tool_run(b, venv, home, command.items))
                ? status_ok()
                : status_fail(b->msg, STATUS_FAILED,
                              "%s does not satisfy pyproject.toml; export it again", b->lock_name);
@@ -203,14 +212,12 @@ struct status python_tool_run(struct build *b)
 {
     const struct python_build *p = b->own;
     const char *venv = build_text(b, "%s/venv", b->work), *home = "";
-    struct words command = command_begin(b, venv);
     if (p->wrong_python != NULL) {
         return status_fail(b->msg, STATUS_INVALID, "%s: %s", p->pyproject, p->wrong_python);
     }
     TRY(venv_make(b, venv));
     TRY(home_prepare(b, &home));
-    words_add_all(b, &command, p->tool->install);
-    TRY(build_run(b, p->tool->program, home, &command));
+    TRY(tool_run(b, venv, home, p->tool->install));
     TRY(p->pyproject != NULL && strcmp(p->tool->lock_name, "pylock.toml") == 0
             ? pylock_check(b, venv, home)
             : status_ok());

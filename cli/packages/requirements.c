@@ -113,7 +113,7 @@ static bool has_packages(struct build *b, const char *folder)
     return found;
 }
 
-/* pip passes over a missing source of packages, and would install those of the index instead. */
+/* A missing source of packages is skipped, so those of the index would be installed instead. */
 static struct status source_check(struct build *b, const char *source)
 {
     if (source == NULL || !builder_installs(builder_own())) {

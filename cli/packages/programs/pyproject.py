@@ -1,7 +1,7 @@
 """Answers the CLI's questions about a Python project, as one JSON object on standard output.
 
-    read FILE VERSION      what pyproject.toml declares, for that Python version
-    allows RANGE VERSION   whether a range such as ">= 3.10" includes that version
+    read FILE VERSION            what pyproject.toml declares, for that Python version
+    allowed RANGE FILE VERSION   the versions that a range such as ">= 3.10" and that file allow, the nearest to VERSION first
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ from typing import Any
 
 Table = dict[str, Any]
 
-# Settings that change what the project's tool installs, and that pip does not read.
+CLAUSE = re.compile(r"(===?|[!~<>]=|[<>])\s*v?(\d{1,9}(?:\.\d{1,9})*)(\.\*|\.?[a-z]+\d*)?")
+# Settings that change what the project's tool installs, and that apply only through its lock file.
 TOOL_SETTINGS = {
     "uv": ("index", "index-url", "extra-index-url", "find-links", "no-index", "override-dependencies", "constraint-dependencies"),
     "poetry": ("source",),
@@ -39,9 +40,9 @@ def library(*names: str) -> Any:
 
 
 def toml_read(path: Path) -> Table:
-    toml = library("tomllib", "pip._vendor.tomli")
+    toml = library("tomllib", "tomli", "pip._vendor.tomli")
     if toml is None:
-        raise Refused("reading it needs Python 3.11 or pip")
+        raise Refused("reading it needs Python 3.11, or the package python3-tomli")
     data = path.read_bytes()
     try:
         return dict(toml.loads(data.decode(json.detect_encoding(data))))
@@ -56,15 +57,35 @@ def table(parent: Table, *keys: str) -> Table:
     return parent
 
 
+def satisfies(version: tuple[int, ...], sign: str, bound: tuple[int, ...], wildcard: bool) -> bool:
+    full = (*bound, 0, 0)[:3]
+    equal = version[:len(bound)] == bound if wildcard else version == full
+    return {"==": equal, "===": equal, "!=": not equal, "<": version < full, "<=": version <= full, ">": version > full, ">=": version >= full,
+            "~=": version >= full and version[:len(bound) - 1] == bound[:-1]}[sign]
+
+
 def allows(wanted: str, version: str) -> bool | None:
-    """The patch level of the nodes' Python is not known. None: this machine cannot tell."""
-    specifiers = library("pip._vendor.packaging.specifiers", "packaging.specifiers")
-    if specifiers is None:
+    """Whether any patch level of the version is in the range. None: it is not a range. The standard library has no parser for these."""
+    found = [CLAUSE.fullmatch(text.strip()) for text in wanted.split(",") if text.strip()]
+    clauses = [(each[1], tuple(map(int, each[2].split("."))), each[3] == ".*") for each in found if each]
+    if len(clauses) < len(found):
         return None
+    patches = {0} | {bound[2] + step for _, bound, _ in clauses if len(bound) > 2 for step in (0, 1)} | {99}
+    return any(all(satisfies((*map(int, version.split(".")), patch), *clause) for clause in clauses) for patch in patches)
+
+
+def allowed(wanted: str, file: str, near: str) -> Table:
+    """`read` reports a broken file, and a requires-python that excludes the whole range."""
     try:
-        return any(f"{version}.{patch}" in specifiers.SpecifierSet(wanted) for patch in range(100))
-    except ValueError:
-        return None
+        document = toml_read(Path(file)) if file else {}
+    except (OSError, Refused):
+        document = {}
+    needed = table(document, "project").get("requires-python") or table(document, "tool", "poetry", "dependencies").get("python", "")
+    # Poetry also writes ^3.12, ~3.12 and 3.12.
+    needed = re.sub(r"^~?(3\.\d+)[.\d*]*$", r"==\1.*", str(needed).replace("^", ">="))
+    minors = sorted(range(100), key=lambda minor: (abs(minor - int(near[2:])), -minor))
+    versions = [f"3.{minor}" for minor in minors if allows(wanted, f"3.{minor}")]
+    return {"allowed": "\n".join([version for version in versions if allows(needed, version)] or versions)}
 
 
 def name_of(requirement: str) -> str:
@@ -126,16 +147,16 @@ def read(file: str, version: str) -> Table:
     for tool, keys in TOOL_SETTINGS.items():
         for key in keys:
             if any(table(d, "tool", tool).get(key) for d in (document, workspace)):
-                answer["objection"] = f"pip does not read tool.{tool}.{key}; run `{tool} lock`, and commit {tool}.lock"
+                answer["objection"] = f"tool.{tool}.{key} applies only with a lock file; run `{tool} lock`, and commit {tool}.lock"
     needed = project.get("requires-python")
     if isinstance(needed, str) and allows(needed, version) is False:
         answer["objection"] = answer["wrong_python"] = (
-            f"requires-python is {needed}, but the packages would be installed for Python {version}; write the nodes' version into "
+            f"requires-python is {needed}, but the packages would be installed for Python {version}; write a version that it allows into "
             ".python-version, or bring another Python with packages.conda or an image")
     source = own_sources([document, workspace], dependencies)
     if source is not None:
         answer["tool"] = source[0]
-        answer["refusal"] = (f"{source[1]} has a source in tool.{source[0]}, and pip would install the index's package of that name instead; "
+        answer["refusal"] = (f"{source[1]} has a source in tool.{source[0]}, but without a lock file the index's package of that name would be installed; "
                              f"run `{source[0]} lock`, and commit {source[0]}.lock")
     elif "dependencies" not in project and table(document, "tool", "poetry"):
         answer["tool"] = "poetry"
@@ -147,7 +168,7 @@ def read(file: str, version: str) -> Table:
 
 def main() -> None:
     try:
-        answer = read(*sys.argv[2:]) if sys.argv[1] == "read" else {"allows": allows(*sys.argv[2:])}
+        answer = read(*sys.argv[2:]) if sys.argv[1] == "read" else allowed(*sys.argv[2:])
     except (Refused, OSError, TypeError) as error:
         answer = {"error": str(error)}
     json.dump(answer, sys.stdout)

@@ -1,0 +1,183 @@
+/* Chooses the Python that a function's packages are installed for, and where that Python comes
+ * from. */
+#include "cli/packages/lock_file.h"
+#include "cli/packages/python.h"
+#include "cli/packages/uv.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { RUNNER_MINOR_MIN = 10 };
+
+static bool has_file(struct build *b, const char *name)
+{
+    return access(build_path(b, name), F_OK) == 0;
+}
+
+static long minor_of(const char *version)
+{
+    return strtol(version + strlen("3."), NULL, 10);
+}
+
+/* Returns the version, or NULL. A shim of pyenv chooses its interpreter by the working directory,
+ * so *path is that of the interpreter itself. */
+static const char *program_ask(struct build *b, const char *name, const char **path)
+{
+    const char *said =
+        build_ask(b, WORDS("/usr/bin/env", "--chdir", b->project->folder, name, "-ISc",
+                           "import sys; print(sys.version.split()[0], sys.executable, end='')"));
+    const char *space = said != NULL ? strchr(said, ' ') : NULL;
+    *path = space != NULL ? space + 1 : NULL;
+    return build_python_version(b, said);
+}
+
+const char *python_program_find(struct build *b)
+{
+    const char *version = b->project->python_version, *program = b->project->conda_python;
+    const char *const names[] = {"/usr/bin/python3", build_text(b, "python%s", version), "python3"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0] && program == NULL; i++) {
+        const char *path, *found = program_ask(b, names[i], &path);
+        program = found != NULL && strcmp(found, version) == 0 ? path : NULL;
+    }
+    return program;
+}
+
+/* ---- What the project asks for ---- */
+
+struct wish {
+    const char *own;      /* this machine's version */
+    const char *named;    /* by the version file; or NULL */
+    struct words allowed; /* without a named version: by that file's range and requires-python */
+};
+
+static const char *pyproject_path(struct build *b)
+{
+    const char *file = b->file != NULL ? b->file : "", *home = build_home(b, file);
+    const char *extension = strrchr(file, '.');
+    if (python_tool_reads(file + strlen(home))) {
+        return build_path(b, build_text(b, "%spyproject.toml", home));
+    }
+    return extension != NULL && strcmp(extension, ".toml") == 0 ? build_path(b, file) : "";
+}
+
+/* The version file has a version such as 3.11 or cpython@3.11, or a range. */
+static struct status wish_read(struct build *b, struct wish *w)
+{
+    const char *path, *line = "";
+    if ((w->own = program_ask(b, uv_host_python(b), &path)) == NULL) {
+        return status_fail(b->msg, STATUS_UNSUPPORTED,
+                           "python3 is not installed; on Debian: apt install python3");
+    }
+    if (has_file(b, PYTHON_VERSION_FILE)) {
+        char *text;
+        TRY(build_read(b, PYTHON_VERSION_FILE, &text));
+        const struct words lines = build_lines(b, text);
+        line = lines.count > 0 ? lines.items[0] : "?";
+        w->named = build_python_version(b, line + strspn(line, "cpython@-= "));
+    }
+    if (w->named != NULL) {
+        return status_ok();
+    }
+    json_auto_t *answer = NULL;
+    TRY(python_project_ask(b, WORDS("allowed", line, pyproject_path(b), w->own), &answer));
+    const char *allowed = json_string_value(json_object_get(answer, "allowed"));
+    w->allowed = build_lines(b, allowed != NULL ? allowed : "");
+    return w->allowed.count > 0
+               ? status_ok()
+               : status_fail(b->msg, STATUS_INVALID,
+                             PYTHON_VERSION_FILE ": is neither a version nor a range of Python 3; "
+                                                 "write a version such as 3.12");
+}
+
+bool python_is_given(const struct function_spec *s)
+{
+    return s->packages_conda_count > 0 || s->python[0] != '\0' || s->image[0] != '\0' ||
+           s->image_source_count > 0 || s->packages_debian_count > 0;
+}
+
+struct status python_version_settle(struct build *b)
+{
+    struct project *p = b->project;
+    const char *slash = strrchr(p->spec->python, '/');
+    const char *name = slash != NULL ? slash + 1 : p->spec->python;
+    if (p->conda_python == NULL && strncmp(name, "python", strlen("python")) == 0) {
+        const char *named = build_python_version(b, name + strlen("python"));
+        p->python_version = named != NULL ? named : p->python_version;
+    }
+    if (p->python_version == NULL) {
+        struct wish w = {0};
+        TRY(wish_read(b, &w));
+        p->python_version = w.named != NULL ? w.named : w.own;
+    }
+    return status_ok();
+}
+
+const char *python_version_text(struct build *b)
+{
+    const char *source =
+        python_is_given(b->project->spec)  ? "for the manifest's interpreter"
+        : has_file(b, PYTHON_VERSION_FILE) ? "from " PYTHON_VERSION_FILE
+        : b->project->conda_lock != NULL
+            ? "which the project requires"
+            : "the default; if your project needs another, write it into " PYTHON_VERSION_FILE;
+    return build_text(b, "Python %s, %s", b->project->python_version, source);
+}
+
+/* ---- The nodes' Python or conda's ---- */
+
+enum conda_use { CONDA_NO, CONDA_IF_INSTALLED, CONDA_REQUIRED };
+
+/* For a project that names no version. A lock file keeps the version that it was written for, and
+ * a project's own tool needs an interpreter on this machine. */
+static struct status default_choose(struct build *b, const struct wish *w,
+                                    const struct words *nodes, enum conda_use *use)
+{
+    const bool allows_own = words_have(&w->allowed, w->own);
+    const char *of_nodes = NULL;
+    b->project->python_version = w->own;
+    if (allows_own && (nodes->count == 0 || words_have(nodes, w->own))) {
+        return status_ok();
+    }
+    for (size_t i = 0; i < nodes->count && of_nodes == NULL; i++) {
+        of_nodes = words_have(&w->allowed, nodes->items[i]) ? nodes->items[i] : NULL;
+    }
+    TRY(b->ecosystem->inputs(b));
+    if (allows_own && (of_nodes == NULL || b->native.lock_name != NULL)) {
+        *use = CONDA_IF_INSTALLED;
+    } else if (!lock_file_holds(b)) {
+        b->project->python_version = of_nodes != NULL ? of_nodes : w->allowed.items[0];
+        *use = CONDA_REQUIRED;
+    }
+    return status_ok();
+}
+
+struct status python_version_choose(struct build *b, const struct words *nodes, bool *from_conda)
+{
+    struct wish w = {0};
+    TRY(wish_read(b, &w));
+    enum conda_use use = w.named != NULL && nodes->count > 0 ? CONDA_IF_INSTALLED : CONDA_NO;
+    b->project->python_version = w.named;
+    TRY(w.named == NULL ? default_choose(b, &w, nodes, &use) : status_ok());
+    const char *version = b->project->python_version;
+    *from_conda = has_file(b, build_text(b, PYTHON_LOCK_FORMAT, version));
+    if (*from_conda || use == CONDA_NO || words_have(nodes, version)) {
+        return status_ok();
+    }
+    const bool is_too_old = minor_of(version) < RUNNER_MINOR_MIN;
+    *from_conda = !is_too_old && build_has_tool(b, "micromamba");
+    if (*from_conda) {
+        return status_ok();
+    }
+    const char *text = build_text(
+        b, "the project needs Python %s, but the nodes have %s. %s", version,
+        nodes->count > 0 ? nodes->items[0] : w.own,
+        is_too_old ? "Skep brings only Python 3.10 or later"
+                   : "Skep brings it with micromamba, which is not installed; " MICROMAMBA_ADVICE);
+    if (use == CONDA_REQUIRED) {
+        return status_fail(b->msg, STATUS_INVALID, "%s", text);
+    }
+    (void)fprintf(stderr, "warning: %s\n", text);
+    return status_ok();
+}
