@@ -14,4 +14,7 @@ add_custom_target(skep_runner_python ALL DEPENDS ${copies})
 install(FILES ${files} DESTINATION lib/skep/runners)
 
 configure_file(sitecustomize.py ${SKEP_RUNNERS_FOLDER}/site/sitecustomize.py COPYONLY)
-install(FILES sitecustomize.py DESTINATION lib/skep/runners/site)
+configure_file(skep_site.py ${SKEP_RUNNERS_FOLDER}/site/skep_site.py COPYONLY)
+configure_file(python ${SKEP_RUNNERS_FOLDER}/bin/python COPYONLY)
+install(FILES sitecustomize.py skep_site.py DESTINATION lib/skep/runners/site)
+install(PROGRAMS python DESTINATION lib/skep/runners/bin)

@@ -76,7 +76,7 @@ KIND_IN_PARTS = 0x80
 # Wire numbers of enum status_code (common/status.h).
 OK, INVALID, LIMIT, TIMEOUT, CANCELED, FAILED = 0, 1, 4, 7, 8, 14
 
-PACKAGES_FOLDER = "/opt/packages"  # common/function/layer_kind.h
+SITE_FOLDER = "/opt/skep/site"  # on PYTHONPATH if the function has Python packages, or hides the node's
 RUNNER_FD = 3
 ARG_FINAL = 1  # of a RESULT that is an error: another attempt would fail as well
 HEADER = struct.Struct("<BBHIQQ")
@@ -445,12 +445,11 @@ class Handler:
 
 
 def advised(text: str) -> str:
-    """Adds the remedy to the dynamic loader's error about a noexec /tmp, and to a failed import of a package in src/."""
+    """Adds the remedy to a failed import of a package in src/."""
     missing = text.partition("No module named '")[2].partition("'")[0]
     if missing.isidentifier() and os.path.isdir(f"/app/src/{missing}"):
         return f"{text}; to import from src/, set env: {{PYTHONPATH: /app/src}}"
-    noexec = "/tmp/" in text and "failed to map segment" in text and os.statvfs("/tmp").f_flag & os.ST_NOEXEC
-    return f"{text}; to load libraries from /tmp, set resources.tmp_exec: yes" if noexec else text
+    return text
 
 
 def cut(text):
@@ -963,8 +962,8 @@ def main(argv):
     sys.meta_path.insert(0, LoggingFinder)
     sys.meta_path.append(SkepModule)
     try:
-        if PACKAGES_FOLDER in sys.path:
-            part("layer").enter(PACKAGES_FOLDER)
+        notice = part("layer").enter() if SITE_FOLDER in sys.path else ""
+        loaded = set(sys.modules)
         handler = load(folder, argv[2])
     except BaseException as error:
         if os.getpid() != pid:
@@ -981,7 +980,10 @@ def main(argv):
     if signal.getsignal(signal.SIGTERM) is interrupt:
         signal.signal(signal.SIGTERM, runner.on_sigterm)
     flush()
-    channel.send(READY, VERSION, concurrency, FEATURES)
+    names = {name for name in set(sys.modules) - loaded if isinstance(name, str) and name.partition(".")[0] not in sys.stdlib_module_names}
+    if not notice and len(names) > 1 and "SKEP_NODE_PACKAGES" not in os.environ:
+        notice = part("borrowed").notice(names)
+    channel.send(READY, VERSION, concurrency, FEATURES, notice.encode("ascii", "replace"))
     if os.environ.get("SKEP_SNAPSHOT") == "memory":
         part("snapshot").park(runner)  # Nothing has run and no thread was made: the moment for it.
     try:
