@@ -468,7 +468,7 @@ static const struct verb_row verbs[] = {
          OPT("allow-faults", "FAULTS", "Faults that exercises may inject on these hosts"),
          OPT("prune", NULL, "Remove what the file lacks, unless that could lose data"),
          OPT("no-hosts", NULL, "Leave out the file's hosts, so that no ssh is needed"),
-         OPT("no-build-tools", NULL, "Do not add pip, npm, skopeo and micromamba to new nodes"),
+         OPT("no-build-tools", NULL, "Do not add npm, skopeo and micromamba to new nodes"),
          OPT("no-test", NULL, "Omit the test call"))},
 {"cluster", "export", "", TAKES_CONTEXT, "Print the cluster as a cluster file", "> prod.yaml",
  .details = "Secrets appear as the names of files. The hosts' configuration is left out.",

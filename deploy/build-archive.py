@@ -65,7 +65,7 @@ def problems(file: Path) -> Iterator[str]:
 
 def relink(build: StaticBuild, stage: Path) -> sbom.Found:
     """Returns what went into the programs."""
-    found: sbom.Found = {}
+    found: sbom.Found = {(build.uv(), sbom.INCLUDED): {sbom.UV}}
     for file in list(sbom.binaries(stage)):
         output = build.output_of(file)
         if file.suffix != ".a" and not all(map(OF_HOSTS.fullmatch, needed(file))):
@@ -79,7 +79,7 @@ def relink(build: StaticBuild, stage: Path) -> sbom.Found:
         source = next(path for path in sbom.run(["dpkg-query", "-L", package]).split() if path.endswith("/" + Path(name).name))
         shutil.copyfile(source, stage / name)
         (stage / name).chmod(0o755)
-        found[sbom.installed(package), "included"] = {name}
+        found[sbom.installed(package), sbom.INCLUDED] = {name}
     return dict(sbom.settled({"skep": found}))["skep"]
 
 
@@ -99,7 +99,7 @@ def describe(stage: Path, found: sbom.Found, version: str) -> None:
     stamp.unlink()
     document = sbom.document("skep", found, version, build_time(version), f"pkg:generic/skep@{version.replace('+', '%2B')}")
     (stage / "sbom.cdx.json").write_text(json.dumps(document, indent=2) + "\n")
-    sbom.notices_write(stage, {each for each, linkage in found if linkage in (sbom.COMPILED_IN, "included")})
+    sbom.notices_write(stage, {each for each, linkage in found if linkage in (sbom.COMPILED_IN, sbom.INCLUDED)})
     shutil.copy(ROOT / "LICENSE", stage)
     shutil.copy(ROOT / "deploy/archive/install", stage)
 

@@ -300,6 +300,23 @@ if $with_build && [ "${#llhttp_packages[@]}" -eq 0 ]; then
     unpack "$cache/skep-llhttp" finish_llhttp node-llhttp
 fi
 
+# Skep brings uv along, which Debian 12 lacks. Without this copy of its wheel, CMake downloads one for each build directory.
+uv_pin=$(dirname "${BASH_SOURCE[0]}")/uv.txt
+download_uv() {
+    local scratch status=0
+    can_be_root && scratch=$(mktemp -d) || return
+    need_root "uv in $cache/skep-uv"
+    echo "install-deps: downloading uv into $cache/skep-uv"
+    pip3 download --quiet --requirement "$uv_pin" --dest "$scratch" </dev/null &&
+        "${as_root[@]}" rm -rf "$cache/skep-uv" &&
+        "${as_root[@]}" install -D -m 644 -t "$cache/skep-uv" "$scratch"/*.whl "$uv_pin" || status=$?
+    rm -rf "$scratch"
+    return "$status"
+}
+if $with_build && ! cmp -s "$uv_pin" "$cache/skep-uv/uv.txt"; then
+    download_uv || echo "install-deps: warning: could not download uv into $cache/skep-uv; the build tries again" >&2
+fi
+
 # tests/vm runs Debian's own kernel; installing it would change how this machine boots. linux-image-amd64 has the kernel's version and
 # depends on the package with its files. Most of them are drivers that no virtual machine needs.
 finish_kernel() {

@@ -18,8 +18,6 @@ enum { COPY_MS = 15 * 60 * 1000 };
 static const char INSTALL_SCRIPT[] = HOST_LOCK
     "has() { [ -x /usr/bin/$1 ] || [ -x /usr/local/bin/$1 ]; }\n"
     "missing() {\n"
-    "    PATH=/usr/local/bin:/usr/bin python3 -I -m pip --version >/dev/null 2>&1 ||\n"
-    "        printf ' python3-pip'\n"
     "    for tool in npm skopeo micromamba; do has $tool || printf ' %s' $tool; done\n"
     "}\n"
     "export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1\n"

@@ -1,4 +1,4 @@
-/* The steps by which skep cluster up gives a new node the tools for builds in the cluster: pip,
+/* The steps by which skep cluster up gives a new node the tools for builds in the cluster:
  * npm, skopeo and micromamba. A node is of use without them, so a failure is only a warning.
  *
  * Thread: one, blocking. */

@@ -29,6 +29,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 COMPILED_IN, SHARED, ON_DEMAND, HEADERS = "compiled-in", "shared", "loaded-on-demand", "headers"
+INCLUDED = "included"
+UV = "lib/skep/uv"  # a copy of its makers' build
 # Its headers only declare the kernel's interface. A scanner would report every bug of the kernel for it.
 DECLARATIONS_ONLY = {"linux-libc-dev"}
 # The notices only point to these.
@@ -37,7 +39,7 @@ LICENSE_TEXTS = ("GPL-2", "GPL-3", "LGPL-2.1", "LGPL-3")
 
 @dataclass(frozen=True, order=True)
 class Origin:
-    """A Debian package. A library that this machine lacks, such as a GPU driver's, has only a name."""
+    """A Debian package, or a wheel if it has no source. A library that this machine lacks, such as a GPU driver's, has only a name."""
 
     name: str
     version: str = ""
@@ -136,6 +138,12 @@ class Build:
     def path(self, text: str) -> Path:
         return Path(os.path.normpath(self.directory / text))
 
+    def uv(self) -> Origin:
+        """deploy/cmake/BundledUv.cmake unpacks the wheel."""
+        for info in self.directory.glob("uv/uv-*.dist-info"):
+            return Origin("uv", info.stem.removeprefix("uv-"), notice=str(info / "licenses/LICENSE-MIT"))
+        sys.exit(f"sbom: {self.directory} has no uv: run deploy/install-deps.sh, and configure again")
+
     def output_of(self, file: Path) -> str:
         """Installing may rename a program and change some of its bytes, but keeps its build ID."""
         if file.suffix == ".a":
@@ -210,8 +218,9 @@ def settled(packages: dict[str, Found]) -> Iterator[tuple[str, Found]]:
 
 
 def binaries(root: Path) -> Iterator[Path]:
+    """Those that the build has made."""
     for path in sorted(root.rglob("*")):
-        if path.is_file() and not path.is_symlink():
+        if path.is_file() and not path.is_symlink() and not path.match(UV):
             with path.open("rb") as f:
                 if f.read(8).startswith((b"\x7fELF", b"!<arch>\n")):
                     yield path
@@ -228,7 +237,9 @@ def component(package: Origin, linkage: str, files: Iterable[str], architecture:
     properties = [("skep:linkage", linkage), *(("skep:file", file) for file in sorted(files))]
     result: dict[str, object] = {"type": "library", "bom-ref": f"{linkage}:{package.name}", "name": package.name,
                                  "scope": "required" if package.version else "optional"}
-    if package.version:
+    if package.version and not package.source:
+        result.update(type="application", version=package.version, purl=f"pkg:pypi/{package.name}@{package.version}")
+    elif package.version:
         system = platform.freedesktop_os_release()
         result["version"] = package.version
         result["purl"] = purl(system["ID"], package.name, package.version, arch=architecture, distro=f"{system['ID']}-{system.get('VERSION_ID', '')}",
@@ -256,6 +267,8 @@ def notices_write(docs: Path, inside: set[Origin]) -> None:
     (docs / "licenses").mkdir(exist_ok=True)
     for each in inside:
         shutil.copyfile(each.notice, docs / "licenses" / each.name)
+        for bill in () if each.source else Path(each.notice).parents[1].glob("sboms/*.json"):
+            shutil.copyfile(bill, docs / "licenses" / bill.name)
     for name in LICENSE_TEXTS:
         shutil.copyfile(f"/usr/share/common-licenses/{name}", docs / "licenses" / name)
 
@@ -267,6 +280,8 @@ def main() -> None:
     packages: dict[str, Found] = {package: {} for package in sys.argv[2:]}
     for package, found in packages.items():
         root = Path("debian", package)
+        if (root / "usr" / UV).exists():
+            found[build.uv(), INCLUDED] = {f"/usr/{UV}"}
         for file in binaries(root):
             for part in parts(build, file, build.output_of(file)):
                 found.setdefault(part, set()).add(f"/{file.relative_to(root)}")
@@ -278,10 +293,10 @@ def main() -> None:
         docs = Path("debian", package, "usr/share/doc", package)
         docs.mkdir(parents=True, exist_ok=True)
         (docs / "sbom.cdx.json").write_text(json.dumps(document(package, found, version, time, own), indent=2) + "\n")
-        if inside := {each for each, linkage in found if linkage == COMPILED_IN}:
+        if inside := {each for each, linkage in found if linkage in (COMPILED_IN, INCLUDED)}:
             notices_write(docs, inside)
             with open(f"debian/{package}.substvars", "a", encoding="utf-8") as f:
-                print("skep:Built-Using=" + ",".join(sorted({f"{each.source} (= {each.source_version})" for each in inside})), file=f)
+                print("skep:Built-Using=" + ",".join(sorted({f"{each.source} (= {each.source_version})" for each in inside if each.source})), file=f)
 
 
 if __name__ == "__main__":

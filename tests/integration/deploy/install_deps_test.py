@@ -18,6 +18,7 @@ FAKES = {
         [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5"/{bin,targets/x86_64-linux/include} && cd "$5" || exit
         printf conda | tee bin/{rclone,osv-scanner,ptxas} targets/x86_64-linux/include/{cuda,nvml}.h libcuda.so.{575,595}.1 >/dev/null
         """,
+    "pip3": 'echo "pip3 $*" >>"$FAKE/calls"; [ ! -e "$FAKE/offline" ] && touch "${!#}/uv.whl"',
     "apt-config": 'echo "lists=$FAKE/known"',
     "apt-cache": """
         [[ $* == *Dir::State::Lists* ]] && lists=bookworm || lists=known
@@ -88,7 +89,7 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual(self.install("--dev"), "")
             self.assertEqual(self.calls, "")
         self.assertEqual(self.file("promtool").read_text(), "1")
-        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda"}))
+        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda", "skep-uv"}))
 
     def test_another_version_replaces_only_its_own_directory(self):
         self.install("--dev")
