@@ -1,6 +1,7 @@
 /* The table of this node's snapshots: the state of each, and whether a start may use it. */
 #include "agent/snapshot/snapshots_internal.h"
 
+#include "agent/snapshot/format/layout.h"
 #include "agent/snapshot/snapshot_work.h"
 #include "agent/snapshot/store/node.h"
 #include "common/check.h"
@@ -14,6 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 enum { AGAIN_DOUBLINGS_MAX = 8 };
 
@@ -54,11 +56,26 @@ void snapshots_files_close(struct entry *e)
     snapshot_cache_remove(&e->table->cache, &e->cached);
 }
 
+/* The state has been checked. That of gVisor has another magic number. */
+static void closed_peers_read(struct entry *e)
+{
+    struct snapshot_header h;
+    ssize_t size = 0;
+    if (pread(e->files.state_fd, &h, sizeof h, 0) == sizeof h &&
+        memcmp(h.magic, SNAPSHOT_MAGIC, sizeof h.magic) == 0 && h.closed_peers != 0) {
+        size = pread(e->files.state_fd, e->closed_peers, sizeof e->closed_peers - 1,
+                     (off_t)h.sections[SNAPSHOT_TEXT].offset + h.closed_peers);
+        e->table->changed = true;
+    }
+    e->closed_peers[size > 0 ? size : 0] = '\0';
+}
+
 void snapshots_files_take(struct entry *e, struct cell_restore files)
 {
     struct stat st;
     e->files = files;
     e->closed = false;
+    closed_peers_read(e);
     snapshot_cache_add(&e->table->cache, &e->cached, e, e->function.text,
                        fstat(files.memory_fd, &st) == 0 ? (uint64_t)st.st_blocks * BLOCK_BYTES : 0);
 }

@@ -42,6 +42,7 @@ struct entry {
     struct snapshot_key node; /* as it was when the making began */
     struct digest name;       /* in the store; zero: not there */
     struct cell_restore files;
+    char closed_peers[SNAPSHOT_TEXT_BYTES / 2]; /* of the state; known once it has been open */
     struct cached_snapshot cached;
     struct keep_plan plan; /* by the loop's time; the next use ends it */
     bool in_window;        /* of the plan, at the last look */

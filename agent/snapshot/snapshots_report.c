@@ -5,6 +5,7 @@
 #include "agent/snapshot/snapshot_work.h"
 #include "proto/snapshot_deleted.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static size_t key_pairs(struct arena *a, const struct snapshot_key *key, struct pair **out)
@@ -21,6 +22,20 @@ static size_t key_pairs(struct arena *a, const struct snapshot_key *key, struct 
     memcpy(pairs, all, sizeof all);
     *out = pairs;
     return sizeof all / sizeof all[0];
+}
+
+static const char *why_of(struct arena *a, const struct entry *e)
+{
+    if (e->state != SNAPSHOT_OFFERED || e->closed_peers[0] == '\0') {
+        return e->why;
+    }
+    char why[2 * SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(why, sizeof why,
+                   "%s%sidle connections to %s are restored as closed; if a client does not "
+                   "reconnect, connect in after_restore",
+                   e->why, e->why[0] != '\0' ? "; " : "", e->closed_peers);
+    const char *copy = arena_text(a, why, strnlen(why, SNAPSHOT_TEXT_BYTES - 1));
+    return copy != NULL ? copy : e->why;
 }
 
 struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
@@ -43,7 +58,7 @@ struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
             .revision = e->revision,
             .function = e->function.text,
             .state = e->state == 0 ? SNAPSHOT_QUARANTINED : e->state,
-            .why = e->why,
+            .why = why_of(&t->arena, e),
             .memory_bytes = e->memory_bytes,
             .stored_bytes = e->stored_bytes,
             .made_ms = e->made_ms,

@@ -8,6 +8,7 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/file.h"
+#include "common/function/layer_kind.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/retention.h"
@@ -27,7 +28,12 @@
  * killed) -> IDLE. */
 enum maker_phase { MAKER_IDLE, MAKER_STARTS, MAKER_WRITES, MAKER_TRIES, MAKER_ENDS };
 
-enum { STATE_FD = 3, MEMORY_FD = 4, EXIT_REFUSED = 1, PROGRAM_ARGS_MAX = 16 + VOLUMES_MAX };
+enum { STATE_FD = 3, MEMORY_FD = 4, EXIT_REFUSED = 1 };
+enum {
+    MOUNTS_MAX = VOLUMES_MAX + LAYER_KINDS + 2, /* with the image and the scratch disk */
+    MOUNT_BYTES = sizeof SNAPSHOT_IMMUTABLE_PREFIX + VOLUME_PATH_BYTES_MAX,
+    PROGRAM_ARGS_MAX = 16 + MOUNTS_MAX,
+};
 enum {
     GPU_WAIT_MS_MAX = 30 * 60 * 1000, /* for GPUs that nobody needs; another start asks again */
     GPU_REST_MS = 10 * 1000,          /* after a start has needed one: it comes again for it */
@@ -350,6 +356,36 @@ static uint64_t resident_bytes(int pid)
     return second == NULL ? 0 : strtoull(second, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
+/* Writes the arguments VOLUME of skep-checkpoint, and returns their number. */
+static size_t mounts_list(const struct function_spec *spec, char out[MOUNTS_MAX][MOUNT_BYTES])
+{
+    size_t count = 0;
+    for (size_t i = 0; i < spec->volumes_count && i < VOLUMES_MAX; i++) {
+        const struct volume_use *v = &spec->volumes[i];
+        (void)snprintf(out[count++], MOUNT_BYTES, "%s%s",
+                       volume_is_cache(v) ? SNAPSHOT_CACHE_PREFIX : "", v->path);
+    }
+    if (spec->disk_bytes > 0) {
+        (void)snprintf(out[count++], MOUNT_BYTES, SCRATCH_PATH);
+    }
+    if (spec_is_gvisors(spec)) {
+        return count; /* runsc itself refers to the files of read-only mounts. */
+    }
+    if (spec->image != NULL && spec->image[0] != '\0') {
+        (void)snprintf(out[count++], MOUNT_BYTES, SNAPSHOT_IMMUTABLE_PREFIX "/");
+    }
+    bool listed[LAYER_KINDS] = {false};
+    for (size_t i = 0; i < spec->layers_count; i++) {
+        const enum layer_kind kind = layer_kind_find(spec->layers[i].key);
+        if (kind < LAYER_KINDS && !listed[kind]) {
+            listed[kind] = true;
+            (void)snprintf(out[count++], MOUNT_BYTES, SNAPSHOT_IMMUTABLE_PREFIX "%s",
+                           layer_places[kind].folder);
+        }
+    }
+    return count;
+}
+
 static void checkpoint_begin(struct snapshot_maker *m, int pid)
 {
     char pid_text[16];
@@ -370,7 +406,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     }
     bool gvisor = spec_is_gvisors(m->jobs->start.spec);
     const char *program = gvisor ? m->config.gvisor : m->config.checkpoint;
-    char *args[8 + VOLUMES_MAX] = {(char *)(uintptr_t)program};
+    char *args[8 + MOUNTS_MAX] = {(char *)(uintptr_t)program};
     size_t count = 1;
     if (gvisor) {
         args[count++] = "checkpoint";
@@ -379,15 +415,11 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     args[count++] = state_text;
     args[count++] = memory_text;
     args[count++] = mib_text;
-    const struct function_spec *spec = m->jobs->start.spec;
-    char volumes[VOLUMES_MAX][sizeof SNAPSHOT_CACHE_PREFIX + VOLUME_PATH_BYTES_MAX];
-    for (size_t i = 0; i < spec->volumes_count && i < VOLUMES_MAX; i++) {
-        const struct volume_use *v = &spec->volumes[i];
-        (void)snprintf(volumes[i], sizeof volumes[i], "%s%s",
-                       volume_is_cache(v) ? SNAPSHOT_CACHE_PREFIX : "", v->path);
-        args[count++] = volumes[i];
+    char mounts[MOUNTS_MAX][MOUNT_BYTES];
+    const size_t mounts_count = mounts_list(m->jobs->start.spec, mounts);
+    for (size_t i = 0; i < mounts_count; i++) {
+        args[count++] = mounts[i];
     }
-    args[count] = spec->disk_bytes > 0 ? SCRATCH_PATH : NULL;
     char *env[] = {NULL};
     uv_stdio_container_t stdio[] = {
         {.flags = UV_IGNORE},

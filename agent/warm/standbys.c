@@ -8,6 +8,7 @@
 #include "common/mem.h"
 
 #include <string.h>
+#include <sys/stat.h>
 
 #include <utlist.h>
 
@@ -86,10 +87,12 @@ static bool may_be_wanted_later(const struct wish *w, uint64_t now)
 }
 
 /* Cells share their memory with the snapshot until they write to it; one under gVisor has all of it
- * for itself. */
-static bool has_room(const struct standbys *t, const struct wish *w)
+ * for itself, which can exceed its request. */
+static bool has_room(const struct standbys *t, const struct wish *w, uint64_t snapshot_bytes)
 {
-    uint64_t own = spec_is_gvisors(w->start.spec) ? w->start.spec->memory_bytes : 0;
+    const struct function_spec *spec = w->start.spec;
+    const bool grown = spec->memory_limit_bytes != 0 && snapshot_bytes > spec->memory_bytes;
+    const uint64_t own = !spec_is_gvisors(spec) ? 0 : grown ? snapshot_bytes : spec->memory_bytes;
     return t->config.memory_left(t->config.data) >= STANDBY_MEMORY_LEFT_BYTES + own;
 }
 
@@ -98,13 +101,18 @@ static bool make(struct standbys *t, const struct wish *w)
 {
     struct cell_restore files;
     struct errmsg msg = {{0}};
-    if (!has_room(t, w) || !snapshots_share(t->config.snapshots, &w->start.revision, &files)) {
+    if (!has_room(t, w, 0) || !snapshots_share(t->config.snapshots, &w->start.revision, &files)) {
         return false;
     }
-    struct status s = instance_table_start_standby(t->config.instances, &w->start, &files, &msg);
+    struct stat memory;
+    const bool fits =
+        fstat(files.memory_fd, &memory) != 0 || has_room(t, w, (uint64_t)memory.st_size);
+    struct status s =
+        fits ? instance_table_start_standby(t->config.instances, &w->start, &files, &msg)
+             : status_of(STATUS_LIMIT);
     cleanup_close(&files.state_fd);
     cleanup_close(&files.memory_fd);
-    if (!status_is_ok(s)) {
+    if (fits && !status_is_ok(s)) {
         LOG_WARN("no standby instance", LOG_STR("function", w->start.spec->name),
                  LOG_STR("why", msg.text));
     }

@@ -26,6 +26,37 @@ static uint64_t number_of(const char *text, const char *key, int base)
     return at != NULL ? strtoull(at, NULL, base) : 0;
 }
 
+/* A database is empty until its first write. Then its name gives it away, or the way in which
+ * SQLite creates it. */
+static bool is_new_database(const struct descriptor *d, const struct stat *file)
+{
+    const char *suffix = strrchr(d->link, '.');
+    return ((d->flags & O_NOFOLLOW) != 0 && (file->st_mode & 0777) == 0644) ||
+           (suffix != NULL && (strcmp(suffix, ".db") == 0 || strncmp(suffix, ".sqlite", 7) == 0));
+}
+
+/* SQLite does not write to a database whose inode number has changed, as it does in a restore. */
+static bool is_writable_database(const struct descriptor *d)
+{
+    static const char magic[] = "SQLite format 3";
+    char head[sizeof magic];
+    struct stat file;
+    if ((d->flags & O_ACCMODE) != O_RDWR) {
+        return false;
+    }
+    AUTO_CLOSE int path = proc_open(d->holder->pid, d->entry, O_PATH);
+    if (d->link[0] != '/' || path < 0 || fstat(path, &file) != 0 || !S_ISREG(file.st_mode) ||
+        file.st_nlink == 0) {
+        return false;
+    }
+    if (file.st_size == 0) {
+        return is_new_database(d, &file);
+    }
+    AUTO_CLOSE int fd = descriptor_borrow(d);
+    return fd >= 0 && pread(fd, head, sizeof head, 0) == sizeof head &&
+           memcmp(head, magic, sizeof magic) == 0;
+}
+
 static struct status read_one(const struct tree_process *holder, uint32_t fd, struct descriptor *d,
                               struct errmsg *msg)
 {
@@ -47,7 +78,15 @@ static struct status read_one(const struct tree_process *holder, uint32_t fd, st
         d->inode = number_of(info, "ino", 10);
         d->row = (struct snapshot_descriptor){
             .fd = fd, .flags = d->flags, .close_on_exec = (flags & O_CLOEXEC) != 0 ? 1 : 0};
-        if (proc_find(info, "lock") != NULL) {
+        if (is_writable_database(d)) {
+            s = tree_blame(
+                holder,
+                status_fail(msg, STATUS_UNSUPPORTED,
+                            "a SQLite database open for writing, %.80s; close it in "
+                            "before_snapshot and open it in after_restore, or open it with mode=ro",
+                            d->link),
+                msg);
+        } else if (proc_find(info, "lock") != NULL) {
             s = descriptor_refuse(d, "a locked file", msg);
         } else if ((flags & O_ASYNC) != 0) {
             s = descriptor_refuse(d, "a descriptor that sends signals", msg);

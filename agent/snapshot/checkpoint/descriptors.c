@@ -372,5 +372,8 @@ struct status descriptors_write(struct descriptors *all, struct errmsg *msg)
             TRY(snapshot_draft_add(all->draft, SNAPSHOT_DESCRIPTORS, &d->row, sizeof d->row));
         }
     }
+    if (all->closed_peers[0] != '\0') {
+        TRY(snapshot_draft_text(all->draft, all->closed_peers, &all->draft->header.closed_peers));
+    }
     return tmp_write(all, msg);
 }

@@ -3,9 +3,9 @@
  *   descriptors.c  tells kinds apart, and does all that is no pipe or socket
  *   common.c       reads the lists, and finds what several processes share
  *   ends.c         pipes and pairs of sockets whose both ends are in the cell
- *   tcp.c          TCP listeners
+ *   tcp.c          TCP listeners and idle connections
  *   tmp.c          what is below /tmp, /dev/shm and /scratch
- *   volumes.c      files in caches and directories, which stay where they are
+ *   volumes.c      files in volumes, layers and images, which stay where they are
  *
  * Process 1 makes all of them again: its own under their numbers, those of its children above all
  * numbers (layout.h).
@@ -19,7 +19,7 @@
 
 #include <sys/stat.h>
 
-enum { DESCRIPTOR_ENTRY_BYTES = 48 };
+enum { DESCRIPTOR_ENTRY_BYTES = 48, CLOSED_PEERS_BYTES = 128 };
 
 struct descriptor {
     /* the number that process 1 has it under, or will make it under */
@@ -49,6 +49,7 @@ struct descriptors {
     size_t capacity;
     uint32_t common_next; /* the next free number for shared descriptors */
     char *const *volumes; /* the program's arguments VOLUME, ended by NULL; or NULL */
+    char closed_peers[CLOSED_PEERS_BYTES]; /* becomes header.closed_peers */
 };
 
 /* Reads the lists of all processes, and adds the rows of children. UNSUPPORTED names a descriptor

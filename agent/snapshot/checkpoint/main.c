@@ -3,7 +3,7 @@
  * Writes what process PID (process 1 of a cell) and its children are to two empty files that the
  * caller has opened, and lets them go on. One line on standard output says why not. MIB: how much
  * the second may hold. VOLUME: the mount point of a volume in the cell; of a cache, with "cache:"
- * before it. */
+ * before it; of a layer or an image, with "immutable:". */
 #include "agent/snapshot/checkpoint/descriptors.h"
 #include "agent/snapshot/checkpoint/process.h"
 #include "common/file.h"

@@ -169,6 +169,7 @@ enum { REGIONS = 512 };
 
 /* The older interface: 8 bytes a page (admin-guide/mm/pagemap.rst). */
 #define ENTRY_IS_THERE (UINT64_C(3) << 62) /* present or swapped */
+#define ENTRY_IS_FILE (UINT64_C(1) << 61)
 #define ENTRY_IS_GUARD (UINT64_C(1) << 58)
 
 #ifndef MADV_GUARD_INSTALL
@@ -420,6 +421,64 @@ static struct status write_map(struct writer *w, const struct map *m, struct err
         return write_from_file(w, &row, msg);
     }
     return m->grows_down ? write_stack(w, &row, msg) : write_anonymous(w, &row, msg);
+}
+
+/* ---- File maps with changed pages ---- */
+
+/* Leaves the process half of the default vm.max_map_count. */
+enum { SPLIT_MAPS_MAX = SNAPSHOT_MAPS_MAX / 2 };
+
+/* Makes the start of the map at *index, up to `end`, a map of its own, and steps behind it. */
+static struct status part_cut(struct maps *m, size_t *index, uint64_t end, bool has_own_pages)
+{
+    if (end == m->items[*index].start) {
+        return status_ok();
+    }
+    struct map *grown = mem_grow(m->items, m->count, &m->capacity, sizeof *grown);
+    if (grown == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    m->items = grown;
+    struct map *part = &grown[*index];
+    memmove(part + 1, part, (m->count - *index) * sizeof *part);
+    m->count++;
+    part[0].end = part[1].start = end;
+    part[0].has_own_pages = has_own_pages;
+    part[1].offset += end - part[0].start;
+    (*index)++;
+    return status_ok();
+}
+
+struct status maps_split(struct maps *m, size_t index, pid_t pid, uint64_t bytes_min, size_t *parts,
+                         struct errmsg *msg)
+{
+    uint64_t entries[512];
+    AUTO_CLOSE int pagemap = proc_open(pid, "pagemap", O_RDONLY);
+    const uint64_t end = m->items[index].end;
+    uint64_t unchanged = m->items[index].start; /* where the current run of such pages begins */
+    size_t rest = index;
+    for (uint64_t at = unchanged; at < end;) {
+        ssize_t got = pread(pagemap, entries, sizeof entries, (off_t)(at / PAGE * sizeof *entries));
+        if (got < (ssize_t)sizeof *entries) {
+            return status_fail(msg, STATUS_IO, "pagemap: %s", strerror(errno));
+        }
+        for (size_t i = 0; i < (size_t)got / sizeof *entries && at < end; i++, at += PAGE) {
+            if ((entries[i] & ENTRY_IS_THERE) == 0 || (entries[i] & ENTRY_IS_FILE) != 0) {
+                continue;
+            }
+            if (at - unchanged >= bytes_min && m->count < SPLIT_MAPS_MAX) {
+                TRY(part_cut(m, &rest, unchanged, true));
+                TRY(part_cut(m, &rest, at, false));
+            }
+            unchanged = at + PAGE;
+        }
+    }
+    if (end - unchanged >= bytes_min) {
+        TRY(part_cut(m, &rest, unchanged, true));
+        m->items[rest].has_own_pages = false;
+    }
+    *parts = rest - index + 1;
+    return status_ok();
 }
 
 /* ---- Guards ---- */

@@ -48,6 +48,12 @@ uint16_t map_flags(const struct map *m);
 NODISCARD struct status maps_find_call(const struct maps *m, const struct frozen *f,
                                        uint64_t *address, struct errmsg *msg);
 
+/* Splits the private file map at `index`, so that each run of at least `bytes_min` that still
+ * equals the file is a map without has_own_pages. *parts is the number of maps that take its place.
+ * Moves all items. IO, NOMEM. */
+NODISCARD struct status maps_split(struct maps *m, size_t index, pid_t pid, uint64_t bytes_min,
+                                   size_t *parts, struct errmsg *msg);
+
 /* Adds rows for all maps that have none and copies their content. UNSUPPORTED names a map that
  * cannot be carried. */
 NODISCARD struct status maps_write(const struct maps *m, const struct frozen *f,

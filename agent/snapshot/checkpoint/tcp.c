@@ -1,13 +1,17 @@
-/* TCP sockets. A snapshot carries a listener that only the cell itself can reach, and a connection
- * that both sides have ended. An open connection has state at its peer, and is refused. */
+/* TCP sockets. A snapshot carries a listener that only the cell itself can reach. A connection has
+ * state at its peer, so it is restored as closed by that peer. That suits a connection that has
+ * ended, and one that is idle in a client's pool. Any other connection is refused. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
 #include "common/cleanup.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -106,6 +110,133 @@ static bool has_ended(int fd, const struct tcp_info *info)
            (end.revents & POLLRDHUP) != 0 && ioctl(fd, FIONREAD, &unread) == 0 && unread == 0;
 }
 
+/* ---- Connections ---- */
+
+enum {
+    PEER_BYTES = INET6_ADDRSTRLEN + sizeof "[]:65535",
+    FAREWELL_BYTES_MAX = 1024, /* what a peer sends as it closes, such as a TLS alert */
+};
+
+/* Clients of these services often hold one session, and do not connect again: SSH, LDAP, SQL Server,
+ * Oracle, MySQL, PostgreSQL, AMQP, PgBouncer and CockroachDB. A cold start keeps them working. */
+static const uint16_t session_ports[] = {22,   389,  636,  1433, 1521, 3306,
+                                         5432, 5671, 5672, 6432, 26257};
+
+static uint16_t port_of(const union address *a)
+{
+    return ntohs(a->any.sa_family == AF_INET ? a->v4.sin_port : a->v6.sin6_port);
+}
+
+static void host_format(const union address *a, char out[INET6_ADDRSTRLEN])
+{
+    const void *host =
+        a->any.sa_family == AF_INET ? (const void *)&a->v4.sin_addr : &a->v6.sin6_addr;
+    out[0] = '\0';
+    (void)inet_ntop(a->any.sa_family, host, out, INET6_ADDRSTRLEN);
+}
+
+/* Finds the peer of a connection that leaves the cell. */
+static bool peer_find(int fd, union address *peer, char text[PEER_BYTES])
+{
+    union address own = {0};
+    socklen_t size = sizeof own;
+    char host[INET6_ADDRSTRLEN], own_host[INET6_ADDRSTRLEN];
+    /* Unlike getpeername, this option also answers during a connect and after a reset. */
+    if (getsockname(fd, &own.any, &size) != 0 ||
+        getsockopt(fd, SOL_SOCKET, SO_PEERNAME, peer, &size) != 0) {
+        return false;
+    }
+    host_format(peer, host);
+    host_format(&own, own_host);
+    (void)snprintf(text, PEER_BYTES, peer->any.sa_family == AF_INET ? "%s:%u" : "[%s]:%u", host,
+                   (unsigned)port_of(peer));
+    return !is_local(peer) && strcmp(host, own_host) != 0;
+}
+
+/* tcpi_bytes_received of linux/tcp.h. The C library's struct may end before it. */
+static bool has_received(int fd)
+{
+    enum { RECEIVED_AT = 128 / sizeof(uint64_t) };
+    uint64_t info[RECEIVED_AT + 1] = {0};
+    socklen_t size = sizeof info;
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &size) == 0 && info[RECEIVED_AT] > 0;
+}
+
+/* Returns why the connection does not look idle in a pool, or NULL. */
+static const char *objection(int fd, const struct tcp_info *info, const union address *peer)
+{
+    int unread = 0, unsent = 0;
+    const bool closed = info->tcpi_state == TCP_CLOSE_WAIT || info->tcpi_state == TCP_CLOSE;
+    if ((!closed && info->tcpi_state != TCP_ESTABLISHED) || ioctl(fd, FIONREAD, &unread) != 0 ||
+        ioctl(fd, SIOCOUTQNSD, &unsent) != 0 || unsent > 0 ||
+        unread > (closed ? FAREWELL_BYTES_MAX : 0)) {
+        return "is in use";
+    }
+    for (size_t i = 0; i < sizeof session_ports / sizeof session_ports[0]; i++) {
+        if (port_of(peer) == session_ports[i]) {
+            return "holds a session";
+        }
+    }
+    return has_received(fd) ? NULL : "has had no response yet";
+}
+
+static void peer_note(struct descriptors *all, const char *peer)
+{
+    static const char more[] = "and others";
+    char *list = all->closed_peers;
+    const size_t used = strlen(list);
+    for (const char *at = list; *at != '\0'; at += strspn(at, ", ")) {
+        const size_t size = strcspn(at, ",");
+        if (strcmp(at, more) == 0 || (size == strlen(peer) && memcmp(at, peer, size) == 0)) {
+            return;
+        }
+        at += size;
+    }
+    const bool fits = used + strlen(peer) + 2 * strlen(", ") + sizeof more <= CLOSED_PEERS_BYTES;
+    (void)snprintf(list + used, CLOSED_PEERS_BYTES - used, "%s%s", used > 0 ? ", " : "",
+                   fits ? peer : more);
+}
+
+/* Keeps the unread bytes, as the one message of a SNAPSHOT_FD_SOCKET. */
+static struct status farewell_write(struct descriptors *all, struct descriptor *d, int fd,
+                                    struct errmsg *msg)
+{
+    struct {
+        uint64_t size;
+        uint8_t data[FAREWELL_BYTES_MAX];
+    } message;
+    const ssize_t got = recv(fd, message.data, sizeof message.data, MSG_PEEK | MSG_DONTWAIT);
+    if (got <= 0) {
+        return status_ok();
+    }
+    message.size = (uint64_t)got;
+    d->row.bytes = sizeof message.size + message.size;
+    d->row.offset = memory_reserve(all->memory, d->row.bytes);
+    return memory_put(all->memory, &message, d->row.bytes, d->row.offset, msg);
+}
+
+static struct status idle_write(struct descriptors *all, struct descriptor *d, int fd,
+                                const struct tcp_info *info, struct errmsg *msg)
+{
+    union address peer = {0};
+    char name[PEER_BYTES];
+    if (!peer_find(fd, &peer, name)) {
+        return descriptor_refuse(
+            d, info->tcpi_state == TCP_CLOSE ? "a TCP socket" : "a TCP connection", msg);
+    }
+    const char *why = objection(fd, info, &peer);
+    if (why != NULL) {
+        return tree_blame(d->holder,
+                          status_fail(msg, STATUS_UNSUPPORTED,
+                                      "a TCP connection (descriptor %u) to %s that %s; close it in "
+                                      "before_snapshot and open it in after_restore",
+                                      d->there, name, why),
+                          msg);
+    }
+    peer_note(all, name);
+    return farewell_write(all, d, fd, msg);
+}
+
 struct status tcp_write(struct descriptors *all, struct descriptor *d, int fd, struct errmsg *msg)
 {
     struct tcp_info info;
@@ -117,12 +248,9 @@ struct status tcp_write(struct descriptors *all, struct descriptor *d, int fd, s
     if (info.tcpi_state == TCP_LISTEN) {
         return listener_write(all, d, fd, &info, msg);
     }
-    if (!has_ended(fd, &info)) {
-        return descriptor_refuse(
-            d, info.tcpi_state == TCP_CLOSE ? "a TCP socket" : "a TCP connection", msg);
-    }
-    /* A server may not have closed the readiness probe's connection yet. A Unix socket without its
-     * peer reads and writes the same. */
+    /* A server may not have closed the readiness probe's connection yet. */
+    TRY(has_ended(fd, &info) ? status_ok() : idle_write(all, d, fd, &info, msg));
+    /* A Unix socket without its peer reads and writes like a closed connection. */
     d->row.kind = SNAPSHOT_FD_SOCKET;
     d->row.type = SOCK_STREAM;
     d->row.other = SNAPSHOT_FD_NONE;

@@ -1,5 +1,8 @@
-/* Files in caches and directories. They stay where they are: the snapshot has the path, size and
- * time of each that is open or mapped, and is stale when these differ. */
+/* Files that a snapshot refers to, instead of copying them.
+ *
+ * Of a file in a cache or directory, it has the path, size and time, and is stale when these differ.
+ * Of a file in a layer or an image, it has only the path: the revision determines the content, while
+ * times, devices and inode numbers can differ between cells and nodes. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
 #include "agent/snapshot/checkpoint/proc.h"
@@ -12,17 +15,44 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 /* Smaller maps are copied: each file that is mapped again takes a descriptor during the restore. */
 enum { MAP_BYTES_MIN = 256 << 10 };
+/* Further files are copied too, since a cell begins with a limit of 1,024 descriptors. */
+enum { LENT_FD_MAX = 1000 };
+/* Where a cell has files of the node, also with an image: the runners, the GPU driver, settings. */
+static const char *const node_folders[] = {"/opt/skep", "/run", "/etc"};
+
+static const char *immutable_folder(const char *argument)
+{
+    const size_t size = strlen(SNAPSHOT_IMMUTABLE_PREFIX);
+    return strncmp(argument, SNAPSHOT_IMMUTABLE_PREFIX, size) == 0 ? argument + size : NULL;
+}
+
+static bool in_immutable_folder(const struct descriptors *all, const char *path)
+{
+    for (size_t i = 0; i < sizeof node_folders / sizeof node_folders[0]; i++) {
+        if (path_is_within(path, node_folders[i])) {
+            return false;
+        }
+    }
+    for (char *const *v = all->volumes; v != NULL && *v != NULL; v++) {
+        const char *folder = immutable_folder(*v);
+        if (folder != NULL && path_is_below(path, strcmp(folder, "/") == 0 ? "" : folder)) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static const char *volume_of(const struct descriptors *all, const char *path)
 {
     for (char *const *v = all->volumes; v != NULL && *v != NULL; v++) {
         const char *mount = *v + strcspn(*v, "/");
-        if (path_is_within(path, mount)) {
+        if (immutable_folder(*v) == NULL && path_is_within(path, mount)) {
             return mount;
         }
     }
@@ -73,7 +103,7 @@ struct status volumes_expect(struct descriptors *all, const char *path, const st
     return snapshot_draft_add(all->draft, SNAPSHOT_FILES, &row, sizeof row);
 }
 
-/* Returns the number under which process 1 opens the file for all maps of it. */
+/* Returns the number under which process 1 opens the file for all maps of it, or 0. */
 static struct status file_lend(struct descriptors *all, const char *path, uint32_t *fd,
                                struct errmsg *msg)
 {
@@ -82,6 +112,10 @@ static struct status file_lend(struct descriptors *all, const char *path, uint32
             *fd = d->common_fd;
             return status_ok();
         }
+    }
+    if (all->common_next > LENT_FD_MAX) {
+        *fd = 0;
+        return status_ok();
     }
     struct descriptor *added = NULL;
     struct descriptor d = {.holder = all->tree->items, .done = true};
@@ -108,29 +142,29 @@ static struct status share_insert(struct tree_process *p, const struct snapshot_
 }
 
 /* Functions write the symbolic links in volumes, and here an absolute link leads to the node. */
-static bool stat_in_cell(pid_t pid, const char *path, struct stat *out)
+static int open_in_cell(pid_t pid, const char *path)
 {
     const struct open_how how = {.flags = O_PATH | O_CLOEXEC,
                                  .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_SYMLINKS};
     AUTO_CLOSE int root = proc_open(pid, "root", O_PATH);
-    AUTO_CLOSE int fd = root < 0 ? -1 : (int)syscall(SYS_openat2, root, path, &how, sizeof how);
-    return fd >= 0 && fstat(fd, out) == 0;
+    return root < 0 ? -1 : (int)syscall(SYS_openat2, root, path, &how, sizeof how);
 }
 
-/* What is left unwritten here is copied or refused like any other map: a file that is no longer at
- * its path, a map with pages that the process has changed, a writable shared map. */
-static struct status map_write(struct descriptors *all, struct tree_process *p, struct map *m,
-                               struct errmsg *msg)
+/* Leaves out what is mounted into an image: writable directories, and single files of the node. A
+ * restore cannot open a program that the function may only execute. */
+static bool is_immutable(int fd)
 {
-    char entry[DESCRIPTOR_ENTRY_BYTES], path[SNAPSHOT_PATH_BYTES_MAX];
-    struct stat file;
-    (void)snprintf(entry, sizeof entry, "map_files/%llx-%llx", (unsigned long long)m->start,
-                   (unsigned long long)m->end);
-    TRY(proc_link(p->pid, entry, path, sizeof path, msg));
-    if (!stat_in_cell(p->pid, path, &file) || !S_ISREG(file.st_mode) || file.st_ino != m->inode) {
-        return status_ok();
-    }
-    TRY(volumes_expect(all, path, &file, msg));
+    struct statvfs mount;
+    struct statx file;
+    return fstatvfs(fd, &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0 &&
+           statx(fd, "", AT_EMPTY_PATH, STATX_MODE, &file) == 0 &&
+           (file.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0 &&
+           (file.stx_mode & (S_IROTH | S_IXOTH)) != S_IXOTH;
+}
+
+static struct status part_write(struct descriptors *all, struct tree_process *p, struct map *m,
+                                const char *path, struct errmsg *msg)
+{
     const bool changes = m->shared ? (m->protection & PROT_WRITE) != 0 : m->has_own_pages;
     if (changes || m->foreign || m->watched || m->end - m->start < MAP_BYTES_MIN) {
         return status_ok();
@@ -143,8 +177,38 @@ static struct status map_write(struct descriptors *all, struct tree_process *p, 
         .flags = (uint16_t)(map_flags(m) | (m->shared ? 0 : SNAPSHOT_SHARE_PRIVATE)),
     };
     TRY(file_lend(all, path, &row.fd, msg));
-    m->is_written = true;
-    return share_insert(p, &row);
+    m->is_written = row.fd != 0;
+    return m->is_written ? share_insert(p, &row) : status_ok();
+}
+
+/* What is left unwritten here is copied or refused like any other map: a file that is no longer at
+ * its path, pages that the process has changed, a writable shared map. The map becomes *parts maps. */
+static struct status map_write(struct descriptors *all, struct tree_process *p, size_t index,
+                               size_t *parts, struct errmsg *msg)
+{
+    const struct map *m = &p->maps.items[index];
+    *parts = 1;
+    if (m->inode == 0 || !(stays(all, m->path) || in_immutable_folder(all, m->path))) {
+        return status_ok();
+    }
+    char entry[DESCRIPTOR_ENTRY_BYTES], path[SNAPSHOT_PATH_BYTES_MAX];
+    struct stat file;
+    (void)snprintf(entry, sizeof entry, "map_files/%llx-%llx", (unsigned long long)m->start,
+                   (unsigned long long)m->end);
+    TRY(proc_link(p->pid, entry, path, sizeof path, msg));
+    AUTO_CLOSE int fd = open_in_cell(p->pid, path);
+    if (fd < 0 || fstat(fd, &file) != 0 || !S_ISREG(file.st_mode) ||
+        !(stays(all, path) ? file.st_ino == m->inode : is_immutable(fd))) {
+        return status_ok();
+    }
+    TRY(volumes_expect(all, path, &file, msg));
+    if (!m->shared && m->has_own_pages && m->end - m->start > MAP_BYTES_MIN) {
+        TRY(maps_split(&p->maps, index, p->pid, MAP_BYTES_MIN, parts, msg));
+    }
+    for (size_t i = index; i < index + *parts; i++) {
+        TRY(part_write(all, p, &p->maps.items[i], path, msg));
+    }
+    return status_ok();
 }
 
 /* The process may rely on any file that it has put into a cache, so a new cache of that name makes
@@ -174,11 +238,8 @@ struct status volumes_map(struct descriptors *all, struct errmsg *msg)
         }
     }
     for (struct tree_process *p = all->tree->items; p < all->tree->items + all->tree->count; p++) {
-        for (size_t i = 0; i < p->maps.count; i++) {
-            struct map *m = &p->maps.items[i];
-            if (m->inode != 0 && stays(all, m->path)) {
-                TRY(tree_blame(p, map_write(all, p, m, msg), msg));
-            }
+        for (size_t i = 0, parts = 1; i < p->maps.count; i += parts) {
+            TRY(tree_blame(p, map_write(all, p, i, &parts, msg), msg));
         }
     }
     return status_ok();

@@ -74,6 +74,8 @@ enum snapshot_expected {
 #define SNAPSHOT_SCRATCH "/scratch"
 /* Stands before the mount point of a cache in the arguments of skep-checkpoint. */
 #define SNAPSHOT_CACHE_PREFIX "cache:"
+/* The same for a directory whose content the revision determines: a layer's, or an image's "/". */
+#define SNAPSHOT_IMMUTABLE_PREFIX "immutable:"
 
 enum snapshot_section_kind {
     SNAPSHOT_MAPS,        /* struct snapshot_map, by address */
@@ -157,8 +159,8 @@ struct snapshot_header {
     uint32_t dumpable;      /* PR_SET_DUMPABLE */
     uint32_t no_huge_pages; /* PR_SET_THP_DISABLE */
     uint32_t program;       /* offset in the text: what /proc/PID/exe shows */
-    uint32_t unused;
-    uint64_t user_us; /* getrusage(2): how long it has computed */
+    uint32_t closed_peers;  /* offset in the text: the peers of idle connections; 0: none */
+    uint64_t user_us;       /* getrusage(2): how long it has computed */
     uint64_t system_us;
 };
 
@@ -187,10 +189,11 @@ struct snapshot_map {
     uint32_t flags;
 };
 
-/* Of a share: it is a private map of a file in a volume, of which no page was written. */
+/* Of a share: it is a private map of a file that is not copied, of which no page was written. */
 #define SNAPSHOT_SHARE_PRIVATE UINT32_C(64)
 
-/* Shared memory that others map too, or have a descriptor of; or a map of a file in a volume. */
+/* Shared memory that others map too, or have a descriptor of; or a map of a file in a volume,
+ * a layer or an image. */
 struct snapshot_share {
     uint64_t start;
     uint64_t end;

@@ -523,7 +523,7 @@ static struct status check_fields(const struct view *v)
     if ((h->flags & ~SNAPSHOT_EAGER) != 0 || h->memory_bytes % SNAPSHOT_PAGE_BYTES != 0 ||
         h->memory_bytes > INT64_MAX || count(v, SNAPSHOT_ACTIONS) != SNAPSHOT_SIGNALS ||
         !is_path(text_at(v, h->cwd)) || text_at(v, h->program) == NULL || h->umask > 0777 ||
-        h->dumpable > 1 || h->no_huge_pages > 1) {
+        h->dumpable > 1 || h->no_huge_pages > 1 || text_at(v, h->closed_peers) == NULL) {
         return bad(v, "its header is invalid", h->flags);
     }
     return status_ok();

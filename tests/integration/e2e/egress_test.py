@@ -4,6 +4,7 @@ The addresses are of 198.18.0.0/15 and 203.0.113.0/24, which RFCs 2544 and 5737 
 has the address that clouds give to their metadata services. IPv6 is of a range that nobody else uses (RFC 4193).
 """
 
+import contextlib
 import ctypes
 import json
 import os
@@ -41,6 +42,21 @@ held = socket.create_connection(("198.18.0.2", 4430), 10)
 def handle(p):
     held.sendall(b"x")
     return held.recv(1).decode()
+"""
+
+# Keeps a connection as the pool of an HTTP client does.
+POOLING = """
+import select, socket
+def connect():
+    return socket.create_connection(("198.18.0.2", 4430), 10)
+def handle(p):
+    global held
+    closed = bool(select.select([held], [], [], 0)[0]) and held.recv(1) == b""
+    held = connect() if closed else held
+    held.sendall(b"k")
+    return [closed, held.recv(1).decode()]
+held = connect()
+handle(None)
 """
 
 # Its restored instances fail once a file lies beside it.
@@ -123,8 +139,10 @@ def serve(server):
 
 
 def serve_one(connection):
-    with connection:
-        connection.sendall(connection.recv(1))
+    with connection, contextlib.suppress(ConnectionResetError):
+        while (byte := connection.recv(1)) == b"k":  # keeps the connection open
+            connection.sendall(byte)
+        connection.sendall(byte)
 
 
 def setUpModule():
@@ -366,6 +384,22 @@ class Egress(ClusterCase):
         answer = self.reach("spoiled", (WORLD, 4430))
         self.assertEqual((answer["origin"], answer["output"]), ("cold", cold))
         self.assertEqual(cold, '["x"]')
+
+    def test_an_idle_connection_is_restored_as_closed(self) -> None:
+        self.assertEqual(json.loads(self.remembered("pooling", POOLING)), [False, "k"])
+        self.assertIn(f"idle connections to {WORLD}:4430 are", self.cluster.skep("snapshot", "why", "pooling").stdout.decode())
+        again = self.reach("pooling")
+        self.assertEqual((again["origin"], json.loads(again["output"])), ("restored", [True, "k"]))
+        wait_for(lambda: not pairs(), "no instance", 60)
+
+        # The peer has closed this connection after a last byte, as a TLS server does.
+        last = "held.send(b'x')\nend = select.poll()\nend.register(held, select.POLLRDHUP)\nend.poll()\ndef handle(p): return held.makefile().read()"
+        self.remembered("ended", POOLING + last)
+        again = self.reach("ended")
+        self.assertEqual((again["origin"], again["output"]), ("restored", '"x"'))
+
+        self.deploy("unread", code=POOLING + "held.send(b'k')\nselect.select([held], [], [])", egress=[f"{WORLD}:4430"], snapshot="memory")
+        wait_for(lambda: f"{WORLD}:4430 that is in use".encode() in self.cluster.skep("snapshot", "why", "unread").stdout, "a refusal", 60)
 
     def test_an_open_connection_is_in_no_memory_snapshot(self):
         self.deploy("held", code=HELD, egress=[f"{WORLD}:4430"], snapshot="memory", scaling="{idle: 300ms}")

@@ -19,6 +19,7 @@ class GvisorEgress(egress_test.Egress):
     NO_ROUTE = "EHOSTUNREACH"
     REFUSED = f"remote {egress_test.WORLD}:4430"
     test_where_the_host_has_a_firewall_the_fix_is_named = None  # The sandbox plays no part in it.
+    test_an_idle_connection_is_restored_as_closed = None  # runsc has its own rules for connections.
     POOLED = False
 
     def setUp(self):

@@ -34,6 +34,9 @@ database = sqlite3.connect("/tmp/database")
 database.execute("create table t (x)")
 database.execute("insert into t values (42)")
 database.commit()
+database.close()
+database = sqlite3.connect("file:/tmp/database?mode=ro", uri=True)
+database.execute("select x from t").fetchall()
 packer = zlib.compressobj()  # in the middle of its work
 packed = packer.compress(repr(table).encode())
 
