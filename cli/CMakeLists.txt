@@ -126,6 +126,7 @@ skep_library(skep_cli
     deploy/release_plan.c
     deploy/release_wait.c
     deploy/source_stamp.c
+    deploy/start_report.c
     deploy/start_wait.c
     dev/dev.c
     dev/dev_config.c

@@ -2,6 +2,7 @@
 
 #include "cli/common/cli.h"
 #include "cli/deploy/deployment.h"
+#include "cli/deploy/start_report.h"
 #include "common/clock.h"
 
 #include <stdarg.h>
@@ -283,7 +284,11 @@ int start_wait_for_deploy(const struct deployment *d)
 {
     struct waited w = {.client = d->client, .function = d->spec.name, .trial = d->trial ? d : NULL};
     memcpy(w.revision, d->revision, sizeof w.revision);
-    return poll_until_over(w);
+    const int code = poll_until_over(w);
+    if (code == CLI_DONE && d->trial) {
+        start_report(d);
+    }
+    return code;
 }
 
 int start_wait_for_restart(struct client *client, const char *function)

@@ -14,7 +14,8 @@ struct deployment;
  * the time is up; 1 with the reason and the end of the log when starts failed. The time does not
  * run while the first instance starts: the leader enforces startup_timeout. */
 int start_wait(struct client *client, const char *function, const char *revision);
-/* The same for the selected function, with its trial instance if the deploy has requested one. */
+/* The same for the selected function, with its trial instance if the deploy has requested one.
+ * Then prints the report of start_report.h. */
 int start_wait_for_deploy(const struct deployment *d);
 /* The same for a restart that was committed. */
 int start_wait_for_restart(struct client *client, const char *function);

@@ -25,11 +25,28 @@ static void tell(const struct core *c, const char *origin, const char *phase, ui
     }
 }
 
+static void cold_start_note(const struct instance *i, const struct instance_report *r)
+{
+    struct revision_state *s = i->side;
+    for (size_t k = 0; k < i->start.phases_count; k++) {
+        if (strcmp(i->start.phases[k].name, "init") == 0) {
+            s->load_us = i->start.phases[k].us;
+        }
+    }
+    (void)snprintf(s->notice, sizeof s->notice, "%s", r->notice != NULL ? r->notice : "");
+    for (char *at = s->notice; *at != '\0'; at++) {
+        *at = *at >= ' ' && *at <= '~' ? *at : '?';
+    }
+}
+
 void start_ready(struct core *c, struct core_time now, struct instance *i,
                  const struct instance_report *r)
 {
     uint64_t took_us = now.mono_us - i->created_us;
     instance_start_keep(&i->start, r);
+    if (strcmp(i->start.origin, "cold") == 0) {
+        cold_start_note(i, r);
+    }
     i->startup_us = r->startup_us;
     i->place_us = took_us > r->startup_us ? took_us - r->startup_us : 0;
     tell(c, i->start.origin, "", took_us);

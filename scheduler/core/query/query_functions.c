@@ -75,6 +75,15 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     } else {
         put_digest(t, "serving_revision", &f->side->id);
     }
+    if (f->side->load_us > 0) {
+        put_number(t, "load_us", f->side->load_us);
+    }
+    if (f->side->notice[0] != '\0' && gate_reads_words(c, name)) {
+        put(t, "start_notice", VALUE_TEXT, f->side->notice);
+    }
+    if (f->current != NULL) {
+        put_snapshot_state(c, t, f->current);
+    }
 }
 
 void put_calls_fail(const struct core *c, struct table *t, const struct function_state *f)

@@ -115,6 +115,30 @@ struct status ask_snapshot(const struct core *c, const struct query *q, struct t
                        q->name, q->name);
 }
 
+static int progress_of(const struct snapshot_report *s)
+{
+    return s == NULL ? 0 : s->state == SNAPSHOT_OFFERED ? 3 : s->state == SNAPSHOT_MAKING ? 2 : 1;
+}
+
+void put_snapshot_state(const struct core *c, struct table *t, const struct catalog_revision *r)
+{
+    if (!snapshot_is_wanted(&r->spec)) {
+        return;
+    }
+    const struct snapshot_report *best = NULL;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        const struct snapshot_report *s = node_ready(n) ? node_snapshot_find(n, &r->id) : NULL;
+        best = progress_of(s) > progress_of(best) ? s : best;
+    }
+    char why[SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(why, sizeof why, "%s", best != NULL ? best->why : "");
+    if (quotes(best)) {
+        gate_cut_words(c, r->spec.name, why);
+    }
+    put(t, "snapshot_state", VALUE_TEXT, best != NULL ? snapshot_state_name(best->state) : "none");
+    put(t, "snapshot_why", VALUE_TEXT, why);
+}
+
 /* ---- Why an instance would start cold ---- */
 
 static const struct snapshot_report *other_revision(const struct node *n, const char *function)

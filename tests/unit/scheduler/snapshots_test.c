@@ -289,6 +289,23 @@ static void each_node_says_why_a_start_would_be_cold(void **state)
     expect_records(w, "node=n1 start=cold sandbox= why=the manifest does not ask for one");
 }
 
+static void a_function_shows_the_node_that_is_furthest(void **state)
+{
+    struct world *w = *state;
+    user_query(w, 3, "function", "g");
+    expect_records(w, "snapshot_state=none");
+    tell_one(w, 2, "g", 2, SNAPSHOT_REFUSED, "a timerfd");
+    tell_one(w, 1, "g", 1, SNAPSHOT_OFFERED, "");
+    user_query(w, 3, "function", "g");
+    expect_records(w, "snapshot_state=refused snapshot_why=a timerfd");
+    tell_one(w, 1, "g", 2, SNAPSHOT_MAKING, "");
+    user_query(w, 3, "function", "g");
+    expect_records(w, "snapshot_state=making");
+    tell_one(w, 2, "g", 2, SNAPSHOT_OFFERED, "idle connections");
+    user_query(w, 3, "function", "g");
+    expect_records(w, "snapshot_state=offered snapshot_why=idle connections");
+}
+
 /* ---- Orders ---- */
 
 static void an_order_is_answered_when_all_nodes_have(void **state)
@@ -437,6 +454,7 @@ int main(void)
         TEST(a_lost_node_gives_nothing),
         TEST(who_has_it_needs_nobody),
         TEST(each_node_says_why_a_start_would_be_cold),
+        TEST(a_function_shows_the_node_that_is_furthest),
         TEST(an_order_is_answered_when_all_nodes_have),
         TEST(a_failure_names_the_node),
         TEST(each_action_concerns_what_it_can),
