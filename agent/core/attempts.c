@@ -7,6 +7,9 @@
  *                | no other attempt goes on in it
  *                +-> instance ended: answered. A call is answered before: somebody waits
  *
+ * A call's grace lasts at least until the function's own timeout: a caller who leaves, or who has
+ * a shorter timeout, is no evidence against the handler. The leader answers such a caller.
+ *
  * The answer always means that the place in the instance is free again, or that the instance takes
  * no more work: the leader counts on it.
  * That of a call is delivered once, or held for the next leader; that of a durable attempt is kept
@@ -292,6 +295,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     a->is_get = a->is_http && http_head_is_get(i->payload);
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, filled.timeout_ms);
+    a->spared_us = i->durable ? 0 : after_ms(now_us, timeout_of(to, 0));
     core_due(c, a->due_us);
     if (a->routed) {
         core_record_begin(c, now_us, a, i);
@@ -332,7 +336,7 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     return status_ok();
 }
 
-/* Tells the instance to give the attempt up, and gives it until due_us. */
+/* Tells the instance to give the attempt up, and gives it at least until due_us. */
 static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum status_code verdict,
                             const char *text, uint64_t due_us)
 {
@@ -342,8 +346,8 @@ static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum s
     }
     a->verdict = verdict;
     (void)snprintf(a->verdict_text, sizeof a->verdict_text, "%s", text);
-    a->due_us = due_us;
-    core_due(c, due_us);
+    a->due_us = due_us > a->spared_us ? due_us : a->spared_us;
+    core_due(c, a->due_us);
     c->env.cancel(c->env.data, a->instance->id, a->key.invocation, (uint32_t)a->key.attempt);
     core_requests_end(c, a);
     if (a->routed && a->origin != 0) { /* Its caller does not wait until the handler gives up. */
@@ -365,9 +369,7 @@ bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct c
     return a != NULL && a->origin == peer;
 }
 
-/* An instance that does not let go is killed only when it runs no other attempt; otherwise the
- * attempt's own timeout ends it. So it does for an HTTP request: browsers leave all the time, and
- * web apps expect to finish a request anyway. */
+/* Only a durable attempt that runs alone ends its instance before the attempt's timeout. */
 void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
                         enum status_code verdict, const char *text)
 {
@@ -379,7 +381,7 @@ void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attem
     if (a->lifted_ms != 0) {
         a->due_us = after_ms(now_us, a->lifted_ms);
     }
-    if ((a->instance->inflight > 1 || a->is_http) && a->due_us > due_us) {
+    if ((a->instance->inflight > 1 || !a->durable) && a->due_us > due_us) {
         due_us = a->due_us;
     }
     attempt_give_up(c, a, verdict, text, due_us);

@@ -128,7 +128,8 @@ struct core_attempt {
     uint64_t lease_us;          /* as in attempt_report */
     uint64_t origin;            /* to a call's scheduler or gateway; 0: not known, or durable */
     uint64_t begun_us;
-    uint64_t due_us; /* running: its timeout; given up: the instance's death */
+    uint64_t due_us;    /* running: its timeout; given up: the instance's death */
+    uint64_t spared_us; /* of a call: the function's timeout; 0 if it was adopted */
     /* Why it is given up, with verdict_text; OK before. */
     enum status_code verdict;
     char verdict_text[VERDICT_BYTES];

@@ -282,14 +282,49 @@ static void a_cancel_of_what_does_not_run_is_answered(void **state)
     recording_expect(r, "send 1 result v7.1 CANCELED the attempt is not running on this node\n");
 }
 
-static void a_cancel_that_is_not_followed_costs_the_instance(void **state)
+/* The function's timeout is 60 s, and the caller's 500 ms have passed 58 s ago. */
+static void have_impatient_caller(struct recording *r)
+{
+    const struct instance_report instance = {
+        .instance = instance_n(1), .function = "f", .state = INSTANCE_READY, .concurrency = 1};
+    receive_lead(r, 1, 5, HOUR_MS);
+    assert_true(status_is_ok(agent_core_adopt(r->core, r->now_us, &instance, 60000)));
+    receive_invoke(r, 1, 5, 1, 1, 500);
+    recording_clear(r);
+    tick_at(r, r->now_us + 500000);
+    tick_at(r, r->now_us + 58 * SECOND_US);
+    recording_expect(r, "cancel v1.1 i1\n");
+}
+
+static void a_callers_timeout_spares_the_instance(void **state)
 {
     struct recording *r = *state;
+    have_impatient_caller(r);
+    result_of(r, 1, STATUS_OK, "out");
+    receive_invoke(r, 1, 5, 2, 1, 500);
+    recording_expect(r, "send 1 result v1.1 TIMEOUT timeout of 500 ms exceeded\n"
+                        "invoke v2.1 i1 500\n");
+}
+
+static void the_functions_timeout_ends_a_call_without_a_caller(void **state)
+{
+    struct recording *r = *state;
+    have_impatient_caller(r);
+    tick_at(r, r->now_us + 1500000);
+    assert_int_equal(agent_core_stats(r->core).kills, 1);
+}
+
+static void a_canceled_call_ends_the_instance_only_at_its_timeout(void **state)
+{
+    struct recording *r = *state;
+    receive_lead(r, 1, 5, HOUR_MS);
     have_ready(r, 1, 1);
     receive_invoke(r, 1, 5, 1, 1, 60000);
     receive_cancel(r, 1, 5, 1);
     recording_clear(r);
-    tick_at(r, r->now_us + (uint64_t)ATTEMPT_GRACE_MS * 1000);
+    tick_at(r, r->now_us + 59 * SECOND_US);
+    recording_expect(r, "");
+    tick_at(r, r->now_us + SECOND_US);
     recording_expect(r,
                      "send 1 event i1 STOPPING OK "
                      "killed: its handler did not stop after a timeout or cancellation\nkill i1\n"
@@ -536,7 +571,9 @@ int main(void)
         LED(a_durable_attempt_that_does_not_give_up_is_answered_at_the_end),
         LED(a_cancel_is_passed_on_and_answered_when_the_place_is_free),
         LED(a_cancel_of_what_does_not_run_is_answered),
-        LED(a_cancel_that_is_not_followed_costs_the_instance),
+        LED(a_callers_timeout_spares_the_instance),
+        LED(the_functions_timeout_ends_a_call_without_a_caller),
+        LED(a_canceled_call_ends_the_instance_only_at_its_timeout),
         LED(a_canceled_http_request_has_until_its_timeout),
         LED(an_adopted_http_request_has_until_its_timeout_too),
         LED(a_cancel_does_not_cost_the_neighbours),
