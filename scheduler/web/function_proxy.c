@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/mem.h"
+#include "common/runner/http_head.h"
 #include "common/share.h"
 #include "scheduler/web/body_holders.h"
 #include "scheduler/web/call_stream.h"
@@ -398,11 +399,15 @@ static void scratch_trim(struct buffer *b)
     }
 }
 
-static void items_note(struct proxied *p)
+/* A model server sends its head at once, and its first token after a wait in its queue. Where the
+ * function's timeout limits that wait, web.idle begins with the body. */
+static void items_note(struct proxied *p, const struct items *items)
 {
     bool tunnel = p->report.status == 101;
+    const bool lasts = p->http != NULL && items->offset == 0 && items->items_count > 0 &&
+                       strcmp(p->http->method, "GET") == 0 && http_head_lasts(items->items[0].data);
     p->active_ms = uv_now(p->front->loop);
-    if (p->http != NULL && p->timer == NULL) {
+    if (p->http != NULL && p->timer == NULL && (tunnel || lasts || p->report.sent_bytes > 0)) {
         timer_start(p, on_idle_due, p->target.idle_ms);
     }
     if (p->http != NULL ? !p->undrained : tunnel) {
@@ -438,7 +443,7 @@ static void on_answer(struct upstream_request *e, const struct message *m)
                (p->http == NULL && function_upload_is_cut(&p->upload))) {
         proxied_free(p);
     } else {
-        items_note(p);
+        items_note(p, &m->items);
     }
 }
 

@@ -69,6 +69,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
                     poured += write(bytes(16384 if word == "pour" else 1))
                     time.sleep(0.05 * (word == "drip"))
                 self.rfile.read(1)
+            elif word == "queued":
+                write(b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n")
+                if self.command == "GET":
+                    self.rfile.read(1)
+                time.sleep(2)
+                write(b"data: token")
             elif word == "hold":
                 self.rfile.read(1)
             elif word == "tunnel":
@@ -305,6 +311,12 @@ class DataPathTest(GatewayCase):
             self.ask("GET", "/silent", host="hasty").read()
         self.deploy("brief", timeout="1s")
         self.refused(self.ask("GET", "/hold", host="brief"), 504, "the function's timeout has passed")
+
+    def test_the_wait_for_a_first_token_is_idle_only_where_no_timeout_applies(self):
+        self.deploy("busy", web="{idle: 1s}")
+        self.assertEqual(self.ask("POST", "/queued", host="busy").read(), b"data: token")
+        with self.assertRaises(BROKEN):
+            self.ask("GET", "/queued", host="busy").read()
 
     def test_a_server_on_another_port_is_told_where_to_listen(self):
         self.cluster.deploy_files("deaf", {}, server="[python3, -m, http.server, '3000']", startup_timeout="200ms")
