@@ -31,10 +31,11 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
                 "trial? trial_why? failed_instance? scale_overrides? url? restart? "
+                "start_notice? snapshot_state? snapshot_why? "
                 "restart_why? canary_revision? canary_share? deployed_with? " CALLS_FAIL_TEXTS,
         BOOLS = "calls_fail?",
         NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer? "
-                  "restarted_ms?",
+                  "restarted_ms? load_us?",
         .manifest_keys = true},
     [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed served",
         TEXTS = "revision state? by? rollback_by?", NUMBERS = "index time_ms rollback_ms?",
