@@ -250,7 +250,7 @@ void repair_tick(struct agent *a)
     if (backoff_take(&r->probes, uv_now(a->loop), PROBE_PAUSE_MS_MAX)) {
         probes_retry(a);
     }
-    agent_core_abilities(a->core, egress_able(a->egress, &why), NULL);
+    agent_core_abilities(a->core, egress_able(a->egress, &why));
     if (r->checking) {
         return;
     }

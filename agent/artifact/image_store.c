@@ -24,7 +24,8 @@ enum { SCRUB_SLICE_BYTES = 16 << 20 };
 
 /* KEPT (a file, not mounted) -> FETCHING -> MOUNTING -> MOUNTED -> UNMOUNTING -> KEPT.
  * A complete file is not fetched. A failure leads back to KEPT. A fetch or unpacking that waits
- * for disk space or for its turn is PAUSED. An evicted image goes from KEPT or MOUNTED to REMOVING. */
+ * for disk space or for its turn is PAUSED. An evicted image goes from KEPT or MOUNTED to
+ * REMOVING. */
 enum image_state {
     IMAGE_KEPT,
     IMAGE_PAUSED,

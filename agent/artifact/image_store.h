@@ -5,7 +5,7 @@
  *     the last one lets go -> unmounted; the file stays until the disk budget evicts it
  *
  * A layer stays mounted while it is idle, so that a start from zero waits for no mounts.
- * A node that cannot mount an image unpacks it instead. The copy counts as the mount, and stays too.
+ * A node that cannot mount an image unpacks it. The copy counts as the mount, and stays too.
  *
  * A file that an earlier agent process left is mounted at once, or taken over as it is mounted,
  * and then scrubbed: read in the background and compared with its digest. If it is damaged, its

@@ -174,7 +174,7 @@ static struct status node_register(struct agent_core *c, uint64_t now_us, const 
                           .gvisor = c->gvisor,
                           .gvisor_why = c->gvisor_why,
                           .probe = c->config.probe,
-                          .no_images = c->config.no_images != NULL ? c->config.no_images : "",
+                          .no_images = "",
                           .encryption = c->encryption.method,
                           .encryption_why = c->encryption.why,
                           .plaintext = c->encryption.plaintext,
@@ -527,10 +527,9 @@ void agent_core_no_cells(struct agent_core *c, const char *why)
     c->no_cells = why;
 }
 
-void agent_core_abilities(struct agent_core *c, bool egress, const char *no_images)
+void agent_core_abilities(struct agent_core *c, bool egress)
 {
     c->config.egress = egress;
-    c->config.no_images = no_images;
 }
 
 void agent_core_gvisor(struct agent_core *c, const char *platform, const char *why)
@@ -563,7 +562,7 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     m.heartbeat.sequence = c->sequence;
     m.heartbeat.no_cells = c->no_cells;
     m.heartbeat.has_egress = c->config.egress;
-    m.heartbeat.has_images = c->config.no_images == NULL;
+    m.heartbeat.has_images = true;
     m.heartbeat.gvisor = c->gvisor;
     m.heartbeat.gvisor_why = c->gvisor_why;
     m.heartbeat.encryption = c->encryption.method;

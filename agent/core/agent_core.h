@@ -116,7 +116,6 @@ struct agent_core_config {
     size_t labels_count;
     uint32_t walls_not_needed; /* wall_set of common/wall.h, said at each registration */
     bool egress;               /* can give instances a network */
-    const char *no_images;     /* why images cannot be mounted here; NULL: they can */
 };
 
 struct agent_core_stats {
@@ -249,7 +248,7 @@ void agent_core_gpus(struct agent_core *c, struct gpu_inventory *gpu);
 void agent_core_volumes(struct agent_core *c, struct volume_inventory *volumes);
 
 /* Updates these two members of the configuration. */
-void agent_core_abilities(struct agent_core *c, bool egress, const char *no_images);
+void agent_core_abilities(struct agent_core *c, bool egress);
 /* Sets no_cells of registrations and heartbeats. The text is borrowed, and may change in place. */
 void agent_core_no_cells(struct agent_core *c, const char *why);
 /* Sets gVisor's state that registrations and heartbeats report (NodeRegister in skep.proto),

@@ -237,9 +237,9 @@ class VolumeCase(ClusterCase):
 class Volumes(VolumeCase):
     def test_functions_share_a_cache_of_a_hard_size(self):
         self.shares_a_cache_of_a_hard_size()
-        self.deploy("c", "{/models: {cache: weights, size: 100Mi}}")
+        self.deploy("c", "{/opt/models: {cache: weights, size: 100Mi}}")
         grows = libc.prctl(PR_CAPBSET_READ, CAP_SYS_RESOURCE, 0, 0, 0) == 1
-        self.assertEqual(self.do("c", "fill('/models/big', 40); r = get('/models/g')"), "from a" if grows else "ENOENT")
+        self.assertEqual(self.do("c", "fill('/opt/models/big', 40); r = get('/opt/models/g')"), "from a" if grows else "ENOENT")
 
     def test_a_cache_grows_where_both_sizes_do_not_fit(self):
         self.deploy("a", "{/c: {cache: weights, size: 120Mi}}", scaling="{min: 1, idle: 1h}")
