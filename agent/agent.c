@@ -3,6 +3,7 @@
 #include "agent/cell/common/walls_probe.h"
 #include "agent/precedence.h"
 #include "common/check.h"
+#include "common/host_programs.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/memory_limit.h"
@@ -185,6 +186,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .interruptible = walls_probe_interruptible(),
         .egress = egress_able(a->egress, &why),
     };
+    host_python_version(config.python, sizeof config.python);
     dispatch_term_heard(a, &config);
     const struct agent_env env = dispatch_core(a);
     return agent_core_new(&a->core, &config, &env);

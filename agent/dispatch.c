@@ -267,6 +267,7 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
     const struct instance_report how = {
         .origin = made->origin,
         .origin_why = made->why,
+        .notice = made->notice,
         .phases = phases,
         .phases_count = made->phases_count,
     };

@@ -31,6 +31,14 @@ const char *host_python(char out[HOST_PYTHON_BYTES])
     return PYTHON;
 }
 
+void host_python_version(char *out, size_t size)
+{
+    char own[HOST_PYTHON_BYTES], path[PATH_MAX];
+    const char *name =
+        realpath(host_python(own), path) != NULL ? strstr(strrchr(path, '/'), "python3.") : NULL;
+    (void)snprintf(out, size, "%s", name != NULL ? name + strlen("python") : "");
+}
+
 bool host_own_prefix(char out[PATH_MAX])
 {
     char program[PATH_MAX] = "";

@@ -6,12 +6,15 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stddef.h>
 
 enum { HOST_PYTHON_BYTES = 32 };
 
 /* Returns /usr/bin/python3, unless that is missing or older than 3.10 and a /usr/bin/python3.N is
  * not: then the newest of those. */
 const char *host_python(char out[HOST_PYTHON_BYTES]);
+/* Writes its MAJOR.MINOR, or an empty text if the name of its file does not have one. */
+void host_python_version(char *out, size_t size);
 
 /* Writes the directory above this program's bin. False and errno. */
 bool host_own_prefix(char out[PATH_MAX]);

@@ -174,6 +174,7 @@ static struct status node_register(struct agent_core *c, uint64_t now_us, const 
                           .gvisor = c->gvisor,
                           .gvisor_why = c->gvisor_why,
                           .probe = c->config.probe,
+                          .python = c->config.python,
                           .no_images = "",
                           .encryption = c->encryption.method,
                           .encryption_why = c->encryption.why,

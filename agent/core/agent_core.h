@@ -116,6 +116,7 @@ struct agent_core_config {
     size_t labels_count;
     uint32_t walls_not_needed; /* wall_set of common/wall.h, said at each registration */
     bool egress;               /* can give instances a network */
+    char python[8];            /* as in node_register */
 };
 
 struct agent_core_stats {

@@ -455,7 +455,10 @@ void agent_core_instance_ready(struct agent_core *c, uint64_t now_us, struct id1
     i->startup_us = startup_us;
     start_keep(i, how);
     i->due_us = NEVER_US;
-    instance_event(c, i, STATUS_OK);
+    struct instance_report report;
+    core_instance_report(i, &report);
+    report.notice = how != NULL ? how->notice : NULL;
+    event_send(c, &report, STATUS_OK);
 }
 
 void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id128 instance,

@@ -344,9 +344,28 @@ static struct status layers_fill(struct spec_parts *p, const struct instance_pla
     if (has_layer(place, LAYER_CONDA) && !env_has(p, "CONDA_PREFIX")) {
         TRY(env_add(p, "CONDA_PREFIX", LAYER_CONDA_FOLDER, msg));
     }
-    return has_layer(place, LAYER_PYTHON)
-               ? env_extend(p, "PYTHONPATH", RUNNER_FILES_FOLDER "/site:" LAYER_PYTHON_FOLDER,
-                            false, msg)
+    return status_ok();
+}
+
+/* After layers_fill. agent/runners/python/skep_site.py reads these variables. */
+static struct status python_env_fill(struct spec_parts *p, const struct function_spec *f,
+                                     const struct instance_place *place, struct errmsg *msg)
+{
+    const bool has_image = f->image != NULL && f->image[0] != '\0';
+    const bool hides = f->packages_isolated && !has_image && !has_layer(place, LAYER_CONDA);
+    const bool has_packages = has_layer(place, LAYER_PYTHON);
+    if (hides || (has_image && strcmp(f->runtime, "python") == 0)) {
+        TRY(env_add(p, "SKEP_NODE_PACKAGES", hides ? "hidden" : "none", msg));
+    }
+    if (hides || has_packages) {
+        TRY(env_extend(p, "PYTHONPATH", RUNNER_FILES_FOLDER "/site", false, msg));
+    }
+    TRY(has_packages ? env_extend(p, "PYTHONPATH", LAYER_PYTHON_FOLDER, false, msg) : status_ok());
+    const struct text *words = f->server_count > 0 ? f->server : f->command;
+    const bool runs_python =
+        f->server_count + f->command_count > 0 && strcmp(words[0].text, "python") == 0;
+    return hides || has_packages || runs_python
+               ? env_extend(p, "PATH", RUNNER_FILES_FOLDER "/bin", false, msg)
                : status_ok();
 }
 
@@ -486,6 +505,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     TRY(volumes_fill(p, place, msg));
     TRY(env_fill(p, s, place, msg));
     TRY(f->builder != BUILDER_NONE ? builder_fill(p, f, msg) : layers_fill(p, place, msg));
+    TRY(python_env_fill(p, f, place, msg));
     if (place->gpu != NULL) {
         inject_root_add(spec, place->gpu->files, place->gpu->files_count);
     }

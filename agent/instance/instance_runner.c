@@ -170,7 +170,8 @@ bool instance_quota_set(struct instance *i)
 }
 
 /* version: of the protocol that the runner speaks. */
-static void ready_take(struct instance *i, uint64_t offered, uint64_t version, uint16_t features)
+static void ready_take(struct instance *i, uint64_t offered, uint64_t version, uint16_t features,
+                       const char *notice)
 {
     uint32_t known;
     uint64_t startup_us;
@@ -185,6 +186,7 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
         .concurrency = i->meta.concurrency,
         .origin = i->origin,
         .why = i->origin_why,
+        .notice = notice,
         .start = i->start.spec != NULL ? &i->start : NULL,
     };
     if (offered > 0 && offered < made.concurrency) {
@@ -204,20 +206,20 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
 }
 
 /* Keeps the text as one line. It is cut only after its secrets have been masked. */
-static void not_ready_take(struct instance *i, const struct runner_frame *f)
+static void line_take(struct instance *i, const struct runner_frame *f, char *line, size_t size)
 {
     char text[RUNNER_ERROR_BYTES_MAX + 1];
     size_t used = 0;
     instance_secrets_hide(i, f->data, text);
-    for (const char *at = text; *at != '\0' && used + 1 < sizeof i->not_ready; at++) {
+    for (const char *at = text; *at != '\0' && used + 1 < size; at++) {
         const unsigned char c = (unsigned char)*at;
         if (c > ' ') {
-            i->not_ready[used++] = c < 0x7F ? *at : '?';
+            line[used++] = c < 0x7F ? *at : '?';
         } else if (used > 0 && (unsigned char)at[1] > ' ') {
-            i->not_ready[used++] = ' ';
+            line[used++] = ' ';
         }
     }
-    i->not_ready[used] = '\0';
+    line[used] = '\0';
 }
 
 /* ---- Restored runners ---- */
@@ -300,7 +302,7 @@ static void restored_take(struct instance *i, const struct runner_frame *f)
     struct reader r = reader_of(f->data); /* What an older runner leaves out reads as 0. */
     i->took_up_us = reader_u64(&r);
     const uint64_t version = r.failed ? 0 : 1;
-    ready_take(i, f->arg, version, reader_u16(&r));
+    ready_take(i, f->arg, version, reader_u16(&r), "");
 }
 
 void instance_parked_tell(struct instance *i, const char *why)
@@ -329,7 +331,7 @@ static void parked_take(struct instance *i, const struct runner_frame *f)
 
 static void on_frame(void *data, const struct runner_frame *frame)
 {
-    const struct instance *i = data;
+    struct instance *i = data;
     if (i->end_told) {
         return; /* If the agent ended the instance, its runner can write until it is killed. */
     }
@@ -342,9 +344,11 @@ static void on_frame(void *data, const struct runner_frame *frame)
     } else if (frame->type == RUNNER_BEGUN) {
         begun_take(data, frame);
     } else if (frame->type == RUNNER_READY) {
-        ready_take(data, frame->arg, frame->id, frame->status);
+        char notice[SNAPSHOT_TEXT_BYTES];
+        line_take(data, frame, notice, sizeof notice);
+        ready_take(data, frame->arg, frame->id, frame->status, notice);
     } else if (frame->type == RUNNER_NOT_READY) {
-        not_ready_take(data, frame);
+        line_take(i, frame, i->not_ready, sizeof i->not_ready);
     } else if (frame->type == RUNNER_RESTORED) {
         restored_take(data, frame);
     } else if (frame->type == RUNNER_PARK) {

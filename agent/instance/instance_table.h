@@ -61,6 +61,7 @@ struct instance_made {
     uint64_t startup_us;
     const char *origin; /* "cold", "restored", "standby": restored before anybody asked */
     const char *why;    /* why the instance was not restored; "" where no snapshot was asked for */
+    const char *notice; /* of the runner, for the deployer */
     struct start_phase phases[INSTANCE_PHASES_MAX];
     size_t phases_count;
     /* The start, where the function asks for a snapshot and could have one; NULL elsewhere. */

@@ -6,6 +6,7 @@
 #include "cli/packages/layer_cache.h"
 #include "cli/packages/lock_file.h"
 #include "cli/packages/lock_names.h"
+#include "cli/packages/python.h"
 #include "common/function/image_ref.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/rules.h"
@@ -202,7 +203,8 @@ static bool layers_share(struct deployment *d)
     struct name space, other;
     qname_namespace(own->name, &space);
     for (const struct deployment_function *f = d->functions; f < d->functions + d->at; f++) {
-        bool same = scripts_equal(&specs[f->place], own);
+        bool same = scripts_equal(&specs[f->place], own) &&
+                    specs[f->place].packages_isolated == own->packages_isolated;
         qname_namespace(f->spec.name, &other);
         for (size_t i = 0; i < f->layers_count; i++) {
             same = same && (!f->layers[i].stored || strcmp(space.text, other.text) == 0);
@@ -263,16 +265,42 @@ static struct status set_get(struct deployment *d, struct sets *all, enum packag
                                                            : status_ok();
 }
 
+/* An older leader does not know the nodes' versions. */
+static struct status python_choose(struct deployment *d, struct project *p, bool *from_conda,
+                                   struct errmsg *msg)
+{
+    struct build b;
+    struct records known = {0};
+    struct words nodes = {0};
+    if (d->spec.packages_python_count == 0 || python_is_given(&d->spec)) {
+        return status_ok();
+    }
+    ecosystem_begin(&b, p, SET_PIP, msg);
+    b.lock_name = lock_name_of(&b, &d->manifest, d->functions[d->at].place, SET_PIP);
+    const bool answered =
+        client_leader_reads(d->client) >= LAYER_STACKS_VERSION &&
+        status_is_ok(cli_records_ask(d->client, "pythons", "", &p->arena, &known, msg));
+    for (size_t i = 0; answered && i < known.rows_count; i++) {
+        words_add(&b, &nodes, record_value(&known.rows[i], "python"));
+    }
+    const struct status s = python_version_choose(&b, &nodes, from_conda);
+    ecosystem_end(&b);
+    return status_prefix(msg, s, "packages.python");
+}
+
 static struct status sets_get(struct deployment *d, struct project *p, struct sets *all,
                               struct errmsg *msg)
 {
+    bool from_conda = false;
+    TRY(python_choose(d, p, &from_conda, msg));
     if (d->spec.image[0] != '\0' && d->spec.image_source_count == 0) {
         image_python_find(d, &(struct build){.project = p}, &(struct deployment_layer){0});
     }
     for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
         size_t count;
         (void)package_set_list(&d->spec, set, &count);
-        if (count == 0 && (set != SET_PIP || p->conda_pip.count == 0)) {
+        if (count == 0 && (set != SET_PIP || p->conda_pip.count == 0) &&
+            (set != SET_CONDA || !from_conda)) {
             continue;
         }
         struct build *b = &all->builds[set];

@@ -26,7 +26,7 @@
  * Without RUNNER_FLAG_ITEMS, the runner joins all items into the RESULT.
  *
  *     READY     runner -> agent   id: RUNNER_VERSION, arg: invocations it can run at once, status:
- *     its features
+ *     its features; data: a warning for the deployer, or nothing
  *     INVOKE    agent -> runner   id: of the attempt, in this channel; status: its number, from 1,
  *     0: not told; arg: time left in ms; data: input. With the invocation's id where the runner's
  *     version is 1 or more

@@ -114,6 +114,7 @@
     A("domains", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_domains))                               \
     A("images", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_images))                                 \
     A("image", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_image))                                   \
+    A("pythons", SOME, SOMEWHERE, NONE, QUERY(ask_pythons))                                        \
     A("nodes", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_nodes))                                      \
     A("node", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_node))                                        \
     A("drain", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_drain))                                      \

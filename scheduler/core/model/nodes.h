@@ -90,6 +90,7 @@ struct node {
     bool interruptible;                      /* as in node_register */
     char egress_why[NODE_CELLS_WHY_BYTES];   /* as in heartbeat */
     char walls_not_needed[WALLS_TEXT_BYTES]; /* "landlock, cgroup_io" */
+    char python[8];                          /* MAJOR.MINOR; empty: not known */
     char gvisor[NODE_GVISOR_BYTES];          /* the platform of runsc; empty: none */
     char gvisor_why[NODE_GVISOR_WHY_BYTES];
     /* An instance has ended, at that time, and the agent has not reported its devices clean since,

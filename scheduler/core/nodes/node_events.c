@@ -298,6 +298,8 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     label_updates_follow(c, n);
     keep_walls(n, &m->node_register);
     keep_cells(n, m->node_register.no_cells);
+    const char *python = m->node_register.python != NULL ? m->node_register.python : "";
+    (void)snprintf(n->python, sizeof n->python, "%.*s", (int)strspn(python, "0123456789."), python);
     keep_gvisor(n, m->node_register.gvisor, m->node_register.gvisor_why);
     keep_encryption(n, m->node_register.encryption, m->node_register.encryption_why,
                     m->node_register.plaintext);

@@ -201,6 +201,7 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put(t, "gateways", VALUE_TEXT, n->peer != 0 ? n->gateways : "");
     put(t, "gvisor", VALUE_TEXT, n->gvisor[0] != '\0' ? n->gvisor : "none");
     put(t, "gvisor_why", VALUE_TEXT, n->gvisor_why);
+    put(t, "python", VALUE_TEXT, n->python);
     put_bool(t, "images", n->no_images[0] == '\0');
     put(t, "images_why", VALUE_TEXT, n->no_images);
     put(t, "encryption_why", VALUE_TEXT, n->encryption.why);
@@ -405,6 +406,41 @@ struct status ask_drain(const struct core *c, const struct query *q, struct tabl
             silent ? "the agent is too old to report its pending results; upgrade it"
             : n->beat.results_kept > 1 ? "the agent holds results that are not acknowledged"
                                        : "the agent has not yet reported that it is empty");
+    }
+    return status_ok();
+}
+
+/* The nodes' versions of Python, the most common first. A deploy installs packages for them. */
+struct status ask_pythons(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg)
+{
+    enum { VERSIONS_MAX = 16 };
+    const char *versions[VERSIONS_MAX];
+    size_t nodes[VERSIONS_MAX] = {0}, count = 0;
+    (void)q;
+    (void)msg;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        size_t i = 0;
+        while (i < count && strcmp(versions[i], n->python) != 0) {
+            i++;
+        }
+        if (n->python[0] != '\0' && i < VERSIONS_MAX) {
+            versions[i] = n->python;
+            nodes[i]++;
+            count += i == count;
+        }
+    }
+    for (size_t row = 0; row < count; row++) {
+        size_t best = 0;
+        for (size_t i = 1; i < count; i++) {
+            if (nodes[i] > nodes[best] ||
+                (nodes[i] == nodes[best] && strcmp(versions[i], versions[best]) > 0)) {
+                best = i;
+            }
+        }
+        row_begin(t);
+        put(t, "python", VALUE_TEXT, versions[best]);
+        nodes[best] = 0;
     }
     return status_ok();
 }

@@ -128,6 +128,7 @@ export function oneNode({ name, needs }) {
           ["Isolation layers", n.walls],
           ["Checks", isolationText(rounds().get(n.name))],
           ["gVisor", n.gvisor],
+          ["Python", n.python],
           ["GPU driver", n.gpu_driver],
           ["GPUs in images", n.gpu_images_why],
         ])),
