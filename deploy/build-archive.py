@@ -51,13 +51,9 @@ class StaticBuild(sbom.Build):
         return "\0".join(words).split("\0") + ["-lcrypto"] * has_openssl + ["-Wl,--enable-new-dtags,-rpath,$ORIGIN/../lib/skep"] * has_mnl
 
 
-def needed(file: Path) -> set[str]:
-    return set(re.findall(r"\(NEEDED\).*\[(.+)\]", sbom.run(["readelf", "--dynamic", str(file)])))
-
-
 def problems(file: Path) -> Iterator[str]:
     allowed = OF_MKFS if file.name == "mkfs.erofs" else set()
-    yield from (f"needs {name}" for name in sorted(needed(file) - allowed) if not OF_HOSTS.fullmatch(name))
+    yield from (f"needs {name}" for name in sorted(sbom.needed_by(file) - allowed) if not OF_HOSTS.fullmatch(name))
     for symbol, library, version in re.findall(r"UND (\w+)@(GLIBC|OPENSSL)_([\d.]+)", sbom.run(["readelf", "--wide", "--dyn-syms", str(file)])):
         if tuple(map(int, version.split("."))) > (GLIBC_MAX if library == "GLIBC" else OPENSSL_MAX):
             yield f"needs {symbol} of {library} {version}"
@@ -68,7 +64,7 @@ def relink(build: StaticBuild, stage: Path) -> sbom.Found:
     found: sbom.Found = {(build.uv(), sbom.INCLUDED): {sbom.UV}}
     for file in list(sbom.binaries(stage)):
         output = build.output_of(file)
-        if file.suffix != ".a" and not all(map(OF_HOSTS.fullmatch, needed(file))):
+        if file.suffix != ".a" and not all(map(OF_HOSTS.fullmatch, sbom.needed_by(file))):
             command = build.link_command(output)
             command[command.index("-o") + 1] = str(file)
             sbom.run([*command, "-Wl,--strip-all"], build.directory)

@@ -195,9 +195,13 @@ class Build:
         return code | {path for path in read if path.suffix == ".c"}, {path for path in read if path.suffix != ".c"}
 
 
+def needed_by(file: Path) -> set[str]:
+    return set(re.findall(r"\(NEEDED\).*\[(.+)\]", run(["readelf", "--dynamic", str(file)])))
+
+
 def parts(build: Build, file: Path, output: str) -> Iterator[tuple[Origin, str]]:
     code, headers = build.inputs(output)
-    needed = set() if file.suffix == ".a" else set(re.findall(r"\(NEEDED\).*\[(.+)\]", run(["readelf", "--dynamic", str(file)])))
+    needed = set() if file.suffix == ".a" else needed_by(file)
     named = {name.decode() for name in re.findall(rb"\0(lib[\w+-]+\.so\.\d+)(?=\0)", file.read_bytes())} if needed else set()
     libraries = {(library_origin(name, SHARED), SHARED) for name in needed}
     libraries |= {(library_origin(name, ON_DEMAND), ON_DEMAND) for name in named - needed}
@@ -282,6 +286,8 @@ def main() -> None:
         root = Path("debian", package)
         if (root / "usr" / UV).exists():
             found[build.uv(), INCLUDED] = {f"/usr/{UV}"}
+            for name in needed_by(root / "usr" / UV):
+                found.setdefault((library_origin(name, SHARED), SHARED), set()).add(f"/usr/{UV}")
         for file in binaries(root):
             for part in parts(build, file, build.output_of(file)):
                 found.setdefault(part, set()).add(f"/{file.relative_to(root)}")

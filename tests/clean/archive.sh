@@ -16,7 +16,8 @@ fi
 folder=$(mktemp -d /var/tmp/skep-archive.XXXXXX)
 trap 'rm -rf "$folder"' EXIT
 archive=$(deploy/build-archive.py --from build/release "$folder/root/release")
-[ "$(stat -c %s "$archive")" -le 15000000 ] || { echo "archive: $archive has more than 15 MB" >&2 && exit 1; }
+uv_bytes=$(tar -x -O -f "$archive" skep/lib/skep/uv | gzip | wc -c)
+[ $(($(stat -c %s "$archive") - uv_bytes)) -le 15000000 ] || { echo "archive: $archive has more than 15 MB besides uv" >&2 && exit 1; }
 
 # shellcheck disable=SC2016 # for the shell inside
 steps='
@@ -25,6 +26,7 @@ steps='
     PATH="/opt/any where/skep/bin:$PATH" skep="/opt/any where/skep"
     grep -q nng "$skep/sbom.cdx.json"
     ls "$skep/licenses" | grep -q nng
+    "$skep/lib/skep/uv" --version
     getconf GNU_LIBC_VERSION
     skep dev --detach --data /srv/dev --pool cpu
     cd /srv

@@ -65,7 +65,7 @@ class BuilderCase(ProjectCase):
         self.addCleanup(self.mirrors.gate.set)
         process = self.enterContext(laptop.start("deploy", folder, "--rebuild", "--build-env", "PIP_TIMEOUT=200"))
         self.addCleanup(process.kill)
-        wait_for(lambda: self.mirrors.requests, "pip asks the mirror", BUILD_SECONDS)
+        wait_for(lambda: self.mirrors.requests, "uv asks the mirror", BUILD_SECONDS)
         return process
 
     def tearDown(self):

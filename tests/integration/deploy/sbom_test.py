@@ -41,7 +41,12 @@ class Sbom(unittest.TestCase):
             self.assertEqual(own["version"], run("dpkg-deb", "--field", self.debs[package], "Version").strip())
             self.assertCountEqual(document["dependencies"][0]["dependsOn"], {each["bom-ref"] for each in document["components"]})
             for each in document["components"]:
-                self.assertTrue(each["scope"] == "optional" or (each["version"] and each["purl"].startswith("pkg:deb/debian/")), each)
+                self.assertTrue(each["scope"] == "optional" or (each["version"] and each["purl"].startswith(("pkg:deb/debian/", "pkg:pypi/uv@"))), each)
+
+    def test_the_cli_brings_uv_with_its_notice_and_its_own_bill(self):
+        version = self.components("skep", "included", "/usr/lib/skep/uv")["uv"]["version"]
+        self.assertEqual(run(self.scratch / "skep/usr/lib/skep/uv", "--version").split()[1], version)
+        self.assertLessEqual({"uv", "uv.cyclonedx.json"}, set(os.listdir(self.scratch / "skep/usr/share/doc/skep/licenses")))
 
     def test_code_that_is_compiled_in_is_named_for_its_programs_only(self):
         scheduler = self.components("skep-scheduler", "compiled-in", "/usr/bin/skep-scheduler")

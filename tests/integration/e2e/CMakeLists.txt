@@ -32,7 +32,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 # Runners with a sanitizer need its library, which is in none of the images that the tests make.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes snapshot_files)
-  list(APPEND themes encryption image vault layers requirements lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel)
+  list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel)
   list(APPEND themes readiness model_servers server_calls calling_apps sandboxes builders remote_builds guides operate)
 endif()
 list(APPEND themes nested streams large_payloads traces opentelemetry statistics)

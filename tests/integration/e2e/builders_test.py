@@ -37,7 +37,7 @@ class Authors(BuilderCase):
         for name in "skep.yaml", "main.py", "requirements.txt":
             (folder / name).write_text((folder / name).read_text(), newline="\r\n")
         first, said = self.remote(folder, laptop=windows)
-        self.assertRegex(said, r"(?s)resolving with pip.*Collecting top.*wrote requirements.lock")
+        self.assertRegex(said, r"(?s)resolving with uv.*\+ top==1.0.*wrote requirements.lock")
         self.assertIn("base==1.0", (folder / "requirements.lock").read_text())
         self.assertEqual(windows.skep("call", "shop/cart", "-d", '"[top.VERSION, output(\'./tool\'), print(\'é \\u2713\')]"').stdout, b'["1.0","tool",null]')
         self.assertRegex(windows.skep("logs", "shop/cart").stdout, " i-\\w+ é ✓\n".encode())

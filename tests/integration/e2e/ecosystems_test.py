@@ -54,10 +54,22 @@ class Ecosystems(ProjectCase):
 
         self.forget_layers()
         self.assertNotIn("micromamba", self.deploy(folder, "--locked")[1])
-        write_wheel(self.wheels, "later", "1.0")
+        write_wheel(self.wheels, "later", "1.0", needs=["six"])
         write_files(folder, {"environment.yml": ENVIRONMENT + "      - later\n"})
         self.deploy(folder)
-        self.assertEqual(self.value("conda", "output('later')"), "1.0", "pip needs the environment on this machine")
+        self.assertEqual(self.value("conda", "output('later')"), "1.0", "uv needs the environment on this machine")
+        self.assertNotIn("six", pathlib.Path(folder, "requirements.lock").read_text(), "conda has installed it")
+
+    @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
+    def test_a_project_gets_the_python_that_it_requires(self):
+        self.cluster.environ["MAMBA_ROOT_PREFIX"] = os.path.join(self.cluster.folder, "mamba")
+        project = '[project]\nrequires-python = "~=3.12.0"\ndependencies = ["top"]\n'
+        folder = self.project("newer", "{python: pyproject.toml}", {"pyproject.toml": project}, "import top")
+        self.assertIn("wrote python-3.12.lock", self.deploy(folder)[1])
+        self.assertEqual(self.value("newer", "[sys.prefix, sys.version_info[:2], output('top'), output('python', '-V')[:11]]"),
+                         ["/opt/packages", [3, 12], "1.0", "Python 3.12"])
+        write_files(folder, {".python-version": "3.12\n"})
+        self.assertNotIn("packages.", self.deploy(folder, "--locked")[1])
 
     @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
     def test_a_handler_and_a_command_share_one_environment(self):
@@ -134,7 +146,7 @@ functions: {one: {command: [python3, -V]}, two: {runtime: python, handler: "main
 
     def test_wheels_for_another_python_are_named_in_the_log(self):
         files = {"pyproject.toml": '[project]\ndependencies = ["base"]\n', ".python-version": "3.99.1\n"}
-        self.assertIn("no bytecode", self.deploy(self.project("other", "{python: pyproject.toml}", files, "import base"))[1])
+        self.assertIn("no bytecode", self.deploy(self.project("other", "{python: pyproject.toml}", files, "import base", "python: python3\n"))[1])
         self.assertEqual(self.value("other", "base.VERSION"), "1.0")
         wait_for(lambda: b"installed for Python 3.99" in self.cluster.skep("logs", "other").stdout, "the runner's line")
 

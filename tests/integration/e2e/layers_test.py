@@ -1,4 +1,4 @@
-"""packages in the manifest, with pip: layers are built, locked, cached, owned by a namespace, and collected."""
+"""packages in the manifest, with uv: layers are built, locked, cached, owned by a namespace, and collected."""
 
 import json
 import os
@@ -37,12 +37,12 @@ class Layers(ProjectCase):
         folder = self.project("f", "{python: requirements.txt}", {"requirements.txt": "top\n"}, "import top, base")
         lock = os.path.join(folder, "requirements.lock")
         plan = self.cluster.skep("deploy", folder, "--plan").stdout
-        self.assertIn(b"packages.python: build a layer with pip, and write requirements.lock", plan)
+        self.assertIn(b"packages.python: build a layer with uv, and write requirements.lock", plan)
         self.fails(FAILED, "deploy", folder, "--locked", says="requirements.lock is missing")
         self.assertFalse(os.path.exists(lock))
 
         first, _ = self.deploy(folder)
-        found = self.value("f", "[top.__file__, output('top'), sys.base_was_here, [c for c in compiled if c.startswith('/opt')]]")
+        found = self.value("f", "[os.path.realpath(top.__file__), output('top'), sys.base_was_here, [c for c in compiled if c.startswith('/opt')]]")
         self.assertEqual(found, ["/opt/packages/top/__init__.py", "1.0", True, []])
         with open(lock, encoding="utf-8") as f:
             self.assertRegex(f.read(), r"(?m)^base==1.0 --hash=sha256:\w{64}$")
@@ -55,7 +55,7 @@ class Layers(ProjectCase):
 
         before = os.stat(lock).st_mtime_ns, self.cluster.rows("image", "list")
         write_files(folder, {"requirements.txt": "top>=3\n"})
-        self.fails(FAILED, "deploy", folder, says="(?s)No matching distribution found for top>=3.*packages.python: pip failed")
+        self.fails(FAILED, "deploy", folder, says="(?s)you require top>=3.*packages.python: uv failed.*Python 3.*python-version")
         self.assertEqual((os.stat(lock).st_mtime_ns, self.cluster.rows("image", "list")), before)
 
         write_files(folder, {"requirements.txt": "top>=2\nbase\n"})

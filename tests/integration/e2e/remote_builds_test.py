@@ -41,7 +41,7 @@ class Packages(BuilderCase):
         home = f"--build-env=HOME={self.cluster.folder}"
         self.assertEqual(self.deploy(folder, "--rebuild", "--locked", registry, home)[0], revision)
         (folder / "environment.yml").write_text(environment.replace("top", "base, top"))
-        self.assertIn("packages.python: resolving", self.remote(folder)[1], "pip gets the environment although the namespace has its layer")
+        self.assertIn("packages.python: resolving", self.remote(folder)[1], "uv gets the environment although the namespace has its layer")
 
     def test_an_image_of_a_registry(self):
         folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
@@ -60,7 +60,7 @@ class Packages(BuilderCase):
 
     def test_failures_name_their_cause_and_change_nothing(self):
         folder = self.project("bad", "{python: [absent]}")
-        self.refused(FAILED, folder, says=r"(?s)No matching distribution found for absent.*packages.python: on node n1: pip failed.*builder.egress")
+        self.refused(FAILED, folder, says=r"(?s)absent was not found.*packages.python: on node n1: uv failed.*builder.egress")
         self.refused(FAILED, folder, "--locked", says="requirements.lock is missing")
         self.refused(USAGE, self.project("bad", "{debian: [jq]}"), says="cannot install Debian packages.*packages.conda")
         self.refused(USAGE, self.project("bad", "{}", more="timeuot: 1s\n"), says=r"skep.yaml:6: timeuot: unknown key; did you mean timeout\?")
@@ -188,6 +188,6 @@ class Operators(BuilderCase):
             self.cluster.restart(daemon)
         self.mirrors.gate.set()
         out, said = process.communicate(timeout=BUILD_SECONDS)
-        self.assertEqual((process.returncode, said.count(b"resolving with pip")), (0, 1), said)
+        self.assertEqual((process.returncode, said.count(b"resolving with uv")), (0, 1), said)
         self.assertIn(b"tough is deployed", out)
         self.assertEqual(self.value("tough", "top.VERSION"), "1.0")

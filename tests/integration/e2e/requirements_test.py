@@ -1,4 +1,4 @@
-"""Requirements that pip alone installs: pins, paths, credentials, the target Python, and layers that the namespace has."""
+"""Requirements that Skep resolves itself: pins, paths, credentials, the target Python, and layers that the namespace has."""
 
 import json
 import os
@@ -23,12 +23,12 @@ class Requirements(ProjectCase):
             write_wheel(self.wheels, name, "2.0")
         write_wheel(self.wheels, "pushes", "1.0", needs=["moves>=2"])
         write_files(folder, {"requirements.txt": "stays\nmoves\npushes\n"})
-        self.assertIn("resolving again without moves==1.0", self.deploy(folder)[1])
+        self.assertIn("+ moves==2.0", self.deploy(folder)[1])
         self.assertEqual(self.value("pins", "[stays.VERSION, moves.VERSION]"), ["1.0", "2.0"])
 
         revision = self.deploy(folder)[0]
         for description in encodings(folder, "requirements.txt", "requirements.lock"):
-            self.assertNotIn("with pip", self.deploy(folder, "--locked")[1], description)
+            self.assertNotIn("with uv", self.deploy(folder, "--locked")[1], description)
         self.assertEqual(self.deploy(folder)[0], revision)
 
         write_files(folder, {"requirements.txt": "stays>=2\n", "requirements.lock": "stays==1.0\n"})
@@ -83,7 +83,7 @@ class Requirements(ProjectCase):
     def test_the_target_python_decides(self):
         write_wheel(self.wheels, "marked", "1.0", needs=['base; python_version >= "3.99"', 'missing; python_version < "3.99"'])
         project = '[project]\nname = "app"\nrequires-python = ">=3.99"\ndependencies = ["marked"]\n'
-        folder = self.project("target", "{python: pyproject.toml}", {"pyproject.toml": project, ".python-version": ">= 3.9\n"})
+        folder = self.project("target", "{python: pyproject.toml}", {"pyproject.toml": project, ".python-version": ">= 3.9\n"}, more="python: python3\n")
         self.fails(USAGE, "deploy", folder, says=r"requires-python is >=3.99, but the packages would be installed for Python 3.1\d")
         write_files(folder, {".python-version": "3.99\n"})
         self.deploy(folder, "--at-once")
@@ -94,7 +94,7 @@ class Requirements(ProjectCase):
         environ = {**self.cluster.environ, "PATH": "/usr/bin:/bin"}
         folder = self.project("tools", "{python: pyproject.toml}")
         for text, says in ((project + '[tool.uv.sources]\nBase = {path = "lib"}\n', "Base has a source in tool.uv.*run `uv lock`"),
-                           (project + '[[tool.uv.index]]\nurl = "https://index.example"\n', "pip does not read tool.uv.index"),
+                           (project + '[[tool.uv.index]]\nurl = "https://index.example"\n', "tool.uv.index applies only with a lock file"),
                            ('[tool.poetry.dependencies]\nbase = "*"\n', "run `poetry lock`"), ("[project", "is not valid TOML: Expected")):
             write_files(folder, {"pyproject.toml": text})
             self.fails(USAGE, "deploy", folder, says=says, env=environ)
@@ -122,9 +122,9 @@ class Requirements(ProjectCase):
             self.cluster.skep("context", "use", "dev")
         folder = self.project("shop/f", "{python: [base]}", imports="import base")
         for user, builds in (("finn", True), ("dana", True), ("dana", False), ("finn", False)):
-            self.assertEqual("with pip" in self.deploy(folder, "--context", user)[1], builds, user)
+            self.assertEqual("with uv" in self.deploy(folder, "--context", user)[1], builds, user)
             self.forget_layers()
         self.assertEqual(self.value("shop/f", "base.VERSION"), "1.0")
         plan = json.loads(self.cluster.skep("deploy", folder, "--plan", "-o", "json", check=False).stdout)
         self.assertEqual(plan["layers"][0]["action"], "reuse")
-        self.assertIn("with pip", self.deploy(self.project("elsewhere", "{python: [base]}"))[1])
+        self.assertIn("with uv", self.deploy(self.project("elsewhere", "{python: [base]}"))[1])

@@ -1,0 +1,69 @@
+"""The layer of Python packages as a virtual environment, pip's settings, and the project's Python."""
+
+import os
+import pathlib
+import sys
+
+from cluster import FAILED, USAGE
+from projects import ProjectCase, write_files, write_wheel
+
+RUNNING = "%d.%d" % sys.version_info[:2]
+HELPER = "output(sys.executable, *subprocess._args_from_interpreter_flags(), '-c', 'import base; print(base.VERSION)')"
+
+
+class Environments(ProjectCase):
+    def test_the_layer_is_a_virtual_environment_after_the_standard_library(self) -> None:
+        write_wheel(self.wheels, "backport", "1.0", files={"colorsys.py": "raise SystemExit(1)", "PIL.py": "OWN = 1", "backport-1.0.data/data/share/x": "data"})
+        order = "import colorsys, PIL; print(PIL.OWN)"
+        self.deploy(self.project("venv", "{python: [backport, base]}", imports=order))
+        self.assertEqual(self.value("venv", f"[open(sys.prefix + '/share/x').read(), {HELPER}]"), ["data", "1.0"])
+        self.assertEqual(self.value("venv", f"[output(name, '-c', '{order}') for name in ('python', '/usr/bin/python3')]"), ["1", "1"])
+
+        self.deploy(self.project("given", "{python: [backport, base]}", imports=order, more="python: /usr/bin/python3\n"))
+        self.assertEqual(self.value("given", f"[sys.prefix, {HELPER}, output('python', '-c', '{order}')]"), ["/usr", "1.0", "1"])
+
+    def test_a_deploy_names_the_nodes_modules_and_a_key_hides_them(self) -> None:
+        said = self.cluster.skep("deploy", self.project("borrows", "{python: [base]}", imports="import base, PIL")).stderr
+        self.assertIn(b"borrows: imports PIL from the node's Python packages", said)
+        search = '__import__("importlib.util").util.find_spec("PIL")'
+        for name, packages in ("layered", "{python: [base], isolated: true}"), ("bare", "{isolated: true}"):
+            self.deploy(self.project(name, packages))
+            self.assertEqual(self.value(name, f"[{search}, output('python', '-c', 'print({search})')]"), [None, "None"])
+
+    def test_a_command_named_python_needs_no_packages(self) -> None:
+        self.deploy(self.project("plain", "", {"skep.yaml": "name: plain\ncommand: [python, -c, 'print(7)']\n"}))
+        self.assertEqual(self.cluster.call("plain"), b"7\n")
+
+    def test_pips_settings_choose_the_index(self) -> None:
+        top = pathlib.Path(self.cluster.folder, "indexes")
+        for version in "123":
+            write_wheel(top / version / "private", "private", version)
+        url = self.serve(top)
+        write_files(top, {"pip.conf": f"[global]\nindex-url = {url}/3\n[install]\nindex_url = {url}/1\nfind-links =\n  {top}/missing\n", "bad.conf": "x"})
+        environ = {name: value for name, value in self.cluster.environ.items() if not name.startswith(("PIP_", "UV_"))}
+        environ.update(PIP_CONFIG_FILE=f"{top}/pip.conf", no_proxy="*")
+        for variables, options, version in (({}, "", 1), ({"PIP_INDEX_URL": f"{url}/2"}, "", 2), ({"PIP_EXTRA_INDEX_URL": f"{url}/3"}, f"-i {url}/2", 2),
+                                            ({}, f"-i {url}/3 --extra-index-url={url}/2", 3)):
+            folder = self.project("index", "{python: requirements.txt}", {"requirements.txt": f"{options}\nprivate\n"})
+            self.cluster.skep("deploy", folder, "--no-trial", env=environ | variables)
+            self.assertIn(f"private=={version} ", pathlib.Path(folder, "requirements.lock").read_text())
+        self.fails(FAILED, "deploy", folder, "--rebuild", env=environ | {"PIP_CONFIG_FILE": f"{top}/bad.conf"}, says="bad.conf: is not a valid configuration")
+
+    def test_the_hashes_of_the_requirements_are_checked(self) -> None:
+        for name, says in ("base", "Hash mismatch for `base"), ("top", "have none for base==1.0"):
+            wanted = f"{name}==1.0 --hash=sha256:{'0' * 64}\n"
+            self.fails(FAILED, "deploy", self.project("hashed", "{python: requirements.txt}", {"requirements.txt": wanted}), says=says)
+
+    def test_without_micromamba_code_for_another_python_does_not_replace_a_revision(self) -> None:
+        self.assertEqual(self.cluster.rows("node", "show", "n1")[0]["python"], RUNNING)
+        environ = {**self.cluster.environ, "PATH": "/usr/bin:/bin"}
+        write_wheel(self.wheels, "native", "1.0", files={"fast.cpython-399-x86_64-linux-gnu.so": ""})
+        folder = self.project("other", "{python: pyproject.toml}", {"pyproject.toml": '[project]\nrequires-python = ">=3.99"\ndependencies = ["base"]\n'})
+        advice = f"needs Python 3.99, but the nodes have {RUNNING}. .*micromamba"
+        self.fails(USAGE, "deploy", folder, env=environ, says=advice)
+        self.assertFalse(os.path.exists(f"{folder}/pyproject.lock"))
+        write_files(folder, {".python-version": "3.99\n"})
+        self.assertRegex(self.cluster.skep("deploy", folder, env=environ).stderr.decode(), f"(?s)warning: .*{advice}.*installed for Python 3.99")
+        write_files(folder, {"pyproject.toml": '[project]\ndependencies = ["native"]\n'})
+        self.fails(FAILED, "deploy", folder, env=environ, says="fast: the packages were installed for Python 3.99")
+        self.assertEqual(self.value("other", "output('base')"), "1.0")
