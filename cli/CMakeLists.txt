@@ -120,6 +120,7 @@ skep_library(skep_cli
     deploy/deployment.c
     deploy/deployment_set.c
     deploy/image_upload.c
+    deploy/layer_upload.c
     deploy/remote_deploy.c
     deploy/reservation.c
     deploy/printed.c
@@ -196,15 +197,19 @@ skep_library(skep_cli
     packages/conda.c
     packages/debian.c
     packages/ecosystems.c
+    packages/file_tree.c
     packages/installer.c
     packages/installer_main.c
+    packages/large_packages.c
     packages/layer_cache.c
+    packages/layer_stack.c
     packages/lock_file.c
     packages/lock_names.c
     packages/node_project.c
     packages/node_tree.c
     packages/npm.c
     packages/packages.c
+    packages/parts.c
     packages/python.c
     packages/python_tools.c
     packages/python_version.c

@@ -1,6 +1,7 @@
 /* skep image import: converts the source to one erofs file, and uploads it. */
 #include "cli/common/cli.h"
 #include "cli/deploy/image_upload.h"
+#include "cli/image/progress.h"
 
 #include "cli/packages/registry.h"
 #include "common/function/layer_kind.h"
@@ -25,12 +26,12 @@ static void report(const struct image_upload *im)
                           json_pack("{sssssIsIsI}", "name", name, "digest", digest, "bytes",
                                     (json_int_t)im->image->bytes, "entries",
                                     (json_int_t)im->image->entries, "uploaded_chunks",
-                                    (json_int_t)im->sent),
+                                    (json_int_t)im->counts.sent),
                           0);
     } else {
         (void)printf("%s@sha256:%s: %" PRIu64 " entries, %" PRIu64 " bytes, %" PRIu32
                      " chunks uploaded\n",
-                     name, digest, im->image->entries, im->image->bytes, im->sent);
+                     name, digest, im->image->entries, im->image->bytes, im->counts.sent);
     }
 }
 
@@ -49,7 +50,10 @@ static int send_image(struct image_upload *im)
                                     LAYERS_VERSION),
                         msg.text);
     }
-    if (image_upload_run(im, &code)) {
+    progress_begin("image", "uploading", im->image->bytes);
+    const bool sent = image_upload_run(im, &code);
+    progress_end();
+    if (sent) {
         report(im);
     } else if (code == CLI_DENIED && im->space[0] == '\0') {
         (void)fprintf(stderr,

@@ -7,5 +7,6 @@
 
 extern const char program_pyproject[], program_pip_settings[], program_run_uv[],
     program_site_tree[], program_volume_tool[];
+extern const char program_compile_trees[];
 
 #endif

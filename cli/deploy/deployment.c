@@ -4,10 +4,11 @@
 #include "cli/common/text_file.h"
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/deployment_set.h"
-#include "cli/deploy/image_upload.h"
+#include "cli/deploy/layer_upload.h"
 #include "cli/deploy/reservation.h"
 #include "common/clock.h"
 #include "common/formats/yamldoc.h"
+#include "common/function/image_ref.h"
 #include "common/function/zone.h"
 #include "common/manifest/keys.h"
 #include "common/manifest/load.h"
@@ -544,94 +545,6 @@ static struct status chunk_read(void *data, const struct digest *digest, struct 
                        "the scheduler asked for a chunk that the package does not have");
 }
 
-/* A layer that no revision uses is put again, which keeps it from being collected. So is a layer
- * that was just built, since the namespace then lacks its key, or the word of a builder. */
-static bool layer_is_there(const struct deployment *d, const struct deployment_layer *layer)
-{
-    struct arena a = {0};
-    const struct record *row = deployment_image_find(d, layer->pin, &a);
-    const bool has_news =
-        layer->built && (!digest_is_zero(&layer->key) || builder_own() != BUILDER_NONE);
-    const bool there =
-        row != NULL && (layer->stored || (record_value(row, "used_by")[0] != '\0' && !has_news));
-    arena_close(&a);
-    return there;
-}
-
-struct status deployment_layer_config(const struct deployment_layer *layer, struct arena *a,
-                                      struct oci_config *out, struct errmsg *msg)
-{
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    struct buffer text = {0};
-    (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_CONFIG, layer->folder);
-    struct status s = input_read(path, OCI_JSON_BYTES_MAX, &text, msg);
-    if (status_is_ok(s) && text.size > 0) {
-        s = oci_config_decode(bytes_of(text.data, text.size), a, out, msg);
-    }
-    buffer_close(&text);
-    return status_prefix(msg, s, "%s", path);
-}
-
-static bool layer_upload(const struct deployment *d, const struct deployment_layer *layer,
-                         int *code)
-{
-    struct errmsg msg = {.text = ""};
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    struct image_built image = {.fd = -1};
-    struct name space;
-    qname_namespace(d->spec.name, &space);
-    if (layer->stored) {
-        *code = cli_fail(status_fail(&msg, STATUS_CONFLICT,
-                                     "the layer %s was removed during the deploy; deploy again",
-                                     layer->name),
-                         msg.text);
-        return false;
-    }
-    (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_IMAGE, layer->folder);
-    struct status s = image_built_open(path, &image, &msg);
-    if (status_is_ok(s)) { /* Without the file, the layer is listed as having no inventory. */
-        (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_INVENTORY, layer->folder);
-        (void)status_is_ok(input_read(path, PACKAGE_INVENTORY_BYTES_MAX, &image.inventory, NULL));
-        s = deployment_layer_config(layer, &image.arena, &image.config, &msg);
-    }
-    if (status_is_ok(s) && digest_compare(&image.digest, &layer->digest) != 0) {
-        (void)unlink(path);
-        s = status_fail(&msg, STATUS_CORRUPT, "%s was damaged and is removed; deploy again", path);
-    }
-    struct image_upload to = {.cli = d->cli,
-                              .client = d->client,
-                              .image = &image,
-                              .space = space.text,
-                              .name = layer->name,
-                              .key = layer->key,
-                              .function = d->spec.name};
-    const bool sent = status_is_ok(s) && image_upload_run(&to, code);
-    if (!status_is_ok(s)) {
-        *code = cli_fail(s, msg.text);
-    } else if (sent && to.sent > 0) {
-        (void)fprintf(stderr, "packages.%s: uploaded %u of %u chunks\n", layer->kind, to.sent,
-                      to.chunks);
-    }
-    image_built_close(&image);
-    return sent;
-}
-
-/* Whether this command has put the layer into the function's namespace, for any function. */
-static bool layer_was_put(const struct deployment *d, const struct deployment_layer *layer)
-{
-    struct name own, other;
-    bool put = false;
-    qname_namespace(d->spec.name, &own);
-    for (const struct deployment_function *f = d->functions; f < d->functions + d->functions_count;
-         f++) {
-        qname_namespace(f->spec.name, &other);
-        for (size_t i = 0; i < f->layers_count && strcmp(own.text, other.text) == 0; i++) {
-            put = put || (f->layers[i].put && strcmp(f->layers[i].pin, layer->pin) == 0);
-        }
-    }
-    return put;
-}
-
 struct sending {
     struct deployment *deployment;
     struct reservation reservation;
@@ -684,11 +597,7 @@ static bool upload(void *data, int *code)
         ok = false;
     }
     /* After the question about the code, which may refuse the function's data class. */
-    for (size_t i = 0; i < d->layers_count && ok; i++) {
-        struct deployment_layer *layer = &d->layers[i];
-        ok = layer->put = (!sending->again && layer_was_put(d, layer)) ||
-                          layer_is_there(d, layer) || layer_upload(d, layer, code);
-    }
+    ok = ok && layer_upload_all(d, sending->again, code);
     /* The code comes last. Reading a large layer can take so long that the leader ends the silent
      * upload, and collects the chunks that nothing refers to yet. */
     ok = ok && (d->layers_count == 0 ||

@@ -11,22 +11,19 @@
 #define CLI_DEPLOY_DEPLOYMENT_H
 
 #include "cli/common/cli.h"
-#include "cli/image/oci.h"
 #include "cli/shell/builder_hold.h"
+#include "common/function/layer_kind.h"
 #include "common/function/package.h"
 #include "common/manifest/load.h"
 #include "common/store/chunks.h"
 
-#define DEPLOYMENT_LAYER_IMAGE "image"
-#define DEPLOYMENT_LAYER_INVENTORY "inventory"
-#define DEPLOYMENT_LAYER_CONFIG "config"
-enum { DEPLOYMENT_LAYERS_MAX = 4, DEPLOYMENT_VARIABLES_MAX = 64 };
+enum { DEPLOYMENT_LAYERS_MAX = 1 + LAYER_KINDS, DEPLOYMENT_VARIABLES_MAX = 64 };
 
 /* A layer, or a root image, that was built from the manifest's packages. */
 struct deployment_layer {
     const char *kind, *tool, *lock_name;
     bool locked; /* the lock file was up to date */
-    /* holds the file DEPLOYMENT_LAYER_IMAGE; NULL: stored or only planned */
+    /* as in cli/image/image_saved.h; NULL: stored or only planned */
     const char *folder;
     bool stored, built;       /* it was found in the namespace; this command has built it */
     struct digest key;        /* of what it is built from; zero: other machines must not reuse it */
@@ -34,7 +31,16 @@ struct deployment_layer {
     struct digest digest;     /* zero if only planned */
     const char *name, *pin;   /* of its image: NAME, and NAME@sha256:DIGEST */
     bool put;                 /* this command has put it into the function's namespace */
+    uint64_t bytes;
+    const char *part;               /* its name, if it is among another layer's parts */
+    struct deployment_layer *parts; /* cli/packages/layer_stack.h */
+    size_t parts_count;
 };
+
+static inline bool deployment_layer_is_stacked(const struct deployment_layer *layer)
+{
+    return layer->part != NULL || layer->parts_count > 0;
+}
 
 /* What a deployment keeps of each function while another function is selected. */
 struct deployment_function {
@@ -114,10 +120,6 @@ void deployment_trial_request(const struct deployment *d);
 bool deployment_is_denied(const struct deployment *d, struct errmsg *why);
 void deployment_close(struct deployment *d);
 
-/* Reads the image configuration of a cached layer. *out stays unchanged if the layer has none. */
-NODISCARD struct status deployment_layer_config(const struct deployment_layer *layer,
-                                                struct arena *a, struct oci_config *out,
-                                                struct errmsg *msg);
 bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
 /* The row, in the arena, of the image that the function gets by that name; NULL: there is none.
  * Resets the arena first. */

@@ -2,13 +2,14 @@
 
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/reservation.h"
+#include "cli/image/progress.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
+#include "common/store/digest.h"
 #include "proto/upload_refusal.h"
 
 #include <inttypes.h>
 #include <string.h>
-#include <unistd.h>
 #include <uv.h>
 
 enum {
@@ -27,6 +28,7 @@ struct transfer {
     struct reservation reservation;
     const struct image_map *stored; /* the form that the cluster gets */
     struct digest fixed_lists[IMAGE_LISTS_MAX], content_lists[IMAGE_CONTENT_LISTS_MAX];
+    uint64_t shown;  /* the bytes of the image that the progress includes */
     uint32_t next;   /* where the search for a missing chunk goes on */
     bool incomplete; /* the last answer to the record said that the leader lacks chunks */
 };
@@ -45,6 +47,14 @@ static bool put(struct transfer *im, const struct digest *digest, struct bytes d
     return ok;
 }
 
+static void progress_to(struct transfer *im, uint64_t offset)
+{
+    if (offset > im->shown) {
+        progress_add(offset - im->shown);
+        im->shown = offset;
+    }
+}
+
 static struct status chunk_read(void *data, const struct digest *digest, struct buffer *out,
                                 struct errmsg *msg)
 {
@@ -52,7 +62,10 @@ static struct status chunk_read(void *data, const struct digest *digest, struct 
     /* The scheduler lists missing chunks in the order of the question. */
     for (; im->next < im->stored->count; im->next++) {
         if (digest_compare(&im->stored->chunks[im->next].digest, digest) == 0) {
-            return image_built_chunk(im->image, &im->stored->chunks[im->next++], out, msg);
+            const struct image_chunk *c = &im->stored->chunks[im->next++];
+            im->to->counts.sent_bytes += c->size;
+            progress_to(im, c->offset);
+            return image_built_chunk(im->image, c, out, msg);
         }
     }
     return status_fail(msg, STATUS_INTERNAL,
@@ -64,11 +77,7 @@ static void chunk_stored(void *data, size_t count, size_t all)
     struct transfer *im = data;
     (void)count;
     (void)all;
-    im->to->sent++;
-    if (isatty(STDERR_FILENO) != 0) {
-        (void)fprintf(stderr, "\rupload %" PRIu32 " of at most %" PRIu32 " chunks", im->to->sent,
-                      im->stored->count);
-    }
+    im->to->counts.sent++;
 }
 
 /* Asks which of the QUERY_CHUNKS chunks from first on the leader lacks. Each is listed once. */
@@ -90,6 +99,21 @@ static bool query_some(struct transfer *im, uint32_t first, struct arena *a, str
     return reservation_query(&im->reservation, query, a, missing, code);
 }
 
+/* The leader verifies each chunk, so the client does that only after a failure. */
+static bool sent_are_damaged(const struct transfer *im, uint32_t first)
+{
+    struct buffer data = {0};
+    bool damaged = false;
+    for (uint32_t i = first; i < im->next && !damaged; i++) {
+        struct digest actual;
+        damaged = status_is_ok(image_built_chunk(im->image, &im->stored->chunks[i], &data, NULL)) &&
+                  status_is_ok(digest_of(&(struct bytes){data.data, data.size}, 1, &actual)) &&
+                  digest_compare(&actual, &im->stored->chunks[i].digest) != 0;
+    }
+    buffer_close(&data);
+    return damaged;
+}
+
 /* Sends what the leader lacks of those chunks. */
 static bool put_some(struct transfer *im, uint32_t first, int *code)
 {
@@ -102,6 +126,7 @@ static bool put_some(struct transfer *im, uint32_t first, int *code)
     im->next = first;
     const bool ok = query_some(im, first, &a, &missing.digests, code) &&
                     chunk_upload_run(im->to->client, &missing, code);
+    im->to->damaged = !ok && sent_are_damaged(im, first);
     arena_close(&a);
     return ok;
 }
@@ -170,6 +195,7 @@ static bool lists_put(struct transfer *im, const struct image_map *m, const stru
 
 static bool upload(struct transfer *im, int *code)
 {
+    progress_activity("uploading");
     bool ok = reserve(im, code);
     uint64_t renewed_ns = uv_hrtime();
     for (uint32_t at = 0; at < im->stored->count && ok; at += QUERY_CHUNKS) {
@@ -179,11 +205,11 @@ static bool upload(struct transfer *im, int *code)
             }
             renewed_ns = uv_hrtime();
         }
-        ok = ok && put_some(im, at, code);
+        ok = ok && (im->to->renew == NULL || im->to->renew(im->to->data, code)) &&
+             put_some(im, at, code);
     }
-    if (im->to->sent > 0 && isatty(STDERR_FILENO) != 0) {
-        (void)fputs("\nthe schedulers verify and replicate the image\n", stderr);
-    }
+    progress_to(im, im->image->bytes);
+    progress_activity("the schedulers verify and replicate");
     return ok && lists_put(im, &im->image->fixed, im->fixed_lists, code) &&
            (!im->stored->by_content || lists_put(im, im->stored, im->content_lists, code));
 }
@@ -221,7 +247,7 @@ static struct status form_choose(struct transfer *im, const struct message *m, s
         spec->content_lists = lists_digest(im->stored, im->content_lists);
         spec->content_chunks = im->stored->count;
         const struct status s = record_try(im, m, msg);
-        if (s.code != STATUS_UNSUPPORTED) {
+        if (s.code != STATUS_UNSUPPORTED || im->image->content_only) {
             return s;
         }
     }
@@ -281,7 +307,7 @@ bool image_upload_run(struct image_upload *to, int *code)
                       .inventory = bytes_of(to->image->inventory.data, to->image->inventory.size)}};
     struct errmsg msg = {.text = ""};
     struct status s = form_choose(&im, &m, &msg);
-    to->chunks = im.stored->count;
+    to->counts.chunks += im.stored->count;
     for (unsigned tries = 0; im.incomplete && tries < TRIES_MAX; tries++) {
         if (!upload(&im, code)) {
             transfer_end(&im);

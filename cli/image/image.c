@@ -3,8 +3,11 @@
 #include "cli/image/beneath.h"
 #include "cli/image/bytecode.h"
 #include "cli/image/image_cutting.h"
+#include "cli/image/image_saved.h"
 #include "cli/image/layout.h"
+#include "cli/image/progress.h"
 #include "cli/image/unpack.h"
+#include "cli/image/work_folder.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -37,9 +40,10 @@ struct build {
     struct image_built out;
     const char *source;
     enum image_use use;
-    char folder[PATH_BYTES]; /* temporary */
+    bool plain_modes;
     char root[PATH_BYTES + 8], layout[PATH_BYTES + 8 + NAME_MAX], file[PATH_BYTES + 8];
-    int layout_fd; /* the layout's folder */
+    char outer[PATH_BYTES + 8]; /* an unpacked archive: `layout`, or the folder above it */
+    int layout_fd;              /* the layout's folder */
     struct image_unpack unpack;
 };
 
@@ -141,6 +145,7 @@ static struct status unpacked_take(struct build *b, struct errmsg *msg)
         return layout_take(b, form, second, msg);
     }
     if (is_root(b)) {
+        b->unpack.links = true;
         return image_unpack_folder(&b->unpack, b->layout, msg);
     }
     return status_fail(msg, STATUS_INVALID,
@@ -193,9 +198,11 @@ static struct status source_take(struct build *b, struct errmsg *msg)
     }
     b->layout_fd = fd_steal(&fd);
     enum layout_form second, form = layout_form(b->layout_fd, &second);
-    if (form != LAYOUT_NONE) {
+    if (form != LAYOUT_NONE && b->use != IMAGE_OF_LAYER) {
         return layout_take(b, form, second, msg);
     }
+    b->unpack.links = b->use == IMAGE_OF_LAYER;
+    b->unpack.plain_modes = b->plain_modes;
     return image_unpack_folder(&b->unpack, b->source, msg);
 }
 
@@ -212,7 +219,8 @@ static struct status process_run(const char *const *args, struct errmsg *msg)
         return status_fail(msg, s.code == STATUS_NOT_FOUND ? STATUS_UNSUPPORTED : s.code,
                            "%s: %s; Debian has it in erofs-utils", args[0], strerror(errno));
     }
-    const int outcome = child_wait(pid);
+    work_folder_tool_add(pid);
+    const int outcome = work_folder_tool_wait(pid);
     if (outcome < 0) {
         return status_fail(msg, STATUS_IO, "%s: %s", args[0], strerror(errno));
     }
@@ -280,50 +288,37 @@ static struct status build_run(struct build *b, struct errmsg *msg)
     b->out.entries = b->unpack.entries;
     b->out.skipped = b->unpack.skipped;
     TRY(s);
+    (void)beneath_remove(AT_FDCWD, b->outer);
     TRY(b->use == IMAGE_OF_REGISTRY ? config_mark(b, root, msg) : status_ok());
     TRY(bytecode_redate(root, FILES_DATE_S, msg));
     TRY(package_search_image(root, &b->out.inventory));
     return pack(b, msg);
 }
 
-static struct status folder_make(struct build *b, struct errmsg *msg)
-{
-    const char *tmp = getenv("TMPDIR");
-    int used = snprintf(b->folder, sizeof b->folder - 8, "%s/skep-image.XXXXXX",
-                        tmp == NULL || tmp[0] == '\0' ? "/tmp" : tmp);
-    if (used < 0 || (size_t)used >= sizeof b->folder - 8) {
-        return status_fail(msg, STATUS_LIMIT, "TMPDIR is too long");
-    }
-    if (mkdtemp(b->folder) == NULL) {
-        return status_fail(msg, status_from_errno(errno), "%s: %s", b->folder, strerror(errno));
-    }
-    (void)snprintf(b->root, sizeof b->root, "%s/root", b->folder);
-    (void)snprintf(b->layout, sizeof b->layout, "%s/layout", b->folder);
-    (void)snprintf(b->file, sizeof b->file, "%s/erofs", b->folder);
-    return status_ok();
-}
-
-struct status image_build(const char *source, enum image_use use, struct image_built *out,
-                          struct errmsg *msg)
+struct status image_build_in(const struct image_recipe *recipe, struct image_built *out,
+                             struct errmsg *msg)
 {
     TRY(archive_load(msg));
     struct build *b = mem_zalloc(1, sizeof *b);
     if (b == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    *b = (struct build){.source = source, .use = use, .layout_fd = -1};
+    *b = (struct build){.source = recipe->source,
+                        .use = recipe->use,
+                        .plain_modes = recipe->plain_modes,
+                        .layout_fd = -1};
+    (void)snprintf(b->root, sizeof b->root, "%s/root", recipe->folder);
+    (void)snprintf(b->outer, sizeof b->outer, "%s/layout", recipe->folder);
+    (void)snprintf(b->file, sizeof b->file, "%s/" IMAGE_SAVED_FILE, recipe->folder);
+    memcpy(b->layout, b->outer, sizeof b->outer);
+    b->out.content_only = recipe->content_only;
     b->out.fd = -1;
     b->out.config.workdir = "";
     /* libarchive reads names by the thread's locale; they are bytes to us, mostly UTF-8. */
     locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
     locale_t before = utf8 != (locale_t)0 ? uselocale(utf8) : (locale_t)0;
-    struct status s = folder_make(b, msg);
-    if (status_is_ok(s)) {
-        s = build_run(b, msg);
-        if (beneath_remove(AT_FDCWD, b->folder) != 0 && status_is_ok(s)) {
-            s = status_fail(msg, STATUS_IO, "remove %s: %s", b->folder, strerror(errno));
-        }
-    }
+    const struct status s = build_run(b, msg);
+    (void)beneath_remove(AT_FDCWD, b->root);
     if (utf8 != (locale_t)0) {
         (void)uselocale(before);
         freelocale(utf8);
@@ -340,14 +335,26 @@ struct status image_build(const char *source, enum image_use use, struct image_b
     return s;
 }
 
-struct status image_built_open(const char *path, struct image_built *out, struct errmsg *msg)
+struct status image_build(const char *source, enum image_use use, struct image_built *out,
+                          struct errmsg *msg)
 {
-    struct image_built b = {.fd = -1, .config = {.workdir = ""}};
-    const struct status s = file_take(&b, path, msg);
-    if (status_is_ok(s)) {
-        *out = b;
-    } else {
-        image_built_close(&b);
+    char folder[PATH_BYTES - 8];
+    const char *tmp = getenv("TMPDIR");
+    const int used = snprintf(folder, sizeof folder, "%s/skep-image.XXXXXX",
+                              tmp == NULL || tmp[0] == '\0' ? "/tmp" : tmp);
+    if (used < 0 || (size_t)used >= sizeof folder) {
+        return status_fail(msg, STATUS_LIMIT, "TMPDIR is too long");
+    }
+    if (!work_folder_make(folder)) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
+    }
+    const struct image_recipe recipe = {.source = source, .use = use, .folder = folder};
+    progress_begin("image", "packing", 0);
+    struct status s = image_build_in(&recipe, out, msg);
+    progress_end();
+    if (!work_folder_remove() && status_is_ok(s)) {
+        s = status_fail(msg, STATUS_IO, "remove %s: %s", folder, strerror(errno));
+        image_built_close(out);
     }
     return s;
 }

@@ -6,8 +6,6 @@
  *     source -> (archive -> layout) -> layers checked and unpacked into a temporary folder
  *     -> mkfs.erofs (erofs-utils, a process of its own) -> digests of the file and its chunks
  *
- * Temporary files are made below $TMPDIR (/tmp without) and gone afterwards.
- *
  * Thread: the owner's, blocking; starts a process. */
 #ifndef CLI_IMAGE_IMAGE_H
 #define CLI_IMAGE_IMAGE_H
@@ -21,16 +19,22 @@
 #include <stdint.h>
 
 struct image_built {
-    int fd; /* of the erofs file, which has no name any more */
+    int fd; /* of the erofs file */
     uint64_t bytes;
     struct digest digest;
     struct image_map content;
-    struct image_map fixed;   /* without chunks for an image over IMAGE_FIXED_BYTES_MAX */
+    struct image_map fixed;   /* without chunks unless image_built_has_fixed */
+    bool content_only;        /* no agent that needs the fixed-size form will get the image */
     struct oci_config config; /* in arena; empty for a folder */
     struct arena arena;
-    struct buffer inventory;   /* common/vuln/package_inventory.h; empty after image_built_open */
+    struct buffer inventory;   /* common/vuln/package_inventory.h */
     uint64_t entries, skipped; /* skipped: device nodes, pipes, sockets */
 };
+
+static inline bool image_built_has_fixed(const struct image_built *b)
+{
+    return !b->content_only && b->bytes <= IMAGE_FIXED_BYTES_MAX;
+}
 
 /* In a layer, the last, partial block of a file is among the inodes, where it takes less space. In
  * the other images it has a block of its own, and stays the same when other files change, so that
@@ -40,12 +44,22 @@ struct image_built {
 enum image_use { IMAGE_OF_LAYER, IMAGE_IMPORTED, IMAGE_OF_REGISTRY };
 
 /* NOT_FOUND, DENIED, INVALID, UNSUPPORTED, CORRUPT (a digest does not fit), LIMIT, IO, NOMEM; the
- * message names the file and what is wrong. *out is written only on success. */
+ * message names the file and what is wrong. *out is written only on success. Temporary files are
+ * made below $TMPDIR (/tmp without), and are gone afterwards. */
 NODISCARD struct status image_build(const char *source, enum image_use use, struct image_built *out,
                                     struct errmsg *msg);
-/* The same of an erofs file that image_build made earlier; it has no configuration. */
-NODISCARD struct status image_built_open(const char *path, struct image_built *out,
-                                         struct errmsg *msg);
+
+struct image_recipe {
+    const char *source; /* a layer's directory is linked, not copied, and its modes may change */
+    enum image_use use;
+    const char *folder; /* exists; gets the temporary files, and keeps IMAGE_SAVED_FILE */
+    bool plain_modes;   /* as in struct image_unpack */
+    bool content_only;
+};
+
+/* The same in a directory of the caller's, who removes it after a failure. */
+NODISCARD struct status image_build_in(const struct image_recipe *recipe, struct image_built *out,
+                                       struct errmsg *msg);
 void image_built_close(struct image_built *b);
 
 /* Replaces what out holds by a chunk of one of its maps. IO, NOMEM. */

@@ -1,5 +1,7 @@
 #include "cli/image/image_cutting.h"
 
+#include "cli/image/parallel.h"
+#include "cli/image/progress.h"
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
@@ -8,11 +10,13 @@
 
 enum { WINDOW_BYTES = 16 * IMAGE_CHUNK_BYTES };
 
+static size_t passes(const struct image_built *b)
+{
+    return image_built_has_fixed(b) ? 3 : 2;
+}
+
 static uint64_t end_of(const struct image_map *m)
 {
-    if (m->chunks == NULL) {
-        return m->bytes; /* The image does not have this form. */
-    }
     return m->count == 0 ? 0 : m->chunks[m->count - 1].offset + m->chunks[m->count - 1].size;
 }
 
@@ -33,31 +37,41 @@ static struct status chunks_add(struct image_map *m, uint64_t offset, struct byt
     return status_ok();
 }
 
-/* Each window begins with the first chunk that the one before has left open. */
-static struct status windows_read(struct image_built *b, struct digester *whole,
-                                  struct buffer *window, struct errmsg *msg)
+/* Each window begins with the first chunk that the one before has left open. Without a map, this
+ * computes the digest of the whole file. */
+static struct status windows_read(struct image_built *b, struct image_map *m,
+                                  struct digester *whole, struct buffer *window, struct errmsg *msg)
 {
-    for (uint64_t hashed = 0; hashed < b->bytes;) {
-        const uint64_t content = end_of(&b->content), fixed = end_of(&b->fixed);
-        const uint64_t offset = content < fixed ? content : fixed;
+    for (uint64_t offset = 0; offset < b->bytes;) {
         const size_t size =
             b->bytes - offset < WINDOW_BYTES ? (size_t)(b->bytes - offset) : WINDOW_BYTES;
         TRY(file_range_read(b->fd, offset, size, window, "the image", msg));
-        TRY(digester_add(
-            whole, bytes_of(window->data + (hashed - offset), (size_t)(offset + size - hashed))));
-        hashed = offset + size;
-        TRY(chunks_add(&b->content, offset, bytes_of(window->data, size)));
-        TRY(chunks_add(&b->fixed, offset, bytes_of(window->data, size)));
+        const struct bytes data = bytes_of(window->data, size);
+        TRY(m != NULL ? chunks_add(m, offset, data) : digester_add(whole, data));
+        const uint64_t next = m != NULL ? end_of(m) : offset + size;
+        progress_add((next - offset) / passes(b));
+        offset = next;
     }
-    return digester_finish(whole, &b->digest);
+    return m != NULL ? status_ok() : digester_finish(whole, &b->digest);
+}
+
+static struct status pass_run(void *data, size_t index, struct errmsg *msg)
+{
+    struct image_built *b = data;
+    struct image_map *const maps[] = {&b->content, NULL, &b->fixed};
+    struct digester whole = {0};
+    struct buffer window = {0};
+    const struct status s = windows_read(b, maps[index], &whole, &window, msg);
+    digester_close(&whole);
+    buffer_close(&window);
+    return s;
 }
 
 struct status image_cutting_run(struct image_built *b, struct errmsg *msg)
 {
-    const bool small = b->bytes <= IMAGE_FIXED_BYTES_MAX;
+    const bool small = image_built_has_fixed(b);
     const size_t entry = sizeof(struct image_chunk);
-    struct digester whole = {0};
-    struct buffer window = {0};
+    const size_t threads = b->bytes > WINDOW_BYTES ? parallel_cpus() : 1;
     b->content = (struct image_map){
         .bytes = b->bytes,
         .by_content = true,
@@ -67,8 +81,6 @@ struct status image_cutting_run(struct image_built *b, struct errmsg *msg)
         .chunks = small ? mem_zalloc((size_t)image_chunks_count(b->bytes) + 1, entry) : NULL};
     const struct status s = b->content.chunks == NULL || (small && b->fixed.chunks == NULL)
                                 ? status_of(STATUS_NOMEM)
-                                : windows_read(b, &whole, &window, msg);
-    digester_close(&whole);
-    buffer_close(&window);
+                                : parallel_run(passes(b), threads, pass_run, b, msg);
     return s.code == STATUS_NOMEM ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
 }

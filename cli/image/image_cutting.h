@@ -1,6 +1,6 @@
-/* Reads an image file once, for its digest and its chunks in both forms.
+/* Computes the digest of an image file, and its chunks in both forms.
  *
- * Thread: any, blocking; no shared state. */
+ * Thread: any, blocking; a large file gets a thread for each of the three. */
 #ifndef CLI_IMAGE_IMAGE_CUTTING_H
 #define CLI_IMAGE_IMAGE_CUTTING_H
 

@@ -185,9 +185,10 @@ static struct status whiteout_apply(struct unpack_entry *x, struct errmsg *msg)
 
 /* ---- Making ---- */
 
-static mode_t mode_of(struct archive_entry *e, mode_t owner)
+static mode_t mode_of(const struct unpack_entry *x, mode_t owner)
 {
-    return (archive_entry_perm(e) & 01777) | owner;
+    const mode_t mode = (archive_entry_perm(x->e) & 01777) | owner;
+    return !x->u->plain_modes ? mode : (mode & S_IXUSR) != 0 ? 0755 : 0644;
 }
 
 /* Clears the place, unless a folder is to stand where one is. */
@@ -214,7 +215,7 @@ static struct status folder_make(struct unpack_entry *x, struct errmsg *msg)
         return fail_errno(msg, x->path, errno);
     }
     AUTO_CLOSE int fd = openat(x->parent, x->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0 || fchmod(fd, mode_of(x->e, 0700)) != 0) {
+    if (fd < 0 || fchmod(fd, mode_of(x, 0700)) != 0) {
         return fail_errno(msg, x->path, errno);
     }
     return status_ok();
@@ -262,6 +263,28 @@ static struct status file_fill(struct unpack_entry *x, int fd, int64_t size, str
     }
 }
 
+/* A file with other names may be in a tool's cache. It is copied if its mode or, as bytecode, its
+ * date may change. So is a second name in the folder, which would make the image depend on how the
+ * tool has linked. */
+static bool file_link(struct unpack_entry *x)
+{
+    const char *from = archive_entry_pathname(x->e), *extension = strrchr(x->name, '.');
+    const mode_t mode = mode_of(x, 0400);
+    struct stat st;
+    char inode[32];
+    if (lstat(from, &st) != 0 || !S_ISREG(st.st_mode)) {
+        return false;
+    }
+    const bool same_mode = (st.st_mode & 07777) == mode;
+    (void)snprintf(inode, sizeof inode, "/%llu", (unsigned long long)st.st_ino);
+    if (st.st_nlink > 1 && (!same_mode || (extension != NULL && strcmp(extension, ".pyc") == 0) ||
+                            is_made(x->u, inode) || !made_one(&x->u->made, inode, strlen(inode)))) {
+        return false;
+    }
+    return (same_mode || chmod(from, mode) == 0) &&
+           linkat(AT_FDCWD, from, x->parent, x->name, 0) == 0;
+}
+
 static struct status file_make(struct unpack_entry *x, struct errmsg *msg)
 {
     struct image_unpack *u = x->u;
@@ -274,6 +297,9 @@ static struct status file_make(struct unpack_entry *x, struct errmsg *msg)
     u->bytes += (uint64_t)size;
     bool there;
     TRY(place_clear(x, false, &there, msg));
+    if (u->links && x->from == NULL && file_link(x)) {
+        return status_ok();
+    }
     AUTO_CLOSE int fd =
         openat(x->parent, x->name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0) {
@@ -282,7 +308,7 @@ static struct status file_make(struct unpack_entry *x, struct errmsg *msg)
     TRY(file_fill(x, fd, size, msg));
     const struct timespec times[] = {{.tv_nsec = UTIME_OMIT},
                                      {.tv_sec = archive_entry_mtime(x->e)}};
-    return futimens(fd, times) == 0 && fchmod(fd, mode_of(x->e, 0400)) == 0
+    return futimens(fd, times) == 0 && fchmod(fd, mode_of(x, 0400)) == 0
                ? status_ok()
                : fail_errno(msg, x->path, errno);
 }

@@ -19,6 +19,7 @@
 #include "common/ids.h"
 #include "common/status.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -35,6 +36,8 @@ struct image_unpack {
     uint64_t bytes;
     uint64_t skipped; /* device nodes, pipes and sockets */
     uint64_t bytes_max;
+    bool links;       /* image_unpack_folder makes hard links where it can, instead of copies */
+    bool plain_modes; /* every mode becomes 0644 or 0755 */
     struct unpack_made *made;   /* paths of the layer that is being unpacked, and their folders */
     struct unpack_made *pruned; /* its folders that hold nothing of earlier layers any more */
 };

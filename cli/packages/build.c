@@ -2,8 +2,12 @@
 
 #include "cli/common/builder_files.h"
 #include "cli/common/child.h"
+#include "cli/common/programs.h"
 #include "cli/common/text_file.h"
 #include "cli/image/layout.h"
+#include "cli/image/parallel.h"
+#include "cli/image/progress.h"
+#include "cli/image/work_folder.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -146,7 +150,8 @@ void build_part_add(struct build *b, const char *label, const char *identity, co
     for (size_t i = 0; i < b->parts_count; i++) {
         parts[i] = b->parts[i];
     }
-    parts[b->parts_count++] = (struct build_part){name, identity, recipe};
+    parts[b->parts_count++] =
+        (struct build_part){.name = name, .identity = identity, .recipe = recipe};
     b->parts = parts;
 }
 
@@ -326,7 +331,8 @@ struct status build_run(struct build *b, const char *tool, const char *folder,
     const struct child_options files = {.fds = {-1, STDERR_FILENO, STDERR_FILENO}, .count = 3};
     pid_t pid;
     TRY(child_spawn(argv.items[0], argv.items, &files, &pid, b->msg));
-    const int outcome = child_wait(pid);
+    work_folder_tool_add(pid);
+    const int outcome = work_folder_tool_wait(pid);
     if (outcome < 0) {
         return build_file_fail(b, tool);
     }
@@ -363,10 +369,60 @@ struct status build_python(struct build *b, const char *program, const char *con
     return status_prefix(b->msg, s, "python3");
 }
 
-/* Packages contain files that do not compile, such as templates, so a failure is no error. */
+void build_progress(struct build *b, const char *activity, uint64_t total_bytes)
+{
+    progress_begin(build_text(b, "packages.%s", b->ecosystem->name), activity, total_bytes);
+}
+
+static void compiler_follow(struct build *b, int taken)
+{
+    char line[32];
+    FILE *lines = mem_must(fdopen(taken, "r"));
+    if (fgets(line, sizeof line, lines) != NULL) {
+        build_progress(b, "compiling bytecode", strtoull(line, NULL, 10));
+        while (fgets(line, sizeof line, lines) != NULL) {
+            progress_add(strtoull(line, NULL, 10));
+        }
+        progress_end();
+    }
+    (void)fclose(lines);
+}
+
+struct status build_compile(struct build *b, const char *python, const char *const *trees,
+                            const char *target)
+{
+    struct words argv = {0};
+    /* Before Python 3.11, the bytecode of a set depends on the seed, which -I would ignore. */
+    WORDS_ADD(b, &argv, "/usr/bin/env", "--chdir=/");
+    for (char **v = environ; *v != NULL; v++) {
+        if (strncmp(*v, "PYTHON", strlen("PYTHON")) == 0) {
+            words_add(b, &argv, build_text(b, "--unset=%.*s", (int)strcspn(*v, "="), *v));
+        }
+    }
+    WORDS_ADD(b, &argv, "PYTHONHASHSEED=0", python, "-S", "-B", "-X", "utf8", "-W", "ignore", "-c",
+              program_compile_trees, build_text(b, "%zu", parallel_cpus()), target);
+    words_add_all(b, &argv, trees);
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return build_file_fail(b, python);
+    }
+    AUTO_CLOSE int output = ends[0];
+    const struct child_options files = {.fds = {-1, ends[1], STDERR_FILENO}, .count = 3};
+    pid_t pid;
+    const struct status s = child_spawn(argv.items[0], argv.items, &files, &pid, b->msg);
+    (void)close(ends[1]);
+    TRY(s);
+    work_folder_tool_add(pid);
+    compiler_follow(b, fd_steal(&output));
+    return work_folder_tool_wait(pid) == 0
+               ? status_ok()
+               : status_fail(b->msg, STATUS_FAILED,
+                             "%s failed while it compiled bytecode; it may lack memory", python);
+}
+
 void build_bytecode(struct build *b, const char *python, const char *tree, const char *target)
 {
-    (void)build_ask(b, (const char *[]){python, "-I", "-B", "-W", "ignore", "-m", "compileall",
-                                        "-qq", "--invalidation-mode", "unchecked-hash", "-d",
-                                        target, tree, NULL});
+    if (build_has_tool(b, python)) {
+        (void)!status_is_ok(build_compile(b, python, WORDS(tree), target));
+    }
 }

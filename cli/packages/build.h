@@ -33,6 +33,7 @@ struct project {
     const struct function_spec *spec;
     const char *folder; /* the function's directory, absolute */
     bool locked;        /* --locked: no lock file may change */
+    bool stacks;        /* the cluster takes several layers of a kind */
     bool conda_gpu;     /* A function with a GPU uses this conda environment. */
     /* The Python that will run the function, as far as an earlier build or the image tells. */
     const char *python_version; /* "3.11"; NULL: not known */
@@ -56,6 +57,7 @@ struct build_part {
     const char *name;     /* PART in the layer's key */
     const char *identity; /* determines the files; a layer with this identity is reused */
     const char *recipe;   /* for ecosystem.part_make; NULL: the files are split from the tree */
+    bool missing;         /* no layer has this identity yet */
 };
 
 struct build {
@@ -172,7 +174,12 @@ char *build_ask(struct build *b, const char *const *argv);
 /* Runs one of programs.h, and gives its standard output. FAILED with its last words. */
 NODISCARD struct status build_python(struct build *b, const char *program, const char *const *words,
                                      char **out);
-/* Compiles the Python files of a tree that will be mounted at `target`. */
+/* Begins a phase of cli/image/progress.h. */
+void build_progress(struct build *b, const char *activity, uint64_t total_bytes);
+/* Compiles the Python files of trees that will be mounted at `target`, on all CPUs. */
+NODISCARD struct status build_compile(struct build *b, const char *python, const char *const *trees,
+                                      const char *target);
+/* The same for one tree, if that Python exists and runs. */
 void build_bytecode(struct build *b, const char *python, const char *tree, const char *target);
 
 #endif

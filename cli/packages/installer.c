@@ -1,7 +1,9 @@
 #include "cli/packages/installer.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/image/progress.h"
 #include "cli/image/unpack.h"
+#include "cli/packages/parts.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/file.h"
@@ -43,7 +45,7 @@ struct status installer_open(struct deployment *d, struct build *b, enum package
     if (builder_own() != BUILDER_BUILD) {
         builder_rerun(space.text, BUILDER_BUILD);
     }
-    if (d->installer.client != NULL) {
+    if (d->installer.client != NULL || b->ecosystem->runs_no_tool) {
         return status_ok();
     }
     const uint64_t wait_ms = FIRST_WAIT_MS + clock_now_us(clock_real()) % FIRST_WAIT_SPREAD_MS;
@@ -52,6 +54,49 @@ struct status installer_open(struct deployment *d, struct build *b, enum package
         builder_rerun(space.text, BUILDER_BUILD);
     }
     return s;
+}
+
+const char *installer_work(const struct build *b)
+{
+    return b->ecosystem == &ecosystem_conda ? BUILDER_SCRATCH "/conda" : BUILDER_SCRATCH "/work";
+}
+
+json_t *installer_parts_encode(const struct build *b)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < b->parts_count; i++) {
+        const struct build_part *p = &b->parts[i];
+        if (json_array_append_new(list, json_pack("[s, s, s?, b]", p->name, p->identity, p->recipe,
+                                                  p->missing)) != 0) {
+            json_decref(list);
+            return NULL;
+        }
+    }
+    return json_pack("{s:o, s:s?}", "list", list, "python", b->python);
+}
+
+static const char *text_take(struct build *b, const json_t *value)
+{
+    return json_is_string(value) ? build_text(b, "%s", json_string_value(value)) : NULL;
+}
+
+struct status installer_parts_decode(struct build *b, json_t *object)
+{
+    const json_t *list = json_object_get(object, "list");
+    b->python = text_take(b, json_object_get(object, "python"));
+    b->parts_count = 0;
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const json_t *part = json_array_get(list, i);
+        const char *name = text_take(b, json_array_get(part, 0));
+        const char *identity = text_take(b, json_array_get(part, 1));
+        if (i == parts_max(b) || name == NULL || identity == NULL) {
+            return status_fail(b->msg, STATUS_INVALID, "the installer's part %zu is invalid",
+                               i + 1);
+        }
+        build_part_add(b, name, identity, text_take(b, json_array_get(part, 2)));
+        b->parts[i].missing = json_is_true(json_array_get(part, 3));
+    }
+    return status_ok();
 }
 
 /* What the installer cannot learn from the directory. NULL: a text is not UTF-8. */
@@ -64,7 +109,9 @@ static const char *order_make(const struct deployment *d, struct build *b, enum 
         (int)set, "lock_name", lock_name_of(b, &d->manifest, place, set), "lock", b->lock, "python",
         p->python_version, "conda_lock", set == SET_PIP ? p->conda_lock : NULL, "conda_gpu",
         p->conda_gpu, "locked", p->locked, "above", d->cli->above);
-    return order != NULL ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
+    const bool whole = json_object_set_new(order, "stacks", json_boolean(p->stacks)) == 0 &&
+                       json_object_set_new(order, "parts", installer_parts_encode(b)) == 0;
+    return whole ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
 }
 
 static struct status command_run(struct deployment *d, struct build *b, const char *order,
@@ -92,6 +139,9 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
                              : status_fail(b->msg, STATUS_FAILED,
                                            "the installer has exited with code %d", code);
     }
+    if (b->parts_count > 0) { /* The second order changes nothing in the build. */
+        return status_ok();
+    }
     if (b->project->locked && b->lock != NULL && strcmp(lock, b->lock) != 0) {
         return status_fail(b->msg, STATUS_FAILED, "the installer has changed %s", b->lock_name);
     }
@@ -99,11 +149,21 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     b->notes = notes != NULL ? build_text(b, "%s", notes) : NULL;
     b->inferior = json_is_true(json_object_get(result, "inferior"));
     b->unstable = b->unstable || json_is_true(json_object_get(result, "unstable"));
-    return status_ok();
+    return installer_parts_decode(b, json_object_get(result, "parts"));
 }
 
-static struct status tree_unpack(struct build *b, int archive)
+const char *installer_archive(struct build *b, const char *tree)
 {
+    return build_text(b, "%s.tar", tree);
+}
+
+struct status installer_unpack(struct build *b)
+{
+    const char *path = installer_archive(b, b->tree);
+    AUTO_CLOSE int archive = open(path, O_RDONLY | O_CLOEXEC);
+    if (archive < 0 || unlink(path) != 0) {
+        return build_file_fail(b, path);
+    }
     AUTO_CLOSE int tree =
         mkdir(b->tree, 0755) == 0 ? open(b->tree, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     if (tree < 0) {
@@ -116,14 +176,21 @@ static struct status tree_unpack(struct build *b, int archive)
     return s;
 }
 
+static struct status loss_explain(struct build *b, struct status s)
+{
+    return s.code == STATUS_NOT_FOUND
+               ? status_prefix(b->msg, status_of(STATUS_FAILED), "the installer")
+               : s;
+}
+
 struct status installer_run(struct deployment *d, struct build *b, enum package_set set)
 {
-    const char *order = order_make(d, b, set), *path = build_text(b, "%s/tree.tar", b->work);
+    const char *order = order_make(d, b, set), *path = installer_archive(b, b->tree);
     if (order == NULL) {
         return status_fail(b->msg, STATUS_INVALID, "%s: is not valid UTF-8", b->lock_name);
     }
     AUTO_CLOSE int archive = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (archive < 0 || unlink(path) != 0) {
+    if (archive < 0) {
         return build_file_fail(b, path);
     }
     struct status s = command_run(d, b, order, archive);
@@ -132,8 +199,48 @@ struct status installer_run(struct deployment *d, struct build *b, enum package_
         TRY(hold_open(d, LATER_WAIT_MS, b->msg));
         s = command_run(d, b, order, archive);
     }
-    TRY(s.code == STATUS_NOT_FOUND
-            ? status_prefix(b->msg, status_of(STATUS_FAILED), "the installer")
-            : s);
-    return tree_unpack(b, archive);
+    return loss_explain(b, s);
+}
+
+static struct status part_fetch(struct deployment *d, struct build *b, size_t index, int empty)
+{
+    const char *tree = parts_tree(b, index), *path = installer_archive(b, tree);
+    const char *const words[] = {
+        "tar",      "--create", "--format=gnu",
+        "--file=-", "-C",       build_text(b, "%s%s", installer_work(b), strrchr(tree, '/')),
+        "."};
+    AUTO_CLOSE int archive = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (archive < 0) {
+        return build_file_fail(b, path);
+    }
+    const struct builder_command command = {
+        .arg = {words, sizeof words / sizeof words[0]}, .input = empty, .output = archive};
+    int code;
+    TRY(builder_hold_run(&d->installer, &command, &code, b->msg));
+    return code == 0 ? status_ok() : status_fail(b->msg, STATUS_FAILED, "tar failed");
+}
+
+/* All archives come before any is packed, since an idle installer ends. */
+struct status installer_parts_fetch(struct deployment *d, struct build *b, enum package_set set)
+{
+    size_t i = 0;
+    while (i < b->parts_count && !b->parts[i].missing) {
+        i++;
+    }
+    if (i == b->parts_count) {
+        return status_ok();
+    }
+    const char *order = order_make(d, b, set);
+    AUTO_CLOSE int empty =
+        open(build_text(b, "%s/empty", b->work), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (order == NULL || empty < 0) {
+        return build_file_fail(b, b->work);
+    }
+    struct status s = command_run(d, b, order, empty);
+    build_progress(b, "copying from the installer", 0);
+    for (; i < b->parts_count && status_is_ok(s); i++) {
+        s = b->parts[i].missing ? part_fetch(d, b, i, empty) : s;
+    }
+    progress_end();
+    return loss_explain(b, s);
 }

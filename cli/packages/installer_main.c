@@ -4,6 +4,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/common/workspace_roots.h"
 #include "cli/packages/ecosystems.h"
+#include "cli/packages/parts.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -14,9 +15,6 @@
 
 #define HOME BUILDER_SCRATCH "/home"
 #define SOURCE BUILDER_SCRATCH "/source"
-#define WORK BUILDER_SCRATCH "/work"
-#define CONDA_WORK BUILDER_SCRATCH "/conda" /* stays, since pip runs on the environment's Python */
-#define CONDA_LOCK CONDA_WORK "/installed.lock"
 
 struct installer {
     json_t *order;
@@ -70,6 +68,7 @@ static struct status order_take(struct installer *n)
     }
     n->project.spec = &n->manifest.specs[place];
     n->project.locked = json_is_true(json_object_get(n->order, "locked"));
+    n->project.stacks = json_is_true(json_object_get(n->order, "stacks"));
     n->project.conda_gpu = json_is_true(json_object_get(n->order, "conda_gpu"));
     ecosystem_begin(&n->build, &n->project, (enum package_set)set, &n->msg);
     ecosystem_begin(&n->conda, &n->project, SET_CONDA, &n->msg);
@@ -88,22 +87,27 @@ static struct status quietly(struct status (*step)(struct build *b), struct buil
     return s;
 }
 
-static struct status tree_make(struct build *b)
+static const char *installed_lock(struct build *conda)
 {
-    const bool is_conda = b->ecosystem == &ecosystem_conda;
-    b->work = is_conda ? CONDA_WORK : WORK;
+    return build_text(conda, "%s/installed.lock", installer_work(conda));
+}
+
+static struct status tree_make(struct build *b, struct status (*install)(struct build *b))
+{
+    b->work = installer_work(b);
     b->tree = build_text(b, "%s/tree", b->work);
     TRY(package_remove(b->work, b->msg));
     TRY(mkdir(b->work, 0700) == 0 ? status_ok() : build_file_fail(b, b->work));
-    TRY(ecosystem_install(b));
-    return is_conda ? build_write(b, CONDA_LOCK, b->lock) : status_ok();
+    TRY(install(b));
+    return b->ecosystem == &ecosystem_conda ? build_write(b, installed_lock(b), b->lock)
+                                            : status_ok();
 }
 
 /* The lock is the builder's, so none is read here. */
 static struct status conda_read(struct build *b)
 {
     TRY(b->ecosystem->inputs(b));
-    b->ecosystem->announce(b, CONDA_WORK "/tree");
+    b->ecosystem->announce(b, build_text(b, "%s/tree", installer_work(b)));
     return status_ok();
 }
 
@@ -112,9 +116,10 @@ static struct status conda_provide(struct build *conda, const char *lock)
     char *installed = NULL;
     conda->lock = lock;
     TRY(quietly(conda_read, conda));
-    const bool is_there =
-        status_is_ok(build_read(conda, CONDA_LOCK, &installed)) && strcmp(installed, lock) == 0;
-    return conda->project->conda_python == NULL || is_there ? status_ok() : tree_make(conda);
+    const bool is_there = status_is_ok(build_read(conda, installed_lock(conda), &installed)) &&
+                          strcmp(installed, lock) == 0;
+    return conda->project->conda_python == NULL || is_there ? status_ok()
+                                                            : tree_make(conda, ecosystem_install);
 }
 
 static struct status tree_send(struct build *b)
@@ -124,7 +129,8 @@ static struct status tree_send(struct build *b)
     TRY(child_spawn("tar", WORDS("tar", "--create", "--format=gnu", "--file=-", "-C", b->tree, "."),
                     &files, &pid, b->msg));
     TRY(child_wait(pid) == 0 ? status_ok() : status_fail(b->msg, STATUS_FAILED, "tar failed"));
-    return package_remove(WORK, b->msg);
+    return b->parts_count > 0 || b->ecosystem->keeps_tree ? status_ok()
+                                                          : package_remove(b->work, b->msg);
 }
 
 static struct status install(struct installer *n)
@@ -141,11 +147,18 @@ static struct status install(struct installer *n)
     n->project.locked = locked;
     b->lock = order_text(n, "lock");
     TRY(ecosystem_tool_check(b));
-    TRY(tree_make(b));
-    TRY(tree_send(b));
+    TRY(installer_parts_decode(b, json_object_get(n->order, "parts")));
+    if (b->parts_count > 0) {
+        b->work = installer_work(b);
+        TRY(parts_make(b));
+    } else {
+        TRY(tree_make(b, parts_install));
+        TRY(tree_send(b));
+    }
     return builder_result_set("notes", json_string(b->notes != NULL ? b->notes : "")) &&
                    builder_result_set("inferior", json_boolean(b->inferior)) &&
                    builder_result_set("unstable", json_boolean(b->unstable)) &&
+                   builder_result_set("parts", installer_parts_encode(b)) &&
                    builder_result_set("lock", json_string(b->lock))
                ? status_ok()
                : build_file_fail(b, BUILDER_RESULT_FILE);

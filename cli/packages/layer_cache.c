@@ -1,7 +1,8 @@
 #include "cli/packages/layer_cache.h"
 
 #include "cli/image/beneath.h"
-#include "cli/image/image.h"
+#include "cli/image/image_saved.h"
+#include "cli/image/work_folder.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 
@@ -10,7 +11,6 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/utsname.h>
 
@@ -18,7 +18,7 @@
 #define FORMAT "2"
 #define WORK_PREFIX "work."
 
-enum { DAY_S = 24 * 3600, COPY_BYTES = 1 << 30 };
+enum { DAY_S = 24 * 3600 };
 
 static struct status root_find(struct build *b, char **out)
 {
@@ -33,13 +33,14 @@ static struct status root_find(struct build *b, char **out)
     return status_ok();
 }
 
-struct status layer_cache_key(struct build *b, struct digest *out)
+struct status layer_cache_key(struct build *b, bool has_parts, struct digest *out)
 {
     struct utsname machine = {0};
     (void)uname(&machine);
     const size_t inputs = b->ecosystem->lock_is_whole ? 0 : b->inputs.size;
-    const char *head = build_text(b, FORMAT " %s %s %zu %zu\n", b->ecosystem->name, machine.machine,
-                                  inputs, b->variant.size);
+    const char *head =
+        build_text(b, FORMAT " %s %s %zu %zu%s\n", b->ecosystem->name, machine.machine, inputs,
+                   b->variant.size, has_parts ? " parts" : "");
     const struct bytes parts[] = {bytes_of(head, strlen(head)), bytes_of(b->inputs.data, inputs),
                                   bytes_of(b->variant.data, b->variant.size),
                                   bytes_of(b->lock, strlen(b->lock))};
@@ -48,35 +49,53 @@ struct status layer_cache_key(struct build *b, struct digest *out)
 
 /* An install may be the first to notice that a build is unstable. The suffix keeps a later deploy
  * from finding its layer. */
-struct status layer_cache_entry(struct build *b, const char **path)
+static struct status entry_of(struct build *b, const struct deployment_layer *layer,
+                              const char **path)
 {
-    struct digest key;
     char *root, hex[DIGEST_STRING_BYTES];
     TRY(root_find(b, &root));
-    TRY(layer_cache_key(b, &key));
-    digest_format(&key, hex);
-    *path =
-        build_text(b, "%s/%s-%.32s%s", root, b->ecosystem->name, hex, b->unstable ? "-local" : "");
+    digest_format(&layer->key, hex);
+    *path = build_text(b, "%s/%s-%.32s%s", root, b->ecosystem->name, hex,
+                       b->unstable && layer->part == NULL ? "-local" : "");
     return status_ok();
 }
 
-bool layer_cache_find(struct build *b, const char *entry, struct deployment_layer *out)
+/* Empty if the entry lacks the file. */
+static char *entry_text(struct build *b, const char *entry, const char *name)
 {
-    char *hex, *notes = NULL;
-    if (!status_is_ok(build_read(b, build_text(b, "%s/digest", entry), &hex)) ||
-        access(build_text(b, "%s/" DEPLOYMENT_LAYER_IMAGE, entry), R_OK) != 0 ||
-        !status_is_ok(build_read(b, build_text(b, "%s/notes", entry), &notes)) ||
-        !status_is_ok(digest_parse(hex, &out->digest, NULL))) {
+    char *text = NULL;
+    return status_is_ok(build_read(b, build_text(b, "%s/%s", entry, name), &text))
+               ? text
+               : build_text(b, "%s", "");
+}
+
+bool layer_cache_find(struct build *b, struct deployment_layer *layer)
+{
+    const char *entry = "";
+    struct stat image;
+    if (!status_is_ok(entry_of(b, layer, &entry)) ||
+        stat(build_text(b, "%s/" IMAGE_SAVED_FILE, entry), &image) != 0 ||
+        !status_is_ok(digest_parse(entry_text(b, entry, "digest"), &layer->digest, NULL))) {
         return false;
     }
     (void)utimensat(AT_FDCWD, entry, NULL, 0);
-    b->notes = notes;
-    b->inferior = access(build_text(b, "%s/inferior", entry), F_OK) == 0;
-    out->folder = entry;
+    layer->folder = entry;
+    layer->bytes = (uint64_t)image.st_size;
     return true;
 }
 
-/* An interrupted build leaves its work directory. */
+void layer_cache_notes(struct build *b, const struct deployment_layer *layer)
+{
+    b->notes = entry_text(b, layer->folder, "notes");
+    b->inferior = access(build_text(b, "%s/inferior", layer->folder), F_OK) == 0;
+}
+
+char *layer_cache_parts(struct build *b, const struct deployment_layer *layer)
+{
+    return entry_text(b, layer->folder, "parts");
+}
+
+/* A killed build leaves its work directory. */
 static void prune(const char *root)
 {
     const int64_t now_s = (int64_t)(clock_unix_ms(clock_real()) / 1000);
@@ -105,7 +124,7 @@ struct status layer_cache_begin(struct build *b)
         *slash = '/';
     }
     prune(root);
-    if (mkdtemp(work) == NULL) {
+    if (!work_folder_make(work)) {
         return build_file_fail(b, root);
     }
     b->work = work;
@@ -113,51 +132,53 @@ struct status layer_cache_begin(struct build *b)
     return status_ok();
 }
 
-void layer_cache_end(struct build *b)
+void layer_cache_end(void)
 {
-    (void)beneath_remove(AT_FDCWD, b->work);
+    (void)work_folder_remove();
 }
 
-static struct status image_store(struct build *b, const struct image_built *image,
-                                 const char *folder)
+/* A layer's digest is part of the revision, which must not change with Skep's version. The modes in
+ * uv's cache and of the user's files depend on the umask. */
+static struct status image_make(struct build *b, const struct deployment_layer *layer,
+                                const char *folder)
 {
+    const struct ecosystem *e = b->ecosystem;
+    const struct image_recipe recipe = {.source = b->tree,
+                                        .use = e->is_image ? IMAGE_OF_REGISTRY : IMAGE_OF_LAYER,
+                                        .folder = folder,
+                                        .plain_modes =
+                                            e == &ecosystem_python || e->part_make != NULL,
+                                        .content_only = deployment_layer_is_stacked(layer)};
+    struct image_built image;
     char hex[DIGEST_STRING_BYTES];
-    const char *path = build_text(b, "%s/" DEPLOYMENT_LAYER_IMAGE, folder);
-    AUTO_CLOSE int fd =
-        mkdir(folder, 0700) != 0 ? -1 : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    for (off_t at = 0; (uint64_t)at < image->bytes;) {
-        if (fd < 0 || sendfile(fd, image->fd, &at, COPY_BYTES) <= 0) {
-            return build_file_fail(b, path);
-        }
-    }
-    TRY(build_write(
-        b, build_text(b, "%s/" DEPLOYMENT_LAYER_INVENTORY, folder),
-        build_text(b, "%.*s", (int)image->inventory.size, (const char *)image->inventory.data)));
-    TRY(build_write(b, build_text(b, "%s/notes", folder), b->notes != NULL ? b->notes : ""));
-    TRY(b->inferior ? build_write(b, build_text(b, "%s/inferior", folder), "") : status_ok());
-    TRY(build_write(b, build_text(b, "%s/" DEPLOYMENT_LAYER_CONFIG, folder),
-                    image->config.json.size > 0 ? (const char *)image->config.json.data : ""));
-    digest_format(&image->digest, hex);
+    TRY(mkdir(folder, 0700) == 0 ? status_ok() : build_file_fail(b, folder));
+    TRY(image_build_in(&recipe, &image, b->msg));
+    const struct status saved = image_saved_write(folder, &image, b->msg);
+    digest_format(&image.digest, hex);
+    image_built_close(&image);
+    TRY(saved);
     return build_write(b, build_text(b, "%s/digest", folder), hex);
 }
 
-struct status layer_cache_put(struct build *b, const char *entry, bool replace)
+struct status layer_cache_put(struct build *b, const struct deployment_layer *layer,
+                              const char *parts, bool replace)
 {
-    struct image_built image;
-    struct deployment_layer other;
-    const char *fresh = build_text(b, "%s/entry", b->work);
-    /* A layer's digest is part of the revision, which must not change with Skep's version. */
-    TRY(image_build(b->tree, b->ecosystem->is_image ? IMAGE_OF_REGISTRY : IMAGE_OF_LAYER, &image,
-                    b->msg));
-    const struct status stored = image_store(b, &image, fresh);
-    image_built_close(&image);
-    TRY(stored);
-    if (b->ecosystem->keeps_tree && rename(b->tree, build_text(b, "%s/tree", fresh)) != 0) {
+    struct deployment_layer other = *layer;
+    const char *entry = "", *fresh = build_text(b, "%s.entry", b->tree);
+    TRY(entry_of(b, layer, &entry));
+    TRY(image_make(b, layer, fresh));
+    TRY(build_write(b, build_text(b, "%s/parts", fresh), parts));
+    TRY(build_write(b, build_text(b, "%s/notes", fresh), b->notes != NULL ? b->notes : ""));
+    TRY(b->inferior ? build_write(b, build_text(b, "%s/inferior", fresh), "") : status_ok());
+    if (b->ecosystem->keeps_tree && layer->part == NULL &&
+        rename(build_text(b, "%s/tree", b->work), build_text(b, "%s/tree", fresh)) != 0) {
         return build_file_fail(b, b->tree);
     }
+    (void)beneath_remove(AT_FDCWD, b->tree);
     /* A whole entry stays, since another command may be using it. */
-    if (replace || !layer_cache_find(b, entry, &other)) {
-        (void)rename(entry, build_text(b, "%s/replaced", b->work));
+    if (replace || !layer_cache_find(b, &other) ||
+        strcmp(layer_cache_parts(b, &other), parts) != 0) {
+        (void)rename(entry, build_text(b, "%s.replaced", b->tree));
     }
     return rename(fresh, entry) == 0 || errno == ENOTEMPTY ? status_ok()
                                                            : build_file_fail(b, entry);

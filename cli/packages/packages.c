@@ -1,9 +1,9 @@
 #include "cli/packages/packages.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/image/image_saved.h"
 #include "cli/packages/ecosystems.h"
-#include "cli/packages/installer.h"
-#include "cli/packages/layer_cache.h"
+#include "cli/packages/layer_stack.h"
 #include "cli/packages/lock_file.h"
 #include "cli/packages/lock_names.h"
 #include "cli/packages/python.h"
@@ -20,30 +20,6 @@
 
 /* ---- One layer ---- */
 
-static struct status install(struct deployment *d, struct build *b, enum package_set set,
-                             const char *tool, const char **entry)
-{
-    const char *kind = b->ecosystem->name;
-    const bool remote = builder_own() != BUILDER_NONE, replace = d->cli->options.rebuild != 0;
-    TRY(remote ? status_prefix(b->msg, ecosystem_tool_check(b), "on node %s", getenv("SKEP_NODE"))
-               : ecosystem_tool_check(b));
-    TRY(remote ? installer_open(d, b, set) : status_ok());
-    TRY(layer_cache_begin(b));
-    (void)fprintf(stderr, "packages.%s: %s with %s\n", kind,
-                  b->lock != NULL ? build_text(b, "installing %s", b->lock_name) : "resolving",
-                  tool);
-    b->notes = NULL;
-    b->inferior = false;
-    struct status s = remote ? installer_run(d, b, set) : ecosystem_install(b);
-    if (status_is_ok(s)) {
-        (void)fprintf(stderr, "packages.%s: packing the layer\n", kind);
-        s = layer_cache_entry(b, entry);
-    }
-    s = status_is_ok(s) ? layer_cache_put(b, *entry, replace || b->unstable) : s;
-    layer_cache_end(b);
-    return s;
-}
-
 /* Takes the lock of an earlier function that has asked for the same packages. */
 static void lock_borrow(const struct deployment *d, struct build *b, const char *asked)
 {
@@ -58,47 +34,10 @@ static void lock_borrow(const struct deployment *d, struct build *b, const char 
     }
 }
 
-static bool stored_find(const struct deployment *d, struct build *b, struct deployment_layer *layer)
-{
-    struct digest key;
-    struct name space;
-    char hex[DIGEST_STRING_BYTES];
-    if (client_leader_reads(d->client) < BUILD_KEYS_VERSION ||
-        !status_is_ok(layer_cache_key(b, &key))) {
-        return false;
-    }
-    digest_format(&key, hex);
-    qname_namespace(d->spec.name, &space);
-    const char *name = build_text(b, "%s/" LAYER_NAME_PREFIX "%s" BUILD_KEY_MARK "%s", space.text,
-                                  layer->kind, hex);
-    struct arena a = {0};
-    const struct record *row = deployment_image_find(d, name, &a);
-    layer->stored = row != NULL &&
-                    status_is_ok(digest_parse(record_value(row, "digest"), &layer->digest, NULL));
-    arena_close(&a);
-    return layer->stored;
-}
-
-/* A second build would replace the cache entry that an earlier function still needs. */
-static bool was_built(const struct deployment *d, struct build *b)
-{
-    struct digest key;
-    bool found = false;
-    const bool known = status_is_ok(layer_cache_key(b, &key));
-    for (const struct deployment_function *f = d->functions; known && f < d->functions + d->at;
-         f++) {
-        for (size_t i = 0; i < f->layers_count; i++) {
-            found = found || memcmp(&f->layers[i].key, &key, sizeof key) == 0;
-        }
-    }
-    return found;
-}
-
 /* Looks in this machine's cache, and then in the namespace. The digest stays zero otherwise. */
 static struct status layer_find(const struct deployment *d, struct build *b,
                                 struct deployment_layer *layer)
 {
-    const char *entry;
     TRY(ecosystem_read(b));
     *layer = (struct deployment_layer){.kind = b->ecosystem->name,
                                        .tool = b->native.lock_name != NULL ? b->native.tool
@@ -109,25 +48,7 @@ static struct status layer_find(const struct deployment *d, struct build *b,
     if (b->on_disk == NULL && layer->asked[0] != '\0') {
         lock_borrow(d, b, layer->asked);
     }
-    const bool rebuilds = d->cli->options.rebuild != 0 &&
-                          (builder_own() == BUILDER_NONE || b->ecosystem != &ecosystem_debian);
-    if (b->lock != NULL && !b->unstable && (!rebuilds || was_built(d, b))) {
-        TRY(layer_cache_entry(b, &entry));
-        (void)(layer_cache_find(b, entry, layer) || stored_find(d, b, layer));
-    }
-    return status_ok();
-}
-
-static struct status layer_build(struct deployment *d, struct build *b, enum package_set set,
-                                 struct deployment_layer *layer)
-{
-    const char *entry = "";
-    TRY(install(d, b, set, layer->tool, &entry));
-    layer->built = true;
-    layer->stored = false;
-    return layer_cache_find(b, entry, layer)
-               ? status_ok()
-               : status_fail(b->msg, STATUS_IO, "%s was removed during the build", entry);
+    return b->lock != NULL && !b->unstable ? layer_stack_find(d, b, layer) : status_ok();
 }
 
 static void layer_announce(struct build *b, const struct deployment_layer *layer)
@@ -149,7 +70,8 @@ static void image_python_find(const struct deployment *d, struct build *b,
     struct arena a = {0};
     char pin[IMAGE_REF_BYTES];
     image_ref_format(PACKAGES_REGISTRY_IMAGE, &layer->digest, pin);
-    if (layer->folder == NULL || !status_is_ok(deployment_layer_config(layer, &a, &config, NULL))) {
+    if (layer->folder == NULL ||
+        !status_is_ok(image_saved_config(layer->folder, &a, &config, NULL))) {
         const struct record *image =
             deployment_image_find(d, layer->stored ? pin : d->spec.image, &a);
         config.env[config.env_count++] = image != NULL ? record_value(image, "env") : "";
@@ -167,24 +89,48 @@ static const char *text_keep(struct deployment *d, const char *text)
     return text == NULL ? NULL : mem_must(arena_text(&d->arena, text, strlen(text)));
 }
 
+/* Moves the layer's texts into the deployment, and names its image in the specification. */
+static void layer_pin(struct deployment *d, struct deployment_layer *layer)
+{
+    char text[IMAGE_REF_BYTES];
+    (void)snprintf(text, sizeof text, LAYER_NAME_PREFIX "%s", layer->kind);
+    layer->name = text_keep(d, text);
+    image_ref_format(layer->name, &layer->digest, text);
+    layer->pin = text_keep(d, text);
+    layer->part = text_keep(d, layer->part);
+    layer->folder = text_keep(d, layer->folder);
+    layer->lock_name = text_keep(d, layer->lock_name);
+    layer->asked = text_keep(d, layer->asked);
+    layer->lock = text_keep(d, layer->lock);
+    if (layer_kind_find(layer->kind) == LAYER_KINDS) {
+        d->spec.image = layer->pin;
+        return;
+    }
+    (void)snprintf(text, sizeof text, "%s%s%s", layer->kind, layer->part != NULL ? "." : "",
+                   layer->part != NULL ? layer->part : "");
+    d->spec.layers[d->spec.layers_count++] =
+        (struct pair){.key = text_keep(d, text), .value = layer->pin};
+}
+
 static void layer_add(struct deployment *d, struct deployment_layer layer)
 {
-    char name[NAME_BYTES_MAX + 1], pin[IMAGE_REF_BYTES];
-    (void)snprintf(name, sizeof name, LAYER_NAME_PREFIX "%s", layer.kind);
-    image_ref_format(name, &layer.digest, pin);
-    layer.name = text_keep(d, name);
-    layer.pin = text_keep(d, pin);
-    layer.folder = text_keep(d, layer.folder);
-    layer.lock_name = text_keep(d, layer.lock_name);
-    layer.asked = text_keep(d, layer.asked);
-    layer.lock = text_keep(d, layer.lock);
-    d->layers[d->layers_count++] = layer;
-    if (layer_kind_find(layer.kind) == LAYER_KINDS) {
-        d->spec.image = layer.pin;
-    } else {
-        d->spec.layers[d->spec.layers_count++] =
-            (struct pair){.key = layer.kind, .value = layer.pin};
+    const struct deployment_layer *parts = layer.parts;
+    layer.parts = mem_must(arena_zalloc(&d->arena, layer.parts_count + 1, sizeof *parts));
+    layer_pin(d, &layer);
+    for (size_t i = 0; i < layer.parts_count; i++) {
+        layer.parts[i] = parts[i];
+        layer_pin(d, &layer.parts[i]);
     }
+    d->layers[d->layers_count++] = layer;
+}
+
+static bool needs_namespace(const struct deployment_layer *layer)
+{
+    bool needs = layer->stored;
+    for (size_t i = 0; i < layer->parts_count; i++) {
+        needs = needs || layer->parts[i].stored;
+    }
+    return needs;
 }
 
 static bool scripts_equal(const struct function_spec *x, const struct function_spec *y)
@@ -207,7 +153,7 @@ static bool layers_share(struct deployment *d)
                     specs[f->place].packages_isolated == own->packages_isolated;
         qname_namespace(f->spec.name, &other);
         for (size_t i = 0; i < f->layers_count; i++) {
-            same = same && (!f->layers[i].stored || strcmp(space.text, other.text) == 0);
+            same = same && (!needs_namespace(&f->layers[i]) || strcmp(space.text, other.text) == 0);
         }
         for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
             same = same && package_set_equals(&specs[f->place], own, set);
@@ -250,10 +196,10 @@ static struct status set_get(struct deployment *d, struct sets *all, enum packag
             builder_own() == BUILDER_NONE) {
             /* pip runs on the environment's Python. The function keeps the namespace's layer. */
             struct deployment_layer local = all->layers[SET_CONDA];
-            TRY(layer_build(d, conda, SET_CONDA, &local));
+            TRY(layer_stack_build(d, conda, SET_CONDA, &local));
             layer_announce(conda, &local);
         }
-        TRY(layer_build(d, b, set, layer));
+        TRY(layer_stack_build(d, b, set, layer));
     }
     (void)fputs(b->notes != NULL ? b->notes : "", stderr);
     layer_announce(b, layer);
@@ -261,8 +207,10 @@ static struct status set_get(struct deployment *d, struct sets *all, enum packag
         image_python_find(d, b, layer);
     }
     layer->lock = b->foreign || b->unstable ? NULL : b->lock;
-    return b->lock != NULL && !b->unstable && !b->inferior ? layer_cache_key(b, &layer->key)
-                                                           : status_ok();
+    if (b->unstable || b->inferior) {
+        layer->key = (struct digest){0};
+    }
+    return status_ok();
 }
 
 /* An older leader does not know the nodes' versions. */
@@ -316,9 +264,9 @@ static struct status sets_get(struct deployment *d, struct project *p, struct se
 
 static struct status all_build(struct deployment *d, struct project *p, struct errmsg *msg)
 {
-    _Static_assert(PACKAGE_SETS - 1 == DEPLOYMENT_LAYERS_MAX, "a function has one root image");
+    _Static_assert(PACKAGE_SETS - 1 <= DEPLOYMENT_LAYERS_MAX, "a function has one root image");
     struct sets all = {.builds = {{0}}};
-    d->spec.layers = mem_must(arena_zalloc(&d->arena, LAYER_KINDS, sizeof *d->spec.layers));
+    d->spec.layers = mem_must(arena_zalloc(&d->arena, LAYERS_MAX, sizeof *d->spec.layers));
     if (layers_share(d)) {
         return status_ok();
     }
@@ -326,7 +274,7 @@ static struct status all_build(struct deployment *d, struct project *p, struct e
     bool changed = p->installed.count > 0;
     for (struct build *b = all.builds; b < all.builds + PACKAGE_SETS; b++) {
         const bool writes = status_is_ok(s) && d->cli->options.plan == 0 && b->lock != NULL;
-        changed = (writes && lock_file_write(b)) || changed;
+        changed = (writes && b->lock_name != NULL && lock_file_write(b)) || changed;
         ecosystem_end(b);
     }
     TRY(s);
@@ -370,6 +318,7 @@ bool packages_build(struct deployment *d, int *code)
     } else if (realpath(d->folder, folder) == NULL) {
         s = status_fail(&msg, STATUS_IO, "%s: %s", d->folder, strerror(errno));
     } else {
+        p.stacks = !deployment_cluster_is_older(d, LAYER_STACKS_VERSION);
         s = all_build(d, &p, &msg);
     }
     arena_close(&p.arena);

@@ -1,12 +1,12 @@
 #include "cli/packages/registry.h"
 
 #include "cli/common/child.h"
-#include "cli/image/beneath.h"
+#include "cli/image/progress.h"
+#include "cli/image/work_folder.h"
 #include "cli/packages/build.h"
 #include "common/manifest/packages.h"
 #include "common/store/digest.h"
 
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -103,7 +103,7 @@ struct status registry_image_build(const char *reference, struct image_built *ou
     const char *tmp = getenv("TMPDIR");
     char *work =
         build_text(&b, "%s/skep-image.XXXXXX", tmp != NULL && tmp[0] == '/' ? tmp : "/tmp");
-    struct status s = mkdtemp(work) != NULL ? status_ok() : build_file_fail(&b, work);
+    struct status s = work_folder_make(work) ? status_ok() : build_file_fail(&b, work);
     if (status_is_ok(s)) {
         b.work = work;
         b.tree = build_text(&b, "%s/tree", work);
@@ -111,9 +111,13 @@ struct status registry_image_build(const char *reference, struct image_built *ou
         s = registry_install(&b);
         if (status_is_ok(s)) {
             (void)fprintf(stderr, "copied %s", b.lock);
-            s = image_build(b.tree, IMAGE_OF_REGISTRY, out, msg);
+            const struct image_recipe recipe = {
+                .source = b.tree, .use = IMAGE_OF_REGISTRY, .folder = work};
+            progress_begin("image", "packing", 0);
+            s = image_build_in(&recipe, out, msg);
+            progress_end();
         }
-        (void)beneath_remove(AT_FDCWD, work);
+        (void)work_folder_remove();
     }
     arena_close(&p.arena);
     return s;

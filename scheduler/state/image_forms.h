@@ -20,7 +20,13 @@ static inline struct image_lists image_spec_fixed(const struct image_spec *s)
 /* Whether it is stored in content-defined chunks, and older agents can still fetch it. */
 static inline bool image_spec_has_both_forms(const struct image_spec *s)
 {
-    return s->content_chunks > 0 && s->bytes <= IMAGE_FIXED_BYTES_MAX;
+    return s->content_chunks > 0 && s->bytes <= IMAGE_FIXED_BYTES_MAX && s->lists.size > 0;
+}
+
+/* A layer of a stack may omit the fixed-size form, since no older agent gets it. */
+static inline bool image_spec_omits_fixed(const struct image_spec *s)
+{
+    return s->content_chunks > 0 && s->bytes <= IMAGE_FIXED_BYTES_MAX && s->lists.size == 0;
 }
 
 #endif

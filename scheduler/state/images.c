@@ -54,7 +54,8 @@ static struct status forms_check(const struct image_spec *s, struct errmsg *msg)
 {
     const struct image_lists stored = image_spec_stored(s), fixed = image_spec_fixed(s);
     TRY(image_lists_check(&stored, msg));
-    if (image_spec_has_both_forms(s)) {
+    const bool is_layer = image_is_owned(s) && layer_name_is(s->name);
+    if (image_spec_has_both_forms(s) || (image_spec_omits_fixed(s) && !is_layer)) {
         return image_lists_check(&fixed, msg);
     }
     return (s->content_chunks > 0 ? s->lists : s->content_lists).size == 0
@@ -377,6 +378,10 @@ static struct status image_add(struct image_table *t, const struct image_spec *s
 struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg)
 {
     TRY(image_spec_check(spec, msg));
+    if (image_spec_omits_fixed(spec) && catalog_cluster_version(c) < LAYER_STACKS_VERSION) {
+        const struct image_lists fixed = image_spec_fixed(spec);
+        TRY(image_lists_check(&fixed, msg));
+    }
     TRY(image_quota_check(c, spec, msg));
     TRY(image_add(&c->images, spec, c->index, c->time_ms, msg));
     char ref[CATALOG_IMAGE_REF_BYTES];

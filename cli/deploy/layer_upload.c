@@ -1,0 +1,168 @@
+#include "cli/deploy/layer_upload.h"
+
+#include "cli/common/builder_files.h"
+#include "cli/deploy/image_upload.h"
+#include "cli/image/image_saved.h"
+#include "cli/image/progress.h"
+#include "common/clock.h"
+#include "common/mem.h"
+#include "common/readable.h"
+#include "scheduler/state/image_quota.h"
+
+#include <limits.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { RENEW_MS = LAYER_GRACE_MS / 3, PART_VARIABLE_BYTES = 256 };
+
+struct layer_upload {
+    const struct deployment *deployment;
+    const struct deployment_layer *queue[SPEC_IMAGES_MAX];
+    size_t count, done;
+    uint64_t renewed_ms;
+};
+
+/* A layer that no revision uses is put again, which keeps it from being collected. So is a layer
+ * that was just built, since the namespace then lacks its key, or the word of a builder. */
+static bool layer_is_there(const struct deployment *d, const struct deployment_layer *layer)
+{
+    struct arena a = {0};
+    const struct record *row = deployment_image_find(d, layer->pin, &a);
+    const bool has_news =
+        layer->built && (!digest_is_zero(&layer->key) || builder_own() != BUILDER_NONE);
+    const bool there =
+        row != NULL && (layer->stored || (record_value(row, "used_by")[0] != '\0' && !has_news));
+    arena_close(&a);
+    return there;
+}
+
+/* Whether this command has put the layer into the function's namespace, for any function. */
+static bool layer_was_put(const struct deployment *d, const struct deployment_layer *layer)
+{
+    struct name own, other;
+    bool put = false;
+    qname_namespace(d->spec.name, &own);
+    for (const struct deployment_function *f = d->functions; f < d->functions + d->functions_count;
+         f++) {
+        qname_namespace(f->spec.name, &other);
+        for (size_t i = 0; i < f->layers_count && strcmp(own.text, other.text) == 0; i++) {
+            put = put || (f->layers[i].put && strcmp(f->layers[i].pin, layer->pin) == 0);
+        }
+    }
+    return put;
+}
+
+/* cli/packages/layer_stack.h reads these variables. */
+static void parts_list(const struct deployment_layer *base, struct image_built *image)
+{
+    for (size_t i = 0; i < base->parts_count && image->config.env_count < IMAGE_ENV_MAX; i++) {
+        char hex[DIGEST_STRING_BYTES];
+        char *variable = mem_must(arena_alloc(&image->arena, PART_VARIABLE_BYTES));
+        digest_format(&base->parts[i].digest, hex);
+        (void)snprintf(variable, PART_VARIABLE_BYTES, "%s=%s", base->parts[i].part, hex);
+        image->config.env[image->config.env_count++] = variable;
+    }
+}
+
+static struct status layer_open(const struct deployment_layer *layer, struct image_built *image,
+                                struct errmsg *msg)
+{
+    *image = (struct image_built){
+        .fd = -1, .digest = layer->digest, .content_only = deployment_layer_is_stacked(layer)};
+    if (layer->stored) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "the layer %s was removed during the deploy; deploy again", layer->name);
+    }
+    TRY(image_saved_open(layer->folder, image, msg));
+    parts_list(layer, image);
+    return status_ok();
+}
+
+/* Adds to the counts. `renew` is as in struct image_upload. */
+static bool layer_send(struct layer_upload *u, const struct deployment_layer *layer,
+                       bool (*renew)(void *data, int *code), struct image_upload_counts *counts,
+                       int *code)
+{
+    const struct deployment *d = u->deployment;
+    struct errmsg msg = {.text = ""};
+    struct image_built image;
+    struct name space;
+    qname_namespace(d->spec.name, &space);
+    struct status s = layer_open(layer, &image, &msg);
+    struct image_upload to = {.cli = d->cli,
+                              .client = d->client,
+                              .image = &image,
+                              .space = space.text,
+                              .name = layer->name,
+                              .key = layer->key,
+                              .function = d->spec.name,
+                              .renew = renew,
+                              .data = u,
+                              .counts = *counts};
+    const bool sent = status_is_ok(s) && image_upload_run(&to, code);
+    *counts = to.counts;
+    if (s.code == STATUS_CORRUPT || to.damaged) {
+        char path[PATH_MAX];
+        (void)snprintf(path, sizeof path, "%s/" IMAGE_SAVED_FILE, layer->folder);
+        (void)unlink(path);
+        s = status_fail(&msg, STATUS_CORRUPT, "%s was damaged and is removed; deploy again", path);
+    }
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+    }
+    image_built_close(&image);
+    return sent;
+}
+
+/* No revision uses the finished layers yet, so the leader would collect them during a long upload.
+ */
+static bool finished_renew(void *data, int *code)
+{
+    struct layer_upload *u = data;
+    struct image_upload_counts ignored = {0};
+    bool ok = true;
+    if (clock_now_ms(clock_real()) - u->renewed_ms >= RENEW_MS) {
+        for (size_t i = 0; i < u->done && ok; i++) {
+            ok = layer_send(u, u->queue[i], NULL, &ignored, code);
+        }
+        u->renewed_ms = clock_now_ms(clock_real());
+    }
+    return ok;
+}
+
+/* The base comes last, since its key promises the parts. */
+static bool stack_send(struct layer_upload *u, const struct deployment_layer *base, int *code)
+{
+    struct image_upload_counts counts = {0};
+    uint64_t bytes = 0;
+    bool ok = true;
+    for (size_t i = 0; i <= base->parts_count; i++) {
+        const struct deployment_layer *layer = i < base->parts_count ? &base->parts[i] : base;
+        if (!layer_is_there(u->deployment, layer)) {
+            u->queue[u->count++] = layer;
+            bytes += layer->bytes;
+        }
+    }
+    progress_begin(base->name, "uploading", bytes);
+    for (; u->done < u->count && ok; u->done++) {
+        ok = layer_send(u, u->queue[u->done], finished_renew, &counts, code);
+    }
+    progress_end();
+    if (ok && counts.sent > 0) {
+        char size[READABLE_BYTES];
+        readable_bytes(counts.sent_bytes, size);
+        (void)fprintf(stderr, "%s: uploaded %u of %u chunks (%s)\n", base->name, counts.sent,
+                      counts.chunks, size);
+    }
+    return ok;
+}
+
+bool layer_upload_all(struct deployment *d, bool again, int *code)
+{
+    struct layer_upload u = {.deployment = d, .renewed_ms = clock_now_ms(clock_real())};
+    bool ok = true;
+    for (struct deployment_layer *l = d->layers; l < d->layers + d->layers_count && ok; l++) {
+        ok = l->put = (!again && layer_was_put(d, l)) || stack_send(&u, l, code);
+    }
+    return ok;
+}

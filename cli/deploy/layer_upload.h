@@ -1,0 +1,13 @@
+/* Puts the layers of the selected function into its namespace.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_DEPLOY_LAYER_UPLOAD_H
+#define CLI_DEPLOY_LAYER_UPLOAD_H
+
+#include "cli/deploy/deployment.h"
+
+/* again: the leader has refused the deploy, so earlier uploads of this command do not count. On
+ * failure it has printed the reason and set *code. */
+bool layer_upload_all(struct deployment *d, bool again, int *code);
+
+#endif

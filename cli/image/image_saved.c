@@ -1,0 +1,152 @@
+#include "cli/image/image_saved.h"
+
+#include "cli/image/image_cutting.h"
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/store/digest.h"
+#include "common/vuln/package_inventory.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+enum { LISTS_BYTES_MAX = IMAGE_CONTENT_LISTS_MAX * IMAGE_CHUNK_BYTES };
+
+static struct status file_save(const char *folder, const char *name, struct bytes data,
+                               struct errmsg *msg)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/%s", folder, name);
+    return file_write_path(AT_FDCWD, path, O_CREAT | O_EXCL, 0600, data)
+               ? status_ok()
+               : file_error(msg, "write", path);
+}
+
+static int file_open(const char *folder, const char *name)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/%s", folder, name);
+    return open(path, O_RDONLY | O_CLOEXEC);
+}
+
+static bool file_load(const char *folder, const char *name, size_t max, struct buffer *out)
+{
+    AUTO_CLOSE int fd = file_open(folder, name);
+    return fd >= 0 && file_read_all(fd, max, out);
+}
+
+/* ---- A file with the list chunks of one form, and a checksum ---- */
+
+static const char *lists_name(bool by_content)
+{
+    return by_content ? "content-lists" : "fixed-lists";
+}
+
+static struct status checksum(const struct image_built *image, struct bytes lists,
+                              struct digest *out)
+{
+    return digest_of((struct bytes[]){bytes_of(&image->digest, DIGEST_BYTES), lists}, 2, out);
+}
+
+static struct status lists_save(const char *folder, const struct image_built *image,
+                                const struct image_map *m, struct errmsg *msg)
+{
+    struct buffer all = {0}, list = {0};
+    struct digest sum;
+    struct status s = status_ok();
+    for (uint32_t i = 0; i < image_map_lists(m) && status_is_ok(s); i++) {
+        s = image_map_list(m, i, &list);
+        s = status_is_ok(s) ? buffer_append(&all, list.data, list.size) : s;
+    }
+    s = status_is_ok(s) ? checksum(image, bytes_of(all.data, all.size), &sum) : s;
+    s = status_is_ok(s) ? buffer_append(&all, &sum, sizeof sum) : s;
+    if (status_is_ok(s)) {
+        s = file_save(folder, lists_name(m->by_content), bytes_of(all.data, all.size), msg);
+    }
+    buffer_close(&all);
+    buffer_close(&list);
+    return s;
+}
+
+static struct status lists_take(struct image_built *image, bool by_content, struct bytes lists)
+{
+    static const struct digest unused[IMAGE_CONTENT_LISTS_MAX];
+    struct image_map *m = by_content ? &image->content : &image->fixed;
+    const size_t entry = by_content ? IMAGE_CONTENT_ENTRY_BYTES : DIGEST_BYTES;
+    const size_t full = IMAGE_CHUNK_BYTES / entry * entry, count = (lists.size + full - 1) / full;
+    const struct image_lists form = {.bytes = image->bytes,
+                                     .content_chunks =
+                                         by_content ? (uint32_t)(lists.size / entry) : 0,
+                                     .digests = bytes_of(unused, count * DIGEST_BYTES)};
+    TRY(image_map_open(m, &form));
+    for (uint32_t i = 0; i < count; i++) {
+        const size_t size = i + 1 < count ? full : lists.size - i * full;
+        TRY(image_map_take_list(m, i, bytes_of(lists.data + i * full, size)));
+    }
+    return image_map_finish(m);
+}
+
+static bool lists_load(const char *folder, struct image_built *image, bool by_content)
+{
+    struct buffer all = {0};
+    struct digest sum;
+    bool good =
+        file_load(folder, lists_name(by_content), LISTS_BYTES_MAX, &all) && all.size > sizeof sum;
+    const struct bytes lists = bytes_of(all.data, good ? all.size - sizeof sum : 0);
+    good = good && status_is_ok(checksum(image, lists, &sum)) &&
+           memcmp(&sum, lists.data + lists.size, sizeof sum) == 0 &&
+           status_is_ok(lists_take(image, by_content, lists));
+    buffer_close(&all);
+    return good;
+}
+
+/* ---- The directory ---- */
+
+struct status image_saved_write(const char *folder, const struct image_built *image,
+                                struct errmsg *msg)
+{
+    TRY(lists_save(folder, image, &image->content, msg));
+    TRY(image->fixed.count > 0 ? lists_save(folder, image, &image->fixed, msg) : status_ok());
+    TRY(file_save(folder, "inventory", bytes_of(image->inventory.data, image->inventory.size),
+                  msg));
+    return file_save(folder, "config", image->config.json, msg);
+}
+
+struct status image_saved_config(const char *folder, struct arena *a, struct oci_config *out,
+                                 struct errmsg *msg)
+{
+    struct buffer text = {0};
+    struct status s = file_load(folder, "config", OCI_JSON_BYTES_MAX, &text)
+                          ? status_ok()
+                          : file_error(msg, "read", "config");
+    if (status_is_ok(s) && text.size > 0) {
+        s = oci_config_decode(bytes_of(text.data, text.size), a, out, msg);
+    }
+    buffer_close(&text);
+    return status_prefix(msg, s, "%s", folder);
+}
+
+struct status image_saved_open(const char *folder, struct image_built *image, struct errmsg *msg)
+{
+    const struct digest expected = image->digest;
+    struct stat st;
+    image->config.workdir = "";
+    image->fd = file_open(folder, IMAGE_SAVED_FILE);
+    if (image->fd < 0 || fstat(image->fd, &st) != 0) {
+        return file_error(msg, "read the image in", folder);
+    }
+    image->bytes = (uint64_t)st.st_size;
+    /* Without the file, the image is listed as having no inventory. */
+    (void)file_load(folder, "inventory", PACKAGE_INVENTORY_BYTES_MAX, &image->inventory);
+    TRY(image_saved_config(folder, &image->arena, &image->config, msg));
+    if (lists_load(folder, image, true) &&
+        (!image_built_has_fixed(image) || lists_load(folder, image, false))) {
+        return status_ok();
+    }
+    image_map_close(&image->content);
+    image_map_close(&image->fixed);
+    TRY(image_cutting_run(image, msg));
+    return digest_compare(&image->digest, &expected) == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_CORRUPT, "the image in %s is damaged", folder);
+}
