@@ -86,6 +86,20 @@ static bool code_is_unknown(const struct plan *p, const struct manifest_setting 
     return key_changed && !same_revision && (was_packed || p->deployment->manifest_packed);
 }
 
+/* Only a build finds out which parts of a layer stay. */
+static void unknown_parts_drop(struct plan *p, const struct deployment_layer *layer)
+{
+    char head[NAME_BYTES_MAX];
+    (void)snprintf(head, sizeof head, "layers.%s.", layer->kind);
+    for (struct manifest_change **c = &p->changes; *c != NULL && digest_is_zero(&layer->digest);) {
+        if (strncmp((*c)->path, head, strlen(head)) == 0) {
+            *c = (*c)->next;
+        } else {
+            c = &(*c)->next;
+        }
+    }
+}
+
 static struct status changes_find(struct plan *p)
 {
     struct records rows;
@@ -122,6 +136,9 @@ static struct status changes_find(struct plan *p)
                            ? "(not built yet)"
                            : c->after;
         }
+    }
+    for (size_t i = 0; i < p->deployment->layers_count; i++) {
+        unknown_parts_drop(p, &p->deployment->layers[i]);
     }
     const char *same = record_value(rows.rows, "same_files");
     p->files = same[0] == '\0'             ? FILES_UNKNOWN
@@ -286,7 +303,7 @@ static json_t *layers_json(const struct deployment *d)
     for (size_t i = 0; i < d->layers_count; i++) {
         const struct deployment_layer *l = &d->layers[i];
         (void)json_array_append_new(
-            all, json_pack("{s:s, s:s, s:s, s:s, s:b, s:s?}", "kind", l->kind, "action",
+            all, json_pack("{s:s, s:s, s:s?, s:s?, s:b, s:s?}", "kind", l->kind, "action",
                            !digest_is_zero(&l->digest) ? "reuse" : "build", "tool", l->tool,
                            "lock_file", l->lock_name, "locked", l->locked, "image",
                            !digest_is_zero(&l->digest) ? l->pin : NULL));
@@ -301,6 +318,8 @@ static void layers_print(const struct deployment *d)
         if (!digest_is_zero(&l->digest)) {
             (void)printf("packages.%s: reuse the %s layer\n", l->kind,
                          l->stored ? "namespace's" : "cached");
+        } else if (l->lock_name == NULL) {
+            (void)printf("packages.%s: build a layer\n", l->kind);
         } else {
             (void)printf("packages.%s: build a layer with %s, %s %s\n", l->kind, l->tool,
                          l->locked ? "from" : "and write", l->lock_name);

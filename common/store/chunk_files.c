@@ -247,3 +247,14 @@ struct status chunk_file_read(const struct chunk_store *s, const struct chunk_fi
     out->size = status_is_ok(st) ? out->size : 0;
     return st;
 }
+
+struct status chunk_store_read_unverified(const struct chunk_store *s, const struct digest *digest,
+                                          struct buffer *out, struct errmsg *msg)
+{
+    struct chunk_file files[2];
+    (void)chunk_files_of(s, digest, files);
+    out->size = 0;
+    return status_is_ok(stored_read(s, files[0].name, out, NULL))
+               ? status_ok()
+               : chunk_store_read(s, digest, out, msg);
+}

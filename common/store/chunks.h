@@ -84,6 +84,10 @@ NODISCARD struct status chunk_store_get(struct chunk_store *s, const struct dige
 /* The same, but a damaged chunk is left where it is, and no miss is counted. */
 NODISCARD struct status chunk_store_read(const struct chunk_store *s, const struct digest *digest,
                                          struct buffer *out, struct errmsg *msg);
+/* The same for a caller that verifies the data in another way: it may be damaged. */
+NODISCARD struct status chunk_store_read_unverified(const struct chunk_store *s,
+                                                    const struct digest *digest, struct buffer *out,
+                                                    struct errmsg *msg);
 /* Removes every chunk that keep does not want. *removed_bytes may be NULL. IO for the first that
  * could not be removed. */
 NODISCARD struct status chunk_store_collect(struct chunk_store *s,

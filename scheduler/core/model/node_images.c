@@ -8,6 +8,8 @@
 
 #include <string.h>
 
+#include <string.h>
+
 static bool digest_of_pin(const char *pin, struct digest *out)
 {
     struct image_ref ref;
@@ -66,11 +68,23 @@ static void pin_add(struct core *c, struct node *n, const char *pin)
     fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_IMAGE, slot, true);
 }
 
+const char *node_layer_pin(const struct function_spec *spec, size_t index)
+{
+    const char *key = spec->layers[index].key;
+    const size_t size = strcspn(key, ".");
+    for (size_t i = 0; i < spec->layers_count; i++) {
+        if (strncmp(spec->layers[i].key, key, size) == 0 && spec->layers[i].key[size] == '\0') {
+            return spec->layers[i].value;
+        }
+    }
+    return spec->layers[index].value;
+}
+
 void node_image_add(struct core *c, struct node *n, const struct function_spec *spec)
 {
     pin_add(c, n, spec->image);
     for (size_t i = 0; i < spec->layers_count; i++) {
-        pin_add(c, n, spec->layers[i].value);
+        pin_add(c, n, node_layer_pin(spec, i));
     }
 }
 

@@ -6,6 +6,9 @@
 
 /* Notes that an instance of that function is ready on n, so that n has its images. */
 void node_image_add(struct core *c, struct node *n, const struct function_spec *spec);
+/* The image that stands for a layer in a node's short list: the base of the layer's stack, whose
+ * digest determines the parts. */
+const char *node_layer_pin(const struct function_spec *spec, size_t index);
 void node_images_forget(struct core *c, struct node *n);
 /* The digest of the image or layer that placement prefers nodes by. False: it has none. */
 bool node_image_of(const struct function_spec *spec, struct digest *out);

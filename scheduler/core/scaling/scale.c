@@ -64,7 +64,7 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
         const char *pin = spec.layers[k].value;
         const struct catalog_image *layer = images_find_pinned(&c->catalog.images, spec.name, pin);
         layers[k] = layer == NULL ? layers[k] : layer->spec;
-        (void)node_image_source(c, i->node, pin, i->id.low, &layer_sources[k]);
+        (void)node_image_source(c, i->node, node_layer_pin(&spec, k), i->id.low, &layer_sources[k]);
     }
     const bool runs_image = image != NULL && spec_runs_entrypoint(&spec);
     const struct message m = {

@@ -583,6 +583,17 @@ static bool replaces_chunks(const struct server *s, const struct image_spec *spe
     return known != NULL && known->spec.content_chunks == 0 && spec->content_chunks > 0;
 }
 
+/* During a long upload, the client puts the finished layers of a stack again, to keep them. */
+static bool is_renewal(const struct server *s, const struct image_spec *spec)
+{
+    const struct catalog_image *known = version_find(s, spec);
+    const struct bytes lists = spec->content_lists;
+    return known != NULL && catalog_image_is_layer(known) && spec->lists.size == 0 &&
+           server_now(s).unix_ms < known->time_ms + LAYER_GRACE_MS &&
+           known->spec.bytes == spec->bytes && known->spec.content_lists.size == lists.size &&
+           memcmp(known->spec.content_lists.data, lists.data, lists.size) == 0;
+}
+
 static bool is_built(const struct server *s, const struct image_spec *spec)
 {
     const struct catalog_image *known = version_find(s, spec);
@@ -619,6 +630,8 @@ static struct status image_fill(struct server *s, const struct session *from,
     TRY(image_proof_new(&job->image, &job->check.proof));
     if (replaces_chunks(s, &job->image)) {
         image_proof_hash_all(job->check.proof);
+    } else if (is_renewal(s, &job->image)) {
+        image_proof_hash_none(job->check.proof);
     }
     return status_ok();
 }

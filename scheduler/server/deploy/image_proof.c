@@ -8,6 +8,7 @@ enum { STEP_LOOKUPS = 4096, STEP_READS = 128 };
 struct image_proof {
     const struct image_spec *spec;
     bool hashes;
+    bool suspects; /* the image has not matched, so each chunk is verified too */
     uint64_t count_before_ms;
     uint64_t *renewed_bytes; /* may be NULL */
     bool listed;             /* the maps are read */
@@ -36,6 +37,11 @@ struct status image_proof_new(const struct image_spec *spec, struct image_proof 
 void image_proof_hash_all(struct image_proof *p)
 {
     p->hashes = true;
+}
+
+void image_proof_hash_none(struct image_proof *p)
+{
+    p->hashes = false;
 }
 
 void image_proof_count_renewals(struct image_proof *p, uint64_t before_ms, uint64_t *bytes)
@@ -130,7 +136,8 @@ static struct status chunk_hash(struct image_proof *p, const struct chunk_store 
                                 struct errmsg *msg)
 {
     const struct image_chunk *c = &p->stored.chunks[p->hashed];
-    TRY(chunk_store_read(chunks, &c->digest, &p->chunk, msg));
+    TRY(p->suspects ? chunk_store_read(chunks, &c->digest, &p->chunk, msg)
+                    : chunk_store_read_unverified(chunks, &c->digest, &p->chunk, msg));
     const struct bytes data = bytes_of(p->chunk.data, p->chunk.size);
     TRY(data.size == c->size ? digester_add(&p->whole, data) : status_of(STATUS_INVALID));
     TRY(fixed_add(p, c->offset, data));
@@ -154,6 +161,13 @@ struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks
     struct status s = status_ok();
     for (unsigned n = 0; n < STEP_READS && p->hashed < p->stored.count && status_is_ok(s); n++) {
         s = chunk_hash(p, chunks, msg);
+        if (s.code == STATUS_INVALID && !p->suspects) { /* A chunk may be damaged on the disk. */
+            p->suspects = true;
+            p->hashed = p->fixed_hashed = 0;
+            digester_close(&p->whole);
+            digester_close(&p->part);
+            s = status_ok();
+        }
     }
     return s.code != STATUS_INVALID
                ? s

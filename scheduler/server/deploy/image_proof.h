@@ -16,6 +16,8 @@ struct image_proof;
 NODISCARD struct status image_proof_new(const struct image_spec *spec, struct image_proof **out);
 /* Before the first step: also a shared image must be the file that its digest names. */
 void image_proof_hash_all(struct image_proof *p);
+/* Before the first step: an earlier proof has shown that these lists give that file. */
+void image_proof_hash_none(struct image_proof *p);
 /* The proof renews the image's chunks. Before the first step: it adds the sizes of those that were
  * last used before that Unix time to *bytes, during its steps. */
 void image_proof_count_renewals(struct image_proof *p, uint64_t before_ms, uint64_t *bytes);
