@@ -1,7 +1,7 @@
 /* skep image import: converts the source to one erofs file, and uploads it. */
 #include "cli/common/cli.h"
 #include "cli/deploy/image_upload.h"
-#include "cli/image/progress.h"
+#include "cli/image/meter.h"
 
 #include "cli/packages/registry.h"
 #include "common/function/layer_kind.h"
@@ -50,9 +50,9 @@ static int send_image(struct image_upload *im)
                                     LAYERS_VERSION),
                         msg.text);
     }
-    progress_begin("image", "uploading", im->image->bytes);
+    meter_begin("image", "uploading", im->image->bytes);
     const bool sent = image_upload_run(im, &code);
-    progress_end();
+    meter_end();
     if (sent) {
         report(im);
     } else if (code == CLI_DENIED && im->space[0] == '\0') {

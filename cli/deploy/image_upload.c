@@ -2,7 +2,7 @@
 
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/reservation.h"
-#include "cli/image/progress.h"
+#include "cli/image/meter.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 #include "common/store/digest.h"
@@ -50,7 +50,7 @@ static bool put(struct transfer *im, const struct digest *digest, struct bytes d
 static void progress_to(struct transfer *im, uint64_t offset)
 {
     if (offset > im->shown) {
-        progress_add(offset - im->shown);
+        meter_add(offset - im->shown);
         im->shown = offset;
     }
 }
@@ -195,7 +195,7 @@ static bool lists_put(struct transfer *im, const struct image_map *m, const stru
 
 static bool upload(struct transfer *im, int *code)
 {
-    progress_activity("uploading");
+    meter_activity("uploading");
     bool ok = reserve(im, code);
     uint64_t renewed_ns = uv_hrtime();
     for (uint32_t at = 0; at < im->stored->count && ok; at += QUERY_CHUNKS) {
@@ -209,7 +209,7 @@ static bool upload(struct transfer *im, int *code)
              put_some(im, at, code);
     }
     progress_to(im, im->image->bytes);
-    progress_activity("the schedulers verify and replicate");
+    meter_activity("the schedulers verify and replicate");
     return ok && lists_put(im, &im->image->fixed, im->fixed_lists, code) &&
            (!im->stored->by_content || lists_put(im, im->stored, im->content_lists, code));
 }

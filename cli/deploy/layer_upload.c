@@ -3,7 +3,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/deploy/image_upload.h"
 #include "cli/image/image_saved.h"
-#include "cli/image/progress.h"
+#include "cli/image/meter.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/readable.h"
@@ -143,11 +143,11 @@ static bool stack_send(struct layer_upload *u, const struct deployment_layer *ba
             bytes += layer->bytes;
         }
     }
-    progress_begin(base->name, "uploading", bytes);
+    meter_begin(base->name, "uploading", bytes);
     for (; u->done < u->count && ok; u->done++) {
         ok = layer_send(u, u->queue[u->done], finished_renew, &counts, code);
     }
-    progress_end();
+    meter_end();
     if (ok && counts.sent > 0) {
         char size[READABLE_BYTES];
         readable_bytes(counts.sent_bytes, size);

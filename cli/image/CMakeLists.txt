@@ -7,10 +7,10 @@ skep_library(skep_image
     image_cutting.c
     image_saved.c
     layout.c
+    meter.c
     oci.c
     packed.c
     parallel.c
-    progress.c
     unpack.c
     work_folder.c
   LINK skep_vuln_files skep_store skep_function_files skep_formats skep_common PkgConfig::jansson PkgConfig::openssl)

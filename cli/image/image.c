@@ -5,7 +5,7 @@
 #include "cli/image/image_cutting.h"
 #include "cli/image/image_saved.h"
 #include "cli/image/layout.h"
-#include "cli/image/progress.h"
+#include "cli/image/meter.h"
 #include "cli/image/unpack.h"
 #include "cli/image/work_folder.h"
 #include "common/child_spawn.h"
@@ -349,9 +349,9 @@ struct status image_build(const char *source, enum image_use use, struct image_b
         return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
     }
     const struct image_recipe recipe = {.source = source, .use = use, .folder = folder};
-    progress_begin("image", "packing", 0);
+    meter_begin("image", "packing", 0);
     struct status s = image_build_in(&recipe, out, msg);
-    progress_end();
+    meter_end();
     if (!work_folder_remove() && status_is_ok(s)) {
         s = status_fail(msg, STATUS_IO, "remove %s: %s", folder, strerror(errno));
         image_built_close(out);

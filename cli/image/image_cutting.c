@@ -1,7 +1,7 @@
 #include "cli/image/image_cutting.h"
 
+#include "cli/image/meter.h"
 #include "cli/image/parallel.h"
-#include "cli/image/progress.h"
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
@@ -49,7 +49,7 @@ static struct status windows_read(struct image_built *b, struct image_map *m,
         const struct bytes data = bytes_of(window->data, size);
         TRY(m != NULL ? chunks_add(m, offset, data) : digester_add(whole, data));
         const uint64_t next = m != NULL ? end_of(m) : offset + size;
-        progress_add((next - offset) / passes(b));
+        meter_add((next - offset) / passes(b));
         offset = next;
     }
     return m != NULL ? status_ok() : digester_finish(whole, &b->digest);

@@ -5,8 +5,8 @@
 #include "cli/common/programs.h"
 #include "cli/common/text_file.h"
 #include "cli/image/layout.h"
+#include "cli/image/meter.h"
 #include "cli/image/parallel.h"
-#include "cli/image/progress.h"
 #include "cli/image/work_folder.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
@@ -371,7 +371,7 @@ struct status build_python(struct build *b, const char *program, const char *con
 
 void build_progress(struct build *b, const char *activity, uint64_t total_bytes)
 {
-    progress_begin(build_text(b, "packages.%s", b->ecosystem->name), activity, total_bytes);
+    meter_begin(build_text(b, "packages.%s", b->ecosystem->name), activity, total_bytes);
 }
 
 static void compiler_follow(struct build *b, int taken)
@@ -381,9 +381,9 @@ static void compiler_follow(struct build *b, int taken)
     if (fgets(line, sizeof line, lines) != NULL) {
         build_progress(b, "compiling bytecode", strtoull(line, NULL, 10));
         while (fgets(line, sizeof line, lines) != NULL) {
-            progress_add(strtoull(line, NULL, 10));
+            meter_add(strtoull(line, NULL, 10));
         }
-        progress_end();
+        meter_end();
     }
     (void)fclose(lines);
 }

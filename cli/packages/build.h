@@ -174,7 +174,7 @@ char *build_ask(struct build *b, const char *const *argv);
 /* Runs one of programs.h, and gives its standard output. FAILED with its last words. */
 NODISCARD struct status build_python(struct build *b, const char *program, const char *const *words,
                                      char **out);
-/* Begins a phase of cli/image/progress.h. */
+/* Begins a phase of cli/image/meter.h. */
 void build_progress(struct build *b, const char *activity, uint64_t total_bytes);
 /* Compiles the Python files of trees that will be mounted at `target`, on all CPUs. */
 NODISCARD struct status build_compile(struct build *b, const char *python, const char *const *trees,

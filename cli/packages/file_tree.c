@@ -1,6 +1,6 @@
 #include "cli/packages/file_tree.h"
 
-#include "cli/image/progress.h"
+#include "cli/image/meter.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
@@ -51,7 +51,7 @@ static bool content_hash(EVP_MD_CTX *hash, const FTSENT *e)
     }
     while ((size = file_read(fd, data, sizeof data)) > 0 &&
            EVP_DigestUpdate(hash, data, (size_t)size) == 1) {
-        progress_add((uint64_t)size);
+        meter_add((uint64_t)size);
     }
     return size == 0;
 }

@@ -1,7 +1,7 @@
 #include "cli/packages/installer.h"
 
 #include "cli/common/builder_files.h"
-#include "cli/image/progress.h"
+#include "cli/image/meter.h"
 #include "cli/image/unpack.h"
 #include "cli/packages/parts.h"
 #include "common/cleanup.h"
@@ -241,6 +241,6 @@ struct status installer_parts_fetch(struct deployment *d, struct build *b, enum 
     for (; i < b->parts_count && status_is_ok(s); i++) {
         s = b->parts[i].missing ? part_fetch(d, b, i, empty) : s;
     }
-    progress_end();
+    meter_end();
     return loss_explain(b, s);
 }

@@ -1,8 +1,8 @@
 #include "cli/packages/layer_stack.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/image/meter.h"
 #include "cli/image/parallel.h"
-#include "cli/image/progress.h"
 #include "cli/packages/ecosystems.h"
 #include "cli/packages/file_tree.h"
 #include "cli/packages/installer.h"
@@ -263,7 +263,7 @@ static struct status all_pack(struct layer_stack *k)
     struct status s =
         parallel_run(b->parts_count, fits ? parallel_cpus() : 1, part_pack, k, b->msg);
     s = status_is_ok(s) ? base_pack(k) : s;
-    progress_end();
+    meter_end();
     return s;
 }
 

@@ -1,8 +1,8 @@
 #include "cli/packages/parts.h"
 
 #include "cli/image/beneath.h"
+#include "cli/image/meter.h"
 #include "cli/image/parallel.h"
-#include "cli/image/progress.h"
 #include "cli/image/unpack.h"
 #include "cli/packages/ecosystems.h"
 #include "cli/packages/file_tree.h"
@@ -114,7 +114,7 @@ static struct status tree_split(struct build *b)
     }
     build_progress(b, "hashing large packages", bytes);
     const struct status s = parallel_run(count, parallel_cpus(), split_hash, all, b->msg);
-    progress_end();
+    meter_end();
     const char *version = b->python != NULL ? b->project->python_version : NULL;
     for (size_t i = 0; i < count && status_is_ok(s); i++) {
         char hex[DIGEST_STRING_BYTES];

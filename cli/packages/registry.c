@@ -1,7 +1,7 @@
 #include "cli/packages/registry.h"
 
 #include "cli/common/child.h"
-#include "cli/image/progress.h"
+#include "cli/image/meter.h"
 #include "cli/image/work_folder.h"
 #include "cli/packages/build.h"
 #include "common/manifest/packages.h"
@@ -113,9 +113,9 @@ struct status registry_image_build(const char *reference, struct image_built *ou
             (void)fprintf(stderr, "copied %s", b.lock);
             const struct image_recipe recipe = {
                 .source = b.tree, .use = IMAGE_OF_REGISTRY, .folder = work};
-            progress_begin("image", "packing", 0);
+            meter_begin("image", "packing", 0);
             s = image_build_in(&recipe, out, msg);
-            progress_end();
+            meter_end();
         }
         (void)work_folder_remove();
     }

@@ -2,16 +2,16 @@
  * otherwise in a new line every ten seconds. A short phase prints nothing.
  *
  * Thread: one begins and ends the only phase, any adds to it, and a thread of its own prints. */
-#ifndef CLI_IMAGE_PROGRESS_H
-#define CLI_IMAGE_PROGRESS_H
+#ifndef CLI_IMAGE_METER_H
+#define CLI_IMAGE_METER_H
 
 #include <stdint.h>
 
 /* Prints "SUBJECT: ACTIVITY, 1.0Gi of 5.9Gi, 20 s". total_bytes is 0 if it is not known. */
-void progress_begin(const char *subject, const char *activity, uint64_t total_bytes);
+void meter_begin(const char *subject, const char *activity, uint64_t total_bytes);
 /* These do nothing outside a phase. The activity is borrowed until the phase ends. */
-void progress_add(uint64_t bytes);
-void progress_activity(const char *activity);
-void progress_end(void);
+void meter_add(uint64_t bytes);
+void meter_activity(const char *activity);
+void meter_end(void);
 
 #endif

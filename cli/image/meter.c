@@ -1,4 +1,4 @@
-#include "cli/image/progress.h"
+#include "cli/image/meter.h"
 
 #include "common/readable.h"
 
@@ -50,9 +50,9 @@ static void *lines_print(void *unused)
     }
 }
 
-void progress_begin(const char *subject, const char *activity, uint64_t total_bytes)
+void meter_begin(const char *subject, const char *activity, uint64_t total_bytes)
 {
-    progress_end();
+    meter_end();
     (void)snprintf(phase.subject, sizeof phase.subject, "%s", subject);
     phase.activity = activity;
     phase.done = 0;
@@ -61,17 +61,17 @@ void progress_begin(const char *subject, const char *activity, uint64_t total_by
                     pthread_create(&phase.thread, NULL, lines_print, NULL) == 0;
 }
 
-void progress_add(uint64_t bytes)
+void meter_add(uint64_t bytes)
 {
     phase.done += bytes;
 }
 
-void progress_activity(const char *activity)
+void meter_activity(const char *activity)
 {
     phase.activity = activity;
 }
 
-void progress_end(void)
+void meter_end(void)
 {
     if (phase.running) {
         (void)sem_post(&phase.ended);
