@@ -161,6 +161,14 @@ static void tick_egress(struct agent *a)
     egress_tick(a->egress, uv_now(a->loop));
 }
 
+static uint64_t memory_capacity(const struct agent *a)
+{
+    /* Functions below the own group have what it has, whatever the configuration says. */
+    uint64_t most_bytes =
+        a->machine.group[0] != '\0' ? memory_limit_with(a->machine.group) : UINT64_MAX;
+    return a->config->memory_bytes < most_bytes ? a->config->memory_bytes : most_bytes;
+}
+
 static struct status open_core(struct agent *a, struct errmsg *msg)
 {
     for (size_t i = 0; i < a->config->labels_count && i < CONFIG_LABELS_MAX; i++) {
@@ -171,13 +179,10 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
     if (RAND_bytes((unsigned char *)&a->boot, sizeof a->boot) != 1) {
         return status_fail(msg, STATUS_INTERNAL, "cannot get random numbers");
     }
-    /* Functions below the own group have what it has, whatever the configuration says. */
-    uint64_t most_bytes =
-        a->machine.group[0] != '\0' ? memory_limit_with(a->machine.group) : UINT64_MAX;
     struct agent_core_config config = {
         .boot = a->boot,
         .cpu_millis = a->config->cpu_millis,
-        .memory_bytes = a->config->memory_bytes < most_bytes ? a->config->memory_bytes : most_bytes,
+        .memory_bytes = memory_capacity(a),
         .processors = uv_available_parallelism(),
         .probe = a->paths->probe != NULL,
         .labels = a->labels,
@@ -386,6 +391,7 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .turn_data = a,
         .secrets_held = dispatch_secrets_held,
         .secrets_data = a,
+        .memory_bytes = memory_capacity(a),
         .cgroups = a->usages.cgroups,
         .walls_not_needed = a->config->walls_not_needed,
         .io_bps = a->config->cells_io_bps,

@@ -265,6 +265,7 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
     struct start_phase phases[INSTANCE_PHASES_MAX];
     memcpy(phases, made->phases, sizeof phases);
     const struct instance_report how = {
+        .ready_memory_bytes = made->memory_bytes,
         .origin = made->origin,
         .origin_why = made->why,
         .notice = made->notice,
@@ -687,6 +688,7 @@ static bool adopt_found(void *data, const struct instance_found *f)
         .concurrency = f->concurrency,
         .cpu_millis = f->cpu_millis,
         .memory_bytes = f->memory_bytes,
+        .ready_memory_bytes = f->ready_memory_bytes,
         .startup_us = f->startup_us,
         .gpus = gpus,
         .gpus_count = f->gpus_count,

@@ -116,6 +116,7 @@ skep_library(skep_cli
     deploy/application.c
     deploy/chunk_upload.c
     deploy/deploy_plan.c
+    deploy/deploy_sizes.c
     deploy/deploy_warnings.c
     deploy/deployment.c
     deploy/deployment_set.c

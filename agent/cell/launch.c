@@ -1,6 +1,7 @@
 #include "agent/cell/launch.h"
 
 #include "agent/cell/clock.h"
+#include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/fd_packet.h"
 #include "agent/cell/root_scan.h"
 #include "agent/cell/sentry/sentry.h"
@@ -28,7 +29,6 @@
 
 enum {
     OUTSIDE_UID_DEFAULT = 65534,
-    CELL_OOM_SCORE = 500,
     SECRETS_FOLDER_MS = 10000,
     STACK_BYTES = 128 << 10, /* of process 1, before it has its own */
 };
@@ -73,9 +73,13 @@ static struct status maps_write(pid_t pid, uint32_t uid, struct errmsg *msg)
     (void)snprintf(text, sizeof text, "%d %u 1\n", CELL_INSIDE_UID, gid);
     TRY(proc_write(pid, "gid_map", text, msg));
     (void)snprintf(text, sizeof text, "%d %u 1\n", CELL_INSIDE_UID, uid);
-    TRY(proc_write(pid, "uid_map", text, msg));
-    /* When the machine runs short, a cell goes before the daemons. */
-    (void)snprintf(text, sizeof text, "%d", CELL_OOM_SCORE);
+    return proc_write(pid, "uid_map", text, msg);
+}
+
+static struct status oom_score_write(pid_t pid, int score, struct errmsg *msg)
+{
+    char text[16];
+    (void)snprintf(text, sizeof text, "%d", score);
     return proc_write(pid, "oom_score_adj", text, msg);
 }
 
@@ -338,6 +342,9 @@ static struct status start(const struct walls *w, struct ends *e, uint32_t uid, 
         s = maps_write(made.pid, uid, msg);
     }
     if (status_is_ok(s)) {
+        s = oom_score_write(made.pid, w->oom_score, msg);
+    }
+    if (status_is_ok(s)) {
         s = go_send(e, msg);
     }
     if (!status_is_ok(s)) {
@@ -386,6 +393,7 @@ static struct status launch_planned(const struct cell_spec *spec, struct walls *
                            "step sentry: /proc belongs to another pid namespace");
     }
     TRY(uid_choose(spec, &uid, msg));
+    w->oom_score = cell_oom_score(spec);
     struct status s = spec->cgroup[0] != '\0' ? cgroup_make(spec, cgroup, msg) : status_ok();
     const int birthplace = status_is_ok(s) ? cgroup_birthplace(cgroup) : -1;
     if (status_is_ok(s)) {
@@ -555,6 +563,8 @@ struct status launch_limit(const struct cell_spec *spec, struct cgroup *cgroup, 
     }
     struct cgroup_limits limits = {
         .memory_bytes = spec->memory_bytes,
+        .parent_memory_bytes = spec->node_memory_bytes,
+        .exceeds_request = spec->memory_request_bytes != 0,
         .cpu_millis = spec->cpu_millis,
         .cpu_later = spec->cpu_later != 0,
         .pids_max = spec->pids_max + 1, /* the sentry is one */
@@ -570,6 +580,10 @@ struct status launch_go(struct launched *l, const struct launch_order *order, st
 {
     struct fd_packet covers = {.fds_count = 0};
     struct status s = launch_limit(order->spec, cgroup, msg);
+    const int score = cell_oom_score(order->spec);
+    if (status_is_ok(s) && order->blank != NULL && score != cell_oom_score(order->blank)) {
+        s = oom_score_write(l->pid, score, msg);
+    }
     if (status_is_ok(s) && order->blank != NULL) {
         s = blank_change(l, order, &covers, msg);
     } else if (status_is_ok(s) && order->spec->secrets_follow != 0) { /* Variables have come. */

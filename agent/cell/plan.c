@@ -316,7 +316,9 @@ static void add_limits(struct builder *b, const struct cell_spec *spec)
     bool counted = has_cgroup && needs(spec, WALL_BIT(CGROUP_PIDS));
     add_rlimit(b, RLIMIT_NPROC, "nproc", (uint64_t)spec->pids_max + (counted ? NPROC_SLACK : 0));
     if (!has_cgroup || !needs(spec, WALL_BIT(CGROUP_MEMORY))) {
-        add_rlimit(b, RLIMIT_DATA, "data", spec->memory_bytes);
+        /* This counts mappings that are never touched: stacks, arenas and mapped weights. */
+        const uint64_t untouched = spec->memory_default != 0 ? UINT64_C(4) << 30 : 0;
+        add_rlimit(b, RLIMIT_DATA, "data", spec->memory_bytes + untouched);
         /* Memory files are no process's data. Elsewhere the group counts them, and runtimes reserve
          * room in one far beyond what they use (.NET, Java's ZGC). */
         add_rlimit(b, RLIMIT_FSIZE, "fsize", cell_file_bytes(spec));

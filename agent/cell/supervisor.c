@@ -1,5 +1,6 @@
 #include "agent/cell/supervisor.h"
 
+#include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/lease_watch.h"
 #include "agent/cell/common/log_journal.h"
 #include "agent/cell/sentry/sentry.h"
@@ -214,14 +215,9 @@ static void say_limits(struct supervisor *s)
     s->event.pids_limit_hits = counters.pids_limit_hits;
     if (counters.oom_kills > 0 || s->out_of_memory) {
         s->out_of_memory = true;
-        /* Newer kernels no longer count the hits in v1; a peak at the limit says the same. */
-        bool own_limit = counters.memory_limit_hits > 0 ||
-                         counters.memory_peak_bytes >= s->spec->memory_bytes / 16 * 15;
-        if (own_limit) {
-            say(s, "memory limit of %" PRIu64 " MiB reached", s->spec->memory_bytes >> 20);
-        } else {
-            say(s, "killed because the machine ran out of memory");
-        }
+        char text[CELL_MESSAGE_BYTES_MAX];
+        cell_oom_explain(s->spec, &counters, 0, text);
+        say(s, "%s", text);
     }
 }
 

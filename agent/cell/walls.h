@@ -30,6 +30,7 @@ struct walls {
     const struct plan *plan;
     bool drop_groups; /* the parent was privileged: supplementary groups can and must go */
     bool has_netns;   /* the parent is in the cell's network namespace */
+    int oom_score;    /* of process 1; the parent sets it */
     int order_fd;     /* packets come there */
     int report_fd;
     int log_fd;     /* becomes 1 and 2 */

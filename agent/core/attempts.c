@@ -512,6 +512,18 @@ void agent_core_result(struct agent_core *c, uint64_t now_us, const struct resul
     core_instance_idle(c, now_us, i);
 }
 
+/* A node's lack of memory says nothing about the input, so it never counts as poison. The input may
+ * still be the cause, so later attempts use up its retries. */
+static enum status_code crash_code(const struct core_attempt *a, bool ours)
+{
+    enum { FREE_ATTEMPTS_MAX = 5 };
+    if (a->instance->crowded_out && a->durable && !core_attempt_is_hold(a)) {
+        return a->key.attempt <= FREE_ATTEMPTS_MAX ? STATUS_UNKNOWN : STATUS_FAILED;
+    }
+    return ours && (a->durable || (a->routed && a->instance->stop_asked)) ? STATUS_UNKNOWN
+                                                                          : STATUS_CRASHED;
+}
+
 void core_attempts_crash(struct agent_core *c, uint64_t now_us, struct core_instance *i, bool ours,
                          const char *message)
 {
@@ -522,8 +534,7 @@ void core_attempts_crash(struct agent_core *c, uint64_t now_us, struct core_inst
         struct result r = {
             .invocation = a->key.invocation,
             .attempt = (uint32_t)a->key.attempt,
-            .code = ours && (a->durable || (a->routed && i->stop_asked)) ? STATUS_UNKNOWN
-                                                                         : STATUS_CRASHED,
+            .code = crash_code(a, ours),
             .message = text,
             .run_us = now_us - a->begun_us,
         };

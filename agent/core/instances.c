@@ -25,6 +25,7 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .inflight = i->inflight,
         .cpu_millis = i->cpu_millis,
         .memory_bytes = i->memory_bytes,
+        .ready_memory_bytes = i->ready_memory_bytes,
         .startup_us = i->startup_us,
         .message = i->message,
         .gpus = i->gpus,
@@ -51,6 +52,7 @@ static void start_keep(struct core_instance *i, const struct instance_report *ho
     if (how == NULL || how->origin == NULL) {
         return;
     }
+    i->ready_memory_bytes = how->ready_memory_bytes;
     if (i->start == NULL) {
         i->start = mem_zalloc(1, sizeof *i->start);
     }
@@ -480,7 +482,8 @@ void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id1
     } else if (!(i->stop_asked && code == STATUS_OK)) {
         (void)snprintf(i->message, sizeof i->message, "%s", message);
         c->stats.crashes++;
-        if (code == STATUS_OK) {
+        i->crowded_out = code == STATUS_NOMEM && i->state != INSTANCE_STARTING;
+        if (code == STATUS_OK || i->crowded_out) {
             code = STATUS_CRASHED;
         }
     }

@@ -1,5 +1,6 @@
 #include "agent/gvisor/sandbox.h"
 
+#include "agent/cell/common/cell_oom.h"
 #include "agent/cell/layer_stack.h"
 #include "agent/cell/volume_tree.h"
 #include "agent/gvisor/bundle.h"
@@ -70,6 +71,7 @@ struct command {
     struct buffer binds;
     struct volume_trees volumes;
     bool writes_directory;
+    int oom_score;
     char bundle[PATH_BYTES_MAX + 32];
     char platform[CELL_PLATFORM_BYTES_MAX + 16];
     const char *args[12];
@@ -91,6 +93,7 @@ static struct status files_make(const struct cell_spec *spec, struct command *c,
     }
     TRY(late_close_check(spec, msg));
     TRY(bundle_make(spec, &c->config, &c->binds, msg));
+    c->oom_score = cell_oom_score(spec);
     c->writes_directory = volume_directory_is_written(spec);
     TRY(volume_trees_open(&c->volumes, spec, BUNDLE_USER, msg));
     return status_prefix(msg, cell_spec_encode(spec, &c->spec, msg), "step bundle");
@@ -149,11 +152,11 @@ static _Noreturn void child_fail(const char *step)
     _exit(EXIT_NOT_RUN);
 }
 
-static void oom_score_set(void)
+static void oom_score_set(int score)
 {
     AUTO_CLOSE int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
     /* When the machine runs short, a sandbox goes before the daemons. */
-    if (fd < 0 || dprintf(fd, "%d", SANDBOX_OOM_SCORE) < 0) {
+    if (fd < 0 || dprintf(fd, "%d", score) < 0) {
         child_fail("oom_score_adj");
     }
 }
@@ -254,7 +257,7 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
     if (c->writes_directory && volume_set_id_refuse() != 0) {
         child_fail("seccomp filter");
     }
-    oom_score_set();
+    oom_score_set(c->oom_score);
     runsc_exec(c->args, image_fd);
 }
 
@@ -272,6 +275,8 @@ static struct status cgroup_make(const struct cell_spec *spec, struct cgroup *cg
     if (status_is_ok(s)) {
         const struct cgroup_limits limits = {
             .memory_bytes = spec->memory_bytes + SANDBOX_MEMORY_BYTES,
+            .parent_memory_bytes = spec->node_memory_bytes,
+            .exceeds_request = spec->memory_request_bytes != 0,
             .cpu_millis = spec->cpu_millis,
             .cpu_later = spec->cpu_later != 0,
             .pids_max = spec->pids_max + SANDBOX_PROCESSES,

@@ -23,7 +23,6 @@ enum {
     /* What runsc, sentry and gofer need on top of the function's limits. */
     SANDBOX_MEMORY_BYTES = 64 << 20,
     SANDBOX_PROCESSES = 192,
-    SANDBOX_OOM_SCORE = 500,
 };
 #define SANDBOX_PRIVATE "private"
 #define SANDBOX_SPEC SANDBOX_PRIVATE "/spec.json"

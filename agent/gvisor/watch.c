@@ -1,5 +1,6 @@
 #include "agent/gvisor/watch.h"
 
+#include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/lease_watch.h"
 #include "agent/cell/common/log_journal.h"
 #include "agent/cell/volume_tree.h"
@@ -190,13 +191,9 @@ static void say_memory(struct watch *w)
         return;
     }
     w->out_of_memory = true;
-    uint64_t limit = w->spec->memory_bytes + SANDBOX_MEMORY_BYTES;
-    /* Newer kernels no longer count the hits in v1; a peak at the limit says the same. */
-    if (counters.memory_limit_hits > 0 || counters.memory_peak_bytes >= limit / 16 * 15) {
-        say(w, "memory limit of %" PRIu64 " MiB reached", w->spec->memory_bytes >> 20);
-    } else {
-        say(w, "killed because the machine ran out of memory");
-    }
+    char text[CELL_MESSAGE_BYTES_MAX];
+    cell_oom_explain(w->spec, &counters, SANDBOX_MEMORY_BYTES, text);
+    say(w, "%s", text);
 }
 
 /* One that could not start, or that nobody let start. */

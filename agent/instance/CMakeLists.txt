@@ -42,5 +42,5 @@ skep_library(agent_instance
     prewarm.c
     runner_channel.c
   LINK agent_artifact agent_cell agent_core agent_egress agent_gpu agent_runners agent_snapshot
-    agent_snapshot_node agent_volume skep_seal skep_config skep_function
+    agent_snapshot_node agent_volume skep_seal skep_config skep_function skep_manifest
     skep_runner_protocol skep_proto PkgConfig::jansson PkgConfig::libuv)

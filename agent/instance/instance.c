@@ -1,12 +1,14 @@
 /* One instance's live side: the cell's connection and its process. */
 #include "agent/instance/instance.h"
 
+#include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/common/logring.h"
 #include "agent/cell/common/refusal_line.h"
 #include "agent/instance/log_class.h"
 #include "agent/snapshot/format/layout.h"
 #include "common/check.h"
+#include "common/function/remedy.h"
 #include "common/log.h"
 
 #include <errno.h>
@@ -17,6 +19,8 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+enum { REMEDY_LOG_BYTES = 1024 }; /* Many runtimes print a stack trace after the error. */
 
 /* ---- What the cell says ---- */
 
@@ -66,8 +70,9 @@ static struct bytes reason_line(const struct buffer *text)
 }
 
 /* Appends the last line of the instance's log, made safe to print: why a start failed is told
- * there. What the log of a phi function says must not reach the schedulers. */
-static void last_words(const struct instance *i, char *out, size_t size)
+ * there. What the log of a phi function says must not reach the schedulers. Returns the remedy for
+ * the log's last lines, or NULL. */
+static const char *last_words(const struct instance *i, char *out, size_t size)
 {
     char path[INSTANCE_PATH_BYTES_MAX + 8];
     struct logring ring = {0};
@@ -75,14 +80,14 @@ static void last_words(const struct instance *i, char *out, size_t size)
     uint64_t missed = 0;
     (void)snprintf(path, sizeof path, "%s/log", i->folder);
     if (!status_is_ok(logring_open(&ring, path, NULL))) {
-        return;
+        return NULL;
     }
     if (log_class_is_phi(&ring, path) ||
         !status_is_ok(instance_table_unlock(i->table, &ring, NULL))) {
         size_t used = strlen(out);
         (void)snprintf(out + used, size - used, "; its log may say more");
         logring_close(&ring);
-        return;
+        return NULL;
     }
     uint64_t end = logring_end(&ring);
     const size_t most = LAST_WORDS_BYTES_MAX + (size_t)CELL_REFUSALS_MAX * CELL_REFUSAL_BYTES_MAX;
@@ -99,8 +104,12 @@ static void last_words(const struct instance *i, char *out, size_t size)
             out[used] = '\0';
         }
     }
+    const size_t tail = text.size < REMEDY_LOG_BYTES ? text.size : REMEDY_LOG_BYTES;
+    const char *remedy =
+        tail == 0 ? NULL : instance_remedy_find(i, bytes_of(text.data + text.size - tail, tail));
     buffer_close(&text);
     logring_close(&ring);
+    return remedy;
 }
 
 /* Whether the function's own text may reach the schedulers. */
@@ -145,7 +154,7 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
     if (i->restoring) {
         char why[INSTANCE_MESSAGE_BYTES_MAX];
         end_message(e, why, sizeof why);
-        last_words(i, why, sizeof why);
+        (void)last_words(i, why, sizeof why);
         instance_restore_failed(i, why);
     }
     if (i->again) {
@@ -165,13 +174,20 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
     if (was_ready) {
         instance_waiting_hand_back(i);
     }
-    if (!orderly && !was_ready) {
-        last_words(i, text, sizeof text);
+    if (!orderly) {
+        const char *of_log = was_ready ? NULL : last_words(i, text, sizeof text);
+        const char *remedy = instance_remedy_find(i, bytes_of(text, strlen(text)));
+        /* A failed setup is the node's error, which no key of the function cures. */
+        if (e->end != CELL_END_SETUP) {
+            remedy_add(text, REMEDY_END_BYTES, remedy != NULL ? remedy : of_log);
+        }
     }
-    if (i->phase != PHASE_ENDING && text[plain_bytes] == ':') {
+    if (i->phase != PHASE_ENDING && strlen(text) > plain_bytes && text[plain_bytes] == ':') {
         i->end_quote_bytes = strlen(text) - plain_bytes;
     }
-    instance_end_soon(i, orderly ? STATUS_OK : STATUS_CRASHED, text);
+    const bool of_node =
+        was_ready && e->end == CELL_END_OOM && strstr(e->message, CELL_OOM_OF_NODE) != NULL;
+    instance_end_soon(i, orderly ? STATUS_OK : of_node ? STATUS_NOMEM : STATUS_CRASHED, text);
 }
 
 static void on_handle_closed(uv_handle_t *handle)

@@ -223,6 +223,8 @@ void instance_waiting_hand_back(struct instance *i);
 /* Limits the processor time of an instance that is ready: its start had all that was left. False
  * when that fails, and the instance is ended. */
 bool instance_quota_set(struct instance *i);
+/* remedy_find with the facts of the instance. */
+const char *instance_remedy_find(const struct instance *i, struct bytes text);
 /* Tells the owner that the runner, whose process is known, waits for its snapshot. */
 void instance_parked_tell(struct instance *i, const char *why);
 /* Has a restored runner that waits to be used touch its memory. */

@@ -1,6 +1,7 @@
 /* Instances of a former agent: found again, or ended. */
 #include "agent/instance/instance_table.h"
 
+#include "agent/cell/common/cell_usage.h"
 #include "agent/instance/instance.h"
 #include "common/clock.h"
 #include "common/function/package.h"
@@ -174,6 +175,8 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
         f.gpus[f.gpus_count].text = i->meta.gpus[f.gpus_count];
     }
     f.ready = attempt_file_ready(&i->attempts, &f.concurrency, &f.startup_us);
+    f.ready_memory_bytes =
+        f.ready ? cell_usage_own_memory(&t->mounts, i->meta.cgroup, i->runner_pid) : 0;
     /* It would never be ready: it has said so to the agent that is gone, or, being restored, waits
      * for a word of that agent. */
     bool stuck = !f.ready && (ready_received || i->meta.restored);

@@ -8,6 +8,7 @@
 #include "common/cleanup.h"
 #include "common/function/manifest_limits.h"
 #include "common/host_programs.h"
+#include "common/manifest/sizes.h"
 #include "common/mem.h"
 #include "common/units.h"
 #include "proto/builders.h"
@@ -214,10 +215,10 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     }
     char memory[24];
     char node[48];
-    (void)snprintf(memory, sizeof memory, "%" PRIu64, f->memory_bytes);
+    const uint64_t limit = spec_memory_limit_on(f, place->node_memory_bytes);
+    (void)snprintf(memory, sizeof memory, "%" PRIu64, limit);
     /* Node takes a quarter of the memory but 256 MiB at least, whatever there is. */
-    (void)snprintf(node, sizeof node, "--max-old-space-size=%" PRIu64,
-                   (f->memory_bytes >> 20) * 3 / 4);
+    (void)snprintf(node, sizeof node, "--max-old-space-size=%" PRIu64, (limit >> 20) * 3 / 4);
     const struct pair defaults[] = {
         {.key = "PATH", .value = "/usr/local/bin:/usr/bin:/bin"},
         {.key = "HOME", .value = "/tmp"},
@@ -451,6 +452,18 @@ static struct program program_of(const struct start *s)
                             has_workdir ? s->image_workdir : "/"};
 }
 
+void instance_sizes_fill(struct cell_spec *spec, const struct function_spec *f,
+                         uint64_t node_memory_bytes)
+{
+    const bool may_grow = f->memory_limit_bytes != 0;
+    spec->node_memory_bytes = node_memory_bytes;
+    spec->memory_bytes = spec_memory_limit_on(f, node_memory_bytes);
+    spec->memory_request_bytes = may_grow ? f->memory_bytes : 0;
+    spec->memory_default = may_grow && (f->sizes_omitted & SIZE_MEMORY) != 0;
+    spec->cpu_millis = f->cpu_millis;
+    spec->tmp_bytes = spec_tmp_bytes_on(f, node_memory_bytes);
+}
+
 static struct status spec_fill(struct spec_parts *p, const struct start *s,
                                const struct instance_place *place, struct errmsg *msg)
 {
@@ -480,19 +493,17 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
                   "gvisor.program", msg));
     TRY(text_fill(spec->platform, sizeof spec->platform,
                   place->platform == NULL ? "" : place->platform, "the platform", msg));
-    spec->memory_bytes = f->memory_bytes;
+    instance_sizes_fill(spec, f, place->node_memory_bytes);
     if (place->park && place->runsc != NULL && place->runsc[0] != '\0') {
         spec->memory_bytes *= 2; /* What runsc writes of it is memory of the same sandbox. */
     }
-    spec->cpu_millis = f->cpu_millis;
-    spec->cpu_later = place->cpu_later;
+    spec->cpu_later = place->cpu_later || f->cpu_limit_millis != 0;
     spec->pids_max = f->processes_max != 0 ? f->processes_max : MANIFEST_PROCESSES_DEFAULT;
     const uint32_t threads = f->concurrency + f->web_connections; /* the runner's */
     spec->pids_max += threads > 1 ? threads : 0;
     /* For a stop in order. The agent kills earlier what it ends by force. */
     uint64_t stop_ms = f->stop_grace_ms + CELL_STOP_MARGIN_MS;
     spec->stop_ms = stop_ms > CELL_STOP_MS_LEAST ? (uint32_t)stop_ms : CELL_STOP_MS_LEAST;
-    spec->tmp_bytes = f->tmp_bytes != 0 ? f->tmp_bytes : MANIFEST_TMP_BYTES_DEFAULT;
     spec->tmp_exec = f->tmp_exec;
     spec->terminal = f->terminal;
     if (f->terminal) {

@@ -30,6 +30,8 @@ struct instance_meta {
     struct name function;
     uint32_t concurrency;
     uint32_t cpu_millis;
+    uint32_t cpu_limit_millis; /* as in function_spec */
+    bool tmp_exec;             /* only for advice, and not in meta.json */
     uint64_t memory_bytes;
     uint64_t timeout_ms;
     uint64_t stop_grace_ms;           /* from SIGTERM to SIGKILL */
@@ -48,6 +50,10 @@ struct instance_meta {
     uint64_t idle_ms; /* the sandbox.idle of a held instance */
 };
 
+/* Sets the cell's limits of memory, CPU and /tmp, for a node with that capacity. */
+void instance_sizes_fill(struct cell_spec *spec, const struct function_spec *f,
+                         uint64_t node_memory_bytes);
+
 #define INSTANCE_RESOLV_FILE "/etc/resolv.conf"
 
 /* The places of everything that a cell is made of. */
@@ -62,9 +68,10 @@ struct instance_place {
     const char *cgroup;        /* as in cell_spec; empty: without */
     wall_set walls_not_needed; /* as in cell_spec */
     uint64_t io_bps;
-    const char *netns;  /* as in cell_spec; NULL or empty: one of the cell's own */
-    const char *resolv; /* file that is its /etc/resolv.conf; NULL or empty: none */
-    const char *runsc;  /* as in cell_spec; NULL or empty: a native cell */
+    uint64_t node_memory_bytes; /* as in cell_spec */
+    const char *netns;          /* as in cell_spec; NULL or empty: one of the cell's own */
+    const char *resolv;         /* file that is its /etc/resolv.conf; NULL or empty: none */
+    const char *runsc;          /* as in cell_spec; NULL or empty: a native cell */
     const char *platform;
     const struct gpu_edits *gpu;      /* for its GPUs; NULL: none */
     bool park;                        /* the runner is to say when it is ready for a snapshot */

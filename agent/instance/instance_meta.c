@@ -18,6 +18,8 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
         .revision = s->revision,
         .concurrency = s->spec->concurrency + s->spec->web_connections,
         .cpu_millis = s->spec->cpu_millis,
+        .cpu_limit_millis = s->spec->cpu_limit_millis,
+        .tmp_exec = s->spec->tmp_exec,
         .memory_bytes = s->spec->memory_bytes,
         .timeout_ms = s->spec->timeout_ms,
         .stop_grace_ms =
@@ -114,6 +116,7 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
         "gpus", gpus, "restored", (int)m->restored);
     if (root != NULL &&
         (!unusual_put(root, "stop_grace_ms", m->stop_grace_ms, MANIFEST_STOP_GRACE_MS_DEFAULT) ||
+         !unusual_put(root, "cpu_limit_millis", m->cpu_limit_millis, 0) ||
          !unusual_put(root, "gpu_share_millis", m->gpu_share_millis, 0) ||
          !unusual_put(root, "hold", m->hold, 0) || !unusual_put(root, "idle_ms", m->idle_ms, 0) ||
          !layers_put(root, m) || !volumes_put(root, &m->volumes))) {
@@ -131,7 +134,7 @@ struct meta_texts {
     const char *image; /* NULL: written by an agent that had none */
     const json_t *layers[LAYER_KINDS];
     json_int_t concurrency, cpu_millis, memory_bytes, timeout_ms, uid, stop_grace_ms,
-        gpu_share_millis, hold, idle_ms;
+        gpu_share_millis, hold, idle_ms, cpu_limit_millis;
     const json_t *gpus;    /* NULL: an agent of before wrote it */
     const json_t *volumes; /* NULL: none */
     int restored;
@@ -187,6 +190,7 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
     struct instance_meta m = {
         .concurrency = (uint32_t)t->concurrency,
         .cpu_millis = (uint32_t)t->cpu_millis,
+        .cpu_limit_millis = (uint32_t)t->cpu_limit_millis,
         .memory_bytes = (uint64_t)t->memory_bytes,
         .timeout_ms = (uint64_t)t->timeout_ms,
         .stop_grace_ms = (uint64_t)t->stop_grace_ms,
@@ -204,11 +208,12 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
     }
     TRY(qname_parse("function", t->function, strlen(t->function), &m.function, msg));
     if (t->concurrency < 1 || t->concurrency > ATTEMPT_FILE_SLOTS_MAX || t->cpu_millis < 0 ||
-        t->cpu_millis > INT32_MAX || t->memory_bytes < 0 || t->timeout_ms < 0 || t->uid < 0 ||
-        t->uid > UINT32_MAX || t->gpu_share_millis < 0 ||
-        t->gpu_share_millis >= MANIFEST_GPU_WHOLE_MILLIS || t->stop_grace_ms < 0 || t->hold < 0 ||
-        t->hold >= HOLD_KINDS || t->idle_ms < 0 || t->idle_ms > UINT32_MAX ||
-        t->stop_grace_ms > MANIFEST_STOP_GRACE_MS_MAX || strlen(t->cgroup) >= sizeof m.cgroup) {
+        t->cpu_limit_millis < 0 || t->cpu_limit_millis > INT32_MAX || t->cpu_millis > INT32_MAX ||
+        t->memory_bytes < 0 || t->timeout_ms < 0 || t->uid < 0 || t->uid > UINT32_MAX ||
+        t->gpu_share_millis < 0 || t->gpu_share_millis >= MANIFEST_GPU_WHOLE_MILLIS ||
+        t->stop_grace_ms < 0 || t->hold < 0 || t->hold >= HOLD_KINDS || t->idle_ms < 0 ||
+        t->idle_ms > UINT32_MAX || t->stop_grace_ms > MANIFEST_STOP_GRACE_MS_MAX ||
+        strlen(t->cgroup) >= sizeof m.cgroup) {
         return status_fail(msg, STATUS_INVALID, "a value is out of range");
     }
     (void)snprintf(m.cgroup, sizeof m.cgroup, "%s", t->cgroup);
@@ -230,7 +235,7 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
     if (root == NULL ||
         json_unpack_ex(root, &error, JSON_STRICT,
                        "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I "
-                       "s?o s?o s?o s?o s?o s?o s?I s?I}",
+                       "s?o s?o s?o s?o s?o s?o s?I s?I s?I}",
                        "instance", &t.instance, "revision", &t.revision, "function", &t.function,
                        "concurrency", &t.concurrency, "cpu_millis", &t.cpu_millis, "memory_bytes",
                        &t.memory_bytes, "timeout_ms", &t.timeout_ms, "cgroup", &t.cgroup, "uid",
@@ -239,7 +244,7 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
                        "python", &t.layers[LAYER_PYTHON], "npm", &t.layers[LAYER_NPM], "conda",
                        &t.layers[LAYER_CONDA], "models", &t.layers[LAYER_MODELS], "files",
                        &t.layers[LAYER_FILES], "volumes", &t.volumes, "hold", &t.hold, "idle_ms",
-                       &t.idle_ms) != 0) {
+                       &t.idle_ms, "cpu_limit_millis", &t.cpu_limit_millis) != 0) {
         json_decref(root);
         return status_fail(msg, STATUS_CORRUPT, "meta.json: %.200s", error.text);
     }

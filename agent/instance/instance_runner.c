@@ -1,8 +1,10 @@
 /* What an instance's runner says and is told: results, readiness, and its part of a snapshot. */
 #include "agent/instance/instance.h"
 
-#include "agent/cell/common/cgroup.h"
+#include "agent/cell/common/cell_usage.h"
 #include "common/clock.h"
+#include "common/function/remedy.h"
+#include "common/manifest/sizes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -106,6 +108,13 @@ void instance_waiting_hand_back(struct instance *i)
     }
 }
 
+const char *instance_remedy_find(const struct instance *i, struct bytes text)
+{
+    return remedy_find(text, (i->has_net ? 0U : REMEDY_NO_EGRESS) |
+                                 (i->meta.tmp_exec ? 0U : REMEDY_TMP_NOEXEC) |
+                                 (i->meta.volumes.count > 0 ? REMEDY_HAS_VOLUMES : 0U));
+}
+
 static void result_take(struct instance *i, const struct runner_frame *f)
 {
     struct snapshots *all = i->table->config.snapshots;
@@ -128,6 +137,9 @@ static void result_take(struct instance *i, const struct runner_frame *f)
     }
     char text[RUNNER_ERROR_BYTES_MAX + 1];
     instance_secrets_hide(i, f->data, text);
+    if (i->meta.hold != HOLD_EXEC) {
+        remedy_add(text, sizeof text, instance_remedy_find(i, bytes_of(text, strlen(text))));
+    }
     result_tell(i, f->id, code, text[0] != '\0' ? text : status_text(code), (struct bytes){0},
                 f->arg);
 }
@@ -157,10 +169,11 @@ static void phases_fill(const struct instance *i, struct instance_made *made)
 bool instance_quota_set(struct instance *i)
 {
     struct errmsg msg = {{0}};
-    struct status s =
-        i->meta.cgroup[0] == '\0'
-            ? status_ok()
-            : cgroup_quota_set(&i->table->mounts, i->meta.cgroup, i->meta.cpu_millis, &msg);
+    const uint32_t limit =
+        i->meta.cpu_limit_millis != 0 ? i->meta.cpu_limit_millis : i->meta.cpu_millis;
+    struct status s = i->meta.cgroup[0] == '\0' || limit == CPU_LIMIT_NONE
+                          ? status_ok()
+                          : cgroup_quota_set(&i->table->mounts, i->meta.cgroup, limit, &msg);
     if (status_is_ok(s) || s.code == STATUS_NOT_FOUND) {
         return true; /* A cell that has ended says why itself. */
     }
@@ -198,6 +211,7 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
         (void)(i->runner_pid == 0 && i->client.open && instance_cell_read(i));
         phases_fill(i, &made);
     }
+    made.memory_bytes = cell_usage_own_memory(&i->table->mounts, i->meta.cgroup, i->runner_pid);
     instance_turn_end(i);
     attempt_file_set_features(&i->attempts, features & RUNNER_WEB_FEATURES);
     attempt_file_set_ready(&i->attempts, made.concurrency, made.startup_us,

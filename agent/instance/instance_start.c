@@ -9,6 +9,7 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/function/manifest_limits.h"
+#include "common/manifest/sizes.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -198,10 +199,13 @@ struct status instance_blank_describe(void *data, const struct prewarm_kind *kin
     }
     (void)snprintf(spec->root, sizeof spec->root, "%s", kind->root);
     (void)snprintf(spec->etc, sizeof spec->etc, "%s", t->config.etc != NULL ? t->config.etc : "");
-    spec->memory_bytes = MANIFEST_MEMORY_BYTES_DEFAULT;
-    spec->cpu_millis = MANIFEST_CPU_MILLIS_DEFAULT;
-    spec->pids_max = MANIFEST_PROCESSES_DEFAULT;
-    spec->tmp_bytes = MANIFEST_TMP_BYTES_DEFAULT;
+    struct function_spec usual = {.memory_bytes = MANIFEST_MEMORY_BYTES_DEFAULT,
+                                  .cpu_millis = MANIFEST_CPU_MILLIS_DEFAULT};
+    spec_sizes_default(&usual, SIZE_MEMORY | SIZE_TMP | SIZE_PROCESSES);
+    instance_sizes_fill(spec, &usual, t->config.memory_bytes);
+    spec->memory_request_bytes = 0; /* A blank cell does not grow, and frees nothing if it dies. */
+    spec->memory_default = 0;
+    spec->pids_max = usual.processes_max;
     spec->walls_not_needed = t->config.walls_not_needed;
     spec->io_bps = t->config.io_bps;
     return uid_choose(t, &spec->uid, msg);
@@ -280,6 +284,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .cgroup = i->meta.cgroup,
         .walls_not_needed = t->config.walls_not_needed,
         .io_bps = t->config.io_bps,
+        .node_memory_bytes = t->config.memory_bytes,
         .netns = netns,
         .resolv = resolv,
         .runsc = i->gvisor ? t->config.runsc : "",

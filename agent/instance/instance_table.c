@@ -419,7 +419,11 @@ struct status instance_table_open(struct instance_table **out,
     if (config->cgroups && status_is_ok(s)) {
         s = cgroup_mounts_find(&t->mounts, msg);
         cgroup_mounts_drop(&t->mounts, config->walls_not_needed);
-        (void)snprintf(t->cgroups, sizeof t->cgroups, "skep/%s", config->node);
+        /* The group has a memory limit, and another cluster's agent may have the same name. */
+        struct stat data = {0};
+        (void)stat(config->data, &data);
+        (void)snprintf(t->cgroups, sizeof t->cgroups, "skep/%s/cells-%llx", config->node,
+                       (unsigned long long)data.st_ino);
     }
     const struct prewarm_config prewarm = {
         .loop = config->loop,

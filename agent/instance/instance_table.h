@@ -59,6 +59,8 @@ enum { INSTANCE_PHASES_MAX = 5 };
 struct instance_made {
     uint32_t concurrency;
     uint64_t startup_us;
+    /* cell_usage_own_memory */
+    uint64_t memory_bytes;
     const char *origin; /* "cold", "restored", "standby": restored before anybody asked */
     const char *why;    /* why the instance was not restored; "" where no snapshot was asked for */
     const char *notice; /* of the runner, for the deployer */
@@ -113,6 +115,7 @@ struct instance_table_config {
     /* Called with the answer to instance_table_update_secrets, as events are. May be NULL. */
     void (*secrets_held)(void *data, const struct secrets_held *held);
     void *secrets_data;
+    uint64_t memory_bytes; /* the capacity of the node; 0: unknown */
     bool cgroups;
     wall_set walls_not_needed; /* as in cell_spec, like io_bps */
     uint64_t io_bps;
@@ -139,6 +142,7 @@ struct instance_found {
     uint32_t concurrency;
     uint32_t cpu_millis;
     uint64_t memory_bytes;
+    uint64_t ready_memory_bytes; /* measured again */
     uint64_t timeout_ms;
     uint64_t startup_us;
     uint64_t startup_ms; /* that one may take that is not ready; 0: not known */

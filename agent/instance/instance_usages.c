@@ -21,6 +21,7 @@ static void read_one(void *arg, struct id128 instance, const char *cgroup)
         .memory_bytes = now.memory_bytes,
         .memory_peak_bytes = now.memory_peak_bytes,
         .cpu_us = now.cpu_usage_us,
+        .throttled_us = now.throttled_us,
         .processes = now.pids,
     };
 }

@@ -289,9 +289,8 @@ static bool is_left_behind(const struct prewarm *p, const char *name)
 }
 
 /* A skep-cell that was killed leaves its group. Groups with processes in them stay. */
-static void groups_sweep(const struct prewarm *p)
+static void groups_sweep_in(const struct prewarm *p, const char *parent)
 {
-    const char *parent = p->config.cgroups;
     struct cgroup_mounts mounts;
     if (parent[0] == '\0' || !status_is_ok(cgroup_mounts_find(&mounts, NULL))) {
         return;
@@ -310,6 +309,16 @@ static void groups_sweep(const struct prewarm *p)
             (void)closedir(dir);
         }
     }
+}
+
+/* Startup checks and older agents make their groups one level higher. */
+static void groups_sweep(const struct prewarm *p)
+{
+    char above[PREWARM_CGROUP_BYTES];
+    const char *own = p->config.cgroups, *slash = strrchr(own, '/');
+    (void)snprintf(above, sizeof above, "%.*s", slash != NULL ? (int)(slash - own) : 0, own);
+    groups_sweep_in(p, own);
+    groups_sweep_in(p, above);
 }
 
 struct status prewarm_open(struct prewarm **out, const struct prewarm_config *config,

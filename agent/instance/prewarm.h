@@ -51,7 +51,7 @@ struct prewarm_config {
     const char *root;    /* of the first ones */
     size_t count;        /* CONFIG_CELLS_PREWARMED_MAX at most; 0: no cell is pre-warmed */
     uint64_t age_ms;     /* a cell is replaced at this age; 0: never */
-    const char *cgroups; /* the group in which theirs are made, "skep/NODE"; "": without */
+    const char *cgroups; /* the group in which theirs are made, below "skep/NODE"; "": without */
     /* the agent's data directory, which tells its cgroups from another agent's */
     const char *owner;
     void *data;

@@ -69,20 +69,6 @@ static void warn_of_schedules(FILE *to, const struct function_spec *m)
     }
 }
 
-static void warn_of_tmp(FILE *to, const struct function_spec *m)
-{
-    char tmp[UNIT_STRING_BYTES], memory[UNIT_STRING_BYTES];
-    if (m->tmp_bytes < m->memory_bytes || m->tmp_bytes <= MANIFEST_TMP_BYTES_DEFAULT) {
-        return;
-    }
-    unit_format(UNIT_BYTES, m->tmp_bytes, tmp);
-    unit_format(UNIT_BYTES, m->memory_bytes, memory);
-    (void)fprintf(to,
-                  "resources.tmp is %s, but files in /tmp count against resources.memory, which is "
-                  "%s; raise the memory, or use resources.disk\n",
-                  tmp, memory);
-}
-
 /* ---- The files ---- */
 
 static bool name_is_among(const char *path, const char *const *patterns)
@@ -197,6 +183,5 @@ void deploy_warnings_of_function(FILE *to, const struct function_spec *spec,
 {
     warn_of_requirements(to, spec, files);
     warn_of_env(to, spec, files);
-    warn_of_tmp(to, spec);
     warn_of_schedules(to, spec);
 }

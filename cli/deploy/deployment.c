@@ -3,6 +3,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/common/text_file.h"
 #include "cli/deploy/chunk_upload.h"
+#include "cli/deploy/deploy_sizes.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/deploy/reservation.h"
@@ -452,19 +453,6 @@ static void zones_fit(struct deployment *d)
     }
 }
 
-/* A default must not make an older cluster refuse the deploy. */
-static void tmp_exec_fit(struct deployment *d)
-{
-    if (d->manifest.tmp_exec_implied[d->functions[d->at].place] &&
-        deployment_cluster_is_older(d, TMP_EXEC_VERSION)) {
-        d->spec.tmp_exec = false;
-        (void)fprintf(stderr,
-                      "%s cannot load compiled GPU kernels from /tmp until you deploy it again on "
-                      "cluster version %d\n",
-                      d->spec.name, TMP_EXEC_VERSION);
-    }
-}
-
 /* A leader of an earlier build would skip the keys that it does not know, and deploy the rest. */
 static bool leader_knows(const struct deployment *d, int *code)
 {
@@ -485,7 +473,7 @@ static bool leader_knows(const struct deployment *d, int *code)
 static bool spec_fit(struct deployment *d, int *code)
 {
     zones_fit(d);
-    tmp_exec_fit(d);
+    deploy_sizes_choose(d);
     if (d->spec.web && !deployment_cluster_is_older(d, WEB_DEFAULTS_VERSION)) {
         spec_web_defaults_add(&d->spec, d->manifest.concurrency_implied[d->functions[d->at].place]);
     }

@@ -6,6 +6,7 @@ skep_library(skep_function
     image_ref.c
     labels.c
     layer_kind.c
+    remedy.c
     web_address.c
     zone.c
   LINK skep_common)

@@ -9,6 +9,7 @@
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/rules.h"
+#include "common/manifest/sizes.h"
 #include "common/manifest/volumes.h"
 #include "common/manifest/web.h"
 #include "proto/holds.h"
@@ -209,6 +210,30 @@ static bool has_gpus(const struct function_spec *spec)
 static bool is_web(const struct function_spec *spec)
 {
     return spec->web;
+}
+
+static bool has_cpu_limit(const struct function_spec *spec)
+{
+    return spec_cpu_limit(spec) != 0;
+}
+
+/* A plan names a limit only if it differs from the request. */
+static struct status limit_show(enum unit unit, uint64_t limit, struct buffer *out)
+{
+    char text[UNIT_STRING_BYTES];
+    unit_format(unit, limit, text);
+    return limit == 0 ? status_ok() : buffer_printf(out, "%s", text);
+}
+
+static struct status cpu_limit_show(const struct function_spec *spec, struct buffer *out)
+{
+    return has_cpu_limit(spec) ? limit_show(UNIT_CPU, spec->cpu_limit_millis, out)
+                               : buffer_printf(out, "unlimited");
+}
+
+static struct status memory_limit_show(const struct function_spec *spec, struct buffer *out)
+{
+    return limit_show(UNIT_BYTES, spec->memory_limit_bytes, out);
 }
 
 static uint64_t rate_milli_show(const struct function_spec *spec)
@@ -443,19 +468,29 @@ const struct manifest_key manifest_keys[] = {
      .check_pair = packages_layer_check, .text_field = "layers"},
 
     {NUMBER("resources.cpu", cpu_millis, CPU, 10, 1024000), .stored = {1, 1024000},
-     .default_number = MANIFEST_CPU_MILLIS_DEFAULT,
-     .help = "CPU share of an instance, such as `500m` or `1.5`."},
+     .default_number = MANIFEST_CPU_MILLIS_DEFAULT, .flags = KEY_HAS_LIMIT,
+     .default_help = "request 500m, no limit",
+     .help = "CPUs of an instance: `[REQUEST, LIMIT]`, or one value for both, such as `500m` or "
+             "`1.5`. See [CPU and memory](../guides/resources.md)."},
+    {NUMBER("resources.cpu.limit", cpu_limit_millis, CPU, 10, CPU_LIMIT_NONE),
+     .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .shown_if = has_cpu_limit, .show_number = spec_cpu_limit, .show_text = cpu_limit_show},
     {NUMBER("resources.memory", memory_bytes, BYTES, MANIFEST_MEMORY_BYTES_MIN,
             MANIFEST_MEMORY_BYTES_MAX), .default_number = MANIFEST_MEMORY_BYTES_DEFAULT,
-     .default_help = "256Mi; 4Gi with a GPU",
-     .help = "Memory limit of the whole cell."},
+     .flags = KEY_HAS_LIMIT,
+     .default_help = "request 256Mi, limit 4Gi or half of a smaller node; 4Gi with a GPU",
+     .help = "Memory of the whole cell: `[REQUEST, LIMIT]`, or one value for both."},
+    {NUMBER("resources.memory.limit", memory_limit_bytes, BYTES, MANIFEST_MEMORY_BYTES_MIN,
+            MANIFEST_MEMORY_BYTES_MAX),
+     .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .show_number = spec_memory_limit, .show_text = memory_limit_show},
     {NUMBER("resources.tmp", tmp_bytes, BYTES, 64 * KIB, MANIFEST_TMP_BYTES_MAX),
      .stored = {0, 16 * TIB},
      .default_number = MANIFEST_TMP_BYTES_DEFAULT, .flags = KEY_ZERO_IS_UNSET,
-     .default_help = "64Mi; with a GPU, half the memory if that is more",
+     .default_help = "half the memory limit, at least 64Mi",
      .help = "Size of `/tmp`. Its files count against `resources.memory`."},
     {SWITCH("resources.tmp_exec", tmp_exec),
-     .default_help = "no; yes with a GPU",
+     .default_help = "yes with Python, packages, an image or a GPU",
      .help = "Lets the function run programs and load libraries from `/tmp`."},
     {SWITCH("resources.terminal", terminal),
      .help = "Lets the function open pseudo-terminals. [Shells](../guides/sandboxes.md) and "
@@ -465,7 +500,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "Size of the instance's scratch disk at `/scratch`."},
     {NUMBER("resources.processes", processes_max, COUNT, 1, 4096), .stored = {1, 32768},
      .default_number = MANIFEST_PROCESSES_DEFAULT,
-     .default_help = "64; 4096 with a GPU",
+     .default_help = "1024; 4096 with a GPU",
      .help = "Maximum number of processes and threads. A `scaling.concurrency` above 1 and "
              "`web.connections` are added to it."},
     {NUMBER("resources.gpu.count", gpu_count, COUNT, 1, MANIFEST_GPU_COUNT_MAX),
@@ -511,7 +546,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "Time limit of one attempt. `skep call --timeout` limits queueing and attempt "
              "together."},
     {NUMBER("startup_timeout", startup_timeout_ms, DURATION, 100, DAY), .stored = {1, DAY},
-     .default_number = 60 * SECOND,
+     .default_number = 60 * SECOND, .default_help = "10m",
      .help = "Time limit for an instance to become ready, excluding downloads."},
     {NUMBER("stop_grace", stop_grace_ms, DURATION, 100, MANIFEST_STOP_GRACE_MS_MAX),
      .stored = {0, MANIFEST_STOP_GRACE_MS_MAX}, .default_number = MANIFEST_STOP_GRACE_MS_DEFAULT,
@@ -623,7 +658,8 @@ const struct manifest_key manifest_keys[] = {
      .help = "Path prefixes that the function serves. The longest match on a host wins."},
     {NUMBER("web.idle", web_idle_ms, DURATION, SECOND, DAY), .default_number = WEB_IDLE_MS_DEFAULT,
      .flags = KEY_ZERO_IS_DEFAULT, .shown_if = is_web,
-     .help = "A response or WebSocket ends after this time without a byte in either direction."},
+     .help = "A response or WebSocket ends after this time without a byte in either direction. "
+             "Where `timeout` applies, the time counts from the first byte of the body."},
     {TEXT("web.ready", web_ready), .check = web_ready_check, .bytes_max = WEB_PATH_BYTES_MAX,
      .default_help = "`http`", .flags = KEY_FIELD_OPTIONAL, .shown_if = spec_is_server,
      .help = "When a `server` is ready. `http`: `GET /` gets any status but 503. A path, such as "

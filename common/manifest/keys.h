@@ -35,6 +35,7 @@ enum manifest_flag {
     KEY_FIELD_OPTIONAL = 1 << 9, /* older schedulers leave it out of `function show` */
     KEY_TEXT_OPTIONAL = 1 << 10, /* the same, of its text_field alone */
     KEY_MAY_BE_FILE = 1 << 11,   /* a single value names a file with the list: see packages.h */
+    KEY_HAS_LIMIT = 1 << 12,     /* a number may be [request, limit]; the next row is the limit */
     /* Records are written as a mapping from the value of their first key, a text, to their other
      * keys, and are stored sorted by it. */
     KEY_KEYED = 1 << 20,

@@ -6,6 +6,7 @@
 #include "common/manifest/defaults.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
+#include "common/manifest/sizes.h"
 #include "common/manifest/web.h"
 #include "proto/holds.h"
 #include "proto/volumes.h"
@@ -209,6 +210,25 @@ static struct status key_load(const struct loader *l, const struct manifest_key 
     return n == NULL ? status_ok() : list_load(l, k, n, record);
 }
 
+/* Loads a row with KEY_HAS_LIMIT, and the next. A limit that equals the request is stored as 0. */
+static struct status size_load(const struct loader *l, const struct manifest_key *k,
+                               const struct yamlnode *n, void *record)
+{
+    if (n == NULL || n->kind == YAMLNODE_SCALAR) {
+        return number_load(l, k, n, record);
+    }
+    if (n->kind != YAMLNODE_LIST || n->count != 2) {
+        return REFUSE(l, n, "must be a single value or [REQUEST, LIMIT], such as %s",
+                      k->unit == UNIT_CPU ? "[500m, 2]" : "[1Gi, 8Gi]");
+    }
+    TRY(number_load(l, k, n->first, record));
+    TRY(number_load(l, k + 1, n->last, record));
+    if (manifest_number_get(k + 1, record) == manifest_number_get(k, record)) {
+        manifest_number_set(k + 1, record, 0);
+    }
+    return status_ok();
+}
+
 /* n is a mapping that has passed keys_check, or the single value of the first key. */
 static struct status record_load(const struct loader *l, const struct manifest_key *keys,
                                  const struct yamlnode *n, void *record)
@@ -222,6 +242,11 @@ static struct status record_load(const struct loader *l, const struct manifest_k
             if (section == NULL || section->empty) {
                 continue;
             }
+        }
+        if ((k->flags & KEY_HAS_LIMIT) != 0) {
+            TRY(size_load(l, k, value, record));
+            k++;
+            continue;
         }
         TRY(key_load(l, k, value != NULL && says_default(k, value) ? NULL : value, record));
     }
@@ -287,12 +312,31 @@ static bool is_omitted(const struct loader *l, const char *path)
     return yamlkeys_value(l->doc->root, path) == NULL;
 }
 
-/* GPU frameworks start many threads, and compile kernels into the home directory, which is /tmp.
- * Returns whether the GPU implies tmp_exec. */
-static bool gpu_resolve(const struct loader *l, struct function_spec *spec)
+static uint32_t sizes_omitted(const struct loader *l)
+{
+    static const struct {
+        const char *path;
+        uint32_t bit;
+    } keys[] = {
+        {"resources.memory", SIZE_MEMORY},
+        {"resources.cpu", SIZE_CPU},
+        {"resources.tmp", SIZE_TMP},
+        {"resources.tmp_exec", SIZE_TMP_EXEC},
+        {"resources.processes", SIZE_PROCESSES},
+        {"startup_timeout", SIZE_STARTUP},
+    };
+    uint32_t omitted = 0;
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        omitted |= is_omitted(l, keys[i].path) ? keys[i].bit : 0;
+    }
+    return omitted;
+}
+
+/* GPU frameworks start many threads, and compile kernels into the home directory, which is /tmp. */
+static void gpu_resolve(const struct loader *l, struct function_spec *spec)
 {
     if (spec->gpu_count == 0) {
-        return false;
+        return;
     }
     if (is_omitted(l, "resources.memory")) {
         spec->memory_bytes = (uint64_t)MANIFEST_GPU_MEMORY_MIB_DEFAULT << 20;
@@ -304,9 +348,7 @@ static bool gpu_resolve(const struct loader *l, struct function_spec *spec)
     if (is_omitted(l, "resources.processes")) {
         spec->processes_max = MANIFEST_GPU_PROCESSES_DEFAULT;
     }
-    const bool implied = is_omitted(l, "resources.tmp_exec");
-    spec->tmp_exec = spec->tmp_exec || implied;
-    return implied;
+    spec->tmp_exec = spec->tmp_exec || is_omitted(l, "resources.tmp_exec");
 }
 
 /* Schedulers have no time zone database, so the spec carries each zone's rule and exceptions. */
@@ -436,7 +478,8 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     volumes_resolve(l, spec);
     sections_resolve(l, spec);
     m->concurrency_implied[place] = server_resolve(l, spec);
-    m->tmp_exec_implied[place] = gpu_resolve(l, spec);
+    m->sizes_omitted[place] = sizes_omitted(l);
+    gpu_resolve(l, spec);
     TRY(zones_resolve(l, spec));
     TRY(names_resolve(l, spec));
     return yamldoc_blame(l->doc, key, manifest_check(spec, MANIFEST_NEW, key, l->msg), l->msg);

@@ -17,7 +17,7 @@ struct manifest_functions {
     struct function_spec *specs; /* in the order of the file */
     size_t count;
     bool several; /* the file has the key `functions`, perhaps with one entry */
-    bool tmp_exec_implied[MANIFEST_FUNCTIONS_MAX];    /* A GPU set tmp_exec; the file did not. */
+    uint32_t sizes_omitted[MANIFEST_FUNCTIONS_MAX];   /* for spec_sizes_default */
     bool concurrency_implied[MANIFEST_FUNCTIONS_MAX]; /* by `web` */
 };
 

@@ -4,6 +4,7 @@
 #include "common/function/layer_kind.h"
 #include "common/function/web_address.h"
 #include "common/manifest/release.h"
+#include "common/manifest/sizes.h"
 #include "common/manifest/volumes.h"
 #include "common/manifest/web.h"
 
@@ -121,6 +122,17 @@ static struct status entry_point_rules(const struct manifest_checker *c,
         return REFUSE(c, "command", "the first entry, the program, is empty");
     }
     return status_ok();
+}
+
+static struct status size_rules(const struct manifest_checker *c, const struct function_spec *s)
+{
+    const bool cpu = s->cpu_limit_millis != 0 && s->cpu_limit_millis < s->cpu_millis;
+    if (cpu || spec_memory_limit(s) < s->memory_bytes) {
+        return REFUSE(c, cpu ? "resources.cpu" : "resources.memory",
+                      "the limit is less than the request; write [REQUEST, LIMIT]");
+    }
+    return s->sizes_omitted > SIZE_ALL ? REFUSE(c, "resources", "has the default of an unknown key")
+                                       : status_ok();
 }
 
 static struct status gpu_rules(const struct manifest_checker *c, const struct function_spec *s)
@@ -408,6 +420,7 @@ struct status manifest_rules_check(const struct manifest_checker *c, const struc
                       "memory cannot be combined with data_class phi: a snapshot stores the memory "
                       "of an instance");
     }
+    TRY(size_rules(c, s));
     TRY(gpu_rules(c, s));
     TRY(schedule_rules(c, s));
     TRY(web_rules(c, s));

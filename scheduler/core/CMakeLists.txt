@@ -181,6 +181,7 @@ skep_library(scheduler_core
     scaling/holders.c
     scaling/idle_cpu.c
     scaling/instance_health.c
+    scaling/instance_sizes.c
     scaling/instance_states.c
     scaling/instance_watch.c
     scaling/keep_warm.c

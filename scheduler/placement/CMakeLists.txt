@@ -34,6 +34,6 @@ skep_library(scheduler_placement
     tags.c
     tier_plan.c
     warm_plan.c
-  LINK scheduler_state skep_message skep_common)
+  LINK scheduler_state skep_manifest skep_message skep_common)
 # Costs are the same bits in every build, and loops over them need no branches.
 target_compile_options(scheduler_placement PRIVATE -ffp-contract=off -fno-trapping-math)

@@ -132,6 +132,7 @@ struct fleet_hold *fleet_take(struct fleet *f, struct fleet_group *g, struct fle
                               const struct fleet_claim *claim);
 /* Changes the CPU that the hold reserves, even to more than the node has free. */
 void fleet_hold_cpu(struct fleet *f, struct fleet_hold *h, uint32_t cpu_millis);
+void fleet_hold_memory(struct fleet *f, struct fleet_hold *h, uint64_t memory_bytes);
 void fleet_give(struct fleet *f, struct fleet_hold *h);
 
 /* What instances hold of a node. */

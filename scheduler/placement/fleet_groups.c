@@ -1,4 +1,5 @@
 /* What a function asks for, which nodes it avoids, and how its instances are spread. */
+#include "common/manifest/sizes.h"
 #include "proto/need.h"
 #include "scheduler/placement/fleet_rank.h"
 #include "scheduler/state/isolation_policy.h"
@@ -111,6 +112,7 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
     read.files_digest = (struct bytes){0};
     read.warm = "";
     read.scale_buffer = 0;
+    spec_sizes_clear_optional(&read);
     struct ask a = {.shape = shape_of(t, spec),
                     .version = function_spec_need(&read).version,
                     .revision = *revision};

@@ -185,6 +185,18 @@ void fleet_hold_cpu(struct fleet *f, struct fleet_hold *h, uint32_t cpu_millis)
     }
 }
 
+void fleet_hold_memory(struct fleet *f, struct fleet_hold *h, uint64_t memory_bytes)
+{
+    struct fleet_node *n = h->node;
+    const bool gains = memory_bytes < h->memory_bytes;
+    n->use.memory_bytes = n->use.memory_bytes - h->memory_bytes + memory_bytes;
+    h->memory_bytes = memory_bytes;
+    fleet_index_put(f, n);
+    if (gains) {
+        fleet_gain(f, n);
+    }
+}
+
 void fleet_give(struct fleet *f, struct fleet_hold *h)
 {
     struct fleet_node *n = h->node;

@@ -4,6 +4,7 @@
 find_library(NETTLE_ARCHIVE libnettle.a REQUIRED)
 skep_library(cell_parts
   SOURCES
+    cell_oom.c
     cell_usage.c
     cgroup.c
     cgroup_limits.c

@@ -173,21 +173,24 @@ struct cell_spec {
     char **env; /* KEY=VALUE; nothing else is inherited */
     size_t env_count;
     char workdir[CELL_STRING_BYTES_MAX];
-    uint64_t memory_bytes;   /* cgroup limit, swap included; required */
-    uint32_t cpu_millis;     /* cgroup quota; required */
-    uint32_t cpu_later;      /* 1: the agent sets the quota once the program is ready */
-    uint32_t pids_max;       /* required */
-    uint64_t tmp_bytes;      /* size of the writable tmpfs (/tmp), required */
-    uint64_t file_bytes_max; /* of a file in its volumes; 0: it has no writable volume */
-    uint32_t files_max;      /* RLIMIT_NOFILE, 0: CELL_FILES_SOFT and CELL_FILES_MAX */
-    uint64_t log_bytes;      /* of the ring, 0: CELL_LOG_BYTES_DEFAULT */
+    uint64_t node_memory_bytes;    /* the limit of the parent cgroup; 0: none */
+    uint64_t memory_request_bytes; /* 0: all of memory_bytes is reserved */
+    uint32_t memory_default;       /* 1: the function has not chosen that request and limit */
+    uint64_t memory_bytes;         /* cgroup limit, swap included; required */
+    uint32_t cpu_millis;           /* cgroup quota; required */
+    uint32_t cpu_later;            /* 1: the agent sets the quota once the program is ready */
+    uint32_t pids_max;             /* required */
+    uint64_t tmp_bytes;            /* size of the writable tmpfs (/tmp), required */
+    uint64_t file_bytes_max;       /* of a file in its volumes; 0: it has no writable volume */
+    uint32_t files_max;            /* RLIMIT_NOFILE, 0: CELL_FILES_SOFT and CELL_FILES_MAX */
+    uint64_t log_bytes;            /* of the ring, 0: CELL_LOG_BYTES_DEFAULT */
     /* What its log is sealed with (logring_seal_format); empty: the log is plain. */
     char log_seal[LOGRING_SEAL_TEXT_BYTES];
     /* What the journal's copy of the log names (log_journal.h); empty: there is no copy. */
     char journal_function[NAME_BYTES_MAX + 1];
     char journal_revision[NAME_BYTES_MAX + 1];
     uint32_t stop_ms; /* SIGTERM to SIGKILL, 0: 5000 */
-    /* Path below each controller's mount (v1) or the v2 mount, e.g. skep/NODE/INSTANCE; empty:
+    /* Path below each controller's mount (v1) or the v2 mount, e.g. skep/NODE/ID/INSTANCE; empty:
      * cgroups are declared not available on this machine by the agent's configuration, and only
      * resource limits of single processes hold. */
     char cgroup[CELL_STRING_BYTES_MAX];

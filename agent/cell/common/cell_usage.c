@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { FILE_BYTES_MAX = 4096 };
 
@@ -75,6 +76,41 @@ static struct status cpu_read(const struct cgroup_mounts *mounts, const char *pa
                : status_fail(msg, STATUS_IO, "%s/%s/cpu.stat: no usage_usec", cpu->path, path);
 }
 
+static uint64_t throttled_read(const struct cgroup_mount *cpu, const char *path)
+{
+    char text[FILE_BYTES_MAX];
+    uint64_t value = 0;
+    if (cpu->path[0] != '\0' && status_is_ok(text_read(cpu, path, "cpu.stat", text, NULL))) {
+        (void)cell_usage_find(text, cpu->v2 ? "throttled_usec" : "throttled_time", &value);
+    }
+    return cpu->v2 ? value : value / 1000;
+}
+
+static uint64_t process_own_memory(pid_t pid)
+{
+    char path[32], text[256];
+    uint64_t resident = 0, shared = 0;
+    (void)snprintf(path, sizeof path, "/proc/%d/statm", (int)pid);
+    const bool known = file_read_text(AT_FDCWD, path, 0, text, sizeof text) &&
+                       sscanf(text, "%*s %" SCNu64 " %" SCNu64, &resident, &shared) == 2;
+    return known && resident > shared ? (resident - shared) * (uint64_t)getpagesize() : 0;
+}
+
+uint64_t cell_usage_own_memory(const struct cgroup_mounts *mounts, const char *path, pid_t pid)
+{
+    const struct cgroup_mount *memory = &mounts->of[CGROUP_MEMORY];
+    if (memory->path[0] == '\0' || path[0] == '\0') {
+        return process_own_memory(pid);
+    }
+    char text[FILE_BYTES_MAX];
+    uint64_t anonymous = 0, files = 0;
+    if (status_is_ok(text_read(memory, path, "memory.stat", text, NULL))) {
+        (void)cell_usage_find(text, memory->v2 ? "anon" : "rss", &anonymous);
+        (void)cell_usage_find(text, "shmem", &files);
+    }
+    return anonymous + files;
+}
+
 struct status cell_usage_read(const struct cgroup_mounts *mounts, const char *path,
                               struct cell_usage *out, struct errmsg *msg)
 {
@@ -94,6 +130,7 @@ struct status cell_usage_read(const struct cgroup_mounts *mounts, const char *pa
         return s;
     }
     TRY(cpu_read(mounts, path, &usage.cpu_usage_us, msg));
+    usage.throttled_us = throttled_read(&mounts->of[CGROUP_CPU], path);
     uint64_t count = 0;
     TRY(number_read(pids, path, "pids.current", &count, msg));
     count -= count > 0 ? 1 : 0; /* The sentry is none of the function's. */

@@ -65,8 +65,11 @@ void cgroup_mounts_drop(struct cgroup_mounts *mounts, wall_set walls_not_needed)
 
 struct cgroup_limits {
     uint64_t memory_bytes;
-    uint32_t cpu_millis; /* the quota, and the weight where processors are short */
-    bool cpu_later;      /* the weight alone: the quota comes by cgroup_quota_set */
+    /* The limit of the parent group, which exists only while it has children; 0: leave it. */
+    uint64_t parent_memory_bytes;
+    bool exceeds_request; /* Without this, the parent's limit is only raised. */
+    uint32_t cpu_millis;  /* the quota, and the weight where processors are short */
+    bool cpu_later;       /* the weight alone: the quota comes by cgroup_quota_set */
     uint32_t pids_max;
     uint64_t io_bps; /* from and to each disk, 0: no limit */
     /* The memory limit must hold for swap too: UNSUPPORTED where the kernel does not count it.

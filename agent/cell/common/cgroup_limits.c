@@ -174,12 +174,37 @@ static struct status v2_cpu_limit(const struct cgroup_place *p, const struct cgr
     return cgroup_number_write(p, "cpu.weight", weight, msg);
 }
 
+/* Cells with fixed sizes cannot exceed the node together, so they need no limit on their parent. */
+static struct status parent_limit(const struct cgroup_place *p, const struct cgroup_limits *limits,
+                                  struct errmsg *msg)
+{
+    const char *file = p->v2 ? "../memory.max" : "../memory.limit_in_bytes";
+    const uint64_t wanted = limits->parent_memory_bytes;
+    char text[32];
+    uint64_t has = 0;
+    if (!file_read_text(p->fd, file, 0, text, sizeof text) || sscanf(text, "%" SCNu64, &has) != 1) {
+        has = UINT64_MAX;
+    }
+    if (has >> 20 == wanted >> 20 || (has > wanted && !limits->exceeds_request)) {
+        return status_ok();
+    }
+    (void)snprintf(text, sizeof text, "%" PRIu64, wanted);
+    /* Cgroup v1 refuses a limit below the current use. The next cell tries again. */
+    return file_write_setting(p->fd, file, text) || errno == EBUSY
+               ? status_ok()
+               : status_fail(msg, status_from_errno(errno), "%s/%s: %s", p->dir, file,
+                             strerror(errno));
+}
+
 static struct status place_limit(const struct cgroup_place *p, const struct cgroup_limits *now,
                                  const struct cgroup_limits *limits, struct errmsg *msg)
 {
     bool memory = limits->memory_bytes != now->memory_bytes;
     if ((p->controllers & (1U << CGROUP_MEMORY)) != 0 && memory) {
         TRY(p->v2 ? v2_memory_limit(p, limits, msg) : v1_memory_limit(p, now, limits, msg));
+    }
+    if ((p->controllers & (1U << CGROUP_MEMORY)) != 0 && limits->parent_memory_bytes != 0) {
+        TRY(parent_limit(p, limits, msg));
     }
     bool cpu = limits->cpu_millis != now->cpu_millis || limits->cpu_later != now->cpu_later;
     if ((p->controllers & (1U << CGROUP_CPU)) != 0 && cpu) {

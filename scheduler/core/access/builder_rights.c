@@ -60,8 +60,9 @@ static bool holds_installer(const struct core *c, struct id128 invocation, const
 static bool query_is_needed(const char *what)
 {
     static const char *const needed[] = {
-        "cluster", "function", "function_fit", "function_settings", "functions", "history",
-        "image",   "pythons",  "releases",     "secrets",           "whoami",    "why"};
+        "cluster", "function", "function_fit", "function_settings", "functions",
+        "history", "image",    "namespace",    "pythons",           "releases",
+        "secrets", "whoami",   "why"};
     size_t i = 0;
     while (i < sizeof needed / sizeof needed[0] && strcmp(needed[i], what) != 0) {
         i++;

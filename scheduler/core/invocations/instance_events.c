@@ -13,6 +13,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/start_phases.h"
 #include "scheduler/core/scaling/crash_loops.h"
+#include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -199,6 +200,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
             trial_ready(c, i);
         }
         instance_changed(c, i);
+        instance_size_learn(c, i, r);
         rollout_update(c, now, i->function);
         i->just_ready = true;
         dispatch(c, now, i->function);

@@ -1,6 +1,7 @@
 /* The table of function states. invocations/function_sync.c fills it from the catalog. */
 #include "scheduler/core/model/functions.h"
 
+#include "common/manifest/sizes.h"
 #include "common/manifest/web.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/node_images.h"
@@ -116,14 +117,27 @@ void revision_state_release(struct function_state *f, struct revision_state *s)
     }
 }
 
+struct function_spec function_next_sized(const struct function_state *f)
+{
+    struct function_spec spec = *function_next_spec(f);
+    if (revision_state_memory(f->next) > spec.memory_bytes) {
+        spec.memory_bytes = revision_state_memory(f->next);
+        spec.sizes_omitted &= ~(uint32_t)SIZE_MEMORY; /* It needs an agent that knows its limit. */
+    }
+    return spec;
+}
+
 void function_group_ask(struct core *c, const struct function_state *f)
 {
     const struct catalog_revision *r = f->next->revision;
     struct digest image;
-    fleet_group_need_version(f->group, r == NULL ? 0
-                                       : f->hold != HOLD_NONE || r->spec.terminal
-                                           ? HOLD_VERSION
-                                           : node_images_version(c, &r->spec));
-    fleet_group_ask(c->fleet, f->group, r == NULL ? NULL : &r->spec, &f->next->id,
+    uint32_t version = r == NULL ? 0 : node_images_version(c, &r->spec);
+    if (r != NULL && (f->hold != HOLD_NONE || r->spec.terminal) && version < HOLD_VERSION) {
+        version = HOLD_VERSION;
+    }
+    fleet_group_need_version(f->group, version);
+    const struct function_spec sized =
+        r == NULL ? (struct function_spec){0} : function_next_sized(f);
+    fleet_group_ask(c->fleet, f->group, r == NULL ? NULL : &sized, &f->next->id,
                     r != NULL && node_image_of(&r->spec, &image) ? &image : NULL);
 }

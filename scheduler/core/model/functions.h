@@ -39,6 +39,7 @@ struct revision_state {
     uint32_t starting, ready; /* without those that their agents end */
     uint32_t leaving;         /* of the ready ones: instance_is_leaving */
     uint32_t failures;        /* starts that failed in a row */
+    uint64_t memory_bytes;    /* as last measured (instance_sizes.h); 0: not known */
     uint64_t backoff_until_us;
     uint64_t evicted_until_us; /* the same, if the eviction of a start is the cause */
     /* starts that agents refused since one began, since when, and what the last one said */
@@ -156,6 +157,15 @@ static inline const struct function_spec *function_next_spec(const struct functi
 {
     return &f->next->revision->spec;
 }
+
+/* The memory that the next start of the current revision or the canary reserves. */
+static inline uint64_t revision_state_memory(const struct revision_state *s)
+{
+    return s->memory_bytes != 0 ? s->memory_bytes : s->revision->spec.memory_bytes;
+}
+
+/* function_next_spec as placement sees it: with that memory as the request. */
+struct function_spec function_next_sized(const struct function_state *f);
 
 /* The instances that are ready or start, and that nothing replaces. */
 static inline uint32_t revision_state_staying(const struct revision_state *s)

@@ -20,6 +20,7 @@
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/idle_cpu.h"
+#include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/trials.h"
@@ -106,6 +107,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     secret_updates_adopt(c, i);
     idle_cpu_adopt(c, i, r->state == INSTANCE_READY && r->inflight == 0);
     instance_changed(c, i);
+    instance_size_learn(c, i, r);
     if (r->state == INSTANCE_READY) {
         trial_ready(c, i);
         if (r->startup_us > 0 && r->startup_us <= (uint64_t)CORE_TIMEOUT_MS_MAX * 1000) {

@@ -288,7 +288,8 @@ static struct plan_need need_of(struct pool_census *s, const struct function_sta
 static struct plan_need *need_add(struct pool_census *s, const struct function_state *f,
                                   const struct plan_need *need)
 {
-    return plan_need_add(&s->plan, need, f->group, function_next_spec(f), &f->next->id);
+    const struct function_spec sized = function_next_sized(f);
+    return plan_need_add(&s->plan, need, f->group, &sized, &f->next->id);
 }
 
 /* Instances of another revision than the next have a size of their own. */

@@ -91,12 +91,13 @@ static uint64_t lack_cost(uint64_t wanted, uint64_t left)
                           : (uint64_t)((unsigned __int128)(wanted - left) * COST_SHORT / wanted);
 }
 
-static uint64_t cost_of(const struct node *n, const struct function_spec *spec, uint32_t failing,
+static uint64_t cost_of(const struct node *n, const struct function_state *f, uint32_t failing,
                         uint32_t lasting)
 {
     const struct fleet_use use = fleet_node_use(n->placed);
-    uint64_t cost = lack_cost(spec->cpu_millis, left_of(n->cpu_millis, use.cpu_millis)) +
-                    lack_cost(spec->memory_bytes, left_of(n->memory_bytes, use.memory_bytes));
+    uint64_t cost =
+        lack_cost(function_next_spec(f)->cpu_millis, left_of(n->cpu_millis, use.cpu_millis)) +
+        lack_cost(revision_state_memory(f->next), left_of(n->memory_bytes, use.memory_bytes));
     for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
         cost += has(failing, k) ? checks[k].cost : 0;
     }
@@ -111,8 +112,7 @@ static void matrix_add(struct matrix *m, const struct node *n, const struct func
     /* Of a node that has never reported nothing else is known. */
     uint32_t failing =
         n->cpu_millis == 0 ? 1u << FLEET_CHECK_READY : fleet_failing(f->group, n->placed, NULL, 0);
-    uint64_t cost =
-        n->cpu_millis == 0 ? UINT32_MAX : cost_of(n, function_next_spec(f), failing, lasting);
+    uint64_t cost = n->cpu_millis == 0 ? UINT32_MAX : cost_of(n, f, failing, lasting);
     m->nodes++;
     m->possible += lasting == 0;
     if (m->cheapest == NULL || cost < m->cost ||
@@ -295,7 +295,7 @@ static void say_cure(const struct core *c, struct line *l, enum fleet_check k, c
     } else if (k == FLEET_CHECK_CPU) {
         say_size(l, k, spec->cpu_millis, n->cpu_millis, use.cpu_millis);
     } else if (k == FLEET_CHECK_MEMORY) {
-        say_size(l, k, spec->memory_bytes, n->memory_bytes, use.memory_bytes);
+        say_size(l, k, revision_state_memory(f->next), n->memory_bytes, use.memory_bytes);
     } else if (k == FLEET_CHECK_DIRECTORY || k == FLEET_CHECK_DIRECTORY_DOWN) {
         why_directories(c, l, n, spec, k == FLEET_CHECK_DIRECTORY_DOWN);
     } else if (k == FLEET_CHECK_DISK || k == FLEET_CHECK_DISK_SHARE) {

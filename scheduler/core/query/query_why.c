@@ -18,6 +18,7 @@
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/drain.h"
+#include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/access_private.h"
@@ -197,6 +198,25 @@ static void row_now(struct table *t, const char *name, const char *text)
     put_number(t, "time_ms", t->now.unix_ms);
     put(t, "subject", VALUE_TEXT, name);
     put(t, "decision", VALUE_TEXT, text);
+}
+
+/* Of an instance, or of the first instance of a function for which there is something to say. */
+static void why_sizes(const struct core *c, const char *name, struct table *t,
+                      bool (*explain)(const struct instance *i, char out[REASON_BYTES_MAX]))
+{
+    struct id128 id;
+    char text[REASON_BYTES_MAX];
+    const struct function_state *f = function_state_find(c, name);
+    const struct instance *i = f != NULL ? f->instances : NULL;
+    if (f == NULL && status_is_ok(id_parse(name, INSTANCE_PREFIX, &id, NULL))) {
+        i = instance_find(c, id);
+    }
+    while (i != NULL && !explain(i, text)) {
+        i = f != NULL ? i->next : NULL;
+    }
+    if (i != NULL) {
+        row_now(t, name, text);
+    }
 }
 
 /* What holds up the function's starts. f may be NULL. */
@@ -435,6 +455,8 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_invocation(c, q->name, t);
         why_family(c, q->name, t);
         why_instance(c, q->name, t);
+        why_sizes(c, q->name, t, instance_size_explain);
+        why_sizes(c, q->name, t, instance_throttling_explain);
     }
     if (all) {
         why_draining(c, q->name, t);

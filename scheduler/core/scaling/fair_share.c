@@ -22,9 +22,16 @@ struct resources spec_request(const struct function_spec *spec)
                               .instances = 1};
 }
 
+struct resources revision_request(const struct revision_state *s)
+{
+    struct resources r = spec_request(&s->revision->spec);
+    r.memory_bytes = resources_bytes(revision_state_memory(s));
+    return r;
+}
+
 struct resources function_request(const struct function_state *f)
 {
-    return f->current == NULL ? (struct resources){0} : spec_request(function_next_spec(f));
+    return f->current == NULL ? (struct resources){0} : revision_request(f->next);
 }
 
 struct resources instance_resources(const struct instance *i)
@@ -172,6 +179,18 @@ void fair_share_release_cpu(const struct core *c, struct instance *i, bool relea
     holdings_add(f->space->share.held, i, -1);
     i->cpu_released = released;
     i->cpu_lent = released && i->waiting > 0;
+    holdings_add(f->share.held, i, 1);
+    holdings_add(f->space->share.held, i, 1);
+    parts_update(c, f);
+}
+
+void fair_share_set_memory(const struct core *c, struct instance *i, uint64_t memory_bytes)
+{
+    struct function_state *f = i->function;
+    f->space->share.used = fair_share_used(c, &f->space->share);
+    holdings_add(f->share.held, i, -1);
+    holdings_add(f->space->share.held, i, -1);
+    i->memory_bytes = memory_bytes;
     holdings_add(f->share.held, i, 1);
     holdings_add(f->space->share.held, i, 1);
     parts_update(c, f);

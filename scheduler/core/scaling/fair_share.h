@@ -69,6 +69,8 @@ struct cluster_share {
 struct resource_seconds fair_share_used(const struct core *c, const struct namespace_share *s);
 
 struct resources spec_request(const struct function_spec *spec);
+/* With the memory that was measured for the current revision or the canary. */
+struct resources revision_request(const struct revision_state *s);
 /* What the function's next instance requests; zero for a deleted function. */
 struct resources function_request(const struct function_state *f);
 struct resources instance_resources(const struct instance *i);
@@ -79,6 +81,7 @@ struct resources holdings_total(const struct resources held[HOLDINGS]);
 void fair_share_count(struct core *c, struct instance *i);
 /* Sets the instance's cpu_released and cpu_lent. CPU that is released counts in no share. */
 void fair_share_release_cpu(const struct core *c, struct instance *i, bool released);
+void fair_share_set_memory(const struct core *c, struct instance *i, uint64_t memory_bytes);
 /* Follows a change of the function's priority, request or scaling.min. */
 void fair_share_follow(struct core *c, struct function_state *f);
 /* Follows the cluster's ratio of memory to CPU. */

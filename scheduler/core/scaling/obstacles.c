@@ -183,7 +183,8 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
                               0 &&
                           pools.wait_ms == 0;
     char text[REASON_BYTES_MAX];
-    line_write(&s, nodes, function_next_spec(f), text);
+    const struct function_spec sized = function_next_sized(f);
+    line_write(&s, nodes, &sized, text);
     if (s.reserved > 0 && f->headroom.callee.text[0] != '\0') {
         (void)snprintf(text, sizeof text, "the free capacity is left for %s, which it calls",
                        decisions_other(f->name, f->headroom.callee.text));

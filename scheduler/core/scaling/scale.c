@@ -116,7 +116,7 @@ static struct instance *start(struct core *c, struct core_time now, struct funct
     const struct fleet_claim claim = {.revision = &f->next->id,
                                       .spec = spec,
                                       .cpu_millis = spec->cpu_millis,
-                                      .memory_bytes = spec->memory_bytes,
+                                      .memory_bytes = revision_state_memory(f->next),
                                       .gpus = gpus,
                                       .gpus_count = spec->gpu_count,
                                       .gpu_share_millis = spec->gpu_share_millis};
@@ -136,7 +136,7 @@ static struct instance *start(struct core *c, struct core_time now, struct funct
         start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);
     }
     if (may_surge) {
-        quota_surge_set(c, f, spec_request(spec));
+        quota_surge_set(c, f, function_request(f));
     }
     claim_fulfilled(c, f, n);
     start_send(c, i, gpus);

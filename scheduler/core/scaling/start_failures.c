@@ -5,6 +5,7 @@
  *     failed: later each time, and on another node first */
 #include "scheduler/core/scaling/start_failures.h"
 
+#include "common/function/remedy.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -95,13 +96,19 @@ const char *start_failure_explain(const struct revision_state *s, enum status_co
                                   const char *message, char *out, size_t size)
 {
     const bool has_reason = strstr(message, ": ") != NULL; /* from the server's runner */
-    if (code != STATUS_TIMEOUT || strcmp(s->revision->spec.runtime, "server") != 0 || has_reason) {
+    if (code != STATUS_TIMEOUT) {
         return message;
     }
-    (void)snprintf(out, size,
-                   "%s; the server must listen on $PORT or $SKEP_SOCKET and pass web.ready: if it "
-                   "has a fixed port, set env.PORT to that port",
-                   message);
+    if (strcmp(s->revision->spec.runtime, "server") != 0 || has_reason) {
+        (void)snprintf(out, size, "%s", message);
+        remedy_add(out, size, remedy_find(bytes_of(message, strlen(message)), 0));
+        return out;
+    }
+    (void)snprintf(
+        out, size,
+        "%s; the server must listen on $PORT or $SKEP_SOCKET and pass web.ready: if it "
+        "has a fixed port, set env.PORT to that port; if it is slow, raise startup_timeout",
+        message);
     return out;
 }
 

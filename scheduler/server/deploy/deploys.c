@@ -18,6 +18,7 @@
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/core/model/upgrade.h"
+#include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/core/scaling/trial_starts.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_service.h"
@@ -505,8 +506,9 @@ static struct status deploy_fill(struct server *s, const struct session *from,
             ? isolation_gvisor_check(core_catalog(s->core), deploy->spec, from->who.name.text, msg)
             : isolation_allow(core_catalog(s->core), deploy->spec, from->who.name.text, msg));
     TRY(spec_is_sensitive(deploy->spec) ? encryption_admit_code(s->core, msg) : status_ok());
-    TRY(core_quota_check(s->core, deploy->spec, msg));
     TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
+    instance_sizes_apply_quotas(s->core, &job->spec);
+    TRY(core_quota_check(s->core, &job->spec, msg));
     TRY(spec_release_steps(&job->spec, job->steps, &job->steps_count, msg));
     job->hold = job->spec.release_hold;
     spec_release_clear(&job->spec);

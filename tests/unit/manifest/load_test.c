@@ -3,6 +3,7 @@
 #include "common/function/labels.h"
 #include "common/manifest/check.h"
 #include "common/manifest/load.h"
+#include "common/manifest/sizes.h"
 #include "common/mem.h"
 #include "proto/codec.h"
 #include "tests/unit/config/folder.h"
@@ -466,7 +467,8 @@ static void a_gpu_changes_the_defaults_but_no_explicit_value(void **state)
         assert_int_equal(m.specs[i].tmp_bytes, rows[i].tmp_mib << 20);
         assert_int_equal(m.specs[i].processes_max, rows[i].processes);
         assert_int_equal(m.specs[i].tmp_exec, rows[i].tmp_exec);
-        assert_int_equal(m.tmp_exec_implied[i], rows[i].implied);
+        assert_int_equal(m.specs[i].tmp_exec && (m.sizes_omitted[i] & SIZE_TMP_EXEC) != 0,
+                         rows[i].implied);
     }
     arena_close(&arena);
 }

@@ -1,0 +1,38 @@
+#include "agent/cell/common/cell_oom.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { SCORE_MAX = 1000, SCORE_FIXED_MAX = 500 };
+
+/* The kernel adds a process's size, in thousandths of the node, and kills the highest sum. With the
+ * request subtracted, the sum reaches SCORE_MAX only for a process above its request. */
+int cell_oom_score(const struct cell_spec *spec)
+{
+    if (spec->memory_default != 0) {
+        return SCORE_MAX;
+    }
+    const bool fixed = spec->memory_request_bytes == 0;
+    const uint64_t request = fixed ? spec->memory_bytes : spec->memory_request_bytes;
+    const uint64_t part =
+        spec->node_memory_bytes == 0 ? 0 : request * SCORE_MAX / spec->node_memory_bytes + 1;
+    const int score = part < SCORE_MAX ? SCORE_MAX - (int)part : 1;
+    return fixed && score > SCORE_FIXED_MAX ? SCORE_FIXED_MAX : score;
+}
+
+void cell_oom_explain(const struct cell_spec *spec, const struct cgroup_counters *counters,
+                      uint64_t overhead_bytes, char out[CELL_MESSAGE_BYTES_MAX])
+{
+    const uint64_t peak = counters->memory_peak_bytes;
+    /* Newer kernels no longer count the hits in v1; a peak at the limit says the same. */
+    if (counters->memory_limit_hits > 0 ||
+        peak >= (spec->memory_bytes + overhead_bytes) / 16 * 15) {
+        (void)snprintf(out, CELL_MESSAGE_BYTES_MAX, "memory limit of %" PRIu64 " MiB reached",
+                       spec->memory_bytes >> 20);
+    } else if (peak != 0) {
+        (void)snprintf(out, CELL_MESSAGE_BYTES_MAX,
+                       CELL_OOM_OF_NODE "; its peak was %" PRIu64 " MiB", (peak >> 20) + 1);
+    } else {
+        (void)snprintf(out, CELL_MESSAGE_BYTES_MAX, CELL_OOM_OF_NODE);
+    }
+}

@@ -1,0 +1,87 @@
+#include "cli/deploy/deploy_sizes.h"
+
+#include "cli/common/builder_files.h"
+#include "common/manifest/sizes.h"
+#include "proto/record.h"
+
+#include <stdio.h>
+
+/* The resources of which the namespace has a quota. The leader applies the quotas again. */
+static uint32_t quotas_ask(const struct deployment *d)
+{
+    struct name space;
+    qname_namespace(d->spec.name, &space);
+    const struct message m = {.type = MESSAGE_QUERY,
+                              .query = {.what = "namespace", .name = space.text}};
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg ignored = {.text = ""};
+    uint32_t quotas = 0;
+    if (status_is_ok(client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored)) &&
+        answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0) {
+        const struct record *row = answer.records.rows;
+        quotas |= record_value(row, "cpu_quota_millis")[0] != '\0' ? SIZE_CPU : 0;
+        quotas |= record_value(row, "memory_quota_bytes")[0] != '\0' ? SIZE_MEMORY : 0;
+    }
+    arena_close(&a);
+    return quotas;
+}
+
+static void quota_tell(const struct function_spec *spec, const char *key, enum unit unit,
+                       uint64_t size)
+{
+    char text[UNIT_STRING_BYTES];
+    unit_format(unit, size, text);
+    (void)fprintf(stderr,
+                  "the namespace has a %s quota, so %s is both the request and the limit of %s; "
+                  "resources.%s changes it\n",
+                  key, text, spec->name, key);
+}
+
+static void warn_of_tmp(const struct function_spec *m)
+{
+    char tmp[UNIT_STRING_BYTES], memory[UNIT_STRING_BYTES];
+    if (m->tmp_bytes < spec_memory_limit(m) || m->tmp_bytes <= MANIFEST_TMP_BYTES_DEFAULT) {
+        return;
+    }
+    unit_format(UNIT_BYTES, m->tmp_bytes, tmp);
+    unit_format(UNIT_BYTES, spec_memory_limit(m), memory);
+    (void)fprintf(
+        stderr,
+        "%s: resources.tmp is %s, but files in /tmp count against resources.memory, which is "
+        "%s; raise the memory, or use resources.disk\n",
+        m->name, tmp, memory);
+}
+
+/* changed: by spec_sizes_fix. */
+static void sizes_tell(const struct deployment *d, uint32_t changed)
+{
+    warn_of_tmp(&d->spec);
+    if ((changed & SIZE_CPU) != 0) {
+        quota_tell(&d->spec, "cpu", UNIT_CPU, d->spec.cpu_millis);
+    }
+    if ((changed & SIZE_MEMORY) != 0) {
+        quota_tell(&d->spec, "memory", UNIT_BYTES, d->spec.memory_bytes);
+    }
+}
+
+/* A default must not make an older cluster refuse the deploy. */
+void deploy_sizes_choose(struct deployment *d)
+{
+    const uint32_t omitted = d->manifest.sizes_omitted[d->functions[d->at].place];
+    uint32_t changed = 0;
+    if (!deployment_cluster_is_older(d, SIZES_VERSION)) {
+        spec_sizes_default(&d->spec, omitted);
+        changed = spec_sizes_fix(&d->spec, quotas_ask(d));
+    } else if (d->spec.tmp_exec && (omitted & SIZE_TMP_EXEC) != 0 &&
+               deployment_cluster_is_older(d, TMP_EXEC_VERSION)) {
+        d->spec.tmp_exec = false;
+        (void)fprintf(stderr,
+                      "%s cannot load compiled GPU kernels from /tmp until you deploy it again on "
+                      "cluster version %d\n",
+                      d->spec.name, TMP_EXEC_VERSION);
+    }
+    if (builder_own() != BUILDER_BUILD) { /* BUILDER_DEPLOY has said it already. */
+        sizes_tell(d, changed);
+    }
+}

@@ -1,0 +1,114 @@
+#include "common/function/remedy.h"
+
+#include "common/check.h"
+
+#include <string.h>
+
+enum { SIGNS_MAX = 16 };
+
+/* The first row that matches wins. A sign omits a first letter whose case differs by runtime. */
+static const struct remedy {
+    const char *advice;
+    unsigned facts;               /* all must hold */
+    const char *context;          /* must occur too; may be NULL */
+    const char *signs[SIGNS_MAX]; /* one must occur */
+} remedies[] = {
+    {.advice = "reserve that memory with resources.memory",
+     .signs = {"the machine ran out of memory"}},
+    {.advice = "raise resources.memory", .context = "memory limit of", .signs = {"MiB reached"}},
+    {.advice = "raise resources.processes",
+     .signs = {"process limit of", "refused by the processes limit", "can't start new thread",
+               "unable to create native thread", "pthread_create failed", "Thread creation failed",
+               "failed to create new OS thread", "Cannot fork", "can't fork", "fork: retry",
+               "fork: Resource temporarily unavailable"}},
+    {.advice = "raise resources.processes", .context = "fork(", .signs = {"[Errno 11]"}},
+    {.advice = "raise resources.processes", .context = "subprocess.", .signs = {"[Errno 11]"}},
+    {.advice = "list the model in packages.models",
+     .signs = {"LocalEntryNotFoundError", "OfflineModeIsEnabled",
+               "outgoing traffic has been disabled",
+               "couldn't connect to 'https://huggingface.co'"}},
+    {.advice = "list the model in packages.models, or set network.egress",
+     .facts = REMEDY_NO_EGRESS,
+     .context = "huggingface",
+     .signs = {"name resolution", "Failed to resolve", "offline"}},
+    {.advice = "the function has no network; set network.egress",
+     .facts = REMEDY_NO_EGRESS,
+     .signs = {"failure in name resolution", "Name or service not known", "etwork is unreachable",
+               "Could not resolve host", "unable to resolve host", "EAI_AGAIN", "ENOTFOUND",
+               "ENETUNREACH", "UnknownHostException", "dial tcp: lookup"}},
+    {.advice = "/dev/shm holds half of resources.memory; raise that key",
+     .context = "shm",
+     .signs = {"o space left on device", "insufficient shared memory"}},
+    {.advice = "raise resources.tmp, resources.disk or the volume's size",
+     .facts = REMEDY_HAS_VOLUMES,
+     .signs = {"o space left on device", "ENOSPC"}},
+    {.advice = "raise resources.tmp, or add resources.disk",
+     .signs = {"o space left on device", "ENOSPC", "[Errno 27] File too large",
+               "database or disk is full"}},
+    {.advice = "to load libraries from /tmp, set resources.tmp_exec: yes",
+     .facts = REMEDY_TMP_NOEXEC,
+     .context = "/tmp/",
+     .signs = {"failed to map segment"}},
+    {.advice = "to run programs from /tmp, set resources.tmp_exec: yes",
+     .facts = REMEDY_TMP_NOEXEC,
+     .context = "/tmp/",
+     .signs = {"ermission denied", "EACCES"}},
+    {.advice = "write to /tmp, or add resources.disk or volumes",
+     .signs = {"ead-only file system"}},
+    {.advice = "set resources.terminal to yes", .signs = {"out of pty devices", "/dev/ptmx"}},
+    {.advice = "request a GPU with resources.gpu",
+     .signs = {"Found no NVIDIA driver", "libcuda.so.1: cannot open"}},
+    {.advice = "request a larger GPU with resources.gpu.memory", .signs = {"CUDA out of memory"}},
+    {.advice = "raise resources.memory",
+     .signs = {"MemoryError", "annot allocate memory", "can't allocate memory", "std::bad_alloc",
+               "JavaScript heap out of memory"}},
+    {.advice = "if it needs more time, raise startup_timeout",
+     .signs = {"not ready within the startup timeout"}},
+};
+
+static bool contains(struct bytes text, const char *part)
+{
+    return text.size > 0 && memmem(text.data, text.size, part, strlen(part)) != NULL;
+}
+
+static bool matches(const struct remedy *r, struct bytes text, unsigned facts)
+{
+    if ((facts & r->facts) != r->facts || (r->context != NULL && !contains(text, r->context))) {
+        return false;
+    }
+    for (size_t i = 0; i < SIGNS_MAX && r->signs[i] != NULL; i++) {
+        if (contains(text, r->signs[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *remedy_find(struct bytes text, unsigned facts)
+{
+    for (size_t i = 0; i < sizeof remedies / sizeof remedies[0]; i++) {
+        if (matches(&remedies[i], text, facts)) {
+            return remedies[i].advice;
+        }
+    }
+    return NULL;
+}
+
+void remedy_add(char *message, size_t size, const char *advice)
+{
+    if (advice == NULL || strstr(message, advice) != NULL) {
+        return;
+    }
+    const size_t added = strlen("; ") + strlen(advice);
+    CHECK(added < size);
+    size_t kept = strnlen(message, size - 1 - added);
+    while (kept > 0 && ((unsigned char)message[kept] & 0xC0) == 0x80) {
+        kept--; /* The cut must not split a UTF-8 sequence. */
+    }
+    message[kept] = '\0';
+    char *at = message + strcspn(message, "\n");
+    memmove(at + added, at, strlen(at) + 1);
+    at[0] = ';';
+    at[1] = ' ';
+    memcpy(at + 2, advice, added - 2);
+}

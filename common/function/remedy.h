@@ -1,0 +1,27 @@
+/* Names the manifest key that would cure an error. It recognizes the error by its text, so it works
+ * for every runtime.
+ *
+ * Thread: any; no state. */
+#ifndef COMMON_FUNCTION_REMEDY_H
+#define COMMON_FUNCTION_REMEDY_H
+
+#include "common/buffer.h"
+
+/* What is known of the instance. */
+enum remedy_fact {
+    REMEDY_NO_EGRESS = 1 << 0,
+    REMEDY_TMP_NOEXEC = 1 << 1,
+    REMEDY_HAS_VOLUMES = 1 << 2,
+};
+
+/* The size for the message of an instance's end, with which the remedy survives the prefixes that
+ * the leader adds. */
+enum { REMEDY_END_BYTES = 200 };
+
+/* Returns the advice for an error or the end of a log, or NULL. facts: bits of enum remedy_fact. */
+const char *remedy_find(struct bytes text, unsigned facts);
+/* Adds the advice to the first line of the message, and cuts the message so that both fit into size
+ * bytes, at least REMEDY_END_BYTES. Does nothing for NULL, or if the message has the advice. */
+void remedy_add(char *message, size_t size, const char *advice);
+
+#endif

@@ -1,0 +1,109 @@
+#include "common/manifest/sizes.h"
+
+#include "common/manifest/keys.h"
+#include "common/manifest/packages.h"
+
+#include <string.h>
+
+#define MEMORY_LIMIT_BYTES_DEFAULT (UINT64_C(4) << 30)
+enum { PROCESSES_DEFAULT = 1024, STARTUP_TIMEOUT_MS_DEFAULT = 10 * 60 * 1000 };
+
+static bool omits(const struct function_spec *spec, enum size_key key)
+{
+    return (spec->sizes_omitted & key) != 0;
+}
+
+static uint64_t clamp(uint64_t value, uint64_t min, uint64_t max)
+{
+    return value < min ? min : value > max ? max : value;
+}
+
+uint64_t spec_memory_limit(const struct function_spec *spec)
+{
+    return spec->memory_limit_bytes != 0 ? spec->memory_limit_bytes : spec->memory_bytes;
+}
+
+uint64_t spec_memory_limit_on(const struct function_spec *spec, uint64_t node_bytes)
+{
+    return omits(spec, SIZE_MEMORY) && node_bytes != 0
+               ? clamp(node_bytes / 2 >> 20 << 20, spec->memory_bytes, spec_memory_limit(spec))
+               : spec_memory_limit(spec);
+}
+
+uint64_t spec_tmp_bytes_on(const struct function_spec *spec, uint64_t node_bytes)
+{
+    if (omits(spec, SIZE_TMP)) {
+        return clamp(spec_memory_limit_on(spec, node_bytes) / 2, MANIFEST_TMP_BYTES_DEFAULT,
+                     MANIFEST_TMP_BYTES_MAX);
+    }
+    return spec->tmp_bytes != 0 ? spec->tmp_bytes : MANIFEST_TMP_BYTES_DEFAULT;
+}
+
+uint64_t spec_cpu_limit(const struct function_spec *spec)
+{
+    if (spec->cpu_limit_millis == CPU_LIMIT_NONE) {
+        return 0;
+    }
+    return spec->cpu_limit_millis != 0 ? spec->cpu_limit_millis : spec->cpu_millis;
+}
+
+/* Libraries compile or unpack code into /tmp. Python can run any code through ctypes anyway. */
+static bool may_bring_libraries(const struct function_spec *spec)
+{
+    return strcmp(spec->runtime, "python") == 0 || packages_are_named(spec) ||
+           spec->image[0] != '\0';
+}
+
+void spec_sizes_default(struct function_spec *spec, uint32_t omitted)
+{
+    spec->sizes_omitted = omitted;
+    if (omits(spec, SIZE_MEMORY) && spec->memory_bytes < MEMORY_LIMIT_BYTES_DEFAULT) {
+        spec->memory_limit_bytes = MEMORY_LIMIT_BYTES_DEFAULT;
+    }
+    if (omits(spec, SIZE_CPU)) {
+        spec->cpu_limit_millis = CPU_LIMIT_NONE;
+    }
+    if (omits(spec, SIZE_TMP_EXEC) && may_bring_libraries(spec)) {
+        spec->tmp_exec = true;
+    }
+    if (omits(spec, SIZE_PROCESSES) && spec->processes_max < PROCESSES_DEFAULT) {
+        spec->processes_max = PROCESSES_DEFAULT;
+    }
+    if (omits(spec, SIZE_STARTUP)) {
+        spec->startup_timeout_ms = STARTUP_TIMEOUT_MS_DEFAULT;
+    }
+    spec->tmp_bytes = spec_tmp_bytes_on(spec, 0);
+}
+
+uint32_t spec_sizes_fix(struct function_spec *spec, uint32_t resources)
+{
+    uint32_t changed = 0;
+    if ((resources & SIZE_MEMORY) != 0 && spec->memory_limit_bytes != 0) {
+        spec->memory_bytes =
+            omits(spec, SIZE_MEMORY) ? spec->memory_bytes : spec->memory_limit_bytes;
+        spec->memory_limit_bytes = 0;
+        spec->tmp_bytes = spec_tmp_bytes_on(spec, 0);
+        changed |= SIZE_MEMORY;
+    }
+    if ((resources & SIZE_CPU) != 0 && spec->cpu_limit_millis != 0) {
+        const bool keeps_request = omits(spec, SIZE_CPU) || spec_cpu_limit(spec) == 0;
+        spec->cpu_millis = keeps_request ? spec->cpu_millis : spec->cpu_limit_millis;
+        spec->cpu_limit_millis = 0;
+        changed |= SIZE_CPU;
+    }
+    return changed;
+}
+
+void spec_sizes_clear_optional(struct function_spec *spec)
+{
+    if (omits(spec, SIZE_MEMORY)) {
+        spec->memory_limit_bytes = 0;
+    }
+    if (omits(spec, SIZE_CPU)) {
+        spec->cpu_limit_millis = 0;
+    }
+    if (omits(spec, SIZE_TMP_EXEC) && spec->gpu_count == 0) {
+        spec->tmp_exec = false;
+    }
+    spec->sizes_omitted = 0;
+}
