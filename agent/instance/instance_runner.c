@@ -112,6 +112,7 @@ const char *instance_remedy_find(const struct instance *i, struct bytes text)
 {
     return remedy_find(text, (i->has_net ? 0U : REMEDY_NO_EGRESS) |
                                  (i->meta.tmp_exec ? 0U : REMEDY_TMP_NOEXEC) |
+                                 (i->meta.gpus_count > 0 ? 0U : REMEDY_NO_GPU) |
                                  (i->meta.volumes.count > 0 ? REMEDY_HAS_VOLUMES : 0U));
 }
 

@@ -77,7 +77,8 @@ static struct status files_write(struct volume_tool *t, const char *folder, cons
     (void)snprintf(manifest, sizeof manifest,
                    "name: " NAME_PREFIX
                    "%s\nruntime: python\nhandler: main.py:handle\ntimeout: 5m\n"
-                   "env: {KEY_DIGEST: '%s'}\nresources: {cpu: 500m}\nscaling: {max: 1, idle: 30s}\n"
+                   "env: {KEY_DIGEST: '%s'}\nresources: {cpu: 500m, memory: 256Mi}\n"
+                   "scaling: {max: 1, idle: 30s}\n"
                    "volumes: {/volumes: {shared: '*'}}\n%s%.63s%s",
                    id, hex, node != NULL ? "placement: {require: {node: '" : "",
                    node != NULL ? node : "", node != NULL ? "'}}\n" : "");

@@ -57,6 +57,7 @@ static const struct remedy {
      .signs = {"ead-only file system"}},
     {.advice = "set resources.terminal to yes", .signs = {"out of pty devices", "/dev/ptmx"}},
     {.advice = "request a GPU with resources.gpu",
+     .facts = REMEDY_NO_GPU,
      .signs = {"Found no NVIDIA driver", "libcuda.so.1: cannot open"}},
     {.advice = "request a larger GPU with resources.gpu.memory", .signs = {"CUDA out of memory"}},
     {.advice = "raise resources.memory",

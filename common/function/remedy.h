@@ -12,6 +12,7 @@ enum remedy_fact {
     REMEDY_NO_EGRESS = 1 << 0,
     REMEDY_TMP_NOEXEC = 1 << 1,
     REMEDY_HAS_VOLUMES = 1 << 2,
+    REMEDY_NO_GPU = 1 << 3,
 };
 
 /* The size for the message of an instance's end, with which the remedy survives the prefixes that

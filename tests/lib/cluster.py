@@ -218,7 +218,7 @@ def cgroup_folders(names):
     with open("/proc/self/mountinfo", encoding="utf-8", errors="replace") as f:
         roots = {line.split()[4] for line in f if " - cgroup" in line}
     for root in roots:
-        for folder in glob.glob(f"{root}/**/skep/*/*", recursive=True):
+        for folder in glob.glob(f"{root}/**/skep/*/cells-*/*", recursive=True):
             if os.path.basename(folder) in names:
                 found.append(folder)
     return sorted(set(found))
@@ -354,6 +354,7 @@ class Cluster:
         for folder in cgroup_folders(self.instances_seen):
             with contextlib.suppress(OSError):
                 os.rmdir(folder)
+                os.rmdir(os.path.dirname(folder))
         with open("/proc/self/mountinfo", encoding="utf-8", errors="replace") as f:
             mounts = [line.split()[4] for line in f if self.folder in line.split()[4]]
         for mount in mounts:

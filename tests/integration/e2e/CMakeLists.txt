@@ -41,7 +41,7 @@ list(APPEND themes routes canary sessions)
 list(APPEND themes exercise host metrics pools remote cluster_file log_export)
 list(APPEND themes evidence replace_ca)
 list(APPEND themes gateway routing vulns osv_scanner)
-list(APPEND themes volumes shared_volumes network_volumes internet)
+list(APPEND themes sizes volumes shared_volumes network_volumes internet)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes prometheus dashboard dashboard_work endpoints session_apps proxies https ec2 sso sso_gateway private_exits calendar)

@@ -32,8 +32,8 @@ BOTH = "resources: {tmp_exec: yes, tmp: 32Mi}\nnetwork: {interfaces: yes}\n"
 class Sandboxes(ProjectCase):
     GVISOR = True
 
-    def test_nothing_is_allowed_unasked(self):
-        self.deploy(self.project("plain", "{}", imports=HELPERS))
+    def test_each_refusal_names_its_key(self):
+        self.deploy(self.project("plain", "{}", imports=HELPERS, more="resources: {tmp_exec: no}\n"))
         self.assertEqual(self.value("plain", "[interfaces(), compile_and_load('/tmp/k.so'), runs_in('/tmp')]"), [False, None, False])
         self.fails(FAILED, "call", "plain", "--data", json.dumps("ctypes.CDLL('/tmp/k.so')"), says="set resources.tmp_exec: yes")
         wait_for(lambda: b"network.interfaces: yes allows it" in self.cluster.skep("logs", "plain").stdout, "the log names the key")

@@ -151,7 +151,8 @@ class Rolling(ClusterCase):
     def write(self, name, programs):
         """A function of that name, and a batch that makes snapshots due everywhere; returns the outputs to be, by id."""
         before = {scheduler: self.snapshots(scheduler) for scheduler in self.NAMES}
-        self.write_code(name, "", programs)
+        # With every size stated, the function has the same revision in every cluster version.
+        self.write_code(name, "resources: {cpu: 500m, memory: 256Mi, tmp: 64Mi, tmp_exec: no, processes: 64}\nstartup_timeout: 1m\n", programs)
         lines = "".join(f"{name}{i}\n" for i in range(BATCH)).encode()
         ids = self.skep_of(programs, "spawn", "hello", "--each", input=lines).decode().split()
         self.assertEqual(len(set(ids)), BATCH)
@@ -572,6 +573,21 @@ class FromVersionEight(Files):
         self.assertIn("no changes", self.skep("deploy", "gpu", "--plan"))
         self.skep("cluster", "finalize")
         self.assertIn("resources.tmp_exec", self.skep("deploy", "gpu", "--plan"))
+        self.end(process)
+
+    def test_limits_above_requests_wait_for_version_20(self) -> None:
+        os.mkdir(os.path.join(self.folder, "sized"))
+        process = self.serve(BIN)
+        self.write("sized/skep.yaml", "name: sized\ncommand: [cat]\nresources: {memory: [1Gi, 2Gi]}\n")
+        done = run([os.path.join(BIN, "skep"), "deploy", "sized"], env=self.environ, cwd=self.folder)
+        self.assertRegex(done.stderr.decode(), "memory limit above the request needs cluster version 20")
+        self.write("sized/skep.yaml", "name: sized\ncommand: [cat]\n")
+        self.skep("deploy", "sized", "--at-once")
+        self.skep("cluster", "finalize")
+        self.assertEqual(self.rows("function", "show", "sized")[0]["memory_limit_bytes"], 256 << 20)
+        self.assertIn("resources.memory.limit", self.skep("deploy", "sized", "--plan"))
+        self.skep("deploy", "sized", "--at-once")
+        self.assertEqual(self.rows("function", "show", "sized")[0]["memory_limit_bytes"], 4 << 30)
         self.end(process)
 
     def test_version_9_waits_for_the_switch(self) -> None:

@@ -384,6 +384,21 @@ static void a_crash_answers_what_ran_and_names_the_limit(void **state)
     assert_int_equal(agent_core_stats(r->core).attempts, 0);
 }
 
+static void a_lack_of_memory_on_the_node_is_not_poison(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 3);
+    receive_job(r, 1, 5, 1, 5, 1);
+    receive_job(r, 1, 5, 2, 6, 1);
+    receive_invoke(r, 1, 5, 3, 1, 0);
+    recording_clear(r);
+    agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_NOMEM, "killed");
+    recording_expect(r, "send 1 result v1.5 term=5 UNKNOWN instance ended: killed\n"
+                        "send 1 result v2.6 term=5 FAILED instance ended: killed\n"
+                        "send 1 result v3.1 CRASHED instance ended: killed\n"
+                        "send 1 event i1 ENDED CRASHED killed\n");
+}
+
 static void an_orderly_exit_that_nobody_asked_for_is_a_crash(void **state)
 {
     struct recording *r = *state;
@@ -500,6 +515,7 @@ int main(void)
         LED(a_start_whose_fetch_stalls_is_given_back),
         LED(a_ready_instance_has_no_startup_timeout),
         LED(a_crash_answers_what_ran_and_names_the_limit),
+        LED(a_lack_of_memory_on_the_node_is_not_poison),
         LED(an_orderly_exit_that_nobody_asked_for_is_a_crash),
         LED(the_runner_may_do_less_than_the_function_wants),
         BARE(an_adopted_instance_serves),

@@ -174,18 +174,22 @@ static void usage_is_read_from_v2_files(void **state)
     struct cell_usage usage;
     struct errmsg msg = {""};
     write_file(folder, "memory.current", "1048576\n");
-    write_file(folder, "cpu.stat", "usage_usec 777\nuser_usec 700\n");
+    write_file(folder, "cpu.stat", "usage_usec 777\nuser_usec 700\nthrottled_usec 55\n");
+    write_file(folder, "memory.stat", "anon 300\nfile 5000\nshmem 20\n");
     write_file(folder, "pids.current", "3\n");
     assert_true(status_is_ok(cell_usage_read(&m, path, &usage, &msg)));
     assert_int_equal(usage.memory_bytes, 1048576);
     assert_int_equal(usage.memory_peak_bytes, 0);
     assert_int_equal(usage.cpu_usage_us, 777);
+    assert_int_equal(usage.throttled_us, 55);
+    assert_int_equal(cell_usage_own_memory(&m, path, 0), 320);
+    assert_true(cell_usage_own_memory(&m, "", getpid()) > 0);
     assert_int_equal(usage.pids, 2);
     write_file(folder, "memory.peak", "2097152\n");
     assert_true(status_is_ok(cell_usage_read(&m, path, &usage, &msg)));
     assert_int_equal(usage.memory_peak_bytes, 2097152);
-    static const char *const files[] = {"memory.current", "memory.peak", "cpu.stat",
-                                        "pids.current"};
+    static const char *const files[] = {"memory.current", "memory.peak", "cpu.stat", "pids.current",
+                                        "memory.stat"};
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         char file[256];
         (void)snprintf(file, sizeof file, "%s/%s", folder, files[i]);

@@ -1,6 +1,7 @@
 skep_test(unit_manifest SOURCES load_test.c LINK skep_manifest_load)
 skep_test(manifest_functions_test SOURCES functions_test.c LINK skep_manifest_load)
 skep_test(manifest_release_test SOURCES release_test.c LINK skep_manifest_load)
+skep_test(manifest_sizes_test SOURCES sizes_test.c LINK skep_manifest_load)
 skep_test(manifest_show_test SOURCES show_test.c LINK skep_manifest_load)
 skep_test(manifest_revisions_test SOURCES revisions_test.c LINK scheduler_world skep_manifest_load)
 target_compile_definitions(manifest_revisions_test PRIVATE PINNED_DIRECTORY="${CMAKE_CURRENT_SOURCE_DIR}/pinned")

@@ -1,4 +1,4 @@
-# FILE:6: resources.cpu: must be a single value; if it contains brackets or ": ", put it in quotes
+# FILE:6: resources.cpu: must be a single value or [REQUEST, LIMIT], such as [500m, 2]
 name: f
 runtime: python
 handler: f.py:run

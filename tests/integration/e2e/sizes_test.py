@@ -1,0 +1,103 @@
+"""Requests and limits on a node with 1Gi, and errors that name a manifest key."""
+
+import json
+import re
+import signal
+from pathlib import Path
+from typing import Any
+
+from cluster import FAILED, ClusterCase, wait_for
+
+MIB = 1 << 20
+CODE = """
+import ctypes, os, shutil, socket, time
+kept = []
+def take(mib):
+    kept.extend(b"x" * (1 << 20) for _ in range(mib))
+    return len(kept)
+def size(path):
+    return shutil.disk_usage(path).total >> 20
+def load():
+    library = next(line.split()[-1] for line in open("/proc/self/maps") if "/libc." in line)
+    return ctypes.CDLL(shutil.copyfile(library, "/tmp/copy.so")).abs(-1)
+def handle(expression):
+    return eval(expression)
+"""
+
+
+class Sizes(ClusterCase):
+    AGENTS = 1
+
+    @classmethod
+    def prepare(cls) -> None:
+        cls.cluster.skep("setting", "set", "isolation.interval", "0s")
+        config = Path(cls.cluster.data, "n1", "config.yaml")
+        config.write_text(re.sub(r"capacity: \{.*\}", "capacity: {cpu: 4, memory: 1Gi}", config.read_text()))
+        cls.cluster.kill("n1", signal.SIGTERM)
+        cls.cluster.restart("n1")
+        wait_for(lambda: cls.cluster.nodes()["n1"]["memory_bytes"] == 1024 * MIB, "the node has its new capacity")
+
+    def tearDown(self) -> None:
+        for row in self.cluster.rows("function", "list"):
+            self.cluster.skep("function", "delete", row["name"], "--yes")
+        wait_for(lambda: not self.cluster.ps(), "the instances have ended")
+
+    def deploy(self, name: str, at_load: str = "", **keys: str) -> str:
+        return self.cluster.deploy_python(name, CODE + at_load, scaling="{max: 1, idle: 1h}", **keys).stderr.decode()
+
+    def value(self, name: str, expression: str) -> Any:
+        return json.loads(self.cluster.call(name, json.dumps(expression)))
+
+    def error(self, name: str, expression: str, says: str) -> None:
+        self.fails(FAILED, "call", name, "--data", json.dumps(expression), says=says)
+
+    def cpu_quota(self, name: str) -> str:
+        meta = Path(self.cluster.data, "n1/data/instances", self.cluster.ps(name)[0]["instance"], "meta.json")
+        group = json.loads(meta.read_text())["cgroup"]
+        files = Path(f"/sys/fs/cgroup/cpu/{group}/cpu.cfs_quota_us"), Path(f"/sys/fs/cgroup/{group}/cpu.max")
+        return next(file for file in files if file.exists()).read_text().split()[0]
+
+    def test_a_function_without_sizes_exceeds_its_requests(self) -> None:
+        self.deploy("model", "take(270)")
+        self.assertEqual(self.value("model", "[size('/tmp'), size('/dev/shm'), load(), os.cpu_count()]"), [256, 256, 1, 1])
+        self.assertEqual(self.cluster.nodes()["n1"]["memory_reserved_bytes"], 320 * MIB)
+        self.cluster.kill("n1", signal.SIGTERM)
+        self.cluster.restart("n1")
+        wait_for(lambda: self.cluster.skep("call", "model", "--data", '"1"', check=False).returncode == 0, "the agent is back")
+        self.assertIn(self.cpu_quota("model"), ("-1", "max"))
+        self.error("model", "take(300)", "memory limit of 512 MiB reached; raise resources.memory")
+
+    def test_a_leak_ends_neither_a_larger_neighbor_nor_a_daemon(self) -> None:
+        self.deploy("neighbor", resources="{memory: 768Mi}")
+        self.deploy("leak")
+        self.value("neighbor", "take(720)")
+        self.error("leak", "take(2000)", r"machine ran out of memory; its peak was \d+ MiB; reserve that memory with resources.memory")
+        self.assertEqual(self.value("neighbor", "take(0)"), 720)
+        self.assertEqual(self.cluster.nodes()["n1"]["state"], "ready")
+
+    def test_a_pair_sets_the_limits_and_why_reports_throttling(self) -> None:
+        self.deploy("pair", resources="{cpu: [10m, 50m], memory: [32Mi, 128Mi]}")
+        self.assertEqual(self.value("pair", "int(os.environ['SKEP_MEMORY'])"), 128 * MIB)
+        self.assertEqual((self.cpu_quota("pair"), self.cluster.nodes()["n1"]["memory_reserved_bytes"]), ("5000", 32 * MIB))
+        wait_for(lambda: self.value("pair", "sum(range(10**6))") and b"by its CPU limit of 50m" in self.cluster.skep("why", "pair").stdout,
+                 "skep why reports the throttling")
+
+    def test_a_quota_keeps_the_request_as_the_limit(self) -> None:
+        self.cluster.skep("namespace", "create", "team")
+        self.cluster.skep("setting", "set", "namespace.team.memory", "1Gi")
+        self.assertIn("memory quota, so 256Mi is both the request and the limit of team/f", self.deploy("team/f"))
+        self.assertEqual(self.value("team/f", "int(os.environ['SKEP_MEMORY'])"), 256 * MIB)
+        self.assertIn(b"no changes", self.cluster.skep("deploy", Path(self.cluster.folder, "code/team/f"), "--plan").stdout)
+
+    def test_failed_calls_name_the_key(self) -> None:
+        self.deploy("small", resources="{tmp: 8Mi, tmp_exec: no}")
+        self.error("small", "load()", "set resources.tmp_exec: yes")
+        self.error("small", "open('/tmp/f', 'wb').write(bytes(9 << 20))", "No space left on device; raise resources.tmp")
+        self.cluster.deploy_files("shell", {}, command="[sh, -c, 'for i in $(seq 20); do sleep 1 & done']", resources="{processes: 8}")
+        self.fails(FAILED, "call", "shell", says="raise resources.processes")
+
+    def test_failed_starts_name_the_key(self) -> None:
+        self.deploy("offline", "socket.getaddrinfo('db.invalid', 80)")
+        self.error("offline", "1", "could not start: .*; set network.egress")
+        self.deploy("slow", "time.sleep(600)", startup_timeout="200ms")
+        self.error("slow", "1", "raise startup_timeout")
