@@ -553,15 +553,15 @@ static uint64_t memory_left(void *data)
 }
 
 /* A snapshot is made beside the work, in what is left of the capacity. */
-static bool snapshot_room(void *data, const struct function_spec *spec)
+static bool snapshot_room(void *data, const struct function_spec *spec, uint64_t memory_bytes)
 {
     const struct agent *a = data;
     struct agent_core_stats core = agent_core_stats(a->core);
     /* The instance and what is written of it are there together; runsc writes to one place, and the
      * agent has it in another. */
     uint64_t times = spec_is_gvisors(spec) ? 3 : 2;
-    return core.memory_bytes_used + spec->memory_bytes <= a->config->memory_bytes &&
-           memory_left(data) / times >= spec->memory_bytes;
+    return core.memory_bytes_used + memory_bytes <= a->config->memory_bytes &&
+           memory_left(data) / times >= memory_bytes;
 }
 
 static void on_spare_gpus(void *data)
@@ -725,7 +725,7 @@ static bool exchange_revoked(void *data, const struct identity *peer)
 static void exchange_missed(void *data, const struct start *s)
 {
     const struct agent *a = data;
-    snapshot_maker_consider(a->maker, s);
+    snapshot_maker_consider(a->maker, s, 0);
 }
 
 /* A node takes part in both directions or in none: snapshots of others are believed. */

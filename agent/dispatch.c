@@ -276,7 +276,7 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
                               made->startup_us, &how);
     if (a->maker != NULL && made->start != NULL) {
         if (!snapshot_exchange_expects(a->exchange, &made->start->revision)) {
-            snapshot_maker_consider(a->maker, made->start);
+            snapshot_maker_consider(a->maker, made->start, made->memory_bytes);
         }
         /* A standby instance would hold disk space that the leader does not count, and miss a
          * change of the files that it maps. */

@@ -10,6 +10,7 @@
 #include "common/file.h"
 #include "common/function/layer_kind.h"
 #include "common/log.h"
+#include "common/manifest/sizes.h"
 #include "common/mem.h"
 #include "common/retention.h"
 
@@ -46,7 +47,8 @@ enum {
 struct job {
     struct arena arena;
     struct start start;
-    uint64_t since_ms; /* of the loop */
+    uint64_t memory_bytes; /* that its instance is expected to need */
+    uint64_t since_ms;     /* of the loop */
     struct job *prev, *next;
 };
 
@@ -395,7 +397,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     _Static_assert(STATE_FD == 3 && MEMORY_FD == 4, "the texts say so");
     (void)snprintf(pid_text, sizeof pid_text, "%d", pid);
     /* Its own memory, and the programs and libraries that it maps. */
-    uint64_t bytes = m->jobs->start.spec->memory_bytes + SNAPSHOT_PROGRAM_BYTES_MAX;
+    uint64_t bytes = spec_memory_limit(m->jobs->start.spec) + SNAPSHOT_PROGRAM_BYTES_MAX;
     bytes = bytes < m->config.memory_bytes_max ? bytes : m->config.memory_bytes_max;
     m->bytes_max = bytes;
     m->held_bytes = resident_bytes(pid);
@@ -510,7 +512,7 @@ static void next_begin(struct snapshot_maker *m)
         m->good = m->refused = m->written = m->yielded = m->wanted_secret = false;
         m->begun_us = uv_hrtime() / 1000;
         phase_begin(m, MAKER_STARTS, s->spec->startup_timeout_ms);
-        if (!m->config.room(m->config.data, s->spec)) {
+        if (!m->config.room(m->config.data, s->spec, m->jobs->memory_bytes)) {
             give_up(m, "the node has no capacity for another instance");
         } else if (!status_is_ok(gpus_begin(m, &msg)) ||
                    !status_is_ok(instance_begin(m, NULL, &msg))) {
@@ -627,8 +629,10 @@ static struct status gpus_check(const struct snapshot_maker *m, const struct sta
                : status_fail(msg, STATUS_UNSUPPORTED, "skep-gpu is not installed on this node");
 }
 
-void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s)
+void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s, uint64_t ready_bytes)
 {
+    const uint64_t bytes =
+        ready_bytes > s->spec->memory_bytes ? ready_bytes : s->spec->memory_bytes;
     const char *how = s->gpus_count > 0 ? GPU_WAITS : "";
     struct errmsg msg = {{0}};
     size_t count = 0;
@@ -637,7 +641,7 @@ void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s)
     DL_COUNT(m->jobs, other, count);
     if (m->closing || count >= SNAPSHOT_MAKER_QUEUE_MAX ||
         !snapshots_wanted(m->config.snapshots, &s->revision) ||
-        !m->config.room(m->config.data, s->spec)) { /* The next start asks again. */
+        !m->config.room(m->config.data, s->spec, bytes)) { /* The next start asks again. */
         return;
     }
     struct job *j = mem_zalloc(1, sizeof *j);
@@ -656,6 +660,7 @@ void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s)
         job_free(j);
         return;
     }
+    j->memory_bytes = bytes;
     j->since_ms = uv_now(m->config.loop);
     DL_APPEND(m->jobs, j);
     next_begin(m);

@@ -39,7 +39,7 @@ struct snapshot_maker_config {
     struct spare_gpus *spare;  /* borrowed; nobody else takes GPUs from it */
     void *data;
     /* Whether the node has room for one more such instance. */
-    bool (*room)(void *data, const struct function_spec *spec);
+    bool (*room)(void *data, const struct function_spec *spec, uint64_t memory_bytes);
     /* Called when the devices that `spare` holds have changed. */
     void (*gpus_changed)(void *data);
 };
@@ -51,8 +51,9 @@ NODISCARD struct status snapshot_maker_open(struct snapshot_maker **out,
  * Call it before the instances' close. */
 void snapshot_maker_close(struct snapshot_maker *m, void (*closed)(void *data), void *data);
 
-/* Called when an instance of that start is ready: makes a snapshot when one is wanted. */
-void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s);
+/* Called when an instance of that start is ready: makes a snapshot when one is wanted.
+ * ready_bytes is that instance's own memory, which can exceed its request; 0 if it is unknown. */
+void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s, uint64_t ready_bytes);
 
 /* Begins the next snapshot that waits, since devices may have become free. */
 void snapshot_maker_look(struct snapshot_maker *m);

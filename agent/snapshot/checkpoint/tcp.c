@@ -117,7 +117,7 @@ enum {
     FAREWELL_BYTES_MAX = 1024, /* what a peer sends as it closes, such as a TLS alert */
 };
 
-/* Clients of these services often hold one session, and do not connect again: SSH, LDAP, SQL Server,
+/* Clients of these services often hold one session, and do not reconnect: SSH, LDAP, SQL Server,
  * Oracle, MySQL, PostgreSQL, AMQP, PgBouncer and CockroachDB. A cold start keeps them working. */
 static const uint16_t session_ports[] = {22,   389,  636,  1433, 1521, 3306,
                                          5432, 5671, 5672, 6432, 26257};

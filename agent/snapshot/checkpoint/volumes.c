@@ -1,7 +1,7 @@
 /* Files that a snapshot refers to, instead of copying them.
  *
- * Of a file in a cache or directory, it has the path, size and time, and is stale when these differ.
- * Of a file in a layer or an image, it has only the path: the revision determines the content, while
+ * Of a file in a cache or directory, it has the path, size and time, and is stale if these differ.
+ * Of a file in a layer or an image, it has only the path: the revision determines the content, but
  * times, devices and inode numbers can differ between cells and nodes. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
@@ -182,7 +182,8 @@ static struct status part_write(struct descriptors *all, struct tree_process *p,
 }
 
 /* What is left unwritten here is copied or refused like any other map: a file that is no longer at
- * its path, pages that the process has changed, a writable shared map. The map becomes *parts maps. */
+ * its path, pages that the process has changed, a writable shared map.
+ * The map becomes *parts maps. */
 static struct status map_write(struct descriptors *all, struct tree_process *p, size_t index,
                                size_t *parts, struct errmsg *msg)
 {

@@ -74,7 +74,7 @@ void why_limits(const struct core *c, const struct function_state *f, const char
                 struct table *t);
 /* Adds a row if nodes have refused or quarantined the snapshot of that function. */
 void why_no_snapshot(const struct core *c, const char *function, struct table *t);
-/* Adds snapshot_state and snapshot_why of the node that is furthest with the revision's snapshot. */
+/* Adds snapshot_state and snapshot_why of the node that is furthest with the snapshot. */
 void put_snapshot_state(const struct core *c, struct table *t, const struct catalog_revision *r);
 
 /* query_volumes.c: the fields of `skep node show`, and the change that would let a node pass the
