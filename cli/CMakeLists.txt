@@ -87,6 +87,7 @@ skep_library(skep_cli
     common/backup_file.c
     common/backup_source.c
     common/builder_files.c
+    common/builder_preamble.c
     common/cells.c
     common/child.c
     common/cloud_init.c
@@ -94,6 +95,7 @@ skep_library(skep_cli
     common/gateway_settings.c
     common/input.c
     common/invocation_ids.c
+    common/large_files.c
     common/large_payload.c
     common/leader_link.c
     common/lines.c
@@ -198,6 +200,7 @@ skep_library(skep_cli
     packages/conda.c
     packages/debian.c
     packages/ecosystems.c
+    packages/file_layers.c
     packages/file_tree.c
     packages/installer.c
     packages/installer_main.c
@@ -206,6 +209,7 @@ skep_library(skep_cli
     packages/layer_stack.c
     packages/lock_file.c
     packages/lock_names.c
+    packages/models.c
     packages/node_project.c
     packages/node_tree.c
     packages/npm.c

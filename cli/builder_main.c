@@ -1,6 +1,7 @@
 #include "cli/builder_main.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/common/builder_preamble.h"
 #include "cli/common/workspace_roots.h"
 #include "cli/packages/installer.h"
 #include "cli/parse.h"
@@ -34,19 +35,40 @@ static struct status workspace_make(struct cli *cli, json_t *head, struct errmsg
     return builder_source_take(stdin, folder, copy, msg);
 }
 
+/* Adds the preamble's variables to --build-env. The option then borrows from `all`. */
+static struct status variables_take(struct cli *cli, struct buffer *all)
+{
+    const json_t *variables = builder_preamble_get("variables");
+    const char *given = cli->options.build_env;
+    TRY(given != NULL ? buffer_printf(all, "%s%c", given, OPTION_SEPARATOR) : status_ok());
+    for (size_t i = 0; i < json_array_size(variables); i++) {
+        TRY(buffer_printf(all, "%s%c", json_string_value(json_array_get(variables, i)),
+                          OPTION_SEPARATOR));
+    }
+    if (all->size > 0) {
+        all->data[all->size - 1] = '\0';
+        cli->options.build_env = (char *)all->data;
+    }
+    return status_ok();
+}
+
 int builder_main(int argc, char **argv)
 {
     if (builder_installs(builder_own())) {
         return installer_main();
     }
+    (void)builder_result_set("reads_preamble", json_true());
     struct parsed p;
+    struct buffer variables = {0};
     int code = parse_open(&p, argc, argv);
     if (p.verb != NULL) { /* The runner has made the first word `deploy`. */
         struct errmsg msg = {.text = ""};
         json_auto_t *head = builder_head_read(stdin);
-        const struct status s = workspace_make(&p.cli, head, &msg);
+        struct status s = workspace_make(&p.cli, head, &msg);
+        s = status_is_ok(s) ? variables_take(&p.cli, &variables) : s;
         code = status_is_ok(s) ? p.verb->run(&p.cli) : cli_fail(s, msg.text);
     }
     parse_close(&p);
+    buffer_close(&variables);
     return code;
 }

@@ -1,5 +1,6 @@
 #include "cli/common/builder_files.h"
 
+#include "cli/common/builder_preamble.h"
 #include "common/file.h"
 #include "common/function/package.h"
 #include "common/mem.h"
@@ -31,13 +32,23 @@ struct status builder_function(const char *space, enum builder_kind kind, struct
 
 /* ---- The directory ---- */
 
-json_t *builder_head_read(FILE *from)
+static json_t *line_read(FILE *from)
 {
     char *line = mem_must(mem_alloc(HEAD_BYTES_MAX));
-    json_t *head = fgets(line, HEAD_BYTES_MAX, from) != NULL && strchr(line, '\n') != NULL
-                       ? json_loads(line, 0, NULL)
-                       : NULL;
+    json_t *value = fgets(line, HEAD_BYTES_MAX, from) != NULL && strchr(line, '\n') != NULL
+                        ? json_loads(line, 0, NULL)
+                        : NULL;
     mem_free(line);
+    return value;
+}
+
+json_t *builder_head_read(FILE *from)
+{
+    json_t *head = line_read(from);
+    if (builder_preamble_set(head)) {
+        json_decref(head);
+        head = line_read(from);
+    }
     if (!json_is_object(head)) {
         json_decref(head);
         return NULL;
@@ -48,14 +59,15 @@ json_t *builder_head_read(FILE *from)
 struct source {
     FILE *from;
     int copy;
-    uint64_t bytes;
+    uint64_t bytes, end; /* read so far; of the archive */
 };
 
 static struct status piece_read(void *data, struct bytes *piece, struct errmsg *msg)
 {
     static uint8_t bytes[PIECE_BYTES];
     struct source *s = data;
-    *piece = bytes_of(bytes, fread(bytes, 1, sizeof bytes, s->from));
+    const uint64_t left = s->end - s->bytes;
+    *piece = bytes_of(bytes, fread(bytes, 1, left < sizeof bytes ? left : sizeof bytes, s->from));
     s->bytes += piece->size;
     if (s->bytes > ARCHIVE_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "the archive is too large for %d MiB of files",
@@ -74,14 +86,18 @@ static int make_writable(const char *path, const struct stat *st, int type, stru
 
 struct status builder_source_take(FILE *from, const char *folder, int copy, struct errmsg *msg)
 {
-    struct source source = {.from = from, .copy = copy};
+    const uint64_t end = (uint64_t)json_integer_value(builder_preamble_get("archive_bytes"));
+    struct source source = {.from = from, .copy = copy, .end = end > 0 ? end : UINT64_MAX};
     TRY(package_remove(folder, msg));
     const struct status s = package_unpack(piece_read, &source, folder, msg);
     TRY(status_prefix(
         msg, s.code == STATUS_LIMIT || s.code == STATUS_CORRUPT ? status_of(STATUS_INVALID) : s,
         "the directory was refused"));
+    for (struct bytes padding = {.size = end}; padding.size > 0;) {
+        TRY(piece_read(&source, &padding, msg));
+    }
     return nftw(folder, make_writable, OPEN_FOLDERS_MAX, FTW_PHYS) == 0 && chdir(folder) == 0
-               ? status_ok()
+               ? builder_preamble_receive(from, msg)
                : file_error(msg, "prepare", folder);
 }
 
@@ -124,7 +140,7 @@ bool builder_reads_ignored(const char *name)
 static json_t *result(void)
 {
     static json_t *all;
-    all = all != NULL ? all : mem_must(json_pack("{s:{}}", "files"));
+    all = all != NULL ? all : mem_must(json_pack("{s:{}, s:[]}", "files", "needs_files"));
     return all;
 }
 
@@ -150,9 +166,17 @@ void builder_result_add_file(const char *path, const char *text)
     }
 }
 
+void builder_result_need_file(const char *path)
+{
+    (void)json_array_append_new(json_object_get(result(), "needs_files"), json_string(path));
+}
+
 void builder_rerun(const char *space, enum builder_kind kind)
 {
-    struct name function;
+    const char *builder = getenv("SKEP_FUNCTION");
+    struct name function, own;
+    qname_namespace(builder != NULL ? builder : "", &own);
+    space = space != NULL ? space : own.text;
     struct errmsg msg = {.text = "cannot write " BUILDER_RESULT_FILE};
     if (!status_is_ok(builder_function(space, kind, &function, &msg)) ||
         !builder_result_set("rerun_in", json_string(function.text))) {
@@ -167,11 +191,8 @@ void builder_modules_require(const struct package_list *code)
     for (size_t i = 0; i < code->count; i++) {
         const char *path = code->entries[i].path, *slash = strrchr(path, '/');
         if (strcmp(slash != NULL ? slash + 1 : path, "node_modules") == 0) {
-            const char *function = getenv("SKEP_FUNCTION");
-            struct name space;
-            qname_namespace(function != NULL ? function : "", &space);
             (void)builder_result_set("needs_modules", json_true());
-            builder_rerun(space.text, builder_own());
+            builder_rerun(NULL, builder_own());
         }
     }
 }

@@ -25,7 +25,7 @@ enum builder_kind builder_own(void);
 NODISCARD struct status builder_function(const char *space, enum builder_kind kind,
                                          struct name *out, struct errmsg *msg);
 
-/* Reads the first line of `from`. NULL: it is not a JSON object of at most 64 MiB. */
+/* Reads the line that follows any preamble (builder_preamble.h). NULL: it is not a JSON object of at most 64 MiB. */
 json_t *builder_head_read(FILE *from);
 
 /* Unpacks the rest of `from` into a new, writable directory, and changes into it. copy: gets the
@@ -38,8 +38,10 @@ NODISCARD struct status builder_source_take(FILE *from, const char *folder, int 
 bool builder_result_set(const char *key, json_t *value);
 /* Hands a lock file back to the client. Does nothing outside a builder. */
 void builder_result_add_file(const char *path, const char *text);
+/* Has the client send a withheld file, if there is another run. */
+void builder_result_need_file(const char *path);
 /* Exits, and has the client repeat the deploy in a builder of that kind. Nothing may have been
- * deployed. */
+ * deployed. space NULL: in this builder's namespace. */
 __attribute__((noreturn)) void builder_rerun(const char *space, enum builder_kind kind);
 
 /* For an archive in which each node_modules is empty: if the code has a node_modules, exits and has

@@ -5,8 +5,8 @@
 #ifndef CLI_COMMON_PROGRAMS_H
 #define CLI_COMMON_PROGRAMS_H
 
-extern const char program_pyproject[], program_pip_settings[], program_run_uv[],
-    program_site_tree[], program_volume_tool[];
+extern const char program_hub_model[], program_pyproject[], program_pip_settings[],
+    program_run_uv[], program_site_tree[], program_volume_tool[];
 extern const char program_compile_trees[];
 
 #endif

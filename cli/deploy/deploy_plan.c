@@ -3,6 +3,7 @@
  * the permission to deploy; without it the plan has no details. */
 #include "cli/deploy/deploy_plan.h"
 
+#include "cli/common/builder_files.h"
 #include "cli/deploy/release_plan.h"
 #include "common/function/image_ref.h"
 #include "common/hex.h"
@@ -30,6 +31,8 @@ struct plan {
     struct manifest_change *changes;
     const char *fits;      /* node, pool, never or unknown */
     const char *pools;     /* what the pools can do for it; may be empty */
+    uint64_t layer_bytes;  /* fit_find also asks about new layers of this size */
+    const char *obstacle;  /* to those layers; may be empty */
     struct errmsg unknown; /* why the changes are not known; empty: they are */
     struct errmsg denied;  /* why the leader would deny the deploy; empty: it would not */
 };
@@ -211,6 +214,8 @@ static void fit_find(struct plan *p)
                                   .egress_count = s->egress_count,
                                   .require = s->require,
                                   .require_count = s->require_count};
+    needs.package_bytes = p->layer_bytes;
+    needs.builder = p->layer_bytes > 0 ? builder_own() : BUILDER_NONE;
     const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &needs}};
     struct buffer encoded = {0};
     struct records answer;
@@ -223,6 +228,7 @@ static void fit_find(struct plan *p)
         if (status_is_ok(ask(p, query, &answer, &ignored))) {
             p->fits = value_keep(p, answer.rows, "fits");
             p->pools = value_keep(p, answer.rows, "pools");
+            p->obstacle = value_keep(p, answer.rows, "layers_obstacle");
         }
     }
     buffer_close(&encoded);
@@ -431,6 +437,27 @@ void deploy_plan_warn_of_fit(const struct deployment *d)
     fit_tell(&p);
     arena_close(&p.arena);
     arena_close(&p.answer);
+}
+
+struct status deploy_plan_files_check(const struct deployment *d, const struct function_spec *spec,
+                                      uint64_t bytes, struct errmsg *msg)
+{
+    struct plan p = {.deployment = d,
+                     .spec = *spec,
+                     .obstacle = "the leader does not say whether it accepts layers"};
+    struct pair layer = {.key = layer_places[LAYER_FILES].name, .value = ""};
+    fit_find(&p);
+    const char *without = p.fits;
+    p.spec.layers = &layer;
+    p.spec.layers_count = 1;
+    p.layer_bytes = bytes;
+    fit_find(&p);
+    const char *why = strcmp(p.fits, without) == 0 ? p.obstacle : "no node supports their layers";
+    const struct status s =
+        why[0] == '\0' ? status_ok() : status_fail(msg, STATUS_UNSUPPORTED, "%s", why);
+    arena_close(&p.arena);
+    arena_close(&p.answer);
+    return s;
 }
 
 struct status deploy_plan_revision(const struct deployment *d, char out[DIGEST_STRING_BYTES])

@@ -7,6 +7,7 @@
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/deploy/reservation.h"
+#include "cli/packages/file_layers.h"
 #include "common/clock.h"
 #include "common/formats/yamldoc.h"
 #include "common/function/image_ref.h"
@@ -16,6 +17,7 @@
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/web.h"
+#include "common/mem.h"
 #include "common/store/digest.h"
 #include "common/vuln/package_search.h"
 #include "proto/need.h"
@@ -76,6 +78,22 @@ static const char *entry_name(const struct function_spec *m, int *size)
     const char *colon = !is_python(m) ? NULL : strrchr(name, ':');
     *size = colon != NULL ? (int)(colon - name) : (int)strlen(name);
     return name;
+}
+
+bool deployment_runs(const struct deployment *d, const struct package_entry *e)
+{
+    for (size_t i = 0; i < d->manifest.count; i++) {
+        char path[CONFIG_PATH_BYTES_MAX + 1];
+        struct stat st;
+        int size;
+        const char *name = entry_name(&d->manifest.specs[i], &size);
+        if (name != NULL && snprintf(path, sizeof path, "%.*s", size, name) == size &&
+            fstatat(d->code->files.root, path, &st, 0) == 0 && st.st_dev == e->device &&
+            st.st_ino == e->inode) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static struct status entry_is_packed(const struct function_spec *m,
@@ -203,12 +221,16 @@ static struct status digest_take(void *digester, struct bytes part)
     return digester_add(digester, part);
 }
 
-static struct status files_pack(struct deployment_code *code, struct errmsg *msg)
+static struct status files_pack(struct deployment *d, struct errmsg *msg)
 {
+    struct deployment_code *code = d->code;
+    struct package_list rest;
     struct digester digester = {0};
     const struct package_tap tap = {
         .except = MANIFEST_FILE, .take = digest_take, .data = &digester};
-    struct status s = package_pack(&code->package, &code->files, &tap, msg);
+    file_layers_rest(d, &rest);
+    struct status s = package_pack(&code->package, &rest, &tap, msg);
+    mem_free(rest.entries);
     if (status_is_ok(s) && !status_is_ok(digester_finish(&digester, &code->files_digest))) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -241,7 +263,7 @@ static struct status code_pack(struct deployment *d, bool whole, struct errmsg *
     for (size_t i = 0; i < d->code->files.count && d->omitted.size > 0; i++) {
         TRY(package_json_decode(d, &d->code->files.entries[i]));
     }
-    TRY(files_pack(d->code, msg));
+    TRY(files_pack(d, msg));
     TRY(inventory_make(d));
     return chunk_list_of_package(&d->code->package, &d->code->chunks, msg);
 }

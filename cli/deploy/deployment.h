@@ -54,7 +54,7 @@ struct deployment_function {
 
 /* The directory, packed. */
 struct deployment_code {
-    struct package_list files;
+    struct package_list files; /* also those that become layers, and are not in the package */
     struct package package;
     struct chunk_list chunks;
     struct buffer inventory;    /* of the files */
@@ -77,6 +77,7 @@ struct deployment {
     size_t named;              /* of the function that the choice names, in the manifest */
     struct function_spec spec; /* in the arena */
     bool manifest_packed;      /* false: skep.yaml has sensitive values or several functions */
+    bool keeps_large_files;    /* in the code: cli/packages/file_layers.h */
     bool trial;                /* deployment_send requests a trial instance */
     bool quiet;                /* the upload shows no progress */
     bool staged;               /* as in the message deploy, like the next: application.h */
@@ -100,6 +101,8 @@ bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
                      struct deployment_choice choice, int *code);
 /* Packs the directory again, after its files have changed. */
 NODISCARD struct status deployment_pack(struct deployment *d, struct errmsg *msg);
+/* Whether a function of the manifest has that file as its handler or program. */
+bool deployment_runs(const struct deployment *d, const struct package_entry *e);
 /* Gives the selected function its code. */
 void deployment_code_choose(struct deployment *d);
 /* Leaves the node_modules of a directory, given by `size` bytes, out of the next deployment_pack.

@@ -1,6 +1,8 @@
 #include "cli/deploy/remote_deploy.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/common/builder_preamble.h"
+#include "cli/common/large_files.h"
 #include "cli/common/workspace_roots.h"
 #include "cli/image/beneath.h"
 #include "cli/shell/builder_hold.h"
@@ -62,7 +64,8 @@ struct remote {
     size_t count;
     struct buffer head;
     struct package archive;
-    struct name function; /* empty: the deploy has ended */
+    json_t *files, *variables; /* of the preamble; NULL: they are in the archive, or the words */
+    struct name function;      /* empty: the deploy has ended */
 };
 
 __attribute__((format(printf, 2, 3))) static void word_add(struct remote *r, const char *format,
@@ -92,6 +95,7 @@ static void words_fill(struct remote *r)
         o->rebuild != 0 ? "rebuild" : NULL,   o->hold != 0 ? "hold" : NULL,
         o->no_trial != 0 ? "no-trial" : NULL, o->at_once != 0 ? "at-once" : NULL,
         o->no_wait != 0 ? "no-wait" : NULL};
+    r->count = 0;
     word_add(r, "deploy");
     word_add(r, ".");
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -104,12 +108,31 @@ static void words_fill(struct remote *r)
             word_add(r, "--%s", flags[i]);
         }
     }
-    for (size_t i = 0; i < r->deployment->variables.count; i++) {
+    for (size_t i = 0; i < r->deployment->variables.count && r->variables == NULL; i++) {
         word_add(r, "--build-env=%s", r->deployment->variables.items[i]);
     }
     if (o->check_index >= 0) {
         word_add(r, "--check-index=%lld", o->check_index);
     }
+}
+
+/* Describes the large files in the preamble, and leaves them empty in the archive. */
+static struct status files_withhold(struct remote *r, struct package_list *list, struct errmsg *msg)
+{
+    for (size_t i = 0; i < list->count && r->files != NULL; i++) {
+        struct package_entry *e = &list->entries[i];
+        char hex[DIGEST_STRING_BYTES];
+        if (!large_file_is(e) || deployment_runs(r->deployment, e)) {
+            continue;
+        }
+        TRY(large_file_digest(list, e, hex, msg));
+        json_t *file = json_pack("{s:I, s:s}", "bytes", (json_int_t)e->size, "sha256", hex);
+        TRY(status_of(json_object_set_new(r->files, e->path, file) == 0 ? STATUS_OK
+                                                                        : STATUS_NOMEM));
+        e->content = (const uint8_t *)"";
+        e->size = 0;
+    }
+    return status_ok();
 }
 
 static struct status archive_make(struct remote *r, struct errmsg *msg)
@@ -120,7 +143,8 @@ static struct status archive_make(struct remote *r, struct errmsg *msg)
         .forced = builder_reads_ignored};
     struct package_list files;
     TRY(package_list_open(&files, d->folder, &without, msg));
-    const struct status s = package_pack(&r->archive, &files, NULL, msg);
+    struct status s = files_withhold(r, &files, msg);
+    s = status_is_ok(s) ? package_pack(&r->archive, &files, NULL, msg) : s;
     package_list_close(&files);
     return s;
 }
@@ -132,6 +156,8 @@ static struct status head_make(struct remote *r, struct errmsg *msg)
     if (head == NULL) {
         return status_fail(msg, STATUS_INVALID, "%.200s: the path is not valid UTF-8", folder);
     }
+    r->head.size = 0;
+    TRY(builder_preamble_write(r->files, r->variables, r->archive.fd, &r->head));
     TRY(buffer_append_json(&r->head, head, JSON_COMPACT));
     return buffer_append(&r->head, "\n", 1);
 }
@@ -174,11 +200,40 @@ static void result_take(struct remote *r, json_t *result)
     (void)snprintf(r->function.text, sizeof r->function.text, "%s", next != NULL ? next : "");
 }
 
+static void one_archive_choose(struct remote *r)
+{
+    json_decrefp(&r->files);
+    package_close(&r->archive);
+}
+
+/* Changes what the next run sends. */
+static void needs_take(struct remote *r, json_t *result)
+{
+    size_t i;
+    json_t *path;
+    json_array_foreach(json_object_get(result, "needs_files"), i, path) {
+        json_t *file = json_object_get(r->files, json_string_value(path));
+        if (file != NULL && json_object_get(file, "sent") == NULL) {
+            (void)json_object_set_new(file, "sent", json_true());
+            (void)fprintf(stderr, "sending %s (%lld MiB)\n", json_string_value(path),
+                          json_integer_value(json_object_get(file, "bytes")) >> 20);
+        }
+    }
+    if (json_is_true(json_object_get(result, "needs_one_archive"))) {
+        one_archive_choose(r);
+    }
+}
+
 static struct status run_once(struct remote *r, int *code, struct errmsg *msg)
 {
+    words_fill(r);
+    TRY(r->archive.size == 0 ? archive_make(r, msg) : status_ok());
+    TRY(head_make(r, msg));
     const struct builder_command command = {.arg = {r->words, r->count},
                                             .head = bytes_of(r->head.data, r->head.size),
                                             .input = r->archive.fd,
+                                            .files = r->files,
+                                            .folder = r->deployment->code->files.path,
                                             .output = STDOUT_FILENO};
     struct builder_hold hold;
     json_auto_t *result = NULL;
@@ -186,7 +241,15 @@ static struct status run_once(struct remote *r, int *code, struct errmsg *msg)
     struct status s = builder_hold_run(&hold, &command, code, msg);
     s = status_is_ok(s) ? builder_hold_result(&hold, &result, msg) : s;
     builder_hold_close(&hold);
+    if (status_is_ok(s) && *code == CLI_USAGE && r->head.data[0] == '[' &&
+        json_object_get(result, "reads_preamble") == NULL) {
+        (void)fputs("skep: the builder is of an older release; trying its format\n", stderr);
+        json_decrefp(&r->variables);
+        one_archive_choose(r);
+        return s;
+    }
     result_take(r, result);
+    needs_take(r, r->function.text[0] != '\0' ? result : NULL);
     return status_is_ok(s) ? s
                            : status_prefix(msg, status_of(STATUS_UNKNOWN),
                                            "the deploy may have been done; run it again");
@@ -201,10 +264,14 @@ int remote_deploy_run(struct deployment *d)
     if (!space_find(d, &space, &code) || (d->client = cli_connect(d->cli, &code)) == NULL) {
         return code;
     }
-    words_fill(&r);
+    r.files = mem_must(json_object());
+    r.variables = mem_must(json_array());
+    for (size_t i = 0; i < d->variables.count; i++) {
+        if (json_array_append_new(r.variables, json_string(d->variables.items[i])) != 0) {
+            json_decrefp(&r.variables); /* Only the words can hold what is not UTF-8. */
+        }
+    }
     struct status s = builder_function(space.text, BUILDER_DEPLOY, &r.function, &msg);
-    s = status_is_ok(s) ? head_make(&r, &msg) : s;
-    s = status_is_ok(s) ? archive_make(&r, &msg) : s;
     for (int runs = 0; status_is_ok(s) && r.function.text[0] != '\0'; runs++) {
         s = runs < RUNS_MAX ? run_once(&r, &code, &msg)
                             : status_fail(&msg, STATUS_TIMEOUT,
@@ -212,5 +279,7 @@ int remote_deploy_run(struct deployment *d)
     }
     package_close(&r.archive);
     buffer_close(&r.head);
+    json_decref(r.files);
+    json_decref(r.variables);
     return status_is_ok(s) ? code : cli_fail(s, msg.text);
 }

@@ -1,6 +1,7 @@
 #include "cli/packages/build.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/common/builder_preamble.h"
 #include "cli/common/child.h"
 #include "cli/common/programs.h"
 #include "cli/common/text_file.h"
@@ -251,7 +252,10 @@ struct status build_local_note(struct build *b, const char *path, const char **d
         return status_ok();
     }
     b->unstable = b->unstable || !S_ISREG(st.st_mode);
-    if (S_ISREG(st.st_mode)) {
+    const char *told = builder_preamble_withheld(AT_FDCWD, build_path(b, path), NULL);
+    if (told != NULL) {
+        *digest = told;
+    } else if (S_ISREG(st.st_mode)) {
         struct digest content;
         uint64_t bytes;
         char hex[DIGEST_STRING_BYTES];

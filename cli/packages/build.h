@@ -31,10 +31,11 @@ struct words {
 struct project {
     struct arena arena;
     const struct function_spec *spec;
-    const char *folder; /* the function's directory, absolute */
-    bool locked;        /* --locked: no lock file may change */
-    bool stacks;        /* the cluster takes several layers of a kind */
-    bool conda_gpu;     /* A function with a GPU uses this conda environment. */
+    const struct deployment *deployment; /* NULL in an installer */
+    const char *folder;                  /* the function's directory, absolute */
+    bool locked;                         /* --locked: no lock file may change */
+    bool stacks;                         /* the cluster takes several layers of a kind */
+    bool conda_gpu;                      /* A function with a GPU uses this conda environment. */
     /* The Python that will run the function, as far as an earlier build or the image tells. */
     const char *python_version; /* "3.11"; NULL: not known */
     const char *conda_python;   /* a program on this machine; NULL without conda */
@@ -120,7 +121,7 @@ struct ecosystem {
 };
 
 extern const struct ecosystem ecosystem_conda, ecosystem_debian, ecosystem_npm, ecosystem_python,
-    ecosystem_registry;
+    ecosystem_registry, ecosystem_models, ecosystem_files;
 
 /* Texts and words live in the project's arena. Running out of memory is fatal. */
 __attribute__((format(printf, 2, 3))) char *build_text(struct build *b, const char *format, ...);

@@ -9,11 +9,10 @@
 void ecosystem_begin(struct build *b, struct project *p, enum package_set set, struct errmsg *msg)
 {
     static const struct ecosystem *const ecosystems[PACKAGE_SETS] = {
-        [SET_IMAGE] = &ecosystem_registry,
-        [SET_DEBIAN] = &ecosystem_debian,
-        [SET_CONDA] = &ecosystem_conda,
-        [SET_PIP] = &ecosystem_python,
-        [SET_NPM] = &ecosystem_npm};
+        [SET_IMAGE] = &ecosystem_registry, [SET_DEBIAN] = &ecosystem_debian,
+        [SET_CONDA] = &ecosystem_conda,    [SET_PIP] = &ecosystem_python,
+        [SET_NPM] = &ecosystem_npm,        [SET_MODELS] = &ecosystem_models,
+        [SET_FILES] = &ecosystem_files};
     size_t count;
     const struct text *list = package_set_list(p->spec, set, &count);
     *b = (struct build){.project = p, .ecosystem = ecosystems[set], .msg = msg};
@@ -38,6 +37,10 @@ struct status ecosystem_read(struct build *b)
 {
     TRY(sent_check(b, b->file));
     TRY(b->ecosystem->inputs(b));
+    if (b->ecosystem == &ecosystem_files) { /* The inputs alone determine its layers. */
+        b->lock = b->header = "";
+        return status_ok();
+    }
     TRY(sent_check(b, b->native.lock_name));
     TRY(lock_file_read(b));
     return b->lock != NULL && b->ecosystem->lock_check != NULL ? b->ecosystem->lock_check(b)

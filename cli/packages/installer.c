@@ -1,6 +1,7 @@
 #include "cli/packages/installer.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/common/builder_preamble.h"
 #include "cli/image/meter.h"
 #include "cli/image/unpack.h"
 #include "cli/packages/parts.h"
@@ -119,10 +120,20 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
 {
     static const char *const words[] = {BUILDER_PROGRAM};
     AUTO_CLOSE int archive = open(BUILDER_ARCHIVE_FILE, O_RDONLY | O_CLOEXEC);
+    /* Models and images read none of the large files. */
+    const bool reads_files = b->ecosystem != &ecosystem_models && !b->ecosystem->is_image;
+    json_t *files = reads_files ? builder_preamble_get("files") : NULL;
+    struct buffer line = {0};
+    const struct status written = builder_preamble_write(files, NULL, archive, &line);
+    order = line.size > 0 ? build_text(b, "%.*s%s", (int)line.size, line.data, order) : order;
+    buffer_close(&line);
+    TRY(written);
     const struct builder_command command = {.arg = {words, 1},
                                             .env = d->variables,
                                             .head = bytes_of(order, strlen(order)),
                                             .input = archive,
+                                            .files = files,
+                                            .folder = b->project->folder,
                                             .output = output};
     json_auto_t *result = NULL;
     int code;

@@ -4,14 +4,26 @@
 
 #include <string.h>
 
+static size_t models_count(const struct function_spec *s, bool folders)
+{
+    for (size_t i = 0, size; i < s->packages_models_count; i++) {
+        if ((packages_model_folder(s->packages_models[i].text, &size) != NULL) == folders) {
+            return s->packages_models_count;
+        }
+    }
+    return 0;
+}
+
 const struct text *package_set_list(const struct function_spec *s, enum package_set set,
                                     size_t *count)
 {
-    const size_t counts[] = {s->image_source_count, s->packages_debian_count,
+    const size_t counts[] = {s->image_source_count,   s->packages_debian_count,
                              s->packages_conda_count, s->packages_python_count,
-                             s->packages_npm_count};
-    const struct text *const lists[] = {s->image_source, s->packages_debian, s->packages_conda,
-                                        s->packages_python, s->packages_npm};
+                             s->packages_npm_count,   models_count(s, false),
+                             models_count(s, true)};
+    const struct text *const lists[] = {s->image_source,    s->packages_debian, s->packages_conda,
+                                        s->packages_python, s->packages_npm,    s->packages_models,
+                                        s->packages_models};
     *count = counts[set];
     return lists[set];
 }
@@ -63,7 +75,7 @@ static bool may_be_built(const struct function_spec *s, enum package_set set)
 {
     size_t count;
     (void)package_set_list(s, set, &count);
-    return count > 0 || (set == SET_PIP && file_of(s, SET_CONDA) != NULL);
+    return (count > 0 && set != SET_FILES) || (set == SET_PIP && file_of(s, SET_CONDA) != NULL);
 }
 
 static int folder_size(const char *path)
@@ -74,8 +86,8 @@ static int folder_size(const char *path)
 
 static const char *usual_name(struct build *b, const char *file, enum package_set set)
 {
-    static const char *const of_lists[] = {"image.lock", "debian.lock", "environment.lock",
-                                           "requirements.lock", "npm.lock"};
+    static const char *const of_lists[] = {"image.lock",        "debian.lock", "environment.lock",
+                                           "requirements.lock", "npm.lock",    "models.lock"};
     if (file == NULL) {
         return of_lists[set];
     }
@@ -144,5 +156,5 @@ const char *lock_name_of(struct build *b, const struct manifest_functions *m, si
             names[at] = name_choose(b, sorted, names, at);
         }
     }
-    return name_choose(b, sorted, names, wanted);
+    return set != SET_FILES ? name_choose(b, sorted, names, wanted) : NULL;
 }

@@ -15,9 +15,19 @@
 
 /* In the order of their builds: the image, Debian and conda decide which Python pip installs
  * for. */
-enum package_set { SET_IMAGE, SET_DEBIAN, SET_CONDA, SET_PIP, SET_NPM, PACKAGE_SETS };
+enum package_set {
+    SET_IMAGE,
+    SET_DEBIAN,
+    SET_CONDA,
+    SET_PIP,
+    SET_NPM,
+    SET_MODELS,
+    SET_FILES,
+    PACKAGE_SETS
+};
 
-/* The manifest's entries of a set. */
+/* The manifest's entries of a set. SET_MODELS and SET_FILES have all of packages.models if any
+ * entry is of their kind. */
 const struct text *package_set_list(const struct function_spec *spec, enum package_set set,
                                     size_t *count);
 /* Whether the set must bring a Python, even if its list names none. */
@@ -25,7 +35,8 @@ bool package_set_adds_python(const struct function_spec *spec, enum package_set 
 /* Whether the set gives both functions the same layer. */
 bool package_set_equals(const struct function_spec *x, const struct function_spec *y,
                         enum package_set set);
-/* The lock file of a set of m->specs[place], relative to the directory, in the project's arena. */
+/* The lock file of a set of m->specs[place], relative to the directory, in the project's arena.
+ * NULL for SET_FILES. */
 const char *lock_name_of(struct build *b, const struct manifest_functions *m, size_t place,
                          enum package_set set);
 

@@ -3,6 +3,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/image/image_saved.h"
 #include "cli/packages/ecosystems.h"
+#include "cli/packages/file_layers.h"
 #include "cli/packages/layer_stack.h"
 #include "cli/packages/lock_file.h"
 #include "cli/packages/lock_names.h"
@@ -247,6 +248,7 @@ static struct status sets_get(struct deployment *d, struct project *p, struct se
     for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
         size_t count;
         (void)package_set_list(&d->spec, set, &count);
+        count += set == SET_FILES && file_layers_are_used(d);
         if (count == 0 && (set != SET_PIP || p->conda_pip.count == 0) &&
             (set != SET_CONDA || !from_conda)) {
             continue;
@@ -304,17 +306,27 @@ bool packages_build(struct deployment *d, int *code)
     char folder[PATH_MAX];
     struct project p = {.arena = {.bytes_max = SIZE_MAX / 2},
                         .spec = &d->spec,
+                        .deployment = d,
                         .folder = folder,
                         .conda_gpu = conda_serves_gpu(d),
                         .locked = d->cli->options.locked != 0};
-    struct status s;
-    if (!packages_are_named(&d->spec)) {
+    struct status s = d->at == 0 ? file_layers_prepare(d, &msg) : status_ok();
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+        return false;
+    }
+    if (!packages_are_named(&d->spec) && !file_layers_are_used(d)) {
         return true;
     }
     if (deployment_cluster_is_older(d, LAYERS_VERSION)) {
         s = status_fail(&msg, STATUS_UNSUPPORTED,
                         "packages needs cluster version %d; see skep cluster finalize",
                         LAYERS_VERSION);
+    } else if (d->spec.packages_models_count > 0 &&
+               deployment_cluster_is_older(d, LAYER_STACKS_VERSION)) {
+        s = status_fail(&msg, STATUS_UNSUPPORTED,
+                        "packages.models needs cluster version %d; see skep cluster finalize",
+                        LAYER_STACKS_VERSION);
     } else if (realpath(d->folder, folder) == NULL) {
         s = status_fail(&msg, STATUS_IO, "%s: %s", d->folder, strerror(errno));
     } else {

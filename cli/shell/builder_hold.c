@@ -1,6 +1,8 @@
 #include "cli/shell/builder_hold.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/common/builder_preamble.h"
+#include "cli/image/meter.h"
 #include "common/clock.h"
 #include "common/file.h"
 
@@ -141,10 +143,20 @@ static struct status input_fill(const struct builder_command *k, struct exec_mes
         m->data = bytes_of(k->head.data + m->in, left < INPUT_BYTES ? left : INPUT_BYTES);
         return status_ok();
     }
-    const ssize_t size = file_read_at(k->input, piece, sizeof piece, m->in - k->head.size);
-    m->data = bytes_of(piece, size > 0 ? (size_t)size : 0);
-    m->eof = m->data.size < sizeof piece;
-    return size >= 0 ? status_ok() : file_error(msg, "read", "the archive");
+    struct stat st;
+    const uint64_t at = m->in - k->head.size;
+    const ssize_t got = file_read_at(k->input, piece, sizeof piece, at);
+    if (got < 0 || fstat(k->input, &st) != 0) {
+        return file_error(msg, "read", "the archive");
+    }
+    size_t more = sizeof piece - (size_t)got;
+    if (more > 0) {
+        TRY(builder_preamble_read(k->files, k->folder, at + (uint64_t)got - (uint64_t)st.st_size,
+                                  piece + got, &more, msg));
+    }
+    m->data = bytes_of(piece, (size_t)got + more);
+    m->eof = m->data.size < sizeof piece && more == 0;
+    return status_ok();
 }
 
 static struct status output_take(const struct builder_command *k, struct sandbox_exchange *x,
@@ -159,6 +171,7 @@ static struct status output_take(const struct builder_command *k, struct sandbox
     }
     const struct bytes out = bytes_of(r->data.data, r->out_size);
     const struct bytes err = bytes_of(r->data.data + r->out_size, r->data.size - r->out_size);
+    meter_add(out.size);
     x->request.out += out.size;
     x->request.err += err.size;
     (void)!file_write(STDERR_FILENO, err);
@@ -180,7 +193,11 @@ static struct status command_follow(struct builder_hold *h, const struct builder
         TRY(output_take(k, x, msg));
         m->op = "io";
         m->arg = m->env = (struct exec_words){0};
+        meter_add(r->in - m->in);
         m->in = r->in;
+        if (r->closed != 0 && k->files != NULL) {
+            meter_end();
+        }
     } while (r->exited == 0);
     return status_ok();
 }
@@ -199,7 +216,13 @@ struct status builder_hold_run(struct builder_hold *h, const struct builder_comm
                                              .signal = SIGINT,
                                              .wait_ms = WAIT_MS},
                                  .patience_ms = CLIENT_REQUEST_MS};
+    if (builder_preamble_sent_bytes(k->files) > 0) {
+        meter_begin(h->function.text, "receiving files", builder_preamble_sent_bytes(k->files));
+    }
     const struct status s = command_follow(h, k, &x, msg);
+    if (k->files != NULL) {
+        meter_end();
+    }
     *code = (int)(x.response.code & 0xff);
     arena_close(&x.arena);
     return s;

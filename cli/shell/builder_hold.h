@@ -29,9 +29,11 @@ NODISCARD struct status builder_hold_open(struct builder_hold *h, struct client 
 
 struct builder_command {
     struct exec_words arg, env;
-    struct bytes head; /* the start of its standard input */
-    int input;         /* a file with the rest */
-    int output;        /* gets its standard output; its standard error goes to ours */
+    struct bytes head;  /* the start of its standard input */
+    int input;          /* a file that follows */
+    json_t *files;      /* as in a preamble, or NULL: the sent files come last */
+    const char *folder; /* of those files */
+    int output;         /* gets its standard output; its standard error goes to ours */
 };
 
 /* Runs the command to its end, and gives its exit code. NOT_FOUND: the instance has ended. */

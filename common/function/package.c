@@ -122,9 +122,24 @@ static struct status archive_write_all(struct archive *a, const struct package_l
                : status_fail(msg, STATUS_IO, "end the archive: %s", archive_error_string(a));
 }
 
+static struct status size_check(const struct package_list *list, struct errmsg *msg)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        if ((bytes += list->entries[i].size) > PACKAGE_BYTES_MAX) {
+            return status_fail(msg, STATUS_LIMIT,
+                               "%s: the directory holds more than %d MiB; " IGNORE_FILE
+                               " can exclude some, and packages.models or a volume can hold data",
+                               list->entries[i].path, PACKAGE_BYTES_MAX >> 20);
+        }
+    }
+    return status_ok();
+}
+
 struct status package_pack(struct package *out, const struct package_list *list,
                            const struct package_tap *tap, struct errmsg *msg)
 {
+    TRY(size_check(list, msg));
     TRY(archive_load(msg));
     AUTO_CLOSE int fd = memfd_create("skep-package", MFD_CLOEXEC);
     struct archive *a = fd >= 0 ? archive_write_new() : NULL;

@@ -159,20 +159,6 @@ static struct status link_add(const struct walk *w, struct package_entry *e, str
     return e->target != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
-static struct status file_add(struct walk *w, struct package_entry *e, const struct stat *st,
-                              struct errmsg *msg)
-{
-    e->size = (uint64_t)st->st_size;
-    w->list.bytes += e->size;
-    if (e->size > PACKAGE_BYTES_MAX || w->list.bytes > PACKAGE_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "%s: the directory holds more than %d MiB; " IGNORE_FILE
-                           " can exclude some",
-                           e->path, PACKAGE_BYTES_MAX >> 20);
-    }
-    return status_ok();
-}
-
 /* What a file that cannot travel is; NULL for what can. */
 static const char *odd_kind(mode_t mode)
 {
@@ -242,7 +228,9 @@ static struct status walk_name(struct walk *w, int folder, const char *name, cha
         return link_add(w, e, msg);
     }
     if (S_ISREG(st.st_mode)) {
-        return file_add(w, e, &st, msg);
+        e->size = (uint64_t)st.st_size;
+        w->list.bytes += e->size;
+        return status_ok();
     }
     int fd = openat(folder, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     return fd >= 0 ? walk_folder(w, fd, path, whole, msg) : package_fail_errno(msg, path, errno);

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import contextlib
 import fnmatch
+import hashlib
 import io
 import json
 import os
 import pathlib
 import stat
 import tarfile
+from collections.abc import Iterator
+from typing import Any
 
 import skep
 
 from . import ignore
 
 BYTES_MAX = 256 << 20
+LARGE_BYTES = 8 << 20  # cli/common/large_files.h has the same number.
+LARGE_BYTES_MAX = 32 << 30
 ENTRIES_MAX = 50000
 DEPTH_MAX = 64
 HAS_MODES = os.name != "nt"
@@ -28,6 +33,7 @@ ROOT_PROJECTS = ("pyproject.toml", "package.json", "pnpm-workspace.yaml")
 ROOT_LOCKS = ("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "package-lock.json", "pnpm-lock.yaml", "yarn.lock", "bun.lock", "bun.lockb",
               "npm-shrinkwrap.json")
 _PROJECT_BYTES_MAX = 1 << 20
+_PIECE_BYTES = 4 << 20
 _JUNCTION = 0xA0000003
 _ADVICE = f"{ignore.FILE} can exclude"
 
@@ -36,6 +42,10 @@ def _status(path: str) -> os.stat_result:
     """Windows reports a junction as a directory, but it may lead anywhere, as a symbolic link does."""
     status = os.lstat(path)
     return os.stat_result((stat.S_IFLNK, *status[1:])) if getattr(status, "st_reparse_tag", 0) == _JUNCTION else status
+
+
+def _is_read_by_deploy(name: str) -> bool:
+    return any(fnmatch.fnmatchcase(name, each) for each in READ_IF_IGNORED)
 
 
 def _root_files(directory: pathlib.Path) -> dict[str, str]:
@@ -63,9 +73,14 @@ def _roots_above(directory: str) -> list[dict[str, object]]:
 
 
 class Archive:
-    """`data` is a builder's input. Without `with_modules`, each node_modules is sent empty, since packages.npm usually replaces it."""
+    """A builder's input. Without `with_modules`, each node_modules is sent empty, since packages.npm usually replaces it.
 
-    def __init__(self, directory: str, with_modules: bool) -> None:
+    With `withholds`, each large file is empty in `data`, and `files` describes it.
+    """
+
+    def __init__(self, directory: str, with_modules: bool, withholds: bool = True) -> None:
+        self.files: dict[str, dict[str, Any]] = {}
+        self._withholds = withholds
         self._lacks_modules, self._with_modules = False, with_modules
         self._root = os.path.realpath(directory)
         self._entries = self._bytes = 0
@@ -75,6 +90,33 @@ class Archive:
         with tarfile.open(fileobj=data, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8", errors="strict") as self._tar:
             self._walk("", ignore.parse(ignore.ALWAYS))
         self.data = json.dumps({"without_modules": self._lacks_modules, "above": _roots_above(self._root)}).encode() + b"\n" + data.getvalue()
+
+    def pieces(self, variables: list[str], needed: set[str]) -> Iterator[bytes]:
+        """The whole input, with those large files that a builder has asked for."""
+        if self.files or variables:
+            files = {path: file | {"sent": path in needed} for path, file in self.files.items()}
+            size = len(self.data) - self.data.index(b"\n") - 1
+            yield json.dumps([{"archive_bytes": size, "files": files, "variables": variables}]).encode() + b"\n"
+        yield self.data
+        for path, file in self.files.items():
+            if path in needed:
+                yield from self._read(path, file["bytes"])
+
+    def _read(self, path: str, size: int) -> Iterator[bytes]:
+        with open(os.path.join(self._root, path), "rb") as file:
+            for at in range(0, size, _PIECE_BYTES):
+                piece = file.read(_PIECE_BYTES)
+                if len(piece) != min(_PIECE_BYTES, size - at) or os.fstat(file.fileno()).st_size != size:
+                    raise skep.Invalid(f"{path}: changed while it was read")
+                yield piece
+
+    def _withhold(self, path: str, size: int) -> None:
+        if size > LARGE_BYTES_MAX:
+            raise skep.Invalid(f"{path}: is larger than a layer can be ({LARGE_BYTES_MAX >> 30} GiB); use a volume")
+        digest = hashlib.sha256()
+        for piece in self._read(path, size):
+            digest.update(piece)
+        self.files[path] = {"bytes": size, "sha256": digest.hexdigest()}
 
     def _walk(self, base: str, rules: list[ignore.Rule]) -> None:
         directory = os.path.join(self._root, base)
@@ -86,7 +128,7 @@ class Archive:
             status = _status(os.path.join(self._root, path))
             rule = ignore.decides(rules, path, stat.S_ISDIR(status.st_mode))
             is_file = stat.S_ISREG(status.st_mode) or (stat.S_ISLNK(status.st_mode) and name == ignore.FILE)
-            if rule is None or rule.includes or (is_file and any(fnmatch.fnmatchcase(name, each) for each in READ_IF_IGNORED)):
+            if rule is None or rule.includes or (is_file and _is_read_by_deploy(name)):
                 is_emptied = name == "node_modules" and not self._with_modules
                 self._lacks_modules = self._lacks_modules or is_emptied
                 self._add(path, os.stat_result((stat.S_IFDIR, *status[1:])) if is_emptied and not is_file else status)
@@ -95,18 +137,22 @@ class Archive:
 
     def _add(self, path: str, status: os.stat_result) -> None:
         self._entries += 1
-        self._bytes += status.st_size if stat.S_ISREG(status.st_mode) else 0
+        is_large = self._withholds and status.st_size >= LARGE_BYTES and not _is_read_by_deploy(path.rpartition("/")[2])
+        self._bytes += status.st_size if stat.S_ISREG(status.st_mode) and not is_large else 0
         if self._entries > ENTRIES_MAX:
             raise skep.Invalid(f"{path}: there are more than {ENTRIES_MAX} files and directories; {_ADVICE} some")
         if self._bytes > BYTES_MAX:
-            raise skep.Invalid(f"{path}: the directory holds more than {BYTES_MAX >> 20} MiB; {_ADVICE} some")
+            raise skep.Invalid(f"{path}: the directory holds more than {BYTES_MAX >> 20} MiB; {_ADVICE} some, and a volume can hold data")
         if path.count("/") >= DEPTH_MAX or any(c < " " or "\ud800" <= c <= "\udfff" for c in path):
             raise skep.Invalid(f"{ascii(path)}: a path must be printable UTF-8 of at most {DEPTH_MAX} levels")
         entry, content = tarfile.TarInfo(path), b""
         if stat.S_ISREG(status.st_mode):
             with open(os.path.join(self._root, path), "rb") as file:
-                content = file.read(BYTES_MAX + 1)
+                content = file.read(4 if is_large else BYTES_MAX + 1)
             is_program = status.st_mode & 0o111 if HAS_MODES else content.startswith((b"#!", b"\x7fELF"))
+            if is_large:
+                self._withhold(path, status.st_size)
+                content = b""
             entry.size, entry.mode = len(content), 0o755 if is_program else 0o644
         elif stat.S_ISDIR(status.st_mode):
             entry.type = tarfile.DIRTYPE

@@ -9,6 +9,7 @@ import os
 import shutil
 import sys
 import time
+from collections.abc import Iterable
 from typing import Any
 
 import skep
@@ -25,19 +26,25 @@ FLAGS = {"plan": "print what would change and list the files, without deploying"
 _CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
 _RESULT_FILE = "/tmp/result.json"
 _RUNS_MAX = 20
+_USAGE = 2
 _INSTANCE_WAIT_S = 600.0
 _SILENT_WAIT_S = 3.0
+_PROGRESS_S = 10.0
 
 
 def _words(args: argparse.Namespace) -> list[str]:
     given = vars(args)
     words = [f"--{name}={given[name]}" for name in (*TEXT_OPTIONS, "output") if given[name] is not None]
-    words += [f"--{name}" for name in FLAGS if given[name]] + [f"--canary={steps}" for steps in args.canary]
+    return words + [f"--{name}" for name in FLAGS if given[name]] + [f"--canary={steps}" for steps in args.canary]
+
+
+def _variables(args: argparse.Namespace) -> list[str]:
+    variables = []
     for variable in [_CUDA_VARIABLE] * (_CUDA_VARIABLE in os.environ) + args.build_env:
         if "=" not in variable and variable not in os.environ:
             raise skep.Invalid(f"--build-env {variable}: the variable is not set")
-        words.append(f"--build-env={variable}" + ("" if "=" in variable else f"={os.environ[variable]}"))
-    return words
+        variables.append(variable if "=" in variable else f"{variable}={os.environ[variable]}")
+    return variables
 
 
 def _first_namespace(client: skep.Client) -> str:
@@ -79,12 +86,19 @@ def _hold(client: skep.Client, builder: str) -> skep.Sandbox:
         raise
 
 
-def _follow(process: skep.Process, data: bytes) -> int:
+def _follow(process: skep.Process, pieces: Iterable[bytes]) -> int:
     """The first interrupt goes to the builder, so that it ends its installer and the lock files still come back."""
     outputs = console.Output(sys.stdout, "data"), console.Output(sys.stderr)
     interrupted = False
     with contextlib.suppress(BrokenPipeError):  # It has refused the options or the archive, and says why.
-        process.write(data, end=True)
+        sent, told = 0, time.monotonic()
+        for piece in pieces:
+            process.write(piece)
+            sent += len(piece)
+            if time.monotonic() > told + _PROGRESS_S:
+                console.warn(f"sent {sent >> 20} MiB")
+                told = time.monotonic()
+        process.write(b"", end=True)
     while process.code is None:
         try:
             for output, part in zip(outputs, process.read()):
@@ -117,13 +131,13 @@ def _write_lock(directory: str, path: str, text: str) -> None:
             os.remove(temporary)
 
 
-def _run_once(client: skep.Client, builder: str, words: list[str], source: archive.Archive) -> tuple[int, dict[str, Any]]:
+def _run_once(client: skep.Client, builder: str, words: list[str], pieces: Iterable[bytes]) -> tuple[int, dict[str, Any]]:
     _prepare(client, builder)
     with _hold(client, builder) as box:
         process = skep.Process(box, ["deploy", ".", *words], None, None, None)
         process._first.append(("attached", True))
         try:
-            code = _follow(process, source.data)
+            code = _follow(process, pieces)
             with contextlib.suppress(FileNotFoundError):
                 return code, json.loads(box.read(_RESULT_FILE))
             return code, {}
@@ -132,15 +146,26 @@ def _run_once(client: skep.Client, builder: str, words: list[str], source: archi
 
 
 def run(args: argparse.Namespace) -> int:
-    words, source = _words(args), archive.Archive(args.directory, with_modules=False)
+    words, variables, needed = _words(args), _variables(args), set[str]()
+    with_modules, withholds = False, True
+    source = archive.Archive(args.directory, with_modules, withholds)
     client = api.client()
     builder = api.plain_name(f"{vars(args)['in'] or _first_namespace(client)}/skep.deploy")
     for _ in range(_RUNS_MAX):
-        code, result = _run_once(client, builder, words, source)
+        code, result = _run_once(client, builder, words, source.pieces(variables, needed))
+        if code == _USAGE and (source.files or variables) and "reads_preamble" not in result:
+            console.warn("skep: the builder is of an older release; trying its format")
+            words, variables = words + [f"--build-env={variable}" for variable in variables], []
+            result = {"rerun_in": builder, "needs_one_archive": True}
         for path, text in result.get("files", {}).items():
             _write_lock(args.directory, path, text)
         if "rerun_in" not in result or code == 130:
             return code
         builder = result["rerun_in"]
-        source = archive.Archive(args.directory, with_modules=True) if result.get("needs_modules") else source
+        if result.get("needs_modules") or result.get("needs_one_archive"):
+            with_modules, withholds = with_modules or "needs_modules" in result, withholds and "needs_one_archive" not in result
+            source = archive.Archive(args.directory, with_modules, withholds)
+        for path in sorted(source.files.keys() & set(result.get("needs_files", ())) - needed):
+            console.warn(f"sending {path} ({source.files[path]['bytes'] >> 20} MiB)")
+            needed.add(path)
     raise skep.Timeout("the cluster has had no capacity for the build")

@@ -489,7 +489,8 @@ static void more_than_256_mib_are_refused_before_reading(void **state)
     text_put(&f, "big", "");
     assert_int_equal(truncate(folder_path(&f, "big", path), (off_t)PACKAGE_BYTES_MAX + 1), 0);
     pack_refused(&f, STATUS_LIMIT,
-                 "big: the directory holds more than 256 MiB; .skepignore can exclude some");
+                 "big: the directory holds more than 256 MiB; .skepignore can exclude some, and "
+                 "packages.models or a volume can hold data");
     folder_close(&f);
 }
 

@@ -1,0 +1,22 @@
+/* A builder accepts only a preamble whose paths stay inside the directory. */
+#include "cli/common/builder_preamble.h"
+#include "common/check.h"
+
+#include <string.h>
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    json_auto_t *line = json_loadb((const char *)data, size, 0, NULL);
+    const bool accepted = builder_preamble_set(line);
+    const char *path;
+    json_t *file;
+    CHECK(accepted == (builder_preamble_get("archive_bytes") != NULL));
+    json_object_foreach(builder_preamble_get("files"), path, file) {
+        CHECK(path[0] != '/' && strncmp(path, "../", 3) != 0 && strstr(path, "/../") == NULL);
+        CHECK(json_string_length(json_object_get(file, "sha256")) == 64);
+    }
+    (void)builder_preamble_set(NULL);
+    return 0;
+}

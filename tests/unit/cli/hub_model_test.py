@@ -1,0 +1,55 @@
+"""Which files of a model a deploy takes. In each listing, a minus marks the files that are left out."""
+
+import pathlib
+import runpy
+import unittest
+
+PROGRAM = runpy.run_path(str(pathlib.Path(__file__).resolve().parents[3] / "cli/packages/programs/hub_model.py"))
+
+
+class Choice(unittest.TestCase):
+    def check(self, listing: str, *patterns: str) -> None:
+        files = listing.split()
+        self.assertEqual(PROGRAM["choose"]([path.lstrip("-") for path in files], list(patterns)), sorted(path for path in files if path[0] != "-"))
+
+    def test_safetensors_replace_other_formats(self) -> None:
+        self.check("model.safetensors config.json README.md spiece.model modeling.py -pytorch_model.bin -tf_model.h5 -flax_model.msgpack -rust_model.ot "
+                   "-onnx/model.onnx -onnx/config.json -openvino/openvino_model.bin -coreml/a.mlpackage/weight.bin -.gitattributes -chart.png")
+
+    def test_each_module_keeps_its_own_format(self) -> None:
+        self.check("model.safetensors 1_Pooling/config.json 2_Dense/config.json 2_Dense/pytorch_model.bin head.pt")
+        self.check("pytorch_model.bin sparse_linear.pt -onnx/model.onnx -onnx/model.onnx_data")
+        self.check("model.bin vocabulary.txt")
+
+    def test_shards_come_with_their_index_and_without_copies(self) -> None:
+        self.check("model-1-of-2.safetensors model-2-of-2.safetensors model.safetensors.index.json -pytorch_model-1-of-1.bin -pytorch_model.bin.index.json "
+                   "-consolidated.safetensors -original/consolidated.00.pth -original/params.json -checkpoint-500/model.safetensors -optimizer.pt")
+        self.check("model.safetensors -model.fp32-1-of-1.safetensors -model.safetensors.index.fp32.json")
+
+    def test_a_pipeline_has_each_part_once(self) -> None:
+        self.check("model_index.json -all.safetensors scheduler/scheduler_config.json unet/diffusion_pytorch_model.safetensors "
+                   "-unet/diffusion_pytorch_model.fp16.safetensors -unet/diffusion_pytorch_model.bin -vae_decoder/model.onnx")
+
+    def test_each_onnx_graph_has_one_precision(self) -> None:
+        self.check("onnx/model.onnx onnx/model.onnx_data -onnx/model_fp16.onnx -onnx/model_fp16.onnx_data -onnx/model_q4f16.onnx -onnx/model_uint8.onnx "
+                   "-onnx/model_bnb4.onnx -onnx/model_O2.onnx -onnx/model_qint8_avx512_vnni.onnx -onnx/model_quantized.onnx voices/a.bin")
+        self.check("encoder.onnx -encoder.int8.onnx decoder_fp16.onnx -decoder_q4.onnx")
+
+    def test_gguf_has_one_quantization(self) -> None:
+        self.check("-m.Q8_0.gguf m.Q4_K_M-1-of-2.gguf m.Q4_K_M-2-of-2.gguf mmproj-F16.gguf -mmproj-BF16.gguf")
+        self.check("m.Q8_0.gguf")
+
+    def test_patterns_choose_the_weights(self) -> None:
+        self.check("config.json -model.safetensors -onnx/model.onnx onnx/model_q4.onnx onnx/model_q4.onnx_data", "*q4.onnx")
+        self.check("voices.json en/a/a.onnx en/a/a.onnx.json -en/b/b.onnx -en/b/b.onnx.json -en/b/samples/b.mp3", "en/a/")
+        self.check("tokenizer.json -model.safetensors", "tokenizer.json")
+        self.check("model.safetensors pytorch_model.bin chart.png", "*")
+
+    def test_an_open_choice_or_an_unmatched_pattern_is_refused(self) -> None:
+        for listing in "m.Q2_K.gguf m.Q8_0.gguf", "ggml-base.bin ggml-tiny.bin", "cpu/model.onnx cuda/model.onnx":
+            self.assertRaisesRegex(PROGRAM["Refused"], f"several versions.*{listing.replace(' ', ', ')}", self.check, listing)
+        self.assertRaisesRegex(PROGRAM["Refused"], "no file matches b; it has a.gguf", self.check, "a.gguf", "b")
+
+
+if __name__ == "__main__":
+    unittest.main()
