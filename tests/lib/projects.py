@@ -50,9 +50,9 @@ def write_library(folder, name, version):
                          "pyproject.toml": f'[project]\nname = "{name}"\nversion = "0.1"\n{BUILD_SYSTEM}'})
 
 
-def npm_archive(name, version, **manifest):
+def npm_archive(name, version, more=None, **manifest):
     """The package exports its version, unless it has an install script."""
-    files = {"package.json": json.dumps({"name": name, "version": version, **manifest})}
+    files = {"package.json": json.dumps({"name": name, "version": version, **manifest}), **(more or {})}
     files.update({} if "scripts" in manifest else {"index.js": f"module.exports = '{version}'"})
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w:gz") as tar:
