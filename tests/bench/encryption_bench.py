@@ -40,7 +40,7 @@ def start(dev: Cluster, origin: str) -> dict[str, float]:
 
 
 def new_code(dev: Cluster, mib: int) -> dict[str, float]:
-    files = {"main.py": "def handle(p):\n    return p\n", "weights": os.urandom(mib << 20)}
+    files = {"main.py": "def handle(p):\n    return p\n", **{f"data{number}": os.urandom(1 << 20) for number in range(mib)}}
     gone(dev, "cold")
     begin = time.monotonic()
     dev.deploy_files("large", files, runtime="python", handler="main.py:handle")

@@ -37,7 +37,8 @@ def main() -> None:
             seconds: dict[str, list[float]] = {way: [] for way in ways}
             for way in [*ways] * options.rounds:
                 if name == "deploy":
-                    (folder / "data").write_bytes(os.urandom(options.mib << 20))
+                    for part in range(options.mib):  # One large file would become a layer.
+                        (folder / f"data{part}").write_bytes(os.urandom(1 << 20))
                 start = time.monotonic()
                 dev.skep(*args, env=ways[way], input=lines)
                 seconds[way].append(time.monotonic() - start)

@@ -30,3 +30,4 @@ skep_fuzz(cli_vuln_fuzz
   LINK skep_cli
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_vuln_fuzz)
 skep_fuzz(cli_cluster_file_fuzz SOURCES cluster_file_fuzz.c LINK skep_cli CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_cluster_file_fuzz)
+skep_fuzz(builder_preamble_fuzz SOURCES builder_preamble_fuzz.c LINK skep_cli CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/builder_preamble_fuzz)

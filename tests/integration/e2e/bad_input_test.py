@@ -220,9 +220,16 @@ class BadInput(ClusterCase):
 
     def test_too_many_bytes(self):
         folder = self.folder()
-        with open(os.path.join(folder, "hole"), "wb") as f:
-            f.truncate((256 << 20) + 1)
+        for number in range(65):
+            with open(os.path.join(folder, f"hole{number}"), "wb") as f:
+                f.truncate(4 << 20 if number else 1)
         self.one_line(self.fails(FAILED, "deploy", folder, says="256"))
+
+    def test_a_file_too_large_for_a_layer(self):
+        folder = self.folder()
+        with open(os.path.join(folder, "hole"), "wb") as f:
+            f.truncate((32 << 30) + 1)
+        self.one_line(self.fails(FAILED, "deploy", folder, says="hole: is larger than a layer can be"))
 
     # -- Calls --
 

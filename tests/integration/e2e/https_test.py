@@ -101,7 +101,8 @@ class Https(ClusterCase):
         folder.mkdir(exist_ok=True)
         (folder / "skep.yaml").write_text(manifest)
         (folder / "main.py").write_text(CODE.replace("VERSION", version))
-        (folder / "data").write_bytes(os.urandom(mib * MIB))
+        for number in range(8):  # One large file would become a layer.
+            (folder / f"data{number}").write_bytes(os.urandom(mib * MIB // 8))
         return folder
 
     @classmethod

@@ -70,8 +70,12 @@ class Packages(BuilderCase):
         self.assertEqual(sorted(os.listdir(folder)), ["main.py", "out", "skep.yaml"])
         (folder / "out").unlink()
         with open(folder / "large", "wb") as large:
-            large.truncate(257 << 20)
-        self.refused(USAGE, folder, says="large: the directory holds more than 256 MiB")
+            large.truncate((32 << 30) + 1)
+        self.refused(USAGE, folder, says="large: is larger than a layer can be")
+        os.truncate(folder / "large", 4 << 20)
+        for number in range(64):
+            os.link(folder / "large", folder / f"large{number}")
+        self.refused(USAGE, folder, says="large9: the directory holds more than 256 MiB")
         self.fails(FAILED, "function", "show", "bad")
 
     def test_a_member_of_a_workspace_is_not_resolved_without_its_lock_file(self):

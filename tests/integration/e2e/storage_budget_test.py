@@ -26,7 +26,7 @@ class Budget(ClusterCase):
         return next((row["text"] for row in self.cluster.rows("alerts") if (row["kind"], row["object"]) == ("disk_low", "n1")), "")
 
     def run_python(self, name, mib=0, **settings):
-        files = {"main.py": ECHO, "weights": os.urandom(mib * MIB)}
+        files = {"main.py": ECHO, **{f"data{number}": os.urandom(MIB) for number in range(mib)}}
         self.cluster.deploy_files(name, files, runtime="python", handler="main.py:handle", scaling=BRIEF, **{"snapshot": "none", **settings})
         self.assertEqual(self.cluster.call(name, "1").strip(), b"1")
         wait_for(lambda: not self.cluster.ps(), "the instance stops")

@@ -10,10 +10,10 @@ import cluster_test
 from cluster import DONE, FAILED, ClusterCase, run, wait_for
 from small_disk import MIB, SmallDisk
 
-DIGEST = """import hashlib, os
+DIGEST = """import hashlib, pathlib
 def handle(text):
-    with open(os.path.join(os.path.dirname(__file__), "weights"), "rb") as f:
-        return hashlib.sha256(f.read() + text.encode()).hexdigest()
+    parts = sorted(pathlib.Path(__file__).parent.glob("weights*"))
+    return hashlib.sha256(b"".join(part.read_bytes() for part in parts) + text.encode()).hexdigest()
 """
 
 
@@ -28,7 +28,8 @@ def alerts(cluster, kind):
 def deploy(cluster, weights):
     source = os.path.join(cluster.folder, "digest")
     os.makedirs(source, exist_ok=True)
-    for name, text in (("main.py", DIGEST), ("weights", weights), ("skep.yaml", "name: digest\nruntime: python\nhandler: main.py:handle\n")):
+    parts = [(f"weights{at:09}", weights[at:at + 4 * MIB]) for at in range(0, len(weights), 4 * MIB)]  # One large file would become a layer.
+    for name, text in (("main.py", DIGEST), *parts, ("skep.yaml", "name: digest\nruntime: python\nhandler: main.py:handle\n")):
         with open(os.path.join(source, name), "w", encoding="ascii") as f:
             f.write(text)
     cluster.skep("deploy", source, "--at-once")

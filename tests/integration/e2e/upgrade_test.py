@@ -590,6 +590,22 @@ class FromVersionEight(Files):
         self.assertEqual(self.rows("function", "show", "sized")[0]["memory_limit_bytes"], 4 << 30)
         self.end(process)
 
+    def test_models_and_layers_of_large_files_wait_for_version_20(self) -> None:
+        os.makedirs(os.path.join(self.folder, "model", "tuned"))
+        self.environ["XDG_CACHE_HOME"] = os.path.join(self.folder, "cache")
+        process = self.serve(BIN)
+        self.write("model/tuned/weights", "x" * (8 << 20))
+        self.write("model/skep.yaml", "name: model\ncommand: [cat]\npackages: {models: [./tuned]}\n")
+        done = run([os.path.join(BIN, "skep"), "deploy", "model"], env=self.environ, cwd=self.folder)
+        self.assertIn("packages.models needs cluster version 20", done.stderr.decode())
+        self.write("model/skep.yaml", "name: model\ncommand: [cat]\n")
+        self.skep("deploy", "model", "--at-once")
+        self.assertNotIn("packages.files", self.skep("image", "list"))
+        self.skep("cluster", "finalize")
+        self.skep("deploy", "model", "--at-once")
+        self.assertIn("packages.files", self.skep("image", "list"))
+        self.end(process)
+
     def test_version_9_waits_for_the_switch(self) -> None:
         commands = [("spawn", "greet", "--file", "large", "--delay", "144h"), ("domain", "add", "shop.example.org")]
         self.write("large", "x" * (5 << 20))
