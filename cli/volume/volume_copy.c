@@ -15,7 +15,12 @@
 #include <unistd.h>
 #include <uv.h>
 
-enum { DEPTH_MAX = 64, TERMINAL_EVERY_MS = 100, LOG_EVERY_MS = 10 * 1000 };
+enum {
+    DEPTH_MAX = 64,
+    LINKED_BYTES_MIN = 1 << 20,
+    TERMINAL_EVERY_MS = 100,
+    LOG_EVERY_MS = 10 * 1000
+};
 
 /* ---- Progress ---- */
 
@@ -117,6 +122,29 @@ static struct status file_put(struct volume_copy *c, int fd, const struct stat *
     return s;
 }
 
+/* A model hub's cache has each file under two names. A volume without hard links gets copies. */
+static struct status file_put_once(struct volume_copy *c, int fd, const struct stat *st,
+                                   const char *remote)
+{
+    char inode[48];
+    (void)snprintf(inode, sizeof inode, "%lu %lu", st->st_dev, st->st_ino);
+    json_t *first = json_object_get(c->stored, inode);
+    if (first != NULL) {
+        const struct volume_request link = {
+            .op = "link",
+            .path = remote,
+            .more = json_pack("{sssO}", "upload", c->tool->id, "to", first)};
+        if (status_is_ok(ask(c, link, NULL))) {
+            c->files++;
+            return status_ok();
+        }
+    }
+    if (st->st_size >= LINKED_BYTES_MIN) {
+        (void)json_object_set_new(c->stored, inode, json_string(remote));
+    }
+    return file_put(c, fd, st, remote);
+}
+
 static struct status path_put(struct volume_copy *c, const char *local, const char *remote,
                               unsigned depth);
 
@@ -145,7 +173,7 @@ static struct status path_put(struct volume_copy *c, const char *local, const ch
         return file_error(c->msg, "open", local);
     }
     if (!S_ISDIR(st.st_mode)) {
-        return file_put(c, fd, &st, remote);
+        return file_put_once(c, fd, &st, remote);
     }
     if (depth == DEPTH_MAX) {
         return status_fail(c->msg, STATUS_LIMIT, "%.200s: more than %d levels", local, DEPTH_MAX);
@@ -168,7 +196,10 @@ static struct status path_put(struct volume_copy *c, const char *local, const ch
 
 struct status volume_copy_put(struct volume_copy *c, const char *local, const char *remote)
 {
-    return finish(c, path_put(c, local, remote, 0));
+    c->stored = mem_must(json_object());
+    const struct status s = path_put(c, local, remote, 0);
+    json_decrefp(&c->stored);
+    return finish(c, s);
 }
 
 /* ---- Out of the volume ---- */

@@ -13,6 +13,7 @@ struct volume_copy {
     uint64_t files, bytes, left_out; /* so far */
     uint64_t shown_ms;
     bool line_open;
+    json_t *stored; /* during a put: the paths of the large files in the volume, by local inode */
 };
 
 /* local may be "-". remote is VOLUME/PATH. The message names the file. */

@@ -83,6 +83,18 @@ def write(path: str, request: Table, data: bytes) -> Answer:
     return {}, b""
 
 
+def link(path: str, request: Table, _data: bytes) -> Answer:
+    """A repeated rename leaves both names, since they are of the same file."""
+    name = partial(path, request) + "-link"
+    try:
+        os.link(confined({"op": "read", "path": request["to"]}), name, follow_symlinks=False)
+        os.replace(name, path)
+    finally:
+        if os.path.lexists(name):
+            os.unlink(name)
+    return {}, b""
+
+
 def abort(path: str, request: Table, _data: bytes) -> Answer:
     os.unlink(partial(path, request))
     return {}, b""
@@ -175,13 +187,14 @@ def check(path: str, request: Table, _data: bytes) -> Answer:
 
 OPERATIONS: dict[str, Callable[[str, Table, bytes], Answer]] = {
     "describe": describe, "list": list_entries, "read": read, "mkdir": make_directory, "write": write, "abort": abort, "delete": delete, "check": check,
+    "link": link,
 }
 
 
 def confined(request: Table) -> str:
     """A function that mounts one volume may have put links to the others there."""
     path, volume = os.path.normpath(f"/volumes/{request['path']}"), os.path.normpath(f"/volumes/{request['path'].split('/')[0]}")
-    followed = os.path.dirname(path) if request["op"] in ("write", "abort", "delete") else path
+    followed = os.path.dirname(path) if request["op"] in ("write", "link", "abort", "delete") else path
     if followed != "/volumes" and os.path.commonpath([volume, os.path.realpath(followed)]) != volume:
         raise OSError(errno.EXDEV, "a symbolic link leads out of the volume")
     return path

@@ -91,13 +91,15 @@ class Volumes(SharedCase):
         for name, data in files.items():
             (source / name).write_bytes(data)
         (source / "large").chmod(0o755)
-        self.assertEqual(self.cluster.rows("volume", "put", "files", source, "/in/"), [{"path": "files/in/source", "files": 3, "bytes": 10 << 20}])
+        (source / "é/link").symlink_to("../large")
+        files["é/link"] = files["large"]
+        self.assertEqual(self.cluster.rows("volume", "put", "files", source, "/in/"), [{"path": "files/in/source", "files": 4, "bytes": 10 << 20}])
         self.cluster.skep("volume", "put", "files", "-", "/typed", input=b"text")
         self.assertEqual([(row["name"], row["type"], row["bytes"]) for row in self.cluster.rows("volume", "ls", "files")],
                          [("in", "directory", 0), ("typed", "file", 4)])
         self.cluster.skep("volume", "get", "default/files", "/in/source", target)
         self.assertTrue({name: (target / name).read_bytes() for name in files} == files)
-        self.assertEqual([os.access(target / name, os.X_OK) for name in files], [True, False, False])
+        self.assertEqual([os.access(target / name, os.X_OK) for name in files], [True, False, False, True])
         self.assertEqual(self.cluster.skep("volume", "get", "files", "typed", "-").stdout, b"text")
         self.fails(FAILED, "volume", "get", "files", "/missing", target, says="files/missing: No such file")
         self.fails(USAGE, "volume", "ls", "files", "../data", says=r"cannot contain \.\.")
