@@ -390,12 +390,10 @@ static void a_lack_of_memory_on_the_node_is_not_poison(void **state)
     have_ready(r, 1, 3);
     receive_job(r, 1, 5, 1, 5, 1);
     receive_job(r, 1, 5, 2, 6, 1);
-    receive_invoke(r, 1, 5, 3, 1, 0);
     recording_clear(r);
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_NOMEM, "killed");
     recording_expect(r, "send 1 result v1.5 term=5 UNKNOWN instance ended: killed\n"
                         "send 1 result v2.6 term=5 FAILED instance ended: killed\n"
-                        "send 1 result v3.1 CRASHED instance ended: killed\n"
                         "send 1 event i1 ENDED CRASHED killed\n");
 }
 

@@ -257,7 +257,8 @@ static void a_function_is_shown_with_its_spec(void **state)
         w,
         "handler=f.py:f python= arguments=payload batch_max=0 batch_wait_ms=0 "
         "command= server= image=default image_source= packages_python= packages_conda= "
-        "packages_debian= packages_npm= packages_scripts= layers= cpu_millis=100 memory_bytes=100");
+        "packages_debian= packages_npm= packages_scripts= packages_models= packages_isolated=false "
+        "layers= cpu_millis=100 cpu_limit_millis=100 memory_bytes=100 memory_limit_bytes=100");
     expect_records(w, "scale_max=10 concurrency=1 idle_ms=1000 idle_setting=1s warm=normal "
                       "queue_max=2 scale_buffer=0 timeout_ms=10000 startup_timeout_ms=5000");
     user_query(w, 8, "function", "none");

@@ -104,8 +104,8 @@ static void a_new_leader_learns_the_size(void **state)
     struct world *w = *state;
     struct instance_report r = ready(w, 1, 700 * MIB, "cold");
     world_follow(w, "");
-    function_state_find(w->core, "f")->side->memory_bytes = 0;
     world_lead(w, WORLD_TERM + 1);
+    assert_int_equal(next_mib(w), 256);
     node_report(w, WORLD_TERM + 1, &r);
     assert_int_equal(reserved_mib(w), 704);
     assert_int_equal(next_mib(w), 704);
