@@ -6,7 +6,7 @@
 
 struct parallel {
     size_t count;
-    parallel_task *task;
+    parallel_task task;
     void *data;
     atomic_size_t next;
     atomic_bool failed;
@@ -34,7 +34,7 @@ static void *tasks_run(void *data)
     return NULL;
 }
 
-struct status parallel_run(size_t count, size_t threads, parallel_task *task, void *data,
+struct status parallel_run(size_t count, size_t threads, parallel_task task, void *data,
                            struct errmsg *msg)
 {
     struct parallel p = {.count = count, .task = task, .data = data, .msg = msg};

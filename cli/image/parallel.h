@@ -10,13 +10,13 @@
 
 enum { PARALLEL_THREADS_MAX = 32 };
 
-typedef struct status parallel_task(void *data, size_t index, struct errmsg *msg);
+typedef struct status (*parallel_task)(void *data, size_t index, struct errmsg *msg);
 
 /* The CPUs that this process may use, up to PARALLEL_THREADS_MAX. */
 size_t parallel_cpus(void);
 /* Starts the tasks in the order of their indexes. Returns the first failure, after which no task
  * starts. */
-NODISCARD struct status parallel_run(size_t count, size_t threads, parallel_task *task, void *data,
+NODISCARD struct status parallel_run(size_t count, size_t threads, parallel_task task, void *data,
                                      struct errmsg *msg);
 
 #endif

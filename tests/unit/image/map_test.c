@@ -7,6 +7,10 @@
 #include <cmocka.h>
 
 #include "cli/image/image_cutting.h"
+#include "cli/image/image_saved.h"
+#include "cli/image/work_folder.h"
+#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
 
@@ -139,9 +143,36 @@ static void an_image_has_at_most_32_gib(void **state)
     assert_int_equal(image_lists_check(&l, NULL).code, STATUS_INVALID);
 }
 
+static void a_saved_image_is_hashed_only_if_its_lists_are_damaged(void **state)
+{
+    (void)state;
+    char folder[] = "/tmp/skep-saved.XXXXXX";
+    uint8_t *data = noise();
+    struct image_built b = cut(data, NOISE_BYTES), read = {.digest = b.digest};
+    assert_true(work_folder_make(folder));
+    AUTO_CLOSE int dir = open(folder, O_RDONLY | O_CLOEXEC);
+    data[0]++;
+    assert_true(file_write_path(dir, IMAGE_SAVED_FILE, O_CREAT, 0600, bytes_of(data, NOISE_BYTES)));
+    assert_int_equal(image_saved_write(folder, &b, NULL).code, STATUS_OK);
+    assert_int_equal(image_saved_open(folder, &read, NULL).code, STATUS_OK);
+    assert_memory_equal(read.content.chunks, b.content.chunks,
+                        b.content.count * sizeof *b.content.chunks);
+    assert_memory_equal(read.fixed.chunks, b.fixed.chunks, b.fixed.count * sizeof *b.fixed.chunks);
+    image_built_close(&read);
+
+    assert_true(file_write_path(dir, "fixed-lists", 0, 0, bytes_of("damage", 6)));
+    read.digest = b.digest;
+    assert_int_equal(image_saved_open(folder, &read, NULL).code, STATUS_CORRUPT);
+    image_built_close(&read);
+    image_built_close(&b);
+    mem_free(data);
+    assert_true(work_folder_remove());
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_saved_image_is_hashed_only_if_its_lists_are_damaged),
         cmocka_unit_test(both_forms_cover_the_file_and_survive_their_lists),
         cmocka_unit_test(data_that_moves_by_blocks_keeps_its_chunks),
         cmocka_unit_test(sizes_in_a_list_must_be_in_range_and_add_up),

@@ -1,5 +1,7 @@
 /* How a scheduler verifies chunks, and how it removes those that nothing names. The
  * server here has no links. */
+#include "common/file.h"
+#include "common/store/chunk_store_internal.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_sweep.h"
@@ -338,6 +340,20 @@ static void both_forms_of_an_image_must_be_the_same_file(void **state)
     mem_free(b);
 }
 
+/* The client uploads a damaged chunk again, but gives up on an invalid image. */
+static void a_proof_tells_a_damaged_chunk_from_a_false_digest(void **state)
+{
+    struct fixture *f = *state;
+    struct both_forms *b = both_forms_new(f);
+    struct chunk_file files[2];
+    (void)chunk_files_of(f->server.chunks, &b->content[1].digest, files);
+    assert_int_equal(unlinkat(f->server.chunks->folder, files[0].name, 0), 0);
+    assert_true(file_write_path(f->server.chunks->folder, files[0].name, O_CREAT, 0600,
+                                bytes_of(b->data, PART_BYTES)));
+    assert_int_equal(proof_of(f, &b->spec), STATUS_CORRUPT);
+    mem_free(b);
+}
+
 static void older_agents_get_fixed_size_chunks(void **state)
 {
     struct fixture *f = *state;
@@ -528,6 +544,7 @@ int main(void)
         CHUNKS(an_image_must_have_the_digest_and_size_that_it_claims),
         CHUNKS(only_the_last_chunk_of_an_image_may_be_short),
         CHUNKS(both_forms_of_an_image_must_be_the_same_file),
+        CHUNKS(a_proof_tells_a_damaged_chunk_from_a_false_digest),
         CHUNKS(older_agents_get_fixed_size_chunks),
         CHUNKS(large_images_are_listed_before_any_chunk_goes),
         CHUNKS(only_voters_count_towards_the_majority_with_the_code),

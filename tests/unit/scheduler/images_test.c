@@ -334,6 +334,24 @@ static void a_namespace_at_its_count_leaves_images_to_the_others(void **state)
     assert_int_equal(put(f, "a", 1).code, STATUS_OK);
 }
 
+static void only_layers_omit_the_fixed_form_and_only_with_stacks(void **state)
+{
+    struct fixture *f = *state;
+    struct image_spec spec = image(f, "packages.python", 1);
+    const struct command c = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &spec}};
+    spec.space = "shop";
+    spec.content_lists = spec.lists;
+    spec.content_chunks = 1;
+    spec.lists.size = 0;
+    namespaces_begin(f);
+    catalog_version_put(&f->catalog, LAYER_STACKS_VERSION - 1);
+    assert_int_equal(apply(f, c).code, STATUS_INVALID);
+    catalog_version_put(&f->catalog, LAYER_STACKS_VERSION);
+    assert_int_equal(apply(f, c).code, STATUS_OK);
+    spec.name = "root";
+    assert_int_equal(apply(f, c).code, STATUS_INVALID);
+}
+
 static struct status put_built(struct fixture *f, const char *space, uint8_t version, uint8_t key)
 {
     struct image_spec spec = image(f, "packages.python", version);
@@ -378,6 +396,7 @@ int main(void)
         TEST(a_deploy_needs_its_image),
         TEST(a_current_revision_keeps_its_image_and_an_older_one_does_not),
         TEST(gc_forgets_superseded_versions_that_no_revision_uses),
+        TEST(only_layers_omit_the_fixed_form_and_only_with_stacks),
         TEST(there_is_a_limit_of_versions),
         TEST(a_snapshot_keeps_images_and_their_order),
         TEST(names_of_images_are_read),

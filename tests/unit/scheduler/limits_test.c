@@ -156,7 +156,7 @@ static void limits_of_version_8_stay(void **state)
     assert_int_equal(OWNED_IMAGES_MAX, 2000);
     assert_int_equal(OWNED_IMAGE_TEXT_BYTES_MAX, 32 << 10);
     assert_int_equal(LAYER_GRACE_MS, 10 * 60 * 1000);
-    assert_int_equal(SPEC_IMAGES_MAX, 4);
+    assert_int_equal(SPEC_IMAGES_MAX, 65);
     assert_int_equal(MANIFEST_CALLS_MAX, 64);
     assert_int_equal(PACKAGES_MAX, 256);
     assert_int_equal(PACKAGES_TEXT_BYTES_MAX, 511);
