@@ -248,7 +248,7 @@ void agent_core_gpus(struct agent_core *c, struct gpu_inventory *gpu);
 /* The same for the volumes. */
 void agent_core_volumes(struct agent_core *c, struct volume_inventory *volumes);
 
-/* Updates these two members of the configuration. */
+/* Updates this member of the configuration. */
 void agent_core_abilities(struct agent_core *c, bool egress);
 /* Sets no_cells of registrations and heartbeats. The text is borrowed, and may change in place. */
 void agent_core_no_cells(struct agent_core *c, const char *why);
