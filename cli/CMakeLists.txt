@@ -117,6 +117,7 @@ skep_library(skep_cli
     common/workspace_roots.c
     deploy/application.c
     deploy/chunk_upload.c
+    deploy/code_split.c
     deploy/deploy_plan.c
     deploy/deploy_sizes.c
     deploy/deploy_warnings.c

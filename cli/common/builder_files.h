@@ -25,7 +25,8 @@ enum builder_kind builder_own(void);
 NODISCARD struct status builder_function(const char *space, enum builder_kind kind,
                                          struct name *out, struct errmsg *msg);
 
-/* Reads the line that follows any preamble (builder_preamble.h). NULL: it is not a JSON object of at most 64 MiB. */
+/* Reads the line that follows any preamble (builder_preamble.h). NULL: it is not a JSON object of
+ * at most 64 MiB. */
 json_t *builder_head_read(FILE *from);
 
 /* Unpacks the rest of `from` into a new, writable directory, and changes into it. copy: gets the

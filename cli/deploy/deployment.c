@@ -3,11 +3,11 @@
 #include "cli/common/builder_files.h"
 #include "cli/common/text_file.h"
 #include "cli/deploy/chunk_upload.h"
+#include "cli/deploy/code_split.h"
 #include "cli/deploy/deploy_sizes.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/deploy/reservation.h"
-#include "cli/packages/file_layers.h"
 #include "common/clock.h"
 #include "common/formats/yamldoc.h"
 #include "common/function/image_ref.h"
@@ -228,7 +228,7 @@ static struct status files_pack(struct deployment *d, struct errmsg *msg)
     struct digester digester = {0};
     const struct package_tap tap = {
         .except = MANIFEST_FILE, .take = digest_take, .data = &digester};
-    file_layers_rest(d, &rest);
+    code_split_rest(d, &rest);
     struct status s = package_pack(&code->package, &rest, &tap, msg);
     mem_free(rest.entries);
     if (status_is_ok(s) && !status_is_ok(digester_finish(&digester, &code->files_digest))) {

@@ -1,8 +1,8 @@
 #include "cli/packages/file_layers.h"
 
 #include "cli/common/builder_files.h"
-#include "cli/common/builder_preamble.h"
 #include "cli/common/large_files.h"
+#include "cli/deploy/code_split.h"
 #include "cli/deploy/deploy_plan.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/image/beneath.h"
@@ -21,88 +21,13 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-static const struct package_entry *files_end(const struct deployment *d)
-{
-    return d->code->files.count > 0 ? d->code->files.entries + d->code->files.count : NULL;
-}
-
-/* ---- Which files ---- */
-
-static bool is_within(const char *path, const char *top, size_t size)
-{
-    return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
-}
-
-static bool is_model_of(const struct function_spec *s, const char *path)
-{
-    for (size_t i = 0, size; i < s->packages_models_count; i++) {
-        const char *folder = packages_model_folder(s->packages_models[i].text, &size);
-        if (folder != NULL && is_within(path, folder, size)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The functions of a manifest share their code, so a directory leaves it for all of them. */
-static bool is_model(const struct deployment *d, const char *path)
-{
-    size_t i = 0;
-    while (i < d->manifest.count && !is_model_of(&d->manifest.specs[i], path)) {
-        i++;
-    }
-    return i < d->manifest.count;
-}
-
-/* A compiled handler changes with each edit, and starts sooner without layers. With packages.npm,
- * functions differ in their node_modules. */
-static bool is_large(const struct deployment *d, const struct package_entry *e)
-{
-    return !d->keeps_large_files && large_file_is(e) && !is_model(d, e->path) &&
-           !deployment_runs(d, e) &&
-           (d->omitted.size == 0 || strstr(e->path, "node_modules/") == NULL);
-}
-
-static bool is_withheld(const struct deployment *d, struct package_entry *e)
-{
-    return S_ISREG(e->mode) &&
-           builder_preamble_withheld(d->code->files.root, e->path, &e->size) != NULL;
-}
-
-void file_layers_rest(struct deployment *d, struct package_list *out)
-{
-    bool lacks = false;
-    *out = d->code->files;
-    out->entries = mem_must(mem_zalloc(out->count + 1, sizeof *out->entries));
-    out->count = out->bytes = 0;
-    /* The client has sent one archive, because it is older or because a builder has asked it to. */
-    if (builder_own() != BUILDER_NONE && json_object_size(builder_preamble_get("files")) == 0) {
-        d->keeps_large_files = true;
-    }
-    for (struct package_entry *e = d->code->files.entries; e != files_end(d); e++) {
-        const bool withheld = is_withheld(d, e);
-        if (is_model(d, e->path) || is_large(d, e)) {
-            continue;
-        }
-        out->entries[out->count++] = *e;
-        out->bytes += e->size;
-        if (withheld) {
-            builder_result_need_file(e->path);
-            lacks = true;
-        }
-    }
-    if (lacks && out->bytes <= PACKAGE_BYTES_MAX) {
-        builder_rerun(NULL, builder_own());
-    }
-}
-
 bool file_layers_are_used(const struct deployment *d)
 {
     size_t folders;
     (void)package_set_list(&d->spec, SET_FILES, &folders);
     bool used = folders > 0;
-    for (struct package_entry *e = d->code->files.entries; e != files_end(d); e++) {
-        used = used || is_large(d, e);
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        used = used || code_split_is_large(d, e);
     }
     return used;
 }
@@ -113,9 +38,9 @@ static struct status entries_digest(struct build *b, const char *top, struct dig
 {
     const struct deployment *d = b->project->deployment;
     uint64_t bytes = 0;
-    for (struct package_entry *e = d->code->files.entries; e != files_end(d); e++) {
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
         char hex[DIGEST_STRING_BYTES] = "";
-        if (!is_within(e->path, top, strlen(top))) {
+        if (!code_split_is_within(e->path, top, strlen(top))) {
             continue;
         }
         if ((bytes += e->size) > IMAGE_BYTES_MAX) {
@@ -162,11 +87,11 @@ static struct status files_inputs(struct build *b)
     AUTO_FREE struct package_entry *large =
         mem_must(mem_zalloc(d->code->files.count + 1, sizeof *large));
     size_t count = 0;
-    for (struct package_entry *e = d->code->files.entries; e != files_end(d); e++) {
-        if (S_ISDIR(e->mode) && is_model_of(&d->spec, e->path) &&
-            !is_model_of(&d->spec, build_home(b, e->path))) {
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        if (S_ISDIR(e->mode) && code_split_is_model_of(&d->spec, e->path) &&
+            !code_split_is_model_of(&d->spec, build_home(b, e->path))) {
             TRY(top_add(b, e->path));
-        } else if (is_large(d, e)) {
+        } else if (code_split_is_large(d, e)) {
             large[count++] = *e;
         }
     }
@@ -194,8 +119,8 @@ static struct status files_install(struct build *b)
 static bool top_need(const struct deployment *d, const char *top)
 {
     bool lacks = false;
-    for (struct package_entry *e = d->code->files.entries; e != files_end(d); e++) {
-        if (is_within(e->path, top, strlen(top)) && is_withheld(d, e)) {
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        if (code_split_is_within(e->path, top, strlen(top)) && code_split_is_withheld(d, e)) {
             builder_result_need_file(e->path);
             lacks = true;
         }
@@ -223,8 +148,8 @@ static struct status files_part_make(struct build *b, const char *top, const cha
         builder_rerun(NULL, BUILDER_BUILD);
     }
     AUTO_CLOSE int root = open(tree, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    for (struct package_entry *e = d->code->files.entries; e != files_end(d); e++) {
-        TRY(is_within(e->path, top, strlen(top)) ? entry_make(b, e, root) : status_ok());
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        TRY(code_split_is_within(e->path, top, strlen(top)) ? entry_make(b, e, root) : status_ok());
     }
     return status_ok();
 }
@@ -245,8 +170,9 @@ static struct status folder_check(const struct deployment *d, const char *entry,
     if (folder == NULL) {
         return status_ok();
     }
-    for (struct package_entry *e = d->code->files.entries; e != files_end(d); e++) {
-        files += is_within(e->path, folder, size) && e->path[size] == '/' && !S_ISDIR(e->mode);
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        files += code_split_is_within(e->path, folder, size) && e->path[size] == '/' &&
+                 !S_ISDIR(e->mode);
     }
     return files > 0 ? status_ok()
                      : status_fail(msg, STATUS_INVALID,
@@ -270,7 +196,7 @@ static struct status machine_check(struct build *b, uint64_t bytes)
                 : status_ok();
 }
 
-/* bytes: of the large files; 0 if they cannot stay in the code, so the build shows its own error. */
+/* bytes: of the large files; 0 if the code cannot hold them, so only the version counts. */
 static struct status layers_check(const struct deployment *d, struct build *b, uint64_t bytes)
 {
     if (deployment_cluster_is_older(d, LAYER_STACKS_VERSION)) {
@@ -288,8 +214,8 @@ static struct status large_files_place(struct deployment *d, struct project *p, 
 {
     struct errmsg why = {.text = ""};
     uint64_t bytes = 0;
-    for (struct package_entry *e = d->code->files.entries; e != files_end(d); e++) {
-        bytes += is_large(d, e) ? e->size : 0;
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        bytes += code_split_is_large(d, e) ? e->size : 0;
     }
     const bool fit = d->code->package.size + bytes <= PACKAGE_BYTES_MAX;
     struct build b = {.project = p, .ecosystem = &ecosystem_files, .msg = &why};
@@ -317,7 +243,8 @@ static struct status needs_note(const struct deployment *d, struct project *p, s
     parts_add(&b);
     for (const struct build_part *part = b.parts; part != NULL && part < b.parts + b.parts_count;
          part++) {
-        if ((installs && !is_model(d, part->recipe)) || !layer_stack_has_part(d, &b, part)) {
+        if ((installs && !code_split_is_model(d, part->recipe)) ||
+            !layer_stack_has_part(d, &b, part)) {
             (void)top_need(d, part->recipe);
         }
     }

@@ -4,16 +4,12 @@
  * Nobody has asked for the layers of large files, so they must not make a deploy fail. Where they
  * cannot be built or used, the files stay in the code.
  *
- * In a builder, these functions exit through builder_rerun if they need a withheld file.
- *
  * Thread: one, blocking. */
 #ifndef CLI_PACKAGES_FILE_LAYERS_H
 #define CLI_PACKAGES_FILE_LAYERS_H
 
 #include "cli/deploy/deployment.h"
 
-/* Gives the entries of d->code->files that stay in the code. The caller frees out->entries. */
-void file_layers_rest(struct deployment *d, struct package_list *out);
 /* After deployment_connect, and before the first build. Packs the code again if the large files
  * must stay in it. In a builder, it also notes the files that a run with a disk would need. */
 NODISCARD struct status file_layers_prepare(struct deployment *d, struct errmsg *msg);
