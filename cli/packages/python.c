@@ -259,7 +259,7 @@ static struct status python_install(struct build *b)
     const struct status s = b->native.lock_name != NULL ? python_tool_run(b) : uv_install_lock(b);
     if (s.code == STATUS_FAILED && b->lock == NULL) {
         const struct errmsg why = *b->msg;
-        return status_fail(b->msg, s.code, "%s. The packages must suit %s", why.text,
+        return status_fail(b->msg, s.code, "%s. The target is %s", why.text,
                            python_version_text(b));
     }
     TRY(s);

@@ -181,10 +181,13 @@ static struct status directories_install(struct build *b, const char *venv, cons
                                          char *listed)
 {
     const struct python_build *p = b->own;
+    const char *mirror = build_text(b, "%s/mirror", b->work);
     struct words paths = {0}, command = {0};
     for (const char *path; (path = strsep(&listed, "\n")) != NULL;) {
         if (path[0] != '\0' && (strcmp(path, home) != 0 || p->pyproject == NULL)) {
-            words_add(b, &paths, path);
+            /* uv also reads the pyproject.toml above a directory. */
+            const bool left_mirror = strstr(home, mirror) == home && strstr(path, mirror) != path;
+            words_add(b, &paths, left_mirror ? build_text(b, "%s%s", mirror, path) : path);
         }
     }
     if (paths.count == 0 || !p->tool->is_uv) {

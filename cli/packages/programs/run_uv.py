@@ -147,11 +147,17 @@ class Installer:
         command += [] if os.path.exists("uv.toml") else ["--project", str(self.work)]
         command += ["-r"] * (verb == "install") + [self.file("requirements.in", lines)]
         environ = {**self.settings.environment(with_indexes=True), "UV_LINK_MODE": "hardlink", "UV_COMPILE_BYTECODE": "0"}
+        unreachable = False
         with open(self.work / "output", "wb") as output:
             with subprocess.Popen(command, env=environ, stdout=output, stderr=subprocess.PIPE, text=True, errors="replace") as process:
                 for line in process.stderr or ():
+                    unreachable = unreachable or "error sending request" in line
                     if not quiet and not line.startswith("Using "):
                         print(self.redacted(line.replace(f"{self.work}/", "")), end="", file=sys.stderr, flush=True)
+        links = [line for line in lines if line.startswith("--find-links")]
+        if process.returncode != 0 and unreachable and links and "--no-index" not in lines:
+            print("warning: an index cannot be reached, so only wheels/ and --find-links are searched", file=sys.stderr)
+            return self.run(verb, ["--no-index", *(line for line in lines if not re.match("--(extra-)?index-url", line))], *words)
         return (self.work / "output").read_text(encoding="utf-8") if process.returncode == 0 else None
 
     def of_conda(self) -> dict[str, importlib.metadata.Distribution]:

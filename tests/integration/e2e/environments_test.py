@@ -4,7 +4,7 @@ import os
 import pathlib
 import sys
 
-from cluster import FAILED, USAGE
+from cluster import FAILED, USAGE, free_ports
 from projects import ProjectCase, write_files, write_wheel
 
 RUNNING = "%d.%d" % sys.version_info[:2]
@@ -48,6 +48,11 @@ class Environments(ProjectCase):
             self.cluster.skep("deploy", folder, "--no-trial", env=environ | variables)
             self.assertIn(f"private=={version} ", pathlib.Path(folder, "requirements.lock").read_text())
         self.fails(FAILED, "deploy", folder, "--rebuild", env=environ | {"PIP_CONFIG_FILE": f"{top}/bad.conf"}, says="bad.conf: is not a valid configuration")
+
+        folder = self.project("offline", "{python: [private]}")
+        write_wheel(f"{folder}/wheels", "private", "4")
+        environ.update(PIP_INDEX_URL=f"http://127.0.0.1:{free_ports(1)[0]}", PIP_RETRIES="0")
+        self.assertIn(b"+ private==4", self.cluster.skep("deploy", folder, "--no-trial", env=environ).stderr)
 
     def test_the_hashes_of_the_requirements_are_checked(self) -> None:
         for name, says in ("base", "Hash mismatch for `base"), ("top", "have none for base==1.0"):
