@@ -256,6 +256,8 @@ bool instance_cell_read(struct instance *i)
                 /* This may be read late, when a quick runner is ready already. */
                 i->cell_us = m.event.startup_us > 0 ? m.event.startup_us
                                                     : instance_now_us() - i->launched_us;
+                /* A cell can only set a quota that equals its request. */
+                (void)(i->own && i->meta.cpu_limit_millis != 0 && instance_quota_set(i));
                 instance_gpus_resume(i);
                 if (i->parked) {
                     instance_parked_tell(i, "");

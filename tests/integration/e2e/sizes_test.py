@@ -1,12 +1,13 @@
 """Requests and limits on a node with 1Gi, and errors that name a manifest key."""
 
+import contextlib
 import json
 import re
 import signal
 from pathlib import Path
 from typing import Any
 
-from cluster import FAILED, ClusterCase, wait_for
+from cluster import FAILED, HOLD, ClusterCase, wait_for
 
 MIB = 1 << 20
 CODE = """
@@ -52,10 +53,12 @@ class Sizes(ClusterCase):
         self.fails(FAILED, "call", name, "--data", json.dumps(expression), says=says)
 
     def cpu_quota(self, name: str) -> str:
-        meta = Path(self.cluster.data, "n1/data/instances", self.cluster.ps(name)[0]["instance"], "meta.json")
+        return self.quota_in(Path(self.cluster.data, "n1/data/instances", self.cluster.ps(name)[0]["instance"], "meta.json"))
+
+    def quota_in(self, meta: Path) -> str:
         group = json.loads(meta.read_text())["cgroup"]
         files = Path(f"/sys/fs/cgroup/cpu/{group}/cpu.cfs_quota_us"), Path(f"/sys/fs/cgroup/{group}/cpu.max")
-        return next(file for file in files if file.exists()).read_text().split()[0]
+        return next((file.read_text().split()[0] for file in files if file.exists()), "")
 
     def test_a_function_without_sizes_exceeds_its_requests(self) -> None:
         self.deploy("model", "take(270)")
@@ -81,6 +84,17 @@ class Sizes(ClusterCase):
         self.assertEqual((self.cpu_quota("pair"), self.cluster.nodes()["n1"]["memory_reserved_bytes"]), ("5000", 32 * MIB))
         wait_for(lambda: self.value("pair", "sum(range(10**6))") and b"by its CPU limit of 50m" in self.cluster.skep("why", "pair").stdout,
                  "skep why reports the throttling")
+
+    def test_the_cpu_limit_holds_for_the_instance_of_a_snapshot(self) -> None:
+        def limited() -> int:
+            with contextlib.suppress(OSError, ValueError):  # An instance is being made or removed.
+                return [self.quota_in(meta) for meta in Path(self.cluster.data, "n1/data/instances").glob("*/meta.json")].count("70000")
+            return 0
+
+        self.deploy("saved", HOLD + "def before_snapshot(): hold('go')", resources="{cpu: [100m, 700m], memory: 64Mi}", snapshot="memory")
+        self.value("saved", "1")
+        wait_for(lambda: limited() == 2, "both instances have the quota")
+        self.cluster.release("saved", "go")
 
     def test_a_quota_keeps_the_request_as_the_limit(self) -> None:
         self.cluster.skep("namespace", "create", "team")
