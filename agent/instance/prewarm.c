@@ -282,6 +282,9 @@ void prewarm_count(const struct prewarm *p, struct prewarm_counts *out)
 static bool is_left_behind(const struct prewarm *p, const char *name)
 {
     int pid = 0;
+    if (strncmp(name, "cells-", strlen("cells-")) == 0) {
+        return true; /* Any agent's parent group: it goes only if empty, and cells make it again. */
+    }
     if (strncmp(name, GROUP_PREFIX, sizeof GROUP_PREFIX - 1) == 0) {
         return strchr(name, '.') == NULL || strncmp(name, p->prefix, strlen(p->prefix)) == 0;
     }

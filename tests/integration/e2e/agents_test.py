@@ -120,7 +120,7 @@ class Agents(ClusterCase):
         groups = glob.glob("/sys/fs/cgroup/*/skep/n1") + glob.glob("/sys/fs/cgroup/skep/n1")
         ended = cluster.start_skep("--version", stdout=-3)
         ended.wait()
-        left = [os.path.join(group, f"probe-{ended.pid}") for group in groups]
+        left = [os.path.join(group, f"{kind}-{ended.pid}") for group in groups for kind in ("probe", "cells-0")]
         for path in left:
             os.mkdir(path)
         cluster.kill("n1")
