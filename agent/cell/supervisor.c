@@ -216,7 +216,7 @@ static void say_limits(struct supervisor *s)
     if (counters.oom_kills > 0 || s->out_of_memory) {
         s->out_of_memory = true;
         char text[CELL_MESSAGE_BYTES_MAX];
-        cell_oom_explain(s->spec, &counters, 0, text);
+        cell_oom_explain(s->spec, &counters, text);
         say(s, "%s", text);
     }
 }

@@ -192,7 +192,7 @@ static void say_memory(struct watch *w)
     }
     w->out_of_memory = true;
     char text[CELL_MESSAGE_BYTES_MAX];
-    cell_oom_explain(w->spec, &counters, SANDBOX_MEMORY_BYTES, text);
+    cell_oom_explain(w->spec, &counters, text);
     say(w, "%s", text);
 }
 

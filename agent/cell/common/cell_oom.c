@@ -21,12 +21,10 @@ int cell_oom_score(const struct cell_spec *spec)
 }
 
 void cell_oom_explain(const struct cell_spec *spec, const struct cgroup_counters *counters,
-                      uint64_t overhead_bytes, char out[CELL_MESSAGE_BYTES_MAX])
+                      char out[CELL_MESSAGE_BYTES_MAX])
 {
     const uint64_t peak = counters->memory_peak_bytes;
-    /* Newer kernels no longer count the hits in v1; a peak at the limit says the same. */
-    if (counters->memory_limit_hits > 0 ||
-        peak >= (spec->memory_bytes + overhead_bytes) / 16 * 15) {
+    if (counters->memory_limit_hits > 0) {
         (void)snprintf(out, CELL_MESSAGE_BYTES_MAX, "memory limit of %" PRIu64 " MiB reached",
                        spec->memory_bytes >> 20);
     } else if (peak != 0) {

@@ -12,8 +12,7 @@
 
 /* The cell's oom_score_adj (proc(5)). It is above that of the daemons. */
 int cell_oom_score(const struct cell_spec *spec);
-/* overhead_bytes: what the cgroup's limit has beyond that of the spec. */
 void cell_oom_explain(const struct cell_spec *spec, const struct cgroup_counters *counters,
-                      uint64_t overhead_bytes, char out[CELL_MESSAGE_BYTES_MAX]);
+                      char out[CELL_MESSAGE_BYTES_MAX]);
 
 #endif

@@ -354,13 +354,16 @@ void cgroup_count(const struct cgroup *g, struct cgroup_counters *out)
     const struct cgroup_place *pids = cgroup_place_of(g, CGROUP_PIDS);
     if (memory != NULL && memory->v2) {
         out->oom_kills = keyed_read(memory, "memory.events", "oom_kill");
-        out->memory_limit_hits = keyed_read(memory, "memory.events", "max");
+        /* "max" also counts the hits that reclaiming the page cache has resolved. */
+        out->memory_limit_hits = keyed_read(memory, "memory.events", "oom");
         out->memory_peak_bytes = number_read(memory, "memory.peak");
     } else if (memory != NULL) {
         out->oom_kills = keyed_read(memory, "memory.oom_control", "oom_kill");
         out->memory_limit_hits =
             number_read(memory, "memory.failcnt") + number_read(memory, "memory.memsw.failcnt");
         out->memory_peak_bytes = number_read(memory, "memory.max_usage_in_bytes");
+        /* Newer kernels no longer count the hits in v1; a peak at the limit says the same. */
+        out->memory_limit_hits += out->memory_peak_bytes >= g->limits.memory_bytes / 16 * 15;
     }
     if (pids != NULL) {
         out->pids_limit_hits = keyed_read(pids, "pids.events", "max");

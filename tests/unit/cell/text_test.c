@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/cell/common/cell_client.h"
+#include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/cell_usage.h"
 #include "agent/cell/common/cgroup.h"
 #include "common/process_stat.h"
@@ -199,6 +200,31 @@ static void usage_is_read_from_v2_files(void **state)
     assert_int_equal(cell_usage_read(&m, path, &usage, &msg).code, STATUS_NOT_FOUND);
 }
 
+static void a_full_page_cache_does_not_explain_a_kill_in_v2(void **state)
+{
+    (void)state;
+    static struct cell_spec spec = {.memory_bytes = 8 << 20};
+    static struct cgroup g = {.count = 1, .limits.memory_bytes = 8 << 20};
+    char folder[] = "/tmp/skep-oom-XXXXXX", text[CELL_MESSAGE_BYTES_MAX];
+    struct cgroup_counters counters;
+    assert_non_null(mkdtemp(folder));
+    const int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    g.places[0] = (struct cgroup_place){.fd = fd, .v2 = true, .controllers = 1U << CGROUP_MEMORY};
+    write_file(folder, "memory.peak", "8388608\n");
+    write_file(folder, "memory.events", "max 90\noom 0\noom_kill 1\n");
+    cgroup_count(&g, &counters);
+    cell_oom_explain(&spec, &counters, text);
+    assert_non_null(strstr(text, CELL_OOM_OF_NODE));
+    write_file(folder, "memory.events", "max 90\noom 1\noom_kill 1\n");
+    cgroup_count(&g, &counters);
+    cell_oom_explain(&spec, &counters, text);
+    assert_string_equal(text, "memory limit of 8 MiB reached");
+    assert_int_equal(unlinkat(fd, "memory.peak", 0), 0);
+    assert_int_equal(unlinkat(fd, "memory.events", 0), 0);
+    (void)close(fd);
+    assert_int_equal(rmdir(folder), 0);
+}
+
 static void a_group_without_its_controllers_is_refused(void **state)
 {
     (void)state;
@@ -285,6 +311,7 @@ int main(void)
         cmocka_unit_test(odd_mount_lines_are_skipped),
         cmocka_unit_test(keyed_values_are_found_by_whole_key),
         cmocka_unit_test(usage_is_read_from_v2_files),
+        cmocka_unit_test(a_full_page_cache_does_not_explain_a_kill_in_v2),
         cmocka_unit_test(a_group_without_its_controllers_is_refused),
         cmocka_unit_test(a_start_time_is_found_behind_any_name),
         cmocka_unit_test(cell_pid_texts_are_strict),
