@@ -11,6 +11,7 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import fnmatch
+import importlib
 import os
 import pathlib
 import re
@@ -171,7 +172,7 @@ class Model:
                 raise Refused(f"{path!a} is not the path of a file in a model")
 
     def resolve(self) -> str:
-        import huggingface_hub
+        huggingface_hub = importlib.import_module("huggingface_hub")
         info = huggingface_hub.model_info(self.name, revision=self.commit or self.revision or None, timeout=60)
         files = [each.rfilename for each in info.siblings or ()]
         self.commit, self.files = info.sha or "", choose(files, self.patterns)
@@ -183,7 +184,7 @@ class Model:
         return f"{self.entry}\n  commit {self.commit}\n" + "".join(f"  file {path}\n" for path in self.files)
 
     def download(self, directory: pathlib.Path) -> None:
-        import huggingface_hub
+        huggingface_hub = importlib.import_module("huggingface_hub")
         pool = concurrent.futures.ThreadPoolExecutor(DOWNLOADS_MAX)
         waiting = {pool.submit(huggingface_hub.hf_hub_download, self.name, path, revision=self.commit, local_dir=directory) for path in self.files}
         while waiting:
@@ -214,8 +215,8 @@ class Model:
 
 
 def explain(error: BaseException, model: Model) -> str:
-    import huggingface_hub
-    from huggingface_hub import errors
+    huggingface_hub = importlib.import_module("huggingface_hub")
+    errors = importlib.import_module("huggingface_hub.errors")
     if isinstance(error, Refused):
         return str(error)
     if isinstance(error, errors.LocalEntryNotFoundError) and error.__cause__:
