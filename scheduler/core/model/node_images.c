@@ -8,8 +8,6 @@
 
 #include <string.h>
 
-#include <string.h>
-
 static bool digest_of_pin(const char *pin, struct digest *out)
 {
     struct image_ref ref;
