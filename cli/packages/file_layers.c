@@ -231,12 +231,13 @@ static struct status large_files_place(struct deployment *d, struct project *p, 
     return deployment_pack(d, msg);
 }
 
-/* A package tool may read any file outside the models, such as a wheel. */
+/* A package tool may read any file outside the models, such as a wheel or a credential helper. */
 static struct status needs_note(const struct deployment *d, struct project *p, struct errmsg *msg)
 {
     const struct function_spec *f = &d->spec;
     const bool installs =
-        f->packages_python_count + f->packages_conda_count + f->packages_npm_count > 0;
+        f->packages_python_count + f->packages_conda_count + f->packages_npm_count > 0 ||
+        f->image_source_count > 0;
     struct build b;
     ecosystem_begin(&b, p, SET_FILES, msg);
     const struct status s = ecosystem_read(&b);

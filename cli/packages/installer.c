@@ -120,9 +120,8 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
 {
     static const char *const words[] = {BUILDER_PROGRAM};
     AUTO_CLOSE int archive = open(BUILDER_ARCHIVE_FILE, O_RDONLY | O_CLOEXEC);
-    /* Models and images read none of the large files. */
-    const bool reads_files = b->ecosystem != &ecosystem_models && !b->ecosystem->is_image;
-    json_t *files = reads_files ? builder_preamble_get("files") : NULL;
+    /* The hub's client reads none of the large files. */
+    json_t *files = b->ecosystem != &ecosystem_models ? builder_preamble_get("files") : NULL;
     struct buffer line = {0};
     const struct status written = builder_preamble_write(files, NULL, archive, &line);
     order = line.size > 0 ? build_text(b, "%.*s%s", (int)line.size, line.data, order) : order;

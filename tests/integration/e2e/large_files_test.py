@@ -8,6 +8,7 @@ import shutil
 from unittest import mock
 
 from builders import BuilderCase
+from cluster import FAILED
 from projects import write_wheel
 
 LARGE = 8 << 20
@@ -86,6 +87,14 @@ class LargeFiles(BuilderCase):
         os.truncate(shutil.copy("/bin/cat", folder), LARGE)
         self.remote(folder)
         self.assertGreater(self.code_bytes(folder), LARGE)
+
+    def test_a_builder_gets_a_large_tool_for_an_image(self) -> None:
+        manifest = "name: tool\ncommand: [cat]\n"
+        folder = self.project("", "", {"skep.yaml": manifest, "skopeo": "#!/bin/sh\necho my own tool >&2\nexit 1\n" + "#" * LARGE})
+        (folder / "skopeo").chmod(0o755)
+        self.deploy(folder, "--no-trial")
+        (folder / "skep.yaml").write_text(manifest + "image: docker://127.0.0.1/app:v1\n")
+        self.refused(FAILED, folder, "--build-env=PATH=/scratch/source:/usr/bin", says="my own tool")
 
     def test_without_layers_the_files_stay_in_the_code(self) -> None:
         self.cluster.skep("namespace", "create", "closed")
