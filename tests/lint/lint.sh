@@ -29,6 +29,7 @@ python3 tests/lint/folders.py || bad=1
 python3 tests/lint/docs.py || bad=1
 python3 tests/lint/metrics_page.py || bad=1
 python3 tests/lint/words.py || bad=1
+python3 tests/lint/release.py || bad=1
 python3 -B tests/lint/tier_members.py || bad=1
 
 site=$(mktemp -d)
