@@ -22,6 +22,7 @@ NOT_TYPED = {
     "dashboard": "needs a browser",
     "deploy-from-any-machine": "needs a package registry",
     "model-servers": "needs a package registry; e2e_model_servers runs its manifest and its client",
+    "models": "needs a package registry; e2e_real_models runs its manifests",
     "packages": "needs a package registry",
 }
 
