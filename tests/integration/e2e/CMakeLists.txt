@@ -31,8 +31,7 @@ set_target_properties(without PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY
 set(themes smoke tutorials ordinary access owners audit backup hold disaster durable examples failover agents abuse security cluster bad_input logs web payloads seal secrets private retention upgrade formats gpu walls egress gvisor gvisor_egress gvisor_exchange isolation snapshot snapshot_exchange gpu_snapshot)
 # Runners with a sanitizer need its library, which is in none of the images that the tests make.
 if(NOT SKEP_SANITIZE)
-  list(APPEND themes large_layers large_files models)
-  list(APPEND themes snapshot_files)
+  list(APPEND themes large_layers large_files snapshot_files models real_models pypi_projects)
   list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel)
   list(APPEND themes stacks readiness model_servers server_calls calling_apps sandboxes builders remote_builds guides operate)
 endif()
@@ -53,7 +52,7 @@ if(NOT SKEP_SANITIZE)
   list(APPEND themes ${storage_themes})
 endif()
 # These install packages from registries, and so keep the machine's network.
-set(with_registries calling_apps ecosystems ml_cell model_servers models session_apps torch)
+set(with_registries calling_apps ecosystems ml_cell model_servers models pypi_projects real_models session_apps torch)
 foreach(theme ${themes})
   set(network ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh)
   if(theme IN_LIST with_registries)
@@ -67,6 +66,9 @@ foreach(theme ${themes})
     LABELS "integration;e2e;sandbox"
     ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin;SKEP_VERSIONS=${CMAKE_BINARY_DIR}/versions;SKEP_EXAMPLES=${CMAKE_BINARY_DIR}/examples;SKEP_FAKE_NVML=${CMAKE_BINARY_DIR}/tests/libfake_nvml.so;SKEP_FAKE_CUDA=${CMAKE_BINARY_DIR}/tests/libfake_cuda.so;SKEP_WITHOUT=$<TARGET_FILE:without>")
 endforeach()
+if(NOT SKEP_SANITIZE)
+  set_tests_properties(e2e_real_models e2e_pypi_projects PROPERTIES TIMEOUT 5400)
+endif()
 # A scheduler with a damaged segment does not start: libraft forgets a little then.
 set_property(TEST e2e_disaster APPEND PROPERTY
   ENVIRONMENT "LSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/component/replica/damage.lsan")
