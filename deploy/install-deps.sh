@@ -470,9 +470,9 @@ conda_environment() {
         echo "install-deps: warning: could not install conda-forge's ${3%%[>=]*}: the $1 test is skipped" >&2
     fi
 }
-# Debian 12 has neither moto nor uv, and its Poetry and PDM cannot read today's lock files.
+# Debian 12 has neither moto nor uv, and its Poetry and PDM cannot read today's lock files. PDM 2.29 allows hishel 2, but fails with it.
 ! $with_ec2 || conda_environment EC2 "$cache/skep-moto" 'moto>=5' flask flask-cors
-! $with_projects || conda_environment 'lock file' "$cache/skep-lockers" uv 'poetry>=2' pdm python=3.11
+! $with_projects || conda_environment 'lock file' "$cache/skep-lockers" uv 'poetry>=2' pdm 'hishel<2' python=3.11
 
 # ---- NVIDIA's driver library, assembler and headers, which tests use without a GPU ----
 

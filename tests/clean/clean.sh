@@ -73,6 +73,8 @@ test)
     mkdir "$folder/root"
     git clone --quiet --depth 1 "file://$PWD" "$folder/root/skep"
     options=(--network)
+    # The clean machine has this machine's settings only for apt, so its pip may reach no index.
+    [ ! -d /var/cache/skep-uv ] || cp -r --parents /var/cache/skep-uv "$folder/root"
     answers=
     command='
         apt-get -q update && apt-get -y -q install --no-install-recommends sudo
