@@ -60,7 +60,6 @@ class PipSettings:
     def __init__(self, option_lines: list[str]) -> None:
         self.values = configured()
         self.lists = {key: self.values.get(key, "").split() for key in LISTS}
-        self.project_has_index = False
         for line in option_lines:
             self.line_take(line)
 
@@ -80,7 +79,7 @@ class PipSettings:
             if not given[-1][1]:
                 raise ValueError(f"{name} in the requirements needs a value")
         if "index-url" in dict(given):
-            self.project_has_index, self.lists["extra-index-url"] = True, []
+            self.lists["extra-index-url"] = []
         for key, value in given:
             if key in LISTS:
                 self.lists[key].append(value)
@@ -125,6 +124,10 @@ class PipSettings:
             # pip takes the best version of all its sources, and existing lock files rely on that.
             if self.lists["extra-index-url"]:
                 environ.setdefault("UV_INDEX_STRATEGY", "unsafe-best-match")
-            for name in ("UV_INDEX_URL", "UV_DEFAULT_INDEX") if self.project_has_index else ():
-                environ.pop(name, None)
+            # uv's own indexes would come first, and be asked for the names of a private index.
+            if "index-url" in self.values:
+                for name in ("UV_INDEX", "UV_INDEX_URL", "UV_DEFAULT_INDEX", "UV_EXTRA_INDEX_URL"):
+                    if environ.pop(name, "") not in ("", self.values["index-url"]):
+                        print(f"warning: {name} is ignored, because the requirements or pip's settings have an index-url", file=sys.stderr)
+                environ["UV_CONFIG_FILE"] = os.path.abspath("uv.toml") if os.path.exists("uv.toml") else os.devnull
         return environ

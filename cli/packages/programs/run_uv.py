@@ -27,7 +27,6 @@ VARIABLE = re.compile(r"\$\{([A-Z0-9_]+)\}")
 URL = re.compile(r"(?:[a-z][a-z0-9+]*://|\$\{)[^\s\"']+")
 HASH = re.compile(r"\s+--hash[= ]\s*(\S+)")
 PIN = re.compile(r"([\w.-]+)==([^\s;]+)")
-BUILD_OPTION = re.compile(r"""\s+(-C|--config-settings?|--global-option|--install-option)[= ]\s*("[^"]*"|'[^']*'|\S)+""")
 NAMED = re.compile(r"\w[\w.-]*\s*(\[[^]]*\])?\s*($|[<>=!~;(])")
 SECRET_BYTES_MIN = 4
 
@@ -83,7 +82,17 @@ def location(url: str) -> tuple[str, str]:
 def not_editable(line: str) -> str:
     """The option makes a bare word a directory."""
     rest = re.sub(r"^(-e|--editable)[\s=]*", "", line)
+    rest = rest if rest == line else re.sub(r"""^(["'])(.*)\1$""", r"\2", rest)
     return rest if rest == line or re.match(r"[./$]|[^/]*[:@]", rest) else f"./{rest}"
+
+
+def for_uv(line: str) -> str:
+    """Rewrites what only pip accepts: options after a requirement, which it ignores, variables outside URLs, and >=1.*."""
+    line = not_editable(line)
+    bare = re.split(r"\s+--?[a-zA-Z]", line)[0]
+    if not urls_of(bare):
+        bare = re.sub(r"([<>]=?\s*[\d.]+)\.\*", r"\1", re.sub(r"#egg=[\w.-]+(?=$|[\s\[;])", "", expanded(bare)))
+    return bare + "".join(f" --hash={digest}" for digest in HASH.findall(line))
 
 
 def is_option(line: str) -> bool:
@@ -113,7 +122,8 @@ def distributions(folders: list[str]) -> dict[str, importlib.metadata.Distributi
 class Installer:
     def __init__(self, plan: dict[str, Any]) -> None:
         self.plan, self.work = plan, Path(plan["work"])
-        self.requirements = [BUILD_OPTION.sub("", not_editable(line)) for line in plan["requirements"]]
+        self.requirements = list(map(for_uv, plan["requirements"]))
+        self.said = ""  # by the last run of uv
         self.urls = [(name_of(line), url) for line in self.requirements + plan["constraints"] for url in urls_of(line)]
         self.secrets: dict[str, str] = {}
         for url in urls_of("\n".join(self.requirements + plan["constraints"] + plan["options"] + plan["lock"])):
@@ -126,7 +136,7 @@ class Installer:
     def configure(self, options: list[str]) -> None:
         self.settings = PipSettings([*map(expanded, options), *(["--find-links wheels"] if os.path.isdir("wheels") else [])])
         self.sources = self.settings.lines()
-        self.constraints = self.plan["constraints"] + [f"-c {local_path(name) or name}" for name in self.settings.lists["constraint"]]
+        self.constraints = list(map(for_uv, self.plan["constraints"])) + [f"-c {local_path(name) or name}" for name in self.settings.lists["constraint"]]
         for parts in map(urlsplit, urls_of("\n".join(self.sources))):
             self.secrets.setdefault(parts.password or parts.username or "", "****")
 
@@ -146,16 +156,25 @@ class Installer:
         # The settings in a pyproject.toml belong to uv.lock.
         command += [] if os.path.exists("uv.toml") else ["--project", str(self.work)]
         command += ["-r"] * (verb == "install") + [self.file("requirements.in", lines)]
-        environ = {**self.settings.environment(with_indexes=True), "UV_LINK_MODE": "hardlink", "UV_COMPILE_BYTECODE": "0"}
-        unreachable = False
+        environ = {**self.settings.environment(with_indexes=True), "UV_LINK_MODE": "hardlink", "UV_COMPILE_BYTECODE": "0", "UV_NO_WRAP": "1"}
+        self.said = ""
         with open(self.work / "output", "wb") as output:
             with subprocess.Popen(command, env=environ, stdout=output, stderr=subprocess.PIPE, text=True, errors="replace") as process:
                 for line in process.stderr or ():
-                    unreachable = unreachable or "error sending request" in line
+                    self.said += line
                     if not quiet and not line.startswith("Using "):
                         print(self.redacted(line.replace(f"{self.work}/", "")), end="", file=sys.stderr, flush=True)
         links = [line for line in lines if line.startswith("--find-links")]
-        if process.returncode != 0 and unreachable and links and "--no-index" not in lines:
+        unread = list(map(location, re.findall(r"Failed to read `--find-links` URL: (\S+)", self.said)))
+        if process.returncode != 0 and (gone := [line for line in links if location(line.split()[1]) in unread]):
+            print("warning: continuing without that --find-links URL", file=sys.stderr)
+            return self.run(verb, [line for line in lines if line not in gone], *words)
+        # A package of a private index may depend on a URL, which uv follows only if the user names it too.
+        needed = [line for line in re.findall(r"Consider adding `(.+ @ .+)` to your", self.said) if line not in lines]
+        if process.returncode != 0 and needed and "--no-deps" not in words:
+            print(f"warning: resolving again with the URL of {name_of(needed[0])}", file=sys.stderr)
+            return self.run(verb, lines + needed, *words)
+        if process.returncode != 0 and "error sending request" in self.said and links and "--no-index" not in lines:
             print("warning: an index cannot be reached, so only wheels/ and --find-links are searched", file=sys.stderr)
             return self.run(verb, ["--no-index", *(line for line in lines if not re.match("--(extra-)?index-url", line))], *words)
         return (self.work / "output").read_text(encoding="utf-8") if process.returncode == 0 else None
@@ -215,7 +234,7 @@ class Installer:
         words = ["-o", self.file("resolved.txt", [pin[0] for pin in map(PIN.match, self.plan["lock"]) if pin])]
         words += ["-c", self.file("constraints.txt", constraints)] if constraints else []
         words += ["--refresh"] if any(map(is_directory, self.requirements)) else []
-        if (resolved := self.run("compile", wanted, "--generate-hashes", "--no-header", "--no-annotate", *words)) is None:
+        if (resolved := self.run("compile", wanted, "--generate-hashes", "--no-header", "--no-annotate", "--no-universal", *words)) is None:
             return False
         self.lock_write([line for line in resolved.replace("\\\n", "").splitlines()
                          if line[:1] not in "#-" and not (name_of(line) in kept and self.work.name in line)])
@@ -248,13 +267,26 @@ class Installer:
         own = without_revision(self.own_url(name_of(line), locked) or "")
         return line.replace(f" @ {without_secrets(own)}", f" @ {own}", 1) if own not in line else line
 
+    def install_lines(self, lines: list[str], *words: str) -> bool:
+        """If sources have different files of one version, uv tries only the first, but pip may have locked another."""
+        extra = [line for line in self.sources if line.startswith(("--extra-index-url", "--find-links"))]
+        choices = [[line for line in self.sources if line not in extra or line == kept] for kept in ("", *extra)]
+        while lines and self.run("install", self.sources + lines, *words) is None:
+            names = re.findall(r"Hash mismatch for `([\w.-]+)==", self.said)
+            failed = [line for line in lines if name_of(line) in names]
+            if not failed or not extra or all(self.run("install", sources + failed, *words, quiet=True) is None for sources in choices):
+                return False
+            print(f"warning: installed {names[0]} from another source, whose file has the locked hash", file=sys.stderr)
+            lines = [line for line in lines if line not in failed]
+        return True
+
     def install(self) -> bool:
         # A repeated --index-url would drop the extra indexes.
         self.configure(self.plan["options"] + [line for line in self.plan["lock"] if is_option(line) and line not in self.plan["options"]])
-        lines = [self.with_secrets(BUILD_OPTION.sub("", not_editable(line))) for line in self.plan["lock"] if not is_option(line)]
+        lines = [self.with_secrets(for_uv(line)) for line in self.plan["lock"] if not is_option(line)]
         for local in (False, True):  # uv would reuse its build of a directory after an edit.
             some = [line for line in lines if is_directory(line) == local]
-            if some and self.run("install", self.sources + some, "--no-deps", "--target", self.plan["target"], *["--reinstall"] * local) is None:
+            if not self.install_lines(some, "--no-deps", "--target", self.plan["target"], *["--reinstall"] * local):
                 return False
         if self.plan["foreign"]:
             self.foreign_check()

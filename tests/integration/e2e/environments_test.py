@@ -1,5 +1,6 @@
 """The layer of Python packages as a virtual environment, pip's settings, and the project's Python."""
 
+import hashlib
 import os
 import pathlib
 import sys
@@ -53,6 +54,27 @@ class Environments(ProjectCase):
         write_wheel(f"{folder}/wheels", "private", "4")
         environ.update(PIP_INDEX_URL=f"http://127.0.0.1:{free_ports(1)[0]}", PIP_RETRIES="0")
         self.assertIn(b"+ private==4", self.cluster.skep("deploy", folder, "--no-trial", env=environ).stderr)
+
+    def test_what_pip_accepts_and_uv_alone_refuses(self) -> None:
+        top = pathlib.Path(self.cluster.folder, "lenient")
+        url = self.serve(top)
+        write_wheel(top, "linked", "1")
+        write_wheel(top / "own/first", "first", "1", needs=[f"linked @ {url}/linked-1-py3-none-any.whl"])
+        write_wheel(top / "own/second", "second", "1")
+        write_wheel(top / "public/second", "second", "9")
+        write_files(top, {"uv.toml": f'[[index]]\nurl = "{url}/public"\n'})
+        environ = {name: value for name, value in self.cluster.environ.items() if not name.startswith(("PIP_", "UV_"))}
+        environ.update(PIP_CONFIG_FILE=os.devnull, UV_CONFIG_FILE=f"{top}/uv.toml", UV_INDEX=f"{url}/public", no_proxy="*", FIRST="1")
+        wanted = f"-i {url}/own\n-f {url}/gone.html\nfirst==${{FIRST}}\nsecond>=1.* --index-url {url}/public\n"
+        folder = self.project("lenient", "{python: requirements.txt}", {"requirements.txt": wanted}, "import linked, second")
+        self.cluster.skep("deploy", folder, "--no-trial", env=environ)
+        self.assertEqual(self.value("lenient", "second.VERSION"), "1")
+
+        write_wheel(f"{folder}/wheels", "second", "1", files={"second/__init__.py": "VERSION = 'not locked'"})
+        digest = hashlib.sha256((top / "own/second/second-1-py3-none-any.whl").read_bytes()).hexdigest()
+        write_files(folder, {"requirements.lock": f"first==1\nlinked @ {url}/linked-1-py3-none-any.whl\nsecond==1 --hash=sha256:{digest}\n"})
+        self.cluster.skep("deploy", folder, "--no-trial", "--locked", env=environ)
+        self.assertEqual(self.value("lenient", "second.VERSION"), "1")
 
     def test_the_hashes_of_the_requirements_are_checked(self) -> None:
         for name, says in ("base", "Hash mismatch for `base"), ("top", "have none for base==1.0"):
