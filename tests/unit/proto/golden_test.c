@@ -60,6 +60,8 @@ static void message_is(enum message_type type, const char *hex)
             m.node_register.instances[i].turn = 0;
             m.node_register.instances[i].key = 0;
             m.node_register.instances[i].hold = 0;
+            m.node_register.instances[i].ready_memory_bytes = 0;
+            m.node_register.instances[i].notice = "";
             m.node_register.instances[i].holder = (struct id128){0};
         }
         for (size_t i = 0; i < m.node_register.gpu_count; i++) {
@@ -72,6 +74,7 @@ static void message_is(enum message_type type, const char *hex)
             m.node_register.attempts[i].lease_us = 0;
         }
         m.node_register.no_cells = "";
+        m.node_register.python = "";
         m.node_register.interruptible = false;
         m.node_register.processors = 0;
         m.node_register.clock_us = 0;
