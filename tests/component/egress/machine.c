@@ -184,6 +184,8 @@ int machine_open(void **state)
     assert_non_null(mkdtemp(folder));
     assert_int_equal(unshare(CLONE_NEWNET | CLONE_NEWNS), 0);
     assert_int_equal(mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+    setting("/proc/sys/net/ipv4/conf/all/forwarding", "0"); /* They are inherited from the host. */
+    setting("/proc/sys/net/ipv4/conf/default/forwarding", "0");
     (void)snprintf(path, sizeof path, "%s/world", folder);
     OK(netns_make(path, msg));
     OK(netns_open(path, &world_ns, msg));

@@ -151,6 +151,9 @@ def setUpModule():
     checked(libc.unshare(CLONE_NEWNET | CLONE_NEWNS), "unshare")
     checked(libc.mount(b"none", b"/", None, MS_REC | MS_PRIVATE, None), "mount")
     command("mount", "-t", "tmpfs", "-o", "size=1m", "none", "/run")  # `ip netns` keeps its names there
+    for name in "all", "default":  # A new namespace inherits these settings from the host.
+        with open(f"/proc/sys/net/ipv4/conf/{name}/forwarding", "w", encoding="ascii") as f:
+            f.write("0")
     command("ip", "netns", "add", "world")
     command("ip", "link", "set", "lo", "up")
     command("ip", "link", "add", "wire", "type", "veth", "peer", "name", "eth0", "netns", "world")
