@@ -73,7 +73,8 @@ class RealModels(ClusterCase):
     def test_the_example_deploys_from_this_machine(self):
         self.example("default")
 
-    def test_the_example_deploys_in_the_cluster(self):
+    def test_a_remote_deploy_of_the_example(self):
+        """It runs first, since the builders need disk space that the other tests fill."""
         self.cluster.skep("namespace", "create", "team")
         self.example("team", "--remote")
 
