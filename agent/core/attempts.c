@@ -385,6 +385,18 @@ void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attem
         due_us = a->due_us;
     }
     attempt_give_up(c, a, verdict, text, due_us);
+    core_attempts_hurry(c, now_us, a->instance);
+}
+
+void core_attempts_hurry(struct agent_core *c, uint64_t now_us, struct core_instance *i)
+{
+    const uint64_t due_us = after_ms(now_us, ATTEMPT_GRACE_MS);
+    for (struct core_attempt *a = i->stop_asked ? i->attempts : NULL; a != NULL; a = a->next) {
+        if (a->verdict != STATUS_OK && !a->durable && !a->is_http && a->due_us > due_us) {
+            a->due_us = due_us;
+            core_due(c, due_us);
+        }
+    }
 }
 
 void core_attempt_orphan(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
@@ -567,6 +579,7 @@ static void attempt_due(struct agent_core *c, uint64_t now_us, struct core_attem
         const uint64_t grace_ms =
             a->instance->hold == HOLD_EXEC ? HOLD_EXEC_CALL_MS : ATTEMPT_GRACE_MS;
         attempt_give_up(c, a, STATUS_TIMEOUT, text, after_ms(now_us, grace_ms));
+        core_attempts_hurry(c, now_us, a->instance);
         return;
     }
     struct core_instance *i = a->instance;

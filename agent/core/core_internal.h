@@ -295,6 +295,9 @@ void core_attempts_crash(struct agent_core *c, uint64_t now_us, struct core_inst
                          const char *message);
 /* Whether an attempt in the instance has time left, also to answer that it gives up. */
 bool core_attempts_go_on(const struct core_instance *i);
+/* If the instance must stop anyway, its abandoned calls get only the grace. Web apps expect to
+ * finish their requests. */
+void core_attempts_hurry(struct agent_core *c, uint64_t now_us, struct core_instance *i);
 /* Enforces timeouts; returns when the next is due. */
 uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us);
 void core_attempts_free(struct agent_core *c);

@@ -395,6 +395,7 @@ void core_stop(struct agent_core *c, uint64_t now_us, const struct stop *s)
         i->due_us = NEVER_US;
         instance_event(c, i, STATUS_OK);
     }
+    core_attempts_hurry(c, now_us, i);
     core_instance_idle(c, now_us, i);
 }
 

@@ -81,6 +81,17 @@ static void look_idle(struct core *c, struct core_time now, struct instance *i)
     }
 }
 
+/* A leaving instance does not wait for calls whose callers have given up. */
+static void look_abandoned(struct core *c, struct core_time now, struct instance *i)
+{
+    char text[REASON_BYTES_MAX];
+    const bool may_stop = instance_is_leaving(i) && !rollout_serves(i) && !instance_runs_calls(i);
+    const char *reason = may_stop ? stop_reason(c, now, i, text) : NULL;
+    if (reason != NULL) {
+        instance_finish(c, now, i, reason);
+    }
+}
+
 static void look(struct core *c, struct core_time now, struct instance *i)
 {
     try_withheld(c, now, i);
@@ -113,6 +124,8 @@ static void look(struct core *c, struct core_time now, struct instance *i)
     } else if (i->state == INSTANCE_READY && i->inflight + i->foreign == 0) {
         look_idle(c, now, i);
         idle_cpu_look(c, now, i);
+    } else if (i->state == INSTANCE_READY && i->inflight == 0 && !i->ending && !i->spent) {
+        look_abandoned(c, now, i);
     }
     instance_watch_set(c, i);
 }

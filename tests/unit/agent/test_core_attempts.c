@@ -314,6 +314,15 @@ static void the_functions_timeout_ends_a_call_without_a_caller(void **state)
     assert_int_equal(agent_core_stats(r->core).kills, 1);
 }
 
+static void a_stop_does_not_wait_for_a_call_without_a_caller(void **state)
+{
+    struct recording *r = *state;
+    have_impatient_caller(r);
+    agent_core_instance_retire(r->core, r->now_us, instance_n(1), "deleted");
+    tick_at(r, r->now_us + (uint64_t)ATTEMPT_GRACE_MS * 1000);
+    assert_int_equal(agent_core_stats(r->core).kills, 1);
+}
+
 static void a_canceled_call_ends_the_instance_only_at_its_timeout(void **state)
 {
     struct recording *r = *state;
@@ -572,6 +581,7 @@ int main(void)
         LED(a_cancel_is_passed_on_and_answered_when_the_place_is_free),
         LED(a_cancel_of_what_does_not_run_is_answered),
         LED(a_callers_timeout_spares_the_instance),
+        LED(a_stop_does_not_wait_for_a_call_without_a_caller),
         LED(the_functions_timeout_ends_a_call_without_a_caller),
         LED(a_canceled_call_ends_the_instance_only_at_its_timeout),
         LED(a_canceled_http_request_has_until_its_timeout),
