@@ -2,11 +2,13 @@
  * the settings already. A builder is an ordinary function whose code is an empty archive. */
 #include "common/manifest/load.h"
 #include "common/manifest/revision.h"
+#include "common/manifest/sizes.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
 #include "proto/builders.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/scaling/builder_sizes.h"
+#include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
@@ -109,6 +111,11 @@ static struct status template_fill(const struct server *s, const char *name,
         sizes.memory_bytes < DEPLOY_MEMORY_BYTES_MAX ? sizes.memory_bytes : DEPLOY_MEMORY_BYTES_MAX;
     TRY(builder_installs(f->builder) ? installer_fill(c, &sizes, t, msg) : status_ok());
     f->tmp_bytes = f->tmp_bytes < f->memory_bytes ? f->tmp_bytes : f->memory_bytes;
+    if (core_cluster_version(s->core) >= SIZES_VERSION &&
+        catalog_setting_find(c, BUILDER_SETTINGS "cpu", "")[0] == '\0') {
+        spec_sizes_default(f, SIZE_CPU);
+        instance_sizes_apply_quotas(s->core, f);
+    }
     return status_ok();
 }
 

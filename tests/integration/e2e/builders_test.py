@@ -29,6 +29,17 @@ def archive_of(*entries):
 
 
 class Authors(BuilderCase):
+    def test_a_builder_uses_idle_cpus_unless_its_namespace_has_a_quota(self):
+        def limit():
+            self.remote(self.project("idle/plain", "{}"))
+            return self.cluster.rows("function", "show", "idle/skep.deploy")[0].get("cpu_limit_millis")
+
+        self.cluster.skep("namespace", "create", "idle")
+        self.assertIsNone(limit())
+        self.cluster.skep("setting", "set", "namespace.idle.cpu", "1")
+        self.assertEqual(limit(), 250)
+        self.cluster.skep("function", "delete", "idle/plain", "--yes")
+
     def test_an_author_on_windows_needs_only_python(self):
         self.cluster.skep("namespace", "create", "shop")
         self.cluster.skep("setting", "set", "namespace.shop.cpu", "1")
