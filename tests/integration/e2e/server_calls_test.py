@@ -62,6 +62,16 @@ EVERYTHING = {
     "urls": ["unix:/tmp/.skep-api.sock", "http://localhost:1"],
 }
 
+UNTIL_CANCELED = """
+import time
+def handle(n, context):
+    if n != "gate":
+        return n * n
+    print("holds gate.", flush=True)
+    while not context.canceled:
+        time.sleep(0.02)
+"""
+
 NODE = """
 import { createServer } from "node:http";
 import { fn } from "/opt/skep/clients/skep.mjs";
@@ -122,7 +132,7 @@ class ServerCalls(ClusterCase):
         self.cluster.restart("n1")
         wait_for(lambda: b"the call ended: Unknown" in self.cluster.skep("logs", "holder", check=False).stdout, "the caller learns of the restart")
         self.assertEqual(self.call("holder", 5), [4, 25])
-        self.cluster.deploy_python("single", CHILD, scaling="{max: 1}", resources="{cpu: 250m}", timeout="10m")
+        self.cluster.deploy_python("single", UNTIL_CANCELED, scaling="{max: 1}", resources="{cpu: 250m}", timeout="10m")
         self.call("holder", "hold_single")
         wait_for(lambda: self.cluster.holding("single", "gate") == 1, "the child has the only slot")
         self.cluster.skep("function", "delete", "holder", "--yes")
