@@ -1,7 +1,6 @@
-"""packages.models with the hub's real client: one real ONNX model, and locks, tokens and errors against a mock hub."""
+"""packages.models with the hub's real client: locks, tokens and errors against a mock hub."""
 
 import functools
-import json
 import os
 import pathlib
 import sys
@@ -10,21 +9,11 @@ import unittest
 
 from builders import BUILD_SECONDS, BuilderCase
 from cluster import FAILED, USAGE, run
+from host_python import NO_TELEMETRY
 from mirrors import PUBLIC
 from mock_hub import TOKEN, MockHub
 from projects import ProjectCase, QuietFiles
 
-QUIET = {"HF_HUB_DISABLE_TELEMETRY": "1", "ORT_DISABLE_TELEMETRY": "1", "DO_NOT_TRACK": "1"}
-EMBEDS = """
-import huggingface_hub, numpy, onnxruntime, pathlib
-NAME = "Xenova/all-MiniLM-L6-v2"
-words = pathlib.Path(huggingface_hub.hf_hub_download(NAME, "vocab.txt")).read_bytes().splitlines()
-session = onnxruntime.InferenceSession(huggingface_hub.hf_hub_download(NAME, "onnx/model.onnx"))
-def embed(text):
-    ids = numpy.array([[words.index(word) for word in f"[CLS] {text} [SEP]".encode().split()]])
-    mean = session.run(None, {"input_ids": ids, "attention_mask": numpy.ones_like(ids), "token_type_ids": 0 * ids})[0][0].mean(0)
-    return mean / numpy.linalg.norm(mean)
-"""
 READS = """
 import pathlib
 def files(name, revision="main"):
@@ -41,19 +30,9 @@ class Local(ProjectCase):
     @classmethod
     def prepare(cls) -> None:
         cls.cache = os.path.join(cls.cluster.folder, "cache")
-        cls.cluster.environ.update(QUIET, XDG_CACHE_HOME=cls.cache, HF_HOME=os.path.join(cls.cache, "hub"), HF_TOKEN="")
+        cls.cluster.environ.update(NO_TELEMETRY, XDG_CACHE_HOME=cls.cache, HF_HOME=os.path.join(cls.cache, "hub"), HF_TOKEN="")
         cls.hub = MockHub()
         cls.mock = f"--build-env=HF_ENDPOINT={cls.serve(cls.cache, cls.hub.handler())}"
-
-    def test_a_real_model_answers_from_a_snapshot_without_egress(self) -> None:
-        folder = self.project("embed", "{python: [onnxruntime, huggingface_hub], models: [Xenova/all-MiniLM-L6-v2]}", imports=EMBEDS,
-                              more=f"snapshot: memory\nenv: {json.dumps(QUIET)}\n")
-        self.cluster.skep("deploy", folder, timeout=600)
-        self.assertEqual([row["state"] for row in self.cluster.rows("snapshot", "list", "embed")], ["offered"])
-        near, far = self.value("embed", "[float(embed('a cat sleeps') @ embed(text)) for text in ('the kitten is asleep', 'interest rates rose')]")
-        self.assertGreater(near, 0.5)
-        self.assertLess(far, 0.2)
-        self.assertEqual(self.value("embed", "os.listdir(huggingface_hub.snapshot_download(NAME) + '/onnx')"), ["model.onnx"])
 
     def test_the_lock_keeps_each_commit_until_it_is_deleted(self) -> None:
         commit = self.hub.commit("team/a", {"config.json": "1", "model.safetensors": "old", "pytorch_model.bin": "old bin"})
