@@ -21,7 +21,7 @@ struct status cell_blank_or_start(const char *program, const struct cell_order *
                                   const struct cell_spec *spec, struct cell_process *process,
                                   struct cell_client *client, struct errmsg *msg)
 {
-    if (!is_wanted(program, spec)) {
+    if (!is_wanted(program, spec) || spec->layers_count > 0) { /* as the agent decides */
         return cell_start(program, order, STDERR_FILENO, process, client, msg);
     }
     char name[] = "/none";

@@ -64,9 +64,12 @@ static void thumbnail_makes_a_small_png(void **state)
         "thumb.py:resize",  NULL};
     static const char *const env[] = {"SIDE=160", NULL};
     struct harness h;
-    harness_ready(&h, argv, env, 1);
-    invoke_file(&h, EXAMPLES "/thumbnail/skep.jpg");
+    harness_start(&h, argv, env);
     const struct runner_frame *f = harness_receive(&h);
+    assert_int_equal(f->type, RUNNER_READY);
+    assert_non_null(memmem(f->data.data, f->data.size, "imports PIL", strlen("imports PIL")));
+    invoke_file(&h, EXAMPLES "/thumbnail/skep.jpg");
+    f = harness_receive(&h);
     assert_int_equal(f->status, STATUS_OK);
     assert_true(f->data.size > PNG_HEAD_BYTES);
     assert_memory_equal(f->data.data, "\x89PNG\r\n\x1a\n\0\0\0\rIHDR", 16);
