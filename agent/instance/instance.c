@@ -20,7 +20,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { REMEDY_LOG_BYTES = 1024 }; /* Many runtimes print a stack trace after the error. */
+enum { REMEDY_LOG_BYTES = 2048 }; /* Many runtimes print a stack trace after the error. */
 
 /* ---- What the cell says ---- */
 

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#define ISOLATE "to hide the node's Python packages, set packages.isolated: true"
+
 enum { SIGNS_MAX = 16 };
 
 /* The first row that matches wins. A sign omits a first letter whose case differs by runtime. */
@@ -63,6 +65,14 @@ static const struct remedy {
     {.advice = "raise resources.memory",
      .signs = {"MemoryError", "annot allocate memory", "can't allocate memory", "std::bad_alloc",
                "JavaScript heap out of memory"}},
+    {.advice = ISOLATE,
+     .facts = REMEDY_MIXED_PACKAGES,
+     .context = "/dist-packages/",
+     .signs = {"ImportError", "AttributeError"}},
+    {.advice = ISOLATE,
+     .facts = REMEDY_MIXED_PACKAGES,
+     .context = "/site-packages/",
+     .signs = {"' (/usr/lib"}},
     {.advice = "if it needs more time, raise startup_timeout",
      .signs = {"not ready within the startup timeout"}},
 };

@@ -13,6 +13,7 @@ enum remedy_fact {
     REMEDY_TMP_NOEXEC = 1 << 1,
     REMEDY_HAS_VOLUMES = 1 << 2,
     REMEDY_NO_GPU = 1 << 3,
+    REMEDY_MIXED_PACKAGES = 1 << 4, /* It has its own Python packages on the node's root. */
 };
 
 /* The size for the message of an instance's end, with which the remedy survives the prefixes that

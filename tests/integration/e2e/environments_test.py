@@ -26,6 +26,7 @@ class Environments(ProjectCase):
     def test_a_deploy_names_the_nodes_modules_and_a_key_hides_them(self) -> None:
         said = self.cluster.skep("deploy", self.project("borrows", "{python: [base]}", imports="import base, PIL")).stderr
         self.assertIn(b"borrows: imports PIL from the node's Python packages", said)
+        self.fails(FAILED, "call", "borrows", "--data", '"exec(\'from PIL import newer\')"', says="set packages.isolated: true")
         search = '__import__("importlib.util").util.find_spec("PIL")'
         for name, packages in ("layered", "{python: [base], isolated: true}"), ("bare", "{isolated: true}"):
             self.deploy(self.project(name, packages))

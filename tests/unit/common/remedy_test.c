@@ -35,6 +35,8 @@ static void errors_of_several_runtimes_name_their_keys(void **state)
         {"OutOfMemoryError: unable to create native thread", "resources.processes", 0},
         {"OutOfMemoryError: CUDA out of memory", "resources.gpu.memory", 0},
         {"RuntimeError: Found no NVIDIA driver", "resources.gpu", REMEDY_NO_GPU},
+        {"ImportError: cannot import name 'A' from 'b' (/usr/lib64/python3.12/site-packages/b.py)",
+         "packages.isolated", REMEDY_MIXED_PACKAGES},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         assert_non_null(strstr(advice(rows[i].text, rows[i].facts), rows[i].key));
