@@ -9,6 +9,7 @@ from host_python import INSTALL_SECONDS, NO_TELEMETRY
 from projects import write_files
 from web_apps import Site
 
+FASTAPI = "import fastapi\napp = fastapi.FastAPI()\napp.get('/')(lambda: 'served')"
 QUIET = {**NO_TELEMETRY, "GRADIO_ANALYTICS_ENABLED": "False", "STREAMLIT_BROWSER_GATHER_USAGE_STATS": "false", "AWS_EC2_METADATA_DISABLED": "true"}
 
 
@@ -19,11 +20,11 @@ class Projects(ClusterCase):
     def prepare(cls):
         cls.cluster.environ["XDG_CACHE_HOME"] = os.path.join(cls.cluster.folder, "cache")
 
-    def deploy(self, packages, code, keys):
+    def deploy(self, packages, code, keys, isolated="no"):
         name = packages.split()[0]
         folder = Path(self.cluster.folder, name)
         write_files(folder, {"main.py": code, "requirements.txt": packages.replace(" ", "\n"),
-                             "skep.yaml": f"name: {name}\npackages: {{python: requirements.txt}}\nenv: {QUIET}\n{keys}\n"})
+                             "skep.yaml": f"name: {name}\npackages: {{python: requirements.txt, isolated: {isolated}}}\nenv: {QUIET}\n{keys}\n"})
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
         self.cluster.skep("deploy", folder, timeout=INSTALL_SECONDS)
         return name
@@ -34,12 +35,16 @@ class Projects(ClusterCase):
             self.assertEqual(json.loads(self.cluster.call(name, "0", timeout=300)), expected)
 
     def serves(self, packages, code, keys, expected):
-        site = Site(self.cluster, self.deploy(packages, code, f"{keys}\nweb: {{login: none}}")).wait_routed()
+        """Other tests install Debian's python3-websockets, which uvicorn would find and cannot use."""
+        site = Site(self.cluster, self.deploy(packages, code, f"{keys}\nweb: {{login: none}}", isolated="yes")).wait_routed()
         self.assertIn(expected, site.request("GET", "/").body)
 
-    def test_fastapi(self):
-        self.serves("fastapi uvicorn", "import fastapi\napp = fastapi.FastAPI()\napp.get('/')(lambda: 'served')",
-                    "server: [uvicorn, 'main:app', --port, $PORT]", b"served")
+    def test_fastapi_as_a_handler(self):
+        name = self.deploy("pydantic fastapi", FASTAPI, "runtime: python\nhandler: main.py:app\nweb: {login: none}")
+        self.assertEqual(Site(self.cluster, name).wait_routed().request("GET", "/").body, b'"served"')
+
+    def test_fastapi_under_uvicorn(self):
+        self.serves("fastapi uvicorn", FASTAPI, "server: [uvicorn, 'main:app', --port, $PORT]", b"served")
 
     def test_django(self):
         self.serves("django gunicorn", "from django import conf, http, urls\nfrom django.core import wsgi\n"

@@ -35,8 +35,8 @@ class RealModels(ClusterCase):
         cls.host = HostPython(cls.cluster)
         cls.host.install("sentence-transformers", "onnxruntime", "openai")
 
-    def deploy(self, name, folder, *options):
-        self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
+    def deploy(self, folder, *options):
+        """The function stays, so that later tests reuse its layers."""
         self.cluster.skep("deploy", folder, *options, timeout=INSTALL_SECONDS)
 
     def answers_like_the_host(self, name, folder, payload):
@@ -57,7 +57,7 @@ class RealModels(ClusterCase):
         write_files(folder, {"skep.yaml": manifest, "main.py": (PROGRAMS / f"{module}.py").read_text()})
         for model in models:
             self.host.download(model)
-        self.deploy(name, folder)
+        self.deploy(folder)
         self.answers_like_the_host(name, folder, payload)
 
     def example(self, space, *options):
@@ -67,7 +67,7 @@ class RealModels(ClusterCase):
         manifest = folder / "skep.yaml"
         manifest.write_text(manifest.read_text().replace("name: embed", f"name: {space}/embed") + "scaling: {idle: 5s}\n")
         self.host.download("sentence-transformers/all-MiniLM-L6-v2")
-        self.deploy(f"{space}/embed", folder, *options)
+        self.deploy(folder, *options)
         self.answers_like_the_host(f"{space}/embed", folder, TEXTS)
 
     def test_the_example_deploys_from_this_machine(self):
@@ -85,13 +85,13 @@ class RealModels(ClusterCase):
         self.program("compiled", ["sentence-transformers"], [], [[0.5, 1.5], [2.5, 3.5]])
 
     def test_onnx_with_a_batch_of_64(self):
-        self.program("onnx_embed", ["onnxruntime", "tokenizers"], ["Xenova/all-MiniLM-L6-v2"], TEXTS * 32)
+        self.program("onnx_embed", ["onnxruntime", "transformers"], ["Xenova/all-MiniLM-L6-v2"], TEXTS * 32)
 
     def test_the_openai_client_streams_from_a_chat_model(self):
         folder = Path(self.cluster.folder, "chat")
         write_files(folder, {"skep.yaml": re.search(r"(?s)# chat/skep.yaml\n(.*?)```", GUIDE.read_text())[1] + f"env: {NO_TELEMETRY}\n"})
         token = self.cluster.rows("token", "create", "chat", "--role", "invoker", "--in", "default")[0]["token"]
-        self.deploy("chat", folder)
+        self.deploy(folder)
         site = Site(self.cluster, "chat")
         chunks = self.host.run(self.host.python, "-c", CHAT, site.port, site.host, token).splitlines()
         self.assertIn("Paris", "".join(chunks))
