@@ -139,6 +139,7 @@ def main():
     options = parser.parse_args()
     missed = []
     with benchlib.Cluster(options.build, schedulers=1) as dev:
+        dev.stop_seconds = benchlib.COMMAND_SECONDS
         for name, value, unit, holds in measure(dev, options.runs):
             benchlib.show(name, value, unit)
             missed += [] if holds else [name]

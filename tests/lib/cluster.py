@@ -244,6 +244,7 @@ class Cluster:
         self.data = os.path.join(self.folder, "data")
         self.contexts = os.path.join(self.folder, "config", "contexts.yaml")
         self.environ = {**os.environ, "SKEP_CONTEXTS": self.contexts}
+        self.stop_seconds = COMMAND_SECONDS  # deleting many GiB of layers takes longer
         self.instances_seen = set()
         self.programs_of = {}  # of daemons that are started from another folder
         self._collector_ends = threading.Event()
@@ -310,7 +311,7 @@ class Cluster:
         left = []
         try:
             left += self.broken()
-            stopped = self.skep("dev", "stop", "--data", self.data, check=False)
+            stopped = self.skep("dev", "stop", "--data", self.data, check=False, timeout=self.stop_seconds)
             if stopped.returncode != DONE:
                 left.append(f"skep dev stop: {stopped.returncode}: {stopped.stderr.decode()}")
             left += self._left()

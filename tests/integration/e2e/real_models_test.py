@@ -32,6 +32,7 @@ class RealModels(ClusterCase):
     @classmethod
     def prepare(cls):
         cls.cluster.environ.update(NO_TELEMETRY, XDG_CACHE_HOME=os.path.join(cls.cluster.folder, "cache"))
+        cls.cluster.stop_seconds = CALL_SECONDS
         cls.host = HostPython(cls.cluster)
         cls.host.install("sentence-transformers", "onnxruntime", "openai")
 
