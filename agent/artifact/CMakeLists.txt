@@ -12,6 +12,8 @@ skep_library(agent_artifact
     image_file.c
     image_sharing.c
     image_store.c
+    image_store_budget.c
+    image_store_scrub.c
     loop_device.c
     vault.c
   LINK agent_disk skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)

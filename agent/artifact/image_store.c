@@ -1,9 +1,7 @@
 #include "agent/artifact/image_store.h"
 
-#include "agent/artifact/image_fetch.h"
-#include "agent/artifact/image_file.h"
+#include "agent/artifact/image_store_internal.h"
 #include "common/check.h"
-#include "common/config/config.h"
 #include "common/log.h"
 #include "common/mem.h"
 
@@ -13,86 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#define HASH_NONFATAL_OOM 1
-#define uthash_malloc(size) mem_alloc(size)
-#define uthash_free(p, size) mem_free(p)
-#include <uthash.h>
 #include <utlist.h>
-
-enum { SCRUB_SLICE_BYTES = 16 << 20 };
-
-/* KEPT (a file, not mounted) -> FETCHING -> MOUNTING -> MOUNTED -> UNMOUNTING -> KEPT.
- * A complete file is not fetched. A failure leads back to KEPT. A fetch or unpacking that waits
- * for disk space or for its turn is PAUSED. An evicted image goes from KEPT or MOUNTED to
- * REMOVING. */
-enum image_state {
-    IMAGE_KEPT,
-    IMAGE_PAUSED,
-    IMAGE_FETCHING,
-    IMAGE_MOUNTING,
-    IMAGE_MOUNTED,
-    IMAGE_UNMOUNTING,
-    IMAGE_REMOVING
-};
-
-/* What is known of the file. An earlier agent's file is FOUND, and SCRUBBING from its first use,
- * unless it is so small that it is checked before its mount. */
-enum file_state { FILE_INCOMPLETE, FILE_FOUND, FILE_SCRUBBING, FILE_CHECKED, FILE_DAMAGED };
-
-enum work_kind { WORK_MOUNT, WORK_UNMOUNT, WORK_SCRUB, WORK_REMOVE };
-
-struct image {
-    struct digest id;
-    struct image_store *store;
-    enum image_state state;
-    enum file_state file;
-    uint64_t bytes;
-    uint64_t removed_bytes; /* what the running removal frees */
-    struct disk_use use;
-    uint32_t refs; /* A damaged image may be held while it is not mounted. */
-    bool stays_mounted;
-    struct image_copy copy; /* 0 bytes: it is not unpacked */
-    struct image_wait *waits;
-    /* From the last start that waited for it; lists is empty before. */
-    struct buffer lists;
-    uint32_t content_chunks;
-    char source[NAME_BYTES_MAX + 1];
-    char address[CONFIG_ADDRESS_BYTES_MAX + 1];
-    struct image_fetch *fetch;
-    uint64_t number; /* of the fetch */
-    bool again;      /* the file was here, and could not be mounted */
-    uint64_t scrub_since_ms, scrub_bytes, scrubbed_bytes;
-    struct digester scrub;
-    UT_hash_handle hh;
-};
-
-struct work {
-    uv_work_t work;
-    enum work_kind kind;
-    struct image *image;
-    uint64_t until; /* SCRUB: the end of its slice. MOUNT: the size to check first; 0: none */
-    struct status status;
-    struct errmsg msg;
-};
-
-struct image_store {
-    uv_loop_t *loop;
-    struct image_env env;
-    /* One of the next two. Other threads may still read the first after the move. */
-    const char *folder;
-    char data_folder[IMAGE_STORE_PATH_BYTES], vault_folder[IMAGE_STORE_PATH_BYTES];
-    uint64_t bytes_max;
-    struct disk_budget *budget;
-    struct image *images;
-    uint32_t works; /* on the pool, and fetches */
-    uint64_t number_last;
-    struct image *scrubbed; /* a slice of it is on the pool */
-    bool starting;
-    bool unpacks; /* the next image probably cannot be mounted */
-    struct image_watcher watcher;
-    bool closing;
-};
 
 void image_store_root(const struct image_store *s, const struct digest *image,
                       char out[IMAGE_STORE_PATH_BYTES])
@@ -100,7 +19,7 @@ void image_store_root(const struct image_store *s, const struct digest *image,
     image_file_path(s->folder, image, "mnt", out);
 }
 
-static struct image *image_find(const struct image_store *s, const struct digest *id)
+struct image *image_store_find(const struct image_store *s, const struct digest *id)
 {
     struct image *i;
     HASH_FIND(hh, s->images, id, sizeof *id, i);
@@ -209,7 +128,7 @@ static void on_work(uv_work_t *work)
 
 static void on_work_done(uv_work_t *work, int status);
 
-static struct status work_start(struct image *i, enum work_kind kind, uint64_t until)
+struct status image_store_work_start(struct image *i, enum work_kind kind, uint64_t until)
 {
     struct work *w = mem_zalloc(1, sizeof *w);
     if (w == NULL) {
@@ -319,7 +238,8 @@ static struct status provide(struct image *i, struct errmsg *msg)
     if (!is_complete(i)) {
         return fetch_start(i, msg);
     }
-    if (!status_is_ok(work_start(i, WORK_MOUNT, i->file == FILE_FOUND ? i->bytes : 0))) {
+    if (!status_is_ok(
+            image_store_work_start(i, WORK_MOUNT, i->file == FILE_FOUND ? i->bytes : 0))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->state = IMAGE_MOUNTING;
@@ -335,7 +255,7 @@ static void provide_or_tell(struct image *i)
     }
 }
 
-static void kept(struct image *i)
+void image_store_keep(struct image *i)
 {
     i->state = IMAGE_KEPT;
     if (i->waits != NULL || (i->file == FILE_DAMAGED && i->lists.size > 0)) {
@@ -343,12 +263,12 @@ static void kept(struct image *i)
     }
 }
 
-static void paused_resume(void *data)
+void image_store_resume(void *data)
 {
     const struct image_store *s = data;
     for (struct image *i = s->images; i != NULL; i = i->hh.next) {
         if (i->state == IMAGE_PAUSED) {
-            kept(i);
+            image_store_keep(i);
         }
     }
 }
@@ -366,15 +286,15 @@ static void on_fetched(void *data, struct status s, const char *message)
     } else {
         back_to_kept(i, s, message);
     }
-    paused_resume(i->store);
+    image_store_resume(i->store);
 }
 
 /* Unmounts an image that is not needed, or that is damaged. */
-static void maybe_unmount(struct image *i)
+void image_store_maybe_unmount(struct image *i)
 {
     const bool needed = i->refs > 0 || (i->stays_mounted && is_complete(i));
     if (i->state == IMAGE_MOUNTED && (!needed || i->file == FILE_DAMAGED) && !i->store->closing &&
-        status_is_ok(work_start(i, WORK_UNMOUNT, 0))) {
+        status_is_ok(image_store_work_start(i, WORK_UNMOUNT, 0))) {
         i->state = IMAGE_UNMOUNTING;
     }
 }
@@ -391,7 +311,7 @@ static void idle_mounts_limit(struct image_store *s)
     }
     if (count > IMAGE_STORE_IDLE_MOUNTS_MAX) {
         oldest->stays_mounted = false;
-        maybe_unmount(oldest);
+        image_store_maybe_unmount(oldest);
     }
 }
 
@@ -408,7 +328,7 @@ static void mount_ended(struct image *i, const struct work *w)
             }
             tell(i, status_ok(), "");
         }
-        maybe_unmount(i);
+        image_store_maybe_unmount(i);
         idle_mounts_limit(i->store);
     } else if (w->status.code != STATUS_UNSUPPORTED && w->status.code != STATUS_LIMIT &&
                !i->again) {
@@ -433,83 +353,6 @@ void image_store_chunk(struct image_store *s, uint64_t ticket, struct status sta
     }
 }
 
-/* ---- Scrubbing ---- */
-
-static void scrub_want(struct image *i)
-{
-    if (i->file == FILE_FOUND &&
-        (i->state == IMAGE_MOUNTED || i->bytes > IMAGE_STORE_SMALL_BYTES)) {
-        i->file = FILE_SCRUBBING;
-        i->scrub_bytes = i->bytes;
-        i->scrub_since_ms = uv_now(i->store->loop);
-    }
-}
-
-static void scrub_next(struct image_store *s)
-{
-    for (struct image *i = s->images; i != NULL && s->scrubbed == NULL; i = i->hh.next) {
-        if (i->file != FILE_SCRUBBING ||
-            (s->starting && uv_now(s->loop) - i->scrub_since_ms < IMAGE_STORE_YIELD_MS_MAX)) {
-            continue;
-        }
-        const uint64_t until = i->scrubbed_bytes + SCRUB_SLICE_BYTES;
-        if (status_is_ok(
-                work_start(i, WORK_SCRUB, until < i->scrub_bytes ? until : i->scrub_bytes))) {
-            s->scrubbed = i;
-        }
-    }
-}
-
-static void damage_found(struct image *i, const char *hex, const char *why)
-{
-    const struct image_watcher *watcher = &i->store->watcher;
-    LOG_ERROR("an image is damaged on the disk; its instances end, and it is fetched again",
-              LOG_STR("digest", hex), LOG_STR("why", why));
-    i->file = FILE_DAMAGED;
-    watcher->damaged(watcher->data, &i->id);
-    if (i->state == IMAGE_KEPT) {
-        kept(i);
-    } else {
-        maybe_unmount(i);
-    }
-}
-
-static void slice_ended(struct image *i, const struct work *w)
-{
-    char hex[DIGEST_STRING_BYTES];
-    const enum status_code code = w->status.code;
-    digest_format(&i->id, hex);
-    if (i->file != FILE_SCRUBBING) {
-        /* A fetch has taken the file over. */
-    } else if (code == STATUS_CORRUPT || code == STATUS_IO) {
-        damage_found(i, hex, w->msg.text);
-    } else if (code == STATUS_NOT_FOUND) {
-        i->file = FILE_INCOMPLETE; /* A mount keeps the file that was removed. */
-    } else if (code != STATUS_OK) {
-        digester_close(&i->scrub);
-        i->scrubbed_bytes = 0;
-        return; /* The next tick begins again. */
-    } else if (w->until == i->scrub_bytes) {
-        LOG_INFO("image scrubbed", LOG_STR("digest", hex));
-        i->file = FILE_CHECKED;
-    }
-    i->scrubbed_bytes = w->until;
-    scrub_next(i->store);
-}
-
-void image_store_tick(struct image_store *s, bool starting, struct image_watcher watcher)
-{
-    s->starting = starting;
-    s->watcher = watcher;
-    scrub_next(s);
-}
-
-bool image_store_is_scrubbing(const struct image_store *s, const struct digest *image)
-{
-    const struct image *i = image_find(s, image);
-    return i != NULL && i->file == FILE_SCRUBBING;
-}
-
 static void on_work_done(uv_work_t *work, int status)
 {
     const struct work w = *(struct work *)work->data;
@@ -523,10 +366,10 @@ static void on_work_done(uv_work_t *work, int status)
         return;
     }
     if (w.kind == WORK_SCRUB) {
-        slice_ended(i, &w);
+        image_store_slice_ended(i, &w);
     } else if (w.kind == WORK_MOUNT) {
         mount_ended(i, &w);
-        paused_resume(i->store);
+        image_store_resume(i->store);
     } else if (w.kind == WORK_REMOVE && i->waits == NULL) {
         image_free(i);
     } else {
@@ -534,120 +377,8 @@ static void on_work_done(uv_work_t *work, int status)
             LOG_WARN("cannot unmount an image", LOG_STR("why", w.msg.text));
         }
         i->copy.bytes = 0;
-        kept(i);
+        image_store_keep(i);
     }
-}
-
-/* ---- The disk budget ---- */
-
-static bool is_unused(const struct image *i)
-{
-    return (i->state == IMAGE_KEPT || i->state == IMAGE_MOUNTED) && i->refs == 0 &&
-           i != i->store->scrubbed;
-}
-
-/* In the sparse vault, a part file without a fetch takes only the space that was written. */
-static uint64_t allocated_bytes(const struct image *i)
-{
-    const struct image_store *s = i->store;
-    char path[IMAGE_STORE_PATH_BYTES];
-    if (i->state == IMAGE_REMOVING) {
-        return 0;
-    }
-    if (i->file != FILE_INCOMPLETE || (i->fetch != NULL && image_fetch_has_space(i->fetch))) {
-        return i->bytes;
-    }
-    if (s->folder == s->vault_folder) {
-        const uint64_t written = image_file_part_written(s->folder, &i->id);
-        return written < i->bytes ? written : i->bytes;
-    }
-    image_file_path(s->folder, &i->id, "part", path);
-    return access(path, F_OK) == 0 ? i->bytes : 0;
-}
-
-static bool is_coming(const struct image *i)
-{
-    return i->state == IMAGE_PAUSED || i->state == IMAGE_FETCHING || i->waits != NULL;
-}
-
-/* Until a copy is complete, it is expected to be as large as the image. */
-static uint64_t copy_pending_bytes(const struct image *i, uint64_t copied)
-{
-    return i->store->unpacks && is_coming(i) && copied < i->bytes ? i->bytes - copied : 0;
-}
-
-static void budget_list(void *data, struct disk_listing *out)
-{
-    struct image_store *s = data;
-    out->directory = s->folder == s->data_folder ? s->folder : out->directory;
-    out->bytes_max = s->bytes_max;
-    out->count_max = IMAGE_STORE_IMAGES_MAX - IMAGE_STORE_IMAGES_MAX / 8; /* Removals take time. */
-    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
-        const uint64_t allocated = allocated_bytes(i), bytes = is_coming(i) ? i->bytes : allocated;
-        const uint64_t copied = i->state == IMAGE_REMOVING ? 0 : i->copy.bytes;
-        const uint64_t uncopied = copy_pending_bytes(i, copied);
-        if (i->state == IMAGE_REMOVING) {
-            disk_listing_add(out, (struct disk_item){.kind = STORED_IMAGE,
-                                                     .bytes = i->removed_bytes,
-                                                     .leaving = true});
-        }
-        if (i->state != IMAGE_REMOVING || is_coming(i)) {
-            disk_listing_add(out, (struct disk_item){.kind = STORED_IMAGE,
-                                                     .id = i->id,
-                                                     .record = i,
-                                                     .use = &i->use,
-                                                     .bytes = bytes + copied + uncopied,
-                                                     .pending_bytes = bytes - allocated + uncopied,
-                                                     .capped_bytes = bytes,
-                                                     .in_use = !is_unused(i)});
-        }
-    }
-}
-
-static void budget_evict(void *data, const struct disk_item *item)
-{
-    const struct image_store *s = data;
-    struct image *i = item->record;
-    if (s->watcher.evicted != NULL) {
-        s->watcher.evicted(s->watcher.data, &i->id);
-    }
-    if (status_is_ok(work_start(i, WORK_REMOVE, 0))) {
-        i->state = IMAGE_REMOVING;
-        i->file = FILE_INCOMPLETE;
-        i->removed_bytes = item->bytes;
-    }
-}
-
-void image_store_use_budget(struct image_store *s, struct disk_budget *budget)
-{
-    s->budget = budget;
-    disk_budget_attach(budget, STORED_IMAGE,
-                       (struct disk_store){s, budget_list, budget_evict, paused_resume});
-}
-
-/* The function that brings an image into use is charged for it. i is NULL for a new image. */
-static struct status budget_admit(struct image_store *s, struct image *i,
-                                  const struct image_wanted *w, struct errmsg *msg)
-{
-    const uint64_t allocated = i == NULL ? 0 : allocated_bytes(i);
-    const uint64_t bytes = w->lists.bytes > allocated ? w->lists.bytes - allocated : 0;
-    const bool copies = s->unpacks && (i == NULL || i->state != IMAGE_MOUNTED);
-    const struct disk_request request = {STORED_IMAGE, w->function,
-                                         bytes + (copies ? w->lists.bytes : 0), bytes};
-    if (i == NULL) {
-        return HASH_COUNT(s->images) < IMAGE_STORE_IMAGES_MAX
-                   ? disk_budget_admit(s->budget, &request, msg)
-                   : status_fail(msg, STATUS_LIMIT, "image: the node already holds %d images",
-                                 IMAGE_STORE_IMAGES_MAX);
-    }
-    if (is_coming(i)) {
-        return status_ok();
-    }
-    disk_use_note(&i->use, w->function);
-    i->refs++;
-    const struct status admitted = disk_budget_admit(s->budget, &request, msg);
-    i->refs--;
-    return admitted;
 }
 
 /* ---- Holding ---- */
@@ -671,7 +402,7 @@ static struct status wanted_keep(struct image *i, const struct image_wanted *w)
 
 bool image_store_has(const struct image_store *s, const struct digest *image)
 {
-    const struct image *i = image_find(s, image);
+    const struct image *i = image_store_find(s, image);
     return i != NULL && is_complete(i);
 }
 
@@ -687,7 +418,7 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
         return status_fail(msg, STATUS_INVALID,
                            "image: the scheduler sent an invalid size or chunk list");
     }
-    struct image *i = image_find(s, &w->digest);
+    struct image *i = image_store_find(s, &w->digest);
     if (i != NULL && i->state == IMAGE_MOUNTED && i->refs == 0 &&
         !image_file_mounted(s->folder, &i->id)) {
         i->state = IMAGE_KEPT; /* Somebody has cleaned up the cache. */
@@ -695,21 +426,21 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
     }
     *here = i != NULL && i->state == IMAGE_MOUNTED && i->file != FILE_DAMAGED;
     if (*here) {
-        TRY(i->refs == 0 ? budget_admit(s, i, w, msg) : status_ok());
+        TRY(i->refs == 0 ? image_store_admit(s, i, w, msg) : status_ok());
         i->stays_mounted = w->stays_mounted || i->copy.bytes > 0;
         i->refs++;
-        scrub_want(i);
+        image_store_scrub_want(i);
         return status_ok();
     }
-    TRY(budget_admit(s, i, w, msg));
+    TRY(image_store_admit(s, i, w, msg));
     if (i == NULL) {
         i = image_new(s, &w->digest, w->lists.bytes);
     }
     if (i == NULL || !status_is_ok(wanted_keep(i, w))) {
         return status_fail(msg, STATUS_NOMEM, "image: out of memory");
     }
-    disk_use_note(&i->use, is_coming(i) ? NULL : w->function);
-    scrub_want(i);
+    disk_use_note(&i->use, image_store_is_coming(i) ? NULL : w->function);
+    image_store_scrub_want(i);
     DL_APPEND(i->waits, wait);
     if (i->state == IMAGE_KEPT || i->state == IMAGE_PAUSED) {
         const struct status provided = provide(i, msg);
@@ -718,13 +449,13 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
             return status_prefix(msg, provided, "image");
         }
     }
-    maybe_unmount(i);
+    image_store_maybe_unmount(i);
     return status_ok();
 }
 
 struct fetch_progress image_store_progress(const struct image_store *s, const struct digest *image)
 {
-    const struct image *i = image_find(s, image);
+    const struct image *i = image_store_find(s, image);
     if (i == NULL) {
         return (struct fetch_progress){0};
     }
@@ -738,7 +469,7 @@ struct fetch_progress image_store_progress(const struct image_store *s, const st
 
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait)
 {
-    struct image *i = image_find(s, image);
+    struct image *i = image_store_find(s, image);
     if (i != NULL) {
         DL_DELETE(i->waits, wait);
     }
@@ -747,23 +478,23 @@ void image_store_forget(struct image_store *s, const struct digest *image, struc
 struct status image_store_hold(struct image_store *s, const struct digest *image,
                                const char *function)
 {
-    struct image *i = image_find(s, image);
+    struct image *i = image_store_find(s, image);
     if (i == NULL || i->state != IMAGE_MOUNTED) {
         return status_of(STATUS_NOT_FOUND);
     }
     disk_use_note(&i->use, function);
     i->refs++;
-    scrub_want(i);
+    image_store_scrub_want(i);
     return status_ok();
 }
 
 void image_store_put(struct image_store *s, const struct digest *image)
 {
-    struct image *i = image_find(s, image);
+    struct image *i = image_store_find(s, image);
     if (i != NULL) {
         CHECK(i->refs > 0);
         i->refs--;
-        maybe_unmount(i);
+        image_store_maybe_unmount(i);
         idle_mounts_limit(s);
     }
 }
@@ -771,7 +502,7 @@ void image_store_put(struct image_store *s, const struct digest *image)
 void image_store_settle(struct image_store *s)
 {
     for (struct image *i = s->images; i != NULL; i = i->hh.next) {
-        maybe_unmount(i);
+        image_store_maybe_unmount(i);
     }
 }
 
@@ -805,7 +536,7 @@ static struct status name_take(struct image_store *s, const char *name, struct e
         return status_ok();
     }
     image_file_path(s->folder, &id, whole ? "erofs" : "part", path);
-    if (lstat(path, &st) != 0 || image_find(s, &id) != NULL) {
+    if (lstat(path, &st) != 0 || image_store_find(s, &id) != NULL) {
         return status_ok();
     }
     struct image *i = image_new(s, &id, (uint64_t)st.st_size);
