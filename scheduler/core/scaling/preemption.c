@@ -159,6 +159,15 @@ static bool should_pause(const struct preemption_plan *p, const struct victim *v
             (!v->ends_streams && instance_has_streams(i)));
 }
 
+/* Such a victim serves until its grace period begins. A paused victim stays paused, or two victims
+ * could take long work in turns. */
+static bool needs_only_grace(const struct victim *v)
+{
+    const struct instance *i = v->instance;
+    return v->ends_streams && instance_has_streams(i) && i->paused_for == NULL &&
+           v->ready_us <= (int64_t)i->stream_grace_us && v->verdict.rule != PREEMPT_LOWER_PRIORITY;
+}
+
 static void pause_victims(struct core *c, const struct claimant *k, struct function_state *f,
                           const struct preemption_plan *p)
 {
@@ -167,6 +176,8 @@ static void pause_victims(struct core *c, const struct claimant *k, struct funct
         /* Streams are not ended while the plan would have to wait anyway. */
         if (p->victims[n].ends_streams && p->ready_us <= (int64_t)i->stream_grace_us) {
             leaving_want(k->now, i);
+        } else if (needs_only_grace(&p->victims[n])) {
+            continue;
         }
         if (!should_pause(p, &p->victims[n])) {
             continue;

@@ -108,6 +108,32 @@ static void a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long(
     assert_null(attempt_find(w->core, socket));
 }
 
+static void a_streaming_victim_serves_while_the_claim_waits_for_a_long_job(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    serve(2, 1, 1);
+    struct attempt *slow = send_get(); /* Short work would pass anyway. */
+    world_run(w, TIMEOUT_MS - 1000);
+    (void)finish(slow, STATUS_OK);
+    const struct id128 socket = stream_begin(send_get(), UPGRADED)->id;
+    user_admin(w, 9, "function.scale", "f", "min", "0");
+    w->spec.scale_min = 0;
+    w->spec.concurrency = 1;
+    w->spec.timeout_ms = 3600000;
+    world_deploy(w, "h", 3);
+    user_spawn(w, 2, 1, &(struct spawn){.function = "h"});
+    world_run(w, 100);
+    agent_ready(w, 1, 2);
+    w->spec.memory_bytes = WORLD_MEMORY;
+    world_deploy(w, "g", 4);
+    user_spawn(w, 2, 2, &(struct spawn){.function = "g"});
+    world_run(w, TIMEOUT_MS + 2 * GRACE_MS);
+    assert_non_null(function_state_find(w->core, "g")->claim.reserved);
+    assert_int_equal(place_of(send_get()), 1);
+    assert_non_null(attempt_find(w->core, socket));
+}
+
 static void an_instance_that_was_closed_for_the_quota_serves_instead_of_a_new_one(void **state)
 {
     (void)state;
@@ -411,6 +437,7 @@ int main(void)
         TEST(an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream),
         TEST(a_replaced_instance_ends_its_streams_for_a_function_that_has_none),
         TEST(a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long),
+        TEST(a_streaming_victim_serves_while_the_claim_waits_for_a_long_job),
         TEST(an_instance_that_was_closed_for_the_quota_serves_instead_of_a_new_one),
         TEST(a_replacement_in_place_passes_the_reservation_of_another_function),
         TEST(a_replacement_in_place_leaves_the_free_capacity_to_the_reservation),
