@@ -48,7 +48,7 @@ struct options {
     char *in, *lasting, *overlap, *grant, *url;
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
-    int no_payloads, instance_role;
+    int payloads, no_payloads, instance_role, partial;
     char *zone, *share, *scale, *check, *except;
     char *grep, *range, *state;
     int attempt, limit, no_wait;
