@@ -127,7 +127,8 @@ enum cell_volume {
      * They are created if they are missing. */
     CELL_VOLUME_NAMESPACE = 16,
     CELL_VOLUME_SHARED = 32,
-    CELL_VOLUME_ALL = 63,
+    CELL_VOLUME_EXISTING = 64, /* a missing shared volume is an error instead */
+    CELL_VOLUME_ALL = 127,
 };
 
 /* A host path bound into the cell, a file or a folder; read-only unless it is a volume. */
