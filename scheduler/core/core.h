@@ -304,6 +304,9 @@ const struct catalog *core_catalog(const struct core *c);
 /* Returns the replicated state's time, by which things expire: the wall clock, never behind a
  * committed command. It keeps the lead of a leader whose clock was ahead. */
 uint64_t core_wall_ms(const struct core *c, struct core_time now);
+/* Returns the time by which tokens and roles end: the same, or the leader's clock while that is
+ * ahead and no node has confirmed or contradicted it. Nothing may be deleted by this time. */
+uint64_t core_rights_ms(const struct core *c, struct core_time now);
 
 bool core_is_leader(const struct core *c);
 struct core_stats core_stats(const struct core *c);

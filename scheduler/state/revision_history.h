@@ -11,7 +11,7 @@
 
 #include "scheduler/state/catalog.h"
 
-enum { REVISION_HISTORY_VERSION = 7 };
+enum { REVISION_HISTORY_VERSION = 7, REVISIONS_IN_USE_VERSION = 20 };
 
 /* UNKNOWN -> UNTRIED -> FAILED -> SERVED. A revision may skip states, and never goes back. */
 enum revision_proof {
@@ -40,6 +40,11 @@ struct catalog_revision *revision_history_expendable(const struct catalog *c,
 /* The same for a canary, which must displace neither the current revision nor the target of its
  * rollback. */
 struct catalog_revision *revision_history_expendable_beside(const struct catalog_function *f);
+/* The revision that the deploy drops: as above, but one of d->in_use only if no other can go. NULL:
+ * it drops none. */
+struct catalog_revision *revision_history_displaced(const struct catalog *c,
+                                                    const struct catalog_function *f,
+                                                    const struct command_deploy *d, bool beside);
 /* The revision that was current before the current one; NULL: it is not recorded. */
 const struct catalog_revision *revision_history_replaced(const struct catalog_function *f);
 /* Whether r may still get invocations: it is current, a canary, or in a rollout that has not

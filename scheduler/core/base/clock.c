@@ -71,6 +71,11 @@ uint64_t clock_latest_ms(const struct core *c, struct core_time now)
     return c->clock.refused || now.unix_ms < wall_ms ? wall_ms : now.unix_ms;
 }
 
+uint64_t core_rights_ms(const struct core *c, struct core_time now)
+{
+    return c->clock.unconfirmed ? clock_latest_ms(c, now) : durable_wall_ms(c, now);
+}
+
 uint64_t clock_cluster_ms(const struct core *c, struct core_time now, uint64_t unix_ms)
 {
     uint64_t wall_ms = durable_wall_ms(c, now);
