@@ -19,7 +19,9 @@ struct gate {
     struct core_time now;     /* of the event that is being handled */
     const struct peer *asker; /* the user whose message is; NULL: none is */
     struct core *recorder;    /* records what a query, which cannot change the core, has shown */
-    uint64_t streams_due_us;  /* stream_rights.h */
+    uint64_t rights_due_us;   /* open_work.h, like the next two */
+    uint32_t cancels_pending;
+    bool secret_is_new; /* since the last check */
 };
 
 /* Whether people are refused what no binding allows. */
@@ -57,6 +59,10 @@ bool gate_may_redrive(const struct core *c, const struct peer *p, const struct j
 /* DENIED if the peer could not begin a call of the function now. */
 NODISCARD struct status gate_check_stream(const struct core *c, const struct peer *p,
                                           const char *function, struct errmsg *msg);
+/* DENIED if the peer could not call a hold of the function now. The instance may be zero. */
+NODISCARD struct status gate_check_hold(const struct core *c, const struct peer *p,
+                                        const struct job *hold, struct id128 instance,
+                                        struct errmsg *msg);
 
 /* Goes on with a request that was held: judges it again, then hands it to core_env.admitted. */
 void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m);

@@ -45,10 +45,10 @@ static void calls_check(struct core *c, struct core_time now, const struct peer 
 
 void stream_rights_tick(struct core *c, struct core_time now)
 {
-    if (now.mono_us < c->gate.streams_due_us) {
+    if (now.mono_us < c->gate.rights_due_us) {
         return;
     }
-    c->gate.streams_due_us = now.mono_us + STREAM_RIGHTS_CHECK_MS * UINT64_C(1000);
+    c->gate.rights_due_us = now.mono_us + STREAM_RIGHTS_CHECK_MS * UINT64_C(1000);
     if (c->calls.streams == 0 && former_calls_count(c) == 0) {
         return;
     }

@@ -26,7 +26,7 @@ struct stream_state {
     struct item_flow output, input;
     bool body_follows, body_asked; /* of an upload */
     uint64_t body_us;              /* when its last item was passed on; 0: not yet */
-    /* since when its caller may not call (stream_rights.h); 0: the caller may */
+    /* since when its caller may not call (open_work.h); 0: the caller may */
     uint64_t denied_us;
 };
 

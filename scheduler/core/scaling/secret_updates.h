@@ -11,6 +11,8 @@ struct secret_updates {
     uint64_t sent_index;     /* of the last update */
     uint64_t answered_index; /* of the last update that was answered */
     uint64_t again_us;       /* no update is sent before */
+    uint64_t waiting_index;  /* the values of this index wait for the streams that began... */
+    uint64_t waiting_us;     /* ...up to this time */
     bool outdated;           /* it cannot have them, and another instance takes over */
 };
 
