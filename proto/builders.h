@@ -10,6 +10,7 @@
 #define PROTO_BUILDERS_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <string.h>
 
 /* The numbers are stored and sent. */
@@ -22,13 +23,21 @@ enum builder_kind {
     BUILDER_KINDS,
 };
 
-enum { BUILDER_VERSION = 19 }; /* of the cluster, and of the agents */
+enum { BUILDER_VERSION = 19, BUILDER_STEPS_VERSION = 20 }; /* of the cluster, and of the agents */
+
+/* A build starts on a small disk, and runs again on a larger one if it must. Each step of the size
+ * has its own functions, so that concurrent builds do not resize each other's instances. */
+enum { BUILDER_STEPS = 4 };
 
 #define BUILDER_ACTION "builder.prepare"
 #define BUILDER_PREFIX "/builder"
 #define BUILDER_PROGRAM BUILDER_PREFIX "/bin/skep"
 #define BUILDER_RESULT_FILE "/tmp/result.json" /* what its client reads once skep has exited */
 #define BUILDER_VARIABLE "SKEP_BUILDER" /* in the instance: the function's name without namespace */
+/* In the instance: the bytes of the last step's disk. Without it, all steps have one size. */
+#define BUILDER_DISK_VARIABLE "BUILDER_DISK_BYTES_MAX"
+/* Followed by a number from 0 on: a value of --build-env that the runner took from the words. */
+#define BUILDER_OPTION_VARIABLE "SKEP_BUILD_ENV_"
 
 #define BUILDER_SETTINGS "builder."
 #define BUILDER_ENV_SETTINGS "builder.env."
@@ -41,12 +50,46 @@ static inline const char *builder_name(unsigned kind)
     return names[kind < BUILDER_KINDS ? kind : BUILDER_NONE];
 }
 
+/* Follows the name of a kind that has a disk. */
+static inline const char *builder_step_suffix(unsigned step)
+{
+    static const char *const suffixes[BUILDER_STEPS] = {"", "-m", "-l", "-xl"};
+    return suffixes[step < BUILDER_STEPS ? step : 0];
+}
+
+/* The step of a builder's name, which may be NULL. */
+static inline unsigned builder_step_named(const char *function)
+{
+    const char *dash = function != NULL ? strrchr(function, '-') : NULL;
+    unsigned step = dash != NULL ? BUILDER_STEPS - 1 : 0;
+    while (step > 0 && strcmp(dash, builder_step_suffix(step)) != 0) {
+        step--;
+    }
+    return step;
+}
+
+/* The disk of a step, if that of the last step has bytes_max: 1, 4, 16 and 32 GiB on large nodes.
+ */
+static inline uint64_t builder_step_bytes(unsigned step, uint64_t bytes_max)
+{
+    uint64_t bytes = UINT64_C(1) << 30;
+    while (bytes > UINT64_C(64) << 20 && bytes > bytes_max / 8) {
+        bytes /= 2;
+    }
+    return step + 1 < BUILDER_STEPS && bytes << 2 * step < bytes_max ? bytes << 2 * step
+                                                                     : bytes_max;
+}
+
 /* The kind that a function's name is reserved for. The name may have a namespace, or be NULL. */
 static inline enum builder_kind builder_named(const char *function)
 {
     const char *slash = function != NULL ? strchr(function, '/') : NULL;
-    for (unsigned kind = BUILDER_DEPLOY; function != NULL && kind < BUILDER_KINDS; kind++) {
-        if (strcmp(slash != NULL ? slash + 1 : function, builder_name(kind)) == 0) {
+    const char *name = slash != NULL ? slash + 1 : function;
+    for (unsigned kind = BUILDER_DEPLOY; name != NULL && kind < BUILDER_KINDS; kind++) {
+        const size_t size = strlen(builder_name(kind));
+        const unsigned step = kind != BUILDER_DEPLOY ? builder_step_named(name) : 0;
+        if (strncmp(name, builder_name(kind), size) == 0 &&
+            strcmp(name + size, builder_step_suffix(step)) == 0) {
             return (enum builder_kind)kind;
         }
     }

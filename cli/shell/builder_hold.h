@@ -34,6 +34,7 @@ struct builder_command {
     json_t *files;      /* as in a preamble, or NULL: the sent files come last */
     const char *folder; /* of those files */
     int output;         /* gets its standard output; its standard error goes to ours */
+    void (*on_errors)(struct bytes text); /* sees its standard error too; may be NULL */
 };
 
 /* Runs the command to its end, and gives its exit code. NOT_FOUND: the instance has ended. */
