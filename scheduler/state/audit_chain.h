@@ -17,7 +17,8 @@
 struct catalog;
 
 enum {
-    AUDIT_VERSION = 5, /* of the cluster, from which on there are records */
+    AUDIT_VERSION = 5,       /* of the cluster, from which on there are records */
+    AUDIT_VERSION_USES = 20, /* from which on they have an origin, and name what a revision uses */
     AUDIT_HELD_BYTES_MAX = 32 << 20,
 };
 
@@ -40,7 +41,8 @@ struct audit_chain {
 void audit_chain_close(struct audit_chain *a);
 /* Adds a record, with the catalog's index and time; nothing below AUDIT_VERSION. */
 void audit_chain_add(struct catalog *c, const struct audit_entry *e);
-/* Whether the newest segment ends with that many records of the entry's who, action and detail. */
+/* Whether the newest segment ends with that many records of the entry's who, action and detail. It
+ * ignores the words and records that audit_uses.h adds. */
 bool audit_chain_ends_with(const struct audit_chain *a, const struct audit_entry *e, size_t count);
 /* Applies a command_audit. INVALID for a `first` beyond the newest record. */
 struct status audit_chain_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);

@@ -15,6 +15,7 @@
 
 struct access_scope;
 struct audit_record;
+struct job;
 
 enum {
     AUDIT_BATCH_MAX = 512,   /* entries of one command or message */
@@ -73,6 +74,14 @@ void audit_note(struct core *c, struct core_time now, const char *who, const cha
  * who, action, object and code. */
 void audit_count_in(struct core *c, const struct access_scope *scope, const struct audit_entry *e);
 void audit_note_in(struct core *c, const struct access_scope *scope, const struct audit_entry *e);
+/* As audit_note_in, for a request that was let in. */
+void audit_note_request(struct core *c, const struct access_scope *scope,
+                        const struct audit_entry *e, const struct message *m);
+/* A hold has got an instance of that revision. Records it if sandbox.create may name another. */
+void audit_note_held(struct core *c, const struct job *j, const struct digest *revision);
+/* Sets the serial and the address of a peer, for a command. They borrow from the peer, and are
+ * empty if the cluster's version does not record them. */
+void audit_origin(const struct core *c, uint64_t peer, const char **serial, const char **address);
 /* Writes the part of a record's detail that names the scope; nothing for NULL. */
 void audit_scope_format(const struct access_scope *scope, char out[AUDIT_SCOPE_BYTES]);
 /* Drops a held request of the peer without an answer; request 0: all. Its record stays. */

@@ -134,6 +134,7 @@ struct relay {
 struct deploy_job {
     uint64_t id;
     uint64_t client, request;
+    char serial[64], address[128]; /* of the client, which may leave before the commit */
     struct arena arena;
     struct function_spec spec; /* of a deploy */
     struct image_spec image;   /* of an image */
