@@ -8,6 +8,7 @@
 #include "cli/builder_main.h"
 #include "cli/common/builder_files.h"
 #include "common/log.h"
+#include "common/terminal_filter.h"
 
 #include <openssl/crypto.h>
 #include <signal.h>
@@ -45,7 +46,8 @@ static int watch(const struct verb_row *verb, struct cli *cli)
     const char *term = getenv("TERM");
     bool clears = isatty(STDOUT_FILENO) != 0 && (term == NULL || strcmp(term, "dumb") != 0);
     for (bool first = true;; first = false) {
-        (void)fputs(clears ? "\033[H\033[J" : first ? "" : "\n", stdout);
+        terminal_filter_bypass(stdout, clears ? "\033[H\033[J" : "");
+        (void)fputs(clears || first ? "" : "\n", stdout);
         int code = run_once(verb, cli);
         bool written = fflush(stdout) == 0;
         if (!written || code == CLI_USAGE || (first && code != CLI_DONE && code != CLI_FAILED)) {

@@ -35,6 +35,7 @@ skep_library(skep_common
     retention.c
     service_ready.c
     status.c
+    terminal_filter.c
     trace_context.c
     units.c
     utf8.c

@@ -13,7 +13,6 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 enum {
     TAIL_BYTES_DEFAULT = 64 << 10,
@@ -25,7 +24,6 @@ struct log_view {
     const struct cli *cli;
     struct log_cursor cursor;
     struct id128 open_line; /* the instance whose line is printed in part */
-    bool terminal;          /* standard output is one: nothing an instance writes may rule it */
     uint64_t since_ms;
     struct log_search search;
     struct log_matches last; /* count_max 0: lines are printed as they come */
@@ -72,11 +70,7 @@ static void text_add(struct log_view *l, FILE *out, const struct log_place *s, s
         id_format(s->instance, INSTANCE_PREFIX, name);
         (void)fprintf(out, "%s ", name);
     }
-    if (l->terminal) {
-        output_safe(out, piece);
-    } else {
-        (void)fwrite(piece.data, 1, piece.size, out);
-    }
+    (void)fwrite(piece.data, 1, piece.size, out);
 }
 
 /* ---- Whole lines, for JSON and for a search ---- */
@@ -297,8 +291,7 @@ static struct status logs_read(struct log_view *l, struct client *c, struct logs
 
 int verb_logs(struct cli *cli)
 {
-    struct log_view l = {
-        .cli = cli, .code = CLI_DONE, .terminal = isatty(STDOUT_FILENO) != 0 && !cli->json};
+    struct log_view l = {.cli = cli, .code = CLI_DONE};
     struct errmsg msg = {.text = ""};
     const struct options *o = &cli->options;
     struct status s = when_parse("--since", o->since, &l.since_ms, &msg);

@@ -16,6 +16,7 @@
 #include "common/clock.h"
 #include "common/dates.h"
 #include "common/pki/pki.h"
+#include "common/terminal_filter.h"
 #include "proto/need.h"
 #include "scheduler/state/settings.h"
 
@@ -113,7 +114,8 @@ static bool probe(struct restore_run *r)
 static void show(const char *what, uint64_t done, uint64_t all)
 {
     if (isatty(STDERR_FILENO) != 0) {
-        (void)fprintf(stderr, "\r%s %" PRIu64 "/%" PRIu64 "%s", what, done, all,
+        terminal_filter_bypass(stderr, "\r");
+        (void)fprintf(stderr, "%s %" PRIu64 "/%" PRIu64 "%s", what, done, all,
                       done == all ? "\n" : "");
     }
 }

@@ -5,6 +5,7 @@
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/store/disk_space.h"
+#include "common/terminal_filter.h"
 #include "scheduler/backup/object_store.h"
 
 #include <inttypes.h>
@@ -125,7 +126,8 @@ static struct status piece_take(struct backup_feed *f, const struct message *ans
     f->offset += d->data.size;
     f->ended = d->end;
     if (isatty(STDERR_FILENO) != 0) {
-        (void)fprintf(stderr, "\rbackup %" PRIu64 " KiB%s", f->offset >> 10, d->end ? "\n" : "");
+        terminal_filter_bypass(stderr, "\r");
+        (void)fprintf(stderr, "backup %" PRIu64 " KiB%s", f->offset >> 10, d->end ? "\n" : "");
     }
     if (text[0] != '\0') {
         (void)fputs("skep: warning: ", stderr);

@@ -5,6 +5,7 @@
 #include "common/json_buffer.h"
 #include "common/mem.h"
 #include "common/readable.h"
+#include "common/terminal_filter.h"
 
 #include <errno.h>
 #include <jansson.h>
@@ -50,18 +51,15 @@ int output_json(FILE *to, json_t *value, size_t flags)
 
 /* ---- Texts of others ---- */
 
-/* Each control character as '?': C0, but tabs and newlines when they are kept; DEL; C1, alone or as
- * UTF-8 (C2 80 to C2 9F). */
+/* Messages and tables are for people, so they are filtered in files and pipes too. */
 static void put_safe(FILE *to, struct bytes text, bool whole_lines)
 {
-    uint8_t last = ' ';
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t c = text.data[i];
-        bool space = c == '\n' || c == '\t';
-        bool c1 = c >= 0x80 && c < 0xA0 && (last < 0x80 || last == 0xC2);
-        last = space && !whole_lines ? ' ' : (c < ' ' && !space) || c == 0x7F || c1 ? '?' : c;
-        (void)fputc(last, to);
+    struct terminal_filter filter = {.one_line = !whole_lines};
+    char safe[TERMINAL_FILTER_BYTES];
+    while (text.size > 0) {
+        (void)fwrite(safe, 1, terminal_filter_take(&filter, &text, safe), to);
     }
+    (void)fputs(terminal_filter_end(&filter), to);
 }
 
 void output_safe(FILE *to, struct bytes text)
@@ -149,9 +147,9 @@ static void put_cell(FILE *to, const char *key, const struct cell *c, bool colou
 {
     static const char *const begin[] = {"", "\033[32m", "\033[33m", "\033[31m"};
     enum colour colour = colours ? colour_of(key, c->text) : COLOUR_NONE;
-    (void)fputs(begin[colour], to);
+    terminal_filter_bypass(to, begin[colour]);
     put_safe(to, bytes_of(c->text, (size_t)c->size), false);
-    (void)fputs(colour == COLOUR_NONE ? "" : "\033[0m", to);
+    terminal_filter_bypass(to, colour == COLOUR_NONE ? "" : "\033[0m");
 }
 
 /* ---- Lines and tables ---- */
@@ -211,11 +209,13 @@ static void output_table(FILE *to, const struct records *r, const char *const *n
         columns[count] = column_of(names[i], r, now);
         count += columns[count].shown;
     }
-    (void)fputs(colours ? "\033[1m" : "", to);
+    terminal_filter_bypass(to, colours ? "\033[1m" : "");
     for (size_t k = 0; k + 1 < count; k++) {
         (void)fprintf(to, "%-*s  ", columns[k].width, columns[k].heading);
     }
-    (void)fprintf(to, "%s%s\n", columns[count - 1].heading, colours ? "\033[0m" : "");
+    (void)fputs(columns[count - 1].heading, to);
+    terminal_filter_bypass(to, colours ? "\033[0m" : "");
+    (void)fputc('\n', to);
     for (size_t i = 0; i < r->rows_count; i++) {
         for (size_t k = 0; k < count; k++) {
             struct cell c;

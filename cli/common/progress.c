@@ -1,6 +1,8 @@
 /* How far a batch is, on one line of a terminal. */
 #include "cli/common/durable.h"
 
+#include "common/terminal_filter.h"
+
 #include <inttypes.h>
 #include <unistd.h>
 #include <uv.h>
@@ -16,12 +18,13 @@ void progress_show(struct progress *p, uint64_t done, uint64_t all, const char *
     }
     p->shown_us = now_us;
     p->shown = true;
+    terminal_filter_bypass(stderr, "\r");
     if (all == 0) {
-        (void)fprintf(stderr, "\r%" PRIu64 " %s", done, what);
+        (void)fprintf(stderr, "%" PRIu64 " %s", done, what);
         return;
     }
     uint64_t part = done < all ? done * BAR / all : BAR;
-    (void)fprintf(stderr, "\r[");
+    (void)fputc('[', stderr);
     for (uint64_t i = 0; i < BAR; i++) {
         (void)fputc(i < part ? '#' : ' ', stderr);
     }
@@ -31,7 +34,7 @@ void progress_show(struct progress *p, uint64_t done, uint64_t all, const char *
 void progress_end(struct progress *p)
 {
     if (p->shown) {
-        (void)fputs("\r\033[K", stderr);
+        terminal_filter_bypass(stderr, "\r\033[K");
         p->shown = false;
     }
 }

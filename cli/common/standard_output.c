@@ -1,6 +1,8 @@
 #include "cli/common/standard_output.h"
 
 #include "cli/common/cli.h"
+#include "common/mem.h"
+#include "common/terminal_filter.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -8,34 +10,65 @@
 #include <string.h>
 #include <unistd.h>
 
-static struct {
+struct standard_stream {
+    int fd;
+    bool terminal;
+    struct terminal_filter filter;
     int error; /* the first errno */
     char last; /* byte written */
-} output = {.last = '\n'};
+};
 
-size_t standard_output_write(const void *bytes, size_t size)
+static struct standard_stream output = {.fd = STDOUT_FILENO, .last = '\n'},
+                              errors = {.fd = STDERR_FILENO, .terminal = true};
+
+static size_t exact_write(struct standard_stream *s, const char *data, size_t size)
 {
-    const char *data = bytes;
     size_t done = 0;
-    while (done < size && output.error == 0) {
-        ssize_t n = write(STDOUT_FILENO, data + done, size - done);
+    while (done < size && s->error == 0) {
+        ssize_t n = write(s->fd, data + done, size - done);
         if (n >= 0) {
             done += (size_t)n;
         } else if (errno != EINTR) {
-            output.error = errno;
+            s->error = errno;
         }
     }
     if (done > 0) {
-        output.last = data[done - 1];
+        s->last = data[done - 1];
     }
-    errno = output.error;
+    errno = s->error != 0 ? s->error : errno;
     return done;
+}
+
+static size_t stream_write(struct standard_stream *s, const char *data, size_t size)
+{
+    if (!s->terminal) {
+        return exact_write(s, data, size);
+    }
+    char safe[TERMINAL_FILTER_BYTES];
+    for (struct bytes rest = bytes_of(data, size); rest.size > 0;) {
+        (void)exact_write(s, safe, terminal_filter_take(&s->filter, &rest, safe));
+    }
+    return s->error == 0 ? size : 0;
+}
+
+size_t standard_output_write(const void *bytes, size_t size)
+{
+    return stream_write(&output, bytes, size);
 }
 
 static ssize_t on_write(void *cookie, const char *data, size_t size)
 {
-    (void)cookie;
-    return (ssize_t)standard_output_write(data, size);
+    if (cookie == &errors) {
+        errors.error = 0; /* A message that was lost does not silence the next. */
+    }
+    return (ssize_t)stream_write(cookie, data, size);
+}
+
+static FILE *stream_open(struct standard_stream *s, int buffering)
+{
+    FILE *f = mem_must(fopencookie(s, "w", (cookie_io_functions_t){.write = on_write}));
+    (void)setvbuf(f, NULL, buffering, BUFSIZ);
+    return f;
 }
 
 void standard_output_open(void)
@@ -48,17 +81,17 @@ void standard_output_open(void)
             (void)close(fd);
         }
     }
-    FILE *f = fopencookie(NULL, "w", (cookie_io_functions_t){.write = on_write});
-    if (f != NULL) {
-        (void)setvbuf(f, NULL, isatty(STDOUT_FILENO) != 0 ? _IOLBF : _IOFBF, BUFSIZ);
-        stdout = f;
+    output.terminal = isatty(STDOUT_FILENO) != 0;
+    stdout = stream_open(&output, output.terminal ? _IOLBF : _IOFBF);
+    if (isatty(STDERR_FILENO) != 0) {
+        stderr = stream_open(&errors, _IONBF);
     }
 }
 
 int standard_output_close(int code)
 {
     (void)fflush(stdout);
-    if (output.last != '\n' && isatty(STDOUT_FILENO) != 0) {
+    if (output.terminal && (output.last != '\n' || output.filter.held != 0)) {
         (void)fputc('\n', stdout); /* The prompt begins a line of its own. */
     }
     if (fflush(stdout) == 0 && ferror(stdout) == 0 && output.error == 0) {

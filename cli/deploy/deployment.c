@@ -19,6 +19,7 @@
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "common/terminal_filter.h"
 #include "common/vuln/package_search.h"
 #include "proto/need.h"
 #include "proto/nested.h"
@@ -536,7 +537,8 @@ static void progress(void *data, size_t done, size_t all)
         return;
     }
     if (isatty(STDERR_FILENO) != 0) {
-        (void)fprintf(stderr, "\rupload %zu/%zu chunks%s", done, all, done == all ? "\n" : "");
+        terminal_filter_bypass(stderr, "\r");
+        (void)fprintf(stderr, "upload %zu/%zu chunks%s", done, all, done == all ? "\n" : "");
     } else if (done == all) {
         (void)fprintf(stderr, "uploaded %zu chunk%s\n", all, all == 1 ? "" : "s");
     }

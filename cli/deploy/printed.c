@@ -1,7 +1,5 @@
 #include "cli/deploy/printed.h"
 
-#include <unistd.h>
-
 enum { LAST_LOOKS_MAX = 8 }; /* an instance may go on printing for ever */
 
 static void write_new(struct printed *p, const struct log_data *d)
@@ -11,11 +9,7 @@ static void write_new(struct printed *p, const struct log_data *d)
                       p->in_line ? "\n" : "", (unsigned long long)d->missed);
     }
     const struct bytes text = d->data;
-    if (isatty(STDERR_FILENO) != 0) {
-        output_safe(stderr, text);
-    } else {
-        (void)fwrite(text.data, 1, text.size, stderr);
-    }
+    (void)fwrite(text.data, 1, text.size, stderr);
     p->in_line = text.data[text.size - 1] != '\n';
     p->grew = true;
 }

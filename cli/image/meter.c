@@ -1,6 +1,7 @@
 #include "cli/image/meter.h"
 
 #include "common/readable.h"
+#include "common/terminal_filter.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -30,8 +31,8 @@ static void line_print(unsigned seconds, bool terminal)
     readable_bytes(known && phase.done > phase.total ? phase.total : phase.done, done);
     readable_bytes(phase.total, total);
     (void)fprintf(stderr, "%s: %s, %s%s%s, %u s%s", phase.subject, atomic_load(&phase.activity),
-                  done, known ? " of " : "", known ? total : "", seconds,
-                  terminal ? "\033[K\r" : "\n");
+                  done, known ? " of " : "", known ? total : "", seconds, terminal ? "" : "\n");
+    terminal_filter_bypass(stderr, terminal ? "\033[K\r" : "");
 }
 
 static void *lines_print(void *unused)
@@ -43,7 +44,7 @@ static void *lines_print(void *unused)
         (void)clock_gettime(CLOCK_MONOTONIC, &until);
         until.tv_sec += period_s;
         if (TEMP_FAILURE_RETRY(sem_clockwait(&phase.ended, CLOCK_MONOTONIC, &until)) == 0) {
-            (void)fputs(terminal && seconds > period_s ? "\033[K" : "", stderr);
+            terminal_filter_bypass(stderr, terminal && seconds > period_s ? "\033[K" : "");
             return unused;
         }
         line_print(seconds, terminal);

@@ -1,8 +1,10 @@
 #include "cli/volume/volume_copy.h"
 
+#include "cli/common/standard_output.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
+#include "common/terminal_filter.h"
 #include "common/units.h"
 
 #include <dirent.h>
@@ -35,7 +37,7 @@ static void progress(struct volume_copy *c, const char *name, uint64_t done, uin
     }
     c->shown_ms = now_ms;
     c->line_open = terminal;
-    (void)fputs(terminal ? "\r\033[K" : "", stderr);
+    terminal_filter_bypass(stderr, terminal ? "\r\033[K" : "");
     output_text(stderr, strrchr(name, '/') != NULL ? strrchr(name, '/') + 1 : name);
     (void)fprintf(stderr, ": %" PRIu64 " MiB", done >> 20);
     if (all > 0) {
@@ -46,7 +48,7 @@ static void progress(struct volume_copy *c, const char *name, uint64_t done, uin
 
 static struct status finish(struct volume_copy *c, struct status s)
 {
-    (void)fputs(c->line_open ? "\r\033[K" : "", stderr);
+    terminal_filter_bypass(stderr, c->line_open ? "\r\033[K" : "");
     return status_is_ok(s) && c->left_out > 0
                ? status_fail(c->msg, STATUS_FAILED,
                              "copied %" PRIu64 " files, and left out %" PRIu64, c->files,
@@ -56,7 +58,8 @@ static struct status finish(struct volume_copy *c, struct status s)
 
 static struct status leave_out(struct volume_copy *c, const char *path, const char *why)
 {
-    (void)fputs(c->line_open ? "\r\033[Kwarning: " : "warning: ", stderr);
+    terminal_filter_bypass(stderr, c->line_open ? "\r\033[K" : "");
+    (void)fputs("warning: ", stderr);
     output_text(stderr, path);
     (void)fprintf(stderr, " is left out: %s\n", why);
     c->left_out++;
@@ -220,7 +223,9 @@ static struct status pieces_get(struct volume_copy *c, const char *remote, int f
             return status_fail(c->msg, STATUS_CONFLICT, "%s has changed during the copy", remote);
         }
         (void)snprintf(version, sizeof version, "%s", volume_text(piece, "version"));
-        if (!file_write(fd, c->tool->data)) {
+        const struct bytes data = c->tool->data;
+        if (fd == STDOUT_FILENO ? standard_output_write(data.data, data.size) != data.size
+                                : !file_write(fd, data)) {
             return file_error(c->msg, "write", local);
         }
         offset += c->tool->data.size;

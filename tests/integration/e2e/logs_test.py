@@ -238,14 +238,10 @@ class Logs(ClusterCase):
         wait_for(lambda: b"end of bytes" in cluster.skep("logs", "bytes").stdout, "the end of the bytes")
         self.assertIn(b" plain\n", cluster.skep("logs", "bytes").stdout)
 
-    def test_a_terminal_gets_no_escapes(self):
-        cluster = self.cluster
-        cluster.deploy_python("escapes", BYTES)
-        cluster.call("escapes")
-        wait_for(lambda: b"end of bytes" in cluster.skep("logs", "escapes").stdout, "the end of the bytes")
+    def on_terminal(self, *words: str) -> bytes:
         main, terminal = os.openpty()
         try:
-            shown = cluster.start_skep("logs", "escapes", stdout=terminal, stderr=subprocess.DEVNULL)
+            shown = self.cluster.start_skep(*words, stdout=terminal, stderr=terminal)
             os.close(terminal)
             terminal = -1
             text = b""
@@ -259,8 +255,25 @@ class Logs(ClusterCase):
             os.close(main)
             if terminal >= 0:
                 os.close(terminal)
+        return text
+
+    def test_a_terminal_gets_no_escapes(self):
+        cluster = self.cluster
+        cluster.deploy_python("escapes", BYTES)
+        cluster.call("escapes")
+        wait_for(lambda: b"end of bytes" in cluster.skep("logs", "escapes").stdout, "the end of the bytes")
+        text = self.on_terminal("logs", "escapes")
         self.assertIn(b"end of bytes", text)
         self.assertNotIn(b"\x1b", text)
+
+    def test_only_a_pipe_gets_the_escapes_of_inputs_and_results(self) -> None:
+        cluster, data = self.cluster, "é\x1b[31m\r\nb\rc"
+        cluster.deploy_python("mirror", "def handle(payload: bytes):\n    return payload\n", resources="{cpu: 100m, memory: 64Mi}")
+        self.addCleanup(cluster.skep, "function", "delete", "mirror", "--yes")
+        done, waits = (cluster.skep("spawn", "mirror", "--data", data, *more).stdout.decode().strip() for more in ((), ("--delay", "1h")))
+        for words in (("call", "mirror", "--data", data), ("result", done, "--wait"), ("invocation", "input", waits)):
+            self.assertEqual(cluster.skep(*words).stdout, data.encode())
+            self.assertIn("é?[31m\r\nb?c\r\n".encode(), self.on_terminal(*words))
 
     def test_a_list_without_rows_says_so(self) -> None:
         piped = self.cluster.skep("image", "list")
