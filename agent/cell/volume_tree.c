@@ -200,12 +200,12 @@ static bool owner_swap(int tree, uint32_t uid)
 /* Replaces *fd by its subdirectory, or by -1 with errno set. A new directory gets its parent's
  * owner, unless that is root. A filesystem that squashes root refuses this, and does not need
  * it. */
-static void child_enter(int *fd, const char *name, mode_t mode)
+static void child_enter(int *fd, const char *name, mode_t mode, bool create)
 {
     const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
                                  .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
-    const bool made = *fd >= 0 && mkdirat(*fd, name, 0700) == 0;
-    const int child = *fd >= 0 && (made || errno == EEXIST)
+    const bool made = *fd >= 0 && create && mkdirat(*fd, name, 0700) == 0;
+    const int child = *fd >= 0 && (made || !create || errno == EEXIST)
                           ? (int)syscall(SYS_openat2, *fd, name, &how, sizeof how)
                           : -1;
     const int error = errno;
@@ -235,7 +235,8 @@ static struct status mount_source_open(const struct cell_mount *m, int *out, str
     *out = source_open(root, (m->volume & CELL_VOLUME_DIRECTORY) == 0);
     TRY(m->mount_id != 0 ? mount_verify(m, root, *out, msg) : status_ok());
     for (size_t i = 0; i < count; i++) {
-        child_enter(out, parts[i] != NULL ? parts[i] : "", i == 0 ? 0700 : 0777);
+        child_enter(out, parts[i] != NULL ? parts[i] : "", i == 0 ? 0700 : 0777,
+                    i == 0 || (m->volume & CELL_VOLUME_EXISTING) == 0);
     }
     return status_ok();
 }

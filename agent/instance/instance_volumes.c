@@ -3,6 +3,7 @@
 #include "agent/instance/instance.h"
 
 #include "common/file.h"
+#include "proto/volume_command.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -84,6 +85,7 @@ struct status instance_volumes_place(struct instance *i, const struct function_s
         use.bytes = k == spec->volumes_count || volume_is_cache(&use) ? use.bytes : 0;
         const uint64_t file_bytes = use.write ? CELL_FILE_BYTES_MAX : use.bytes;
         describe(i, &use, &held, &mounts[k]);
+        mounts[k].volume |= volume_command_creates(spec) ? 0 : CELL_VOLUME_EXISTING;
         mounts[k].mount_id = k < spec->volumes_count ? i->mounts[k].id : 0;
         if (file_bytes > place->file_bytes_max) {
             place->file_bytes_max = file_bytes;

@@ -110,7 +110,8 @@ static const char *text_of(const json_t *record, const char *key)
 static bool is_wanted(const struct listing *l, const json_t *record)
 {
     const struct options *o = l->options;
-    const struct audit_filter filter = {.user = o->user, .object = o->object, .action = o->action};
+    const struct audit_filter filter = {
+        .user = o->user, .object = o->object, .action = o->action, .space = o->in};
     const struct audit_line line = {.who = text_of(record, "who"),
                                     .action = text_of(record, "action"),
                                     .object = text_of(record, "object"),

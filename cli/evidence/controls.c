@@ -33,8 +33,9 @@ const struct source evidence_sources[] = {
 {"reviews.jsonl", "Confirmations of access", .actions = {"access.keep"},
  .empty = "no access was reviewed in the period"},
 {"emergencies.jsonl", "Uses of break-glass access", .actions = {"access.emergency"}},
-{"data-reads.jsonl", "Who read payloads, logs, error texts and backups",
- .actions = {"outcome_query", "logs", "errors", "backup_get"}},
+{"data-reads.jsonl",
+ "Who read payloads, logs, error texts and backups, opened shells, or mounted shared volumes",
+ .actions = {"outcome_query", "logs", "errors", "backup_get", "sandbox", "volume"}},
 
 {"sso.json", "Options of single sign-on, without the client secret", .query = "sso",
  .expect = {{"enabled", "true", "single sign-on is not set up"},

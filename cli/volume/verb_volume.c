@@ -1,12 +1,14 @@
 /* skep volume list, ls, put, get and delete. */
 #include "cli/volume/volume_copy.h"
 
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <inttypes.h>
 #include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 struct volume_command {
     struct cli *cli;
@@ -56,8 +58,20 @@ static const char *argument(const struct volume_command *v, int at, const char *
     return at < v->cli->argc ? v->cli->args[at] : otherwise;
 }
 
+/* Only a mount of all volumes can list them, or remove one's directory. */
+static struct volume_access access_of(const struct volume_command *v, const char *command)
+{
+    const bool deletes = strcmp(command, "delete") == 0;
+    const bool whole = deletes && strchr(v->path, '/') == NULL;
+    return (struct volume_access){.command = command,
+                                  .volume =
+                                      whole || v->volume.text[0] == '\0' ? NULL : v->volume.text,
+                                  .write = deletes || strcmp(command, "put") == 0,
+                                  .deleted = whole ? v->volume.text : NULL};
+}
+
 /* path_at: the place of the argument that is a path in the volume. */
-static int command_run(struct cli *cli, int path_at,
+static int command_run(struct cli *cli, const char *command, int path_at,
                        struct status (*prepare)(struct volume_command *v),
                        struct status (*run)(struct volume_command *v))
 {
@@ -70,7 +84,7 @@ static int command_run(struct cli *cli, int path_at,
     s = v.client != NULL && prepare != NULL ? prepare(&v) : s;
     cli->options.in = v.space.text;
     if (v.client != NULL && status_is_ok(s) &&
-        volume_tool_open(&v.tool, cli, v.client, NULL, &code)) {
+        volume_tool_open(&v.tool, cli, v.client, access_of(&v, command), &code)) {
         s = run(&v);
     }
     cli->options.in = in;
@@ -208,6 +222,21 @@ static void copied_print(const struct volume_command *v, const struct volume_cop
                       bytes, to);
 }
 
+static struct status input_unnamed(struct volume_command *v)
+{
+    return status_fail(&v->msg, STATUS_INVALID, "name the file that gets standard input");
+}
+
+/* The mount creates the volume, so a mistaken command must fail before it. */
+static struct status put_prepare(struct volume_command *v)
+{
+    const char *local = argument(v, 1, "");
+    if (strcmp(local, "-") == 0) {
+        return last_name(argument(v, 2, ""))[0] != '\0' ? status_ok() : input_unnamed(v);
+    }
+    return access(local, R_OK) == 0 ? status_ok() : file_error(&v->msg, "open", local);
+}
+
 static struct status put(struct volume_command *v)
 {
     struct volume_copy c = {.tool = &v->tool, .msg = &v->msg};
@@ -216,13 +245,7 @@ static struct status put(struct volume_command *v)
     const struct status there = describe(v, &entry);
     TRY(there.code == STATUS_NOT_FOUND ? status_ok() : there);
     if (is_directory(entry) || last_name(argument(v, 2, ""))[0] == '\0') {
-        TRY(strcmp(local, "-") != 0
-                ? path_add(v, last_name(local))
-                : status_fail(&v->msg, STATUS_INVALID, "name the file that gets standard input"));
-    }
-    struct stat st;
-    if (strchr(v->path, '/') == NULL && (stat(local, &st) != 0 || !S_ISDIR(st.st_mode))) {
-        return status_fail(&v->msg, STATUS_NOT_FOUND, "%s is no directory", local);
+        TRY(strcmp(local, "-") != 0 ? path_add(v, last_name(local)) : input_unnamed(v));
     }
     TRY(volume_copy_put(&c, local, v->path));
     copied_print(v, &c, v->path);
@@ -295,25 +318,25 @@ static struct status delete (struct volume_command *v)
 
 int verb_volume_list(struct cli *cli)
 {
-    return command_run(cli, 1, NULL, list);
+    return command_run(cli, "list", 1, NULL, list);
 }
 
 int verb_volume_ls(struct cli *cli)
 {
-    return command_run(cli, 1, NULL, ls);
+    return command_run(cli, "ls", 1, NULL, ls);
 }
 
 int verb_volume_put(struct cli *cli)
 {
-    return command_run(cli, 2, NULL, put);
+    return command_run(cli, "put", 2, put_prepare, put);
 }
 
 int verb_volume_get(struct cli *cli)
 {
-    return command_run(cli, 1, NULL, get);
+    return command_run(cli, "get", 1, NULL, get);
 }
 
 int verb_volume_delete(struct cli *cli)
 {
-    return command_run(cli, 1, delete_prepare, delete);
+    return command_run(cli, "delete", 1, delete_prepare, delete);
 }

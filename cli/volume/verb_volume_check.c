@@ -166,6 +166,11 @@ static void marker_advise(struct check *c)
     arena_close(&a);
 }
 
+static struct volume_access access_on(const char *node)
+{
+    return (struct volume_access){.command = "check", .write = true, .node = node};
+}
+
 int verb_volume_check(struct cli *cli)
 {
     static const char *const columns[] = {"test", "nodes", "result", "?problem", NULL};
@@ -177,8 +182,8 @@ int verb_volume_check(struct cli *cli)
     }
     struct status s = nodes_check(&c, &msg);
     if (status_is_ok(s) && c.nodes[0] != NULL &&
-        volume_tool_open(&c.tools[0], cli, c.client, c.nodes[0], &code) &&
-        volume_tool_open(&c.tools[1], cli, c.client, c.nodes[1], &code)) {
+        volume_tool_open(&c.tools[0], cli, c.client, access_on(c.nodes[0]), &code) &&
+        volume_tool_open(&c.tools[1], cli, c.client, access_on(c.nodes[1]), &code)) {
         struct errmsg ignored;
         s = tests_run(&c, &msg);
         (void)(c.tools[1].answered && status_is_ok(step_run(&c, "2end", &ignored)));

@@ -8,6 +8,7 @@
 #include "common/json_buffer.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "proto/volume_command.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,7 +18,7 @@
 #include <string.h>
 
 /* The rest of a name is hexadecimal: its time in seconds, and a random number. */
-#define NAME_PREFIX "skep-vol-"
+#define NAME_PREFIX VOLUME_COMMAND_PREFIX
 #define DIGITS "0123456789abcdef"
 
 enum {
@@ -64,24 +65,28 @@ static struct status random_text(char *out, size_t size)
     return status_ok();
 }
 
-static struct status files_write(struct volume_tool *t, const char *folder, const char *node,
-                                 struct errmsg *msg)
+static struct status files_write(struct volume_tool *t, const char *folder, struct errmsg *msg)
 {
     char id[ID_BYTES + 1], hex[DIGEST_STRING_BYTES], manifest[1024], path[PATH_MAX + 16];
+    const struct volume_access *a = &t->access;
+    const char *node = a->node;
     struct digest digest;
     (void)snprintf(id, sizeof id, "%08x", (unsigned)(clock_unix_ms(clock_real()) / 1000));
     TRY(random_text(id + TIME_BYTES, ID_BYTES - TIME_BYTES));
     TRY(random_text(t->key, sizeof t->key - 1));
     TRY(digest_of(&(struct bytes){(const uint8_t *)t->key, strlen(t->key)}, 1, &digest));
     digest_format(&digest, hex);
-    (void)snprintf(manifest, sizeof manifest,
-                   "name: " NAME_PREFIX
-                   "%s\nruntime: python\nhandler: main.py:handle\ntimeout: 5m\n"
-                   "env: {KEY_DIGEST: '%s'}\nresources: {cpu: 500m, memory: 256Mi}\n"
-                   "scaling: {max: 1, idle: 30s}\n"
-                   "volumes: {/volumes: {shared: '*'}}\n%s%.63s%s",
-                   id, hex, node != NULL ? "placement: {require: {node: '" : "",
-                   node != NULL ? node : "", node != NULL ? "'}}\n" : "");
+    (void)snprintf(
+        manifest, sizeof manifest,
+        "name: " NAME_PREFIX "%s\nruntime: python\nhandler: main.py:handle\ntimeout: 5m\n"
+        "env: {KEY_DIGEST: '%s', " VOLUME_COMMAND ": %s, " VOLUME_DELETED ": '%s'}\n"
+        "resources: {cpu: 500m, memory: 256Mi}\n"
+        "scaling: {max: 1, idle: 30s}\n"
+        "volumes: {/volumes%s%s: {shared: '%s', write: %s}}\n%s%.63s%s",
+        id, hex, a->command, a->deleted != NULL ? a->deleted : "", a->volume != NULL ? "/" : "",
+        a->volume != NULL ? a->volume : "", a->volume != NULL ? a->volume : SHARED_ALL,
+        a->write ? "yes" : "no", node != NULL ? "placement: {require: {node: '" : "",
+        node != NULL ? node : "", node != NULL ? "'}}\n" : "");
     (void)snprintf(path, sizeof path, "%s/" MANIFEST_FILE, folder);
     TRY(file_replace(path, 0644, bytes_of(manifest, strlen(manifest)), msg));
     (void)snprintf(path, sizeof path, "%s/main.py", folder);
@@ -163,13 +168,13 @@ const char *volume_root_ask(struct client *client, struct arena *keep)
 }
 
 bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *client,
-                      const char *node, int *code)
+                      struct volume_access access, int *code)
 {
     const struct sigaction once = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
     const char *tmp = getenv("TMPDIR");
     struct errmsg msg = {.text = ""};
     char folder[PATH_MAX];
-    *t = (struct volume_tool){.client = client};
+    *t = (struct volume_tool){.access = access, .client = client};
     const char *root = volume_root_ask(client, &t->arena);
     if (root != NULL && root[0] == '\0') {
         *code = cli_fail(status_of(STATUS_FAILED),
@@ -184,7 +189,7 @@ bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *cli
         *code = cli_fail(file_error(&msg, "create", folder), msg.text);
         return false;
     }
-    const struct status written = files_write(t, folder, node, &msg);
+    const struct status written = files_write(t, folder, &msg);
     if (!status_is_ok(written)) {
         *code = cli_fail(written, msg.text);
     }
@@ -220,6 +225,17 @@ static struct status start_explain(struct volume_tool *t, struct status s, struc
                : status_fail(msg, STATUS_FAILED, "no node can serve shared volumes: %s", why);
 }
 
+/* The instance of a command that creates no volume fails to start without it. */
+static bool volume_is_missing(const struct volume_tool *t, const char *why)
+{
+    char text[128];
+    if (t->access.volume == NULL) {
+        return false;
+    }
+    (void)snprintf(text, sizeof text, "volume /volumes/%s: %s", t->access.volume, strerror(ENOENT));
+    return strstr(why, text) != NULL;
+}
+
 static struct status call(struct volume_tool *t, struct bytes payload, struct bytes *output,
                           struct errmsg *msg)
 {
@@ -238,6 +254,9 @@ static struct status call(struct volume_tool *t, struct bytes payload, struct by
         s = client_ask(t->client, &m, timeout_ms + CLIENT_REQUEST_MS, &t->arena, &answer, msg);
         if (status_is_ok(s)) {
             s = client_answer_status(&answer, &text, &leader);
+            if (!status_is_ok(s) && volume_is_missing(t, text)) {
+                return status_fail(msg, STATUS_NOT_FOUND, "%s", strerror(ENOENT));
+            }
             s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
         }
     }

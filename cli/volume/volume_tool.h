@@ -13,7 +13,18 @@
 
 enum { VOLUME_PIECE_BYTES = 3 << 20, VOLUME_KEY_BYTES = 33 };
 
+/* What the function mounts, and why. The audit log records it, so a command asks for no more than it
+ * needs. The texts are borrowed until the tool is closed. */
+struct volume_access {
+    const char *command; /* such as "get" */
+    const char *volume;  /* NULL: all of the namespace */
+    bool write;
+    const char *deleted; /* the volume that is deleted as a whole; may be NULL */
+    const char *node;    /* where the function must run; may be NULL */
+};
+
 struct volume_tool {
+    struct volume_access access;
     struct client *client; /* borrowed */
     struct name function;  /* empty: it is not deployed */
     char key[VOLUME_KEY_BYTES];
@@ -30,10 +41,9 @@ struct volume_tool {
 /* The setting volumes.shared, allocated from `keep`; NULL if the user may not read it. */
 const char *volume_root_ask(struct client *client, struct arena *keep);
 
-/* Deploys it into the namespace of --in. node: where it must run, or NULL. On failure it has
- * printed the reason and set *code. */
+/* Deploys it into the namespace of --in. On failure it has printed the reason and set *code. */
 bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *client,
-                      const char *node, int *code);
+                      struct volume_access access, int *code);
 /* Safe on zeros and twice. */
 void volume_tool_close(struct volume_tool *t);
 

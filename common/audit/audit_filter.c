@@ -107,24 +107,76 @@ struct name audit_filter_namespace(const struct audit_line *r)
                : (struct name){.text = ""};
 }
 
-/* An object may be two words: a function and an invocation. */
-static bool is_about(const struct audit_line *r, const char *wanted)
+/* Whether any KEY= of the detail has that value. A mount's mode follows its name. */
+static bool detail_has(const char *detail, const char *key, const char *wanted)
 {
-    char scope[SCOPE_BYTES];
-    scope_of(r, scope);
-    size_t size = strlen(wanted);
-    if (size > 0 && wanted[size - 1] == '/') {
-        return starts(r->object, wanted) || starts(scope, wanted) ||
-               (strlen(scope) == size - 1 && starts(wanted, scope));
+    const char *value = detail_find(detail, key);
+    while (value != NULL && !starts_word(value, wanted, " :")) {
+        value = detail_find(value + strcspn(value, " "), key);
     }
-    const char *second = strchr(r->object, ' '), *token = detail_find(r->detail, "token=");
-    const char *user = detail_find(r->detail, "user=");
-    return starts_word(r->object, wanted, " ") ||
-           (second != NULL && strcmp(second + 1, wanted) == 0) ||
-           (token != NULL && starts_word(token, wanted, " ")) ||
-           (user != NULL && starts_word(user, wanted, " ")) ||
-           (strchr(scope, '/') != NULL &&
-            strcmp(qname_strip_default(scope), qname_strip_default(wanted)) == 0);
+    return value != NULL;
+}
+
+/* Whether the record has the text as it is. An object may be two words, a function and an
+ * invocation, or an image with its digest. */
+static bool has_name(const struct audit_line *r, const char *scope, const char *wanted)
+{
+    static const char *const keys[] = {
+        "token=", "user=", "sandbox=", "function=", "image=", "directory=", "pool="};
+    const char *second = strchr(r->object, ' ');
+    bool found = starts_word(r->object, wanted, " @") ||
+                 (second != NULL && strcmp(second + 1, wanted) == 0) ||
+                 (strchr(scope, '/') != NULL &&
+                  strcmp(qname_strip_default(scope), qname_strip_default(wanted)) == 0);
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0] && !found; i++) {
+        found = detail_has(r->detail, keys[i], wanted);
+    }
+    return found;
+}
+
+/* For a record of the object's namespace, which may leave that namespace out. */
+static bool has_plain_name(const struct audit_line *r, const char *plain)
+{
+    static const char *const keys[] = {"volume=", "cache=", "secret=", "schedule="};
+    bool found = has_name(r, "", plain);
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0] && !found; i++) {
+        found = detail_has(r->detail, keys[i], plain);
+    }
+    return found;
+}
+
+/* Only the action tells that the wanted object is a volume, and so is part of a mount of all. */
+static bool mounts_all(const struct audit_filter *f, const struct audit_line *r)
+{
+    const char *slash = strchr(r->object, '/');
+    return f->action != NULL && starts(r->action, "volume.") &&
+           strcmp(slash != NULL ? slash + 1 : r->object, "*") == 0;
+}
+
+static bool is_about(const struct audit_filter *f, const struct audit_line *r)
+{
+    char scope[SCOPE_BYTES], space[SCOPE_BYTES], qualified[2 * SCOPE_BYTES],
+        caller[3 * SCOPE_BYTES];
+    const char *slash = strchr(f->object, '/'), *plain = slash != NULL ? slash + 1 : f->object;
+    const char *in = slash != NULL ? f->object : f->space != NULL ? f->space : NAMESPACE_DEFAULT;
+    (void)snprintf(space, sizeof space, "%.*s", (int)strcspn(in, "/"), in);
+    const bool own = space[0] != '\0' && strcmp(audit_filter_namespace(r).text, space) == 0;
+    scope_of(r, scope);
+    if (slash != NULL && plain[0] == '\0') {
+        return own || starts(r->object, f->object) || starts(scope, f->object) ||
+               strcmp(scope, space) == 0;
+    }
+    if (slash != NULL && plain[strlen(plain) - 1] == '/') {
+        return starts(r->object, f->object); /* such as a backup's target */
+    }
+    (void)snprintf(qualified, sizeof qualified, "%s/%s", space, plain);
+    (void)snprintf(caller, sizeof caller, "function.%s", qname_strip_default(qualified));
+    char *separator = strchr(caller, '/');
+    if (separator != NULL) {
+        *separator = '.'; /* This is how a binding names a function. */
+    }
+    return has_name(r, scope, f->object) || has_name(r, scope, qualified) ||
+           has_name(r, "", caller) || (own && (has_plain_name(r, plain) || mounts_all(f, r)));
 }
 
 bool audit_filter_selects(const struct audit_filter *f, const struct audit_line *record)
@@ -133,5 +185,5 @@ bool audit_filter_selects(const struct audit_filter *f, const struct audit_line 
     return (f->user == NULL || strcmp(who, f->user) == 0 ||
             (starts(who, "user/") && strcmp(who + strlen("user/"), f->user) == 0)) &&
            (f->action == NULL || starts_word(record->action, f->action, ".")) &&
-           (f->object == NULL || is_about(record, f->object));
+           (f->object == NULL || is_about(f, record));
 }

@@ -8,9 +8,10 @@
 #include "common/audit/audit_line.h"
 
 /* NULL selects all. user: "alice" means "user/alice" too. object: a name or ID, or "NAMESPACE/".
- * action: "dead.purge", or "dead" for all that begin with "dead.". */
+ * action: "dead.purge", or "dead" for all that begin with "dead.". space: the namespace of an
+ * object that is named without one; it selects nothing by itself. */
 struct audit_filter {
-    const char *user, *object, *action;
+    const char *user, *object, *action, *space;
 };
 
 /* Reads who, action, object and detail of the record, which must not be NULL. */

@@ -15,6 +15,7 @@ skep_library(scheduler_state
     access_words.c
     audit_chain.c
     audit_rows.c
+    audit_uses.c
     backup_spec.c
     catalog.c
     catalog_access.c

@@ -1,6 +1,7 @@
 #include "scheduler/state/audit_chain.h"
 
 #include "common/mem.h"
+#include "scheduler/state/audit_uses.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/state_hash.h"
 
@@ -70,26 +71,33 @@ void audit_chain_add(struct catalog *c, const struct audit_entry *e)
     }
 }
 
-/* A value that a line would escape never matches. */
+/* Whether the field is the value, or begins with its words. A value that a line would escape never
+ * matches. */
 static bool line_has(struct bytes line, const char *key, const char *value)
 {
     char field[2 * AUDIT_TEXT_BYTES_MAX];
-    (void)snprintf(field, sizeof field, ",\"%s\":\"%s\",", key, value);
-    return memmem(line.data, line.size, field, strlen(field)) != NULL;
+    (void)snprintf(field, sizeof field, ",\"%s\":\"%s", key, value);
+    const char *at = memmem(line.data, line.size - 1, field, strlen(field));
+    return at != NULL && (at[strlen(field)] == '"' || at[strlen(field)] == ' ');
 }
 
 bool audit_chain_ends_with(const struct audit_chain *a, const struct audit_entry *e, size_t count)
 {
     const struct buffer *lines = a->segments == NULL ? NULL : &a->segments->prev->lines;
-    for (size_t end = lines == NULL ? 0 : lines->size; count > 0 && end > 0; count--) {
+    for (size_t end = lines == NULL ? 0 : lines->size; count > 0 && end > 0;) {
         const uint8_t *newline = memrchr(lines->data, '\n', end - 1);
         size_t start = newline == NULL ? 0 : (size_t)(newline - lines->data) + 1;
         const struct bytes line = bytes_of(lines->data + start, end - start);
+        end = start;
+        if (line_has(line, "action", AUDIT_SANDBOX_USES) ||
+            line_has(line, "action", AUDIT_VOLUME_MOUNT)) {
+            continue;
+        }
         if (!line_has(line, "who", e->who) || !line_has(line, "action", e->action) ||
             !line_has(line, "detail", e->detail)) {
             return false;
         }
-        end = start;
+        count--;
     }
     return count == 0;
 }

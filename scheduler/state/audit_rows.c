@@ -8,6 +8,7 @@
 #include "common/hex.h"
 #include "common/vuln/vuln_terms.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/audit_uses.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
@@ -195,13 +196,26 @@ static void with_function(struct audit_record *t, const struct catalog *c, struc
     }
 }
 
-static void tell_hold(struct audit_record *t, const struct command_spawn *m)
+static void with_revision(struct audit_record *t, const struct catalog *c, const char *function)
+{
+    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, function);
+    if (f != NULL && catalog_cluster_version(c) >= AUDIT_VERSION_USES) {
+        char revision[DIGEST_STRING_BYTES];
+        digest_format(&f->current, revision);
+        revision[AUDIT_REVISION_DIGITS] = '\0';
+        with(t, "revision", revision);
+    }
+}
+
+static void tell_hold(struct audit_record *t, const struct catalog *c,
+                      const struct command_spawn *m)
 {
     if (m->hold != HOLD_NONE) {
         tell(t, "sandbox.create", id(t, m->invocation));
         (void)snprintf(t->function.text, sizeof t->function.text, "%s", m->function);
         with(t, "kind", hold_kind_name(m->hold));
         with(t, "in", access_scope_of(t->function.text).text);
+        with_revision(t, c, m->function);
     }
 }
 
@@ -422,7 +436,7 @@ ROW(command_setting, tell(t, m->value[0] == '\0' ? "setting.remove" : "setting.s
     t->redundant = c != NULL && strcmp(catalog_setting_find(c, m->key, ""), m->value) == 0)
 ROW(command_scheduler_put, tell(t, "scheduler.put", m->name), with(t, "address", m->address))
 ROW(command_scheduler_remove, tell(t, "scheduler.remove", m->name))
-ROW(command_spawn, tell_hold(t, m)) /* The leader counts other spawns. */
+ROW(command_spawn, tell_hold(t, c, m)) /* The leader counts other spawns. */
 ROW(command_finish, NO_RECORD)
 ROW(command_part, NO_RECORD)
 ROW(command_expire, NO_RECORD)

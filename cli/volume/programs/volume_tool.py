@@ -1,4 +1,4 @@
-"""The function behind `skep volume`. It has all of its namespace's shared volumes in /volumes.
+"""The function behind `skep volume`. The shared volumes that the command needs are in /volumes.
 
 An input and an output are each a line of JSON, followed by a piece of a file. Every request may be repeated.
 """

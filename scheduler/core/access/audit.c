@@ -8,6 +8,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/state/audit_rows.h"
+#include "scheduler/state/audit_uses.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -101,8 +102,8 @@ static bool refusal_counted(struct core *c, const struct command *cmd, enum stat
  * A function can have millions of invocations, whose records would stop all reads and then displace
  * others. So while the files fall behind, a long run of the same change is counted too. Its first
  * records show who did what to which function. */
-static void command_record(struct core *c, const struct audit_record *record,
-                           enum status_code outcome)
+static void command_record(struct core *c, const struct command *cmd,
+                           const struct audit_record *record, enum status_code outcome)
 {
     struct audit_entry e = audit_record_entry(record, outcome);
     bool changed = outcome == STATUS_OK && !record->redundant;
@@ -110,7 +111,7 @@ static void command_record(struct core *c, const struct audit_record *record,
                   c->catalog.audit.bytes > AUDIT_UNSTORED_BYTES_MAX / 2 &&
                   audit_chain_ends_with(&c->catalog.audit, &e, AUDIT_REPEATS_MAX);
     if ((changed && !crowds) || catalog_cluster_version(&c->catalog) < AUDIT_VERSION_SCOPES) {
-        audit_chain_add(&c->catalog, &e);
+        audit_uses_add(&c->catalog, cmd, &e);
     } else if (c->leader) {
         e.object = crowds ? record->function.text : e.object;
         audit_sum_add(c, &e);
@@ -126,7 +127,7 @@ void audit_applied(struct core *c, const struct command *cmd, const struct audit
     }
     if (cmd->type != COMMAND_SPAWN || spawn->hold != HOLD_NONE) {
         if (record->action != NULL) {
-            command_record(c, record, outcome);
+            command_record(c, cmd, record, outcome);
         }
     } else if (c->leader && strcmp(spawn->function, JOB_MARKER_NAME) == 0) {
         audit_note(c, c->applying, "", "retention.marker", "", outcome); /* of no user */
@@ -383,6 +384,19 @@ void audit_counts_add(struct core *c, const struct audit_entry *counts, size_t c
     }
 }
 
+static const char *address_of(const struct core *c, uint64_t peer)
+{
+    return c->env.address == NULL ? "" : c->env.address(c->env.data, peer);
+}
+
+void audit_origin(const struct core *c, uint64_t peer, const char **serial, const char **address)
+{
+    const struct peer *p = peer_find(c, peer);
+    const bool known = p != NULL && catalog_cluster_version(&c->catalog) >= AUDIT_VERSION_USES;
+    *serial = known ? p->who.serial : "";
+    *address = known ? address_of(c, peer) : "";
+}
+
 bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
                 const struct audit_entry *what)
 {
@@ -392,8 +406,7 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
     }
     struct audit_entry e = {.who = p->by,
                             .serial = p->who.serial,
-                            .address =
-                                c->env.address == NULL ? "" : c->env.address(c->env.data, peer),
+                            .address = address_of(c, peer),
                             .action = what->action,
                             .object = what->object,
                             .detail = what->detail,
@@ -441,6 +454,62 @@ void audit_note_in(struct core *c, const struct access_scope *scope, const struc
         const struct audit_entry whole = entry_in(scope, e, detail);
         queue(c, &whole, e->who[0] == '\0' ? ITEM_RECORD : ITEM_NOTE);
     }
+}
+
+/* NULL unless the request runs a schedule that exists. */
+static const struct schedule_spec *schedule_of(const struct core *c, const struct message *m)
+{
+    const bool runs = m->type == MESSAGE_ADMIN && strcmp(m->admin.action, "schedule.run") == 0;
+    const struct catalog_function *f =
+        runs ? catalog_function_find(&c->catalog, m->admin.name) : NULL;
+    const struct function_spec *spec = f == NULL ? NULL : &catalog_current(f)->spec;
+    for (size_t i = 0; spec != NULL && i < spec->schedules_count; i++) {
+        const char *name = arg_find(&m->admin, "schedule");
+        if (name[0] == '\0' ? spec->schedules_count == 1
+                            : strcmp(spec->schedules[i].name, name) == 0) {
+            return &spec->schedules[i];
+        }
+    }
+    return NULL;
+}
+
+void audit_note_request(struct core *c, const struct access_scope *scope,
+                        const struct audit_entry *e, const struct message *m)
+{
+    char detail[TEXT_BYTES];
+    const struct audit_entry whole = entry_in(scope, e, detail);
+    const struct schedule_spec *schedule = schedule_of(c, m);
+    if (schedule != NULL) {
+        const size_t used = strlen(detail);
+        (void)snprintf(detail + used, sizeof detail - used, " schedule=%s", schedule->name);
+    }
+    if (recorded(c)) {
+        queue(c, &whole, ITEM_NOTE);
+    }
+}
+
+static void held_put(void *core, const struct audit_entry *e)
+{
+    queue(core, e, ITEM_RECORD);
+}
+
+void audit_note_held(struct core *c, const struct job *j, const struct digest *revision)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, j->function->name);
+    const struct catalog_revision *r = f == NULL ? NULL : catalog_revision_find(f, revision);
+    if (r == NULL || (f->index < j->index && r == catalog_current(f)) ||
+        catalog_cluster_version(&c->catalog) < AUDIT_VERSION_USES) {
+        return;
+    }
+    char who[TEXT_BYTES], detail[TEXT_BYTES], id[ID_STRING_BYTES], digest[DIGEST_STRING_BYTES];
+    id_format(j->id, INVOCATION_PREFIX, id);
+    digest_format(revision, digest);
+    (void)snprintf(who, sizeof who, "user/%s", j->tenant->name);
+    (void)snprintf(detail, sizeof detail, "in=%s revision=%.*s", access_scope_of(f->name).text,
+                   AUDIT_REVISION_DIGITS, digest);
+    const struct audit_entry e = {
+        .who = who, .action = "sandbox.start", .object = id, .detail = detail, .count = 1};
+    audit_uses_of_hold(&e, &r->spec, held_put, c);
 }
 
 void audit_note(struct core *c, struct core_time now, const char *who, const char *action,

@@ -429,7 +429,7 @@ static bool audited(struct core *c, const struct peer *p, const struct message *
         request_count(c, p, r, STATUS_OK);
     } else if (r->row->audit == AUDITED_NOTED) {
         const struct audit_entry e = entry_of(p, r, STATUS_OK);
-        audit_note_in(c, scope_of(r), &e);
+        audit_note_request(c, scope_of(r), &e, m);
     } else if (r->row->audit == AUDITED_READ && !unknown && !again) {
         char id[ID_STRING_BYTES], object[NAME_BYTES_MAX + 1 + ID_STRING_BYTES];
         if (r->job != NULL) {

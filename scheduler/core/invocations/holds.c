@@ -1,6 +1,7 @@
 #include "scheduler/core/invocations/holds.h"
 
 #include "proto/routed.h"
+#include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
@@ -111,6 +112,7 @@ void holds_reported(struct core *c, struct instance *i, const struct instance_re
     struct job *j = hold_of(i);
     if (j != NULL && !i->confirmed && id_compare(j->id, r->holder) == 0) {
         i->confirmed = j->has_held = true;
+        audit_note_held(c, j, &i->side->id);
         outcomes_tell_held(c, j);
     }
 }
@@ -121,6 +123,7 @@ void holds_node_synced(struct core *c, struct core_time now, struct node *n)
         struct job *j = i->spent ? hold_of(i) : NULL;
         if (j != NULL && !i->confirmed) {
             i->confirmed = j->has_held = true; /* The registration lists its attempt. */
+            audit_note_held(c, j, &i->side->id);
             outcomes_tell_held(c, j);
         } else if (j == NULL && i->spent && i->state == INSTANCE_READY) {
             instance_kill(c, now, i, "its sandbox has ended");

@@ -6,6 +6,7 @@
 #include "common/trace_context.h"
 #include "common/units.h"
 #include "proto/part_list.h"
+#include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/clock.h"
@@ -254,6 +255,9 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
         return;
     }
     *w = (struct spawning){c, peer, m->request};
+    if (m->spawn.hold != HOLD_NONE) {
+        audit_origin(c, peer, &cmd.command_spawn.serial, &cmd.command_spawn.address);
+    }
     cmd.command_spawn.invocation = core_new_id(c, now);
     core_submit_work(c, now, &cmd, cmd.command_spawn.tenant, spawn_done, w);
 }

@@ -134,7 +134,8 @@ static bool record_shows(const struct core *c, const struct audit_reader *r, con
                                     .detail = text_of(record, "detail")};
     const struct audit_filter filter = {.user = unless_empty(r->filter.user),
                                         .object = unless_empty(r->filter.object),
-                                        .action = unless_empty(r->filter.action)};
+                                        .action = unless_empty(r->filter.action),
+                                        .space = unless_empty(r->space.text)};
     const uint64_t number = number_of(record, "number");
     return (r->newest ? number <= r->number : number >= r->number) && line.time_ms >= r->since_ms &&
            audit_filter_selects(&filter, &line) &&

@@ -318,6 +318,8 @@ static void job_submit(struct server *s, struct deploy_job *job)
     } else {
         cmd.type = COMMAND_DEPLOY;
         cmd.command_deploy = deploy_command(job);
+        cmd.command_deploy.serial = job->serial;
+        cmd.command_deploy.address = job->address;
     }
     core_submit(s->core, server_now(s), &cmd, on_deployed, job);
 }
@@ -421,6 +423,10 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
     job->client = from->handle;
     job->request = request;
     session_who(from, job->by);
+    const char *serial, *address;
+    audit_origin(s->core, from->handle, &serial, &address);
+    (void)snprintf(job->serial, sizeof job->serial, "%s", serial);
+    (void)snprintf(job->address, sizeof job->address, "%s", address);
     HASH_ADD(hh, s->deploys, id, sizeof job->id, job);
     job->began = server_now(s);
     if (job->check.proof == NULL) {

@@ -51,7 +51,7 @@ export function auditList({ filters }) {
         { title: "Time", cell: (r) => parts.moment(r.time_ms) },
         { title: "User", cell: (r) => h("span.name", { title: r.address }, format.user(r.who)) },
         { title: "Action", cell: (r) => r.action },
-        { title: "Object", class: "text", cell: (r) => [cut(r.object, { characters: 100 }), " ", h("small", cut(r.detail, { characters: 100 }))] },
+        { title: "Object", class: "text", cell: (r) => [cut(r.object, { characters: 100 }), " ", h("small", cut(r.detail, { characters: 255 }))] },
         { title: "Result", class: "number", cell: result },
       ], rows, (r) => r.number)),
     parts.olderPager(answer.data?.next),

@@ -271,6 +271,7 @@ class Logs(ClusterCase):
         cluster.deploy_python("mirror", "def handle(payload: bytes):\n    return payload\n", resources="{cpu: 100m, memory: 64Mi}")
         self.addCleanup(cluster.skep, "function", "delete", "mirror", "--yes")
         done, waits = (cluster.skep("spawn", "mirror", "--data", data, *more).stdout.decode().strip() for more in ((), ("--delay", "1h")))
+        self.addCleanup(cluster.skep, "cancel", waits)
         for words in (("call", "mirror", "--data", data), ("result", done, "--wait"), ("invocation", "input", waits)):
             self.assertEqual(cluster.skep(*words).stdout, data.encode())
             self.assertIn("é?[31m\r\nb?c\r\n".encode(), self.on_terminal(*words))

@@ -120,6 +120,31 @@ class Volumes(SharedCase):
         self.cluster.skep("context", "use", "dev")
         self.fails(DENIED, "volume", "list", "--context", "ivy", says="function.deploy")
 
+    def test_the_audit_log_names_who_used_a_volume(self) -> None:
+        cluster = self.cluster
+        cluster.skep("namespace", "create", "clinic")
+        cluster.skep("volume", "put", "clinic/patients", "-", "/list", input=b"row")
+        cluster.skep("volume", "get", "clinic/patients", "/list", "-")
+        self.fails(FAILED, "volume", "ls", "clinic/typo", says="typo: No such file")
+        self.fails(FAILED, "volume", "put", "clinic/typo", self.root / "missing", says="No such file")
+        self.assertEqual([path.name for path in self.root.glob("clinic.*/*")], ["patients"])
+        cluster.skep("volume", "delete", "clinic/patients", "--yes")
+        mounts = cluster.rows("audit", "list", "--in", "clinic", "--object", "patients", "--action", "volume")
+        self.assertEqual([(row["object"], row["detail"].split(" ", 1)[1]) for row in mounts],
+                         [("clinic/patients", "access=write command=put"), ("clinic/patients", "access=read command=get"),
+                          ("clinic/*", "access=write command=delete volume=patients")])
+
+        cluster.skep("secret", "set", "clinic/db", "--file", "-", input=b"value")
+        self.mounts("clinic/f", "{shared: patients}", secrets="[db]", schedules="[{name: yearly, cron: '0 0 29 2 *'}]")
+        cluster.skep("exec", "clinic/f", "--", "true", input=b"")
+        cluster.skep("schedule", "run", "clinic/f")
+        for name, actions in (("db", ["secret.set", "function.deploy", "sandbox.create"]), ("yearly", ["function.deploy", "schedule.run"])):
+            self.assertEqual([row["action"] for row in cluster.rows("audit", "list", "--in", "clinic", "--object", name)], actions)
+        evidence = pathlib.Path(cluster.folder, "evidence")
+        cluster.skep("evidence", "export", "--to", evidence)
+        reads = [json.loads(line) for line in (evidence / "data-reads.jsonl").read_text().splitlines() if "in=clinic/f " in line]
+        self.assertEqual([row["action"] for row in reads if row["serial"] and row["address"]], ["volume.mount", "sandbox.create", "volume.mount"])
+
     def test_a_root_without_the_marker_is_not_used(self):
         self.assertEqual({row["result"] for row in self.cluster.rows("volume", "check")}, {"ok"})
         self.mounts("waits")

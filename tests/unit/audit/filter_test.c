@@ -55,6 +55,55 @@ static void a_function_has_the_records_of_its_invocations(void **state)
     assert_true(selects((struct audit_filter){.object = "v-1"}, "outcome_query", "shop/f v-1", ""));
 }
 
+static void a_name_in_a_namespace_selects_each_record_of_the_object(void **state)
+{
+    static const char *const records[][3] = {
+        {"function.deploy", "shop/x", "revision=ab"},
+        {"outcome_query", "shop/x v-1", "binding=4 in=shop/x"},
+        {"sandbox.create", "v-1", "kind=exec in=shop/x"},
+        {"release.promote", "shop/f", "other_functions=1 function=shop/x"},
+        {"exercise.begin", "drill", "function=shop/x"},
+        {"access.grant", "function.shop.x", "role=invoker in=shop/f"},
+        {"secret.set", "shop/x", ""},
+        {"function.deploy", "shop/f", "revision=ab secret=w secret=x"},
+        {"sandbox.uses", "v-1", "in=shop/f volume=x:ro"},
+        {"function.uses", "shop/f", "in=shop/f cache=x"},
+        {"volume.mount", "shop/x", "in=shop/f access=read"},
+        {"volume.mount", "shop/*", "in=shop/f access=write command=delete volume=x"},
+        {"image.put", "x", "digest=ab namespace=shop"},
+        {"image.delete", "shop/x@sha256:ab", ""},
+        {"function.rollback", "shop/f", "revision=ab image=x"},
+        {"schedule.run", "shop/f", "in=shop/f schedule=x"},
+        {"api_token.create", "x", "role=invoker in=shop"}};
+    static const struct audit_filter filters[] = {{.object = "x", .space = "shop"},
+                                                  {.object = "shop/x"},
+                                                  {.object = "shop/"},
+                                                  {.object = "bank/x"},
+                                                  {.object = "default/x"},
+                                                  {.object = "xx", .space = "shop"}};
+    (void)state;
+    for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
+        for (size_t k = 0; k < sizeof filters / sizeof filters[0]; k++) {
+            const char *const *r = records[i];
+            if (selects(filters[k], r[0], r[1], r[2]) != (k < 3)) {
+                fail_msg("%s %s %s, for %s", r[0], r[1], r[2], filters[k].object);
+            }
+        }
+    }
+    assert_true(selects(filters[4], "function.deploy", "f", "revision=ab secret=x"));
+    assert_false(selects(filters[0], "access.grant", "bob", "in=shop reason=a secret=x"));
+}
+
+static void a_mount_of_all_volumes_is_found_among_the_mounts_of_each(void **state)
+{
+    struct audit_filter f = {.object = "shop/x"};
+    (void)state;
+    assert_false(selects(f, "volume.mount", "shop/*", "in=shop/f"));
+    f.action = "volume";
+    assert_true(selects(f, "volume.mount", "shop/*", "in=shop/f"));
+    assert_false(selects(f, "volume.mount", "*", "in=default/f"));
+}
+
 static void an_action_selects_itself_or_its_group(void **state)
 {
     (void)state;
@@ -71,6 +120,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_record_is_in_its_own_namespace_alone),
         cmocka_unit_test(a_function_has_the_records_of_its_invocations),
+        cmocka_unit_test(a_name_in_a_namespace_selects_each_record_of_the_object),
+        cmocka_unit_test(a_mount_of_all_volumes_is_found_among_the_mounts_of_each),
         cmocka_unit_test(an_action_selects_itself_or_its_group),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
