@@ -64,16 +64,14 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
     DL_APPEND(f->revisions, r);
 }
 
-void catalog_revision_put_beside(struct catalog *c, struct catalog_function *f,
-                                 const struct digest *id, const struct function_spec *spec)
+void catalog_revision_deploy(struct catalog *c, struct catalog_function *f,
+                             const struct command_deploy *d, bool beside)
 {
-    int count;
-    struct catalog_revision *each;
-    DL_COUNT(f->revisions, each, count);
-    if (count >= CATALOG_REVISIONS_MAX && catalog_revision_find(f, id) == NULL) {
-        revision_free(c, f, revision_history_expendable_beside(f));
+    struct catalog_revision *displaced = revision_history_displaced(c, f, d, beside);
+    if (displaced != NULL) {
+        revision_free(c, f, displaced);
     }
-    catalog_revision_put(c, f, id, spec, c->index, c->time_ms);
+    catalog_revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);
 }
 
 /* Schedules that come back with a revision of before begin anew: what they did while they were
@@ -127,14 +125,9 @@ static struct status revision_fits(const struct catalog *c, const struct catalog
     if (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
         return revision_fits_cluster(c, f, spec, msg);
     }
-    const struct catalog_revision *oldest = f == NULL ? NULL : f->revisions, *each;
-    int count;
-    DL_COUNT(oldest, each, count);
     const uint64_t bytes = function_spec_bytes(spec);
-    const struct catalog_revision *displaced = count < CATALOG_REVISIONS_MAX ? NULL
-                                               : releases_wanted(f, d)
-                                                   ? revision_history_expendable_beside(f)
-                                                   : revision_history_expendable(c, f);
+    const struct catalog_revision *displaced =
+        f == NULL ? NULL : revision_history_displaced(c, f, d, releases_wanted(f, d));
     const uint64_t freed = displaced == NULL ? 0 : function_spec_bytes(&displaced->spec);
     TRY(namespace_fits(c, STORED_FUNCTIONS, space, f == NULL, msg));
     return namespace_fits(c, STORED_SPEC_BYTES, space, bytes > freed ? bytes - freed : 0, msg);
@@ -190,7 +183,7 @@ static void deploy_at_once(struct catalog *c, struct catalog_function *f, const 
     const struct command_deploy *d = &cmd->command_deploy;
     const bool changes = digest_compare(&f->current, &d->revision) != 0;
     releases_yield(c, f, cmd, &d->revision);
-    catalog_revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);
+    catalog_revision_deploy(c, f, d, false);
     struct catalog_revision *r = catalog_revision_find(f, &d->revision);
     catalog_revision_use(c, f, r);
     if (changes) {

@@ -19,9 +19,9 @@ void catalog_version_put(struct catalog *c, uint32_t version);
 /* Makes it the function's newest revision; the oldest of too many goes. */
 void catalog_revision_put(struct catalog *c, struct catalog_function *f, const struct digest *id,
                           const struct function_spec *spec, uint64_t index, uint64_t time_ms);
-/* The same for a canary: the current revision stays, and so does the target of its rollback. */
-void catalog_revision_put_beside(struct catalog *c, struct catalog_function *f,
-                                 const struct digest *id, const struct function_spec *spec);
+/* The same for a deploy. beside: the revision becomes a canary. */
+void catalog_revision_deploy(struct catalog *c, struct catalog_function *f,
+                             const struct command_deploy *d, bool beside);
 /* Makes a revision of f the one that calls go to. */
 void catalog_revision_use(struct catalog *c, struct catalog_function *f,
                           struct catalog_revision *r);

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/image_forms.h"
+#include "scheduler/state/image_matches.h"
 #include "scheduler/state/image_quota.h"
 
 #include <inttypes.h>
@@ -118,7 +119,7 @@ static bool is_newest(const struct catalog_image *image)
     return true;
 }
 
-static bool ref_matches(const struct catalog_image *i, const struct image_ref *ref)
+bool image_matches(const struct catalog_image *i, const struct image_ref *ref)
 {
     return strcmp(i->spec.name, ref->name.text) == 0 &&
            strcmp(i->spec.space, ref->space.text) == 0 &&
@@ -130,7 +131,7 @@ static const struct catalog_image *newest_find(const struct image_table *t,
 {
     const struct catalog_image *found = NULL;
     for (const struct catalog_image *i = t->images; i != NULL; i = i->hh.next) {
-        found = ref_matches(i, ref) ? i : found;
+        found = image_matches(i, ref) ? i : found;
     }
     return found;
 }
@@ -270,7 +271,7 @@ struct status images_are_there(const struct image_table *t, const struct functio
     return status_ok();
 }
 
-static bool spec_uses(const struct image_table *t, const struct function_spec *spec,
+bool image_is_in_spec(const struct image_table *t, const struct function_spec *spec,
                       const struct catalog_image *image)
 {
     for (size_t at = 0; pin_at(spec, at) != NULL; at++) {
@@ -289,7 +290,7 @@ const char *images_user(const struct catalog *c, const struct catalog_image *ima
         DL_FOREACH(f->revisions, r) {
             bool counts =
                 kept || digest_compare(&r->id, &f->current) == 0 || r == catalog_canary(f);
-            if (counts && spec_uses(&c->images, &r->spec, image)) {
+            if (counts && image_is_in_spec(&c->images, &r->spec, image)) {
                 return f->name;
             }
         }
@@ -401,7 +402,7 @@ struct status images_delete(struct catalog *c, const char *name, struct errmsg *
     TRY(image_ref_parse(name, &ref, msg));
     struct catalog_image *i, *next;
     for (i = c->images.images; i != NULL; i = i->hh.next) {
-        const char *user = ref_matches(i, &ref) ? images_user(c, i, false) : NULL;
+        const char *user = image_matches(i, &ref) ? images_user(c, i, false) : NULL;
         if (user != NULL) {
             return status_fail(msg, STATUS_CONFLICT,
                                "function %s uses image %s; first deploy the function with another "
@@ -410,7 +411,7 @@ struct status images_delete(struct catalog *c, const char *name, struct errmsg *
         }
     }
     HASH_ITER(hh, c->images.images, i, next) {
-        if (ref_matches(i, &ref)) {
+        if (image_matches(i, &ref)) {
             image_remove(&c->images, i);
         }
     }

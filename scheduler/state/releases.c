@@ -339,7 +339,7 @@ void releases_begin(struct catalog *c, struct catalog_function *f, const struct 
     if (known != NULL && is_below_current(f, known)) {
         known->spec.idle_auto = d->spec->idle_auto; /* It is not part of the digest. */
     } else {
-        catalog_revision_put_beside(c, f, &d->revision, d->spec);
+        catalog_revision_deploy(c, f, d, true);
         revision_history_try(c, catalog_revision_find(f, &d->revision));
     }
     catalog_revision_find(f, &d->revision)->application = d->application;

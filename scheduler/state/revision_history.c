@@ -1,5 +1,7 @@
 #include "scheduler/state/revision_history.h"
 
+#include <string.h>
+
 static bool is_recorded(const struct catalog *c)
 {
     return catalog_cluster_version(c) >= REVISION_HISTORY_VERSION;
@@ -53,17 +55,33 @@ void revision_history_try(const struct catalog *c, struct catalog_revision *r)
     }
 }
 
-struct catalog_revision *revision_history_expendable_beside(const struct catalog_function *f)
+static bool is_listed(struct bytes ids, const struct catalog_revision *r)
+{
+    for (size_t at = 0; at + DIGEST_BYTES <= ids.size; at += DIGEST_BYTES) {
+        if (memcmp(ids.data + at, r->id.v, DIGEST_BYTES) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The oldest revision that is not current, the target of a rollback, or kept; may be NULL. */
+static struct catalog_revision *oldest_unneeded(const struct catalog_function *f, struct bytes kept)
 {
     const struct catalog_revision *needed = NULL, *current = catalog_current(f);
     struct catalog_revision *r = f->revisions;
     for (; r != current; r = r->next) {
         needed = !r->rolled_back && proof_may_have_served(r->proof) ? r : needed;
     }
-    for (r = f->revisions; r == current || r == needed;) {
+    for (r = f->revisions; r != NULL && (r == current || r == needed || is_listed(kept, r));) {
         r = r->next;
     }
     return r;
+}
+
+struct catalog_revision *revision_history_expendable_beside(const struct catalog_function *f)
+{
+    return oldest_unneeded(f, (struct bytes){0});
 }
 
 struct catalog_revision *revision_history_expendable(const struct catalog *c,
@@ -74,6 +92,22 @@ struct catalog_revision *revision_history_expendable(const struct catalog *c,
         needed = !r->rolled_back && proof_may_have_served(r->proof) ? r : needed;
     }
     return is_recorded(c) && needed == f->revisions ? f->revisions->next : f->revisions;
+}
+
+struct catalog_revision *revision_history_displaced(const struct catalog *c,
+                                                    const struct catalog_function *f,
+                                                    const struct command_deploy *d, bool beside)
+{
+    int count;
+    struct catalog_revision *r;
+    DL_COUNT(f->revisions, r, count);
+    if (count < CATALOG_REVISIONS_MAX || catalog_revision_find(f, &d->revision) != NULL) {
+        return NULL;
+    }
+    r = beside ? revision_history_expendable_beside(f) : revision_history_expendable(c, f);
+    struct catalog_revision *unused =
+        is_listed(d->in_use, r) ? oldest_unneeded(f, d->in_use) : NULL;
+    return unused != NULL ? unused : r;
 }
 
 const struct catalog_revision *revision_history_replaced(const struct catalog_function *f)

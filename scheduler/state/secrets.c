@@ -3,6 +3,7 @@
 #include "common/function/manifest_limits.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
 
 #include <inttypes.h>
@@ -128,7 +129,7 @@ struct status secrets_are_there(const struct secret_table *t, const struct funct
     return secrets_resolve(t, spec, values, msg);
 }
 
-/* How current revisions and canaries use a secret. */
+/* How current revisions and canaries use a secret. Every revision that may serve pins versions. */
 struct uses {
     const char *function; /* the first that does; NULL: none does */
     const char *variable; /* the first that has the newest version as a variable */
@@ -157,12 +158,27 @@ static void uses_note(struct uses *u, const struct secret *s, const struct catal
     }
 }
 
+static void serving_pins_note(struct uses *u, const struct secret *s,
+                              const struct catalog_function *f)
+{
+    struct uses all = *u;
+    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        if (r->spec.secrets_count > 0 && revision_history_may_serve(f, r)) {
+            uses_note(&all, s, r);
+        }
+    }
+    memcpy(u->pinned, all.pinned, sizeof u->pinned);
+}
+
 static struct uses uses_of(const struct catalog *c, const struct secret *s)
 {
     struct uses u = {.function = NULL};
     for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
         uses_note(&u, s, catalog_current(f));
         uses_note(&u, s, catalog_canary(f));
+        if (catalog_cluster_version(c) >= REVISIONS_IN_USE_VERSION) {
+            serving_pins_note(&u, s, f);
+        }
     }
     return u;
 }

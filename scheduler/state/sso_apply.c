@@ -394,7 +394,7 @@ static struct state_personal_token token_of(const struct catalog *c,
         .family = family,
         .host = m->host,
         .time_ms = c->time_ms,
-        .until_ms = c->time_ms + sso_option_ms(&c->access.sso->options, SSO_VALID)};
+        .until_ms = c->time_ms + m->ahead_ms + sso_option_ms(&c->access.sso->options, SSO_VALID)};
 }
 
 static struct status login_check(struct catalog *c, const struct command_sso_login *m,
