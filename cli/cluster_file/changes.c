@@ -328,6 +328,9 @@ static const char *role_stays(const struct changes *c, const struct entries *liv
 static void surplus_add(struct changes *c, const struct entries *live, const struct entry *e)
 {
     const char *stays = e->kind == ENTRY_ROLE ? role_stays(c, live, e) : e->stays;
+    if (stays == NULL && !cluster_file_covers(c->file, e)) {
+        stays = "the file has no section for it";
+    }
     const char *target = e->kind != ENTRY_BINDING ? e->name : e->id != NULL ? e->id : "BINDING";
     struct draft d = draft_of(c, e, verbs[e->kind].remove, NULL);
     if (e->kind == ENTRY_DOMAIN || e->kind == ENTRY_POOL) {
@@ -336,14 +339,37 @@ static void surplus_add(struct changes *c, const struct entries *live, const str
     d.words[d.count++] = TEXT(c, "%s", target);
     d.words[d.count] = e->kind == ENTRY_SETTING ? "" : NULL;
     const bool removes = c->prune && stays == NULL;
+    const bool is_token = e->is_unlisted && e->id == NULL;
     const char *detail =
         stays == NULL ? removes ? "not in the file" : "not in the file; --prune removes it"
+        : is_token    ? TEXT(c, "not in the file, but %s; see skep token list", stays)
                       : TEXT(c, "not in the file, but %s; see skep %s %s %s%s", stays, d.words[0],
                              d.words[1], target, e->kind == ENTRY_SETTING ? " ''" : "");
     struct change *row =
         changes_note(c, removes ? "remove" : "keep", entry_kind_name(e->kind), e->name, detail);
     row->words = removes ? d.words : NULL;
-    row->differs = row->differs && !(e->kind == ENTRY_BINDING && stays != NULL);
+    if (e->kind == ENTRY_BINDING) {
+        row->differs = stays == NULL || (c->prune && !e->is_expected);
+    }
+}
+
+/* A plan lists everyone else's access, also outside the file's sections. */
+static bool is_compared(const struct changes *c, const struct live_entries *live,
+                        const struct entry *e)
+{
+    return cluster_file_covers(c->file, e) ||
+           (e->kind == ENTRY_BINDING && strcmp(e->user, live->caller) != 0);
+}
+
+/* The leader omits the bindings that the caller may not read. parent: has the key access. */
+static void unseen_note(struct changes *c, const struct live_entries *live, const char *scope,
+                        const struct yamlnode *parent)
+{
+    if (!live_entries_sees_access(live, scope)) {
+        changes_note(c, "keep", entry_kind_name(ENTRY_BINDING), TEXT(c, "everyone in %s", scope),
+                     "not compared, because you lack the permission access.read there")
+            ->differs = c->prune || yamlnode_child(parent, "access") != NULL;
+    }
 }
 
 /* A namespace that becomes private loses its export of logs, so the file must set that again. */
@@ -380,11 +406,18 @@ struct status changes_find(struct changes *c, const struct live_entries *live, s
              e = e->next) {
             const bool is_default =
                 kind == ENTRY_NAMESPACE && strcmp(e->name, NAMESPACE_DEFAULT) == 0;
-            if (!is_default && cluster_file_covers(c->file, e) &&
+            if (!is_default && is_compared(c, live, e) &&
                 entries_find(&c->file->entries, kind, e->name) == NULL) {
                 surplus_add(c, has, e);
             }
         }
+    }
+    if (yamlnode_child(c->file->doc->root, "access") != NULL) {
+        unseen_note(c, live, access_cluster.text, c->file->doc->root);
+    }
+    for (const struct entry *e = c->file->entries.of_kind[ENTRY_NAMESPACE]; e != NULL;
+         e = e->next) {
+        unseen_note(c, live, e->name, e->node);
     }
     return status_ok();
 }

@@ -281,11 +281,26 @@ static struct status access_read(struct cluster_file *f, const char *scope,
     return status_ok();
 }
 
+static struct status functions_read(struct cluster_file *f, const char *space,
+                                    const struct yamlnode *n, struct errmsg *msg)
+{
+    TRY(cluster_file_map(f, n, NULL, msg));
+    for (const struct yamlnode *function = n != NULL ? n->first : NULL; function != NULL;
+         function = function->next) {
+        struct access_scope scope;
+        const char *text = entries_text(&f->entries, "%s/%s", space, function->key);
+        TRY(yamldoc_blame_node(f->doc, function, access_scope_parse(text, &scope, msg), msg));
+        TRY(cluster_file_map(f, function, (const char *const[]){"access", NULL}, msg));
+        TRY(access_read(f, text, yamlnode_child(function, "access"), msg));
+    }
+    return status_ok();
+}
+
 static struct status namespace_read(struct cluster_file *f, const struct yamlnode *n,
                                     struct errmsg *msg)
 {
-    const char *others[ENTRY_KEYS_MAX] = {"access"};
-    memcpy(others + 1, namespace_settings, sizeof namespace_settings);
+    const char *others[ENTRY_KEYS_MAX] = {"access", "functions"};
+    memcpy(others + 2, namespace_settings, sizeof namespace_settings);
     TRY(entry_read(f, ENTRY_NAMESPACE, n->key, n, others, msg));
     for (const struct yamlnode *value = n->first; value != NULL; value = value->next) {
         if (is_among(namespace_settings, value->key)) {
@@ -295,7 +310,8 @@ static struct status namespace_read(struct cluster_file *f, const struct yamlnod
                 msg));
         }
     }
-    return access_read(f, n->key, yamlnode_child(n, "access"), msg);
+    TRY(access_read(f, n->key, yamlnode_child(n, "access"), msg));
+    return functions_read(f, n->key, yamlnode_child(n, "functions"), msg);
 }
 
 static const struct {
@@ -379,7 +395,10 @@ bool cluster_file_covers(const struct cluster_file *f, const struct entry *e)
         return yamlnode_child(namespaces, space.text) != NULL;
     }
     if (e->kind == ENTRY_BINDING && strcmp(e->scope, access_cluster.text) != 0) {
-        return yamlnode_child(yamlnode_child(namespaces, e->scope), "access") != NULL;
+        const size_t size = strcspn(e->scope, "/");
+        (void)snprintf(space.text, sizeof space.text, "%.*s", (int)size, e->scope);
+        const struct yamlnode *n = yamlnode_child(namespaces, space.text);
+        return (e->scope[size] == '/' ? yamlnode_child(n, "functions") : n) != NULL;
     }
     return yamlnode_child(root, sections[e->kind].key) != NULL;
 }

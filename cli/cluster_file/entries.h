@@ -64,6 +64,8 @@ struct entry {
     const char *user, *role, *scope; /* of a binding */
     const char *id;                  /* of a binding in the cluster */
     const char *stays;               /* why --prune leaves it; NULL: it may be removed */
+    bool is_unlisted;                /* access that an export has only as a comment */
+    bool is_expected;                /* access that is no drift, although the file lacks it */
     const struct yamlnode *node;     /* NULL in the cluster */
     struct entry_field *fields;
     struct entry *prev, *next;

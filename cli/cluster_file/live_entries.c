@@ -151,25 +151,83 @@ static void sso_take(struct reading *r, const struct record *row)
     }
 }
 
+/* Why Skep itself has made the binding; NULL: a user has. */
+static const char *automatic_reason(const struct entry *e, const struct record *row)
+{
+    const bool is_timer = begins(e->user, SERVICE_EXERCISE_USER);
+    if (strcmp(e->scope, PROBE_NAMESPACE) == 0) {
+        return "it is for exercises";
+    }
+    if ((is_timer || begins(e->user, SERVICE_POOL_USER)) && strcmp(e->role, "operator") == 0) {
+        return "a service of a host has it";
+    }
+    return begins(e->user, ACCESS_CALLER_PREFIX) && strcmp(e->role, "invoker") == 0 &&
+                   begins(record_value(row, "reason"), "calls of ")
+               ? "a deploy has made it"
+               : NULL;
+}
+
+/* A file has only permanent bindings, so the name of a temporary binding matches none of them. */
+static struct entry *access_take(struct reading *r, const struct record *row)
+{
+    char date[DATE_STRING_BYTES];
+    struct entry *e = entries_add_binding(r->all, record_value(row, "user"),
+                                          record_value(row, "role"), record_value(row, "scope"));
+    if (record_number(row, "until_ms") != 0) {
+        date_format(record_number(row, "until_ms"), date);
+        e->name = entries_text(r->all, "%s until %s", e->name, date);
+        e->is_unlisted = true;
+    }
+    return e;
+}
+
 static void binding_take(struct reading *r, const struct record *row)
 {
-    static const char *const others[] = {ACCESS_TOKEN_PREFIX, ACCESS_CALLER_PREFIX,
-                                         SERVICE_POOL_USER, SERVICE_EXERCISE_USER};
-    const char *user = record_value(row, "user"), *role = record_value(row, "role"),
-               *scope = record_value(row, "scope");
-    bool is_foreign = strchr(scope, '/') != NULL || strcmp(scope, PROBE_NAMESPACE) == 0;
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        is_foreign = is_foreign || begins(user, others[i]);
+    struct entry *e = access_take(r, row);
+    const char *automatic = automatic_reason(e, row);
+    e->id = record_value(row, "id");
+    const bool is_own = records_find(&r->own, "id", e->id) != NULL;
+    e->stays = automatic != NULL                       ? automatic
+               : is_own                                ? "it is your own"
+               : e->is_unlisted                        ? "it is temporary"
+               : begins(e->user, ACCESS_CALLER_PREFIX) ? "a function has it"
+                                                       : NULL;
+    e->is_expected = automatic != NULL || is_own;
+    e->is_unlisted = e->is_unlisted || automatic != NULL || begins(e->scope, PROBE_NAMESPACE "/");
+}
+
+static bool reads_access(const struct record *permissions)
+{
+    return strstr(record_value(permissions, "may"), "access.read") != NULL;
+}
+
+bool live_entries_sees_access(const struct live_entries *l, const char *scope)
+{
+    const struct record *own = records_find(&l->permissions, "scope", scope);
+    return l->permissions.rows_count == 0 || reads_access(own != NULL ? own : l->permissions.rows);
+}
+
+static bool tokens_read(struct reading *r)
+{
+    struct records tokens = {.rows_count = 0}, *permissions = &r->live->permissions;
+    bool may = false;
+    if (!ask(r, "permissions", "", permissions)) {
+        return false;
     }
-    if (record_number(row, "until_ms") == 0 &&
-        (!is_foreign ||
-         is_listed(r, ENTRY_BINDING, entries_text(r->all, "%s as %s in %s", user, role, scope)))) {
-        struct entry *e = entries_add_binding(r->all, user, role, scope);
-        e->id = record_value(row, "id");
-        e->stays = records_find(&r->own, "id", e->id) != NULL ? "it is your own" : NULL;
-    } else if (entries_find(r->all, ENTRY_ROLE, role) != NULL) {
-        entries_find(r->all, ENTRY_ROLE, role)->stays = "it is bound";
+    for (size_t i = 0; i < permissions->rows_count; i++) {
+        may = may || reads_access(&permissions->rows[i]);
     }
+    if (may && !ask(r, "api_tokens", "", &tokens)) {
+        return false;
+    }
+    for (size_t i = 0; i < tokens.rows_count; i++) {
+        if (!record_is(&tokens.rows[i], "state", "expired")) {
+            struct entry *e = access_take(r, &tokens.rows[i]);
+            e->stays = "it is an API token";
+            e->is_expected = true;
+        }
+    }
+    return true;
 }
 
 static void setting_take(struct reading *r, const struct record *row)
@@ -330,12 +388,14 @@ bool live_entries_read(struct live_entries *l, struct cluster_view *v, struct cl
 {
     struct reading r = {.live = l, .all = &l->entries, .view = v, .file = file};
     struct records me;
+    l->permissions = (struct records){.rows_count = 0};
     bool good = ask(&r, "whoami", "", &me) && addresses_resolve(&r);
     l->caller = good && me.rows_count > 0 ? record_value(me.rows, "user") : "";
     good = good && (!is_needed(file, ENTRY_BINDING) || ask(&r, "bindings", l->caller, &r.own));
     for (enum entry_kind kind = 0; kind < ENTRY_KINDS && good; kind++) {
         good = !is_needed(file, kind) || kind_read(&r, kind);
     }
+    good = good && (!is_needed(file, ENTRY_BINDING) || tokens_read(&r));
     *code = r.code;
     return good;
 }
@@ -345,5 +405,7 @@ void live_entries_of_new(struct live_entries *l, const char *root)
     l->caller = entries_text(&l->entries, "%s", root);
     fields_take(&l->entries, entries_add(&l->entries, ENTRY_NAMESPACE, NAMESPACE_DEFAULT),
                 &(struct record){.fields_count = 0});
-    entries_add_binding(&l->entries, root, "root", access_cluster.text)->stays = "it is your own";
+    struct entry *own = entries_add_binding(&l->entries, root, "root", access_cluster.text);
+    own->stays = "it is your own";
+    own->is_expected = true;
 }

@@ -1,7 +1,7 @@
 /* Reads what a cluster has, as the entries of a cluster file.
  *
- * It leaves out what other mechanisms own: temporary bindings, those of tokens, functions and the
- * hosts' services, those on a single function, and the namespace of exercises.
+ * It reads all bindings and API tokens, and marks those that other mechanisms own. It leaves out
+ * the namespace of exercises.
  *
  * Thread: one, blocking. */
 #ifndef CLI_CLUSTER_FILE_LIVE_ENTRIES_H
@@ -13,12 +13,15 @@
 struct live_entries {
     struct entries entries;
     const char *caller;
+    struct records permissions; /* of the caller, by scope; empty: not asked */
 };
 
 /* With a file, reads only what the file has, and replaces its users' addresses by their names. A
  * failure is printed, with *code set. */
 bool live_entries_read(struct live_entries *l, struct cluster_view *v, struct cluster_file *file,
                        int *code);
+/* Whether the caller sees all bindings of the cluster's own scope, or of a namespace. */
+bool live_entries_sees_access(const struct live_entries *l, const char *scope);
 /* What a cluster has right after its bootstrap. */
 void live_entries_of_new(struct live_entries *l, const char *root);
 /* Asks a query, whose records then live as long as `keeper`. A request resets its own arena. */

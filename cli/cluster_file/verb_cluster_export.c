@@ -10,6 +10,7 @@
 
 struct export
 {
+    const struct live_entries *live;
     struct entries *all;
     struct buffer text;
 };
@@ -60,16 +61,22 @@ static void fields_add(struct export *x, int level, const struct entry *e)
 static void access_add(struct export *x, int level, const char *scope)
 {
     const struct entry *first = x->all->of_kind[ENTRY_BINDING];
+    if (strchr(scope, '/') == NULL && !live_entries_sees_access(x->live, scope)) {
+        must(x, buffer_printf(&x->text, "%*s# Incomplete: exported without access.read.\n",
+                              2 * level, ""));
+        (void)fprintf(stderr, "warning: the export lacks the access in %s: you need access.read\n",
+                      scope);
+    }
     line_add(x, level, "access", NULL);
     for (const struct entry *e = first; e != NULL; e = e->next) {
-        if (strcmp(e->scope, scope) != 0) {
+        if (e->is_unlisted || strcmp(e->scope, scope) != 0) {
             continue;
         }
         const char *users = "";
         const struct entry *earliest = NULL;
         for (const struct entry *k = first; k != NULL && (earliest == NULL || earliest == e);
              k = k->next) {
-            if (strcmp(k->scope, scope) == 0 && strcmp(k->role, e->role) == 0 &&
+            if (!k->is_unlisted && strcmp(k->scope, scope) == 0 && strcmp(k->role, e->role) == 0 &&
                 entries_find(x->all, ENTRY_BINDING, k->name) == k) {
                 users = entries_text(x->all, "%s%s%s", users, earliest == NULL ? "" : ",", k->user);
                 earliest = earliest == NULL ? k : earliest;
@@ -77,6 +84,39 @@ static void access_add(struct export *x, int level, const char *scope)
         }
         if (earliest == e) {
             list_add(x, level + 1, e->role, users);
+        }
+    }
+}
+
+static bool is_first_of_scope(const struct export *x, const struct entry *e)
+{
+    const struct entry *k = x->all->of_kind[ENTRY_BINDING];
+    while (k != e && (k->is_unlisted || strcmp(k->scope, e->scope) != 0)) {
+        k = k->next;
+    }
+    return k == e && !e->is_unlisted;
+}
+
+static void functions_add(struct export *x, int level, const char *space)
+{
+    const size_t size = strlen(space);
+    line_add(x, level, "functions", NULL);
+    for (const struct entry *e = x->all->of_kind[ENTRY_BINDING]; e != NULL; e = e->next) {
+        if (strncmp(e->scope, space, size) == 0 && e->scope[size] == '/' &&
+            is_first_of_scope(x, e)) {
+            line_add(x, level + 1, e->scope + size + 1, NULL);
+            access_add(x, level + 2, e->scope);
+        }
+    }
+}
+
+static void unlisted_add(struct export *x)
+{
+    const char *heading = "# Access that this file does not manage:\n";
+    for (const struct entry *e = x->all->of_kind[ENTRY_BINDING]; e != NULL; e = e->next) {
+        if (e->is_unlisted) {
+            must(x, buffer_printf(&x->text, "%s#   %s\n", heading, e->name));
+            heading = "";
         }
     }
 }
@@ -114,6 +154,7 @@ static void section_add(struct export *x, const char *key, enum entry_kind kind)
         if (kind == ENTRY_NAMESPACE) {
             settings_add(x, 2, e->name);
             access_add(x, 2, e->name);
+            functions_add(x, 2, e->name);
         }
     }
 }
@@ -136,6 +177,7 @@ static void text_make(struct export *x, const char *cluster, const struct live_h
     section_add(x, "domains", ENTRY_DOMAIN);
     section_add(x, "pools", ENTRY_POOL);
     section_add(x, "backup", ENTRY_BACKUP);
+    unlisted_add(x);
 }
 
 int verb_cluster_export(struct cli *cli)
@@ -143,7 +185,7 @@ int verb_cluster_export(struct cli *cli)
     struct cluster_view view;
     struct live_entries live = {.caller = NULL};
     struct live_hosts hosts;
-    struct export x = {.all = &live.entries};
+    struct export x = {.live = &live, .all = &live.entries};
     int code = CLI_DONE;
     if (cluster_view_open(&view, cli, &code) && live_entries_read(&live, &view, NULL, &code) &&
         live_hosts_read(&hosts, &view, &live.entries, &code)) {
