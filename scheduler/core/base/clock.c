@@ -5,8 +5,9 @@
  *
  *     leader's clock ahead   | most nodes agree with it       the time follows at once
  *                            | most agree with the time       the clock is not followed
- *                            | no node has told its clock     it is followed after DOUBT_US
- *                            | fewer than half have           they decide after DOUBT_US
+ *                            | fewer than half have told      they decide after DOUBT_US
+ *                            | all nodes are disconnected     only rights end by the clock
+ *                            | no node exists, or can tell    it is followed after DOUBT_US
  *     leader's clock behind  | most nodes agree with it       the time goes at half the pace
  *                            | else                           at the pace of the monotonic clock
  *
@@ -50,13 +51,17 @@ void clock_seen(struct core *c, struct core_time now)
     c->time_seen_us = now.mono_us;
 }
 
+static bool was_set(const struct core *c, struct core_time now)
+{
+    return apart((uint64_t)offset(now.unix_ms, now), (uint64_t)c->clock.own_ms);
+}
+
 uint64_t durable_wall_ms(const struct core *c, struct core_time now)
 {
     uint64_t paced = paced_ms(c, now);
     bool near = now.unix_ms <= paced || !apart(now.unix_ms, paced) || c->catalog.time_ms == 0;
     /* A clock that was set since the last look has to be looked at first. */
-    bool follow = near || (c->clock.followed &&
-                           !apart((uint64_t)offset(now.unix_ms, now), (uint64_t)c->clock.own_ms));
+    bool follow = near || (c->clock.followed && !was_set(c, now));
     return follow && now.unix_ms > paced ? now.unix_ms : paced;
 }
 
@@ -112,7 +117,7 @@ static void ask_nodes(const struct core *c, struct core_time now, uint64_t paced
 static void tell(struct core *c, struct core_time now, uint64_t paced)
 {
     bool ahead = now.unix_ms > paced;
-    if (c->clock.told || (ahead && !c->clock.refused)) {
+    if (c->clock.told || (ahead && !c->clock.refused && !c->clock.unconfirmed)) {
         return;
     }
     char apart_text[UNIT_STRING_BYTES];
@@ -122,7 +127,8 @@ static void tell(struct core *c, struct core_time now, uint64_t paced)
     decisions_add(
         c, now, "cluster", "this scheduler's clock is %s %s cluster time%s", apart_text,
         ahead ? "ahead of" : "behind",
-        c->clock.refused ? " and most nodes' clocks: it is ignored"
+        c->clock.refused       ? " and most nodes' clocks: it is ignored"
+        : c->clock.unconfirmed ? ": it is not followed until a node connects and confirms it"
         : c->clock.slow
             ? ", as most nodes' clocks are: cluster time runs at half speed until they catch up"
             : ": it is ignored");
@@ -154,8 +160,15 @@ void clock_tick(struct core *c, struct core_time now)
     bool most = agree * 2 > count, ahead = now.unix_ms > paced;
     /* The first node to speak may be on the leader's own machine. */
     bool heard = count * 2 > HASH_COUNT(c->catalog.nodes) || now.mono_us - k->doubt_us >= DOUBT_US;
+    /* A wrong clock makes certificates invalid, so the nodes that would object cannot connect. A
+     * clock that was already confirmed needs no new confirmation until it is set again. */
+    const bool alone = count == 0 && c->catalog.nodes != NULL && c->nodes_reported == 0;
+    const bool confirmed = k->followed && !was_set(c, now);
+    const bool unconfirmed = ahead && heard && alone && !confirmed;
+    k->told = k->told && k->unconfirmed == unconfirmed;
+    k->unconfirmed = unconfirmed;
     k->own_ms = offset(now.unix_ms, now);
-    k->followed = ahead && heard && (count == 0 || most);
+    k->followed = ahead && (alone ? confirmed : heard && (count == 0 || most));
     k->refused = ahead && heard && count > 0 && !most;
     if (k->slow != (!ahead && heard && most)) {
         c->time_seen_ms = paced; /* What has passed until here went at the other pace. */

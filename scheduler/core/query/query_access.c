@@ -50,7 +50,7 @@ static bool binding_applies(const struct core *c, const struct access_binding *b
 static bool binding_shows(const struct core *c, const struct table *t,
                           const struct access_binding *b)
 {
-    return access_binding_live(b, core_wall_ms(c, t->now)) &&
+    return access_binding_live(b, core_rights_ms(c, t->now)) &&
            (binding_applies(c, b, asker_name(c)) || gate_may(c, MAY(ACCESS_READ), &b->scope));
 }
 
@@ -118,7 +118,7 @@ static void user_row(const struct core *c, struct table *t, const char *name,
         access_user_revoked(&c->catalog, name) ? "revoked"
         : u != NULL && u->suspended            ? "suspended"
                                                : "active");
-    put_roles(t, u, k, core_wall_ms(c, t->now));
+    put_roles(t, u, k, core_rights_ms(c, t->now));
     put_number(t, "seen_ms", k != NULL ? k->used_ms : u != NULL ? u->seen_ms : 0);
 }
 
@@ -134,7 +134,7 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
     put_bool(t, "audit_by_namespace",
              !gate_may(c, MAY(AUDIT_READ), &access_cluster) &&
                  access_somewhere(access_user_find(&c->catalog.access, asker_name(c)),
-                                  MAY(ACCESS_READ), core_wall_ms(c, t->now)));
+                                  MAY(ACCESS_READ), core_rights_ms(c, t->now)));
     const struct access_user *u = access_user_find(&c->catalog.access, asker_name(c));
     put_bool(t, "personal_token", c->gate.asker != NULL && c->gate.asker->personal);
     if (u != NULL && u->link != NULL) {
@@ -147,7 +147,7 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
 static bool is_current(const struct core *c, const struct table *t,
                        const struct user_certificate *k)
 {
-    return core_wall_ms(c, t->now) < k->until_ms && !user_certificate_has_ended(&c->catalog, k);
+    return core_rights_ms(c, t->now) < k->until_ms && !user_certificate_has_ended(&c->catalog, k);
 }
 
 /* The serials of a user's certificates, separated by spaces. */
@@ -261,13 +261,13 @@ struct status ask_api_tokens(const struct core *c, const struct query *q, struct
             put(t, "role", VALUE_TEXT, k->role->name);
             put(t, "scope", VALUE_TEXT, k->scope.text);
             put(t, "state", VALUE_TEXT,
-                token_state(&c->catalog.access, k, core_wall_ms(c, t->now)));
+                token_state(&c->catalog.access, k, core_rights_ms(c, t->now)));
             put_number(t, "until_ms", k->until_ms);
             put_number(t, "used_ms", k->used_ms);
             put(t, "by", VALUE_TEXT, k->by);
             put_number(t, "created_ms", k->time_ms);
             put(t, "user", VALUE_TEXT, k->user);
-            put_number(t, "overlap_until_ms", overlap_until_ms(k, core_wall_ms(c, t->now)));
+            put_number(t, "overlap_until_ms", overlap_until_ms(k, core_rights_ms(c, t->now)));
         }
     }
     return status_ok();
@@ -377,7 +377,7 @@ struct status ask_namespaces(const struct core *c, const struct query *q, struct
     for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
         HASH_FIND_STR(all, b->scope.text, k);
         if (k != NULL && strcmp(b->role->name, "owner") == 0 &&
-            access_binding_live(b, core_wall_ms(c, t->now))) {
+            access_binding_live(b, core_rights_ms(c, t->now))) {
             size_t used = strlen(k->owners);
             (void)snprintf(k->owners + used, sizeof k->owners - used, "%s%s", used == 0 ? "" : ",",
                            b->user->name);
@@ -476,7 +476,7 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
                              struct errmsg *msg)
 {
     const struct access *a = &c->catalog.access;
-    const uint64_t now_ms = core_wall_ms(c, t->now);
+    const uint64_t now_ms = core_rights_ms(c, t->now);
     struct inquiry i;
     TRY(inquiry_parse(q->name, false, &i, msg));
     if (!access_scope_is_cluster(&i.scope) && !gate_may(c, RIGHTS_ALL, &i.scope)) {
@@ -502,7 +502,7 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
                              struct errmsg *msg)
 {
     const struct access *a = &c->catalog.access;
-    const uint64_t now_ms = core_wall_ms(c, t->now);
+    const uint64_t now_ms = core_rights_ms(c, t->now);
     struct inquiry i;
     TRY(inquiry_parse(q->name, true, &i, msg));
     if (strcmp(i.user, asker_name(c)) != 0 && !gate_may(c, MAY(ACCESS_READ), &i.scope)) {
@@ -589,7 +589,7 @@ struct status ask_access_adopt(const struct core *c, const struct query *q, stru
 {
     const struct access *a = &c->catalog.access;
     const struct access_scope usual = {.text = NAMESPACE_DEFAULT};
-    const uint64_t now_ms = core_wall_ms(c, t->now);
+    const uint64_t now_ms = core_rights_ms(c, t->now);
     uint64_t days = 30;
     if (q->name[0] != '\0' &&
         (!status_is_ok(unit_parse(UNIT_COUNT, q->name, strlen(q->name), &days, NULL)) ||
@@ -636,6 +636,6 @@ struct status ask_access_unchecked(const struct core *c, const struct query *q, 
 {
     (void)q;
     (void)msg;
-    access_unchecked_each(&c->catalog.access, core_wall_ms(c, t->now), unchecked_row, t);
+    access_unchecked_each(&c->catalog.access, core_rights_ms(c, t->now), unchecked_row, t);
     return status_ok();
 }
