@@ -3,6 +3,7 @@
 
 #include "common/file.h"
 #include "common/mem.h"
+#include "proto/volumes.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -119,17 +120,32 @@ static void row_add(struct volume_command *v, struct records *r, const struct pa
     r->rows[r->rows_count++] = (struct record){.fields = copy, .fields_count = count};
 }
 
-/* The functions of the namespace whose current revision mounts the volume. */
+static bool is_volume_tool(const char *function)
+{
+    static const char prefix[] = "skep-vol-";
+    const char *slash = strchr(function, '/');
+    return strncmp(slash != NULL ? slash + 1 : function, prefix, strlen(prefix)) == 0;
+}
+
+/* The temporary functions of these commands do not count. */
+static bool mounts(const struct volume_command *v, const struct record *use, const char *volume)
+{
+    return record_is(use, "namespace", v->space.text) &&
+           (record_is(use, "volume", volume) || record_is(use, "volume", SHARED_ALL)) &&
+           !is_volume_tool(record_value(use, "function"));
+}
+
+/* The functions of the namespace that use the volume. */
 static struct status users_find(struct volume_command *v, const struct records *uses,
                                 const char *volume, const char **out)
 {
     struct buffer names = {0};
     struct status s = status_ok();
+    const char *last = "";
     for (size_t i = 0; i < uses->rows_count && status_is_ok(s); i++) {
-        if (record_is(&uses->rows[i], "namespace", v->space.text) &&
-            record_is(&uses->rows[i], "volume", volume)) {
-            s = buffer_printf(&names, "%s%s", names.size > 0 ? ", " : "",
-                              record_value(&uses->rows[i], "function"));
+        if (mounts(v, &uses->rows[i], volume) && !record_is(&uses->rows[i], "function", last)) {
+            last = record_value(&uses->rows[i], "function");
+            s = buffer_printf(&names, "%s%s", names.size > 0 ? ", " : "", last);
         }
     }
     *out =
@@ -274,25 +290,46 @@ static struct status get(struct volume_command *v)
 
 /* ---- Deletion ---- */
 
+static const char *remedy_of(const struct record *use)
+{
+    return record_is(use, "revision", "unknown")
+               ? "a node has not reported to the new leader, so try again in a few seconds"
+           : record_is(use, "revision", "running")
+               ? "an earlier revision still runs work, see skep ps"
+           : record_is(use, "revision", "serving")
+               ? "an earlier revision still serves, see skep why"
+           : record_is(use, "volume", SHARED_ALL)
+               ? "shared: '*' mounts every volume, so change that manifest first"
+               : "remove it from their manifests first";
+}
+
 /* Instances would keep the removed directory. */
-static struct status delete_prepare(struct volume_command *v)
+static struct status unused_check(struct volume_command *v)
 {
     struct records uses;
     const char *users = "";
+    if (strchr(v->path, '/') != NULL) {
+        return status_ok();
+    }
+    TRY(cli_records_ask(v->client, "shared_volumes", "", &v->arena, &uses, &v->msg));
+    TRY(users_find(v, &uses, v->volume.text, &users));
+    for (size_t i = uses.rows_count; i-- > 0;) {
+        if (mounts(v, &uses.rows[i], v->volume.text)) {
+            return status_fail(&v->msg, STATUS_CONFLICT, "the volume %s is used by %.200s; %s",
+                               v->volume.text, users, remedy_of(&uses.rows[i]));
+        }
+    }
+    return status_ok();
+}
+
+static struct status delete_prepare(struct volume_command *v)
+{
     const bool whole = strchr(v->path, '/') == NULL;
     if (whole && v->cli->argc > 1) {
         return status_fail(&v->msg, STATUS_INVALID,
                            "PATH names no entry; leave it out to delete the whole volume");
     }
-    if (whole) {
-        TRY(cli_records_ask(v->client, "shared_volumes", "", &v->arena, &uses, &v->msg));
-        TRY(users_find(v, &uses, v->volume.text, &users));
-    }
-    if (users[0] != '\0') {
-        return status_fail(&v->msg, STATUS_CONFLICT,
-                           "the volume %s is used by %s; remove it from their manifests first",
-                           v->volume.text, users);
-    }
+    TRY(unused_check(v));
     v->msg.text[0] = '\0';
     return status_of(cli_confirm(v->cli, "Delete %s%s of the namespace %s%s?",
                                  whole ? "the volume " : "", v->path, v->space.text,
@@ -303,6 +340,7 @@ static struct status delete_prepare(struct volume_command *v)
 
 static struct status delete (struct volume_command *v)
 {
+    TRY(unused_check(v)); /* The prompt may have been open during a deploy. */
     for (bool more = true, first = true; more; first = false) {
         json_auto_t *answer = NULL;
         const struct volume_request request = {

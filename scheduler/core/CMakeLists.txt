@@ -94,6 +94,7 @@ skep_library(scheduler_core
     model/encryption.c
     model/exercise_states.c
     model/functions.c
+    model/in_use.c
     model/instances.c
     model/log_owners.c
     model/namespace_states.c

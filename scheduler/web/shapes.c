@@ -104,7 +104,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "disk_volume_bytes?",
         BOOLS = "egress? images? gpu_shared?"},
     [SHAPE_CACHE] = {.name = "Cache",
-        TEXTS = "name node", NUMBERS = "bytes used_bytes instances used_ms"},
+        TEXTS = "name node used_by?", NUMBERS = "bytes used_bytes instances used_ms"},
     [SHAPE_VOLUME_USE] = {.name = "VolumeUse",
         TEXTS = "volume namespace function revision provided_by_filesystem", BOOLS = "writable"},
     [SHAPE_LABELS] = {.name = "Labels", .fields[SHAPE_IS_TEXTS] = "labels"},

@@ -10,6 +10,7 @@
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/isolation.h"
@@ -132,7 +133,7 @@ struct status make_image_delete(const struct action *a, struct command *out)
 {
     out->type = COMMAND_IMAGE_DELETE;
     out->command_image_delete.name = a->admin->name;
-    return status_ok();
+    return in_use_image_check(a->core, a->now, a->admin->name, a->msg);
 }
 
 struct status make_image_gc(const struct action *a, struct command *out)
@@ -147,7 +148,7 @@ struct status make_secret_delete(const struct action *a, struct command *out)
 {
     out->type = COMMAND_SECRET_DELETE;
     out->command_secret_delete.name = a->admin->name;
-    return status_ok();
+    return in_use_secret_check(a->core, a->now, a->admin->name, a->msg);
 }
 
 static struct status node_mode_set(const struct admin *a, uint32_t mode, struct command *out)

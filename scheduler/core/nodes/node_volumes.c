@@ -4,6 +4,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/model/nodes.h"
@@ -61,14 +62,7 @@ static bool mounts(const struct core *c, const struct instance *i, const char *c
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
     const struct catalog_revision *r = f == NULL ? NULL : catalog_revision_find(f, &i->side->id);
-    for (size_t k = 0; r != NULL && k < r->spec.volumes_count; k++) {
-        struct name name;
-        if (status_is_ok(cache_qualify(f->name, r->spec.volumes[k].cache, &name, NULL)) &&
-            strcmp(name.text, cache) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return r != NULL && spec_mounts_cache(&r->spec, cache);
 }
 
 /* The agent removes the files when these instances have ended. Their successors get a new cache. */

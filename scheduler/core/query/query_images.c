@@ -1,4 +1,5 @@
 /* skep image list and skep image show. */
+#include "scheduler/core/model/in_use.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/image_forms.h"
 #include "scheduler/state/image_quota.h"
@@ -25,7 +26,9 @@ static bool is_seen(const struct core *c, const struct catalog_image *i)
 
 static void image_row(const struct core *c, struct table *t, const struct catalog_image *i)
 {
-    const char *user = images_user(&c->catalog, i, true);
+    const struct in_use_by by = in_use_image(c, t->now, i);
+    const char *user =
+        by.revision != NULL ? by.revision->spec.name : images_user(&c->catalog, i, true);
     char hex[DIGEST_STRING_BYTES];
     digest_format(&i->spec.digest, hex);
     char name[CATALOG_IMAGE_REF_BYTES];
@@ -42,6 +45,7 @@ static void image_row(const struct core *c, struct table *t, const struct catalo
     put_number(t, "created_ms", i->time_ms);
     put_number(t, "index", i->index);
     put(t, "built_in_cluster", VALUE_TEXT, i->spec.built ? "yes" : "no");
+    put_bool(t, "in_use", by.how != IN_USE_NO);
 }
 
 struct status ask_images(const struct core *c, const struct query *q, struct table *t,

@@ -2,6 +2,7 @@
  * size. */
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
@@ -19,7 +20,7 @@ static struct status named(const struct core *c, const struct query *q, const st
 
 /* ---- Secrets and their versions ---- */
 
-/* The functions whose current revisions have a version, found in one walk for all rows. */
+/* The functions that use a version, found in one walk for all rows. */
 struct users {
     const struct secret_version *version;
     const char *first;
@@ -43,14 +44,16 @@ static void users_note(struct users **all, const struct secret_version *v,
 }
 
 /* as_newest: whoever has a version of a secret counts for its newest. */
-static struct users *users_find(const struct core *c, bool as_newest)
+static struct users *users_find(const struct core *c, struct core_time now, bool as_newest)
 {
     struct users *all = NULL;
     for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
-        const struct catalog_revision *const live[] = {catalog_current(f), catalog_canary(f)};
-        for (size_t k = 0; k < 2 && live[k] != NULL; k++) {
-            for (size_t i = 0; i < live[k]->spec.secrets_count; i++) {
-                const struct secret_use *use = &live[k]->spec.secrets[i];
+        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+            if (r->spec.secrets_count == 0 || in_use_revision(c, now, f, r) == IN_USE_NO) {
+                continue;
+            }
+            for (size_t i = 0; i < r->spec.secrets_count; i++) {
+                const struct secret_use *use = &r->spec.secrets[i];
                 const struct secret *s = secrets_find_for(&c->catalog.secrets, f->name, use->name);
                 if (s != NULL && gate_sees(c, f->name)) {
                     users_note(&all, secret_version_find(s, as_newest ? 0 : use->version), f);
@@ -81,7 +84,7 @@ struct status ask_secrets(const struct core *c, const struct query *q, struct ta
 {
     const struct secret *one;
     TRY(named(c, q, &one, msg));
-    struct users *all = users_find(c, one == NULL);
+    struct users *all = users_find(c, t->now, one == NULL);
     for (size_t i = 0; one != NULL && i < one->count; i++) {
         version_row(t, one, &one->versions[i], all);
     }

@@ -2,6 +2,8 @@
 #include "common/units.h"
 #include "proto/volumes.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
 
@@ -15,10 +17,32 @@ static bool is_seen(const struct core *c, const struct cache_report *cache)
     return gate_may(c, MAY(FUNCTION_READ), &space);
 }
 
+/* Many nodes have the same cache, so a query searches for its user once. */
+struct cache_user {
+    const char *function;
+    UT_hash_handle hh;
+};
+
+static const char *cache_user_get(const struct core *c, struct core_time now,
+                                  struct cache_user **all, struct arena *a, const char *cache)
+{
+    struct cache_user *u;
+    HASH_FIND_STR(*all, cache, u);
+    if (u == NULL) {
+        const struct catalog_revision *r = in_use_cache(c, now, cache).revision;
+        u = mem_must(arena_zalloc(a, 1, sizeof *u));
+        u->function = r == NULL ? "" : r->spec.name;
+        HASH_ADD_KEYPTR(hh, *all, cache, strlen(cache), u);
+    }
+    return u->function;
+}
+
 struct status ask_caches(const struct core *c, const struct query *q, struct table *t,
                          struct errmsg *msg)
 {
     (void)msg;
+    struct cache_user *users = NULL;
+    struct arena a = {0};
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         for (size_t k = 0; k < n->volumes.caches_count; k++) {
             const struct cache_report *cache = &n->volumes.caches[k];
@@ -32,8 +56,11 @@ struct status ask_caches(const struct core *c, const struct query *q, struct tab
             put_number(t, "used_bytes", cache->used_bytes);
             put_number(t, "instances", cache->instances);
             put_number(t, "used_ms", cache->used_ms);
+            put(t, "used_by", VALUE_TEXT, cache_user_get(c, t->now, &users, &a, cache->name));
         }
     }
+    HASH_CLEAR(hh, users);
+    arena_close(&a);
     return status_ok();
 }
 
@@ -62,11 +89,23 @@ struct status ask_shared_volumes(const struct core *c, const struct query *q, st
     (void)q;
     (void)msg;
     for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
-        if (gate_sees(c, f->name)) {
-            uses_put(t, &catalog_current(f)->spec, "current");
-            if (catalog_canary(f) != NULL) {
-                uses_put(t, &catalog_canary(f)->spec, "canary");
+        for (const struct catalog_revision *r = gate_sees(c, f->name) ? f->revisions : NULL;
+             r != NULL; r = r->next) {
+            const enum in_use how =
+                r->spec.volumes_count == 0 ? IN_USE_NO : in_use_revision(c, t->now, f, r);
+            if (how != IN_USE_NO) {
+                uses_put(t, &r->spec, in_use_name(how));
             }
+        }
+    }
+    /* A revision that is no longer stored may mount any volume. */
+    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        if ((f->current != NULL || f->writes_shared) && gate_sees(c, f->name) &&
+            in_use_unstored(c, f)) {
+            struct volume_use any = {.shared = SHARED_ALL, .write = true};
+            uses_put(t,
+                     &(struct function_spec){.name = f->name, .volumes = &any, .volumes_count = 1},
+                     in_use_name(IN_USE_RUNNING));
         }
     }
     return status_ok();

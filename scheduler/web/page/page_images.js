@@ -17,7 +17,7 @@ export function imageList() {
     parts.listCard("Images", [
       { title: "Image", cell: (i) => [h("span.name", i.name), !i.namespace && h("small", " shared")] },
       { title: "Digest", class: "wide", cell: (i) => parts.revision(i.digest.replace("sha256:", "")) },
-      { title: "Used by", class: "wide", cell: (i) => cut(i.used_by || format.NOTHING) },
+      { title: "Used by", class: "wide", cell: (i) => [cut(i.used_by || format.NOTHING), i.used_by !== "" && i.in_use === false && h("small", " for a rollback")] },
       { title: "Imported", cell: (i) => parts.ago(i.created_ms) },
       { title: "Size", class: "number", cell: (i) => format.bytes(i.bytes) },
     ], all.sort((a, b) => a.name.localeCompare(b.name)), (i) => `${i.name} ${i.digest}`, "No image matches."),

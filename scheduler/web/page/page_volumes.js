@@ -5,8 +5,15 @@ import * as live from "./live.js";
 import * as parts from "./parts.js";
 import * as route from "./route.js";
 
-const mount = (use) => h("div", { key: `${use.function} ${use.revision}` },
-  parts.functionLink(use.function), h("small", ` ${use.writable ? "writable" : "read-only"}${use.revision === "canary" ? ", canary" : ""}`));
+const REVISIONS = {
+  canary: ", canary",
+  serving: ", by an earlier revision that still serves",
+  running: ", by an earlier revision that still runs work",
+  unknown: ", by an earlier revision that may still run",
+};
+
+const mount = (use, index) => h("div", { key: `${use.function} ${index}` }, parts.functionLink(use.function),
+  h("small", ` ${use.writable ? "writable" : "read-only"}${use.volume === "*" ? ", with all volumes" : ""}${REVISIONS[use.revision] ?? ""}`));
 
 export function volumeList() {
   const answer = live.asked(route.api("shared-volumes"), { everyMs: 10000 });
@@ -17,6 +24,9 @@ export function volumeList() {
     const key = `${use.namespace}/${use.volume}`;
     if (!volumes.has(key)) volumes.set(key, { ...use, key, uses: [] });
     volumes.get(key).uses.push(use);
+  }
+  for (const v of volumes.values()) {
+    if (v.volume !== "*") v.uses.push(...answer.data.items.filter((u) => u.volume === "*" && u.namespace === v.namespace));
   }
   return [
     heading,
