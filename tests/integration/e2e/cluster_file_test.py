@@ -115,6 +115,39 @@ class ClusterFile(RoutesCase):
         self.up(text % "yes")
         self.assertEqual(self.up(text % "yes", "--plan"), [])
 
+    def revoke(self, *users: str) -> None:
+        for binding in self.cluster.rows("access", "list"):
+            if binding["user"] in users:
+                self.cluster.skep("access", "revoke", str(binding["id"]))
+
+    def test_access_ends_with_its_last_line(self) -> None:
+        text = "cluster: dev\nnamespaces: {default: {%s}}"
+        self.up(text % "access: {developer: leaver}, functions: {f: {access: {owner: leaver}}}")
+        self.assertEqual(self.up(text % "", "--plan", code=FAILED), [])
+        self.assertEqual(self.up(text % "", "--prune"), [("remove", "access", "leaver as developer in default")])
+        self.assertEqual(self.up(text % "functions: {}", "--prune"), [("remove", "access", "leaver as owner in default/f")])
+
+    def test_any_other_access_is_drift(self) -> None:
+        path = self.save(self.exported())
+        self.addCleanup(self.revoke, "extra", "pool-runner.x")
+        for user, role, scope, *more in ("extra", "root", "cluster", "--for", "8760h"), ("extra", "owner", "ml/f"), ("pool-runner.x", "viewer", "cluster"):
+            self.cluster.skep("access", "grant", user, role, "--in", scope, *more)
+            plan = self.cluster.skep("cluster", "up", path, "--plan", "--prune", check=False)
+            self.assertEqual(plan.returncode, FAILED)
+            self.assertIn(f"{user} as {role} in {scope}", plan.stdout.decode())
+            self.assertIn(user, self.exported())
+            self.revoke(user)
+        self.token("ci", "viewer", "ml")
+        self.assertRegex(self.cluster.skep("cluster", "up", path, "--plan", "--prune").stdout.decode(), "keep .*token.*ci as viewer in ml until")
+
+    def test_access_that_the_caller_cannot_read_fails_the_plan(self) -> None:
+        self.addCleanup(self.revoke, "oscar")
+        oscar = self.user("oscar", "operator@cluster")
+        plan = self.cluster.skep("cluster", "up", self.save("cluster: dev\nnamespaces: {ml: {access: {}}}"), "--plan", *oscar, check=False)
+        self.assertEqual(plan.returncode, FAILED)
+        self.assertIn(b"you lack the permission access.read", plan.stdout)
+        self.assertEqual(self.up("cluster: dev\nnamespaces: {ml: {cpu: 8}}", "--plan", *oscar), [])
+
     def test_prune_ends_rights_and_keeps_data(self):
         self.addCleanup(self.up, self.text)
         self.deploy("shop/app", "{}")

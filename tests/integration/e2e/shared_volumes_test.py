@@ -62,6 +62,15 @@ class SharedCase(ClusterCase):
 
 
 class Volumes(SharedCase):
+    def test_a_job_of_an_earlier_revision_keeps_its_volume(self) -> None:
+        self.cluster.deploy_python("moves", WRITER, volumes="{/v: {shared: former}}", timeout="5m")
+        invocation = self.cluster.skep("spawn", "moves", "--data", '"log"').stdout.decode().split()[0]
+        log = wait_for(lambda: next(self.root.glob("default.*/former/log"), None), "the job writes")
+        self.cluster.deploy_python("moves", RUN)
+        self.fails(FAILED, "volume", "delete", "former", "--yes", says="used by moves; an earlier revision still")
+        self.ends_with(invocation, log, 1)
+        wait_for(lambda: self.cluster.skep("volume", "delete", "former", "--yes", check=False).returncode == 0, "the volume is unused")
+
     def test_functions_of_a_namespace_share_files_and_others_do_not(self):
         self.cluster.skep("namespace", "create", "shop")
         self.mounts("put")
@@ -74,6 +83,7 @@ class Volumes(SharedCase):
         self.fails(FAILED, "volume", "delete", "data", "--yes", says="the volume data is used by .*put, get")
 
         self.mounts("shop/all", "{shared: '*'}")
+        self.fails(FAILED, "volume", "delete", "shop/any", "--yes", says="used by shop/all; shared: '.' mounts every volume")
         self.do("shop/all", f"os.symlink('../{next(self.root.glob('default.*')).name}/data', '/v/link')")
         self.mounts("shop/link", "{shared: link}")
         self.fails(FAILED, "call", "shop/link", "--data", "{}", says="symbolic links")

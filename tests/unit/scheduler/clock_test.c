@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "proto/version.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <string.h>
@@ -88,7 +89,7 @@ static void time_that_has_passed_for_all_counts_at_once(void **state)
     assert_int_equal(cluster_ms(w), w->now.unix_ms);
 }
 
-static void without_nodes_a_clock_is_followed_after_a_while(void **state)
+static void without_nodes_that_tell_a_clock_is_followed_after_a_while(void **state)
 {
     struct world *w = busy(state);
     uint64_t before_ms = cluster_ms(w);
@@ -97,6 +98,101 @@ static void without_nodes_a_clock_is_followed_after_a_while(void **state)
     assert_int_equal(cluster_ms(w), before_ms + 4000);
     world_run(w, 2000);
     assert_int_equal(cluster_ms(w), w->now.unix_ms);
+}
+
+/* The scheduler starts from its stored state with its clock so far ahead, and no node connects. */
+static struct world *restarted(void **state, uint64_t ahead_ms)
+{
+    struct world *old = *state;
+    struct buffer snapshot = {0};
+    const struct core_time now = old->now;
+    const uint64_t index = old->index;
+    world_snapshot(old, &snapshot);
+    assert_int_equal(world_teardown(state), 0);
+    assert_int_equal(world_setup(state), 0);
+    struct world *w = *state;
+    w->now.unix_ms = now.unix_ms + ahead_ms;
+    w->index = index;
+    assert_int_equal(
+        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        STATUS_OK);
+    buffer_close(&snapshot);
+    world_lead(w, WORLD_TERM);
+    user_open(w, 1);
+    world_run(w, 10000);
+    return w;
+}
+
+static bool lists(struct world *w, const char *what, const char *text)
+{
+    user_query(w, 70, what, "");
+    forget_lines(w);
+    return strstr(w->records, text) != NULL;
+}
+
+static void a_jump_that_no_node_confirms_is_not_followed(void **state)
+{
+    const uint64_t before_ms = cluster_ms(*state);
+    struct world *w = restarted(state, 40 * (uint64_t)DAY_MS);
+    why_is(w, "not followed until a node connects");
+    assert_true(lists(w, "alerts", "no node is connected to confirm"));
+    user_admin(w, 5, "setting.set", "tenant.x.weight", "value", "2"); /* commits the time */
+    w = restarted(state, 0);
+    assert_in_range(cluster_ms(w), before_ms, before_ms + 20000);
+    own_clock_jumps(w, -40 * (int64_t)DAY_MS);
+    world_run(w, 1000);
+    assert_int_equal(cluster_ms(w), w->now.unix_ms);
+    assert_false(lists(w, "alerts", "clock_apart"));
+}
+
+static void a_weekend_counts_once_a_node_has_confirmed_it(void **state)
+{
+    struct world *w = restarted(state, 2 * DAY_MS);
+    agent_up(w, 1);
+    w->alive[1] = w->clocks_told = true;
+    world_run(w, 1000);
+    assert_int_equal(cluster_ms(w), w->now.unix_ms);
+    w->alive[1] = false;
+    agent_close(w, 1);
+    world_run(w, 10000);
+    assert_int_equal(cluster_ms(w), w->now.unix_ms);
+    assert_false(lists(w, "alerts", "clock_apart"));
+}
+
+/* As when all pools are scaled to zero. */
+static void a_cluster_without_nodes_follows_its_clock(void **state)
+{
+    struct world *w = restarted(state, 2 * DAY_MS);
+    const struct command remove = {
+        .type = COMMAND_NODE_REMOVE, .by = "", .command_node_remove = {.name = "n1"}};
+    assert_int_equal(world_apply(w, &remove).code, STATUS_OK);
+    world_run(w, 100);
+    assert_int_equal(cluster_ms(w), w->now.unix_ms);
+}
+
+static void grant_an_hour(struct world *w, const char *user)
+{
+    struct pair args[] = {{"role", "viewer", 0}, {"in", "cluster", 0}, {"for_ms", "3600000", 0}};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = "access.grant", .name = user, .args = args, .args_count = 3}};
+    core_receive(w->core, w->now, 1, &m);
+    world_commit(w);
+    assert_true(lists(w, "bindings", user));
+}
+
+static void rights_begin_and_end_by_an_unconfirmed_clock(void **state)
+{
+    const struct command rise = {.type = COMMAND_CLUSTER_VERSION,
+                                 .by = "",
+                                 .command_cluster_version = {.version = VERSION_LATEST}};
+    assert_int_equal(world_apply(*state, &rise).code, STATUS_OK);
+    grant_an_hour(*state, "friday");
+    struct world *w = restarted(state, 2 * DAY_MS);
+    assert_false(lists(w, "bindings", "friday"));
+    grant_an_hour(w, "monday");
+    world_tick(w, HOUR_MS);
+    assert_false(lists(w, "bindings", "monday"));
 }
 
 /* Nobody knows yet whether the clock is right: what is promised now must live either way. */
@@ -183,6 +279,7 @@ static void a_schedule_that_is_moved_counts_from_the_change(void **state)
     struct world *w = *state;
     struct schedule_spec nightly = {.name = "nightly", .cron = "0 1 * * *"};
     const uint64_t day_ms = UINT64_C(24) * 3600 * 1000;
+    w->alive[1] = true;
     w->spec.schedules = &nightly;
     w->spec.schedules_count = 1;
     w->now.unix_ms = (w->now.unix_ms / day_ms + 1) * day_ms + 3600000 - 1000;
@@ -215,7 +312,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LED(a_clock_that_nodes_contradict_is_not_followed),
         LED(time_that_has_passed_for_all_counts_at_once),
-        LED(without_nodes_a_clock_is_followed_after_a_while),
+        LED(without_nodes_that_tell_a_clock_is_followed_after_a_while),
+        LED(a_jump_that_no_node_confirms_is_not_followed),
+        LED(a_weekend_counts_once_a_node_has_confirmed_it),
+        LED(a_cluster_without_nodes_follows_its_clock),
+        LED(rights_begin_and_end_by_an_unconfirmed_clock),
         LED(work_that_comes_in_doubt_is_not_lost),
         LED(a_result_that_comes_in_doubt_is_taken_later),
         LED(a_time_that_is_ahead_waits_for_the_clocks),
