@@ -1,4 +1,4 @@
-/* The test of "in use" for volumes, caches, secrets and images: something is in use while a revision
+/* The test of "in use" for volumes, caches, secrets and images: each is in use while a revision
  * that names it may get invocations, or still runs some.
  *
  * Only the leader knows what runs, so it checks a deletion before it proposes the command. The
