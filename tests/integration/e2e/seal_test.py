@@ -262,12 +262,12 @@ class Rotated(SealCase):
         cluster.environ |= {"LD_PRELOAD": FAKETIME, "FAKETIME": "+9d", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
                             "DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1",
                             "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
-        # The node's clock is right, and would be believed rather than the scheduler's.
+        # The node restarts with the same clock, and confirms the jump.
         cluster.kill("n1")
         self.kill_all()
         self.restart_all()
-        wait_for(lambda: cluster.skep("key", "rotate", check=False).returncode == DONE, "the oldest key makes room")
         cluster.restart("n1")
+        wait_for(lambda: cluster.skep("key", "rotate", check=False).returncode == DONE, "the oldest key makes room")
         cluster.skep("key", "rotate")
         self.assertEqual(self.keys(), [1, *range(4, self.KEYS + 3)])
         kept = self.spawn('"sealed by the newest"')
