@@ -13,8 +13,8 @@
 
 enum { VOLUME_PIECE_BYTES = 3 << 20, VOLUME_KEY_BYTES = 33 };
 
-/* What the function mounts, and why. The audit log records it, so a command asks for no more than it
- * needs. The texts are borrowed until the tool is closed. */
+/* What the function mounts, and why. The audit log records it, so a command asks only for what
+ * it needs. The texts are borrowed until the tool is closed. */
 struct volume_access {
     const char *command; /* such as "get" */
     const char *volume;  /* NULL: all of the namespace */

@@ -56,8 +56,11 @@ static void word_add(struct writer *w, const char *key, const char *name, const 
         record_end(w);
         record_begin(w, w->hold ? AUDIT_SANDBOX_USES : "function.uses", w->event.object);
     }
-    char *end = strchr(w->detail, '\0');
-    (void)stpcpy(stpcpy(end, end == w->detail ? "" : " "), word);
+    size_t used = strlen(w->detail);
+    if (used > 0) {
+        w->detail[used++] = ' ';
+    }
+    memcpy(w->detail + used, word, strlen(word) + 1);
 }
 
 static void mount_record(struct writer *w, const struct function_spec *spec,
