@@ -228,8 +228,10 @@ static struct status pieces_get(struct volume_copy *c, const char *remote, int f
                                 : !file_write(fd, data)) {
             return file_error(c->msg, "write", local);
         }
-        offset += c->tool->data.size;
-        progress(c, remote, offset, size);
+        offset += data.size;
+        if (isatty(fd) == 0) { /* The progress line would erase the file's last line. */
+            progress(c, remote, offset, size);
+        }
     }
     c->files++;
     c->bytes += offset;
