@@ -25,6 +25,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { NAMESPACE_TIMES_VERSION = 20 }; /* of the cluster */
+
 static uint64_t later(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
@@ -82,7 +84,8 @@ static void nodes_edit(struct merge *m)
     }
 }
 
-/* A namespace of both sides gets the stricter switches. */
+/* A namespace of both sides gets the stricter switches, and the backup's times: its creation time
+ * names the directory of its volumes, and callers that are older than either time are refused. */
 static void namespaces_edit(struct merge *m)
 {
     LIST_BEGIN(namespaces);
@@ -103,6 +106,10 @@ static void namespaces_edit(struct merge *m)
         n->is_private = n->is_private || saved->is_private;
         n->private_ms = later(n->private_ms, saved->private_ms);
         n->gvisor = n->gvisor || saved->gvisor;
+        if (m->kind != RESTORE_DATA && m->own.cluster_version >= NAMESPACE_TIMES_VERSION) {
+            n->time_ms = saved->time_ms;
+            n->private_ms = saved->is_private ? saved->private_ms : n->private_ms;
+        }
         if (m->kind != RESTORE_DATA && saved->opened_ms > n->opened_ms) {
             n->opened_ms = saved->opened_ms;
             n->opened = saved->opened;

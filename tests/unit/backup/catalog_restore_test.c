@@ -557,6 +557,22 @@ static void a_node_that_only_an_exercise_had_drained_is_left_out(void **state)
     assert_null(cluster.nodes);
 }
 
+static void a_namespace_of_both_sides_gets_the_times_of_the_backup(void **state)
+{
+    (void)state;
+    for (uint32_t version = 19; version <= 20; version++) {
+        own = used_cluster();
+        own.cluster_version = version;
+        own.namespaces[0].is_private = true;
+        own.namespaces[0].private_ms = 6;
+        OK(restore_as(RESTORE_OTHER_CA));
+        const struct access_namespace *n = access_namespace_find(&cluster.access, "shop");
+        assert_int_equal(n->time_ms, version == 20 ? 1 : 5);
+        assert_int_equal(n->private_ms, version == 20 ? 2 : 6);
+        catalog_close(&cluster);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -564,6 +580,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(every_kind_of_state_comes_back_or_is_an_exception),
         TEST(an_older_log_replays_to_the_same_state),
+        TEST(a_namespace_of_both_sides_gets_the_times_of_the_backup),
         TEST(another_ca_trusts_no_credential_of_the_backup),
         TEST(earlier_rights_do_not_reach_a_restored_private_namespace),
         TEST(a_revoked_linked_or_suspended_actor_keeps_one_certificate),
