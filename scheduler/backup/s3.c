@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <openssl/evp.h>
+#include <openssl/rand.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
@@ -32,7 +33,10 @@ enum {
     HTTP_PARTIAL_CONTENT = 206,
     HTTP_BAD_RANGE = 416,  /* For a range from 0, the object is empty. */
     LIST_PAGES_MAX = 5000, /* of 1,000 keys each */
-    PUT_TRIES_MAX = 3,
+    BUSY_TRIES_MAX = 5,    /* of a request that the bucket answers with 429 or 5xx */
+    BROKEN_TRIES_MAX = 3, /* of a request whose connection fails, which can take SLOW_S each time */
+    PAUSE_FIRST_MS = 250, /* It doubles with each try. */
+    PAUSE_STEP_MS = 25,
     MD5_BYTES = 16,
 };
 
@@ -46,6 +50,7 @@ struct s3 {
     char prefix[CONFIG_PATH_BYTES_MAX + 1]; /* of keys; ends in a slash when not empty */
     char region[CONFIG_PATH_BYTES_MAX + 1];
     const char *method; /* of the prepared request */
+    uint64_t *position; /* in its upload or download; each try resets it; may be NULL */
     char url[URL_BYTES];
     const char *ca;      /* of the configuration */
     const char *ca_text; /* likewise */
@@ -181,9 +186,6 @@ static void prepare(struct s3 *s, const char *url)
 {
     CURL *c = s->curl;
     curl_lib.easy_reset(c);
-    s->answer.size = 0;
-    s->answer_long = false;
-    s->error[0] = '\0';
     s->method = "GET";
     (void)snprintf(s->url, sizeof s->url, "%s", url);
     (void)curl_lib.easy_setopt(c, CURLOPT_URL, url);
@@ -244,11 +246,21 @@ static struct status authenticate(struct s3 *s, const char *body_digest,
                : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
-/* what: for messages, "PUT NAME". body_digest: of what is sent; it is signed, and the bucket checks
- * the body against it. */
-static struct status perform(struct s3 *s, const char *what, const char *body_digest,
-                             struct curl_slist *headers, struct errmsg *msg)
+/* Sends the prepared request once. Sets *tries_max if the failure may be temporary. */
+static struct status try_once(struct s3 *s, const char *what, const char *body_digest,
+                              const struct curl_slist *unsigned_headers, unsigned *tries_max,
+                              struct errmsg *msg)
 {
+    struct curl_slist *headers = NULL;
+    for (const struct curl_slist *h = unsigned_headers; h != NULL; h = h->next) {
+        header_add(&headers, h->data);
+    }
+    s->answer.size = 0;
+    s->answer_long = false;
+    s->error[0] = '\0';
+    if (s->position != NULL) {
+        *s->position = 0;
+    }
     const struct status ready = authenticate(s, body_digest, &headers, msg);
     if (!status_is_ok(ready)) {
         curl_lib.slist_free_all(headers);
@@ -265,6 +277,8 @@ static struct status perform(struct s3 *s, const char *what, const char *body_di
         enum status_code code = rc == CURLE_OUT_OF_MEMORY ? STATUS_NOMEM
                                 : s->answer_long          ? STATUS_CORRUPT
                                                           : STATUS_UNAVAILABLE;
+        /* A write error means that the receiver has ended the download. */
+        *tries_max = code == STATUS_UNAVAILABLE && rc != CURLE_WRITE_ERROR ? BROKEN_TRIES_MAX : 0;
         return status_fail(msg, code, "%s: %s", what,
                            s->error[0] != '\0' ? s->error : curl_lib.easy_strerror(rc));
     }
@@ -273,12 +287,49 @@ static struct status perform(struct s3 *s, const char *what, const char *body_di
     if (http >= 200 && http < 300) {
         return status_ok();
     }
+    *tries_max =
+        code_of(http) == STATUS_UNAVAILABLE && http != HTTP_NOT_IMPLEMENTED ? BUSY_TRIES_MAX : 0;
     char error[64], text[160];
     const struct bytes answer = bytes_of(s->answer.data, s->answer.size);
     s3_element(answer, "Code", error, sizeof error);
     s3_element(answer, "Message", text, sizeof text);
     return status_fail(msg, code_of(http), "%s: the bucket returned HTTP %ld %s %s", what, http,
                        error, text);
+}
+
+/* A random part keeps concurrent requests from returning together. */
+static struct status pause_after(const struct s3 *s, unsigned tries, struct errmsg *msg)
+{
+    uint16_t random = 0;
+    (void)RAND_bytes((unsigned char *)&random, sizeof random);
+    const unsigned least_ms = (unsigned)PAUSE_FIRST_MS << (tries - 1);
+    for (unsigned ms = 0; ms < least_ms + random % (least_ms / 2); ms += PAUSE_STEP_MS) {
+        if (atomic_load(s->canceled)) {
+            return status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
+        }
+        (void)usleep(PAUSE_STEP_MS * 1000);
+    }
+    return status_ok();
+}
+
+/* Sends the prepared request, and repeats it after temporary failures. Takes the headers. what: for
+ * messages, "PUT NAME". body_digest: of what is sent; it is signed, and the bucket checks the body
+ * against it. */
+static struct status perform(struct s3 *s, const char *what, const char *body_digest,
+                             struct curl_slist *headers, struct errmsg *msg)
+{
+    struct status st = status_ok();
+    for (unsigned tries = 1; status_is_ok(st); tries++) {
+        unsigned tries_max = 0;
+        st = try_once(s, what, body_digest, headers, &tries_max, msg);
+        if (tries >= tries_max) {
+            break;
+        }
+        st = pause_after(s, tries, msg);
+    }
+    s->position = NULL;
+    curl_lib.slist_free_all(headers);
+    return st;
 }
 
 /* ---- Verbs ---- */
@@ -375,7 +426,7 @@ static void prepare_put(struct s3 *s, const char *url, struct body *body)
 {
     prepare(s, url);
     s->method = "PUT";
-    body->at = 0;
+    s->position = &body->at;
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_UPLOAD, 1L);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_INFILESIZE_LARGE, (curl_off_t)body->size);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_READFUNCTION, on_body);
@@ -404,16 +455,17 @@ static struct status checksums_compute(const struct s3 *s, const struct body *bo
     return status_ok();
 }
 
-static struct status body_put(struct s3 *s, const char *name, struct body *body, struct errmsg *msg)
+struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, struct errmsg *msg)
 {
     char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
+    struct body body = {.fd = fd, .size = bytes};
     struct checksums sums;
-    TRY(checksums_compute(s, body, &sums, msg));
+    TRY(checksums_compute(s, &body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     struct curl_slist *headers = NULL;
     header_add(&headers, "Content-Type: application/octet-stream");
     header_add(&headers, sums.md5_header);
-    prepare_put(s, url, body);
+    prepare_put(s, url, &body);
     (void)snprintf(what, sizeof what, "PUT %s", name);
     return perform(s, what, sums.sha256, headers, msg);
 }
@@ -469,17 +521,13 @@ static struct status part_put(struct s3 *s, struct s3_upload *u, unsigned number
     (void)snprintf(url, sizeof url, "%s/%s%s?partNumber=%u&uploadId=%s", s->base, s->prefix,
                    u->name, number, u->id);
     (void)snprintf(what, sizeof what, "PUT %s, part %u", u->name, number);
-    struct status st = status_of(STATUS_UNAVAILABLE);
-    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PUT_TRIES_MAX; tries++) {
-        struct curl_slist *headers = NULL;
-        header_add(&headers, sums.md5_header);
-        prepare_put(s, url, body);
-        u->etag[0] = '\0';
-        (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_header);
-        (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, u);
-        st = perform(s, what, sums.sha256, headers, msg);
-    }
-    TRY(st);
+    struct curl_slist *headers = NULL;
+    header_add(&headers, sums.md5_header);
+    prepare_put(s, url, body);
+    u->etag[0] = '\0';
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_header);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, u);
+    TRY(perform(s, what, sums.sha256, headers, msg));
     (void)snprintf(line, sizeof line, "<Part><PartNumber>%u</PartNumber><ETag>%s</ETag></Part>",
                    number, u->etag);
     return buffer_append(&u->listing, line, strlen(line));
@@ -537,19 +585,11 @@ void s3_upload_close(struct s3 *s, struct s3_upload *u)
     buffer_close(&u->listing);
 }
 
-struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, struct errmsg *msg)
-{
-    struct status st = status_of(STATUS_UNAVAILABLE);
-    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PUT_TRIES_MAX; tries++) {
-        st = body_put(s, name, &(struct body){.fd = fd, .size = bytes}, msg);
-    }
-    return st;
-}
-
 /* Where a GET writes. */
 struct download {
     struct s3 *s3;
     struct backup_sink sink;
+    uint64_t at, passed;  /* A repeated request skips the bytes that the sink already has. */
     struct status status; /* of the sink, with msg */
     struct errmsg msg;
 };
@@ -562,7 +602,12 @@ static size_t on_download(char *data, size_t one, size_t size, void *arg)
     if (http != HTTP_OK && http != HTTP_PARTIAL_CONTENT) {
         return on_answer(data, one, size, d->s3);
     }
-    d->status = d->sink.write(d->sink.data, bytes_of(data, size), &d->msg);
+    d->at += size;
+    if (d->at > d->passed) {
+        const size_t fresh = (size_t)(d->at - d->passed);
+        d->passed = d->at;
+        d->status = d->sink.write(d->sink.data, bytes_of(data + size - fresh, fresh), &d->msg);
+    }
     return status_is_ok(d->status) ? size : 0;
 }
 
@@ -574,6 +619,7 @@ struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     (void)snprintf(what, sizeof what, "GET %s", name);
     prepare(s, url);
+    s->position = &d.at;
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, on_download);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEDATA, &d);
     if (bytes > 0) {

@@ -9,7 +9,7 @@ skep_test(backup_target_test SOURCES target_test.c LINK scheduler_backup skep_co
 skep_test(catalog_restore_test SOURCES catalog_restore_test.c LINK scheduler_state skep_digest skep_proto skep_common)
 skep_test(backup_restore_test SOURCES restore_test.c LINK scheduler_core skep_digest skep_proto skep_common)
 skep_test(backup_bucket_test SOURCES bucket_test.c LINK scheduler_backup skep_config skep_common)
-skep_test(backup_s3_probe_test SOURCES s3_probe_test.c LINK scheduler_backup skep_config skep_common)
+skep_test(backup_s3_probe_test SOURCES s3_probe_test.c LINK scheduler_backup skep_backup skep_config skep_common)
 set_tests_properties(backup_s3_probe_test PROPERTIES ENVIRONMENT no_proxy=*)
 add_executable(s3_parts s3_parts.c)
 target_link_libraries(s3_parts PRIVATE project_options project_warnings scheduler_backup skep_config skep_common)

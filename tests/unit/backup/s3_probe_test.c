@@ -1,4 +1,4 @@
-/* The check that a bucket can store backups, against a server on loopback. */
+/* The check that a bucket can store backups, and retries, against a server on loopback. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +20,8 @@
 struct bucket {
     int listener;
     int get_status;
-    char methods[64]; /* of the requests so far */
+    const char *faults; /* one per request: b is busy, c cuts the body, and - is none */
+    char methods[64];   /* of the requests so far */
 };
 
 /* The body of the probe's PUT is one line, so each request ends with a line feed. */
@@ -41,8 +42,11 @@ static void request_serve(struct bucket *b, int fd)
     const size_t at = strlen(b->methods);
     (void)snprintf(b->methods + at, sizeof b->methods - at, "%.*s ", (int)strcspn(request, " "),
                    request);
-    CHECK(dprintf(fd, "HTTP/1.1 %d X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n",
-                  strncmp(request, "GET", 3) == 0 ? b->get_status : 200) > 0);
+    const bool busy = b->faults[0] == 'b', cut = b->faults[0] == 'c';
+    const int status = strncmp(request, "GET", 3) == 0 ? b->get_status : 200;
+    b->faults += b->faults[0] != '\0';
+    CHECK(dprintf(fd, "HTTP/1.1 %d X\r\nConnection: close\r\nContent-Length: 4\r\n\r\n%s",
+                  busy ? 503 : status, cut ? "bo" : "body") > 0);
 }
 
 static void *bucket_run(void *data)
@@ -57,8 +61,9 @@ static void *bucket_run(void *data)
     }
 }
 
-/* Probes a bucket that answers GET with that status, and expects the object to be deleted. */
-static enum status_code probe(int get_status, struct errmsg *msg)
+/* Uses the bucket, and expects requests with those methods. */
+static enum status_code run(struct bucket b, struct status (*use)(struct s3 *s, struct errmsg *msg),
+                            const char *methods, struct errmsg *msg)
 {
     AUTO_CLOSE int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
@@ -66,7 +71,7 @@ static enum status_code probe(int get_status, struct errmsg *msg)
     assert_int_equal(bind(listener, (struct sockaddr *)&address, size), 0);
     assert_int_equal(getsockname(listener, (struct sockaddr *)&address, &size), 0);
     assert_int_equal(listen(listener, 1), 0);
-    struct bucket b = {.listener = listener, .get_status = get_status};
+    b.listener = listener;
     pthread_t thread;
     assert_int_equal(pthread_create(&thread, NULL, bucket_run, &b), 0);
 
@@ -81,14 +86,47 @@ static enum status_code probe(int get_status, struct errmsg *msg)
     const atomic_bool canceled = false;
     struct s3 *s = NULL;
     struct status status = s3_open(&s, &config, &canceled, msg);
-    status = status_is_ok(status) ? s3_probe(s, msg) : status;
+    status = status_is_ok(status) ? use(s, msg) : status;
     s3_close(s);
     mem_free(config.credentials_text);
 
     assert_int_equal(shutdown(listener, SHUT_RDWR), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
-    assert_string_equal(b.methods, "PUT GET DELETE ");
+    assert_string_equal(b.methods, methods);
     return status.code;
+}
+
+static enum status_code probe(int get_status, struct errmsg *msg)
+{
+    return run((struct bucket){.get_status = get_status, .faults = ""}, s3_probe, "PUT GET DELETE ",
+               msg);
+}
+
+static void each_kind_of_request_to_a_busy_bucket_is_repeated(void **state)
+{
+    (void)state;
+    const struct bucket b = {.get_status = 200, .faults = "b-b-b"};
+    assert_int_equal(run(b, s3_probe, "PUT PUT GET GET DELETE DELETE ", NULL), STATUS_OK);
+    assert_int_equal(probe(501, NULL), STATUS_UNAVAILABLE);
+}
+
+static struct status download(struct s3 *s, struct errmsg *msg)
+{
+    struct buffer got = {0};
+    const struct status status = s3_get(s, "name", 0, backup_sink_buffer(&got), msg);
+    assert_true(
+        bytes_equal(bytes_of(got.data, got.size), bytes_of("body", status_is_ok(status) ? 4 : 2)));
+    buffer_close(&got);
+    return status;
+}
+
+static void a_repeated_download_passes_each_byte_once(void **state)
+{
+    (void)state;
+    struct bucket b = {.get_status = 200, .faults = "cb"};
+    assert_int_equal(run(b, download, "GET GET GET ", NULL), STATUS_OK);
+    b.faults = "ccc";
+    assert_int_equal(run(b, download, "GET GET GET ", NULL), STATUS_UNAVAILABLE);
 }
 
 static void a_bucket_that_cannot_be_read_is_refused(void **state)
@@ -110,6 +148,8 @@ static void an_object_that_another_probe_has_deleted_is_no_failure(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_kind_of_request_to_a_busy_bucket_is_repeated),
+        cmocka_unit_test(a_repeated_download_passes_each_byte_once),
         cmocka_unit_test(a_bucket_that_cannot_be_read_is_refused),
         cmocka_unit_test(an_object_that_another_probe_has_deleted_is_no_failure),
     };
