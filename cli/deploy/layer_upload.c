@@ -23,7 +23,8 @@ struct layer_upload {
 };
 
 /* A layer that no revision uses is put again, which keeps it from being collected. So is a layer
- * that was just built, since the namespace then lacks its key, or the word of a builder. */
+ * that was just built, since the namespace then lacks its key, or the word of a builder, and a
+ * layer whose data the cluster has lost. */
 static bool layer_is_there(const struct deployment *d, const struct deployment_layer *layer)
 {
     struct arena a = {0};
@@ -31,7 +32,8 @@ static bool layer_is_there(const struct deployment *d, const struct deployment_l
     const bool has_news =
         layer->built && (!digest_is_zero(&layer->key) || builder_own() != BUILDER_NONE);
     const bool there =
-        row != NULL && (layer->stored || (record_value(row, "used_by")[0] != '\0' && !has_news));
+        row != NULL && (layer->stored || (record_value(row, "used_by")[0] != '\0' && !has_news &&
+                                          !record_is(row, "incomplete", "true")));
     arena_close(&a);
     return there;
 }

@@ -29,7 +29,7 @@ static const char *hex_of(struct build *b, const struct digest *digest)
 
 /* ---- Finding ---- */
 
-/* Asks the namespace for a layer by its key or its digest. Returns its variables, or NULL. */
+/* Asks the namespace for a complete layer by key or digest. Returns its variables, or NULL. */
 static char *stored_find(const struct deployment *d, struct build *b, const char *mark,
                          const struct digest *wanted, struct deployment_layer *layer)
 {
@@ -42,7 +42,7 @@ static char *stored_find(const struct deployment *d, struct build *b, const char
                                    ? deployment_image_find(d, name, &a)
                                    : NULL;
     char *variables = NULL;
-    if (row != NULL &&
+    if (row != NULL && !record_is(row, "incomplete", "true") &&
         status_is_ok(digest_parse(record_value(row, "digest"), &layer->digest, NULL))) {
         layer->stored = true;
         layer->bytes = strtoull(record_value(row, "bytes"), NULL, 10);

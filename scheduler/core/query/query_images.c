@@ -46,6 +46,10 @@ static void image_row(const struct core *c, struct table *t, const struct catalo
     put_number(t, "index", i->index);
     put(t, "built_in_cluster", VALUE_TEXT, i->spec.built ? "yes" : "no");
     put_bool(t, "in_use", by.how != IN_USE_NO);
+    const struct digests *lost = c->member_health.lost_revisions;
+    if (lost != NULL && digests_find(lost, &i->spec.digest) != NULL) {
+        put_bool(t, "incomplete", true);
+    }
 }
 
 struct status ask_images(const struct core *c, const struct query *q, struct table *t,

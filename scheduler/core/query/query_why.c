@@ -291,7 +291,21 @@ static void why_code_lost(const struct core *c, const char *name, struct table *
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, name);
     const struct digests *lost = c->member_health.lost_revisions;
-    if (f != NULL && lost != NULL && digests_find(lost, &f->current) != NULL) {
+    if (f == NULL || lost == NULL) {
+        return;
+    }
+    struct catalog_image *images[SPEC_IMAGES_MAX];
+    bool of_deploy = digests_find(lost, &f->current) != NULL;
+    for (size_t i = images_of_spec(&c->catalog.images, &catalog_current(f)->spec, images);
+         i-- > 0;) {
+        const bool incomplete = digests_find(lost, &images[i]->spec.digest) != NULL;
+        if (catalog_image_is_layer(images[i])) {
+            of_deploy = of_deploy || incomplete;
+        } else if (incomplete) {
+            row_now(t, name, "no scheduler has all of its image; import the same image again");
+        }
+    }
+    if (of_deploy) {
         row_now(t, name, "no scheduler has all of its code; deploy the same files again");
     }
 }

@@ -48,7 +48,9 @@ static struct status image_add(struct chunk_scan *scan, const struct catalog_ima
                                      .content_chunks = i->spec.content_chunks};
     (void)snprintf(name, sizeof name, "image %.*s",
                    (int)strlen(i->ref) - 2 * DIGEST_BYTES + DIGITS_SHOWN, i->ref);
-    return owner_add(scan, name, bytes_of(NULL, 0), &lists);
+    TRY(owner_add(scan, name, bytes_of(NULL, 0), &lists));
+    scan->owners->revision = i->spec.digest;
+    return status_ok();
 }
 
 static struct status owners_add(struct chunk_scan *scan, const struct catalog *c,
@@ -159,7 +161,7 @@ static struct status owner_scan(struct chunk_scan *scan, const struct chunk_stor
     if (has_lost) {
         lost_owner_add(scan, o->name);
     }
-    return has_lost && o->image == NULL ? digests_add(&scan->lost_revisions, &o->revision) : s;
+    return has_lost ? digests_add(&scan->lost_revisions, &o->revision) : s;
 }
 
 struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *store,

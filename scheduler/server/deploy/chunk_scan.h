@@ -12,7 +12,7 @@
 struct chunk_owner {
     struct chunk_owner *next;
     const char *name;
-    struct digest revision;   /* its ID */
+    struct digest revision;   /* its ID, or the image's digest */
     struct bytes code;        /* the digests of a revision */
     struct image_spec *image; /* NULL for a revision */
 };
@@ -26,7 +26,7 @@ struct chunk_scan {
     struct digests damaged; /* chunk lists that the store's owner must remove; also in missing */
     struct digests lists;   /* sorted; the chunk lists of the images that lack a list */
     size_t lost_count;      /* of the missing chunks */
-    struct digests lost_revisions; /* sorted; those whose code has a lost chunk */
+    struct digests lost_revisions; /* sorted; the revisions and images that have a lost chunk */
     char lost_owners[MEMBER_TEXT_BYTES];
     struct chunk_scan *prev, *next; /* of chunk_collector.pins */
 };
