@@ -60,6 +60,7 @@ static const struct verb_option common[] = {
     OPT("endpoint", "URL", "S3 endpoint (default: AWS)"),                                          \
     OPT("endpoint-ca", "FILE", "CA certificate of the endpoint"),                                  \
     OPT("region", "NAME", "S3 region (default us-east-1)")
+#define PARTIAL OPT("partial", NULL, "Restore without the backup's damaged or missing objects")
 #define BACKUP_FROM BUCKET, OPT("cluster", "NAME", "Whose latest backup (default: the context's)")
 #define BACKUPS "BACKUP is a file, a listed name, latest, or s3://BUCKET/PREFIX[/NAME]."
 #define ON_NODE OPTIONS(OPT("node", "NAME", "Only on this node", .send = SEND_IF_GIVEN)),          \
@@ -268,7 +269,7 @@ static const struct verb_row verbs[] = {
 {"secret", "status", "[NAME]", LISTS | QUALIFIED, "List the secret versions that instances hold",
  "db --watch", LIST("secret_status", "no instances use it", "name", "function", "instance", "node",
                     "?variable", "version", "wanted", "state")},
-{"secret", "delete", "NAME", PROMPTS | QUALIFIED, "Delete a secret that no current revision uses",
+{"secret", "delete", "NAME", PROMPTS | QUALIFIED, "Delete a secret that is not in use",
  "db", .confirm = "Delete secret %s with all its versions?", ACTION("secret.delete", "deleted")},
 {"domain", "add", "HOST", ASKS, "Give a namespace a custom domain, or replace its certificate",
  "shop.example.org --in shop", .run = verb_domain_add,
@@ -292,13 +293,13 @@ static const struct verb_row verbs[] = {
  LIST("images", "no images", "name", "digest", "size=bytes", "used_by")},
 {"image", "show", "NAME[@sha256:DIGEST]", SHOWS | IMAGES, "Show an image", "tools", SHOW("image")},
 {"image", "delete", "NAME[@sha256:DIGEST]", PROMPTS | IMAGES,
- "Delete an image that no current revision uses", "tools", .confirm = "Delete image %s?",
+ "Delete an image that is not in use", "tools", .confirm = "Delete image %s?",
  ACTION("image.delete", "deleted")},
 {"image", "gc", "", ASKS, "Delete unused old image versions, layers and chunks", "--context prod",
  ACTION("image.gc", "collecting")},
 {"cache", "list", "[NAME]", LISTS | QUALIFIED, "List the caches on the nodes", "weights",
  LIST("caches", "no caches", "name", "node", "size=bytes", "filled=used_bytes", "instances",
-      "used=used_ms")},
+      "used=used_ms", "used_by")},
 {"cache", "delete", "NAME", PROMPTS | QUALIFIED, "Delete a cache", "weights --node n1",
  .details = "Instances that mount it finish their work and are replaced.",
  .confirm = "Delete cache %s with all its files?", ACTION("cache.delete", "deleted"), ON_NODE},
@@ -464,7 +465,7 @@ static const struct verb_row verbs[] = {
          OPT("backups", "TARGET", "Schedule backups to file:/PATH or s3://BUCKET/PREFIX"),
          OPT("restore", "BACKUP", "Restore latest, a name or a file; needs the recovery file",
              .field = "restore-from"),
-         OPT("hold", NULL, "Pause restored invocations and schedules"), BUCKET,
+         OPT("hold", NULL, "Pause restored invocations and schedules"), PARTIAL, BUCKET,
          OPT("allow-faults", "FAULTS", "Faults that exercises may inject on these hosts"),
          OPT("prune", NULL, "Remove what the file lacks, unless that could lose data"),
          OPT("no-hosts", NULL, "Leave out the file's hosts, so that no ssh is needed"),
@@ -607,15 +608,17 @@ static const struct verb_row verbs[] = {
  "prod.skepbackup --cluster-key cluster.key --hold", .run = verb_backup_restore, .details = BACKUPS,
  OPTIONS(BACKUP_CA, BACKUP_KEY, BACKUP_FROM,
          OPT("hold", NULL, "Pause restored invocations and schedules (default for skep dev)"),
-         OPT("no-hold", NULL, "Resume restored work immediately (default elsewhere)"))},
+         OPT("no-hold", NULL, "Resume restored work immediately (default elsewhere)"), PARTIAL)},
 {"backup", "download", "NAME FILE", ASKS | NEEDS_CERTIFICATE, "Save a scheduled backup to a file",
  "latest prod.skepbackup", .run = verb_backup_download, OPTIONS(BACKUP_CA)},
-{"backup", "schedule", "[TARGET]", ASKS, "Show or replace the backup schedule",
+{"backup", "schedule", "[TARGET]", ASKS, "Show or change the backup schedule",
  "s3://my-backups/skep --credentials s3.keys", .run = verb_backup_schedule, SHOW("backup_schedule"),
- .details = "TARGET is file:/PATH or s3://BUCKET/PREFIX.",
+ .details = "TARGET is file:/PATH or s3://BUCKET/PREFIX. Changes only what you give; an empty "
+            "value restores the default. A lower --keep deletes backups at once.",
  OPTIONS(OPT("every", "TIME", "Interval (default 6h)"),
          OPT("keep", "N", "Number of backups to keep (default 28)"),
-         OPT("no-payloads", NULL, "Omit invocations and their payloads"), BUCKET)},
+         OPT("no-payloads", NULL, "Omit invocations and their payloads"),
+         OPT("payloads", NULL, "Include them again (the default)"), BUCKET)},
 {"backup", "unschedule", "", PROMPTS, "End scheduled backups", "--yes",
  .confirm = "End scheduled backups? Those in the target stay, and no longer expire.",
  ACTION("backup.unschedule", "unscheduled")},

@@ -20,7 +20,7 @@ static const struct {
     [ENTRY_SETTING] = {"set", "set", "set", false},
     [ENTRY_DOMAIN] = {"add", "add", "remove", true},
     [ENTRY_POOL] = {"set", "set", "delete", false},
-    [ENTRY_BACKUP] = {"schedule", "schedule", NULL, true},
+    [ENTRY_BACKUP] = {"schedule", "schedule", NULL, false},
 };
 
 struct change *changes_note(struct changes *c, const char *action, const char *kind,
@@ -77,6 +77,8 @@ static void option_add(struct changes *c, struct draft *d, const struct field_ro
     }
     if (!is_flag || strcmp(given, "yes") == 0) {
         d->words[d->count++] = is_flag ? option : TEXT(c, "%s=%s", option, given);
+    } else if (strcmp(row->key, "no_payloads") == 0) {
+        d->words[d->count++] = "--payloads";
     }
 }
 
@@ -144,25 +146,13 @@ static bool is_bucket(const struct entry *e)
     return strncmp(entry_field(e, "to")->given, "s3://", strlen("s3://")) == 0;
 }
 
-/* Whether the file's other keys make this field of the cluster obsolete. */
-static bool is_obsolete(const struct entry *wanted, const struct entry_field *has)
-{
-    const struct entry_field *role = entry_field(wanted, "instance_role");
-    if (strcmp(has->key, "instance_role") == 0 && entry_field(wanted, "credentials") != NULL) {
-        return true;
-    }
-    return (has->row->of_bucket && !is_bucket(wanted)) ||
-           (strcmp(has->key, "credentials") == 0 && role != NULL &&
-            strcmp(role->value, "yes") == 0);
-}
-
 /* Gives a command that replaces the entry what the file omits. */
 static struct status rest_add(struct changes *c, struct draft *d, const struct entry *wanted,
                               const struct entry *live, struct errmsg *msg)
 {
     for (const struct entry_field *has = live->fields; has != NULL; has = has->next) {
         const struct entry_field *own = entry_field(wanted, has->key);
-        if (has->given == NULL || (own != NULL && own->given != NULL) || is_obsolete(wanted, has)) {
+        if (has->given == NULL || (own != NULL && own->given != NULL)) {
             continue;
         }
         if (has->row->type == FIELD_FILE) {
@@ -209,14 +199,15 @@ static struct status wanted_compare(struct changes *c, const struct entry *wante
                        f->row->type == FIELD_AMOUNT ? f->given : f->value);
         }
         if (!differs && live != NULL && f->row->type == FIELD_FILE && f->given != NULL &&
-            wanted->kind != ENTRY_DOMAIN) {
+            wanted->kind != ENTRY_DOMAIN && strcmp(f->value, FIELD_STORED) == 0) {
             changes_note(c, "keep", entry_kind_name(wanted->kind), wanted->name,
                          TEXT(c, "%s is stored, and not compared; to replace it, use skep %s %s",
                               f->key, d.words[0], d.words[1]))
                 ->differs = false;
         }
-        if (differs || verbs[wanted->kind].replaces || strcmp(f->key, "max") == 0 ||
-            strcmp(f->key, "external") == 0) {
+        /* An older leader needs a bucket's files with every change. */
+        if (differs || verbs[wanted->kind].replaces || wanted->kind == ENTRY_BACKUP ||
+            strcmp(f->key, "max") == 0 || strcmp(f->key, "external") == 0) {
             field_add(c, &d, wanted, f);
         }
     }
@@ -255,6 +246,16 @@ static bool is_built_in(const char *role)
     return access_role_built_in(i) != NULL;
 }
 
+static bool lacks_credentials(const struct entry *e, const struct entry *has)
+{
+    const struct entry_field *role = entry_field(e, "instance_role"),
+                             *keys = entry_field(has, "credentials");
+    if (entry_field(e, "credentials") != NULL || (keys != NULL && keys->given != NULL)) {
+        return false;
+    }
+    return role != NULL ? strcmp(role->value, "yes") != 0 : has == NULL || !is_bucket(has);
+}
+
 /* What the leader would refuse, given what the cluster has. */
 static const char *conflict_of(const struct changes *c, const struct entry *e,
                                const struct entries *live)
@@ -271,8 +272,7 @@ static const char *conflict_of(const struct changes *c, const struct entry *e,
         strcmp(entry_field(has, "max")->value, "none") != 0) {
         return "is external and has a max; first apply max: none";
     }
-    if (e->kind == ENTRY_BACKUP && (has == NULL || !is_bucket(has)) && is_bucket(e) &&
-        entry_field(e, "credentials") == NULL && entry_field(e, "instance_role") == NULL) {
+    if (e->kind == ENTRY_BACKUP && is_bucket(e) && lacks_credentials(e, has)) {
         return "a bucket needs the key credentials or instance_role";
     }
     return e->kind == ENTRY_BINDING && has == NULL && strchr(e->node->text, '@') != NULL &&

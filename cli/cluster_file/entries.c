@@ -53,11 +53,11 @@ const struct field_row field_rows[] = {
     {ENTRY_BACKUP, "every", FIELD_AMOUNT, "every_ms", .unit = UNIT_DURATION},
     {ENTRY_BACKUP, "keep", FIELD_AMOUNT, .unit = UNIT_COUNT},
     {ENTRY_BACKUP, "no_payloads", .type = FIELD_FLAG},
-    {ENTRY_BACKUP, "credentials", FIELD_FILE, .of_bucket = true},
-    {ENTRY_BACKUP, "instance_role", FIELD_FLAG, .of_bucket = true},
-    {ENTRY_BACKUP, "endpoint", FIELD_TEXT, .of_bucket = true},
-    {ENTRY_BACKUP, "endpoint_ca", FIELD_FILE, .of_bucket = true},
-    {ENTRY_BACKUP, "region", FIELD_TEXT, .of_bucket = true},
+    {ENTRY_BACKUP, "credentials", .type = FIELD_FILE},
+    {ENTRY_BACKUP, "instance_role", .type = FIELD_FLAG},
+    {ENTRY_BACKUP, "endpoint", .type = FIELD_TEXT},
+    {ENTRY_BACKUP, "endpoint_ca", .type = FIELD_FILE},
+    {ENTRY_BACKUP, "region", .type = FIELD_TEXT},
     {.key = NULL},
 };
 

@@ -39,8 +39,7 @@ struct field_row {
     enum field_type type;
     const char *shown; /* in the cluster's record; NULL: the key */
     enum unit unit;
-    bool of_size;   /* a pool's node replaces it */
-    bool of_bucket; /* a backup to a directory has none */
+    bool of_size; /* a pool's node replaces it */
 };
 /* Up to a NULL key. */
 extern const struct field_row field_rows[];

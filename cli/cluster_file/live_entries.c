@@ -1,10 +1,12 @@
 #include "cli/cluster_file/live_entries.h"
 
 #include "cli/cluster_file/entry_checks.h"
+#include "cli/common/backup_source.h"
 #include "cli/remote/host_setup.h"
 #include "common/dates.h"
 #include "common/mem.h"
 #include "proto/probe.h"
+#include "scheduler/backup/s3.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/sso.h"
@@ -300,6 +302,35 @@ static void pool_take(struct reading *r, const struct record *listed)
 }
 
 /* A schedule that a restore has brought is not active until it is set again. */
+/* Asks whether the cluster has the content of the file with that key. An older leader does not say,
+ * and both values then stay FIELD_STORED. */
+static void bucket_file_compare(struct reading *r, struct entry *e, const char *key)
+{
+    struct entry_field *has = entry_field(e, key);
+    struct entry_field *wanted =
+        r->file != NULL ? entry_field(r->file->entries.of_kind[ENTRY_BACKUP], key) : NULL;
+    if (wanted == NULL || wanted->given == NULL) {
+        return;
+    }
+    wanted->value = FIELD_STORED; /* The cluster may have changed since an earlier reading. */
+    const bool is_ca = strcmp(key, "endpoint_ca") == 0;
+    struct config_backup b = {.to = NULL};
+    struct errmsg msg;
+    if (has->given != NULL &&
+        status_is_ok(backup_files_read(is_ca ? NULL : wanted->given, is_ca ? wanted->given : NULL,
+                                       &b, &msg))) {
+        char fingerprint[S3_FINGERPRINT_BYTES];
+        struct records found;
+        s3_fingerprint(is_ca ? b.endpoint_ca_text : b.credentials_text, fingerprint);
+        if (ask(r, "backup_schedule", fingerprint, &found) && found.rows_count > 0 &&
+            !record_is(found.rows, "matches", "")) {
+            wanted->value = wanted->given;
+            has->value = record_is(found.rows, "matches", "true") ? wanted->value : has->value;
+        }
+    }
+    config_backup_close(&b);
+}
+
 static void backup_take(struct reading *r, const struct record *row)
 {
     struct entry *e = entry_take(r, ENTRY_BACKUP, "", row);
@@ -309,6 +340,8 @@ static void backup_take(struct reading *r, const struct record *row)
     if (!by_role && !record_is(row, "credentials", "")) {
         field_set(e, "credentials", FIELD_STORED, "backup.credentials");
     }
+    bucket_file_compare(r, e, "credentials");
+    bucket_file_compare(r, e, "endpoint_ca");
     if (!record_is(row, "active", "true")) {
         entry_field(e, "to")->value = "(not active)";
     }

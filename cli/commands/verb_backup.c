@@ -204,6 +204,7 @@ static void print(const struct cli *cli, const struct backup_file *f)
                     {"state_bytes", f->totals.state_bytes},
                     {"chunks", f->totals.chunks},
                     {"objects", f->header.objects.count},
+                    {"objects_damaged", f->damaged_count},
                     {"data_bytes", f->totals.data_bytes}};
         for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
             number_row(object, rows[i].key, rows[i].value);
@@ -213,6 +214,27 @@ static void print(const struct cli *cli, const struct backup_file *f)
     if (object != NULL) {
         (void)output_json(stdout, object, JSON_INDENT(2));
     }
+}
+
+/* Prints the damage, which fails the command unless it has --partial. Returns the exit code. */
+static int damage_report(const struct cli *cli, const struct backup_file *f)
+{
+    const char *prefix = cli->options.partial != 0 ? "skep: warning: " : "skep: ";
+    struct errmsg msg;
+    (void)fputs(prefix, stderr);
+    output_text(stderr, f->damage.text);
+    (void)fputc('\n', stderr);
+    if (f->incomplete.size > 0) {
+        (void)fprintf(stderr, "%sthe backup lacks data of %s\n", prefix, backup_file_incomplete(f));
+    }
+    return cli->options.partial != 0
+               ? CLI_DONE
+               : cli_fail(status_fail(&msg, STATUS_CORRUPT,
+                                      "%" PRIu64
+                                      " of the backup's %zu objects cannot be read: use another "
+                                      "backup, or restore the rest with --partial",
+                                      f->damaged_count, f->header.objects.count),
+                          msg.text);
 }
 
 /* Opens, checks and rehearses; what fails is printed and *code set. */
@@ -247,6 +269,10 @@ bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, in
         *code = cli_fail(s, msg.text);
         return false;
     }
+    *code = f->damaged_count > 0 ? damage_report(cli, f) : CLI_DONE;
+    if (*code != CLI_DONE) {
+        return false;
+    }
     if (!f->opened) {
         (void)snprintf(msg.text, sizeof msg.text,
                        "digest and signature are valid, but the content is encrypted: give the "
@@ -255,7 +281,7 @@ bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, in
         *code = cli_fail(status_of(STATUS_FAILED), msg.text);
         return false;
     }
-    if (f->incomplete.size > 0) {
+    if (f->incomplete.size > 0 && f->damaged_count == 0) {
         (void)fprintf(stderr, "skep: warning: the backup lacks lost data of %s\n",
                       backup_file_incomplete(f));
     }

@@ -1,13 +1,14 @@
-/* skep backup schedule: shows the schedule, or replaces it. The leader refuses a target that it
- * cannot write. An older leader accepts any target, so the command also lists the target. */
+/* skep backup schedule: shows the schedule, or changes the given options. The leader keeps the
+ * others, and refuses a target that it cannot write. An older leader accepts any target, so the
+ * command also lists the target. */
 #include "cli/common/backup_source.h"
+#include "cli/common/leader_link.h"
+#include "common/mem.h"
+#include "common/units.h"
 
 #include <string.h>
 
-static const char *given(const char *option)
-{
-    return option == NULL ? "" : option;
-}
+enum { KEEPS_OPTIONS_VERSION = 20, ARGS_MAX = 8 };
 
 static void warn(const char *before, const char *text, const char *after)
 {
@@ -16,42 +17,59 @@ static void warn(const char *before, const char *text, const char *after)
     (void)fprintf(stderr, "%s\n", after);
 }
 
-/* The target of the schedule that is about to be replaced; empty without a schedule. */
-static const char *target_before(struct client *c, struct arena *a)
+/* Returns how many arguments there are. An older leader resets an omitted option, so it gets the
+ * values of `repeated`, which is NULL otherwise. */
+static size_t args_fill(const struct options *o, const struct config_backup *b,
+                        const struct record *repeated, char every[UNIT_STRING_BYTES],
+                        struct pair out[ARGS_MAX])
 {
-    struct errmsg msg;
-    struct records r;
-    return status_is_ok(cli_records_ask(c, "backup_schedule", "", a, &r, &msg)) && r.rows_count > 0
-               ? record_value(&r.rows[0], "to")
-               : "";
+    const struct record none = {.fields_count = 0}, *old = repeated != NULL ? repeated : &none;
+    const struct record *bucket = config_backup_is_folder(b) ? &none : old;
+    const char *ca = b->endpoint_ca_text != NULL ? b->endpoint_ca_text : o->endpoint_ca;
+    unit_format(UNIT_DURATION, record_number(old, "every_ms"), every);
+    const char *const rows[ARGS_MAX][3] = {
+        {"every", o->every, repeated != NULL ? every : ""},
+        {"keep", o->keep, record_value(old, "keep")},
+        {"no_payloads",
+         o->no_payloads != 0 ? "yes"
+         : o->payloads != 0  ? ""
+                             : NULL,
+         record_is(old, "payloads", "no") ? "yes" : ""},
+        {"endpoint", o->endpoint, record_value(bucket, "endpoint")},
+        {"region", o->region, record_value(bucket, "region")},
+        {"endpoint_ca", ca, ""},
+        {"instance_role", o->instance_role != 0 ? "yes" : NULL,
+         o->credentials == NULL && record_is(bucket, "credentials", "(instance role)") ? "yes"
+                                                                                       : ""},
+        {"credentials", b->credentials_text, ""},
+    };
+    size_t count = 0;
+    for (size_t i = 0; i < ARGS_MAX; i++) {
+        const char *given = rows[i][1], *kept = rows[i][2];
+        if (given != NULL || kept[0] != '\0') {
+            out[count++] = (struct pair){.key = rows[i][0], .value = given != NULL ? given : kept};
+        }
+    }
+    return count;
 }
 
-static int schedule_set(struct cli *cli, struct client *c, const struct config_backup *b)
+/* old: the current schedule, or NULL. */
+static int schedule_set(struct cli *cli, struct client *c, const struct config_backup *b,
+                        const struct record *old)
 {
-    const struct options *o = &cli->options;
-    struct pair args[] = {
-        {.key = "every", .value = given(o->every)},
-        {.key = "keep", .value = given(o->keep)},
-        {.key = "no_payloads", .value = o->no_payloads != 0 ? "yes" : ""},
-        {.key = "endpoint", .value = given(b->endpoint)},
-        {.key = "region", .value = given(b->region)},
-        {.key = "endpoint_ca", .value = given(b->endpoint_ca_text)},
-        {.key = "instance_role", .value = b->instance_role ? "yes" : ""},
-        {.key = "credentials", .value = given(b->credentials_text)},
-    };
-    const struct message m = {.type = MESSAGE_ADMIN,
-                              .admin = {.action = "backup.schedule",
-                                        .name = b->to,
-                                        .args = args,
-                                        .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0}, former = {0};
+    char every[UNIT_STRING_BYTES];
+    struct pair args[ARGS_MAX];
+    const bool repeats = client_leader_reads(c) < KEEPS_OPTIONS_VERSION;
+    const size_t count = args_fill(&cli->options, b, repeats ? old : NULL, every, args);
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = "backup.schedule", .name = b->to, .args = args, .args_count = count}};
+    struct arena a = {0};
     struct errmsg msg = {.text = ""};
     struct message answer;
     struct records listed;
     int code = CLI_DONE;
-    const char *before =
-        cli_leader_find(c, CLIENT_CONNECT_MS, &code) ? target_before(c, &former) : NULL;
-    if (before != NULL && cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code)) {
+    if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code)) {
         bool reachable = status_is_ok(cli_records_ask(c, "backups", "", &a, &listed, &msg));
         struct pair fields[] = {
             {.key = "to", .value = b->to},
@@ -61,33 +79,53 @@ static int schedule_set(struct cli *cli, struct client *c, const struct config_b
         if (!reachable) {
             warn("the leader cannot list the target: ", msg.text, "");
         }
-        if (before[0] != '\0' && strcmp(before, b->to) != 0) {
-            warn("backups in ", before, " no longer expire: delete them yourself");
+        if (old != NULL && !record_is(old, "to", b->to)) {
+            warn("backups in ", record_value(old, "to"), " no longer expire: delete them yourself");
         }
     }
     arena_close(&a);
-    arena_close(&former);
+    return code;
+}
+
+/* An inactive schedule may be that of a cluster that still runs, so its target must be named. */
+static int schedule_change(struct cli *cli, struct client *c, struct config_backup *b)
+{
+    struct arena a = {0};
+    struct errmsg msg;
+    struct records r;
+    const bool found =
+        status_is_ok(cli_records_ask(c, "backup_schedule", "", &a, &r, &msg)) && r.rows_count > 0;
+    if (b->to == NULL && found && record_is(r.rows, "active", "true")) {
+        b->to = mem_must(mem_strdup(record_value(r.rows, "to")));
+    }
+    const int code = b->to != NULL ? schedule_set(cli, c, b, found ? r.rows : NULL)
+                                   : cli_usage("name the target: file:/PATH or s3://BUCKET/PREFIX");
+    arena_close(&a);
     return code;
 }
 
 int verb_backup_schedule(struct cli *cli)
 {
     const struct options *o = &cli->options;
-    if (cli->argc == 0) {
-        bool options = o->every != NULL || o->keep != NULL || o->no_payloads != 0 ||
-                       backup_has_bucket_options(o);
-        return options ? cli_usage("name the target: file:/PATH or s3://BUCKET/PREFIX")
-                       : cli_forward(cli);
+    if (cli->argc == 0 && o->every == NULL && o->keep == NULL && o->payloads == 0 &&
+        o->no_payloads == 0 && !backup_has_bucket_options(o)) {
+        return cli_forward(cli);
+    }
+    if (o->payloads != 0 && o->no_payloads != 0) {
+        return cli_usage("--payloads or --no-payloads, not both");
     }
     struct errmsg msg = {.text = ""};
-    struct config_backup b;
-    struct status s = backup_target_read(o, cli->args[0], &b, &msg);
+    struct config_backup b = {.to = cli->argc > 0 ? mem_must(mem_strdup(cli->args[0])) : NULL};
+    struct status s = backup_files_read(o->credentials, o->endpoint_ca, &b, &msg);
+    if (status_is_ok(s) && b.to != NULL) {
+        s = status_prefix(&msg, backup_to_check(b.to, &msg), "target");
+    }
     int code = status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
     struct client *c = status_is_ok(s) ? cli_connect(cli, &code) : NULL;
-    if (c != NULL) {
-        code = schedule_set(cli, c, &b);
-        client_close(c);
+    if (c != NULL && cli_leader_find(c, CLIENT_CONNECT_MS, &code)) {
+        code = schedule_change(cli, c, &b);
     }
+    client_close(c);
     config_backup_close(&b);
     return code;
 }

@@ -363,7 +363,7 @@ static void print_restored(const struct restore_run *r)
     static const char *const keys[] = {"functions", "revisions", "invocations", "queued", "index"};
     enum { COUNT = sizeof numbers / sizeof numbers[0] };
     char texts[COUNT][24];
-    struct pair fields[COUNT + 3];
+    struct pair fields[COUNT + 4];
     for (size_t i = 0; i < COUNT; i++) {
         (void)snprintf(texts[i], sizeof texts[i], "%" PRIu64, numbers[i]);
         fields[i] = (struct pair){.key = keys[i], .value = texts[i], .value_kind = 1};
@@ -374,12 +374,18 @@ static void print_restored(const struct restore_run *r)
     const bool access = r->kind == RESTORE_SAME_CA;
     fields[COUNT + 2] = (struct pair){
         .key = "access_restored", .value = access ? "true" : "false", .value_kind = 2};
+    const char *incomplete = backup_file_incomplete(&r->file);
+    fields[COUNT + 3] =
+        (struct pair){.key = "incomplete", .value = incomplete[0] != '\0' ? incomplete : "none"};
     (void)output_done(
-        r->cli, fields, COUNT + 3,
+        r->cli, fields, COUNT + 4,
         "restored %" PRIu64 " function%s (%" PRIu64 " revision%s) and %" PRIu64
         " invocation%s, %" PRIu64 " of them queued, from cluster %s at index %" PRIu64,
         s->functions, s->functions == 1 ? "" : "s", s->revisions, s->revisions == 1 ? "" : "s",
         s->jobs, s->jobs == 1 ? "" : "s", s->queued, r->file.header.cluster, r->file.header.index);
+    if (incomplete[0] != '\0' && !r->cli->json) {
+        (void)printf("incomplete until you deploy or import them again: %s\n", incomplete);
+    }
     if (held && !r->cli->json) {
         (void)puts("durable work and schedules are held until " HOLD_FREE);
     }

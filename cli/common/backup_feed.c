@@ -72,7 +72,7 @@ struct status backup_feed_beside(struct backup_feed **out, const char *path, con
     const int size = slash != NULL ? (int)(slash - real) + 1 : 0;
     (void)snprintf(text, sizeof text, "%.*s%s" OBJECT_DIRECTORY_SUFFIX, size, real, name.text);
     if (slash == NULL || access(text, F_OK) != 0) {
-        return status_fail(msg, STATUS_NOT_FOUND,
+        return status_fail(msg, STATUS_CORRUPT,
                            "%s needs the directory %s" OBJECT_DIRECTORY_SUFFIX
                            " beside it, which has its code and images: copy that directory from "
                            "the backup target, or use skep backup download",
@@ -228,13 +228,15 @@ struct status backup_feed_object(struct backup_feed *f, const struct backup_obje
     const size_t start = out->size;
     struct status s = status_of(STATUS_UNKNOWN);
     for (unsigned tries = 0; tries < TRIES_MAX && s.code == STATUS_UNKNOWN; tries++) {
-        if (i == 0 || tries > 0) {
+        /* A stream ends before a damaged object. */
+        if (i == 0 || tries > 0 || (f->ended && f->ahead_used == f->ahead.size)) {
             (void)snprintf(f->request, sizeof f->request, "%s" OBJECT_REQUEST_INFIX "%zu", f->name,
                            i);
             stream_reset(f);
         }
         out->size = start;
         s = object_pull(f, out, start + table->items[i].bytes, msg);
+        f->ended = f->ended || !status_is_ok(s);
     }
     return loss_explain(s, msg);
 }

@@ -21,7 +21,7 @@ NODISCARD struct status backup_feed_of_target(struct backup_feed **out,
 struct target *backup_feed_target(const struct backup_feed *f);
 /* Sets the name of the backup to read. */
 void backup_feed_select(struct backup_feed *f, const char *name);
-/* Finds the directory of objects beside the backup file at that path. NOT_FOUND, INVALID. */
+/* Finds the directory of objects beside the backup file at that path. CORRUPT, INVALID. */
 NODISCARD struct status backup_feed_beside(struct backup_feed **out, const char *path,
                                            const char *cluster, struct errmsg *msg);
 void backup_feed_free(struct backup_feed *f); /* NULL is fine */

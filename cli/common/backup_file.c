@@ -20,6 +20,8 @@
 #include <sys/sendfile.h>
 #include <unistd.h>
 
+enum { DIGITS_SHOWN = 12 }; /* of a digest */
+
 struct backup_set {
     struct digest digest;
     struct buffer content; /* of a chunk list */
@@ -148,12 +150,24 @@ static struct status object_get(void *data, const struct backup_objects *table, 
                : file_error(msg, "write", "the backup");
 }
 
+static bool object_skips(void *data, const struct backup_object *o, const char *why)
+{
+    struct backup_file *f = data;
+    if (!f->checked && !f->completing) {
+        set_add(&f->damaged, &o->digest);
+        if (f->damaged_count++ == 0) {
+            (void)snprintf(f->damage.text, sizeof f->damage.text, "%s", why);
+        }
+    }
+    return set_has(f->damaged, &o->digest);
+}
+
 static struct status reader_begin(struct backup_file *f, struct errmsg *msg)
 {
     const struct backup_source source = {.data = &f->fd, .read = backup_source_fd};
     TRY(backup_reader_open(&f->reader, &source, msg));
     f->header = *backup_reader_header(f->reader);
-    backup_reader_objects(f->reader, (struct backup_object_source){f, object_get});
+    backup_reader_objects(f->reader, (struct backup_object_source){f, object_get, object_skips});
     if (f->sealer != NULL) {
         backup_reader_seal(f->reader, &f->seal);
     }
@@ -220,6 +234,7 @@ void backup_file_close(struct backup_file *f)
     buffer_close(&f->state);
     set_close(&f->held);
     set_close(&f->lists);
+    set_close(&f->damaged);
     *f = (struct backup_file){.fd = -1};
 }
 
@@ -295,6 +310,7 @@ struct status backup_file_check(struct backup_file *f, const char *ca_pem, struc
             TRY(data_note(f, &block, msg));
         }
     }
+    f->checked = true;
     f->totals = backup_reader_totals(f->reader);
     f->digest = *backup_reader_digest(f->reader);
     return ca_pem == NULL ? status_ok() : backup_reader_verify(f->reader, ca_pem, f->signer, msg);
@@ -351,6 +367,15 @@ static bool is_incomplete(const struct backup_file *f, const struct catalog_revi
     return strstr(backup_file_incomplete(f), start) != NULL;
 }
 
+static bool has_chunks(const struct backup_file *f, struct bytes digests)
+{
+    bool all = true;
+    for (size_t i = 0; all && i < digests.size / DIGEST_BYTES; i++) {
+        all = set_has(f->held, (const struct digest *)digests.data + i);
+    }
+    return all;
+}
+
 static struct status count_functions(struct backup_file *f, const struct catalog *c,
                                      struct errmsg *msg)
 {
@@ -359,13 +384,9 @@ static struct status count_functions(struct backup_file *f, const struct catalog
         f->summary.functions++;
         DL_FOREACH(fn->revisions, r) {
             f->summary.revisions++;
-            for (size_t i = 0; i < r->spec.chunks.size / DIGEST_BYTES; i++) {
-                struct digest d;
-                memcpy(d.v, r->spec.chunks.data + i * DIGEST_BYTES, DIGEST_BYTES);
-                if (!set_has(f->held, &d) && !is_incomplete(f, r)) {
-                    return status_fail(msg, STATUS_CORRUPT, "the backup lacks code of function %s",
-                                       fn->name);
-                }
+            if (f->damaged == NULL && !has_chunks(f, r->spec.chunks) && !is_incomplete(f, r)) {
+                return status_fail(msg, STATUS_CORRUPT, "the backup lacks code of function %s",
+                                   fn->name);
             }
         }
     }
@@ -406,6 +427,48 @@ static struct status images_check(const struct backup_file *f, const struct cata
     return status_ok();
 }
 
+/* lacking: the digests of the incomplete images. */
+static bool has_revision(const struct backup_file *f, const struct catalog *c,
+                         const struct function_spec *spec, const struct backup_set *lacking)
+{
+    struct catalog_image *images[SPEC_IMAGES_MAX];
+    bool whole = has_chunks(f, spec->chunks);
+    for (size_t i = images_of_spec(&c->images, spec, images); whole && i > 0; i--) {
+        whole = !set_has(lacking, &images[i - 1]->spec.digest);
+    }
+    return whole;
+}
+
+/* Names all that lacks data, including the revisions whose image or layers do. */
+static struct status incomplete_find(struct backup_file *f, const struct catalog *c,
+                                     struct errmsg *msg)
+{
+    char name[BACKUP_TEXT_BYTES_MAX], id[DIGEST_STRING_BYTES];
+    struct backup_set *lacking = NULL;
+    struct status s = status_ok();
+    f->incomplete.size = 0;
+    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+        if (status_is_ok(s) && !(has_image(f, &i->spec) && has_chunks(f, i->spec.lists))) {
+            set_add(&lacking, &i->spec.digest);
+            (void)snprintf(name, sizeof name, "image %.*s",
+                           (int)strlen(i->ref) - 2 * DIGEST_BYTES + DIGITS_SHOWN, i->ref);
+            s = incomplete_add(&f->incomplete, bytes_of(name, strlen(name)));
+        }
+    }
+    for (const struct catalog_function *fn = c->functions; fn != NULL; fn = fn->hh.next) {
+        for (const struct catalog_revision *r = fn->revisions; r != NULL; r = r->next) {
+            if (status_is_ok(s) && !has_revision(f, c, &r->spec, lacking)) {
+                digest_format(&r->id, id);
+                (void)snprintf(name, sizeof name, "function %s (revision %.*s)", fn->name,
+                               DIGITS_SHOWN, id);
+                s = incomplete_add(&f->incomplete, bytes_of(name, strlen(name)));
+            }
+        }
+    }
+    set_close(&lacking);
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "out of memory");
+}
+
 static struct status count_all(struct backup_file *f, const struct core *core, struct errmsg *msg)
 {
     const struct catalog *c = core_catalog(core);
@@ -430,7 +493,7 @@ static struct status count_all(struct backup_file *f, const struct core *core, s
     }
     core_payloads(core, count_payload, f);
     TRY(count_functions(f, c, msg));
-    TRY(images_check(f, c, msg));
+    TRY(f->damaged != NULL ? incomplete_find(f, c, msg) : images_check(f, c, msg));
     if (s->missing_payloads > f->totals.dropped) {
         return status_fail(msg, STATUS_CORRUPT, "the backup lacks %" PRIu64 " payloads",
                            s->missing_payloads - f->totals.dropped);

@@ -42,8 +42,12 @@ struct backup_file {
     uint32_t key_id;
     struct backup_seal seal;
     struct buffer state;
-    struct backup_set *held;  /* chunks and payloads that the file holds */
-    struct backup_set *lists; /* the chunk lists of the state's images */
+    struct backup_set *held;    /* chunks and payloads that the file holds */
+    struct backup_set *lists;   /* the chunk lists of the state's images */
+    struct backup_set *damaged; /* the objects that the check could not read */
+    uint64_t damaged_count;
+    struct errmsg damage; /* what is wrong with the first of them */
+    bool checked;
     struct backup_summary summary;
 };
 
@@ -57,14 +61,16 @@ NODISCARD struct status backup_file_fetch(struct backup_file *f, struct backup_f
                                           const char *name, const char *cluster_key,
                                           struct errmsg *msg);
 void backup_file_close(struct backup_file *f);
-/* Reads the whole file: digest, signature by ca_pem (NULL: not checked), and what it holds. */
+/* Reads the whole file: digest, signature by ca_pem (NULL: not checked), and what it holds.
+ * Damaged and missing objects are only counted, and later passes skip only those. */
 NODISCARD struct status backup_file_check(struct backup_file *f, const char *ca_pem,
                                           struct errmsg *msg);
 /* The same, and afterwards f->fd also contains the objects. A local file is not changed: it is
- * copied to TMPDIR if it lacks its objects. */
+ * copied to TMPDIR if it lacks its objects. CORRUPT for a damaged or missing object. */
 NODISCARD struct status backup_file_complete(struct backup_file *f, const char *ca_pem,
                                              struct errmsg *msg);
-/* After a check: the revisions and images whose data was lost before the backup; may be empty. */
+/* After a check: the revisions and images whose data was lost before the backup; may be empty.
+ * A rehearsal adds those that need a damaged object. */
 const char *backup_file_incomplete(const struct backup_file *f);
 /* After backup_file_check of an open file: restores its state into a state machine of its own and
  * fills in the summary. CORRUPT for a state that cannot be restored, or that names code or images

@@ -54,6 +54,21 @@ static bool is_bucket(const char *text)
     return strncmp(text, CONFIG_BACKUP_S3, strlen(CONFIG_BACKUP_S3)) == 0;
 }
 
+struct status backup_files_read(const char *credentials, const char *endpoint_ca,
+                                struct config_backup *out, struct errmsg *msg)
+{
+    struct buffer ca = {0};
+    TRY(credentials != NULL ? credentials_read(credentials, &out->credentials_text, msg)
+                            : status_ok());
+    const struct status s = endpoint_ca != NULL && endpoint_ca[0] != '\0'
+                                ? text_read(endpoint_ca, &ca, msg)
+                                : status_ok();
+    out->endpoint_ca_text = (char *)ca.data;
+    return status_is_ok(s) && ca.data != NULL && ca.size == 0
+               ? status_fail(msg, STATUS_INVALID, "--endpoint-ca is not a PEM certificate")
+               : s;
+}
+
 struct status backup_target_read(const struct options *o, const char *to, struct config_backup *out,
                                  struct errmsg *msg)
 {
@@ -64,15 +79,7 @@ struct status backup_target_read(const struct options *o, const char *to, struct
                                   .instance_role = o->instance_role != 0,
                                   .endpoint = text_copy(o->endpoint),
                                   .region = text_copy(region)};
-    if (o->credentials != NULL) {
-        TRY(credentials_read(o->credentials, &out->credentials_text, msg));
-    }
-    if (o->endpoint_ca != NULL) {
-        struct buffer ca = {0};
-        const struct status s = text_read(o->endpoint_ca, &ca, msg);
-        out->endpoint_ca_text = (char *)ca.data;
-        TRY(s);
-    }
+    TRY(backup_files_read(o->credentials, o->endpoint_ca, out, msg));
     return config_backup_check(out, msg);
 }
 

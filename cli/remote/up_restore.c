@@ -2,7 +2,6 @@
 
 #include "cli/common/backup_source.h"
 #include "common/cleanup.h"
-#include "common/units.h"
 
 #include <errno.h>
 #include <string.h>
@@ -32,8 +31,10 @@ struct status up_restore_check(const struct up *u, struct errmsg *msg)
                            "a bucket needs --credentials with a readable file, or --instance-role");
     }
     if (o->restore_from == NULL) {
-        return o->hold == 0 ? status_ok()
-                            : status_fail(msg, STATUS_INVALID, "--hold needs --restore");
+        return o->hold == 0 && o->partial == 0
+                   ? status_ok()
+                   : status_fail(msg, STATUS_INVALID, "%s needs --restore",
+                                 o->hold != 0 ? "--hold" : "--partial");
     }
     if (u->recovery.cluster_key == NULL) {
         return status_fail(msg, STATUS_INVALID,
@@ -95,8 +96,8 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
     return status_prefix(msg, s, "skep backup %s", words[1]);
 }
 
-/* An active schedule to the same target stays as it is. Any other schedule passes on its interval
- * and its number of backups, for which only a cluster file has keys. */
+/* An existing schedule keeps its interval and its number of backups, for which only a cluster file
+ * has keys. A bucket's options are applied again, because its key may be new. */
 static struct status schedule_set(struct up *u, struct errmsg *msg)
 {
     const char *target = u->cli->options.backups, *words[WORDS_MAX] = {"backup", "schedule"};
@@ -118,15 +119,10 @@ static struct status schedule_set(struct up *u, struct errmsg *msg)
         return backup_command(u, words, count, target, -1, msg);
     }
     const struct record *old = &schedule.rows[0];
-    if (record_is(old, "to", target) && record_is(old, "active", "true")) {
+    if (record_is(old, "to", target) && record_is(old, "active", "true") && !is_bucket(target)) {
         return status_ok();
     }
-    char every[UNIT_STRING_BYTES];
-    unit_format(UNIT_DURATION, record_number(old, "every_ms"), every);
-    const char *kept[WORDS_MAX] = {"backup",       "schedule", "--every",
-                                   every,          "--keep",   record_value(old, "keep"),
-                                   "--no-payloads"};
-    return backup_command(u, kept, record_is(old, "payloads", "no") ? 7 : 6, target, -1, msg);
+    return backup_command(u, words, 2, target, -1, msg);
 }
 
 static struct status restore(struct up *u, struct errmsg *msg)
@@ -143,9 +139,16 @@ static struct status restore(struct up *u, struct errmsg *msg)
     AUTO_CLOSE int key = -1;
     TRY(child_input(bytes_of(u->recovery.cluster_key, strlen(u->recovery.cluster_key)), &key, msg));
     (void)fchmod(key, 0600);
-    const char *words[WORDS_MAX] = {"backup",        "restore",         "--yes",
-                                    "--cluster-key", "file:/dev/stdin", "--hold"};
-    return backup_command(u, words, o->hold != 0 ? 6 : 5, o->restore_from, key, msg);
+    const char *words[WORDS_MAX] = {"backup", "restore", "--yes", "--cluster-key",
+                                    "file:/dev/stdin"};
+    size_t count = 5;
+    if (o->hold != 0) {
+        words[count++] = "--hold";
+    }
+    if (o->partial != 0) {
+        words[count++] = "--partial";
+    }
+    return backup_command(u, words, count, o->restore_from, key, msg);
 }
 
 /* A target that cannot be written must not prevent the recovery. */

@@ -144,11 +144,13 @@ struct status backup_source_bytes(void *bytes, void *into, size_t size, size_t *
                                   struct errmsg *msg);
 
 /* Provides the objects that are stored apart. `get` appends object i of the table to out. Each pass
- * over a backup asks for the objects in order, from 0. */
+ * over a backup asks for the objects in order, from 0. If an object is CORRUPT, also one inside the
+ * file, `skips` gets the reason and decides whether reading goes on without it; NULL: never. */
 struct backup_object_source {
     void *data;
     struct status (*get)(void *data, const struct backup_objects *table, size_t i,
                          struct buffer *out, struct errmsg *msg);
+    bool (*skips)(void *data, const struct backup_object *o, const char *why);
 };
 
 /* Returns how many bytes backup_reader_open reads of a file with that beginning. A result above

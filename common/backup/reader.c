@@ -497,7 +497,11 @@ static struct status object_advance(struct backup_reader *r, struct errmsg *msg)
         return corrupt(r, msg, "it has trailing data");
     }
     r->ended = i >= count || r->objects_skipped;
-    return r->ended ? status_ok() : object_load(r, i, msg);
+    const struct status s = r->ended ? status_ok() : object_load(r, i, msg);
+    const bool skipped = s.code == STATUS_CORRUPT && r->objects.skips != NULL &&
+                         r->objects.skips(r->objects.data, &r->header.objects.items[i],
+                                          msg != NULL ? msg->text : "");
+    return skipped ? status_ok() : s;
 }
 
 struct status backup_reader_next(struct backup_reader *r, struct backup_block *out,

@@ -2,7 +2,9 @@
 
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/hex.h"
 #include "common/mem.h"
+#include "common/store/digest.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -320,6 +322,14 @@ char *s3_credentials_format(const struct s3_credentials *c)
                    "aws_access_key_id = %s\naws_secret_access_key = %s\naws_session_token = %s\n",
                    c->access_key, c->secret_key, c->session_token);
     return text;
+}
+
+void s3_fingerprint(const char *text, char out[S3_FINGERPRINT_BYTES])
+{
+    const struct bytes content = bytes_of(text, strlen(text));
+    struct digest digest;
+    (void)mem_must(status_is_ok(digest_of(&content, 1, &digest)) ? out : NULL);
+    hex_format(bytes_of(digest.v, S3_FINGERPRINT_BYTES / 2), out);
 }
 
 struct status s3_credentials_load(const char *text, struct s3_credentials *out, struct errmsg *msg)

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #define MARKER_PREFIX "writing-"
+#define DAMAGE_PREFIX "damaged-"
 
 enum {
     RUN_RANDOM_BITS = 20, /* A run's number is its Unix time in milliseconds, and these bits. */
@@ -18,7 +19,6 @@ enum {
     MARKER_FIELDS = 4,
     MARKERS_MAX = 20000,
     LISTED_MAX = 4 * BACKUP_OBJECTS_MAX,
-    TRIES_MAX = 3, /* for one download: a bucket fails a small share of all requests */
 };
 
 struct marker {
@@ -34,7 +34,8 @@ struct markers {
 /* What a target holds. The backups' tables are read on demand, newest first. */
 struct contents {
     struct target *target;
-    struct backup_objects objects; /* sorted */
+    struct backup_objects objects; /* sorted; an object that is known to be damaged has size 0 */
+    struct backup_objects marked;  /* as damaged */
     bool *named;                   /* for each object, by a table that has been read */
     size_t named_count;
     struct target_list backups;
@@ -74,6 +75,14 @@ static const char *object_path(const struct target *t, const struct backup_objec
 {
     char name[BACKUP_OBJECT_NAME_BYTES];
     backup_object_name(o, name);
+    return path_of(t, name, out);
+}
+
+static const char *damage_path(const struct target *t, const struct backup_object *o,
+                               char out[TARGET_PATH_BYTES])
+{
+    char name[sizeof DAMAGE_PREFIX + BACKUP_OBJECT_NAME_BYTES] = DAMAGE_PREFIX;
+    backup_object_name(o, name + strlen(DAMAGE_PREFIX));
     return path_of(t, name, out);
 }
 
@@ -128,24 +137,45 @@ struct status object_store_table(struct target *t, const char *name, struct back
     return s.code == STATUS_NOMEM ? no_memory(msg) : s;
 }
 
+/* The object itself stays: a lock may forbid its removal, and the read may have been at fault. */
+static void damage_mark(struct target *t, const struct backup_object *o)
+{
+    char path[TARGET_PATH_BYTES];
+    (void)!status_is_ok(target_put(t, damage_path(t, o, path), bytes_of("", 0), NULL));
+}
+
 struct status object_store_get(struct target *t, const struct backup_object *o, struct buffer *out,
                                struct errmsg *msg)
 {
     char path[TARGET_PATH_BYTES];
     struct bounded b = {.out = out, .end = out->size + o->bytes};
-    struct status s = status_of(STATUS_UNAVAILABLE);
-    (void)object_path(t, o, path);
-    for (unsigned i = 0; i < TRIES_MAX && s.code == STATUS_UNAVAILABLE; i++) {
-        out->size = b.end - o->bytes;
-        s = target_get(t, path, (struct backup_sink){&b, bounded_write}, msg);
+    const struct status s =
+        target_get(t, object_path(t, o, path), (struct backup_sink){&b, bounded_write}, msg);
+    if (is_general(s)) {
+        return s;
     }
     if (s.code == STATUS_NOT_FOUND) {
-        return status_fail(msg, s.code, "the backup's object %s is missing", path);
+        return status_fail(msg, STATUS_CORRUPT, "the backup's object %s is missing", path);
     }
-    if (out->size > b.end || (status_is_ok(s) && out->size < b.end)) {
-        return status_fail(msg, STATUS_CORRUPT, "the backup's object %s is damaged", path);
+    if (!status_is_ok(s) && out->size <= b.end) {
+        if (s.code == STATUS_IO) {
+            damage_mark(t, o);
+        }
+        return status_prefix(msg, status_of(STATUS_CORRUPT),
+                             "an object of the backup is unreadable");
     }
-    return s;
+    if (out->size == b.end) {
+        const struct bytes content = bytes_of(out->data + b.end - o->bytes, o->bytes);
+        struct digest digest;
+        if (!status_is_ok(digest_of(&content, 1, &digest))) {
+            return no_memory(msg);
+        }
+        if (digest_compare(&digest, &o->digest) == 0) {
+            return status_ok();
+        }
+        damage_mark(t, o);
+    }
+    return status_fail(msg, STATUS_CORRUPT, "the backup's object %s is damaged", path);
 }
 
 /* ---- Markers ---- */
@@ -246,11 +276,20 @@ static size_t object_position(const struct backup_objects *l, const struct backu
     return low;
 }
 
+/* Returns l->count if the list lacks the object. */
+static size_t object_index(const struct backup_objects *l, const struct backup_object *o)
+{
+    const size_t at = object_position(l, o);
+    return at < l->count && object_order(&l->items[at], o) == 0 ? at : l->count;
+}
+
 static struct status object_take(void *data, const char *name, uint64_t bytes)
 {
-    struct backup_objects *l = data;
+    struct contents *c = data;
+    const bool is_mark = strncmp(name, DAMAGE_PREFIX, strlen(DAMAGE_PREFIX)) == 0;
+    struct backup_objects *l = is_mark ? &c->marked : &c->objects;
     struct backup_object o;
-    if (!backup_object_parse(name, &o)) {
+    if (!backup_object_parse(is_mark ? name + strlen(DAMAGE_PREFIX) : name, &o)) {
         return status_ok();
     }
     o.bytes = bytes <= BACKUP_OBJECT_BYTES_MAX ? (uint32_t)bytes : 0;
@@ -261,9 +300,15 @@ static struct status contents_list(struct contents *c, struct errmsg *msg)
 {
     char start[TARGET_PATH_BYTES];
     TRY(target_visit(c->target, path_of(c->target, "", start),
-                     (struct target_visitor){&c->objects, object_take}, msg));
+                     (struct target_visitor){c, object_take}, msg));
     if (c->objects.count > 0) {
         qsort(c->objects.items, c->objects.count, sizeof c->objects.items[0], object_order);
+    }
+    for (size_t i = 0; i < c->marked.count; i++) {
+        const size_t at = object_index(&c->objects, &c->marked.items[i]);
+        if (at < c->objects.count) {
+            c->objects.items[at].bytes = 0;
+        }
     }
     c->named = mem_zalloc(c->objects.count + 1, sizeof *c->named);
     return c->named == NULL ? no_memory(msg) : target_list(c->target, &c->backups, msg);
@@ -272,6 +317,7 @@ static struct status contents_list(struct contents *c, struct errmsg *msg)
 static void contents_close(struct contents *c)
 {
     backup_objects_close(&c->objects);
+    backup_objects_close(&c->marked);
     mem_free(c->named);
     target_list_close(&c->backups);
 }
@@ -283,8 +329,8 @@ static struct status contents_read_table(struct contents *c, struct errmsg *msg)
     const struct status s =
         object_store_table(c->target, c->backups.items[c->tables_read++].name, &table, msg);
     for (size_t i = 0; i < table.count; i++) {
-        const size_t at = object_position(&c->objects, &table.items[i]);
-        if (at < c->objects.count && object_order(&c->objects.items[at], &table.items[i]) == 0) {
+        const size_t at = object_index(&c->objects, &table.items[i]);
+        if (at < c->objects.count) {
             struct backup_object *o = &c->objects.items[at];
             c->named_count += !c->named[at];
             c->named[at] = true;
@@ -306,9 +352,8 @@ static struct status backup_check(const struct contents *c, const char *name, bo
     *damaged = s.code == STATUS_CORRUPT;
     for (size_t i = 0; i < table.count && !*damaged; i++) {
         const struct backup_object *o = &table.items[i];
-        const size_t at = object_position(&c->objects, o);
-        *damaged = at == c->objects.count || object_order(&c->objects.items[at], o) != 0 ||
-                   c->objects.items[at].bytes != o->bytes;
+        const size_t at = object_index(&c->objects, o);
+        *damaged = at == c->objects.count || c->objects.items[at].bytes != o->bytes;
     }
     backup_objects_close(&table);
     return is_general(s) ? s : status_ok();
@@ -332,8 +377,8 @@ struct status object_store_check(struct target *t, const struct target_list *bac
     contents_close(&c);
     return count == 0 ? s
                       : status_fail(msg, STATUS_CORRUPT,
-                                    "%s and %zu older backups lack data, and cannot be restored; "
-                                    "check for a rule that deletes old files",
+                                    "%s and %zu older backups lack data: see skep backup verify, "
+                                    "and check the storage and its rules for old files",
                                     backups->items[newest].name, count - 1);
 }
 
@@ -434,11 +479,9 @@ struct status object_run_rescue(struct object_run *r, const uint8_t *id, bool *r
     }
     const struct backup_object old = r->table.items[--r->table.count];
     struct buffer copy = {0};
-    struct digest digest;
     struct status s = object_store_get(r->contents.target, &old, &copy, msg);
     const struct bytes content = bytes_of(copy.data, copy.size);
-    s = status_is_ok(s) ? digest_of(&content, 1, &digest) : s;
-    *reused = status_is_ok(s) && digest_compare(&digest, &old.digest) == 0;
+    *reused = status_is_ok(s);
     s = *reused ? object_run_put(r, id, content, msg) : is_general(s) ? s : status_ok();
     buffer_close(&copy);
     return s;
@@ -538,6 +581,20 @@ static struct status unnamed_remove(const struct contents *c, struct errmsg *msg
     return result;
 }
 
+/* A mark goes in the sweep after its object. */
+static struct status marks_remove(const struct contents *c, struct errmsg *msg)
+{
+    for (size_t i = 0; i < c->marked.count; i++) {
+        char path[TARGET_PATH_BYTES];
+        const struct backup_object *o = &c->marked.items[i];
+        if (object_index(&c->objects, o) == c->objects.count) {
+            const struct status s = target_remove(c->target, damage_path(c->target, o, path), msg);
+            TRY(is_general(s) ? s : status_ok());
+        }
+    }
+    return status_ok();
+}
+
 static struct status sweep(struct contents *c, struct markers *markers, struct object_actor actor,
                            struct errmsg *msg)
 {
@@ -548,6 +605,7 @@ static struct status sweep(struct contents *c, struct markers *markers, struct o
         TRY(is_abandoned(m, actor) ? marker_remove(c->target, m, msg) : status_ok());
     }
     TRY(contents_list(c, msg));
+    TRY(marks_remove(c, msg));
     while (c->named_count < c->objects.count && c->tables_read < c->backups.count) {
         TRY(contents_read_table(c, msg));
     }

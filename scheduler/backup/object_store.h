@@ -1,6 +1,7 @@
 /* The objects that the backups in a target share, and their removal.
  *
  *     CLUSTER.objects/ID-RUN-DIGEST    an object (common/backup/backup.h)
+ *     CLUSTER.objects/damaged-OBJECT   an empty file: a reader has found that object damaged
  *     CLUSTER.objects/writing-...      the marker of a run, which is one attempt to store a backup
  *
  * A target has no locks, and a former leader's deletion may arrive at any time. So an object that
@@ -62,8 +63,9 @@ NODISCARD struct status object_run_commit(struct object_run *r, struct target_up
 NODISCARD struct status object_store_sweep(struct target *t, struct object_actor actor,
                                            struct errmsg *msg);
 
-/* Checks that these backups' objects exist, with their sizes. CORRUPT names the newest backup that
- * fails; latest is an entry of the list, or NULL. Also as target_list. */
+/* Checks that these backups' objects exist, have their sizes, and are not marked as damaged.
+ * CORRUPT names the newest backup that fails; latest is an entry of the list, or NULL. Also as
+ * target_list. */
 NODISCARD struct status object_store_check(struct target *t, const struct target_list *backups,
                                            const struct target_entry *latest, bool *latest_damaged,
                                            struct errmsg *msg);
@@ -72,7 +74,9 @@ NODISCARD struct status object_store_check(struct target *t, const struct target
  * target_get and backup_reader_open. */
 NODISCARD struct status object_store_table(struct target *t, const char *name,
                                            struct backup_objects *out, struct errmsg *msg);
-/* Appends an object to out. CORRUPT for a wrong size, and as target_get. */
+/* Appends an object to out, and checks its digest. CORRUPT: this object is missing, damaged or
+ * unreadable. If only reading shows the damage, tries to mark the object, so that no run reuses it.
+ * UNAVAILABLE, CANCELED, NOMEM. */
 NODISCARD struct status object_store_get(struct target *t, const struct backup_object *o,
                                          struct buffer *out, struct errmsg *msg);
 

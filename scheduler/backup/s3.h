@@ -87,4 +87,9 @@ char *s3_credentials_format(const struct s3_credentials *c);
 NODISCARD struct status s3_credentials_load(const char *text, struct s3_credentials *out,
                                             struct errmsg *msg);
 
+/* Identifies formatted credentials or a CA's text, so that a client can ask whether the cluster has
+ * the same text without sending it. */
+enum { S3_FINGERPRINT_BYTES = 33 };
+void s3_fingerprint(const char *text, char out[S3_FINGERPRINT_BYTES]);
+
 #endif

@@ -34,6 +34,7 @@ struct target {
     struct s3 *s3;
     const atomic_bool *canceled;
     bool kinds_apart; /* for `keep` */
+    time_t now_s;
     uint64_t stay_ms;
     uint64_t kept_ms;  /* how long the schedule keeps a backup */
     uint64_t retry_ms; /* An interrupted upload continues for so long, whatever the rules are. */
@@ -248,7 +249,7 @@ static void remove_stale(const struct target *t, int folder, bool inner, const c
     if (strncmp(name, temporary_prefix, head) == 0 &&
         (inner || target_name_parse(&t->cluster, name + head, strlen(name + head), &e)) &&
         fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode) &&
-        time(NULL) - st.st_mtime > TARGET_NEW_S) {
+        t->now_s - st.st_mtime > TARGET_NEW_S) {
         (void)unlinkat(folder, name, 0);
     }
 }
@@ -369,7 +370,7 @@ static struct status folder_use(const struct target *t, const char *own, bool *s
         *shared = strncmp(d->d_name, user_prefix, sizeof user_prefix - 1) == 0 &&
                   strcmp(d->d_name, own) != 0 &&
                   fstatat(dirfd(dir), d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
-                  time(NULL) - st.st_mtime < TARGET_USED_S;
+                  t->now_s - st.st_mtime < TARGET_USED_S;
     }
     (void)closedir(dir);
     return s;
@@ -456,6 +457,11 @@ const struct name *target_cluster(const struct target *t)
 void target_stay(struct target *t, uint64_t stay_ms)
 {
     t->stay_ms = stay_ms;
+}
+
+void target_set_time(struct target *t, uint64_t now_ms)
+{
+    t->now_s = (time_t)(now_ms / 1000);
 }
 
 void target_use_floor(struct target *t, const char *data, uint64_t raft_free_min)

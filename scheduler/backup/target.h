@@ -70,6 +70,10 @@ const struct name *target_cluster(const struct target *t);
  * TARGET_PAYLOADS_MS after it. */
 void target_stay(struct target *t, uint64_t stay_ms);
 
+/* Sets the time by which .new.NAME and .used-by-SCHEDULER age. Until this is called, they do not,
+ * so that a listing on a machine with a wrong clock removes nothing. */
+void target_set_time(struct target *t, uint64_t now_ms);
+
 /* A directory on the same filesystem as `data` then leaves disk_floor_bytes free. */
 void target_use_floor(struct target *t, const char *data, uint64_t raft_free_min);
 /* Lowers *ms to the age up to which a file whose path begins with `start` outlasts a new backup,

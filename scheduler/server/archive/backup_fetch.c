@@ -28,6 +28,8 @@ static void fetching_free(struct fetching *f)
     mem_free(f);
 }
 
+/* A failure discards the bytes that are not sent yet. So the stream ends cleanly before a damaged
+ * object, and fails only for the request that begins with that object. */
 static struct status objects_pass(struct fetching *f, struct target *t, struct backup_sink sink)
 {
     struct backup_objects table = {.count = 0};
@@ -36,6 +38,10 @@ static struct status objects_pass(struct fetching *f, struct target *t, struct b
     for (size_t i = f->first_object; i < table.count && status_is_ok(s); i++) {
         object.size = 0;
         s = object_store_get(t, &table.items[i], &object, &f->msg);
+        if (s.code == STATUS_CORRUPT && i > f->first_object) {
+            s = status_ok();
+            break;
+        }
         s = status_is_ok(s) ? sink.write(sink.data, bytes_of(object.data, object.size), &f->msg)
                             : s;
     }

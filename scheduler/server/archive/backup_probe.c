@@ -15,11 +15,12 @@ enum {
 struct backup_probe {
     struct server *server;
     const struct config_backup *target;
-    void (*done)(void *data, struct status status, const char *why);
+    backup_probe_fn done;
     void *data;
     uint64_t deadline_us;
     struct offload offload;
     atomic_bool canceled;
+    struct target_list list;
     struct status status;
     struct errmsg msg;
     struct backup_probe *prev, *next;
@@ -38,14 +39,12 @@ static void on_thread(void *data)
 {
     struct backup_probe *p = data;
     struct target *t = NULL;
-    struct target_list list = {.count = 0};
     struct status s =
         target_open(&t, p->target, &p->server->config->cluster, &p->canceled, &p->msg);
-    s = status_is_ok(s) ? target_list(t, &list, &p->msg) : s;
+    s = status_is_ok(s) ? target_list(t, &p->list, &p->msg) : s;
     if (status_is_ok(s)) {
         s = config_backup_is_folder(p->target) ? target_try(t, &p->msg) : bucket_write(p);
     }
-    target_list_close(&list);
     target_close(t);
     p->status = s;
 }
@@ -60,14 +59,14 @@ static void on_probed(void *data)
                                                     : "the target did not respond in time");
     }
     DL_DELETE(b->probes, p);
-    p->done(p->data, p->status, p->msg.text);
+    p->done(p->data, p->status, p->msg.text, &p->list);
+    target_list_close(&p->list);
     mem_free(p);
     backups_ended(b);
 }
 
 struct status backup_probe_start(struct server *s, const struct config_backup *target,
-                                 void (*done)(void *data, struct status status, const char *why),
-                                 void *data, struct errmsg *msg)
+                                 backup_probe_fn done, void *data, struct errmsg *msg)
 {
     struct backup_probe *p;
     size_t count;

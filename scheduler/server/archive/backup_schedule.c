@@ -17,6 +17,8 @@
  * have no place for backups, or one that is full. Without a leader nothing is removed: what is
  * elsewhere may be lost.
  *
+ * The leader also applies `keep` while TIDYING, so that a lower `keep` frees a full target.
+ *
  * An empty cluster makes none: it has nothing to lose, and what the target holds may be all that is
  * left of one that had. So backups from before the cluster was founded do not count either. The
  * setting backup.since says when that was, or when a backup was restored.
@@ -47,6 +49,7 @@ enum {
     MOMENT_MS = 1000,
     CHECK_MS = 3600 * 1000, /* between two checks of the newest CHECKED_MAX backups */
     CHECKED_MAX = 100,
+    WHY_BYTES_MAX = 230,
     LIST_DELAY_US = 10 * 1000 * 1000,
 };
 
@@ -90,6 +93,7 @@ struct backup_schedule {
     uint64_t newest_ms; /* of this cluster's newest in the target; 0: not known */
     uint64_t try_us;    /* when to try the target next */
     bool empty_told;
+    bool damage_suspected;
     atomic_bool canceled;       /* the current step */
     uint64_t look_us;           /* when to look next */
     uint64_t tidy_us;           /* when to remove old ones next */
@@ -100,13 +104,13 @@ struct backup_schedule {
     uint64_t changed_us;        /* when the schedule last changed */
     bool outdated;              /* `config` has yet to follow that change */
     /* What the thread works on and leaves. */
-    struct object_actor actor; /* of the last backup that was started */
+    struct object_actor actor; /* of the leader's sweeps */
     bool empty;                /* the cluster */
     uint64_t since_ms;         /* older ones are not this cluster's */
-    uint64_t now_ms;
-    uint64_t elsewhere_ms; /* of the leader's own newest, if nobody shares the target; or 0 */
-    uint64_t stay_ms;      /* of target_stay */
-    uint32_t keep;         /* may be newer than config.keep */
+    uint64_t now_ms;           /* by this machine's clock, as the times in names are */
+    uint64_t expiry_ms;        /* the time by which files are removed */
+    uint64_t elsewhere_ms;     /* of the leader's own newest, if nobody shares the target; or 0 */
+    uint32_t keep;             /* may be newer than config.keep */
     uint64_t made_ms;
     char name[TARGET_NAME_BYTES];
     uint64_t bytes;
@@ -148,19 +152,40 @@ static struct status retain(struct backup_schedule *c, struct target *t)
     return sweep_after(c, t, c->actor, s);
 }
 
+/* Names of the future do not count, because they would displace the newest real backups. */
+static struct status surplus_remove(struct backup_schedule *c, struct target *t)
+{
+    const size_t future = target_list_since(&c->list, c->now_ms + 1);
+    if (future == c->list.count) {
+        return status_ok();
+    }
+    struct target_list past = {.items = c->list.items + future, .count = c->list.count - future};
+    const struct status s = target_retain(t, &past, c->since_ms, c->keep, "", &c->msg);
+    c->list.count = future + past.count;
+    return s;
+}
+
 static struct status tidy(struct backup_schedule *c, struct target *t)
 {
     bool shared;
-    target_stay(t, c->stay_ms);
-    TRY(target_use(t, &c->b->server->config->id, &shared, &c->msg));
+    target_stay(t, c->retention.limit_ms - REMOVE_STEPS * c->retention.step_ms);
+    struct status s = target_use(t, &c->b->server->config->id, &shared, &c->msg);
+    TRY(s.code == STATUS_LIMIT ? status_ok() : s); /* A full target needs the removals most. */
     TRY(look(c, t));
-    size_t before = c->list.count;
-    struct status s =
-        target_expire(t, &c->list, c->since_ms, c->now_ms, shared ? 0 : c->elsewhere_ms, &c->msg);
+    const size_t before = c->list.count;
+    s = target_expire(t, &c->list, c->since_ms, c->expiry_ms, shared ? 0 : c->elsewhere_ms,
+                      &c->msg);
+    const size_t unexpired = c->list.count;
+    if (status_is_ok(s) && c->leader && !c->empty) { /* A follower's `keep` may be outdated. */
+        s = surplus_remove(c, t);
+    }
     c->removed = before - c->list.count;
+    /* An interrupted upload delays the sweep, unless `keep` was lowered to free space. */
+    const struct object_actor actor =
+        c->list.count < unexpired ? c->actor : (struct object_actor){.time_ms = c->expiry_ms};
     /* No further backup may follow in a follower's own directory. */
     const bool due = !c->empty && (c->removed > 0 || !shared);
-    return due ? sweep_after(c, t, (struct object_actor){.time_ms = c->now_ms}, s) : s;
+    return due ? sweep_after(c, t, actor, s) : s;
 }
 
 /* Backups share objects, so a single file that somebody deletes can break all of them. */
@@ -187,6 +212,9 @@ static void on_thread(void *data)
     struct target *t = NULL;
     struct status s =
         target_open(&t, &c->config, &c->b->server->config->cluster, &c->canceled, &c->msg);
+    if (status_is_ok(s)) {
+        target_set_time(t, c->expiry_ms);
+    }
     if (status_is_ok(s) && c->step == STEP_RETAINING) {
         s = retain(c, t);
     } else if (status_is_ok(s) && c->step == STEP_TIDYING) {
@@ -262,18 +290,21 @@ static uint64_t elsewhere_ms(struct server *s)
                : 0;
 }
 
-/* The limit may have been raised while a follower was away, and its folder may be the leader's too.
- * So a short limit removes only what was over at the time of the state that tells it. */
-static uint64_t stay_ms(const struct backup_schedule *c)
+/* Cluster time, which one machine's clock cannot advance. On a follower that was away, it is as old
+ * as the retention limit that the follower knows. While cluster time is ahead of the clocks, new
+ * names would seem old, so the clock bounds it. */
+static uint64_t expiry_ms(const struct server *s)
 {
-    const struct server *s = c->b->server;
-    const struct retention longest = retention_of(0);
-    struct core_time now = server_now(s);
-    uint64_t state_ms = core_is_leader(s->core) ? now.unix_ms : core_wall_ms(s->core, now);
-    uint64_t lag_ms = now.unix_ms > state_ms ? now.unix_ms - state_ms : 0;
-    uint64_t ms = c->retention.limit_ms - REMOVE_STEPS * c->retention.step_ms + lag_ms;
-    uint64_t max_ms = longest.limit_ms - REMOVE_STEPS * longest.step_ms;
-    return ms < max_ms ? ms : max_ms;
+    const struct core_time now = server_now(s);
+    const uint64_t cluster_ms = core_wall_ms(s->core, now);
+    return cluster_ms < now.unix_ms ? cluster_ms : now.unix_ms;
+}
+
+static struct object_actor actor_at(const struct server *s, uint64_t time_ms)
+{
+    const struct id128 id = s->origin.record.cluster.id;
+    return (struct object_actor){
+        .origin = id.high ^ id.low, .term = replica_status(s->replica).term, .time_ms = time_ms};
 }
 
 /* ---- Steps ---- */
@@ -313,9 +344,12 @@ static void failed(struct backup_schedule *c, enum failed_step step, struct stat
     c->step = STEP_IDLE;
     if (s.code != STATUS_CANCELED) {
         c->b->store_failures++;
+        const bool full = s.code == STATUS_LIMIT && (step == FAILED_STORE || step == FAILED_TRY);
+        const char *remedy = full ? "; free space, or lower --keep" : "";
         (void)snprintf(c->failures[step], sizeof c->failures[step],
-                       "%.40s (%.100s, on %.63s): %.230s", failure_events[step], c->config.to,
-                       c->b->server->config->id.text, why);
+                       "%.40s (%.100s, on %.63s): %.*s%s", failure_events[step], c->config.to,
+                       c->b->server->config->id.text, WHY_BYTES_MAX - (int)strlen(remedy), why,
+                       remedy);
         LOG_ERROR(failure_events[step], LOG_STR("to", c->config.to),
                   LOG_STR("code", status_name(s.code)), LOG_STR("why", why));
     }
@@ -338,7 +372,10 @@ static void run(struct backup_schedule *c, enum schedule_step step, void (*done)
     c->since_ms = backups_since_ms(b->server);
     c->now_ms = server_now(b->server).unix_ms;
     c->elsewhere_ms = elsewhere_ms(b->server);
-    c->stay_ms = stay_ms(c);
+    c->expiry_ms = expiry_ms(b->server);
+    /* After a backup, this scheduler may have lost the lead, so the term stays that of its run. */
+    c->actor = step == STEP_RETAINING ? c->actor : actor_at(b->server, 0);
+    c->actor.time_ms = c->expiry_ms;
     c->msg.text[0] = '\0';
     c->status = status_fail(&c->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     c->offload = (struct offload){.work = on_thread, .done = done, .data = c};
@@ -371,7 +408,7 @@ static void step_follow(struct backup_schedule *c)
     struct config_backup next;
     backup_settings_copy(c->b->server, &next);
     if (!text_equal(next.to, c->config.to) || !text_equal(next.endpoint, c->config.endpoint) ||
-        (c->step == STEP_RETAINING && next.keep > c->keep)) {
+        ((c->step == STEP_RETAINING || c->step == STEP_TIDYING) && next.keep > c->keep)) {
         schedule_stop(c->b);
     } else if (c->step == STEP_MAKING) {
         c->keep = next.keep;
@@ -472,9 +509,7 @@ static struct making_order order_prepare(struct backup_schedule *c, bool idle, u
     } else {
         target_name(&s->config->cluster, now_ms, index, !idle, c->name);
     }
-    const struct id128 id = s->origin.record.cluster.id;
-    c->actor = (struct object_actor){
-        .origin = id.high ^ id.low, .term = replica_status(s->replica).term, .time_ms = now_ms};
+    c->actor = actor_at(s, now_ms);
     return (struct making_order){
         .idle = idle, .target = &c->config, .name = c->name, .actor = c->actor};
 }
@@ -576,7 +611,9 @@ static void on_tried(void *data)
     if (!status_is_ok(c->status)) {
         failed(c, FAILED_TRY, c->status, c->msg.text);
         c->try_us = c->leader ? retry_at_us(c) : UINT64_MAX;
-        c->tidy_us = server_now(c->b->server).mono_us + c->retention.step_ms * 1000;
+        if (c->status.code != STATUS_LIMIT) {
+            c->tidy_us = server_now(c->b->server).mono_us + c->retention.step_ms * 1000;
+        }
     }
     backups_ended(c->b);
 }
@@ -587,8 +624,12 @@ static void on_tidied(void *data)
     c->step = STEP_IDLE;
     c->b->removed += c->removed;
     if (c->removed > 0) {
-        LOG_INFO("old backups removed", LOG_UINT("removed", c->removed),
-                 LOG_STR("why", "they held inputs and outputs past the retention limit"));
+        LOG_INFO(
+            "old backups removed", LOG_UINT("removed", c->removed),
+            LOG_STR("why", "they were past the retention limit, or more than the schedule keeps"));
+        /* A full target may have space now. */
+        c->try_us = c->failures[FAILED_TRY][0] != '\0' ? 0 : c->try_us;
+        c->look_us = c->failures[FAILED_STORE][0] != '\0' ? 0 : c->look_us;
     }
     damage_report(c);
     c->look_us = c->newest_damaged ? 0 : c->look_us;
@@ -656,6 +697,10 @@ static void changes_follow(struct backup_schedule *c)
         c->tidy_us = 0;
     }
     c->leader = leader;
+    if (c->damage_suspected) {
+        c->damage_suspected = false;
+        c->checked_ms = c->tidy_us = 0;
+    }
     if (c->empty_told && !catalog_is_empty(core_catalog(s->core))) {
         c->empty_told = false;
         c->look_us = 0;
@@ -669,6 +714,11 @@ void schedule_report(const struct backups *b, struct backup_report *out)
     for (size_t i = 0; i < FAILURES && out->failure[0] == '\0'; i++) {
         (void)snprintf(out->failure, sizeof out->failure, "%s", c->failures[i]);
     }
+}
+
+void schedule_suspect_damage(struct backups *b)
+{
+    b->schedule->damage_suspected = true;
 }
 
 void schedule_tick(struct backups *b, uint64_t now_us)

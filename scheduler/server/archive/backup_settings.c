@@ -88,6 +88,13 @@ static struct backup_spec in_force(const struct server *s)
     return spec_of(own->to != NULL ? own : &(struct config_backup){.to = NULL}, BACKUP_BY_SECTION);
 }
 
+/* The same, or else the inactive schedule that a restore has brought back. */
+static struct backup_spec in_force_or_restored(const struct server *s)
+{
+    const struct backup_spec k = in_force(s), *stored = core_catalog(s->core)->backup;
+    return k.to[0] == '\0' && stored != NULL ? *stored : k;
+}
+
 void backup_settings_copy(const struct server *s, struct config_backup *out)
 {
     const struct backup_spec k = in_force(s);
@@ -216,7 +223,8 @@ void backup_settings_receive(struct server *s, struct session *from, const struc
 struct change {
     struct server *server;
     uint64_t session, request;
-    uint64_t number; /* higher for a later request */
+    uint64_t changes; /* of the schedule, before this request took its omitted options */
+    bool keep_is_default;
     char by[2 * NAME_BYTES_MAX];
     struct config_backup target; /* `to` NULL: the schedule ends */
 };
@@ -224,6 +232,9 @@ struct change {
 static void on_changed(void *data, struct status status, const char *message, uint64_t index)
 {
     struct change *c = data;
+    if (status_is_ok(status)) {
+        c->server->backups->changes++;
+    }
     if (status_is_ok(status) && c->target.to == NULL && c->server->config->backup.to != NULL) {
         message = "the backup section of the leader's scheduler.yaml applies again";
     }
@@ -237,7 +248,7 @@ static struct change *change_new(struct server *s, struct session *from, uint64_
 {
     struct change *c = mem_must(mem_alloc(sizeof *c));
     *c = (struct change){.server = s, .session = from->handle, .request = request};
-    c->number = ++s->request_last;
+    c->changes = s->backups->changes;
     session_who(from, c->by);
     return c;
 }
@@ -254,17 +265,33 @@ static void change_submit(struct change *c)
 {
     struct backup_spec k = spec_of(&c->target, BACKUP_BY_COMMAND);
     const struct command cmd = command_of(c, &k);
-    c->server->backups->changed_by = c->number;
+    c->server->backups->changes++;
     core_submit(c->server->core, server_now(c->server), &cmd, on_changed, c);
+}
+
+/* An ended schedule may have kept more backups, which a default must not delete. */
+static void keep_raise(struct change *c, const struct target_list *found)
+{
+    uint32_t of_kind[2] = {0, 0};
+    for (size_t i = target_list_since(found, backups_since_ms(c->server)); i-- > 0;) {
+        const uint32_t count = ++of_kind[found->items[i].payloads || c->target.without_payloads];
+        if (count > c->target.keep && count <= CONFIG_BACKUP_KEEP_MAX) {
+            c->target.keep = count;
+        }
+    }
 }
 
 /* The target's own status, such as DENIED or UNAVAILABLE, would read as a statement about the
  * cluster. */
-static void on_probed(void *data, struct status status, const char *why)
+static void on_probed(void *data, struct status status, const char *why,
+                      const struct target_list *found)
 {
     struct change *c = data;
     struct errmsg msg;
-    if (status_is_ok(status) && c->number > c->server->backups->changed_by) {
+    if (status_is_ok(status) && c->changes == c->server->backups->changes) {
+        if (c->keep_is_default) {
+            keep_raise(c, found);
+        }
         change_submit(c);
         return;
     }
@@ -286,6 +313,18 @@ static void on_probed(void *data, struct status status, const char *why)
     on_changed(c, status, msg.text, 0);
 }
 
+/* Whether it keeps fewer backups in the same place, which a full target must not prevent. */
+static bool frees_space(const struct server *s, const struct backup_spec *k)
+{
+    struct backup_spec old = in_force(s);
+    const bool fewer = k->keep < old.keep;
+    old.keep = k->keep;
+    old.every_ms = k->every_ms;
+    old.without_payloads = k->without_payloads;
+    old.origin = k->origin;
+    return fewer && backup_spec_equal(&old, k);
+}
+
 /* Submits the schedule once the leader has written to its target. */
 static void change_probe(struct change *c, struct backup_spec *k)
 {
@@ -293,7 +332,9 @@ static void change_probe(struct change *c, struct backup_spec *k)
     struct errmsg msg;
     c->target = config_of(k);
     const struct command cmd = command_of(c, k);
-    if (submit_is_allowed(s->core, server_now(s), &cmd, on_changed, c)) {
+    if (frees_space(s, k)) {
+        change_submit(c);
+    } else if (submit_is_allowed(s->core, server_now(s), &cmd, on_changed, c)) {
         const struct status started = backup_probe_start(s, &c->target, on_probed, c, &msg);
         if (!status_is_ok(started)) {
             on_changed(c, started, msg.text, 0);
@@ -301,33 +342,61 @@ static void change_probe(struct change *c, struct backup_spec *k)
     }
 }
 
-/* Without the argument, *out stays. */
+static bool is_given(const struct admin *a, const char *key)
+{
+    size_t i = 0;
+    while (i < a->args_count && strcmp(a->args[i].key, key) != 0) {
+        i++;
+    }
+    return i < a->args_count;
+}
+
+/* Without the argument, *out stays. An empty argument gives the default. */
 static struct status number_read(const struct admin *a, const char *key, enum unit unit,
-                                 uint64_t *out, struct errmsg *msg)
+                                 uint64_t by_default, uint64_t *out, struct errmsg *msg)
 {
     const char *text = arg_find(a, key);
-    if (text[0] != '\0' && !status_is_ok(unit_parse(unit, text, strlen(text), out, msg))) {
+    if (text[0] == '\0') {
+        *out = is_given(a, key) || *out == 0 ? by_default : *out;
+    } else if (!status_is_ok(unit_parse(unit, text, strlen(text), out, msg))) {
         return status_prefix(msg, status_of(STATUS_INVALID), "%s", key);
     }
     return status_ok();
 }
 
-static struct status spec_read(const struct admin *a, struct backup_spec *k, struct errmsg *msg)
+/* Either way to authenticate replaces the other, and a file's content replaces a section's path. */
+static void bucket_read(const struct admin *a, struct backup_spec *k)
 {
-    uint64_t keep = CONFIG_BACKUP_KEEP_DEFAULT;
-    *k = (struct backup_spec){.to = a->name,
-                              .every_ms = CONFIG_BACKUP_EVERY_MS_DEFAULT,
-                              .without_payloads = arg_find(a, "no_payloads")[0] != '\0',
-                              .instance_role = strcmp(arg_find(a, "instance_role"), "yes") == 0,
-                              .endpoint = arg_find(a, "endpoint"),
-                              .region = arg_find(a, "region"),
-                              .endpoint_ca = arg_find(a, "endpoint_ca"),
-                              .credentials = arg_find(a, "credentials"),
-                              .origin = BACKUP_BY_COMMAND};
-    TRY(number_read(a, "every", UNIT_DURATION, &k->every_ms, msg));
-    TRY(number_read(a, "keep", UNIT_COUNT, &keep, msg));
+    k->endpoint = is_given(a, "endpoint") ? arg_find(a, "endpoint") : k->endpoint;
+    k->region = is_given(a, "region") ? arg_find(a, "region") : k->region;
+    if (is_given(a, "endpoint_ca")) {
+        k->endpoint_ca = arg_find(a, "endpoint_ca");
+        k->endpoint_ca_file = "";
+    }
+    if (is_given(a, "credentials") || is_given(a, "instance_role")) {
+        k->instance_role = strcmp(arg_find(a, "instance_role"), "yes") == 0;
+        k->credentials = arg_find(a, "credentials");
+        k->credentials_file = "";
+    }
+}
+
+/* Omitted arguments keep their values in `old`, from which *k borrows. */
+static struct status spec_read(const struct admin *a, struct backup_spec old, struct backup_spec *k,
+                               struct errmsg *msg)
+{
+    const bool bucket = strncmp(a->name, CONFIG_BACKUP_S3, strlen(CONFIG_BACKUP_S3)) == 0;
+    uint64_t keep = old.keep;
+    *k = bucket ? old
+                : spec_of(&(struct config_backup){.every_ms = old.every_ms}, BACKUP_BY_COMMAND);
+    k->to = a->name;
+    k->origin = BACKUP_BY_COMMAND;
+    k->without_payloads =
+        is_given(a, "no_payloads") ? arg_find(a, "no_payloads")[0] != '\0' : old.without_payloads;
+    TRY(number_read(a, "every", UNIT_DURATION, CONFIG_BACKUP_EVERY_MS_DEFAULT, &k->every_ms, msg));
+    TRY(number_read(a, "keep", UNIT_COUNT, CONFIG_BACKUP_KEEP_DEFAULT, &keep, msg));
     k->keep = keep < UINT32_MAX ? (uint32_t)keep : UINT32_MAX;
-    if (strncmp(k->to, CONFIG_BACKUP_S3, strlen(CONFIG_BACKUP_S3)) == 0 && k->region[0] == '\0') {
+    bucket_read(a, k);
+    if (bucket && k->region[0] == '\0') {
         k->region = S3_REGION_DEFAULT;
     }
     if (strlen(k->credentials) > BACKUP_SPEC_TEXT_BYTES_MAX ||
@@ -357,12 +426,19 @@ void backup_settings_set(struct server *s, struct session *from, const struct me
 {
     struct errmsg msg = {.text = ""};
     struct backup_spec k;
-    struct status status = spec_read(&m->admin, &k, &msg);
+    if (!core_is_leader(s->core)) { /* A follower's schedule may be outdated. */
+        session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
+        return;
+    }
+    const struct backup_spec old = in_force_or_restored(s);
+    struct status status = spec_read(&m->admin, old, &k, &msg);
     if (status_is_ok(status) && k.credentials[0] != '\0') {
         status = credentials_check(s, k.credentials, &msg);
     }
     if (status_is_ok(status)) {
-        change_probe(change_new(s, from, m->request), &k);
+        struct change *c = change_new(s, from, m->request);
+        c->keep_is_default = old.to[0] == '\0' && !is_given(&m->admin, "keep");
+        change_probe(c, &k);
     } else {
         session_reply(s, from, m->request, status.code, msg.text);
     }
@@ -415,16 +491,30 @@ static void spec_row(struct server *s, const struct backup_spec *k, struct table
     }
 }
 
+static bool has_fingerprint(const char *text, const char *fingerprint)
+{
+    char own[S3_FINGERPRINT_BYTES];
+    s3_fingerprint(text, own);
+    return strcmp(own, fingerprint) == 0;
+}
+
+/* With a fingerprint as its name, the query also tells whether that text is stored. Showing the
+ * fingerprints instead would let readers guess a weak secret key offline. */
 void backup_settings_query(struct server *s, struct session *from, const struct message *m)
 {
-    const struct backup_spec k = in_force(s);
-    const struct backup_spec *shown = k.to[0] != '\0' ? &k : core_catalog(s->core)->backup;
-    if (shown == NULL) {
+    const struct backup_spec k = in_force_or_restored(s);
+    const char *fingerprint = m->query.name;
+    if (k.to[0] == '\0') {
         session_records_fail(s, from, m->request, STATUS_NOT_FOUND, BACKUP_SETTINGS_NONE);
         return;
     }
     struct table t = {.now = server_now(s)};
-    spec_row(s, shown, &t);
+    spec_row(s, &k, &t);
+    if (fingerprint[0] != '\0' && k.credentials_file[0] == '\0') {
+        put_bool(&t, "matches",
+                 has_fingerprint(k.credentials, fingerprint) ||
+                     has_fingerprint(k.endpoint_ca, fingerprint));
+    }
     if (t.full) {
         session_records_fail(s, from, m->request, STATUS_NOMEM, "out of memory");
     } else {

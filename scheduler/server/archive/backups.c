@@ -124,6 +124,9 @@ static void on_file(void *data, const struct made *made)
 {
     struct backup_read *r = data;
     struct backups *b = r->b;
+    if (r->fetching != NULL && made->status.code == STATUS_CORRUPT) {
+        schedule_suspect_damage(b);
+    }
     r->making = NULL;
     r->fetching = NULL;
     if (r->state == READ_OVER) {

@@ -23,7 +23,7 @@ struct backups {
     struct backup_listing *listings;
     struct backup_versions versions;
     uint64_t section_us; /* the section is not copied before this; 0: never checked */
-    uint64_t changed_by; /* the number of the last request that changed the schedule */
+    uint64_t changes;    /* rises when a user's schedule is proposed, and when it is applied */
     unsigned under_way;  /* operations that will call back */
     void (*stopped)(struct server *s);
     /* For metrics. */
@@ -41,6 +41,8 @@ void schedule_close(struct backups *b);
 void schedule_stop(struct backups *b); /* Cancels the current step. */
 void schedule_tick(struct backups *b, uint64_t now_us);
 void schedule_report(const struct backups *b, struct backup_report *out);
+/* Makes the leader check the kept backups after its current step. */
+void schedule_suspect_damage(struct backups *b);
 /* Whether a user's listing should wait for the schedule's current work. Only the first 10 s of that
  * work delay listings. */
 bool schedule_delays_list(const struct backups *b, uint64_t asked_us, uint64_t now_us);

@@ -20,6 +20,12 @@ static struct status open_sealed(void *data, struct bytes about, struct bytes se
     return buffer_append(out, sealed.data, sealed.size);
 }
 
+static bool skips(void *data, const struct backup_object *o, const char *why)
+{
+    (void)data;
+    return o->bytes > 0 && why[0] != '\0';
+}
+
 /* The whole backup, read to its end and verified under the CA. */
 static struct status read_all(struct bytes file, const struct backup_seal *seal, const char *ca)
 {
@@ -31,6 +37,7 @@ static struct status read_all(struct bytes file, const struct backup_seal *seal,
     CHECK(file.size == behind_head);
     if (seal != NULL) {
         backup_reader_seal(r, seal);
+        backup_reader_objects(r, (struct backup_object_source){.skips = skips});
     }
     struct backup_block b = {.kind = BACKUP_STATE};
     struct status s = status_ok();

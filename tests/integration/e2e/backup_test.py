@@ -370,6 +370,36 @@ class Replicated(ClusterCase):
             wait_for(lambda: b"no scheduled backups" in cluster.skep("backup", "list", check=False).stderr, "removing the last section ends backups")
             wait_for(lambda: b"backup.unschedule" in cluster.skep("audit", "list", check=False).stdout, "the audit record")
 
+    def test_a_change_keeps_the_other_options(self) -> None:
+        cluster = self.cluster
+
+        def after(*options: str) -> tuple:
+            cluster.skep("backup", "schedule", *options)
+            (row,) = cluster.rows("backup", "schedule")
+            return row["every_ms"] // 3600000, row["keep"], row["payloads"], row["region"]
+
+        def rotate(secret: str) -> str:
+            bucket.secret_key = secret
+            return self.write("s3.keys", f"aws_access_key_id = AKIATEST\naws_secret_access_key = {secret}\n")
+
+        self.fails(USAGE, "backup", "schedule", "--keep", "5", says="name the target")
+        with Bucket("backups", "AKIATEST", "", "eu-test-1") as bucket:
+            first = after("s3://backups", "--endpoint", bucket.endpoint, "--region", bucket.region, "--credentials", rotate("one"),
+                          "--every", "2h", "--keep", "500", "--no-payloads")
+            self.addCleanup(cluster.skep, "backup", "unschedule", "--yes")
+            self.assertEqual(first, (2, 500, "no", "eu-test-1"))
+            self.assertEqual(after("s3://backups", "--credentials", rotate("two")), first)
+            rotate("three")
+            text = 'cluster: dev\nbackup: {to: "s3://backups", %s}\n'
+            file = self.write("dev.yaml", text % "credentials: s3.keys")
+            self.assertIn(b"credentials stored ->", cluster.skep("cluster", "up", file).stdout)
+            self.assertEqual(cluster.rows("cluster", "up", file, "--plan"), [])
+            cluster.skep("cluster", "up", self.write("dev.yaml", text % "no_payloads: no"))
+            bucket.region = "us-east-1"
+            self.assertEqual(after("--region", "", "--every", ""), (6, 500, "yes", "us-east-1"))
+            self.assertEqual(after(f"file:{cluster.folder}"), (6, 500, "yes", ""))
+            self.assertEqual(after("--keep", ""), (6, 28, "yes", ""))
+
     def serve_s3(self):
         """Starts rclone with the bucket `backups`, over HTTPS. Returns its process, the bucket's directory and the options that reach it."""
         folder, port = self.cluster.folder, free_ports(1)[0]
@@ -425,7 +455,7 @@ class Replicated(ClusterCase):
         leader = cluster.followers()[0]
         cluster.transfer(leader)
         wait_for(lambda: cluster.metric("skep_backups_removed_total", leader) >= 2, "the next leader replaces backups", 60)
-        cluster.skep("backup", "schedule", target, *right)
+        cluster.skep("backup", "schedule", "--every", "6h", "--keep", "28")
         name = listed()[0]
         wait_for(lambda: not backup_alerts(cluster) and cluster.metric("skep_backup_last_time_seconds", leader) > 1e9, "all is well")
 

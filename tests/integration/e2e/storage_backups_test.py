@@ -1,12 +1,18 @@
 """Backups share their code and images, need no space on the leader, and are made although data is lost."""
 
+import contextlib
 import os
 import pathlib
+import re
 import shutil
+import signal
+import subprocess
 import unittest
+from unittest import mock
 
 from cluster import FAILED, Cluster, ClusterCase, wait_for
 from s3_server import WEED, RealBucket
+from seal_test import FAKETIME
 from small_disk import MIB, SmallDisk
 
 ECHO = "def handle(p):\n    return p\n"
@@ -111,6 +117,146 @@ class Directory(BackupCase):
         self.back_up()
         self.assertFalse(before.keys() & self.objects().keys())
         self.assertEqual(self.restored("latest")["data_bytes"], whole["data_bytes"])
+
+
+class Damaged(BackupCase):
+    AGENTS = 1
+    NAMES = {"echo", "ml/model", "shop/ledger", "tools"}
+    LEDGER = 'def handle(p):\n    with open("/v/rows", "a+") as f:\n        f.write(p)\n        f.seek(0)\n        return f.read()\n'
+
+    def upload(self, name: str, cache: str) -> None:
+        words = ("image", "import", name, self.home / name) if name == "tools" else ("deploy", "--no-trial", self.home / "code" / name)
+        self.cluster.skep(*words, env={**self.cluster.environ, "XDG_CACHE_HOME": str(self.home / cache)})
+
+    def lose_cluster(self) -> None:
+        self.cluster.kill("s1")
+        shutil.rmtree(f"{self.cluster.data}/s1/data")
+        self.cluster.restart("s1")
+        self.cluster.elected()
+
+    def held(self) -> dict:
+        """What a new backup of the cluster holds."""
+        (self.home / "again").unlink(missing_ok=True)
+        self.cluster.skep("backup", "create", self.home / "again")
+        return self.verify(self.home / "again")
+
+    def test_without_any_one_object_the_rest_is_restored_and_an_upload_repairs_it(self) -> None:
+        cluster = self.cluster
+        for space in ("ml", "shop"):
+            cluster.skep("namespace", "create", space)
+        self.image_import("tools", os.urandom(1000))
+        cluster.deploy_python("shop/ledger", self.LEDGER, volumes="{/v: {shared: books}}")
+        self.assertEqual(cluster.call("shop/ledger", '"a"').strip(), b'"a"')
+        cluster.deploy_files("ml/model", {"weights": bytes(8 * MIB)}, command="[/usr/bin/wc, -c, weights]")
+        cluster.skep("secret", "set", "shop/db", "--file", "-", input=b"password")
+        cluster.skep("spawn", "echo", "--data", "1", "--delay", "1h")
+        shared = pathlib.Path(cluster.skep("setting", "get", "volumes.shared").stdout.decode().strip())
+        cluster.kill("n1", signal.SIGTERM)
+        self.back_up(every="1h")
+        backup = wait_for(lambda: list(self.directory.glob("dev-*.since-*")), "a complete backup")[0]
+        whole, named, layers = self.verify(backup), set(), 0
+        # An ended schedule repairs nothing, and the restored schedule finds no target.
+        cluster.skep("backup", "unschedule", "--yes")
+        original = self.directory.rename(self.home / "original")
+        for number, path in enumerate(sorted(original.glob("dev.objects/[0-9a-f]*"))):
+            copy = shutil.copytree(original, self.home / f"copy{number}")
+            victim, lacking = copy / "dev.objects" / path.name, set()
+            harms = [lambda p: p.write_bytes(bytes(path.stat().st_size)), lambda p: p.write_bytes(b"short"), os.remove]
+            for harm in harms[number % 3:] + harms[:number % 3]:
+                harm(victim)
+                lacking.add(cluster.rows("backup", "verify", copy / backup.name, *self.opens, check=False)[0]["incomplete"])
+            self.lose_cluster()
+            cluster.skep("namespace", "create", "shop")
+            restore = ("backup", "restore", copy / backup.name, "--yes", *self.opens)
+            self.fails(FAILED, *restore, says=f"(?s){path.name}.*--partial")
+            incomplete = cluster.rows(*restore, "--partial")[0]["incomplete"]
+            self.assertEqual(lacking, {incomplete})
+            (name,) = self.NAMES & set(re.split("[ @]", incomplete))
+            named.add(name)
+            found = self.held()
+            self.assertIn(found["incomplete"], incomplete)
+            self.assertEqual([found[key] for key in ("functions", "secrets", "queued")], [whole["functions"], 1, 1])
+            wait_for(lambda: b"data_lost" in cluster.skep("alerts", check=False).stdout, "the alert")
+            if name != "tools":
+                self.assertIn(b"deploy the same files again", cluster.skep("why", name).stdout)
+            layers += "image ml/" in incomplete
+            self.upload(name, f"cache{number}")
+            found = self.held()
+            self.assertEqual((found["incomplete"], found["data_bytes"]), ("none", whole["data_bytes"]))
+        self.assertEqual(named, self.NAMES)
+        self.assertGreater(layers, 0)
+
+        (shared / ".skep").write_text(cluster.status()[0]["cluster_id"], "ascii")
+        cluster.restart("n1")
+        self.assertEqual(cluster.call("shop/ledger", '"b"').strip(), b'"ab"')
+        self.assertIn(str(8 * MIB).encode(), cluster.call("ml/model"))
+
+
+class DamagedTarget(BackupCase):
+    SCHEDULERS = 3
+
+    def test_verify_finds_all_damage_and_the_leader_replaces_it(self) -> None:
+        cluster = self.cluster
+        for number in range(10):
+            cluster.deploy_python(f"f{number}", ECHO)
+        self.image_import("model", os.urandom(3 * MIB))
+        (name,) = self.back_up(keep=5, every="1h")
+        victims = sorted(self.objects())[::2]
+        for path in victims:
+            path.write_bytes(bytes(path.stat().st_size))
+        found = cluster.rows("backup", "verify", name, *self.opens, check=False)
+        self.assertEqual(found[0]["objects_damaged"], len(victims))
+        self.assertEqual(cluster.rows("backup", "verify", self.directory / name, *self.opens, check=False), found)
+        wait_for(lambda: len(cluster.rows("backup", "list")) > 1, "a backup before it is due")
+        self.assertEqual(self.verify("latest")["incomplete"], "none")
+        cluster.transfer(cluster.followers()[0])
+        wait_for(lambda: b"kept backups are damaged" in cluster.skep("alerts", check=False).stdout, "the next leader's alert")
+
+
+class FullTarget(BackupCase):
+    def test_a_lower_keep_frees_a_target_without_a_free_block(self) -> None:
+        cluster = self.cluster
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1m", "none", self.directory], check=True)
+        self.addCleanup(subprocess.run, ["umount", "--lazy", self.directory], check=True)
+        cluster.skep("backup", "schedule", *self.target, "--every", "1s")
+        wait_for(lambda: len(cluster.rows("backup", "list")) >= 4, "four backups")
+        with contextlib.suppress(OSError):
+            (self.directory / "filler").write_bytes(bytes(MIB))
+        wait_for(lambda: "lower --keep" in cluster.rows("backup", "schedule")[0]["failure"], "the failure")
+        stored = cluster.metric("skep_backups_stored_total")
+        cluster.skep("backup", "schedule", "--keep", 1)
+        wait_for(lambda: cluster.metric("skep_backups_stored_total") > stored and not cluster.rows("backup", "schedule")[0]["failure"], "backups resume")
+        cluster.skep("backup", "unschedule", "--yes")
+
+
+class Resumed(BackupCase):
+    def test_the_default_of_keep_covers_the_backups_of_an_ended_schedule(self) -> None:
+        self.cluster.skep("setting", "set", "backup.since", "2020-01-01T00:00:00Z")
+        for year in range(2010, 2022):
+            for day in range(1, 21):
+                (self.directory / f"dev-{year}02{day:02}T000000Z-7.no-payloads.skepbackup").touch()
+        self.cluster.skep("backup", "schedule", *self.target)
+        self.assertEqual(self.cluster.rows("backup", "schedule")[0]["keep"], 40)
+
+
+@unittest.skipUnless(FAKETIME, "needs faketime's library")
+class WrongClock(BackupCase):
+    SCHEDULERS = 3
+
+    def test_a_follower_with_a_clock_ahead_removes_only_what_has_expired(self) -> None:
+        cluster, follower = self.cluster, self.cluster.followers()[0]
+        cluster.skep("setting", "set", "backup.since", "2020-01-01T00:00:00Z")
+        self.back_up(keep=100)
+        fresh = self.back_up(keep=100)
+        cluster.kill(follower, signal.SIGTERM)
+        expired, upload = self.directory / "dev-20200102T000000Z-7.skepbackup", self.directory / f".new.{fresh[0]}"
+        expired.touch()
+        upload.touch()
+        with mock.patch.dict(cluster.environ, LD_PRELOAD=FAKETIME, FAKETIME="+8d", DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1"):
+            cluster.restart(follower)
+        wait_for(lambda: "old backups removed" in cluster.log(follower), "the follower removes a backup")
+        self.assertEqual([row["name"] for row in cluster.rows("backup", "list")], fresh)
+        self.assertTrue(upload.exists())
 
 
 class Lost(BackupCase):

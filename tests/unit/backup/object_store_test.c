@@ -235,6 +235,32 @@ static void an_old_object_stands_in_for_lost_chunks(void **state)
     expect(1, 1);
 }
 
+static void an_object_that_a_reader_found_damaged_is_replaced(void **state)
+{
+    char path[TARGET_PATH_BYTES] = "prod.objects/";
+    struct target_list list;
+    struct backup_objects table = {.count = 0};
+    bool latest_damaged;
+    unsigned files = 0;
+    (void)state;
+    store(1, A | B, 1);
+    OK(target_list(w.target, &list, NULL));
+    OK(object_store_table(w.target, list.items[0].name, &table, NULL));
+    backup_object_name(&table.items[1], path + strlen(path));
+    OK(target_put(w.target, path, bytes_of(path, table.items[1].bytes), NULL));
+    assert_false(kept_are_whole());
+    assert_int_equal(object_store_check(w.target, &list, list.items, &latest_damaged, NULL).code,
+                     STATUS_CORRUPT);
+    assert_true(latest_damaged);
+    store(2, A | B, 1);
+    expect(3, 2);
+    store(2, A | B, 1);
+    OK(target_visit(w.target, "prod.objects/", (struct target_visitor){&files, file_count}, NULL));
+    assert_int_equal(files, 2); /* The mark is gone too. */
+    backup_objects_close(&table);
+    target_list_close(&list);
+}
+
 static void a_new_leader_continues_the_upload_and_the_former_leader_fails(void **state)
 {
     struct attempt former;
@@ -380,6 +406,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_old_object_stands_in_for_lost_chunks, setup, teardown),
         TEST(an_object_is_stored_once_and_goes_with_its_last_backup),
         TEST(an_object_is_renewed_at_its_age_limit),
+        TEST(an_object_that_a_reader_found_damaged_is_replaced),
         TEST(a_new_leader_continues_the_upload_and_the_former_leader_fails),
         TEST(a_sweep_spares_the_runs_of_newer_leaders_and_other_clusters),
         TEST(the_run_of_a_lost_cluster_expires),

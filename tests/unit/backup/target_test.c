@@ -242,6 +242,10 @@ static void what_a_killed_scheduler_was_writing_is_removed_after_an_hour(void **
     make(p, ".new.test-20270131T083005Z-7.skepbackup", TARGET_NEW_S + 60);
     make(p, ".new.prod-notes", TARGET_NEW_S + 60);
     assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(removed(p, ".new.prod-20270131T083005Z-7.skepbackup"), 0); /* no time yet */
+    make(p, ".new.prod-20270131T083005Z-7.skepbackup", TARGET_NEW_S + 60);
+    target_set_time(p->target, (uint64_t)time(NULL) * 1000);
+    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
     assert_int_equal(list.count, 0);
     target_list_close(&list);
     assert_int_equal(removed(p, ".new.prod-20270131T083005Z-7.skepbackup"), -1);
@@ -468,6 +472,7 @@ static void who_shares_a_folder_is_seen(void **state)
     struct place *p = *state;
     static const struct name one = {"s1"}, two = {"s2"};
     bool shared = true;
+    target_set_time(p->target, (uint64_t)time(NULL) * 1000);
     assert_int_equal(target_use(p->target, &one, &shared, NULL).code, STATUS_OK);
     assert_false(shared);
     make(p, ".used-by-s2", TARGET_USED_S + 60); /* it used the folder once */
