@@ -113,6 +113,9 @@ static struct status call_repeat(struct client *c, const struct message *m,
         if (status_is_ok(s)) {
             return exec_message_decode(answer.call_reply.output, &x->arena, &x->response, msg);
         }
+        if (s.code == STATUS_DENIED) {
+            return status_prefix(msg, s, "the sandbox ends, because your access has ended");
+        }
         const uint64_t now_ms = clock_now_ms(clock_real());
         until_ms = until_ms != 0 ? until_ms : now_ms + x->patience_ms;
         if (!may_pass(s.code) || now_ms >= until_ms) {

@@ -18,6 +18,7 @@ skep_library(scheduler_core
     access/function_names.c
     access/gate.c
     access/gateways.c
+    access/hold_rights.c
     access/permits.c
     access/public_calls.c
     access/revision_rights.c
@@ -76,6 +77,7 @@ skep_library(scheduler_core
     invocations/nested_deadlocks.c
     invocations/nested_gate.c
     invocations/nested_waits.c
+    invocations/open_work.c
     invocations/outcomes.c
     invocations/output_queue.c
     invocations/payload_parts.c
@@ -84,7 +86,6 @@ skep_library(scheduler_core
     invocations/routed_calls.c
     invocations/schedules.c
     invocations/spawns.c
-    invocations/stream_rights.c
     invocations/streams.c
     invocations/tenants.c
     invocations/unstored.c

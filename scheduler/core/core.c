@@ -27,12 +27,12 @@
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/invocations/nested_gate.h"
 #include "scheduler/core/invocations/nested_waits.h"
+#include "scheduler/core/invocations/open_work.h"
 #include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/invocations/payload_parts.h"
 #include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/spawns.h"
-#include "scheduler/core/invocations/stream_rights.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -531,7 +531,7 @@ void core_tick(struct core *c, struct core_time now)
     quotes_tick(c, now);
     activities_tick(c, now);
     former_calls_tick(c, now);
-    stream_rights_tick(c, now);
+    open_work_tick(c, now);
     exercise_runs_tick(c, now);
     if (!c->leader) {
         return;

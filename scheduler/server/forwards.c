@@ -53,7 +53,8 @@ static struct session *carried_open(struct server *s, struct session *carrier,
 static bool holder_find(const struct server *s, struct core_time now, const struct digest *hash,
                         struct identity *out)
 {
-    return token_holder_find(&core_catalog(s->core)->access, hash, core_wall_ms(s->core, now), out);
+    return token_holder_find(&core_catalog(s->core)->access, hash, core_rights_ms(s->core, now),
+                             out);
 }
 
 /* An expired token is still in the state. A revoked token is not, and has a name only while its

@@ -27,6 +27,29 @@ bool user_certificate_has_ended(const struct catalog *c, const struct user_certi
     return (r != NULL && strcmp(r->kept, k->family) != 0) || (u != NULL && u->link != NULL);
 }
 
+static bool is_revoked(const struct catalog *c, const char *serial)
+{
+    char family[SERIAL_FAMILY_DIGITS + 1] = "";
+    const struct catalog_revoked *r = c->revoked;
+    memcpy(family, serial, SERIAL_FAMILY_DIGITS);
+    while (r != NULL && !serial_is_of(r->what, family)) {
+        r = r->hh.next;
+    }
+    return r != NULL;
+}
+
+/* The revocation of a serial removes its family from the list, which saves most searches. */
+bool user_certificate_is_revoked(const struct catalog *c, const struct identity *who)
+{
+    const struct catalog_revoked *serial,
+        *name = catalog_revoked_find(c, role_name(ROLE_USER), who->name.text);
+    HASH_FIND_STR(c->revoked, who->serial, serial);
+    return serial != NULL ||
+           (name != NULL && (name->kept[0] == '\0' || !serial_is_of(who->serial, name->kept))) ||
+           (serial_has_family(who->serial) && find(&c->access, who->serial) == NULL &&
+            is_revoked(c, who->serial));
+}
+
 /* ---- Changes ---- */
 
 static void drop(struct access *a, struct user_certificate *k)
@@ -65,17 +88,6 @@ static void space_make(struct catalog *c, const char *user)
     if (own >= USER_CERTIFICATES_USER_MAX || HASH_COUNT(a->certificates) >= USER_CERTIFICATES_MAX) {
         drop(a, oldest != NULL ? oldest : a->certificates);
     }
-}
-
-static bool is_revoked(const struct catalog *c, const char *serial)
-{
-    char family[SERIAL_FAMILY_DIGITS + 1] = "";
-    const struct catalog_revoked *r = c->revoked;
-    memcpy(family, serial, SERIAL_FAMILY_DIGITS);
-    while (r != NULL && !serial_is_of(r->what, family)) {
-        r = r->hh.next;
-    }
-    return r != NULL;
 }
 
 /* A copy of an older certificate may be used after its renewal, so the later expiry counts. */

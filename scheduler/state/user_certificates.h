@@ -29,6 +29,8 @@ struct user_certificate {
 const struct user_certificate *user_certificate_find(const struct access *a, const char *serial);
 /* Whether a revocation or a link to the identity provider has ended it. */
 bool user_certificate_has_ended(const struct catalog *c, const struct user_certificate *k);
+/* Whether a revocation covers a user's certificate, which need not be listed. */
+bool user_certificate_is_revoked(const struct catalog *c, const struct identity *who);
 
 /* ---- For scheduler/state ---- */
 

@@ -16,6 +16,7 @@
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -36,7 +37,7 @@ bool gate_enforces(const struct core *c)
 static struct asker asker_of(const struct core *c, const struct peer *p)
 {
     struct asker k = {
-        .access = &c->catalog.access, .now_ms = core_wall_ms(c, c->gate.now), .held = true};
+        .access = &c->catalog.access, .now_ms = core_rights_ms(c, c->gate.now), .held = true};
     if (p->by_token) {
         k.token = access_token_shown(&c->catalog.access, &p->token, k.now_ms);
         return k;
@@ -65,7 +66,7 @@ static uint32_t allowed_in(const struct asker *k, const struct access_scope *sco
 static bool token_has_ended(const struct core *c, const struct peer *p)
 {
     const struct access *a = &c->catalog.access;
-    const uint64_t now_ms = core_wall_ms(c, c->gate.now);
+    const uint64_t now_ms = core_rights_ms(c, c->gate.now);
     return p->by_token ? access_token_shown(a, &p->token, now_ms) == NULL
                        : p->personal && personal_token_shown(a, &p->token, now_ms) == NULL;
 }
@@ -315,7 +316,7 @@ static void refusal_text(const struct core *c, const struct peer *p, const struc
                          const struct demand *d, struct errmsg *msg)
 {
     (void)access_refusal(&c->catalog.access, p->who.name.text, right_named(r, d),
-                         d->somewhere ? NULL : &d->scope, core_wall_ms(c, c->gate.now), msg);
+                         d->somewhere ? NULL : &d->scope, core_rights_ms(c, c->gate.now), msg);
 }
 
 /* Outside of mode enforce. A peer is told once of each permission. */
@@ -335,7 +336,7 @@ static void would_refuse(struct core *c, struct peer *p, const struct asker *k,
         uint32_t right = right_named(r, d);
         unsigned permission = (unsigned)__builtin_ctz(right);
         c->stats.access_would_deny[permission]++;
-        access_note(c, p->who.name.text, &d->scope, permission, k->now_ms);
+        access_note(c, p->who.name.text, &d->scope, permission, core_wall_ms(c, c->gate.now));
         if (core_access_mode(c) == ACCESS_REPORT && p->notices && (p->told & right) == 0) {
             struct errmsg msg = {.text = ""};
             refusal_text(c, p, r, d, &msg);
@@ -397,7 +398,7 @@ static const struct access_binding *bindings_use(struct core *c, const struct as
         b = access_binding_giving(k->access, k->user, d->rights, d->somewhere ? NULL : &d->scope,
                                   k->now_ms);
         if (b != NULL) {
-            access_note_binding(c, b, k->now_ms);
+            access_note_binding(c, b, core_wall_ms(c, c->gate.now));
         }
     }
     return b;
@@ -466,7 +467,7 @@ static bool waits_for_founding(const struct core *c, const struct request *r)
     return access_founding(c) && r->row->rights != 0 && (r->demands[0].rights & early) == 0;
 }
 
-/* These act only on a request of the same peer that was admitted. stream_rights.h ends a stream
+/* These act only on a request of the same peer that was admitted. open_work.h ends a stream
  * whose caller has lost the right. */
 static bool continues_call(const struct message *m)
 {
@@ -545,10 +546,10 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
         return false;
     }
     if (k.token != NULL || !p->by_token) {
-        access_note_seen(c, k.token, k.user, p->who.name.text, k.now_ms);
+        access_note_seen(c, k.token, k.user, p->who.name.text, core_wall_ms(c, c->gate.now));
     }
     if (!p->by_token && !p->personal && (k.user == NULL || k.user->link == NULL)) {
-        access_note_certificate(c, p, k.now_ms);
+        access_note_certificate(c, p, core_wall_ms(c, c->gate.now));
     }
     access_alerts_tell(c, p, k.user, k.now_ms);
     if (r.lookup) {
@@ -591,27 +592,84 @@ void gate_resume(struct core *c, struct core_time now, uint64_t peer, const stru
     }
 }
 
+/* ---- Open work ---- */
+
+/* A renewal or a further login continues a certificate's family. */
+static struct identity renewed(const struct asker *k, struct identity who)
+{
+    const struct user_certificate *listed = user_certificate_find(k->access, who.serial);
+    const uint64_t until_ms = k->user != NULL && k->user->link != NULL ? k->user->link->until_ms
+                              : listed != NULL                         ? listed->until_ms
+                                                                       : 0;
+    if ((int64_t)(until_ms / 1000) > who.not_after_s) {
+        who.not_after_s = (int64_t)(until_ms / 1000);
+    }
+    return who;
+}
+
+/* It includes what the TLS handshake checks, because open work may have no connection. */
+static struct status credential_lasts(const struct core *c, const struct peer *p,
+                                      const struct asker *k, struct errmsg *msg)
+{
+    if (token_has_ended(c, p)) {
+        return status_fail(msg, STATUS_DENIED, "the token has expired or was revoked");
+    }
+    if (p->by_token) {
+        return status_ok();
+    }
+    if (!p->personal && user_certificate_is_revoked(&c->catalog, &p->who)) {
+        return status_fail(msg, STATUS_DENIED, "the certificate of %s was revoked",
+                           p->who.name.text);
+    }
+    const struct identity who = renewed(k, p->who);
+    /* Certificates follow the machines' clocks, and cluster time may keep an earlier lead. */
+    const uint64_t now_ms = k->now_ms < c->gate.now.unix_ms ? k->now_ms : c->gate.now.unix_ms;
+    TRY(sso_certificate_check(k->user, &who, now_ms, msg));
+    TRY(access_certificate_check(k->user, &who, msg));
+    return who.not_after_s == 0 || who.not_after_s >= (int64_t)(now_ms / 1000)
+               ? status_ok()
+               : status_fail(msg, STATUS_DENIED, "the certificate of %s has expired",
+                             who.name.text);
+}
+
 static struct status right_check(const struct core *c, const struct peer *p, uint32_t right,
                                  const struct access_scope *scope, struct errmsg *msg)
 {
     const struct asker k = asker_of(c, p);
-    if (token_has_ended(c, p)) {
-        return status_fail(msg, STATUS_DENIED, "the token has expired or was revoked");
-    }
+    TRY(credential_lasts(c, p, &k, msg));
     return (allowed_in(&k, scope) & right) != 0
                ? status_ok()
                : access_refusal(&c->catalog.access, p->who.name.text, right, scope, k.now_ms, msg);
+}
+
+struct status gate_check_hold(const struct core *c, const struct peer *p, const struct job *hold,
+                              struct id128 instance, struct errmsg *msg)
+{
+    static const enum message_type needed[] = {MESSAGE_CALL, MESSAGE_SPAWN};
+    const struct asker k = asker_of(c, p);
+    TRY(credential_lasts(c, p, &k, msg));
+    if (id_is_zero(instance) && (hold->has_held || hold->index <= c->inherited_index)) {
+        return status_ok(); /* The permissions depend on a revision that no node has reported. */
+    }
+    const struct message call = {
+        .type = MESSAGE_CALL,
+        .call = {.function = hold->function->name, .hold = hold->id, .instance = instance}};
+    for (size_t n = 0; n < sizeof needed / sizeof needed[0]; n++) {
+        struct request r = {.row = access_row_of(&(struct message){.type = needed[n]})};
+        demands_fill(c, p, &k, &call, &r);
+        const struct demand *d = demand_unmet(&k, &r);
+        if (d != NULL && (k.held || enters_private(&k, &r))) {
+            refusal_text(c, p, &r, d, msg);
+            return status_of(STATUS_DENIED);
+        }
+    }
+    return status_ok();
 }
 
 struct status gate_check_stream(const struct core *c, const struct peer *p, const char *function,
                                 struct errmsg *msg)
 {
     const struct access_scope scope = access_scope_of(function);
-    if (p->personal) {
-        const struct access_user *user = access_user_find(&c->catalog.access, p->who.name.text);
-        TRY(sso_certificate_check(user, &p->who, c->gate.now.unix_ms, msg));
-        TRY(access_certificate_check(user, &p->who, msg));
-    }
     if (!peer_is_public(p)) {
         return right_check(c, p, MAY(FUNCTION_CALL), &scope, msg);
     }

@@ -39,7 +39,7 @@ static bool may_call_after(struct core *c, struct core_time now, const struct pe
         (struct core_time){.mono_us = now.mono_us + ms * 1000, .unix_ms = now.unix_ms + ms};
     const bool may = status_is_ok(gate_check_stream(c, p, function, NULL)) &&
                      (peer_is_public(p) || token_holder_find(&c->catalog.access, &p->token,
-                                                             core_wall_ms(c, c->gate.now), &who));
+                                                             core_rights_ms(c, c->gate.now), &who));
     c->gate.now = before;
     return may;
 }
@@ -70,8 +70,8 @@ struct permit permits_judge_token(struct core *c, struct core_time now,
                                   const struct permit_key *key, struct peer *scratch)
 {
     *scratch = (struct peer){.who = {.role = ROLE_USER, .name = {PUBLIC_USER}}};
-    if (!digest_is_zero(&key->token) &&
-        !token_holder_find(&c->catalog.access, &key->token, core_wall_ms(c, now), &scratch->who)) {
+    if (!digest_is_zero(&key->token) && !token_holder_find(&c->catalog.access, &key->token,
+                                                           core_rights_ms(c, now), &scratch->who)) {
         return (struct permit){.index = c->catalog.index, .user = ""};
     }
     (void)snprintf(scratch->by, sizeof scratch->by, "user/%s", scratch->who.name.text);

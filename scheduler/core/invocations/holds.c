@@ -3,6 +3,7 @@
 #include "proto/routed.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
+#include "scheduler/core/access/hold_rights.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
@@ -83,6 +84,9 @@ struct status holds_call_find(const struct core *c, const struct peer *p, const 
     }
     if (j->state != INVOCATION_QUEUED) {
         return hold_has_ended(c, j, msg);
+    }
+    if (!status_is_ok(hold_rights_check(c, j, msg))) {
+        return status_prefix(msg, status_of(STATUS_NOT_FOUND), "the sandbox has ended");
     }
     struct instance *i = hold_instance(j);
     if (i != NULL && id_compare(i->id, m->instance) != 0) {
@@ -167,7 +171,7 @@ bool holds_may_start(struct core *c, const struct job *j)
 {
     const bool lost = is_lost(c, j);
     c->holds_checked = c->holds_checked && !lost;
-    return !lost;
+    return !lost && (j->function->hold == HOLD_NONE || status_is_ok(hold_rights_check(c, j, NULL)));
 }
 
 void holds_tick(struct core *c, struct core_time now)

@@ -35,9 +35,10 @@ void holds_node_synced(struct core *c, struct core_time now, struct node *n);
 void holds_start_failed(struct core *c, struct core_time now, struct function_state *f,
                         enum status_code code, const char *message);
 
-/* False for a hold that may have had an instance, since it must not get another. */
+/* False for a hold that may have had an instance, since it must not get another, and for a hold
+ * whose right has ended. */
 bool holds_may_start(struct core *c, const struct job *j);
-/* Ends such holds with UNAVAILABLE, once the nodes have had time to report them. An owner that is
+/* Ends the former with UNAVAILABLE, once the nodes have had time to report them. An owner that is
  * still waiting then creates a new hold. */
 void holds_tick(struct core *c, struct core_time now);
 

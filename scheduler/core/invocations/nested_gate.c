@@ -155,7 +155,7 @@ static struct status callee_check(const struct core *c, struct asker *k, const c
                                      .callee = callee,
                                      .rights = rights,
                                      .enforced = gate_enforces(c),
-                                     .at_ms = core_wall_ms(c, c->gate.now)};
+                                     .at_ms = core_rights_ms(c, c->gate.now)};
     if (!nested_names(&k->revision->spec, callee)) {
         return unnamed(k, callee, msg);
     }

@@ -9,10 +9,12 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/hold_rights.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/nested_gate.h"
+#include "scheduler/core/invocations/open_work.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/state/values/function_spec.h"
@@ -260,5 +262,11 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
         audit_origin(c, peer, &cmd.command_spawn.serial, &cmd.command_spawn.address);
     }
     cmd.command_spawn.invocation = core_new_id(c, now);
+    struct opener opener;
+    if (m->spawn.hold != HOLD_NONE) {
+        hold_rights_record(c, p, &opener, &cmd.command_spawn);
+        /* A cancel that comes first in the log frees the key for this spawn. */
+        open_work_check_hold(c, now, jobs_spawned_before(&c->catalog.jobs, &cmd.command_spawn));
+    }
     core_submit_work(c, now, &cmd, cmd.command_spawn.tenant, spawn_done, w);
 }

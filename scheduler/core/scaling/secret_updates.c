@@ -7,13 +7,19 @@
  * (rollout.c); no node has room for those, and the outdated ones give way, one at a time.
  *
  * The instance's supervisor compares the values, so nobody else has to remember what it was
- * given. */
+ * given.
+ *
+ * Work whose right has ended must not get a value that was set afterwards. So a held instance gets
+ * updates only while its hold has the right, and other instances wait for the streams that this
+ * leader cannot check. */
 #include "scheduler/core/scaling/secret_updates.h"
 
 #include "common/function/manifest_limits.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/hold_rights.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -26,7 +32,8 @@
 #include <stdio.h>
 
 enum {
-    AGAIN_US = 2000000, /* from an update without an answer to the next */
+    AGAIN_US = 2000000,        /* from an update without an answer to the next */
+    STREAMS_END_US = 10000000, /* within which any stream ends after its right */
 };
 
 /* ---- Users ---- */
@@ -77,6 +84,7 @@ static bool follows(const struct function_spec *spec, const struct secret *s)
 void secret_updates_begin(struct core *c, const char *secret)
 {
     const struct secret *s = secrets_find(&c->catalog.secrets, secret);
+    c->gate.secret_is_new = true;
     for (struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         bool current = f->current != NULL && follows(&f->current->spec, s);
         bool others = f->instances_count > f->side->instances;
@@ -154,16 +162,80 @@ uint64_t secret_updates_due_us(const struct instance *i)
     return behind && i->state == INSTANCE_READY ? r->again_us : UINT64_MAX;
 }
 
+static bool hold_has_right(const struct core *c, const struct instance *i)
+{
+    const struct attempt *a = i->attempts;
+    while (a != NULL && a->job == NULL) {
+        a = a->next;
+    }
+    return a != NULL && status_is_ok(hold_rights_check(c, a->job, NULL));
+}
+
+/* Whether a gateway or a former leader may carry a stream that began up to that time. Only they
+ * know its credential. */
+static bool has_unchecked_stream(const struct instance *i, uint64_t begun_us)
+{
+    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        if (a->routed != ROUTED_NOT && a->stream.mode != STREAM_OFF && a->sent_us <= begun_us) {
+            return true;
+        }
+    }
+    const struct foreign *f = i->foreigners;
+    while (f != NULL && f->canceled) {
+        f = f->next;
+    }
+    return f != NULL;
+}
+
+/* The log index up to which the instance may have values now; 0: it must wait. Newer values get a
+ * wait of their own, so that frequent rotations cannot delay all updates. */
+static uint64_t index_allowed(const struct core *c, struct core_time now, struct instance *i)
+{
+    struct secret_updates *r = &i->rotation;
+    if (i->spent) {
+        return hold_has_right(c, i) ? c->catalog.index : 0;
+    }
+    if (!has_unchecked_stream(i, now.mono_us)) {
+        return c->catalog.index;
+    }
+    if (r->sent_index > r->answered_index) {
+        return r->sent_index;
+    }
+    if (r->waiting_index <= r->sent_index) {
+        r->waiting_index = c->catalog.index;
+        r->waiting_us = now.mono_us;
+    }
+    const bool waits =
+        now.mono_us < r->waiting_us + STREAMS_END_US && has_unchecked_stream(i, r->waiting_us);
+    return waits ? 0 : r->waiting_index;
+}
+
+/* The newest version at that log index; UINT32_MAX: it is not kept. */
+static uint32_t version_at(const struct secret *s, uint64_t index)
+{
+    size_t count = s != NULL ? s->count : 0;
+    while (count > 0 && s->versions[count - 1].index > index) {
+        count--;
+    }
+    return count > 0 ? s->versions[count - 1].number : UINT32_MAX;
+}
+
 /* What an older revision names may have been deleted: its instances keep that, and get the rest.
  * False: a value is none that the revision's variable can hold. */
-static bool values_kept(const struct core *c, const struct function_spec *spec,
+static bool values_kept(const struct core *c, const struct function_spec *spec, uint64_t index,
                         struct secret_value *out, size_t *count)
 {
     struct function_spec one = *spec;
+    struct secret_use use;
+    one.secrets = &use;
     one.secrets_count = 1;
     *count = 0;
     for (size_t k = 0; k < spec->secrets_count && k < MANIFEST_SECRETS_MAX; k++) {
-        one.secrets = &spec->secrets[k];
+        use = spec->secrets[k];
+        if (use.version == 0) {
+            use.version =
+                version_at(secrets_find_for(&c->catalog.secrets, spec->name, use.name), index);
+        }
         struct status s = secrets_resolve(&c->catalog.secrets, &one, &out[*count], NULL);
         if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
             return false;
@@ -178,16 +250,21 @@ static void update_send(struct core *c, struct core_time now, struct instance *i
     struct secret_updates *r = &i->rotation;
     struct secret_value values[MANIFEST_SECRETS_MAX];
     const struct function_spec *spec = secret_updates_spec(c, i);
+    const uint64_t index = index_allowed(c, now, i);
     size_t count;
-    if (spec == NULL || !values_kept(c, spec, values, &count)) {
-        r->wanted_index = 0;
+    if (index == 0) {
+        return;
+    }
+    if (spec == NULL || !values_kept(c, spec, index, values, &count)) {
+        r->wanted_index = index < r->wanted_index ? r->wanted_index : 0;
+        r->waiting_index = 0;
         return;
     }
     if (!node_ready(i->node) || !has_room(c, i->node, values, count)) {
         return;
     }
     /* The same index again while nothing has changed, so that a slow answer counts. */
-    r->sent_index = r->sent_index >= r->wanted_index ? r->sent_index : c->catalog.index;
+    r->sent_index = r->sent_index >= r->wanted_index ? r->sent_index : index;
     r->again_us = now.mono_us + AGAIN_US;
     const struct message m = {
         .type = MESSAGE_SECRETS_UPDATE,

@@ -318,6 +318,28 @@ class Failures(SandboxCase):
             self.assertEqual((command.wait(COMMAND_SECONDS), cat.code), (0, 0))
             self.assertTrue(received[0] == received[1] == sent, [len(part) for part in (*received, sent)])
 
+    def test_a_new_leader_ends_a_sandbox_and_a_shell_with_their_token(self):
+        cluster = self.cluster
+        create = ("token", "create", "leaked", "--role", "developer", "--in", "default")
+        token = cluster.skep(*create).stdout.decode().strip()
+        environ = {**cluster.environ, "SKEP_URL": self.web["url"], "SKEP_CA": self.web["ca"], "SKEP_TOKEN": token}
+        with (skep.Client(**{**self.web, "token": token}) as former, self.tools.sandbox() as other,
+              spawn([os.path.join(cluster.programs, "skep"), "exec", "tools", "--", "sh", "-c", "echo; sleep 600"], env=environ,
+                    stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as shell):
+            box = former.function("tools").sandbox(key="session")
+            box.write("/tmp/former", "x")
+            self.assertEqual(shell.stdout.readline(), b"\n")
+            cluster.transfer(cluster.followers()[0])
+            cluster.skep("token", "revoke", "leaked")
+            token = cluster.skep(*create).stdout.decode().strip()
+            self.assertEqual(shell.wait(COMMAND_SECONDS), DENIED)
+            self.assertRegex(shell.stderr.read().decode(), "the sandbox ends, because .*revoked")
+            wait_for(lambda: len(self.held("tools")) == 1, "only the other user's instance is left")
+            self.assertIn(b"its owner's access has ended", cluster.skep("invocation", "show", box.id).stdout)
+            with skep.Client(**{**self.web, "token": token}) as successor, successor.function("tools").sandbox(key="session") as fresh:
+                self.assertRaises(FileNotFoundError, fresh.read, "/tmp/former")
+            self.assertEqual(other.run("true").code, 0)
+
     def test_who_waits_across_a_leader_change_gets_a_sandbox(self):
         self.cluster.skep("node", "cordon", "n1")
         with (ThreadPoolExecutor() as threads, self.cluster.start_skep("exec", "tools", "--", "true") as command,

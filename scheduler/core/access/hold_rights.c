@@ -1,0 +1,91 @@
+#include "scheduler/core/access/hold_rights.h"
+
+#include "scheduler/core/access/demands.h"
+#include "scheduler/core/access/permits.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/state/sso.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { OPENER_VERSION = 20 };
+
+void hold_rights_record(const struct core *c, const struct peer *p, struct opener *o,
+                        struct command_spawn *s)
+{
+    *o = (struct opener){.token = p->token,
+                         .serial = p->who.serial,
+                         .not_before_s = (uint64_t)p->who.not_before_s,
+                         .not_after_s = (uint64_t)p->who.not_after_s};
+    s->opener = o;
+    s->opener_count = core_cluster_version(c) >= OPENER_VERSION;
+}
+
+/* A hold from before OPENER_VERSION has only its owner's name. It depends on the value that the API
+ * token had then, or on the person's current certificates. */
+static void credential_assume(const struct core *c, const struct job *j, struct peer *p)
+{
+    const char *name = p->who.name.text;
+    if (strncmp(name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0) {
+        const struct access_token *k = access_token_find(&c->catalog.access, name);
+        while (k != NULL && k->time_ms > j->created_ms) {
+            k = k->older;
+        }
+        peer_token_set(c, p, k != NULL ? &k->hash : &(struct digest){{0}});
+        return;
+    }
+    const struct access_user *u = access_user_find(&c->catalog.access, name);
+    const struct catalog_revoked *r = catalog_revoked_find(&c->catalog, role_name(ROLE_USER), name);
+    const char *family = u != NULL && u->link != NULL ? u->link->family : r != NULL ? r->kept : "";
+    if (family[0] != '\0') {
+        (void)snprintf(p->who.serial, sizeof p->who.serial, "%.*s%0*d", SERIAL_FAMILY_DIGITS,
+                       family, SERIAL_FAMILY_DIGITS, 0);
+    }
+}
+
+static struct peer owner_of(const struct core *c, const struct job *j)
+{
+    struct peer p = {.who.role = ROLE_USER};
+    struct arena a = {0};
+    struct state_job content;
+    jobs_content(&c->catalog.jobs, j, &a, &content);
+    (void)snprintf(p.who.name.text, sizeof p.who.name.text, "%s", content.tenant);
+    if (content.opener_count == 0) {
+        credential_assume(c, j, &p);
+    } else {
+        const struct opener *o = content.opener;
+        (void)snprintf(p.who.serial, sizeof p.who.serial, "%s", o->serial);
+        p.who.not_before_s = (int64_t)(o->not_before_s < UINT32_MAX ? o->not_before_s : UINT32_MAX);
+        p.who.not_after_s = (int64_t)o->not_after_s;
+        if (!digest_is_zero(&o->token)) {
+            peer_token_set(c, &p, &o->token);
+        }
+    }
+    arena_close(&a);
+    return p;
+}
+
+/* A token's creator chooses the hash, so a later token can have both the name and the hash. */
+static bool has_successor(const struct core *c, const struct peer *p, const struct job *j)
+{
+    const struct access_token *k = access_token_shown(&c->catalog.access, &p->token, 0);
+    return !invocation_is_own(c, p, j) || (k != NULL && k->time_ms > j->created_ms);
+}
+
+struct status hold_rights_check(const struct core *c, const struct job *j, struct errmsg *msg)
+{
+    const struct peer p = owner_of(c, j);
+    const struct id128 instance = j->running != NULL ? j->running->instance->id : (struct id128){0};
+    struct errmsg why;
+    if (!status_is_ok(gate_check_hold(c, &p, j, instance, &why))) {
+        /* The advice after the semicolon does not bring the hold back. */
+        return status_fail(msg, STATUS_DENIED, "its owner's access has ended: %.*s",
+                           (int)strcspn(why.text, ";"), why.text);
+    }
+    return has_successor(c, &p, j)
+               ? status_fail(msg, STATUS_DENIED,
+                             "its owner's access has ended: the name %s has a new holder",
+                             p.who.name.text)
+               : status_ok();
+}

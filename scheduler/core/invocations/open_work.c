@@ -1,0 +1,146 @@
+#include "scheduler/core/invocations/open_work.h"
+
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/hold_rights.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/former_calls.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/submit.h"
+
+#include <stdio.h>
+
+/* ---- Streams ---- */
+
+/* Returns whether the stream must end now, and then says why. */
+static bool must_end(struct core *c, const struct peer *p, const char *function,
+                     struct stream_state *s, struct errmsg *why)
+{
+    const uint64_t now_us = c->gate.now.mono_us;
+    if (s->mode == STREAM_OFF || status_is_ok(gate_check_stream(c, p, function, why))) {
+        s->denied_us = 0;
+        return false;
+    }
+    s->denied_us = s->denied_us != 0 ? s->denied_us : now_us;
+    if (!c->gate.secret_is_new && now_us - s->denied_us < OPEN_WORK_GRACE_MS * UINT64_C(1000)) {
+        return false;
+    }
+    audit_count(c, p->by, "call", function, STATUS_DENIED);
+    (void)status_prefix(why, status_of(STATUS_DENIED), "the stream was ended");
+    return true;
+}
+
+static void calls_check(struct core *c, struct core_time now, const struct peer *p)
+{
+    struct errmsg why;
+    for (struct attempt *a = p->called, *next; a != NULL; a = next) {
+        next = a->peer_next;
+        if (!must_end(c, p, a->function->name, &a->stream, &why)) {
+            continue;
+        }
+        if (a->state == ATTEMPT_QUEUED) {
+            calls_fail_queued(c, now, a, STATUS_DENIED, why.text);
+        } else {
+            attempt_abandon(c, a, "the caller may no longer call");
+            calls_fail(c, now, a, STATUS_DENIED, why.text);
+        }
+    }
+    former_calls_deny(c, p, must_end);
+}
+
+static void streams_check(struct core *c, struct core_time now)
+{
+    if (c->calls.streams == 0 && former_calls_count(c) == 0) {
+        return;
+    }
+    for (const struct peer *p = c->peers; p != NULL; p = p->hh.next) {
+        if (p->who.role == ROLE_USER && p->calls > 0) {
+            calls_check(c, now, p);
+        }
+    }
+}
+
+/* ---- Holds ---- */
+
+struct canceling {
+    struct core *core;
+    struct id128 hold;
+};
+
+static void end_record(struct core *c, const struct job *j)
+{
+    char who[sizeof "user/" + JOB_TENANT_NAME_BYTES];
+    const struct access_scope scope = access_scope_of(j->function->name);
+    (void)snprintf(who, sizeof who, "user/%s", j->tenant->name);
+    audit_count_in(c, &scope,
+                   &(struct audit_entry){.who = who,
+                                         .action = "sandbox.end",
+                                         .object = j->function->name,
+                                         .code = STATUS_DENIED});
+    decisions_of(c, c->applying, ABOUT(.function = j->function->name),
+                 "a sandbox of %s was ended, because its owner's access has ended",
+                 j->tenant->name);
+}
+
+/* The next check repeats a cancel that was not committed. */
+static void cancel_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)message;
+    (void)index;
+    struct canceling *k = data;
+    struct core *c = k->core;
+    const struct job *j = status_is_ok(s) ? jobs_find(&c->catalog.jobs, k->hold) : NULL;
+    if (j != NULL) {
+        end_record(c, j);
+    }
+    if (--c->gate.cancels_pending == 0 && status_is_ok(s)) {
+        c->gate.rights_due_us = 0; /* The last check may have stopped at its limit. */
+    }
+    mem_free(k);
+}
+
+void open_work_check_hold(struct core *c, struct core_time now, const struct job *j)
+{
+    struct errmsg why;
+    /* A cancel cannot be undone, so it waits until a node has confirmed a jump of the clock. */
+    if (j == NULL || j->function->hold == HOLD_NONE ||
+        core_rights_ms(c, now) > core_wall_ms(c, now) ||
+        c->gate.cancels_pending >= OPEN_WORK_CANCELS_MAX ||
+        status_is_ok(hold_rights_check(c, j, &why))) {
+        return;
+    }
+    const struct command cmd = {.type = COMMAND_INVOCATION_CANCEL,
+                                .by = "",
+                                .command_invocation_cancel = {j->id, why.text}};
+    const struct canceling k = {c, j->id};
+    c->gate.cancels_pending++;
+    core_submit_end(c, now, &cmd, cancel_done, mem_must(mem_dup(&k, sizeof k)));
+}
+
+static void holds_check(struct core *c, struct core_time now)
+{
+    const struct job_function *f = c->catalog.jobs.functions;
+    for (; f != NULL; f = jobs_function_next(f)) {
+        const struct job *j = f->hold != HOLD_NONE ? f->lists[JOB_LIST_QUEUED] : NULL;
+        for (; j != NULL; j = j->list_next) {
+            open_work_check_hold(c, now, j);
+        }
+    }
+}
+
+void open_work_tick(struct core *c, struct core_time now)
+{
+    const bool is_due = now.mono_us >= c->gate.rights_due_us;
+    c->gate.now = now;
+    if (is_due || c->gate.secret_is_new) {
+        streams_check(c, now);
+        c->gate.secret_is_new = false;
+    }
+    if (is_due) {
+        c->gate.rights_due_us = now.mono_us + OPEN_WORK_CHECK_MS * UINT64_C(1000);
+    }
+    if (is_due && c->leader && c->gate.cancels_pending == 0) {
+        holds_check(c, now);
+    }
+}
