@@ -223,11 +223,10 @@ static struct status discover(const struct idp *p, json_t **out, struct errmsg *
 
 /* ---- The authorization request ---- */
 
-static struct status client_put(const struct idp *p, struct buffer *to)
+static struct status redirect_put(const struct idp *p, struct buffer *to)
 {
     char redirect[SSO_REDIRECT_BYTES];
     sso_redirect_uri(p->options, p->to_dashboard, redirect);
-    TRY(escaped_put(to, "&client_id=", option(p, SSO_CLIENT)));
     return escaped_put(to, "&redirect_uri=", redirect);
 }
 
@@ -289,7 +288,8 @@ struct status idp_authorization_url(const struct idp *p, struct buffer *out, str
     const char *endpoint = text_of(document, "authorization_endpoint");
     TRY(buffer_printf(out, "%s%cresponse_type=code&code_challenge_method=S256", endpoint,
                       strchr(endpoint, '?') == NULL ? '?' : '&'));
-    TRY(client_put(p, out));
+    TRY(escaped_put(out, "&client_id=", option(p, SSO_CLIENT)));
+    TRY(redirect_put(p, out));
     TRY(scopes_put(p, document, out));
     TRY(demands_put(p, out));
     const unsigned long long max_age_s = sso_option_ms(p->options, SSO_MAX_AGE) / 1000;
@@ -308,7 +308,7 @@ static struct status form_make(const struct idp *p, const json_t *document,
     const char *secret = option(p, SSO_CLIENT_SECRET);
     TRY(escaped_put(form, "grant_type=authorization_code&code=", code->code));
     TRY(escaped_put(form, "&code_verifier=", code->verifier));
-    TRY(client_put(p, form));
+    TRY(redirect_put(p, form));
     if (secret[0] != '\0' && lists(document, methods, "client_secret_post") &&
         !lists(document, methods, "client_secret_basic")) {
         TRY(escaped_put(form, "&client_secret=", secret));
@@ -316,6 +316,9 @@ static struct status form_make(const struct idp *p, const json_t *document,
         TRY(escaped_put(credentials, "", option(p, SSO_CLIENT)));
         TRY(escaped_put(credentials, ":", secret));
         TRY(buffer_append(credentials, "", 1));
+    }
+    if (credentials->size == 0) { /* Okta refuses a request that names the client in both places. */
+        TRY(escaped_put(form, "&client_id=", option(p, SSO_CLIENT)));
     }
     return buffer_append(form, "", 1);
 }

@@ -44,7 +44,9 @@ function spoiled(token, { claims = {}, alg = "RS256", replay = false }) {
 }
 provider.use(async (context, next) => {
   await next();
-  if (context.body?.id_token && spoil) {
+  if (context.path === "/token" && context.get("Authorization") && context.oidc.body.client_id) { // As Okta does.
+    [context.status, context.body] = [400, { error: "invalid_request", error_description: "the client is named twice" }];
+  } else if (context.body?.id_token && spoil) {
     [context.body.id_token, spoil] = [spoiled(context.body.id_token, spoil), null];
   } else if (context.body?.id_token) {
     lastToken = context.body.id_token;
