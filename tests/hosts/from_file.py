@@ -204,7 +204,7 @@ class FromFile(lifecycle.Lifecycle):
 
     STEPS = [archives_are_built, lifecycle.Lifecycle.hosts_boot, one_command_makes_the_cluster, a_developer_logs_in_deploys_and_opens_the_url,
              a_second_run_and_an_export_change_nothing, a_host_of_a_pool_installs_the_archive, an_upgrade_and_a_rollback_fail_no_request,
-             a_removed_archive_leaves_nothing]
+             lifecycle.Lifecycle.needrestart_spares_the_instances, a_removed_archive_leaves_nothing]
 
 
 if __name__ == "__main__":

@@ -34,7 +34,19 @@ ip -oneline link | grep -vE '^[0-9]+: (lo|host0)[:@]' || true
 nft list tables
 grep -H 1 /proc/sys/net/ipv4/conf/host0/forwarding || true
 systemctl list-units --all --no-legend 'skep*'
-find /etc/systemd /lib/systemd /usr/bin /usr/lib /run -maxdepth 3 -name '*skep*' ! -name '*.lock'
+find /etc/needrestart /etc/systemd /lib/systemd /usr/bin /usr/lib /run -maxdepth 3 -name '*skep*' ! -name '*.lock'
+"""
+# Replaces the programs of two services, as an update does. needrestart must restart only the agent.
+NEEDRESTART = r"""
+pid() { systemctl show --property MainPID --value "$1"; }
+agent=$(pid skep-agent) instances=$(pid skep-instances)
+for program in $(readlink "/proc/$agent/exe" "/proc/$instances/exe"); do
+    cp -p "$program" "$program.new"
+    mv "$program.new" "$program"
+done
+needrestart -l -r a
+test "$(pid skep-agent)" != "$agent"
+test "$(pid skep-instances)" = "$instances"
 """
 # Prints the files that `skep host leave` should have deleted. A scheduler keeps its audit files, its code and its wrapped data keys.
 DATA = r"find /etc/skep /var/lib/skep -type f | grep -vE '\.yaml\.left$|/left\.[0-9]+/(audit/|chunks/|raft/(lock|rejoin)$|keys\.wiped$)' || true"
@@ -182,6 +194,10 @@ class Lifecycle:
         check.assertIn(f"node {host} is drained", self.site.ssh(host, "journalctl --boot -1 --unit skep-drain").stdout)
         self.call_on(host)
 
+    def needrestart_spares_the_instances(self):
+        self.site.ssh("n1", NEEDRESTART)
+        self.call_on("n1")
+
     def hosts_that_leave_keep_nothing(self):
         self.call_on("n2")
         check.assertIn("skep-cell", self.site.ssh("n2", LEFTOVERS).stdout)
@@ -207,7 +223,7 @@ class Lifecycle:
 
     STEPS = [packages_have_the_version_of_their_programs, hosts_boot, cluster_up_makes_a_cluster_that_answers, a_scheduled_backup_reaches_the_bucket,
              cluster_up_again_restarts_nothing, a_host_joins_by_cloud_init, an_upgrade_under_load_fails_no_request, the_gateway_answers,
-             a_rebooted_agent_drains_and_returns, hosts_that_leave_keep_nothing, a_purge_without_leaving_stops_the_instances]
+             a_rebooted_agent_drains_and_returns, needrestart_spares_the_instances, hosts_that_leave_keep_nothing, a_purge_without_leaving_stops_the_instances]
 
     def print_journals(self):
         for host in self.hosts:

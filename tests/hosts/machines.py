@@ -23,7 +23,7 @@ sys.path.insert(0, f"{SOURCE}/tests/lib")
 
 from cluster import wait_for  # noqa: E402
 
-PACKAGES = ["systemd", "systemd-sysv", "dbus", "openssh-server", "sudo", "cloud-init", "curl", "iproute2", "nftables", "procps"]
+PACKAGES = ["systemd", "systemd-sysv", "dbus", "openssh-server", "sudo", "cloud-init", "curl", "iproute2", "nftables", "procps", "needrestart"]
 SITES = "/run/skep-sites"
 MEMORY = "/run/site"  # The site has a tmpfs of its own on /run.
 SUBNET = "10.77.0"
@@ -62,6 +62,7 @@ systemctl --root base --quiet mask apt-daily.timer apt-daily-upgrade.timer conso
 : >base/etc/machine-id
 : >base/etc/resolv.conf
 : >base/etc/apt/sources.list
+rm base/etc/apt/apt.conf.d/99needrestart
 
 # cloud-init runs only on a host that has a seed, and asks no metadata service.
 touch base/etc/cloud/cloud-init.disabled
