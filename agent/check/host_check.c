@@ -4,6 +4,7 @@
 #include "agent/check/host_gpus.h"
 #include "agent/check/host_image.h"
 #include "agent/egress/firewall.h"
+#include "agent/egress/nft.h"
 #include "common/cleanup.h"
 #include "common/host_programs.h"
 #include "common/mem.h"
@@ -32,6 +33,10 @@ static bool snapshot_check(struct host_rig *rig)
     }
     struct check_result r;
     host_rig_snapshot(rig, NULL, &r);
+    if (strstr(r.text, "XSAVE") != NULL) {
+        check_result_suggest(&r, "give the virtual machine a CPU model with XSAVE, such as QEMU's "
+                                 "-cpu host, and boot without noxsave");
+    }
     check_result_suggest(
         &r, "use a kernel with CONFIG_CHECKPOINT_RESTORE, and a kernel.yama.ptrace_scope below 3");
     host_rig_report(rig, "snapshot", "", HOST_FAILED, &r);
@@ -69,6 +74,11 @@ static void firewall_check(struct host_rig *rig)
     struct firewall_block block;
     struct check_result r = {.passed = false};
     if (geteuid() != 0 || rig->options->config->network.off) {
+        return;
+    }
+    struct errmsg msg = {.text = ""};
+    if (nft_apply("list tables", &msg).code == STATUS_UNSUPPORTED) {
+        host_rig_note(rig, "firewall", "", HOST_SKIPPED, msg.text);
         return;
     }
     firewall_look(&block);

@@ -1,10 +1,15 @@
 #include "agent/egress/nft.h"
 
+#include "common/cleanup.h"
+
 #include <dlfcn.h>
+#include <errno.h>
+#include <linux/netlink.h>
 #include <nftables/libnftables.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 
 #define NFT_SONAME "libnftables.so.1"
 #define NFT_FUNCTIONS(X)                                                                           \
@@ -41,6 +46,17 @@ static struct status load(struct errmsg *msg)
                                     "cannot load " NFT_SONAME "; install nftables");
 }
 
+/* The library ends the process if it cannot open this socket. */
+static struct status socket_check(struct errmsg *msg)
+{
+    AUTO_CLOSE int probe = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
+    if (probe < 0 && errno == EPROTONOSUPPORT) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the kernel lacks nfnetlink; load the modules nfnetlink and nf_tables");
+    }
+    return probe >= 0 ? status_ok() : status_fail(msg, STATUS_IO, "nfnetlink: %s", strerror(errno));
+}
+
 static struct status context_run(struct nft_ctx *context, const char *text, json_t **listing,
                                  struct errmsg *msg)
 {
@@ -67,6 +83,7 @@ struct status nft_list(const char *text, json_t **out, struct errmsg *msg)
 {
     (void)pthread_mutex_lock(&turn);
     struct status s = load(msg);
+    s = status_is_ok(s) ? socket_check(msg) : s;
     struct nft_ctx *context = status_is_ok(s) ? nft.ctx_new(NFT_CTX_DEFAULT) : NULL;
     if (context != NULL) {
         s = context_run(context, text, out, msg);

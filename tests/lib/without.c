@@ -1,13 +1,16 @@
 /* Runs a command as if the machine lacked something, without touching the machine:
  *
- *     without THING [THING...] -- COMMAND...     landlock, userns, cgroups, killable, ptrace, erofs
+ *     without THING [THING...] -- COMMAND...
  *
  * landlock: its system calls do not exist (a seccomp filter that children inherit). userns:
  * unshare(2) with CLONE_NEWUSER is refused. cgroups: in a mount namespace of the command's own no
  * controller is mounted. killable: seccomp(2) lacks WAIT_KILLABLE_RECV, as before Linux 5.19.
- * ptrace: it is refused. erofs: a mount with the arguments of an image finds no such filesystem. */
+ * ptrace: it is refused. erofs: a mount with the arguments of an image finds no such filesystem.
+ * xsave: ptrace finds no such registers. nfnetlink: there is no such netlink protocol. */
+#include <elf.h>
 #include <errno.h>
 #include <linux/filter.h>
+#include <linux/netlink.h>
 #include <linux/seccomp.h>
 #include <sched.h>
 #include <stddef.h>
@@ -37,14 +40,15 @@ static int without_landlock(void)
     return filter(code, sizeof code / sizeof code[0]);
 }
 
-static int refuse_flags(unsigned call, unsigned argument, unsigned flags, unsigned error)
+/* test: BPF_JSET for flags, or BPF_JEQ. */
+static int refuse(unsigned call, unsigned argument, unsigned test, unsigned value, unsigned error)
 {
     struct sock_filter code[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 3),
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
                  (unsigned)offsetof(struct seccomp_data, args) + 8 * argument),
-        BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, flags, 0, 1),
+        BPF_JUMP(BPF_JMP | test | BPF_K, value, 0, 1),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | error),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
@@ -53,12 +57,22 @@ static int refuse_flags(unsigned call, unsigned argument, unsigned flags, unsign
 
 static int without_killable(void)
 {
-    return refuse_flags(SYS_seccomp, 1, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, EINVAL);
+    return refuse(SYS_seccomp, 1, BPF_JSET, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, EINVAL);
 }
 
 static int without_ptrace(void)
 {
-    return refuse_flags(SYS_ptrace, 0, ~0U, EPERM);
+    return refuse(SYS_ptrace, 0, BPF_JSET, ~0U, EPERM);
+}
+
+static int without_xsave(void)
+{
+    return refuse(SYS_ptrace, 2, BPF_JEQ, NT_X86_XSTATE, ENODEV);
+}
+
+static int without_nfnetlink(void)
+{
+    return refuse(SYS_socket, 2, BPF_JEQ, NETLINK_NETFILTER, EPROTONOSUPPORT);
 }
 
 static int without_erofs(void)
@@ -78,7 +92,7 @@ static int without_erofs(void)
 
 static int without_userns(void)
 {
-    return refuse_flags(SYS_unshare, 0, CLONE_NEWUSER, EPERM);
+    return refuse(SYS_unshare, 0, BPF_JSET, CLONE_NEWUSER, EPERM);
 }
 
 static int without_cgroups(void)
@@ -93,8 +107,9 @@ static const struct {
     const char *name;
     int (*run)(void);
 } things[] = {
-    {"landlock", without_landlock}, {"userns", without_userns}, {"cgroups", without_cgroups},
-    {"killable", without_killable}, {"ptrace", without_ptrace}, {"erofs", without_erofs},
+    {"landlock", without_landlock}, {"userns", without_userns},       {"cgroups", without_cgroups},
+    {"killable", without_killable}, {"ptrace", without_ptrace},       {"erofs", without_erofs},
+    {"xsave", without_xsave},       {"nfnetlink", without_nfnetlink},
 };
 
 int main(int argc, char **argv)

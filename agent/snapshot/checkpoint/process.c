@@ -147,7 +147,8 @@ static struct status xsave_write(const struct frozen_thread *t, struct snapshot_
     static _Alignas(8) uint8_t area[SNAPSHOT_XSAVE_BYTES_MAX];
     struct iovec range = {.iov_base = area, .iov_len = sizeof area};
     if (ptrace(PTRACE_GETREGSET, t->tid, (void *)(uintptr_t)NT_X86_XSTATE, &range) != 0) {
-        return status_fail(msg, STATUS_IO, "floating-point registers: %s", strerror(errno));
+        return status_fail(msg, STATUS_IO, "floating-point registers: %s",
+                           errno == ENODEV ? "the CPU lacks XSAVE" : strerror(errno));
     }
     uint64_t features = 0;
     uint32_t bytes = 0;
