@@ -7,6 +7,6 @@
 
 extern const char program_hub_model[], program_pyproject[], program_pip_settings[],
     program_run_uv[], program_site_tree[], program_volume_tool[];
-extern const char program_compile_trees[];
+extern const char program_compile_trees[], program_git_logins[];
 
 #endif

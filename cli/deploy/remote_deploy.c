@@ -244,6 +244,11 @@ static struct status run_once(struct remote *r, int *code, struct errmsg *msg)
     if (status_is_ok(s) && *code == CLI_USAGE && r->head.data[0] == '[' &&
         json_object_get(result, "reads_preamble") == NULL) {
         (void)fputs("skep: the builder is of an older release; trying its format\n", stderr);
+        if (r->deployment->cli->options.build_env != NULL) {
+            (void)fputs("warning: a builder of that release shows the values of --build-env in its "
+                        "node's process list\n",
+                        stderr);
+        }
         json_decrefp(&r->variables);
         one_archive_choose(r);
         return s;

@@ -213,20 +213,41 @@ static struct status records_trim(struct build *b)
     return build_write(b, build_text(b, "%s/history", folder), "");
 }
 
+static const char *yaml_list(struct build *b, const struct words *words)
+{
+    json_auto_t *list = mem_must(json_array());
+    for (size_t i = 0; i < words->count; i++) { /* The YAML parser has checked their encoding. */
+        (void)mem_must(json_array_append_new(list, json_string(words->items[i])) == 0 ? list
+                                                                                      : NULL);
+    }
+    return build_json_text(b, list);
+}
+
+/* The channels are in a file, since their URLs may have credentials, and other users can read the
+ * arguments of a process. A lock needs no channels. */
+static struct status specs_write(struct build *b, const char **path)
+{
+    if (b->lock != NULL || b->options.count == 0) {
+        *path = build_text(b, "%s/specs.txt", b->work);
+        return build_write(b, *path, b->lock != NULL ? b->lock : words_join(b, &b->wanted));
+    }
+    *path = build_text(b, "%s/specs.yml", b->work);
+    return build_write(b, *path,
+                       build_text(b, "channels: %s\ndependencies: %s\n", yaml_list(b, &b->options),
+                                  yaml_list(b, &b->wanted)));
+}
+
 static struct status conda_install(struct build *b)
 {
     struct words command = {0};
-    const char *specs = build_text(b, "%s/specs.txt", b->work);
+    const char *specs;
     TRY(build_need_tool(b, "micromamba", MICROMAMBA_ADVICE));
-    TRY(build_write(b, specs, b->lock != NULL ? b->lock : words_join(b, &b->wanted)));
+    TRY(specs_write(b, &specs));
     WORDS_ADD(b, &command, cuda_setting(b), "MAMBA_REGISTER_ENVS=false", "micromamba", "create",
               "--yes", "--no-pyc", "--prefix", b->tree, "--relocate-prefix", LAYER_CONDA_FOLDER,
               "--file", specs);
-    for (size_t i = 0; i < b->options.count; i++) {
-        const char *channel = b->options.items[i];
-        words_add(b, &command,
-                  strcmp(channel, "nodefaults") == 0 ? "--override-channels"
-                                                     : build_text(b, "--channel=%s", channel));
+    if (words_have(&b->options, "nodefaults")) {
+        words_add(b, &command, "--override-channels");
     }
     TRY(build_run(b, "micromamba", b->project->folder, &command));
     TRY(b->lock == NULL ? lock_export(b) : status_ok());

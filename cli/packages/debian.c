@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define SUITE_DEFAULT "bookworm"
@@ -63,7 +64,7 @@ static bool debian_lock_serves(struct build *b, const char *lock)
 }
 
 /* Debian's own archives among this machine's sources. Without any, mmdebstrap takes its default. */
-static void mirrors_add(struct build *b, const char *suite, struct words *command)
+static struct words mirrors_find(struct build *b, const char *suite)
 {
     static const char format[] = "deb $(REPO_URI) $(RELEASE) $(COMPONENT)";
     const char *said =
@@ -75,32 +76,39 @@ static void mirrors_add(struct build *b, const char *suite, struct words *comman
                                              "Component: main", NULL});
     }
     const struct words lines = build_lines(b, said != NULL ? said : "");
-    const size_t first = command->count;
+    struct words mirrors = {0};
     for (size_t i = 0; i < lines.count; i++) {
         bool wanted = strstr(lines.items[i], build_text(b, " %s ", suite)) != NULL ||
                       strstr(lines.items[i], build_text(b, " %s-updates ", suite)) != NULL ||
                       strstr(lines.items[i], build_text(b, " %s-security ", suite)) != NULL;
-        for (size_t k = first; k < command->count; k++) {
-            wanted = wanted && strcmp(command->items[k], lines.items[i]) != 0;
-        }
-        if (wanted) {
-            words_add(b, command, lines.items[i]);
+        if (wanted && !words_have(&mirrors, lines.items[i])) {
+            words_add(b, &mirrors, lines.items[i]);
         }
     }
+    return mirrors;
 }
 
 /* Proxies and credentials of this machine's apt. */
-static void apt_options_add(struct build *b, struct words *command)
+static const char *apt_options(struct build *b)
 {
     const char *said =
         build_ask(b, (const char *[]){"apt-config", "dump", "--no-empty", "Acquire::http",
                                       "Acquire::https", "Acquire::Retries", NULL});
-    const struct words lines = build_lines(b, said != NULL ? said : "");
-    for (size_t i = 0; i < lines.count; i++) {
-        words_add(b, command, build_text(b, "--aptopt=%s", lines.items[i]));
-    }
-    WORDS_ADD(b, command, "--aptopt=Dir::Etc::netrc \"/etc/apt/auth.conf\"",
-              "--aptopt=Dir::Etc::netrcparts \"/etc/apt/auth.conf.d\"");
+    return build_text(b,
+                      "%s\nDir::Etc::netrc \"/etc/apt/auth.conf\";\n"
+                      "Dir::Etc::netrcparts \"/etc/apt/auth.conf.d\";\n",
+                      said != NULL ? said : "");
+}
+
+/* Proxies and mirrors may have passwords, so they are in files, not in the arguments. Without root,
+ * mmdebstrap reads these as another user, who cannot enter b->work. So it runs in a directory below,
+ * and gets relative paths. */
+static struct status settings_write(struct build *b, const char *folder,
+                                    const struct words *mirrors)
+{
+    (void)mkdir(folder, 0755);
+    TRY(build_write(b, build_text(b, "%s/apt.conf", folder), apt_options(b)));
+    return build_write(b, build_text(b, "%s/mirrors.list", folder), words_join(b, mirrors));
 }
 
 /* NAME=VERSION for each package of dpkg's status file. */
@@ -125,7 +133,9 @@ static struct status lock_of_status(struct build *b, const char *path)
 static struct status bootstrap(struct build *b, const struct words *packages, const char *log)
 {
     struct words command = {0};
-    const char *suite = own_suite(b);
+    const char *suite = own_suite(b), *folder = build_text(b, "%s/run", b->work);
+    const struct words mirrors = suite != NULL ? mirrors_find(b, suite) : (struct words){0};
+    TRY(settings_write(b, folder, &mirrors));
     /* With a fixed date the archive is reproducible, and bytecode is checked by hash. */
     WORDS_ADD(b, &command, "SOURCE_DATE_EPOCH=315619200", "mmdebstrap", "--variant=essential",
               "--format=tar", "--dpkgopt=path-exclude=/usr/share/doc/*",
@@ -136,15 +146,15 @@ static struct status bootstrap(struct build *b, const struct words *packages, co
     if (log != NULL) {
         WORDS_ADD(b, &command, "--dry-run", build_text(b, "--logfile=%s", log));
     }
-    apt_options_add(b, &command);
+    words_add(b, &command, "--aptopt=apt.conf");
     for (size_t i = 0; i < packages->count; i++) {
         words_add(b, &command, build_text(b, "--include=%s", packages->items[i]));
     }
     WORDS_ADD(b, &command, suite != NULL ? suite : SUITE_DEFAULT, b->tree);
-    if (suite != NULL) {
-        mirrors_add(b, suite, &command);
+    if (mirrors.count > 0) {
+        words_add(b, &command, "mirrors.list");
     }
-    return build_run(b, "mmdebstrap", b->work, &command);
+    return build_run(b, "mmdebstrap", folder, &command);
 }
 
 /* Debian's mirrors drop a version once it is replaced. A failed download, a full disk or a failed
@@ -179,7 +189,7 @@ static struct status debian_install(struct build *b)
                       b->lock_name);
     }
     TRY(bootstrap(b, &b->wanted, NULL));
-    return lock_of_status(b, build_text(b, "%s/status", b->work));
+    return lock_of_status(b, build_text(b, "%s/run/status", b->work));
 }
 
 static void debian_announce(struct build *b, const char *tree)

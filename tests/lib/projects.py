@@ -103,6 +103,18 @@ def write_wheel(folder, name, version, needs=(), files=None):
             wheel.writestr(zipfile.ZipInfo(path), text)
 
 
+def programs_showing(text: str) -> list[str]:
+    """The programs whose command lines have a text that the test has made up."""
+    found = []
+    for path in pathlib.Path("/proc").glob("[0-9]*"):
+        try:
+            words = (path / "cmdline").read_text(errors="replace")
+        except OSError:  # It has exited.
+            continue
+        found += [words.partition("\0")[0]] * (text in words)
+    return found
+
+
 class ProjectCase(ClusterCase):
     """A cluster with a layer cache of its own, and a directory of wheels as pip's only source."""
 

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
+from git_logins import GitLogins
 from pip_settings import PipSettings, local_path
 
 VARIABLE = re.compile(r"\$\{([A-Z0-9_]+)\}")
@@ -123,6 +124,7 @@ class Installer:
     def __init__(self, plan: dict[str, Any]) -> None:
         self.plan, self.work = plan, Path(plan["work"])
         self.requirements = list(map(for_uv, plan["requirements"]))
+        self.git = GitLogins()
         self.said = ""  # by the last run of uv
         self.urls = [(name_of(line), url) for line in self.requirements + plan["constraints"] for url in urls_of(line)]
         self.secrets: dict[str, str] = {}
@@ -149,14 +151,18 @@ class Installer:
         (self.work / name).write_text("".join(f"{line}\n" for line in lines), encoding="utf-8")
         return str(self.work / name)
 
+    def input_file(self, name: str, lines: list[str]) -> str:
+        return self.file(name, [URL.sub(lambda url: self.git.take(expanded(url[0])) or url[0], line) for line in lines])
+
     def run(self, verb: str, lines: list[str], *words: str, quiet: bool = False) -> str | None:
         """Returns uv's standard output, or None if it fails."""
         command = [self.plan["uv"], "pip", verb, "--python", self.plan["python"] or sys.executable, "--no-sources", "--color=never", *words]
         command += [] if self.plan["python"] else ["--python-version", self.plan["version"]]
         # The settings in a pyproject.toml belong to uv.lock.
         command += [] if os.path.exists("uv.toml") else ["--project", str(self.work)]
-        command += ["-r"] * (verb == "install") + [self.file("requirements.in", lines)]
+        command += ["-r"] * (verb == "install") + [self.input_file("requirements.in", lines)]
         environ = {**self.settings.environment(with_indexes=True), "UV_LINK_MODE": "hardlink", "UV_COMPILE_BYTECODE": "0", "UV_NO_WRAP": "1"}
+        environ.update(self.git.environment())
         self.said = ""
         with open(self.work / "output", "wb") as output:
             with subprocess.Popen(command, env=environ, stdout=output, stderr=subprocess.PIPE, text=True, errors="replace") as process:
@@ -224,7 +230,7 @@ class Installer:
         wanted = self.sources + [self.at_earlier_commit(HASH.sub("", line)) for line in self.requirements]
         constraints, kept = [HASH.sub("", line) for line in self.constraints], self.of_conda()
         if kept:
-            words = ["-c", self.file("constraints.txt", constraints)] if constraints else []
+            words = ["-c", self.input_file("constraints.txt", constraints)] if constraints else []
             if (report := self.run("install", wanted, "--dry-run", "--output-format=json", "--quiet", *words)) is None:
                 return False
             for change in json.loads(report)["changes"]:
@@ -232,7 +238,7 @@ class Installer:
         constraints += [self.stand_in(name, installed) for name, installed in kept.items()]
         # uv prefers the versions that it finds in its output file.
         words = ["-o", self.file("resolved.txt", [pin[0] for pin in map(PIN.match, self.plan["lock"]) if pin])]
-        words += ["-c", self.file("constraints.txt", constraints)] if constraints else []
+        words += ["-c", self.input_file("constraints.txt", constraints)] if constraints else []
         words += ["--refresh"] if any(map(is_directory, self.requirements)) else []
         if (resolved := self.run("compile", wanted, "--generate-hashes", "--no-header", "--no-annotate", "--no-universal", *words)) is None:
             return False
