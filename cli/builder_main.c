@@ -1,5 +1,6 @@
 #include "cli/builder_main.h"
 
+#include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
 #include "cli/common/workspace_roots.h"
@@ -35,12 +36,22 @@ static struct status workspace_make(struct cli *cli, json_t *head, struct errmsg
     return builder_source_take(stdin, folder, copy, msg);
 }
 
-/* Adds the preamble's variables to --build-env. The option then borrows from `all`. */
+/* Adds the runner's and the preamble's variables to --build-env. The option then borrows from `all`. */
 static struct status variables_take(struct cli *cli, struct buffer *all)
 {
     const json_t *variables = builder_preamble_get("variables");
     const char *given = cli->options.build_env;
     TRY(given != NULL ? buffer_printf(all, "%s%c", given, OPTION_SEPARATOR) : status_ok());
+    for (size_t i = 0;; i++) {
+        char name[sizeof BUILDER_OPTION_VARIABLE + 20];
+        (void)snprintf(name, sizeof name, BUILDER_OPTION_VARIABLE "%zu", i);
+        const char *value = getenv(name);
+        if (value == NULL) {
+            break;
+        }
+        TRY(buffer_printf(all, "%s%c", value, OPTION_SEPARATOR));
+        (void)unsetenv(name);
+    }
     for (size_t i = 0; i < json_array_size(variables); i++) {
         TRY(buffer_printf(all, "%s%c", json_string_value(json_array_get(variables, i)),
                           OPTION_SEPARATOR));
@@ -54,6 +65,9 @@ static struct status variables_take(struct cli *cli, struct buffer *all)
 
 int builder_main(int argc, char **argv)
 {
+    if (builder_own() != BUILDER_DEPLOY) {
+        builder_disk_watch(BUILDER_SCRATCH);
+    }
     if (builder_installs(builder_own())) {
         return installer_main();
     }
@@ -65,6 +79,9 @@ int builder_main(int argc, char **argv)
         struct errmsg msg = {.text = ""};
         json_auto_t *head = builder_head_read(stdin);
         struct status s = workspace_make(&p.cli, head, &msg);
+        if (builder_disk_is_short(!status_is_ok(s))) {
+            builder_rerun_larger();
+        }
         s = status_is_ok(s) ? variables_take(&p.cli, &variables) : s;
         code = status_is_ok(s) ? p.verb->run(&p.cli) : cli_fail(s, msg.text);
     }

@@ -1,9 +1,11 @@
 #include "cli/common/builder_files.h"
 
+#include "cli/common/builder_disk.h"
 #include "cli/common/builder_preamble.h"
 #include "common/file.h"
 #include "common/function/package.h"
 #include "common/mem.h"
+#include "common/readable.h"
 
 #include <errno.h>
 #include <fnmatch.h>
@@ -13,6 +15,8 @@
 #include <unistd.h>
 
 enum { PIECE_BYTES = 256 << 10, OPEN_FOLDERS_MAX = 16, HEAD_BYTES_MAX = 64 << 20 };
+/* How often the disk holds the archive's content, and a large file, during a build. */
+enum { ARCHIVE_COPIES = 5, FILE_COPIES = 3 };
 /* The files, and for each its headers and padding. */
 #define ARCHIVE_BYTES_MAX ((uint64_t)PACKAGE_BYTES_MAX + (uint64_t)PACKAGE_FILES_MAX * 4096)
 
@@ -21,13 +25,20 @@ enum builder_kind builder_own(void)
     return builder_named(getenv(BUILDER_VARIABLE));
 }
 
+static struct status function_name(const char *space, enum builder_kind kind, unsigned step,
+                                   struct name *out, struct errmsg *msg)
+{
+    char name[2 * NAME_BYTES_MAX];
+    (void)snprintf(name, sizeof name, "%s/%s%s", space, builder_name(kind),
+                   builder_step_suffix(kind != BUILDER_DEPLOY ? step : 0));
+    const char *plain = qname_strip_default(name);
+    return qname_parse("the builder's name", plain, strlen(plain), out, msg);
+}
+
 struct status builder_function(const char *space, enum builder_kind kind, struct name *out,
                                struct errmsg *msg)
 {
-    char name[2 * NAME_BYTES_MAX];
-    (void)snprintf(name, sizeof name, "%s/%s", space, builder_name(kind));
-    const char *plain = qname_strip_default(name);
-    return qname_parse("the builder's name", plain, strlen(plain), out, msg);
+    return function_name(space, kind, builder_disk_step(), out, msg);
 }
 
 /* ---- The directory ---- */
@@ -96,6 +107,8 @@ struct status builder_source_take(FILE *from, const char *folder, int copy, stru
     for (struct bytes padding = {.size = end}; padding.size > 0;) {
         TRY(piece_read(&source, &padding, msg));
     }
+    builder_disk_expect(ARCHIVE_COPIES * source.bytes +
+                        FILE_COPIES * builder_preamble_sent_bytes(builder_preamble_get("files")));
     return nftw(folder, make_writable, OPEN_FOLDERS_MAX, FTW_PHYS) == 0 && chdir(folder) == 0
                ? builder_preamble_receive(from, msg)
                : file_error(msg, "prepare", folder);
@@ -168,22 +181,46 @@ void builder_result_add_file(const char *path, const char *text)
 
 void builder_result_need_file(const char *path)
 {
+    json_t *file = json_object_get(builder_preamble_get("files"), path);
+    if (json_object_get(file, "needed") == NULL) { /* Several functions may need one file. */
+        (void)json_object_set_new(file, "needed", json_true());
+        builder_disk_expect(FILE_COPIES *
+                            (uint64_t)json_integer_value(json_object_get(file, "bytes")));
+    }
     (void)json_array_append_new(json_object_get(result(), "needs_files"), json_string(path));
 }
 
-void builder_rerun(const char *space, enum builder_kind kind)
+__attribute__((noreturn)) static void rerun(const char *space, enum builder_kind kind,
+                                            unsigned step)
 {
     const char *builder = getenv("SKEP_FUNCTION");
     struct name function, own;
     qname_namespace(builder != NULL ? builder : "", &own);
     space = space != NULL ? space : own.text;
     struct errmsg msg = {.text = "cannot write " BUILDER_RESULT_FILE};
-    if (!status_is_ok(builder_function(space, kind, &function, &msg)) ||
+    if (!status_is_ok(function_name(space, kind, step, &function, &msg)) ||
         !builder_result_set("rerun_in", json_string(function.text))) {
         (void)fprintf(stderr, "skep: %s\n", msg.text);
         _exit(EXIT_FAILURE);
     }
     _exit(EX_TEMPFAIL);
+}
+
+void builder_rerun(const char *space, enum builder_kind kind)
+{
+    rerun(space, kind, builder_disk_choose(builder_disk_step()));
+}
+
+void builder_rerun_larger(void)
+{
+    const unsigned step = builder_disk_choose(builder_disk_step() + 1);
+    char small[READABLE_BYTES], large[READABLE_BYTES];
+    readable_bytes(builder_disk_bytes(builder_disk_step()), small);
+    readable_bytes(builder_disk_bytes(step), large);
+    (void)fprintf(stderr,
+                  "skep: a disk of %s is too small for this build; building again with %s\n", small,
+                  large);
+    rerun(NULL, BUILDER_BUILD, step);
 }
 
 void builder_modules_require(const struct package_list *code)

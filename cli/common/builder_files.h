@@ -21,7 +21,7 @@
 /* The kind of builder that this process runs in. */
 enum builder_kind builder_own(void);
 
-/* The name of a namespace's builder. INVALID if the namespace's name is too long for it. */
+/* The name of a namespace's builder, with a disk of this builder's step. INVALID if the namespace's name is too long for it. */
 NODISCARD struct status builder_function(const char *space, enum builder_kind kind,
                                          struct name *out, struct errmsg *msg);
 
@@ -44,6 +44,8 @@ void builder_result_need_file(const char *path);
 /* Exits, and has the client repeat the deploy in a builder of that kind. Nothing may have been
  * deployed. space NULL: in this builder's namespace. */
 __attribute__((noreturn)) void builder_rerun(const char *space, enum builder_kind kind);
+/* The same, with a larger disk, after builder_disk_is_short. */
+__attribute__((noreturn)) void builder_rerun_larger(void);
 
 /* For an archive in which each node_modules is empty: if the code has a node_modules, exits and has
  * the client send the directory again with the modules. */

@@ -1,5 +1,6 @@
 #include "cli/packages/installer.h"
 
+#include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
 #include "cli/image/meter.h"
@@ -133,7 +134,8 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
                                             .input = archive,
                                             .files = files,
                                             .folder = b->project->folder,
-                                            .output = output};
+                                            .output = output,
+                                            .on_errors = builder_disk_read};
     json_auto_t *result = NULL;
     int code;
     if (archive < 0 || ftruncate(output, 0) != 0 || lseek(output, 0, SEEK_SET) != 0) {
@@ -144,6 +146,12 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     const char *error = json_string_value(json_object_get(result, "error"));
     const char *lock = json_string_value(json_object_get(result, "lock"));
     const char *notes = json_string_value(json_object_get(result, "notes"));
+    if (json_is_true(json_object_get(result, "needs_disk"))) {
+        builder_disk_note_full();
+    }
+    if (code == 0 && builder_disk_is_short(false)) { /* The tool may have skipped files. */
+        return status_fail(b->msg, STATUS_LIMIT, "the disk is full");
+    }
     if (code != 0 || lock == NULL) {
         return error != NULL ? status_fail(b->msg, STATUS_FAILED, "%s", error)
                              : status_fail(b->msg, STATUS_FAILED,

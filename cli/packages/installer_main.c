@@ -1,6 +1,7 @@
 /* skep in an installer (installer.h). */
 #include "cli/packages/installer.h"
 
+#include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/workspace_roots.h"
 #include "cli/packages/ecosystems.h"
@@ -170,6 +171,9 @@ int installer_main(void)
     n.project.folder = n.folder;
     (void)unlink(BUILDER_RESULT_FILE);
     const struct status s = install(&n);
+    if (builder_disk_is_short(!status_is_ok(s))) {
+        (void)builder_result_set("needs_disk", json_true());
+    }
     if (!status_is_ok(s) &&
         !builder_result_set("error",
                             json_sprintf("on node %s: %s", getenv("SKEP_NODE"), n.msg.text))) {

@@ -1,5 +1,6 @@
 #include "cli/packages/packages.h"
 
+#include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/image/image_saved.h"
 #include "cli/packages/ecosystems.h"
@@ -299,6 +300,20 @@ static void variables_set(struct deployment *d)
     }
 }
 
+/* Does not return if a larger disk may help the failed build. */
+static void rerun_if_disk_is_short(struct deployment *d, const struct errmsg *why)
+{
+    if (builder_own() != BUILDER_BUILD || builder_hold_interrupted()) {
+        return;
+    }
+    builder_disk_read(bytes_of(why->text, strlen(why->text)));
+    builder_disk_read(bytes_of("\n", 1));
+    if (builder_disk_is_short(true)) {
+        builder_hold_close(&d->installer);
+        builder_rerun_larger();
+    }
+}
+
 bool packages_build(struct deployment *d, int *code)
 {
     variables_set(d);
@@ -335,6 +350,7 @@ bool packages_build(struct deployment *d, int *code)
     }
     arena_close(&p.arena);
     if (!status_is_ok(s)) {
+        rerun_if_disk_is_short(d, &msg);
         s = d->manifest.several ? status_prefix(&msg, s, "functions.%s", d->spec.name) : s;
         *code = cli_fail(s, msg.text);
         *code = *code == CLI_DENIED ? CLI_FAILED : *code;

@@ -2,6 +2,7 @@
 
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
+#include "cli/common/standard_output.h"
 #include "cli/image/meter.h"
 #include "common/clock.h"
 #include "common/file.h"
@@ -174,10 +175,16 @@ static struct status output_take(const struct builder_command *k, struct sandbox
     meter_add(out.size);
     x->request.out += out.size;
     x->request.err += err.size;
-    (void)!file_write(STDERR_FILENO, err);
-    return file_write(k->output, out) || k->output == STDOUT_FILENO
-               ? status_ok()
-               : file_error(msg, "write", "the installed packages");
+    (void)fwrite(err.size > 0 ? (const char *)err.data : "", 1, err.size, stderr);
+    if (k->on_errors != NULL) {
+        k->on_errors(err);
+    }
+    if (k->output == STDOUT_FILENO) {
+        (void)standard_output_write(out.data, out.size);
+        return status_ok();
+    }
+    return file_write(k->output, out) ? status_ok()
+                                      : file_error(msg, "write", "the installed packages");
 }
 
 static struct status command_follow(struct builder_hold *h, const struct builder_command *k,

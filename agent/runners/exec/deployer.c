@@ -1,7 +1,7 @@
 #include "agent/runners/exec/deployer.h"
 
+#include "common/arena.h"
 #include "common/cleanup.h"
-#include "common/mem.h"
 #include "proto/builders.h"
 
 #include <errno.h>
@@ -31,6 +31,36 @@ static bool refuse(struct launch *l, int error, const char *why)
     return false;
 }
 
+/* Older clients send the values of --build-env as words, which all users of the node could
+ * read. Those words become variables, under names that mean nothing to any other program. */
+static bool command_make(const struct exec_words *given, struct arena *a, struct exec_message *out)
+{
+    static const char option[] = "--build-env=";
+    const char **words = arena_zalloc(a, given->count + 2, sizeof *words);
+    const char **variables = arena_zalloc(a, given->count + 1, sizeof *variables);
+    if (words == NULL || variables == NULL) {
+        return false;
+    }
+    words[0] = BUILDER_PROGRAM;
+    *out = (struct exec_message){.arg = {words, 1}, .env = {variables, 0}, .cwd = ""};
+    for (size_t i = 0; i < given->count; i++) {
+        const char *word = given->items[i];
+        if (strncmp(word, option, strlen(option)) != 0) {
+            words[out->arg.count++] = word;
+            continue;
+        }
+        const size_t size = sizeof BUILDER_OPTION_VARIABLE + strlen(word);
+        char *variable = arena_alloc(a, size);
+        if (variable == NULL) {
+            return false;
+        }
+        (void)snprintf(variable, size, BUILDER_OPTION_VARIABLE "%zu=%s", out->env.count,
+                       word + strlen(option));
+        variables[out->env.count++] = variable;
+    }
+    return true;
+}
+
 bool deployer_start(struct deployer *d, const struct exec_message *m, struct launch *out)
 {
     int ends[2];
@@ -41,15 +71,16 @@ bool deployer_start(struct deployer *d, const struct exec_message *m, struct lau
         return refuse(out, errno, "cannot open a channel for skep");
     }
     AUTO_CLOSE int own = ends[0], theirs = ends[1];
-    AUTO_FREE const char **words = mem_zalloc(m->arg.count + 2, sizeof *words);
-    if (words == NULL || !status_is_ok(channel_open(&d->channel, own, NULL))) {
+    struct arena a = {0};
+    struct exec_message forced;
+    if (!command_make(&m->arg, &a, &forced) ||
+        !status_is_ok(channel_open(&d->channel, own, NULL))) {
+        arena_close(&a);
         return refuse(out, ENOMEM, "the builder is out of memory");
     }
     (void)fd_steal(&own);
-    words[0] = BUILDER_PROGRAM;
-    memcpy(words + 1, m->arg.items, m->arg.count * sizeof *words);
-    const struct exec_message forced = {.arg = {words, m->arg.count + 1}, .cwd = ""};
     d->started = launch_start(&forced, theirs, out);
+    arena_close(&a);
     if (!d->started) {
         deployer_close(d);
     }

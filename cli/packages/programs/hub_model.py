@@ -183,6 +183,13 @@ class Model:
             self.say(f"left out {some(others)}; to choose other weights, write them after the model's name")
         return f"{self.entry}\n  commit {self.commit}\n" + "".join(f"  file {path}\n" for path in self.files)
 
+    def size_announce(self) -> None:
+        """A builder chooses a larger disk by lines of this form (cli/common/builder_disk.c). It can do without them."""
+        with contextlib.suppress(Exception):
+            info = importlib.import_module("huggingface_hub").model_info(self.name, revision=self.commit, files_metadata=True, timeout=60)
+            size = sum(each.size for each in info.siblings if each.rfilename in self.files)
+            print(f"Downloading {self.name} ({size / (1 << 20):.1f}MiB)", file=sys.stderr, flush=True)
+
     def download(self, directory: pathlib.Path) -> None:
         huggingface_hub = importlib.import_module("huggingface_hub")
         pool = concurrent.futures.ThreadPoolExecutor(DOWNLOADS_MAX)
@@ -202,6 +209,8 @@ class Model:
         self.check()
         home = pathlib.Path(tree, "--".join(["models", *self.name.split("/")]))
         downloads = pathlib.Path("downloads").absolute()
+        if "BUILDER_DISK_BYTES_MAX" in os.environ:
+            self.size_announce()
         self.download(downloads)
         for path in self.files:
             target = home / "snapshots" / self.commit / path

@@ -14,7 +14,7 @@ from typing import Any
 
 import skep
 
-from . import api, archive, console
+from . import api, archive, console, manifest
 
 TEXT_OPTIONS = {"in": "namespace to use if the manifest names none", "function": "deploy only this function of the manifest",
                 "check-index": "fail unless the function has this index; 0: unless it is new"}
@@ -45,15 +45,6 @@ def _variables(args: argparse.Namespace) -> list[str]:
             raise skep.Invalid(f"--build-env {variable}: the variable is not set")
         variables.append(variable if "=" in variable else f"{variable}={os.environ[variable]}")
     return variables
-
-
-def _first_namespace(client: skep.Client) -> str:
-    """Any in which the user may deploy. Only the builder reads the manifest, and it names the right one."""
-    rows = api.query(client, "permissions")
-    spaces = [str(row["scope"]).partition("/")[0] for row in rows if "function.deploy" in row["may"]]
-    closed = {row["scope"] for row in rows if "function.deploy" not in row["may"]}
-    spaces = ["default" if space == "cluster" else space for space in spaces if space != "cluster" or "default" not in closed]
-    return spaces[0] if spaces else "default"
 
 
 def _prepare(client: skep.Client, builder: str) -> None:
@@ -150,11 +141,13 @@ def run(args: argparse.Namespace) -> int:
     with_modules, withholds = False, True
     source = archive.Archive(args.directory, with_modules, withholds)
     client = api.client()
-    builder = api.plain_name(f"{vars(args)['in'] or _first_namespace(client)}/skep.deploy")
+    builder = api.plain_name(f"{manifest.namespace(args.directory, vars(args)['in'], args.function)}/skep.deploy")
     for _ in range(_RUNS_MAX):
         code, result = _run_once(client, builder, words, source.pieces(variables, needed))
         if code == _USAGE and (source.files or variables) and "reads_preamble" not in result:
             console.warn("skep: the builder is of an older release; trying its format")
+            if args.build_env:
+                console.warn("warning: a builder of that release shows the values of --build-env in its node's process list")
             words, variables = words + [f"--build-env={variable}" for variable in variables], []
             result = {"rerun_in": builder, "needs_one_archive": True}
         for path, text in result.get("files", {}).items():

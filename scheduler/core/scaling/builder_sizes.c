@@ -45,6 +45,20 @@ static uint64_t setting_or(const struct core *c, const char *key, enum unit unit
     return status_is_ok(unit_parse(unit, value, strlen(value), &set, NULL)) ? set : amount;
 }
 
+/* The skep of an older node cannot ask for a larger disk. */
+static bool can_grow(const struct core *c, const struct name *space, const struct pair *label)
+{
+    const size_t longest = strlen(space->text) + 1 + strlen(builder_name(BUILDER_INSTALL_GVISOR)) +
+                           strlen(builder_step_suffix(BUILDER_STEPS - 1));
+    bool can =
+        catalog_cluster_version(&c->catalog) >= BUILDER_STEPS_VERSION && longest <= NAME_BYTES_MAX;
+    for (const struct node *n = c->nodes; n != NULL && can; n = n->hh.next) {
+        can = !node_ready(n) || !has_label(n, label) || n->reads < BUILDER_VERSION ||
+              n->reads >= BUILDER_STEPS_VERSION;
+    }
+    return can;
+}
+
 /* A build needs an installer and a builder at once, and each has a disk of this size. */
 struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time now,
                                           const struct function_spec *builder)
@@ -60,7 +74,7 @@ struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time
         }
     }
     /* Without a node, these are for the node that a pool will add. */
-    struct builder_sizes s = {1000, 2 * GIB, 8 * GIB, true, core_settled(c, now)};
+    struct builder_sizes s = {1000, 2 * GIB, 8 * GIB, true, core_settled(c, now), false};
     if (best != NULL) {
         s.cpu_millis = (uint32_t)halved_to_fit(1000, 125, best->cpu_millis / 2);
         s.memory_bytes = halved_to_fit(4 * GIB, 256 * MIB, best->memory_bytes / 4);
@@ -75,5 +89,7 @@ struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time
     s.cpu_millis = (uint32_t)setting_or(c, BUILDER_SETTINGS "cpu", UNIT_CPU, s.cpu_millis);
     s.memory_bytes = setting_or(c, BUILDER_SETTINGS "memory", UNIT_BYTES, s.memory_bytes);
     s.disk_bytes = setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, s.disk_bytes);
+    s.grows =
+        setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, 0) == 0 && can_grow(c, &space, label);
     return s;
 }

@@ -7,9 +7,10 @@
 
 struct builder_sizes {
     uint32_t cpu_millis;
-    uint64_t memory_bytes, disk_bytes;
-    bool egress;  /* false: the nodes cannot give an instance a network */
-    bool settled; /* false: this leader has not heard from all nodes yet */
+    uint64_t memory_bytes, disk_bytes; /* the disk of the last step */
+    bool egress;                       /* false: the nodes cannot give an instance a network */
+    bool settled;                      /* false: this leader has not heard from all nodes yet */
+    bool grows;                        /* false: each step has the disk of the last */
 };
 
 /* builder: has its name, its kind, and at most one label that the nodes must have. */

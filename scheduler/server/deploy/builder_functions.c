@@ -13,6 +13,8 @@
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,7 +38,8 @@ struct builder_template {
     struct pair label;
     struct setting_egress egress;
     struct text rules[MANIFEST_EGRESS_MAX];
-    bool settled; /* as in builder_sizes */
+    char disk_bytes_max[24]; /* empty: the disk does not grow */
+    bool settled;            /* as in builder_sizes */
     struct arena arena;
 };
 
@@ -51,9 +54,14 @@ static void env_fill(const struct catalog *c, struct builder_template *t)
     struct function_spec *f = &t->spec;
     f->env = mem_must(arena_zalloc(&t->arena, HASH_COUNT(c->settings) + 1, sizeof *f->env));
     for (const struct catalog_setting *k = c->settings; k != NULL; k = k->hh.next) {
-        if (strncmp(k->key, BUILDER_ENV_SETTINGS, head) == 0) {
+        if (strncmp(k->key, BUILDER_ENV_SETTINGS, head) == 0 &&
+            strcmp(k->key + head, BUILDER_DISK_VARIABLE) != 0) {
             f->env[f->env_count++] = (struct pair){.key = k->key + head, .value = k->value};
         }
+    }
+    if (t->disk_bytes_max[0] != '\0') {
+        f->env[f->env_count++] =
+            (struct pair){.key = BUILDER_DISK_VARIABLE, .value = t->disk_bytes_max};
     }
     qsort(f->env, f->env_count, sizeof *f->env, by_key);
 }
@@ -101,11 +109,15 @@ static struct status template_fill(const struct server *s, const char *name,
     f->builder = builder_named(name);
     f->chunks = bytes_of(&t->chunk, sizeof t->chunk);
     f->package_bytes = code.size;
-    env_fill(c, t);
     placement_fill(c, t);
     const struct builder_sizes sizes = builder_sizes_choose(s->core, server_now(s), f);
     t->settled = sizes.settled;
-    f->disk_bytes = f->builder == BUILDER_DEPLOY ? 0 : sizes.disk_bytes;
+    const unsigned step = sizes.grows ? builder_step_named(name) : BUILDER_STEPS - 1;
+    f->disk_bytes = f->builder == BUILDER_DEPLOY ? 0 : builder_step_bytes(step, sizes.disk_bytes);
+    if (sizes.grows) {
+        (void)snprintf(t->disk_bytes_max, sizeof t->disk_bytes_max, "%" PRIu64, sizes.disk_bytes);
+    }
+    env_fill(c, t);
     f->cpu_millis = sizes.cpu_millis / 2;
     f->memory_bytes =
         sizes.memory_bytes < DEPLOY_MEMORY_BYTES_MAX ? sizes.memory_bytes : DEPLOY_MEMORY_BYTES_MAX;
@@ -128,11 +140,12 @@ static struct status name_check(const struct server *s, const char *name, struct
         return status_fail(msg, STATUS_INVALID, "%s is not a builder, such as NAMESPACE/%s", name,
                            builder_name(BUILDER_DEPLOY));
     }
-    if (core_cluster_version(s->core) < BUILDER_VERSION) {
+    const unsigned version = builder_step_named(name) > 0 ? BUILDER_STEPS_VERSION : BUILDER_VERSION;
+    if (core_cluster_version(s->core) < version) {
         return status_fail(msg, STATUS_UNSUPPORTED,
-                           "a deploy in the cluster needs cluster version %d; see skep cluster "
+                           "a deploy in the cluster needs cluster version %u; see skep cluster "
                            "finalize",
-                           BUILDER_VERSION);
+                           version);
     }
     return f == NULL || catalog_current(f)->spec.builder != BUILDER_NONE
                ? status_ok()

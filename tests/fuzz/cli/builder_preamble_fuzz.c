@@ -1,4 +1,6 @@
-/* A builder accepts only a preamble whose paths stay inside the directory. */
+/* A builder accepts only a preamble whose paths stay inside the directory. The input
+ * also serves as the messages of a package tool. */
+#include "cli/common/builder_disk.h"
 #include "cli/common/builder_preamble.h"
 #include "common/check.h"
 
@@ -18,5 +20,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(json_string_length(json_object_get(file, "sha256")) == 64);
     }
     (void)builder_preamble_set(NULL);
+    builder_disk_read(bytes_of(data, size));
     return 0;
 }

@@ -2,13 +2,15 @@
 
 import io
 import json
+import os
 import signal
 import subprocess
 import sys
 import tarfile
 
 from builders import BuilderCase
-from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE
+from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE, wait_for
+from projects import programs_showing
 from sandboxes_test import Terminal, skep
 from web import Api
 
@@ -133,6 +135,21 @@ class Authors(BuilderCase):
             self.assertRaises(PermissionError, box.read, "/proc/self/environ")
             self.assertNotIn(b"preload", box.run(["deploy", "--help"], env={"LD_PRELOAD": "/none"}).stderr)
         self.remote(self.project("plain", "{}"), "--build-env=PATH=/none")
+
+    def test_the_variables_of_an_older_client_leave_the_command_line(self):
+        Api(**self.web).ok("POST", "/actions/builder.prepare", {"name": "skep.deploy"})
+        secret, name = os.urandom(8).hex(), os.urandom(8).hex()
+        archive = subprocess.run(["tar", "-c", "main.py", "skep.yaml"], cwd=self.project(f"f{name}", "{}"), capture_output=True, check=True).stdout
+        with skep.Client(**self.web) as client, client.function("skep.deploy").sandbox() as box:
+            process = box.start(["deploy", ".", f"--build-env=TOKEN={secret}", f"--function=f{name}", "--build-env=UNSET"])
+            process.write(b"{}\n")
+            wait_for(lambda: programs_showing(name), "the builder runs")
+            self.assertEqual(programs_showing(secret), [])
+            process.write(archive, end=True)
+            said = b""
+            while process.code is None:
+                said += process.read()[1]
+            self.assertIn(b"--build-env UNSET: the variable is not set", said)
 
     def test_a_deployer_of_one_function_gets_no_more_by_a_builder(self):
         self.cluster.skep("namespace", "create", "lab")

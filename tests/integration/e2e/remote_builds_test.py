@@ -137,6 +137,64 @@ class Packages(BuilderCase):
         self.cluster.skep("namespace", "delete", "bank", "--yes")
 
 
+class Disks(BuilderCase):
+    """On a node with 2 GiB, the disks have 64, 256 and 512 MiB."""
+
+    SCHEDULERS = 3
+
+    @classmethod
+    def prepare(cls):
+        super().prepare()
+        cls.cluster.skep("setting", "set", "builder.disk", "")
+        cls.cluster.kill("n1")
+        config = pathlib.Path(cls.cluster.data, "n1", "config.yaml")
+        config.write_text(config.read_text().replace("capacity: {", "capacity: {disk: 2Gi, "))
+        cls.cluster.restart("n1")
+        wait_for(lambda: cls.cluster.rows("node", "show", "n1")[0].get("disk_bytes") == 2 << 30, "the node is back")
+
+    def runs(self, space):
+        """The builders with a disk that have run in the namespace."""
+        names = [row["function"].partition("/")[2] for row in self.cluster.rows("invocation", "list", "--in", space)]
+        return sorted(name for name in names if name.startswith("skep.build"))
+
+    def project_in(self, space, *args, **more):
+        self.cluster.skep("namespace", "create", space)
+        return self.project(f"{space}/f", *args, **more)
+
+    def test_a_small_or_wrong_build_stays_on_the_smallest_disk_of_its_namespace(self):
+        self.remote(self.project_in("small", "{python: [top]}"))
+        self.refused(FAILED, self.project("small/f", "{python: [absent]}"), says="absent was not found")
+        self.assertEqual(self.runs("small"), ["skep.build"] * 2)
+        self.assertEqual(self.cluster.rows("function", "show", "small/skep.install")[0]["disk_bytes"], 64 << 20)
+        self.fails(FAILED, "function", "show", "skep.deploy")
+
+    def test_large_downloads_skip_a_size_also_under_a_new_leader(self):
+        self.mirrors.add_wheel("heavy", "1.0", files={"heavy/data": b"x" * (90 << 20)})
+        process = self.build_waits(self.mac, self.project_in("wheels", "{python: [heavy]}", imports="import heavy"))
+        self.cluster.transfer(self.cluster.followers()[0])
+        self.mirrors.gate.set()
+        self.assertIn(b"a disk of 64Mi is too small for this build; building again with 512Mi", process.communicate(timeout=BUILD_SECONDS)[1])
+        self.assertEqual(self.value("wheels/f", "os.path.getsize(heavy.__path__[0] + '/data')"), 90 << 20)
+        self.assertEqual(self.runs("wheels"), ["skep.build", "skep.build-l"])
+
+    def test_a_tool_that_hides_a_full_disk_runs_again(self):
+        fills = ("import os, tempfile, time\nwith tempfile.TemporaryFile() as f:\n"
+                 "    try: os.posix_fallocate(f.fileno(), 0, 80 << 20)\n    except OSError: time.sleep(1); os._exit(1)\n")
+        files = {"probe/backend.py": fills + BACKEND, "probe/source.txt": "",
+                 "probe/pyproject.toml": f'[project]\nname = "probe"\nversion = "0.1"\n{BUILD_SYSTEM}'}
+        self.deploy(self.project_in("silent", "{python: [./probe]}", files), "--remote")
+        self.assertEqual(self.runs("silent"), ["skep.build", "skep.build-m"])
+
+    def test_packages_that_fit_only_the_installer_run_again(self):
+        self.mirrors.add_wheel("middle", "1.0", files={"middle/data": b"x" * (35 << 20)})
+        self.remote(self.project_in("packing", "{python: [middle]}"))
+        self.assertEqual(self.runs("packing"), ["skep.build", "skep.build-m"])
+
+    def test_large_files_get_their_disk_at_once(self):
+        self.remote(self.project_in("files", "{}", {"table": "x" * (24 << 20)}))
+        self.assertEqual(self.runs("files"), ["skep.build-m"])
+
+
 class Operators(BuilderCase):
     SCHEDULERS, ELECTION_TIMEOUT = 3, None
 

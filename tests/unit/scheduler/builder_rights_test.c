@@ -8,6 +8,7 @@
 #include "proto/builders.h"
 #include "proto/holds.h"
 #include "scheduler/core/access/builder_rights.h"
+#include "scheduler/core/scaling/builder_sizes.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 enum { AGENT = 101 };
@@ -115,6 +116,20 @@ static void a_builder_sends_only_what_a_deploy_in_its_namespace_needs(void **sta
     }
 }
 
+static void disks_grow_only_once_all_nodes_can_ask_for_more(void **state)
+{
+    struct world *w = held(state, BUILDER_BUILD);
+    const struct function_spec builder = {.name = "skep.build"};
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = BUILDER_STEPS_VERSION}};
+    core_agent_speaks(w->core, AGENT, BUILDER_STEPS_VERSION);
+    assert_false(builder_sizes_choose(w->core, w->now, &builder).grows);
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+    assert_true(builder_sizes_choose(w->core, w->now, &builder).grows);
+    core_agent_speaks(w->core, AGENT, BUILDER_VERSION);
+    assert_false(builder_sizes_choose(w->core, w->now, &builder).grows);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -122,6 +137,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_builder_acts_only_while_its_owner_calls),
         TEST(an_installer_acts_for_nobody),
+        TEST(disks_grow_only_once_all_nodes_can_ask_for_more),
         TEST(a_builder_sends_only_what_a_deploy_in_its_namespace_needs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
