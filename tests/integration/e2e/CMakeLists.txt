@@ -33,7 +33,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 if(NOT SKEP_SANITIZE)
   list(APPEND themes large_layers large_files snapshot_files models onnx_model real_models pypi_projects)
   list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel)
-  list(APPEND themes stacks readiness model_servers server_calls calling_apps sandboxes builders remote_builds guides operate)
+  list(APPEND themes stacks readiness model_servers server_calls calling_apps sandboxes builders remote_builds build_credentials guides operate)
 endif()
 list(APPEND themes nested streams large_payloads traces opentelemetry statistics)
 list(APPEND themes functions selection)
