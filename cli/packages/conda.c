@@ -223,13 +223,36 @@ static const char *yaml_list(struct build *b, const struct words *words)
     return build_json_text(b, list);
 }
 
+/* A lock has its URLs without the logins of their channels. */
+static const char *with_login(struct build *b, const char *url)
+{
+    for (size_t i = 0; i < b->options.count; i++) {
+        const char *channel = b->options.items[i], *login = strstr(channel, "://");
+        const char *at = login != NULL ? memrchr(login + 3, '@', strcspn(login + 3, "/")) : NULL;
+        if (at == NULL) {
+            continue;
+        }
+        const char *bare = build_text(b, "%.*s://%s", (int)(login - channel), channel, at + 1);
+        const size_t size = strlen(bare);
+        if (strncmp(url, bare, size) == 0 &&
+            (url[size] == '/' || (bare[size - 1] == '/' && at[1] != '\0'))) {
+            return build_text(b, "%s%s", channel, url + size);
+        }
+    }
+    return url;
+}
+
 /* The channels are in a file, since their URLs may have credentials, and other users can read the
- * arguments of a process. A lock needs no channels. */
+ * arguments of a process. */
 static struct status specs_write(struct build *b, const char **path)
 {
     if (b->lock != NULL || b->options.count == 0) {
         *path = build_text(b, "%s/specs.txt", b->work);
-        return build_write(b, *path, b->lock != NULL ? b->lock : words_join(b, &b->wanted));
+        const struct words lines = b->lock != NULL ? build_lines(b, b->lock) : b->wanted;
+        for (size_t i = 0; i < lines.count; i++) {
+            lines.items[i] = with_login(b, lines.items[i]);
+        }
+        return build_write(b, *path, words_join(b, &lines));
     }
     *path = build_text(b, "%s/specs.yml", b->work);
     return build_write(b, *path,

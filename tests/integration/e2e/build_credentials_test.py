@@ -65,9 +65,10 @@ class Credentials(ProjectCase):
         write_channel(f"{self.served}/conda")
         environment = f"channels: ['http://conda:{PASSWORD}@{self.host}/conda', nodefaults]\ndependencies: [kernels]\n"
         folder = self.project("conda", "{}", {"skep.yaml": "name: conda\ncommand: [cat]\npackages: {conda: environment.yml}\n", "environment.yml": environment})
-        self.deploy(folder)
-        self.assertIn(f"{self.host}/conda/", pathlib.Path(folder, "environment.lock").read_text())
-        self.deploy(folder, "--locked", "--rebuild", f"--build-env=CONDA_PKGS_DIRS={self.cluster.folder}/empty")
+        revision, _ = self.deploy(folder)
+        self.assertIn(f"http://{self.host}/conda/", pathlib.Path(folder, "environment.lock").read_text())
+        again, said = self.deploy(folder, "--locked", "--rebuild", f"--build-env=CONDA_PKGS_DIRS={self.cluster.folder}/empty")
+        self.assertEqual((again, PASSWORD in said), (revision, False))
 
     def test_the_proxy_of_apt(self) -> None:
         recorder = '#!/bin/sh\necho "$@" >"$0.words"\nfor word; do case $word in --aptopt=*) cat "${word#*=}" ;; esac; done >"$0.options"\nexit 1\n'
