@@ -36,7 +36,7 @@ static struct status workspace_make(struct cli *cli, json_t *head, struct errmsg
     return builder_source_take(stdin, folder, copy, msg);
 }
 
-/* Adds the runner's and the preamble's variables to --build-env. The option then borrows from `all`. */
+/* Adds the runner's and the preamble's variables to --build-env, which then borrows from `all`. */
 static struct status variables_take(struct cli *cli, struct buffer *all)
 {
     const json_t *variables = builder_preamble_get("variables");

@@ -21,7 +21,8 @@
 /* The kind of builder that this process runs in. */
 enum builder_kind builder_own(void);
 
-/* The name of a namespace's builder, with a disk of this builder's step. INVALID if the namespace's name is too long for it. */
+/* The name of a namespace's builder, with a disk of this builder's step. INVALID if the
+ * namespace's name is too long for it. */
 NODISCARD struct status builder_function(const char *space, enum builder_kind kind,
                                          struct name *out, struct errmsg *msg);
 

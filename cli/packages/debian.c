@@ -101,8 +101,8 @@ static const char *apt_options(struct build *b)
 }
 
 /* Proxies and mirrors may have passwords, so they are in files, not in the arguments. Without root,
- * mmdebstrap reads these as another user, who cannot enter b->work. So it runs in a directory below,
- * and gets relative paths. */
+ * mmdebstrap reads these as another user, who cannot enter b->work. So it runs in a directory
+ * below, and gets relative paths. */
 static struct status settings_write(struct build *b, const char *folder,
                                     const struct words *mirrors)
 {

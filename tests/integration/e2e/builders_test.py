@@ -166,8 +166,6 @@ class Authors(BuilderCase):
         self.cluster.skep("token", "revoke", "one")
         self.mirrors.gate.set()
         self.assertNotEqual(process.wait(COMMAND_SECONDS), 0)
-        for builder in "skep.build", "skep.install":
-            self.cluster.skep("cancel", "--function", f"lab/{builder}")
         self.assertEqual(self.cluster.rows("function", "show", "lab/own")[0]["revision"], revision)
 
     def test_an_interrupt_ends_the_builder_and_its_installer(self):
