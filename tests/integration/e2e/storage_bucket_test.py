@@ -203,7 +203,7 @@ class SlowServer(BucketCase):
         self.hold_backup("PUT")
         directory = pathlib.Path(self.cluster.folder, "new")
         directory.mkdir()
-        answer = self.cluster.skep("backup", "schedule", f"file:{directory}", "--every", "6h", "-o", "json")
+        answer = self.cluster.skep("backup", "schedule", f"file:{directory}", "--every", "6h", "--keep", "28", "-o", "json")
         self.assertIs(json.loads(answer.stdout)[0]["reachable"], True)
         wait_for(lambda: len(self.names()) == 2, "backups in the new target")
         self.assertEqual(self.names(), {path.name for path in directory.glob("*.skepbackup")})
