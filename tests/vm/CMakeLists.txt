@@ -8,8 +8,11 @@ add_test(NAME vm_systemd
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean --systemd 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/service.sh ${CMAKE_BINARY_DIR})
 add_test(NAME vm_volumes
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/volumes.sh ${CMAKE_BINARY_DIR})
-set_tests_properties(vm_debian vm_systemd vm_volumes PROPERTIES
+add_test(NAME vm_memory
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/memory.sh ${CMAKE_BINARY_DIR})
+set_tests_properties(vm_debian vm_systemd vm_volumes vm_memory PROPERTIES
   TIMEOUT 900
   RUN_SERIAL ON # two processors are what the machine has, emulated
   SKIP_RETURN_CODE 77
   LABELS "vm;sandbox")
+set_tests_properties(vm_memory PROPERTIES ENVIRONMENT SKEP_VM_MEMORY=1200M)

@@ -8,6 +8,7 @@
 # With --lean it lacks the toolchains of this one: an agent looks at each of their files before its first snapshot, for minutes.
 #
 # The processor is emulated (SKEP_VM_ACCEL=kvm: not), since KVM does not work in every virtual machine: all takes many times as long.
+# SKEP_VM_MEMORY sets its memory; the default is 4G.
 # qemu, the kernel and the rest come from deploy/install-deps.sh --dev.
 set -euo pipefail
 kernel=/var/cache/skep-kernel
@@ -113,7 +114,7 @@ EOF
 
 # In the background: a signal is heard at once then, and ends the machine.
 qemu() {
-    exec timeout --kill-after 5 "$seconds" qemu-system-x86_64 -accel "${SKEP_VM_ACCEL:-tcg}" -cpu max -smp 2 -m 4G -nodefaults -no-reboot \
+    exec timeout --kill-after 5 "$seconds" qemu-system-x86_64 -accel "${SKEP_VM_ACCEL:-tcg}" -cpu max -smp 2 -m "${SKEP_VM_MEMORY:-4G}" -nodefaults -no-reboot \
         -display none -serial stdio -kernel "$(ls "$kernel"/boot/vmlinuz-*)" -initrd "$folder/initrd" \
         -append "console=ttyS0 quiet loglevel=1 panic=-1 systemd.show_status=false" \
         -fsdev local,id=host,path=/,security_model=none,readonly=on,multidevs=remap -device virtio-9p-pci,fsdev=host,mount_tag=host \
