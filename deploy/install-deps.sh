@@ -132,7 +132,7 @@ dev_packages=(
     mmdebstrap mypy nodejs node-typescript
     mkdocs mkdocs-material python3-pymdownx graphviz
     chromium chromium-driver fonts-inter pebble lego
-    python3-fastapi python3-flask python3-uvicorn python3-websockets
+    python3-fastapi python3-flask python3-uvicorn python3-websockets libpq-dev python3-dev
     qemu-system-x86 kmod e2fsprogs systemd debootstrap systemd-container openssh-client
     libpcre2-8-0 "libopentracing-c-wrapper0$t64" "${haproxy_libraries[@]}" # for the unpacked nginx and HAProxy
     "${release_dev_packages[@]}"

@@ -4,7 +4,7 @@ import json
 import os
 from pathlib import Path
 
-from cluster import ClusterCase
+from cluster import ClusterCase, wait_for
 from host_python import INSTALL_SECONDS, NO_TELEMETRY
 from projects import write_files
 from web_apps import Site
@@ -74,6 +74,17 @@ class Projects(ClusterCase):
     def test_clients_and_a_package_from_source(self):
         self.computes("boto3 pymongo docopt", "import boto3, bson, docopt, pymongo",
                       "bson.decode(bson.encode(docopt.docopt('usage: x NAME', ['a'])))", {"NAME": "a"})
+
+    def test_psycopg2_from_source(self):
+        self.computes("psycopg2", "from psycopg2 import extensions", "extensions.parse_dsn('postgresql:///shop')", {"dbname": "shop"})
+
+    def test_an_mcp_server(self):
+        code = "from mcp.server.fastmcp import FastMCP\nserver = FastMCP(host='0.0.0.0', stateless_http=True)\n" \
+               "server.tool('ask')(lambda: 'served')\napp = server.streamable_http_app()"
+        site = Site(self.cluster, self.deploy("mcp mcp<2", code, "runtime: python\nhandler: main.py:app\nweb: {login: none}"))
+        call = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "ask", "arguments": {}}})
+        headers = {"Content_Type": "application/json", "Accept": "application/json, text/event-stream"}
+        wait_for(lambda: b"served" in site.request("POST", "/mcp", call, **headers).body, "the tool answers")
 
     def test_matplotlib(self):
         self.computes("matplotlib", "import io\nfrom matplotlib import pyplot\nout = io.BytesIO()",
