@@ -293,7 +293,7 @@ static struct status get(struct volume_command *v)
 static const char *remedy_of(const struct record *use)
 {
     return record_is(use, "revision", "unknown")
-               ? "a node has not reported to the new leader, so try again in a few seconds"
+               ? "a node has not reported to the leader, so try again in 30 seconds"
            : record_is(use, "revision", "running")
                ? "an earlier revision still runs work, see skep ps"
            : record_is(use, "revision", "serving")

@@ -72,7 +72,8 @@ struct function_state {
     struct function_state *base; /* of a state for holds: the function's own, which outlives it */
     struct function_state *holds[HOLD_KINDS]; /* NULL until such a hold needs an instance */
     struct catalog_revision *derived;         /* what `current` of a state for holds points to */
-    bool writes_shared; /* a revision has had a writable shared volume or directory */
+    bool writes_shared;          /* a revision has had a writable shared volume or directory */
+    uint64_t lost_work_until_us; /* until then, work on a lost node may resume: in_use.h */
     char name[NAME_BYTES_MAX + 1];
     const struct catalog_revision *current; /* NULL once the function is deleted */
     /* of current; of the digest zero once it is deleted */

@@ -33,11 +33,26 @@ static bool runs_work(const struct core *c, const char *function, const struct c
     return false;
 }
 
-/* After one lease, a node that has not reported has paused the attempts that write to volumes. */
-static bool awaits_reports(const struct core *c, struct core_time now)
+/* How long the leader waits for a silent node's attempts to resume, as in attempt_leases.c. */
+static uint64_t resume_us(const struct core *c)
 {
+    return c->config.attempt_lease_ms * UINT64_C(1000) * 3 / 2;
+}
+
+void in_use_note_lost(const struct core *c, struct core_time now, const struct instance *i)
+{
+    struct function_state *f = i->function->base != NULL ? i->function->base : i->function;
+    if (i->inflight + i->foreign > 0) {
+        f->lost_work_until_us = now.mono_us + resume_us(c);
+    }
+}
+
+static bool awaits_reports(const struct core *c, struct core_time now, const char *function)
+{
+    const struct function_state *f = function_state_find(c, function);
     return c->nodes_reported < HASH_COUNT(c->catalog.nodes) &&
-           now.mono_us < c->usage_since_us + c->config.attempt_lease_ms * UINT64_C(1000);
+           (now.mono_us < c->usage_since_us + resume_us(c) ||
+            (f != NULL && now.mono_us < f->lost_work_until_us));
 }
 
 enum in_use in_use_revision(const struct core *c, struct core_time now,
@@ -47,7 +62,7 @@ enum in_use in_use_revision(const struct core *c, struct core_time now,
            : r == catalog_canary(f)           ? IN_USE_CANARY
            : revision_history_may_serve(f, r) ? IN_USE_SERVING
            : runs_work(c, f->name, r)         ? IN_USE_RUNNING
-           : awaits_reports(c, now)           ? IN_USE_UNKNOWN
+           : awaits_reports(c, now, f->name)  ? IN_USE_UNKNOWN
                                               : IN_USE_NO;
 }
 
@@ -152,7 +167,7 @@ static struct status unused_check(struct in_use_by by, const char *kind, const c
     if (by.how == IN_USE_UNKNOWN) {
         return status_fail(msg, STATUS_CONFLICT,
                            "function %s may still use %s %s on a node that has not reported to the "
-                           "new leader; try again in a few seconds",
+                           "leader; try again in 30 seconds",
                            function, kind, name);
     }
     if (by.how >= IN_USE_CANARY) {

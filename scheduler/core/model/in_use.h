@@ -14,7 +14,7 @@
 
 enum in_use {
     IN_USE_NO,
-    IN_USE_UNKNOWN, /* A node has not yet told a new leader what it runs. */
+    IN_USE_UNKNOWN, /* A node that may run it was just lost, or is unknown to a new leader. */
     IN_USE_RUNNING, /* It gets no new work, but runs a call, a job, a shell or a sandbox. */
     IN_USE_SERVING, /* The rollout of a later revision has not finished. */
     IN_USE_CANARY,
@@ -31,6 +31,8 @@ struct in_use_by {
 const char *in_use_name(enum in_use how);
 enum in_use in_use_revision(const struct core *c, struct core_time now,
                             const struct catalog_function *f, const struct catalog_revision *r);
+/* The instance's node is lost. Its work counts for as long as the node can return and resume it. */
+void in_use_note_lost(const struct core *c, struct core_time now, const struct instance *i);
 /* Whether the function runs work of a revision that is no longer stored. */
 bool in_use_unstored(const struct core *c, const struct function_state *f);
 /* Lists the function's revisions that are in use, for command_deploy.in_use. */

@@ -8,6 +8,7 @@
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/node_images.h"
@@ -460,6 +461,7 @@ static void node_write_off(struct core *c, struct core_time now, struct node *n,
     /* Removing one may scale its function and add others, never on this node. */
     while (n->instances != NULL) {
         struct instance *i = n->instances;
+        in_use_note_lost(c, now, i);
         calls_cancel(c, i);
         instance_gone(c, now, i,
                       i->state == INSTANCE_STARTING ? STATUS_UNAVAILABLE : STATUS_UNKNOWN, text);

@@ -188,21 +188,35 @@ static void a_new_leader_waits_to_hear_of_a_sandbox(void **state)
     world_follow(w, "");
     world_lead(w, WORLD_TERM + 1);
     world_run(w, 5000);
-    expect_use(w, "unknown", "has not reported to the new leader");
+    expect_use(w, "unknown", "has not reported to the leader");
     report(w, WORLD_TERM + 1, HOLD_EXEC, true);
     expect_use(w, "running", "which still runs work");
 }
 
-static void a_node_that_never_reports_delays_deletions_for_one_lease(void **state)
+static void a_node_that_never_reports_delays_deletions_briefly(void **state)
 {
     struct world *w = *state;
     deploy(w, &w->spec, 3);
     world_follow(w, "");
     world_lead(w, WORLD_TERM + 1);
-    world_run(w, 19900);
+    world_run(w, 29900);
     expect_listed(w, "secrets", "used_by=f", true);
     world_run(w, 100);
     expect_listed(w, "secrets", "used_by=f", false);
+}
+
+static void work_on_a_lost_node_counts_while_it_may_resume(void **state)
+{
+    struct world *w = *state;
+    world_run(w, 60000);
+    report(w, WORLD_TERM, HOLD_NONE, true);
+    replace(w);
+    agent_close(w, 1);
+    expect_listed(w, "shared_volumes", "revision=running", true);
+    world_run(w, 25000);
+    expect_listed(w, "shared_volumes", "revision=unknown", true);
+    world_run(w, 15000);
+    expect_listed(w, "shared_volumes", "volume=", false);
 }
 
 static void a_call_of_a_deleted_function_may_use_any_volume(void **state)
@@ -223,7 +237,8 @@ int main(void)
         TEST(a_revision_that_serves_until_its_successor_starts_counts),
         TEST(running_work_counts_after_any_number_of_deploys),
         TEST(a_new_leader_waits_to_hear_of_a_sandbox),
-        TEST(a_node_that_never_reports_delays_deletions_for_one_lease),
+        TEST(a_node_that_never_reports_delays_deletions_briefly),
+        TEST(work_on_a_lost_node_counts_while_it_may_resume),
         TEST(a_call_of_a_deleted_function_may_use_any_volume),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
