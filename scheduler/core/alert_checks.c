@@ -71,10 +71,9 @@ static void check_clock(struct core *c, struct core_time now)
             c, now, &apart, "%s",
             k->refused ? "the leader's clock is ahead of most nodes' clocks and is ignored"
             : k->unconfirmed
-                ? "the leader's clock is ahead of cluster time, and no node is connected to "
-                  "confirm "
-                  "it, so schedules and retention are late; correct the clock, start a node, or "
-                  "remove the nodes that are gone"
+                ? "the leader's clock is ahead of cluster time, and too few nodes confirm it, "
+                  "so results, schedules and retention are late; correct the clock, or start or "
+                  "remove the missing nodes"
             : k->slow
                 ? "cluster time is ahead of the clocks and runs at half speed until they catch up"
                 : "the leader's clock is behind cluster time and is ignored");

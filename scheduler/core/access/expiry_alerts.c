@@ -34,14 +34,15 @@ static void expiry_raise(struct core *c, struct core_time now, const struct expi
                                       .scope = e->scope != NULL ? e->scope : access_cluster.text};
     date_format(e->until_ms, date);
     alert_raise(c, now, &found, "%s %s %s; %s", e->what,
-                core_wall_ms(c, now) < e->until_ms ? "expires at" : "expired at", date, e->remedy);
+                core_rights_ms(c, now) < e->until_ms ? "expires at" : "expired at", date,
+                e->remedy);
 }
 
 /* A program may use its token only once a month, so any use counts. */
 static void api_tokens_check(struct core *c, struct core_time now)
 {
     for (const struct access_token *k = c->catalog.access.tokens; k != NULL; k = k->hh.next) {
-        if (k->used_ms != 0 && is_due(k->time_ms, k->until_ms, core_wall_ms(c, now))) {
+        if (k->used_ms != 0 && is_due(k->time_ms, k->until_ms, core_rights_ms(c, now))) {
             struct expiry e = {.object = k->user,
                                .command = "skep token list",
                                .scope = k->scope.text,
@@ -94,7 +95,7 @@ static void join_tokens_check(struct core *c, struct core_time now, struct arena
     }
     for (const struct latest *l = pools; l != NULL; l = l->hh.next) {
         const struct catalog_token *t = l->item;
-        if (t->uses > 0 && is_due(0, l->until_ms, core_wall_ms(c, now))) {
+        if (t->uses > 0 && is_due(0, l->until_ms, core_rights_ms(c, now))) {
             struct expiry e = {
                 .object = t->pool, .command = "skep ca list", .until_ms = l->until_ms};
             (void)snprintf(e.what, sizeof e.what, "the join token of pool %s", t->pool);
@@ -111,7 +112,7 @@ static void callers_check(struct core *c, struct core_time now)
 {
     for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
         if (b->until_ms != 0 && b->used_ms != 0 && access_is_caller(b->user) &&
-            is_due(b->time_ms, b->until_ms, core_wall_ms(c, now)) &&
+            is_due(b->time_ms, b->until_ms, core_rights_ms(c, now)) &&
             access_caller_binding_serves(&c->catalog, b) &&
             access_caller_binding(&c->catalog, b->user, MAY(FUNCTION_CALL), &b->scope,
                                   b->until_ms) == NULL) {
@@ -131,7 +132,7 @@ static void callers_check(struct core *c, struct core_time now)
 static void certificates_check(struct core *c, struct core_time now, struct arena *a)
 {
     const struct catalog *k = &c->catalog;
-    const uint64_t now_ms = core_wall_ms(c, now);
+    const uint64_t now_ms = core_rights_ms(c, now);
     struct latest *users = NULL;
     for (const struct user_certificate *x = k->access.certificates; x != NULL; x = x->hh.next) {
         if (!user_certificate_has_ended(k, x)) {

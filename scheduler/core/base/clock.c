@@ -6,7 +6,7 @@
  *     leader's clock ahead   | most nodes agree with it       the time follows at once
  *                            | most agree with the time       the clock is not followed
  *                            | fewer than half have told      they decide after DOUBT_US
- *                            | all nodes are disconnected     only rights end by the clock
+ *                            | too few nodes are connected    only rights end by the clock
  *                            | no node exists, or can tell    it is followed after DOUBT_US
  *     leader's clock behind  | most nodes agree with it       the time goes at half the pace
  *                            | else                           at the pace of the monotonic clock
@@ -20,7 +20,7 @@
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/nodes.h"
 
-enum { APART_MS = 60000, DOUBT_US = 5000000 };
+enum { APART_MS = 60000, DOUBT_US = 5000000, ONE_NODE_JUMP_MS_MAX = 24 * 3600 * 1000 };
 
 /* What a clock is ahead of the monotonic one. */
 static int64_t offset(uint64_t unix_ms, struct core_time now)
@@ -114,6 +114,18 @@ static void ask_nodes(const struct core *c, struct core_time now, uint64_t paced
     }
 }
 
+/* A wrong clock makes certificates invalid, so the nodes that would object cannot connect. A single
+ * node may be on the leader's machine. It still confirms a short jump, so that an ordinary restart
+ * does not wait for a node that is down. */
+static bool lacks_nodes(const struct core *c, uint64_t jump_ms, uint32_t agree, uint32_t count)
+{
+    const uint32_t known = HASH_COUNT(c->catalog.nodes);
+    if (count == 0) {
+        return known > 0 && c->nodes_reported == 0;
+    }
+    return count == 1 && agree == 1 && known > 1 && jump_ms > ONE_NODE_JUMP_MS_MAX;
+}
+
 static void tell(struct core *c, struct core_time now, uint64_t paced)
 {
     bool ahead = now.unix_ms > paced;
@@ -128,7 +140,7 @@ static void tell(struct core *c, struct core_time now, uint64_t paced)
         c, now, "cluster", "this scheduler's clock is %s %s cluster time%s", apart_text,
         ahead ? "ahead of" : "behind",
         c->clock.refused       ? " and most nodes' clocks: it is ignored"
-        : c->clock.unconfirmed ? ": it is not followed until a node connects and confirms it"
+        : c->clock.unconfirmed ? ": it is not followed until more nodes connect and confirm it"
         : c->clock.slow
             ? ", as most nodes' clocks are: cluster time runs at half speed until they catch up"
             : ": it is ignored");
@@ -160,11 +172,10 @@ void clock_tick(struct core *c, struct core_time now)
     bool most = agree * 2 > count, ahead = now.unix_ms > paced;
     /* The first node to speak may be on the leader's own machine. */
     bool heard = count * 2 > HASH_COUNT(c->catalog.nodes) || now.mono_us - k->doubt_us >= DOUBT_US;
-    /* A wrong clock makes certificates invalid, so the nodes that would object cannot connect. A
-     * clock that was already confirmed needs no new confirmation until it is set again. */
-    const bool alone = count == 0 && c->catalog.nodes != NULL && c->nodes_reported == 0;
+    const bool alone = ahead && lacks_nodes(c, now.unix_ms - paced, agree, count);
+    /* A confirmed clock needs no new confirmation until it is set again. */
     const bool confirmed = k->followed && !was_set(c, now);
-    const bool unconfirmed = ahead && heard && alone && !confirmed;
+    const bool unconfirmed = heard && alone && !confirmed;
     k->told = k->told && k->unconfirmed == unconfirmed;
     k->unconfirmed = unconfirmed;
     k->own_ms = offset(now.unix_ms, now);

@@ -7,7 +7,7 @@
 /* What the leader thinks of its own clock where it is far from the cluster's time. */
 struct core_clock {
     bool followed, refused;
-    bool unconfirmed;  /* it is ahead, and none of the cluster's nodes is connected */
+    bool unconfirmed;  /* it is ahead, and too few nodes are connected to confirm it */
     bool slow;         /* the cluster's time is ahead of all clocks, and waits for them */
     bool told;         /* in the journal */
     int64_t own_ms;    /* what the clock was ahead of the monotonic one at the last look */

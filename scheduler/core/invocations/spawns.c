@@ -128,7 +128,7 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "the leader's clock is days ahead of cluster time and is being compared "
                            "with the nodes' clocks; try again %s",
-                           c->clock.unconfirmed ? "when a node is connected" : "in a few seconds");
+                           c->clock.unconfirmed ? "when more nodes connect" : "in a few seconds");
     }
     *out = (struct command_spawn){
         .function = m->function,

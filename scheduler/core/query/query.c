@@ -114,7 +114,7 @@ struct status ask_tokens(const struct core *c, const struct query *q, struct tab
         put_number(t, "expires_ms", k->expires_ms);
         put(t, "used_by", VALUE_TEXT, k->used_by);
         const bool used = token_is_reusable(k) ? k->uses >= k->uses_max : k->used_by[0] != '\0';
-        const bool expired = k->expires_ms < core_wall_ms(c, t->now);
+        const bool expired = k->expires_ms < core_rights_ms(c, t->now);
         const char *ended = used                             ? NULL
                             : expired && k->ended[0] == '\0' ? NULL
                                                              : access_join_ended(&c->catalog, k);

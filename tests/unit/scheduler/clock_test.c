@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "proto/version.h"
+#include "scheduler/state/sso.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <string.h>
@@ -134,8 +135,8 @@ static void a_jump_that_no_node_confirms_is_not_followed(void **state)
 {
     const uint64_t before_ms = cluster_ms(*state);
     struct world *w = restarted(state, 40 * (uint64_t)DAY_MS);
-    why_is(w, "not followed until a node connects");
-    assert_true(lists(w, "alerts", "no node is connected to confirm"));
+    why_is(w, "not followed until more nodes connect");
+    assert_true(lists(w, "alerts", "too few nodes confirm"));
     user_admin(w, 5, "setting.set", "tenant.x.weight", "value", "2"); /* commits the time */
     w = restarted(state, 0);
     assert_in_range(cluster_ms(w), before_ms, before_ms + 20000);
@@ -157,6 +158,25 @@ static void a_weekend_counts_once_a_node_has_confirmed_it(void **state)
     world_run(w, 10000);
     assert_int_equal(cluster_ms(w), w->now.unix_ms);
     assert_false(lists(w, "alerts", "clock_apart"));
+}
+
+static void one_of_several_nodes_confirms_only_a_short_jump(void **state)
+{
+    agent_up(*state, 2);
+    agent_up(*state, 3);
+    struct world *w = restarted(state, HOUR_MS);
+    w->clocks_told = true;
+    agent_up(w, 1);
+    world_run(w, 10000);
+    assert_int_equal(cluster_ms(w), w->now.unix_ms);
+    const uint64_t before_ms = cluster_ms(w);
+    w->now.unix_ms += 40 * (uint64_t)DAY_MS;
+    world_run(w, 10000);
+    assert_true(cluster_ms(w) <= before_ms + 10000);
+    assert_true(lists(w, "alerts", "start or remove the missing nodes"));
+    agent_up(w, 2);
+    world_run(w, 1000);
+    assert_int_equal(cluster_ms(w), w->now.unix_ms);
 }
 
 /* As when all pools are scaled to zero. */
@@ -181,18 +201,74 @@ static void grant_an_hour(struct world *w, const char *user)
     assert_true(lists(w, "bindings", user));
 }
 
-static void rights_begin_and_end_by_an_unconfirmed_clock(void **state)
+static void finalize(struct world *w)
 {
     const struct command rise = {.type = COMMAND_CLUSTER_VERSION,
                                  .by = "",
                                  .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_int_equal(world_apply(*state, &rise).code, STATUS_OK);
+    assert_int_equal(world_apply(w, &rise).code, STATUS_OK);
+}
+
+static void rights_begin_and_end_by_an_unconfirmed_clock(void **state)
+{
+    finalize(*state);
     grant_an_hour(*state, "friday");
     struct world *w = restarted(state, 2 * DAY_MS);
     assert_false(lists(w, "bindings", "friday"));
     grant_an_hour(w, "monday");
     world_tick(w, HOUR_MS);
     assert_false(lists(w, "bindings", "monday"));
+}
+
+static void expect_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)data;
+    (void)index;
+    if (!status_is_ok(s)) {
+        fail_msg("%s", message);
+    }
+}
+
+static void submit(struct world *w, struct command cmd)
+{
+    cmd.by = "user/ann";
+    core_submit(w->core, w->now, &cmd, expect_done, NULL);
+    world_commit(w);
+}
+
+#define SUBMIT(w, TYPE, member, ...)                                                               \
+    submit(w, (struct command){.type = COMMAND_##TYPE, .command_##member = {__VA_ARGS__}})
+
+static void tokens_logins_and_break_glass_count_from_an_unconfirmed_clock(void **state)
+{
+    struct pair sso[] = {
+        {"issuer", "https://idp.test", 0}, {"client", "skep", 0}, {"valid", "1h", 0}};
+    finalize(*state);
+    SUBMIT(*state, USER_PUT, user_put, .name = "ann", .change = USER_EMERGENCY);
+    struct world *w = restarted(state, 2 * DAY_MS);
+    const struct access *a = &core_catalog(w->core)->access;
+    const uint64_t end_ms = w->now.unix_ms + HOUR_MS;
+    SUBMIT(w, ACCESS_EMERGENCY, access_emergency, .reason = "all nodes are down");
+    assert_true(access_somewhere(access_user_find(a, "ann"), RIGHTS_ALL, end_ms - 1));
+    assert_false(access_somewhere(access_user_find(a, "ann"), RIGHTS_ALL, end_ms));
+    SUBMIT(w, SSO_SET, sso_set, .options = sso, .options_count = 3,
+           .groups = &(struct pair){"team", "viewer@cluster", 0}, .groups_count = 1);
+    SUBMIT(w, SSO_LOGIN, sso_login, .name = "kim", .subject = "kim",
+           .groups = &(struct text){"group.team"}, .groups_count = 1, .strength = "none",
+           .nonce = {{1}}, .family = "4111111111111111", .options_index = a->sso->index,
+           .address = "");
+    assert_int_equal(access_user_find(a, "kim")->link->until_ms, end_ms);
+    SUBMIT(w, API_TOKEN_PUT, api_token_put, .name = "ci", .hash = {{2}}, .role = "viewer",
+           .scope = "cluster", .for_ms = 60000);
+    assert_int_equal(a->tokens->until_ms, w->now.unix_ms + 60000);
+    SUBMIT(w, API_TOKEN_ROTATE, api_token_rotate, .name = "ci", .hash = {{3}}, .scope = "cluster",
+           .for_ms = HOUR_MS, .overlap_ms = 1000);
+    assert_int_equal(a->tokens->until_ms, end_ms);
+    assert_int_equal(a->tokens->older->until_ms, w->now.unix_ms + 1000);
+    assert_false(lists(w, "api_tokens", "expired"));
+    world_tick(w, HOUR_MS);
+    assert_true(lists(w, "api_tokens", "expired"));
+    assert_true(cluster_ms(w) < end_ms - DAY_MS);
 }
 
 /* Nobody knows yet whether the clock is right: what is promised now must live either way. */
@@ -315,8 +391,10 @@ int main(void)
         LED(without_nodes_that_tell_a_clock_is_followed_after_a_while),
         LED(a_jump_that_no_node_confirms_is_not_followed),
         LED(a_weekend_counts_once_a_node_has_confirmed_it),
+        LED(one_of_several_nodes_confirms_only_a_short_jump),
         LED(a_cluster_without_nodes_follows_its_clock),
         LED(rights_begin_and_end_by_an_unconfirmed_clock),
+        LED(tokens_logins_and_break_glass_count_from_an_unconfirmed_clock),
         LED(work_that_comes_in_doubt_is_not_lost),
         LED(a_result_that_comes_in_doubt_is_taken_later),
         LED(a_time_that_is_ahead_waits_for_the_clocks),
