@@ -100,14 +100,21 @@ static void cancel_done(void *data, struct status s, const char *message, uint64
     mem_free(k);
 }
 
-void open_work_check_hold(struct core *c, struct core_time now, const struct job *j)
+/* A cancel cannot be undone, so only cluster time counts, and no unconfirmed jump of the clock. */
+static bool right_has_ended(struct core *c, struct core_time now, const struct job *j,
+                            struct errmsg *why)
+{
+    const uint64_t wall_ms = core_wall_ms(c, now);
+    c->gate.now.unix_ms = wall_ms < now.unix_ms ? wall_ms : now.unix_ms;
+    const bool has_ended = !status_is_ok(hold_rights_check(c, j, why));
+    c->gate.now = now;
+    return has_ended;
+}
+
+static void hold_check(struct core *c, struct core_time now, const struct job *j)
 {
     struct errmsg why;
-    /* A cancel cannot be undone, so it waits until a node has confirmed a jump of the clock. */
-    if (j == NULL || j->function->hold == HOLD_NONE ||
-        core_rights_ms(c, now) > core_wall_ms(c, now) ||
-        c->gate.cancels_pending >= OPEN_WORK_CANCELS_MAX ||
-        status_is_ok(hold_rights_check(c, j, &why))) {
+    if (!right_has_ended(c, now, j, &why)) {
         return;
     }
     const struct command cmd = {.type = COMMAND_INVOCATION_CANCEL,
@@ -118,13 +125,22 @@ void open_work_check_hold(struct core *c, struct core_time now, const struct job
     core_submit_end(c, now, &cmd, cancel_done, mem_must(mem_dup(&k, sizeof k)));
 }
 
+/* Requests get half of the limit, so that they cannot block the periodic check. */
+void open_work_check_hold(struct core *c, struct core_time now, const struct job *j)
+{
+    if (j != NULL && j->function->hold != HOLD_NONE &&
+        c->gate.cancels_pending < OPEN_WORK_CANCELS_MAX / 2) {
+        hold_check(c, now, j);
+    }
+}
+
 static void holds_check(struct core *c, struct core_time now)
 {
     const struct job_function *f = c->catalog.jobs.functions;
     for (; f != NULL; f = jobs_function_next(f)) {
         const struct job *j = f->hold != HOLD_NONE ? f->lists[JOB_LIST_QUEUED] : NULL;
-        for (; j != NULL; j = j->list_next) {
-            open_work_check_hold(c, now, j);
+        for (; j != NULL && c->gate.cancels_pending < OPEN_WORK_CANCELS_MAX; j = j->list_next) {
+            hold_check(c, now, j);
         }
     }
 }
@@ -140,7 +156,7 @@ void open_work_tick(struct core *c, struct core_time now)
     if (is_due) {
         c->gate.rights_due_us = now.mono_us + OPEN_WORK_CHECK_MS * UINT64_C(1000);
     }
-    if (is_due && c->leader && c->gate.cancels_pending == 0) {
+    if (is_due && c->leader) {
         holds_check(c, now);
     }
 }

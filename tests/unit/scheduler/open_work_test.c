@@ -257,6 +257,18 @@ static void log_in_again(struct world *w)
     OK(login(w, "kim", "", "team", OTHER_HASH));
 }
 
+static void renew(struct world *w)
+{
+    struct state_use shown = {.user = "kim",
+                              .scope = "",
+                              .permission = "",
+                              .time_ms = w->now.unix_ms,
+                              .serial = RENEWED,
+                              .until_ms = w->now.unix_ms + LONG_MS,
+                              .address = ""};
+    ALICE_DOES(w, ACCESS_USED, access_used, .uses = &shown, .uses_count = 1);
+}
+
 static void expire(struct world *w)
 {
     (void)w;
@@ -282,6 +294,7 @@ static const struct way ways[] = {
     WAY(certificate, revoke_serial, "was revoked", true),
     WAY(certificate, expire, "has expired", true),
     WAY(certificate, revoke_other_machine, NULL),
+    WAY(certificate, renew, NULL),
     WAY(binding, unbind, "lacks"),
     WAY(binding, expire, "lacks"),
     WAY(binding, make_private, NULL),
@@ -452,7 +465,8 @@ static void combination_run(const struct way *y, const struct work *k, unsigned 
     struct world *w =
         world_for(&state, k, (variant & OLDER_CLUSTER) != 0 ? BEFORE_OPENERS : VERSION_LATEST);
     (void)snprintf(running, sizeof running, "%s; %s; variant %u", y->name, k->name, variant);
-    y->give(w, y->change == expire || y->change == log_in_again ? SHORT_MS : LONG_MS);
+    const bool is_short = y->change == expire || y->change == log_in_again || y->change == renew;
+    y->give(w, is_short ? SHORT_MS : LONG_MS);
     work_open(w, k);
     run(w, SHORT_MS - 2000);
     require(w, strstr(w->text, "cancel") == NULL, "no early end");
@@ -589,6 +603,61 @@ static void more_holds_than_one_batch_end_without_a_pause(void **state)
     assert_int_equal(core_stats(w->core).jobs_canceled, 2 * OPEN_WORK_CANCELS_MAX + 1);
 }
 
+static void requests_cannot_block_the_periodic_check(void **state)
+{
+    struct world *w = with_token(state, SANDBOX);
+    grant(w, "max", "developer", "shop");
+    core_peer_open(w->core, w->now, SUCCESSOR,
+                   &(struct identity){.role = ROLE_USER, .name = {"max"}, .not_after_s = 1});
+    work_ask(w, &works[SANDBOX], SUCCESSOR);
+    revoke_token(w);
+    const struct message again = {
+        .type = MESSAGE_SPAWN,
+        .spawn = {.function = "shop/f", .key = "session", .hold = HOLD_EXEC}};
+    core_receive(w->core, w->now, SUCCESSOR, &again); /* Its cancel is pending during the check. */
+    w->now.mono_us += OPEN_WORK_CHECK_MS * UINT64_C(1000);
+    core_tick(w->core, w->now);
+    world_commit(w);
+    expect_end(w, &works[SANDBOX], "was revoked");
+}
+
+/* A new leader, whose clock is past the token's expiry, hears no node. */
+static struct world *with_unconfirmed_clock(void **state)
+{
+    struct world *w = with_token(state, SANDBOX);
+    world_follow(w, "127.0.0.1:2");
+    w->now.unix_ms += UINT64_C(2) * LONG_MS;
+    world_lead(w, WORLD_TERM + 1);
+    for (unsigned n = 0; n < 4; n++) {
+        world_tick(w, OPEN_WORK_CHECK_MS);
+    }
+    assert_true(core_rights_ms(w->core, w->now) > core_wall_ms(w->core, w->now) + LONG_MS);
+    return w;
+}
+
+static void an_expiry_ends_a_sandbox_only_after_a_node_confirms_the_clock(void **state)
+{
+    struct world *w = with_unconfirmed_clock(state);
+    assert_int_equal(core_stats(w->core).jobs_canceled, 0);
+    w->clocks_told = true;
+    node_report(w, &works[SANDBOX]);
+    run(w, RIGHTS_END_MS);
+    expect_end(w, &works[SANDBOX], "has expired");
+}
+
+static void a_removal_ends_a_sandbox_under_an_unconfirmed_clock(void **state)
+{
+    struct world *w = with_unconfirmed_clock(state);
+    remove_user(w);
+    secret_set(w, "new");
+    world_tick(w, OPEN_WORK_CHECK_MS);
+    assert_int_equal(core_stats(w->core).jobs_canceled, 1);
+    node_report(w, &works[SANDBOX]);
+    run(w, STEP_MS);
+    has(w, "a1 kill i1");
+    assert_null(strstr(w->text, "db=new"));
+}
+
 static void routed(struct world *w, uint64_t n, uint32_t events)
 {
     struct call_record r = {.invocation = {9, n},
@@ -656,6 +725,9 @@ int main(void)
         TEST(an_invoker_loses_its_sandbox_with_the_sandbox_section),
         TEST(a_cancel_that_the_log_refuses_is_repeated),
         TEST(more_holds_than_one_batch_end_without_a_pause),
+        TEST(requests_cannot_block_the_periodic_check),
+        TEST(an_expiry_ends_a_sandbox_only_after_a_node_confirms_the_clock),
+        TEST(a_removal_ends_a_sandbox_under_an_unconfirmed_clock),
         TEST(a_secret_waits_only_for_the_routed_streams_before_it),
         TEST(each_version_waits_its_own_time_for_a_routed_stream),
     };
