@@ -613,6 +613,7 @@ static void requests_cannot_block_the_periodic_check(void **state)
     revoke_token(w);
     const struct message again = {
         .type = MESSAGE_SPAWN,
+        .request = 8,
         .spawn = {.function = "shop/f", .key = "session", .hold = HOLD_EXEC}};
     core_receive(w->core, w->now, SUCCESSOR, &again); /* Its cancel is pending during the check. */
     w->now.mono_us += OPEN_WORK_CHECK_MS * UINT64_C(1000);
@@ -648,10 +649,14 @@ static void an_expiry_ends_a_sandbox_only_after_a_node_confirms_the_clock(void *
 static void a_removal_ends_a_sandbox_under_an_unconfirmed_clock(void **state)
 {
     struct world *w = with_unconfirmed_clock(state);
-    remove_user(w);
-    secret_set(w, "new");
+    const struct command removal = {.type = COMMAND_USER_PUT,
+                                    .by = "user/alice",
+                                    .time_ms = core_wall_ms(w->core, w->now),
+                                    .command_user_put = {"kim", USER_REMOVE}};
+    OK(world_apply(w, &removal).code);
     world_tick(w, OPEN_WORK_CHECK_MS);
     assert_int_equal(core_stats(w->core).jobs_canceled, 1);
+    secret_set(w, "new");
     node_report(w, &works[SANDBOX]);
     run(w, STEP_MS);
     has(w, "a1 kill i1");
