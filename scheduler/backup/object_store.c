@@ -18,6 +18,7 @@ enum {
     HEAD_BYTES = 2 * BACKUP_HEADER_BYTES_MAX, /* They tell the size of the table. */
     MARKER_FIELDS = 4,
     MARKERS_MAX = 20000,
+    REREADS_FAILED_MAX = 16, /* of marked objects, in one check */
     LISTED_MAX = 4 * BACKUP_OBJECTS_MAX,
 };
 
@@ -35,7 +36,7 @@ struct markers {
 struct contents {
     struct target *target;
     struct backup_objects objects; /* sorted; an object that is known to be damaged has size 0 */
-    struct backup_objects marked;  /* as damaged */
+    struct backup_objects marked;  /* as damaged; with their objects' sizes, or 0 */
     bool *named;                   /* for each object, by a table that has been read */
     size_t named_count;
     struct target_list backups;
@@ -137,15 +138,9 @@ struct status object_store_table(struct target *t, const char *name, struct back
     return s.code == STATUS_NOMEM ? no_memory(msg) : s;
 }
 
-/* The object itself stays: a lock may forbid its removal, and the read may have been at fault. */
-static void damage_mark(struct target *t, const struct backup_object *o)
-{
-    char path[TARGET_PATH_BYTES];
-    (void)!status_is_ok(target_put(t, damage_path(t, o, path), bytes_of("", 0), NULL));
-}
-
-struct status object_store_get(struct target *t, const struct backup_object *o, struct buffer *out,
-                               struct errmsg *msg)
+/* Sets *suspect after a failure that a listing would not show. */
+static struct status object_read(struct target *t, const struct backup_object *o,
+                                 struct buffer *out, bool *suspect, struct errmsg *msg)
 {
     char path[TARGET_PATH_BYTES];
     struct bounded b = {.out = out, .end = out->size + o->bytes};
@@ -158,9 +153,7 @@ struct status object_store_get(struct target *t, const struct backup_object *o, 
         return status_fail(msg, STATUS_CORRUPT, "the backup's object %s is missing", path);
     }
     if (!status_is_ok(s) && out->size <= b.end) {
-        if (s.code == STATUS_IO) {
-            damage_mark(t, o);
-        }
+        *suspect = s.code == STATUS_IO;
         return status_prefix(msg, status_of(STATUS_CORRUPT),
                              "an object of the backup is unreadable");
     }
@@ -173,9 +166,22 @@ struct status object_store_get(struct target *t, const struct backup_object *o, 
         if (digest_compare(&digest, &o->digest) == 0) {
             return status_ok();
         }
-        damage_mark(t, o);
+        *suspect = true;
     }
     return status_fail(msg, STATUS_CORRUPT, "the backup's object %s is damaged", path);
+}
+
+/* A marked object stays: a lock may forbid its removal, and the read may have been at fault. */
+struct status object_store_get(struct target *t, const struct backup_object *o, struct buffer *out,
+                               struct errmsg *msg)
+{
+    char path[TARGET_PATH_BYTES];
+    bool suspect = false;
+    const struct status s = object_read(t, o, out, &suspect, msg);
+    if (suspect) {
+        (void)!status_is_ok(target_put(t, damage_path(t, o, path), bytes_of("", 0), NULL));
+    }
+    return s;
 }
 
 /* ---- Markers ---- */
@@ -306,6 +312,7 @@ static struct status contents_list(struct contents *c, struct errmsg *msg)
     }
     for (size_t i = 0; i < c->marked.count; i++) {
         const size_t at = object_index(&c->objects, &c->marked.items[i]);
+        c->marked.items[i].bytes = at < c->objects.count ? c->objects.items[at].bytes : 0;
         if (at < c->objects.count) {
             c->objects.items[at].bytes = 0;
         }
@@ -359,6 +366,54 @@ static struct status backup_check(const struct contents *c, const char *name, bo
     return is_general(s) ? s : status_ok();
 }
 
+/* Unmarks the objects that are intact: their reader had a temporary failure, or somebody has repaired them. */
+static struct status marked_reread(struct contents *c, struct errmsg *msg)
+{
+    for (size_t i = 0, failed = 0; i < c->marked.count && failed < REREADS_FAILED_MAX; i++) {
+        const struct backup_object *o = &c->marked.items[i];
+        if (o->bytes == 0) {
+            continue;
+        }
+        char path[TARGET_PATH_BYTES];
+        struct buffer content = {0};
+        bool suspect;
+        struct status s = object_read(c->target, o, &content, &suspect, msg);
+        buffer_close(&content);
+        if (status_is_ok(s)) {
+            c->objects.items[object_index(&c->objects, o)].bytes = o->bytes;
+            s = target_remove(c->target, damage_path(c->target, o, path), msg);
+        }
+        TRY(s.code == STATUS_CANCELED ? s : status_ok());
+        failed += !status_is_ok(s);
+    }
+    return status_ok();
+}
+
+struct status object_store_keep_intact(struct target *t, const struct target_list *backups,
+                                       bool kinds_apart, size_t *keep, struct errmsg *msg)
+{
+    size_t total[2] = {0, 0}, seen[2] = {0, 0};
+    for (size_t i = 0; i < backups->count; i++) {
+        total[kinds_apart && backups->items[i].payloads]++;
+    }
+    bool wanted[2] = {total[0] > *keep, total[1] > *keep};
+    struct contents c = {.target = t};
+    struct status s = wanted[0] || wanted[1] ? contents_list(&c, msg) : status_ok();
+    s = status_is_ok(s) ? marked_reread(&c, msg) : s;
+    for (size_t i = 0; i < backups->count && status_is_ok(s); i++) {
+        const size_t kind = kinds_apart && backups->items[i].payloads;
+        if (wanted[kind]) {
+            bool damaged;
+            s = backup_check(&c, backups->items[i].name, &damaged, msg);
+            wanted[kind] = damaged;
+            seen[kind]++;
+            *keep = !damaged && seen[kind] > *keep ? seen[kind] : *keep;
+        }
+    }
+    contents_close(&c);
+    return s;
+}
+
 struct status object_store_check(struct target *t, const struct target_list *backups,
                                  const struct target_entry *latest, bool *latest_damaged,
                                  struct errmsg *msg)
@@ -367,6 +422,7 @@ struct status object_store_check(struct target *t, const struct target_list *bac
     size_t count = 0, newest = 0;
     *latest_damaged = false;
     struct status s = backups->count > 0 ? contents_list(&c, msg) : status_ok();
+    s = status_is_ok(s) ? marked_reread(&c, msg) : s;
     for (size_t i = 0; i < backups->count && status_is_ok(s); i++) {
         bool damaged;
         s = backup_check(&c, backups->items[i].name, &damaged, msg);

@@ -152,7 +152,7 @@ static struct status retain(struct backup_schedule *c, struct target *t)
     return sweep_after(c, t, c->actor, s);
 }
 
-/* Names of the future do not count, because they would displace the newest real backups. */
+/* Names of the future do not count, because they would displace the newest real backups. No new backup precedes this removal, so the newest ones may be damaged. */
 static struct status surplus_remove(struct backup_schedule *c, struct target *t)
 {
     const size_t future = target_list_since(&c->list, c->now_ms + 1);
@@ -160,7 +160,11 @@ static struct status surplus_remove(struct backup_schedule *c, struct target *t)
         return status_ok();
     }
     struct target_list past = {.items = c->list.items + future, .count = c->list.count - future};
-    const struct status s = target_retain(t, &past, c->since_ms, c->keep, "", &c->msg);
+    const struct target_list own = {.items = past.items,
+                                    .count = target_list_since(&past, c->since_ms)};
+    size_t keep = c->keep;
+    TRY(object_store_keep_intact(t, &own, !c->config.without_payloads, &keep, &c->msg));
+    const struct status s = target_retain(t, &past, c->since_ms, keep, "", &c->msg);
     c->list.count = future + past.count;
     return s;
 }

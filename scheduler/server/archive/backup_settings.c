@@ -224,7 +224,7 @@ struct change {
     struct server *server;
     uint64_t session, request;
     uint64_t changes; /* of the schedule, before this request took its omitted options */
-    bool keep_is_default;
+    bool keep_may_rise;
     char by[2 * NAME_BYTES_MAX];
     struct config_backup target; /* `to` NULL: the schedule ends */
 };
@@ -269,7 +269,7 @@ static void change_submit(struct change *c)
     core_submit(c->server->core, server_now(c->server), &cmd, on_changed, c);
 }
 
-/* An ended schedule may have kept more backups, which a default must not delete. */
+/* An earlier schedule may have kept more backups there. Only a given `keep` deletes them. */
 static void keep_raise(struct change *c, const struct target_list *found)
 {
     uint32_t of_kind[2] = {0, 0};
@@ -289,7 +289,7 @@ static void on_probed(void *data, struct status status, const char *why,
     struct change *c = data;
     struct errmsg msg;
     if (status_is_ok(status) && c->changes == c->server->backups->changes) {
-        if (c->keep_is_default) {
+        if (c->keep_may_rise) {
             keep_raise(c, found);
         }
         change_submit(c);
@@ -437,7 +437,8 @@ void backup_settings_set(struct server *s, struct session *from, const struct me
     }
     if (status_is_ok(status)) {
         struct change *c = change_new(s, from, m->request);
-        c->keep_is_default = old.to[0] == '\0' && !is_given(&m->admin, "keep");
+        const bool moves = strcmp(old.to, k.to) != 0 || strcmp(old.endpoint, k.endpoint) != 0;
+        c->keep_may_rise = moves && !is_given(&m->admin, "keep");
         change_probe(c, &k);
     } else {
         session_reply(s, from, m->request, status.code, msg.text);

@@ -237,6 +237,9 @@ class Resumed(BackupCase):
                 (self.directory / f"dev-{year}02{day:02}T000000Z-7.no-payloads.skepbackup").touch()
         self.cluster.skep("backup", "schedule", *self.target)
         self.assertEqual(self.cluster.rows("backup", "schedule")[0]["keep"], 40)
+        self.cluster.skep("backup", "schedule", f"file:{self.home}", "--keep", 2)
+        self.cluster.skep("backup", "schedule", *self.target)
+        self.assertGreaterEqual(self.cluster.rows("backup", "schedule")[0]["keep"], 40)
 
 
 @unittest.skipUnless(FAKETIME, "needs faketime's library")

@@ -261,6 +261,41 @@ static void an_object_that_a_reader_found_damaged_is_replaced(void **state)
     target_list_close(&list);
 }
 
+static size_t keep_of(const struct target_list *list)
+{
+    size_t keep = 1;
+    OK(object_store_keep_intact(w.target, list, true, &keep, NULL));
+    return keep;
+}
+
+static void an_intact_backup_is_spared_and_a_wrong_mark_is_removed(void **state)
+{
+    char path[TARGET_PATH_BYTES] = "prod.objects/";
+    struct target_list list;
+    struct backup_objects table = {.count = 0};
+    bool latest_damaged;
+    (void)state;
+    for (unsigned i = 0; i < 4; i++) {
+        store(1, i < 2 ? A : A | B, 4);
+    }
+    OK(target_list(w.target, &list, NULL));
+    OK(object_store_table(w.target, list.items[0].name, &table, NULL));
+    const struct backup_object *b = &table.items[1];
+    backup_object_name(b, path + strlen(path));
+    OK(target_put(w.target, path, bytes_of(path, b->bytes), NULL));
+    assert_false(kept_are_whole());
+    assert_int_equal(keep_of(&list), 3);
+    assert_int_equal(keep_of(&(struct target_list){.items = list.items, .count = 2}), 1);
+
+    OK(target_put(w.target, path, bytes_of(b->id, b->bytes), NULL));
+    OK(object_store_check(w.target, &list, list.items, &latest_damaged, NULL));
+    assert_int_equal(keep_of(&list), 1);
+    store(1, A | B, 1);
+    expect(2, 2);
+    backup_objects_close(&table);
+    target_list_close(&list);
+}
+
 static void a_new_leader_continues_the_upload_and_the_former_leader_fails(void **state)
 {
     struct attempt former;
@@ -407,6 +442,7 @@ int main(void)
         TEST(an_object_is_stored_once_and_goes_with_its_last_backup),
         TEST(an_object_is_renewed_at_its_age_limit),
         TEST(an_object_that_a_reader_found_damaged_is_replaced),
+        TEST(an_intact_backup_is_spared_and_a_wrong_mark_is_removed),
         TEST(a_new_leader_continues_the_upload_and_the_former_leader_fails),
         TEST(a_sweep_spares_the_runs_of_newer_leaders_and_other_clusters),
         TEST(the_run_of_a_lost_cluster_expires),
