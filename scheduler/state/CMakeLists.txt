@@ -12,7 +12,7 @@ skep_library(scheduler_state
     access_reviews.c
     access_snapshot.c
     access_tokens.c
-    access_words.c
+    values/access_words.c
     audit_chain.c
     audit_rows.c
     audit_uses.c
