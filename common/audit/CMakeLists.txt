@@ -1,5 +1,5 @@
 # Records of the audit log. Apart, for the pure folders: it touches no disk.
-skep_library(skep_audit_line SOURCES audit_line.c LINK skep_digest skep_common)
+skep_library(skep_audit_line SOURCES audit_line.c caller_name.c LINK skep_digest skep_common)
 # Signed heads, and the check of an export.
 skep_library(skep_audit
   SOURCES

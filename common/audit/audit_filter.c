@@ -1,5 +1,7 @@
 #include "common/audit/audit_filter.h"
 
+#include "common/audit/caller_name.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -145,6 +147,14 @@ static bool has_plain_name(const struct audit_line *r, const char *plain)
     return found;
 }
 
+/* The first test spares most records the digest of a name. */
+static bool has_caller(const struct audit_line *r, const char *function)
+{
+    return (starts(r->object, ACCESS_CALLER_PREFIX) ||
+            strstr(r->detail, ACCESS_CALLER_PREFIX) != NULL) &&
+           has_name(r, "", access_caller_name(qname_strip_default(function)).text);
+}
+
 /* Only the action tells that the wanted object is a volume, and so is part of a mount of all. */
 static bool mounts_all(const struct audit_filter *f, const struct audit_line *r)
 {
@@ -155,8 +165,7 @@ static bool mounts_all(const struct audit_filter *f, const struct audit_line *r)
 
 static bool is_about(const struct audit_filter *f, const struct audit_line *r)
 {
-    char scope[SCOPE_BYTES], space[SCOPE_BYTES], qualified[2 * SCOPE_BYTES],
-        caller[3 * SCOPE_BYTES];
+    char scope[SCOPE_BYTES], space[SCOPE_BYTES], qualified[2 * SCOPE_BYTES];
     const char *slash = strchr(f->object, '/'), *plain = slash != NULL ? slash + 1 : f->object;
     const char *in = slash != NULL ? f->object : f->space != NULL ? f->space : NAMESPACE_DEFAULT;
     (void)snprintf(space, sizeof space, "%.*s", (int)strcspn(in, "/"), in);
@@ -170,13 +179,8 @@ static bool is_about(const struct audit_filter *f, const struct audit_line *r)
         return starts(r->object, f->object); /* such as a backup's target */
     }
     (void)snprintf(qualified, sizeof qualified, "%s/%s", space, plain);
-    (void)snprintf(caller, sizeof caller, "function.%s", qname_strip_default(qualified));
-    char *separator = strchr(caller, '/');
-    if (separator != NULL) {
-        *separator = '.'; /* This is how a binding names a function. */
-    }
     return has_name(r, scope, f->object) || has_name(r, scope, qualified) ||
-           has_name(r, "", caller) || (own && (has_plain_name(r, plain) || mounts_all(f, r)));
+           has_caller(r, qualified) || (own && (has_plain_name(r, plain) || mounts_all(f, r)));
 }
 
 bool audit_filter_selects(const struct audit_filter *f, const struct audit_line *record)

@@ -12,37 +12,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { READABLE_BYTES = 28 }; /* of a function's name, in a user name that has a digest */
-
 #define CALLER_ROLE "invoker"
 
 _Static_assert((int)ACCESS_REVISIONS_MAX >= (int)CATALOG_REVISIONS_MAX,
                "a binding holds a whole history");
 
 /* ---- Names ---- */
-
-/* Only a name with a digest has two dots in a row. */
-struct name access_caller_name(const char *function)
-{
-    struct name out = {.text = ""};
-    const struct bytes name = bytes_of(function, strlen(function));
-    if (strchr(function, '.') == NULL &&
-        name.size + strlen(ACCESS_CALLER_PREFIX) <= NAME_BYTES_MAX) {
-        (void)snprintf(out.text, sizeof out.text, ACCESS_CALLER_PREFIX "%.54s", function);
-    } else {
-        struct digest d;
-        char hex[DIGEST_STRING_BYTES];
-        (void)mem_must(status_is_ok(digest_of(&name, 1, &d)) ? &d : NULL);
-        digest_format(&d, hex);
-        (void)snprintf(out.text, sizeof out.text, ACCESS_CALLER_PREFIX "%.*s..%.24s",
-                       READABLE_BYTES, function, hex);
-    }
-    char *slash = strchr(out.text, '/');
-    if (slash != NULL) {
-        *slash = '.';
-    }
-    return out;
-}
 
 static bool has_prefix(const char *name)
 {
@@ -538,7 +513,7 @@ void access_callers_end_deployer(struct catalog *c, const char *name)
 static bool is_deployed(const struct catalog *c, const struct access_user *u, const char *space)
 {
     const struct catalog_function *f = c->functions;
-    const size_t size = strnlen(space, READABLE_BYTES);
+    const size_t size = strnlen(space, CALLER_READABLE_BYTES);
     while (f != NULL && (strncmp(f->name, space, size) != 0 ||
                          strcmp(access_caller_name(f->name).text, u->name) != 0)) {
         f = f->hh.next;
@@ -553,8 +528,8 @@ static void undeployed_end(struct catalog *c, const char *space)
     char prefix[sizeof ACCESS_CALLER_PREFIX + NAME_BYTES_MAX + 1];
     const size_t size = strlen(space);
     (void)snprintf(prefix, sizeof prefix, ACCESS_CALLER_PREFIX "%.*s%s",
-                   size < READABLE_BYTES ? (int)size : READABLE_BYTES, space,
-                   size < READABLE_BYTES ? "." : "");
+                   size < CALLER_READABLE_BYTES ? (int)size : CALLER_READABLE_BYTES, space,
+                   size < CALLER_READABLE_BYTES ? "." : "");
     struct access_binding *b, *next;
     HASH_ITER(hh, c->access.bindings, b, next) {
         if (access_is_caller(b->user) && strncmp(b->user->name, prefix, strlen(prefix)) == 0 &&

@@ -15,12 +15,9 @@
 #ifndef SCHEDULER_STATE_ACCESS_CALLERS_H
 #define SCHEDULER_STATE_ACCESS_CALLERS_H
 
+#include "common/audit/caller_name.h"
 #include "scheduler/state/catalog.h"
 
-#define ACCESS_CALLER_PREFIX "function."
-
-/* The function's name as a user and as a tenant. No two functions have the same. */
-struct name access_caller_name(const char *function);
 /* u may be NULL. A certificate holder whose name begins with the prefix is not a function. */
 bool access_is_caller(const struct access_user *u);
 /* DENIED if the name is reserved for functions, and no person has it yet. */

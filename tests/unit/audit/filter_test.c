@@ -7,7 +7,9 @@
 #include <cmocka.h>
 
 #include "common/audit/audit_filter.h"
+#include "common/audit/caller_name.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static bool selects(struct audit_filter f, const char *action, const char *object,
@@ -94,6 +96,24 @@ static void a_name_in_a_namespace_selects_each_record_of_the_object(void **state
     assert_false(selects(filters[0], "access.grant", "bob", "in=shop reason=a secret=x"));
 }
 
+static void a_function_has_its_own_bindings_whatever_its_name(void **state)
+{
+    static const char *const names[] = {
+        "shop/x", "shop.x", "shop/app.x",
+        "shop/a-name-that-is-too-long-to-follow-the-prefix-of-callers"};
+    (void)state;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const struct name user = access_caller_name(names[i]);
+        char detail[AUDIT_TEXT_BYTES_MAX];
+        (void)snprintf(detail, sizeof detail, "user=%s in=bank", user.text);
+        for (size_t k = 0; k < sizeof names / sizeof names[0]; k++) {
+            const struct audit_filter f = {.object = names[k]};
+            assert_int_equal(selects(f, "access.grant", user.text, "in=bank"), i == k);
+            assert_int_equal(selects(f, "access.end", "7", detail), i == k);
+        }
+    }
+}
+
 static void a_mount_of_all_volumes_is_found_among_the_mounts_of_each(void **state)
 {
     struct audit_filter f = {.object = "shop/x"};
@@ -121,6 +141,7 @@ int main(void)
         cmocka_unit_test(each_record_is_in_its_own_namespace_alone),
         cmocka_unit_test(a_function_has_the_records_of_its_invocations),
         cmocka_unit_test(a_name_in_a_namespace_selects_each_record_of_the_object),
+        cmocka_unit_test(a_function_has_its_own_bindings_whatever_its_name),
         cmocka_unit_test(a_mount_of_all_volumes_is_found_among_the_mounts_of_each),
         cmocka_unit_test(an_action_selects_itself_or_its_group),
     };
