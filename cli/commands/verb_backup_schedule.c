@@ -93,8 +93,13 @@ static int schedule_change(struct cli *cli, struct client *c, struct config_back
     struct arena a = {0};
     struct errmsg msg;
     struct records r;
-    const bool found =
-        status_is_ok(cli_records_ask(c, "backup_schedule", "", &a, &r, &msg)) && r.rows_count > 0;
+    const struct status s = cli_records_ask(c, "backup_schedule", "", &a, &r, &msg);
+    const bool found = status_is_ok(s) && r.rows_count > 0;
+    if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND && s.code != STATUS_DENIED &&
+        (b->to == NULL || client_leader_reads(c) < KEEPS_OPTIONS_VERSION)) {
+        arena_close(&a);
+        return cli_fail(s, msg.text); /* The options to keep are unknown. */
+    }
     if (b->to == NULL && found && record_is(r.rows, "active", "true")) {
         b->to = mem_must(mem_strdup(record_value(r.rows, "to")));
     }
