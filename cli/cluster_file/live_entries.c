@@ -301,7 +301,6 @@ static void pool_take(struct reading *r, const struct record *listed)
     e->stays = record_number(row, "machines") > 0 ? "it has machines" : NULL;
 }
 
-/* A schedule that a restore has brought is not active until it is set again. */
 /* Asks whether the cluster has the content of the file with that key. An older leader does not say,
  * and both values then stay FIELD_STORED. */
 static void bucket_file_compare(struct reading *r, struct entry *e, const char *key)
@@ -331,6 +330,7 @@ static void bucket_file_compare(struct reading *r, struct entry *e, const char *
     config_backup_close(&b);
 }
 
+/* A schedule that a restore has brought is not active until it is set again. */
 static void backup_take(struct reading *r, const struct record *row)
 {
     struct entry *e = entry_take(r, ENTRY_BACKUP, "", row);

@@ -3,6 +3,7 @@
 
 #include "common/file.h"
 #include "common/mem.h"
+#include "proto/volume_command.h"
 #include "proto/volumes.h"
 
 #include <inttypes.h>
@@ -122,7 +123,7 @@ static void row_add(struct volume_command *v, struct records *r, const struct pa
 
 static bool is_volume_tool(const char *function)
 {
-    static const char prefix[] = "skep-vol-";
+    static const char prefix[] = VOLUME_COMMAND_PREFIX;
     const char *slash = strchr(function, '/');
     return strncmp(slash != NULL ? slash + 1 : function, prefix, strlen(prefix)) == 0;
 }

@@ -3,7 +3,6 @@
 #include "common/check.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/image_forms.h"
-#include "scheduler/state/image_matches.h"
 #include "scheduler/state/image_quota.h"
 
 #include <inttypes.h>

@@ -92,4 +92,10 @@ NODISCARD struct status images_export(const struct image_table *t, struct arena 
 NODISCARD struct status images_import(struct image_table *t, const struct state *s,
                                       struct errmsg *msg);
 
+/* Whether the reference names that version, alone or with all versions of its name. */
+bool image_matches(const struct catalog_image *i, const struct image_ref *ref);
+/* Whether it is the root image or a layer of the revision. */
+bool image_is_in_spec(const struct image_table *t, const struct function_spec *spec,
+                      const struct catalog_image *image);
+
 #endif

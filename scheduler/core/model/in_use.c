@@ -4,7 +4,6 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/state/image_matches.h"
 #include "scheduler/state/revision_history.h"
 
 #include <string.h>
