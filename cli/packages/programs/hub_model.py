@@ -186,8 +186,8 @@ class Model:
     def size_announce(self) -> None:
         """A builder chooses a larger disk by lines of this form (cli/common/builder_disk.c). It can do without them."""
         with contextlib.suppress(Exception):
-            info = importlib.import_module("huggingface_hub").model_info(self.name, revision=self.commit, files_metadata=True, timeout=60)
-            size = sum(each.size for each in info.siblings if each.rfilename in self.files)
+            hub = importlib.import_module("huggingface_hub")
+            size = sum(hub.get_hf_file_metadata(hub.hf_hub_url(self.name, path, revision=self.commit)).size for path in filter(format_of, self.files))
             print(f"Downloading {self.name} ({size / (1 << 20):.1f}MiB)", file=sys.stderr, flush=True)
 
     def download(self, directory: pathlib.Path) -> None:
