@@ -1,11 +1,19 @@
 #include "common/http/target.h"
 
 #include <ctype.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-/* "%6F" and "o" name the same resource (RFC 3986, 6.2.2.2). "%2F" and "/" do not. */
+static bool ends_inside_escape(const char *path, const char *end)
+{
+    return (end - path >= 1 && end[-1] == '%') ||
+           (end - path >= 2 && end[-2] == '%' && isxdigit((unsigned char)end[-1]));
+}
+
+/* "%6F" and "o" name the same resource (RFC 3986, 6.2.2.2). "%2F" and "/" do not. A digit stays
+ * encoded after a stray '%': "%%32e" would become "%2e", which the next server decodes again. */
 static void path_normalize(char *path)
 {
     char *to = path;
@@ -14,7 +22,8 @@ static void path_normalize(char *path)
         if (at[0] == '%' && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
             c = (int)strtoul((const char[]){at[1], at[2], '\0'}, NULL, 16);
         }
-        if (c > 0 && c < 0x7f && (isalnum(c) || strchr("-._~", c) != NULL)) {
+        if (c > 0 && c < 0x7f && (isalnum(c) || strchr("-._~", c) != NULL) &&
+            !(isxdigit(c) && ends_inside_escape(path, to))) {
             *to++ = (char)c;
             at += 2;
         } else {

@@ -32,6 +32,7 @@ static void a_target_may_be_absolute_and_percent_encoded(void **state)
         {"/a?b=%6F", "-|/a|b=%6F"},
         {"/pr%6Fbe%2d%5F", "-|/probe-_|"},
         {"/a%2Fb%20%00%25%36%46%C3%6", "-|/a%2Fb%20%00%256F%C3%6|"},
+        {"/%%32e/%2%65/%%32%65/%%6F/100%", "-|/%%32e/%2%65/%%32e/%o/100%|"},
         {"https://h:8443/a?b", "h:8443|/a|b"},
         {"HTTP://h", "h|/|"},
         {"https://[::1]?a/b", "[::1]|/|a/b"},
