@@ -135,6 +135,7 @@ macro(skep_fuzz_seeds name)
   set(seeds ${CMAKE_BINARY_DIR}/fuzz/${name}.seeds)
   add_executable(${name}_seeds ${ARG_SEEDS} ${CMAKE_SOURCE_DIR}/tests/lib/fuzz_seeds.c)
   target_link_libraries(${name}_seeds PRIVATE project_options project_warnings ${ARG_LINK})
+  target_compile_definitions(${name}_seeds PRIVATE FUZZ_SEEDS)
   set_target_properties(${name}_seeds PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/fuzz)
   add_custom_command(OUTPUT ${seeds}.made
     COMMAND ${CMAKE_COMMAND} -E rm -rf ${seeds}

@@ -2,7 +2,8 @@
  * they show: a new message has one from its first day on, with all its fields. A fuzz target with
  * SEEDS (ProjectOptions.cmake) reads them beside its corpus, which holds what fuzzing found.
  *
- * The program defines seeds_make; tests/lib/fuzz_seeds.c has its main. */
+ * The program defines seeds_make; tests/lib/fuzz_seeds.c has its main. It is compiled with
+ * FUZZ_SEEDS, so the target's own file can hold the seeds. */
 #ifndef TESTS_LIB_FUZZ_SEEDS_H
 #define TESTS_LIB_FUZZ_SEEDS_H
 

@@ -14,3 +14,8 @@ skep_fuzz(erofs_unpack_fuzz
   SOURCES erofs_unpack_fuzz.c
   LINK agent_artifact fuzz_folder
   CORPUS ${corpus}/erofs_unpack_fuzz)
+skep_fuzz(agent_gateway_fuzz
+  SOURCES agent_gateway_fuzz.c
+  SEEDS agent_gateway_fuzz.c
+  LINK agent_core skep_proto proto_values
+  CORPUS ${corpus}/agent_gateway_fuzz)

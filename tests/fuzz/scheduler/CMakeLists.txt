@@ -7,6 +7,11 @@ skep_fuzz(core_messages_fuzz
   SEEDS core_messages_seeds.c
   LINK fuzz_core_world proto_values
   CORPUS ${corpus}/core_messages_fuzz)
+skep_fuzz(core_gateway_fuzz
+  SOURCES core_gateway_fuzz.c
+  SEEDS core_gateway_fuzz.c
+  LINK fuzz_core_world proto_values
+  CORPUS ${corpus}/core_gateway_fuzz)
 skep_fuzz(core_restored_fuzz
   SOURCES core_restored_fuzz.c state_twist.c
   LINK fuzz_core_world

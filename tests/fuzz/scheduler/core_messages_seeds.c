@@ -8,33 +8,11 @@
 #include "scheduler/state/values/function_spec.h"
 #include "tests/fuzz/scheduler/core_world.h"
 #include "tests/lib/fuzz_seeds.h"
+#include "tests/lib/fuzz_steps.h"
 #include "tests/unit/proto/values.h"
 
 enum { USER = 0, AGENT = WORLD_USERS };
 enum { AIM_FIRST = 16 }; /* at the first of three functions, and at the first invocation */
-
-static void put_steps(struct buffer *out, const uint8_t (*steps)[3], size_t count)
-{
-    CHECK(status_is_ok(buffer_append(out, steps, count * sizeof steps[0])));
-}
-
-#define STEPS(out, ...)                                                                            \
-    do {                                                                                           \
-        static const uint8_t steps[][3] = {__VA_ARGS__};                                           \
-        put_steps(out, steps, sizeof steps / sizeof steps[0]);                                     \
-    } while (0)
-
-static void put_message(struct buffer *out, uint8_t peer, uint8_t aim, const struct message *m)
-{
-    struct buffer encoded = {0};
-    CHECK(status_is_ok(message_encode(m, &encoded)));
-    CHECK(status_is_ok(buffer_put_u8(out, STEP_SAY)));
-    CHECK(status_is_ok(buffer_put_u8(out, peer)));
-    CHECK(status_is_ok(buffer_put_u8(out, aim)));
-    CHECK(status_is_ok(buffer_put_u16(out, (uint16_t)encoded.size)));
-    CHECK(status_is_ok(buffer_append(out, encoded.data, encoded.size)));
-    buffer_close(&encoded);
-}
 
 static void put_seed(const char *name, struct buffer *steps)
 {
@@ -102,12 +80,12 @@ static void deploy_seed(void)
                                .lists = bytes_of("0123456789abcdef0123456789abcdef", DIGEST_BYTES),
                                .workdir = ""};
     struct message m = {.type = MESSAGE_DEPLOY, .request = 1, .deploy = {.spec = &spec}};
-    put_message(&out, USER, 0, &m);
+    step_message_put(&out, USER, 0, &m);
     m = (struct message){.type = MESSAGE_IMAGE_PUT, .request = 2, .image_put = {.spec = &image}};
-    put_message(&out, USER, 0, &m);
+    step_message_put(&out, USER, 0, &m);
     spec.image = "base";
     m = (struct message){.type = MESSAGE_DEPLOY, .request = 3, .deploy = {.spec = &spec}};
-    put_message(&out, USER, 0, &m);
+    step_message_put(&out, USER, 0, &m);
     STEPS(&out, {STEP_CALL, 3, 100}, {STEP_ASK, 1, 0}, {STEP_ASK, 3, 3}, {STEP_ASK, 4, 3},
           {STEP_ADMIN, 1, 3}, {STEP_ADMIN, 3, 0}, {STEP_WAIT, 0, 100});
     put_seed("whole_spec", &out);
@@ -126,7 +104,7 @@ static void message_seeds(void)
         }
         STEPS(&out, {STEP_CALL, 0, 200}, {STEP_SPAWN, 1, 0}, {STEP_WAIT, 0, 40}, {STEP_READY, 0, 1},
               {STEP_CONNECT, 2, 0}, {STEP_CONNECT, 2, 0});
-        put_message(&out, roles_may_send(ROLE_USER, m.type) ? USER : AGENT, 1, &m);
+        step_message_put(&out, roles_may_send(ROLE_USER, m.type) ? USER : AGENT, 1, &m);
         STEPS(&out, {STEP_WAIT, 0, 40}, {STEP_ASK, 5, 0}, {STEP_ASK, 6, 65}, {STEP_ASK, 7, 65},
               {STEP_ASK, 12, 0});
         put_seed(message_type_name(m.type), &out);
@@ -156,7 +134,7 @@ static void settings_seed(void)
             .request = 1,
             .admin = {
                 .action = "setting.set", .name = settings[i][0], .args = &value, .args_count = 1}};
-        put_message(&out, USER, 0, &m);
+        step_message_put(&out, USER, 0, &m);
     }
     STEPS(&out, {STEP_SPAWN, 1, 2}, {STEP_SPAWN, 1, 0}, {STEP_SPAWN, 1, 0}, {STEP_SPAWN, 0, 0},
           {STEP_WAIT, 0, 40}, {STEP_READY, 0, 1}, {STEP_WAIT, 0, 60}, {STEP_ASK, 21, 0},
@@ -170,7 +148,7 @@ static void settings_seed(void)
         const struct message m = {.type = MESSAGE_ADMIN,                                           \
                                   .request = 1,                                                    \
                                   .admin = {what, "cpu", args, sizeof args / sizeof args[0]}};     \
-        put_message(out, USER, 0, &m);                                                             \
+        step_message_put(out, USER, 0, &m);                                                        \
     } while (0)
 #define ARG(k, v) ((struct pair){.key = (k), .value = (v)})
 
@@ -179,7 +157,7 @@ static void put_pool_query(struct buffer *out, const char *what)
     const struct message m = {
         .type = MESSAGE_QUERY, .request = 1, .query = {what, "cpu", .state = "r", .limit = 4}};
     STEPS(out, {STEP_WAIT, 0, 40}, {STEP_WAIT, 0, 40}, {STEP_WAIT, 0, 40});
-    put_message(out, USER, 0, &m);
+    step_message_put(out, USER, 0, &m);
 }
 
 static struct core_world *world_after(const struct buffer *steps)
@@ -245,14 +223,14 @@ static void stream_seed(void)
         .type = MESSAGE_CALL, .request = 1000, .call = {.stream = STREAM_ALL}};
     const struct message credit = {.type = MESSAGE_CREDIT, .credit = {.until = UINT64_MAX}};
     struct buffer out = {0};
-    put_message(&out, USER, AIM_FIRST, &call);
+    step_message_put(&out, USER, AIM_FIRST, &call);
     STEPS(&out, {STEP_WAIT, 0, 40}, {STEP_READY, 0, 1});
-    put_message(&out, AGENT, AIM_FIRST, &items);
-    put_message(&out, USER, AIM_FIRST, &credit);
+    step_message_put(&out, AGENT, AIM_FIRST, &items);
+    step_message_put(&out, USER, AIM_FIRST, &credit);
     STEPS(&out, {STEP_LEAD, 0, 0});
     items.items.offset = item_cost(sizeof data);
-    put_message(&out, AGENT, AIM_FIRST, &items);
-    put_message(&out, AGENT, AIM_FIRST, &items);
+    step_message_put(&out, AGENT, AIM_FIRST, &items);
+    step_message_put(&out, AGENT, AIM_FIRST, &items);
     struct core_world *w = world_after(&out);
     const struct core_stats stats = core_stats(core_world_core(w));
     CHECK(stats.stream_items == 2 && stats.streams_broken == 1);

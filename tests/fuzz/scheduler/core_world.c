@@ -1,4 +1,4 @@
-#include "tests/fuzz/scheduler/core_world.h"
+#include "tests/fuzz/scheduler/core_world_internal.h"
 
 #include "common/check.h"
 #include "common/manifest/release.h"
@@ -12,48 +12,12 @@
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/values/function_spec.h"
+#include "tests/lib/fuzz_steps.h"
 
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    SEEN = 16, /* of each kind, the last ones */
-    PENDING_MAX = 64,
-    MESSAGE_BYTES_MAX = 4 << 20, /* decoded */
-    PIECE_BYTES = 1000,
-    REPLICA_LATE_MS = 7000,
-    REPLICA_PEER = WORLD_PEERS + 1,
-};
-
-/* An instance that the core has started, or an attempt that it has sent. */
-struct sent {
-    uint64_t peer, term;
-    struct id128 instance, invocation;
-    struct digest revision;
-    char function[NAME_BYTES_MAX + 1];
-    uint32_t attempt;
-    bool durable;
-};
-
-struct proposal {
-    uint64_t ticket;
-    struct buffer command;
-};
-
-struct core_world {
-    struct core *core, *replica;
-    struct core_time now;
-    uint64_t index, term, random, request;
-    bool connected[WORLD_PEERS + 1];
-    struct sent starts[SEEN], invokes[SEEN];
-    struct id128 spawned[SEEN];
-    unsigned starts_count, invokes_count, spawned_count;
-    uint64_t order; /* the last snapshot_order */
-    struct proposal pending[PENDING_MAX];
-    size_t pending_count;
-    bool held, no_room, refusing; /* STEP_TROUBLE */
-    struct buffer encoded;
-};
+enum { PIECE_BYTES = 1000, REPLICA_LATE_MS = 7000 };
 
 /* Peers 1 to WORLD_USERS are users, the others agents. */
 static bool is_agent(uint64_t peer)
@@ -67,8 +31,10 @@ static void keep_sent(struct core_world *w, uint64_t peer, const struct message 
 {
     if (m->type == MESSAGE_START) {
         struct sent *s = &w->starts[w->starts_count++ % SEEN];
-        *s = (struct sent){
-            .peer = peer, .instance = m->start.instance, .revision = m->start.revision};
+        *s = (struct sent){.peer = peer,
+                           .instance = m->start.instance,
+                           .revision = m->start.revision,
+                           .hold = m->start.hold};
         (void)snprintf(s->function, sizeof s->function, "%s", m->start.spec->name);
     } else if (m->type == MESSAGE_INVOKE) {
         w->invokes[w->invokes_count++ % SEEN] = (struct sent){.peer = peer,
@@ -87,10 +53,13 @@ static void keep_sent(struct core_world *w, uint64_t peer, const struct message 
 static void env_send(void *data, uint64_t peer, const struct message *m)
 {
     struct core_world *w = data;
-    CHECK(peer <= REPLICA_PEER);
+    CHECK(peer <= REPLICA_PEER || (w->observe != NULL && peer < WORLD_HANDLES));
     w->encoded.size = 0;
     CHECK(status_is_ok(message_encode(m, &w->encoded)));
     keep_sent(w, peer, m);
+    if (w->observe != NULL) {
+        w->observe(w, peer, m);
+    }
     if (peer == REPLICA_PEER) {
         core_receive(w->replica, w->now, peer, m);
         CHECK(core_stats(w->replica).messages_refused == 0);
@@ -101,7 +70,7 @@ static bool env_room(void *data, uint64_t peer, uint64_t bytes, bool durable)
 {
     const struct core_world *w = data;
     (void)bytes;
-    CHECK(peer <= REPLICA_PEER);
+    CHECK(peer <= REPLICA_PEER || (w->observe != NULL && peer < WORLD_HANDLES));
     return durable || !w->no_room;
 }
 
@@ -156,7 +125,7 @@ static void commit(struct core_world *w)
     w->pending_count = 0;
 }
 
-static void settle(struct core_world *w)
+void core_world_settle(struct core_world *w)
 {
     if (!w->held) {
         commit(w);
@@ -207,6 +176,13 @@ static void deployed(void *data, struct status s, const char *message, uint64_t 
     (void)data;
     (void)index;
     CHECK(status_is_ok(s) || message[0] != '\0');
+}
+
+void core_world_submit(struct core_world *w, struct command c)
+{
+    c.by = "user/u1";
+    core_submit(w->core, w->now, &c, deployed, NULL);
+    core_world_settle(w);
 }
 
 static struct status deploy_submit(struct core_world *w, struct function_spec *spec,
@@ -265,7 +241,7 @@ static void aim_register(const struct core_world *w, struct node_register *r, ui
     }
 }
 
-static void aim_at(struct core_world *w, struct message *m, uint8_t aim)
+void core_world_aim(struct core_world *w, struct message *m, uint8_t aim)
 {
     const struct sent *start = &w->starts[aim % SEEN], *invoke = &w->invokes[aim % SEEN];
     m->term = w->term;
@@ -376,11 +352,11 @@ static void hand_on(struct core_world *w, uint64_t peer, struct message *m)
     receive(w, peer, m);
 }
 
-static void env_admitted(void *data, uint64_t peer, const struct message *admitted)
+void core_world_admitted(void *world, uint64_t peer, const struct message *admitted)
 {
     struct message m = *admitted;
     if (core_world_takes(m.type)) {
-        hand_on(data, peer, &m);
+        hand_on(world, peer, &m);
     }
 }
 
@@ -388,17 +364,15 @@ static void say(struct core_world *w, struct reader *in)
 {
     uint64_t peer = 1 + reader_u8(in) % WORLD_PEERS;
     uint8_t aim = reader_u8(in);
-    size_t size = reader_u16(in);
-    struct bytes from = reader_bytes(in, size < in->rest.size ? size : in->rest.size);
-    struct arena a = {.bytes_max = MESSAGE_BYTES_MAX};
+    struct arena a = {0};
     struct message m;
-    if (status_is_ok(message_decode(from, &a, &m, NULL)) &&
+    if (step_message_read(in, &a, &m) &&
         roles_may_send(is_agent(peer) ? ROLE_AGENT : ROLE_USER, m.type)) {
         if (aim != 0) {
-            aim_at(w, &m, aim);
+            core_world_aim(w, &m, aim);
         }
         if (is_agent(peer) || core_admit(w->core, w->now, peer, &m)) {
-            env_admitted(w, peer, &m);
+            core_world_admitted(w, peer, &m);
         }
     }
     arena_close(&a);
@@ -610,11 +584,9 @@ static void step_admin(struct core_world *w, uint8_t a, uint8_t b)
     receive(w, 1, &m);
 }
 
-/* a: the name, and from 128 on a canary release; b: a set of properties. */
-static void step_deploy(struct core_world *w, uint8_t a, uint8_t b)
+struct function_spec core_world_spec(uint8_t a, uint8_t b)
 {
     static const char *const names[] = {"f", "g", "h"};
-    struct schedule_spec schedule = {.name = "s", .cron = "@every 1m", .catch_up = b % 4};
     struct function_spec spec = {.name = names[a % 3],
                                  .runtime = "python",
                                  .handler = "f.py:f",
@@ -638,13 +610,21 @@ static void step_deploy(struct core_world *w, uint8_t a, uint8_t b)
                                  .package_bytes = 10,
                                  .running_max = (b & 8) != 0,
                                  .data_class = "",
-                                 .schedules = &schedule,
-                                 .schedules_count = (b & 16) != 0,
                                  .image = "",
                                  .isolation = (b & 32) != 0 ? "gvisor" : "",
                                  .gpu_count = (b & 64) != 0,
                                  .gpu_model = "",
                                  .snapshot = (b & 128) != 0 ? "memory" : ""};
+    return spec;
+}
+
+/* a: the name, and from 128 on a canary release; b: a set of properties. */
+static void step_deploy(struct core_world *w, uint8_t a, uint8_t b)
+{
+    struct schedule_spec schedule = {.name = "s", .cron = "@every 1m", .catch_up = b % 4};
+    struct function_spec spec = core_world_spec(a, b);
+    spec.schedules = &schedule;
+    spec.schedules_count = (b & 16) != 0;
     if (a >= 128) {
         spec_release_default(&spec);
         spec.release_hold = a >= 192;
@@ -774,7 +754,7 @@ void core_world_do(struct core_world *w, enum world_step kind, uint8_t a, uint8_
                                                         [STEP_LEAD] = step_lead,
                                                         [STEP_TROUBLE] = step_trouble};
     steps[kind](w, a, b);
-    settle(w);
+    core_world_settle(w);
 }
 
 void core_world_step(struct core_world *w, struct reader *in)
@@ -782,7 +762,7 @@ void core_world_step(struct core_world *w, struct reader *in)
     enum world_step kind = reader_u8(in) % STEP_COUNT_;
     if (kind == STEP_SAY) {
         say(w, in);
-        settle(w);
+        core_world_settle(w);
         return;
     }
     uint8_t a = reader_u8(in);
@@ -812,7 +792,7 @@ struct core_world *core_world_new(void)
                                  .random = env_random,
                                  .payload_dropped = env_payload_dropped,
                                  .isolation_failed = env_isolation_failed,
-                                 .admitted = env_admitted};
+                                 .admitted = core_world_admitted};
     const struct core_env silent = {.send = silent_send, .payload_dropped = env_payload_dropped};
     const struct core_config config = {0};
     const struct core_member members[] = {{"s1", SKEP_VERSION, VERSION_LATEST, true}};
@@ -863,7 +843,7 @@ struct status core_world_restore(struct core_world *w, struct bytes state, struc
         s = core_apply(w->core, w->now, w->index, &c, msg);
         CHECK(core_apply(w->replica, w->now, w->index, &c, NULL).code == s.code);
     }
-    settle(w);
+    core_world_settle(w);
     return s;
 }
 
