@@ -12,6 +12,7 @@ skep_library(scheduler_core
     access/access_rows.c
     access/audit.c
     access/audit_counts.c
+    access/audit_uses.c
     access/builder_rights.c
     access/demands.c
     access/expiry_alerts.c

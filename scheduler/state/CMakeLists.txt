@@ -12,10 +12,9 @@ skep_library(scheduler_state
     access_reviews.c
     access_snapshot.c
     access_tokens.c
-    values/access_words.c
+    access_words.c
     audit_chain.c
     audit_rows.c
-    audit_uses.c
     backup_spec.c
     catalog.c
     catalog_access.c

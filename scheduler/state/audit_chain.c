@@ -1,7 +1,7 @@
 #include "scheduler/state/audit_chain.h"
 
 #include "common/mem.h"
-#include "scheduler/state/audit_uses.h"
+#include "scheduler/state/audit_rows.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/state_hash.h"
 

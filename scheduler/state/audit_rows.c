@@ -8,7 +8,6 @@
 #include "common/hex.h"
 #include "common/vuln/vuln_terms.h"
 #include "scheduler/state/access_holders.h"
-#include "scheduler/state/audit_uses.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"

@@ -6,6 +6,12 @@
 
 #include "scheduler/state/audit_chain.h"
 
+#define AUDIT_SANDBOX_USES "sandbox.uses"
+#define AUDIT_VOLUME_MOUNT "volume.mount"
+
+/* Of the revision in a hold's record. Tables show as many. */
+enum { AUDIT_REVISION_DIGITS = 12 };
+
 /* From this cluster version on, records name their scope, and a command that changes nothing is
  * counted instead of recorded. */
 enum { AUDIT_VERSION_SCOPES = 6 };

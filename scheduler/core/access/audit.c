@@ -4,11 +4,11 @@
 #include "common/share.h"
 #include "proto/codec.h"
 #include "scheduler/core/access/audit_counts.h"
+#include "scheduler/core/access/audit_uses.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/state/audit_rows.h"
-#include "scheduler/state/audit_uses.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -8,16 +8,11 @@
  * As in audit_rows.c, released records change only with the cluster's version.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_AUDIT_USES_H
-#define SCHEDULER_STATE_AUDIT_USES_H
+#ifndef SCHEDULER_CORE_ACCESS_AUDIT_USES_H
+#define SCHEDULER_CORE_ACCESS_AUDIT_USES_H
 
 #include "scheduler/state/audit_chain.h"
-
-#define AUDIT_SANDBOX_USES "sandbox.uses"
-#define AUDIT_VOLUME_MOUNT "volume.mount"
-
-/* Of the revision in a hold's record. Tables show as many. */
-enum { AUDIT_REVISION_DIGITS = 12 };
+#include "scheduler/state/audit_rows.h"
 
 typedef void (*audit_uses_put)(void *data, const struct audit_entry *e);
 

@@ -1,4 +1,4 @@
-#include "scheduler/state/audit_uses.h"
+#include "scheduler/core/access/audit_uses.h"
 
 #include "proto/volume_command.h"
 #include "proto/volumes.h"
