@@ -16,7 +16,7 @@ _QUOTED = r'''"(?:[^"\\]|\\[\s\S])*"|'(?:[^']|'')*\''''
 _SPACE = re.compile(r"(?:\s|#.*|(?<![^\n])(?:---(?!\S)|%.*)|[-?](?=\s))*")
 _BLOCK_TOKEN = re.compile(rf"({_QUOTED}|[\[{{]|.(?:(?!:\s|\s#).)*)([ \t]*:)?")
 _FLOW_TOKEN = re.compile(rf"({_QUOTED}|[][{{}},]|.(?:(?!:[][{{}},\s]|\s#)[^][{{}},\n])*)(\s*:)?")
-_NAME = re.compile(r"(?:[a-z0-9][a-z0-9._-]*/)?[^/\\]+")
+_NAME = re.compile(r"(?![&*!])(?:[a-z0-9][a-z0-9._-]*/)?[^/\\]+")  # not an anchor, an alias or a tag
 
 
 def _scalars(text: str) -> Iterator[tuple[list[str], str]]:

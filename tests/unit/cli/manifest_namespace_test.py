@@ -35,7 +35,7 @@ class Namespace(unittest.TestCase):
 
     def test_it_never_guesses(self) -> None:
         self.assertRaisesRegex(skep.Invalid, "--in other: .* shop/f", namespace, "name: shop/f", "other")
-        for text in "", "]", "a: {'", "nmae: shop/f", r'name: "shop\x2ff"':
+        for text in "", "]", "a: {'", "nmae: shop/f", r'name: "shop\x2ff"', "functions: &all\n  shop/f: {}", "functions: !!map\n  shop/f: {}", "name: *shop":
             self.assertRaisesRegex(skep.Invalid, "cannot find a valid name", namespace, text)
 
 
