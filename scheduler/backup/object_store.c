@@ -366,7 +366,8 @@ static struct status backup_check(const struct contents *c, const char *name, bo
     return is_general(s) ? s : status_ok();
 }
 
-/* Unmarks the objects that are intact: their reader had a temporary failure, or somebody has repaired them. */
+/* Unmarks the objects that are intact: their reader had a temporary failure, or somebody has
+ * repaired them. */
 static struct status marked_reread(struct contents *c, struct errmsg *msg)
 {
     for (size_t i = 0, failed = 0; i < c->marked.count && failed < REREADS_FAILED_MAX; i++) {

@@ -63,14 +63,15 @@ NODISCARD struct status object_run_commit(struct object_run *r, struct target_up
 NODISCARD struct status object_store_sweep(struct target *t, struct object_actor actor,
                                            struct errmsg *msg);
 
-/* Raises *keep so far that target_retain spares the newest backup of each kind that passes object_store_check, if there is one. As target_list. */
+/* Raises *keep so far that target_retain spares the newest backup of each kind that passes
+ * object_store_check, if there is one. As target_list. */
 NODISCARD struct status object_store_keep_intact(struct target *t,
                                                  const struct target_list *backups,
                                                  bool kinds_apart, size_t *keep,
                                                  struct errmsg *msg);
-/* Checks that these backups' objects exist, have their sizes, and are not marked as damaged.
- * First unmarks the objects that are intact. CORRUPT names the newest backup that fails; latest is an entry of the list, or NULL. Also as
- * target_list. */
+/* Checks that these backups' objects exist, have their sizes, and are not marked as damaged. First
+ * unmarks the objects that are intact. CORRUPT names the newest backup that fails; latest is an
+ * entry of the list, or NULL. Also as target_list. */
 NODISCARD struct status object_store_check(struct target *t, const struct target_list *backups,
                                            const struct target_entry *latest, bool *latest_damaged,
                                            struct errmsg *msg);

@@ -152,7 +152,8 @@ static struct status retain(struct backup_schedule *c, struct target *t)
     return sweep_after(c, t, c->actor, s);
 }
 
-/* Names of the future do not count, because they would displace the newest real backups. No new backup precedes this removal, so the newest ones may be damaged. */
+/* Names of the future do not count, because they would displace the newest real backups. No new
+ * backup precedes this removal, so the newest ones may be damaged. */
 static struct status surplus_remove(struct backup_schedule *c, struct target *t)
 {
     const size_t future = target_list_since(&c->list, c->now_ms + 1);
