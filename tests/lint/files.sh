@@ -23,6 +23,7 @@ python) all | grep -E '\.py$' ;;
 shell)
     all | while IFS= read -r path; do
         case "$path" in
+        tests/fuzz/corpus/*) ;;
         *.sh) printf '%s\n' "$path" ;;
         *.*/* | *.c | *.h | *.py) [[ "$path" == .ci/* ]] && printf '%s\n' "$path" ;;
         *)
