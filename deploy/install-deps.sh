@@ -109,7 +109,7 @@ run_packages=(
     "libuv1$t64" libnng1 "libssl3$t64" libprotobuf-c1 libyaml-0-2 libjansson4 libpopt0
     libzstd1 liblz4-1 "libarchive13$t64" "libcurl4$t64" libnftables1 libmnl0 libcjose0
     libnghttp2-14 "${llhttp_run_packages[@]}"
-    python3 erofs-utils e2fsprogs ca-certificates
+    python3 erofs-utils e2fsprogs ca-certificates git
 )
 build_packages=(
     gcc libc6-dev make cmake ninja-build pkg-config protobuf-c-compiler
@@ -128,7 +128,7 @@ dev_packages=(
     nftables faketime strace
     curl python3-jsonschema
     runsc
-    nghttp2-client python3-numpy busybox git sqlite3 zsh fish
+    nghttp2-client python3-numpy busybox sqlite3 zsh fish
     mmdebstrap mypy nodejs node-typescript
     mkdocs mkdocs-material python3-pymdownx graphviz
     chromium chromium-driver fonts-inter pebble lego
