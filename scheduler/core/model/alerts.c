@@ -56,6 +56,7 @@ static const struct {
     [ALERT_NEVER_FITS] = {"never_fits", 0},
     [ALERT_CALLS_TIME_OUT] = {"calls_time_out", 0},
     [ALERT_NO_ROOM] = {"no_room", 30},
+    [ALERT_MINIMUMS_BLOCK] = {"minimums_block", 30},
     [ALERT_POOL_AT_MAX] = {"pool_at_max", 60},
     [ALERT_POOL_OUTDATED] = {"pool_outdated", 0},
     [ALERT_STARTS_REFUSED] = {"starts_refused", 30},
