@@ -197,6 +197,7 @@ struct access_token {
     const struct access_role *role;
     struct access_scope scope;
     uint64_t until_ms, time_ms, used_ms;
+    uint64_t since_ms;           /* Earlier invocations belong to a former token of this name. */
     char by[NAME_BYTES_MAX + 1]; /* who created this value */
     struct access_review review;
     /* The value that a rotation replaced, which is only in tokens_by_hash. It has the same user,
@@ -210,6 +211,8 @@ struct access_token {
 struct access_token_user {
     char user[NAME_BYTES_MAX + 1];
     struct access_scope space;
+    bool lost; /* A restore left the token out. The next token of this name takes its since_ms. */
+    uint64_t since_ms;
     UT_hash_handle hh;
 };
 
