@@ -29,6 +29,16 @@ struct attempt_release {
     uint64_t children[2];
 };
 
+/* What the checks of nested waits have seen below an attempt: queued_children.h. */
+struct attempt_children {
+    uint64_t seen_us;   /* the last check that found an awaited descendant queued */
+    uint32_t queued_ms; /* the time that such checks cover */
+    bool hopeless;      /* at that check, one of them could never start */
+    bool served;        /* the function of one of them had a ready instance */
+    bool called;        /* one of them was a call, which a retry repeats */
+    bool resumed;       /* it has waited for a child of an earlier attempt */
+};
+
 /* A call that is held, queued or running, or a running attempt of a durable invocation. */
 struct attempt {
     struct id128 id;
@@ -55,6 +65,7 @@ struct attempt {
     size_t payload_size;
     struct stream_state stream;
     struct attempt_release release;
+    struct attempt_children children;
     /* when the caller's timeout ends; for a start and an attempt, the function's */
     uint64_t due_us;
     /* when dispatch_expire looks: due_us, or a little later for a running call */
