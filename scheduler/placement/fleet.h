@@ -43,6 +43,7 @@ struct fleet_facts {
     bool egress;         /* it can give an instance a network */
     bool no_phi;         /* functions with data_class phi must stay off it */
     bool encrypted_only; /* and they may write only to directories that are declared encrypted */
+    const char *reserved_for; /* the only namespace that may run there; NULL or empty: any */
     const struct pair *labels;
     size_t labels_count;
     const struct gpu_inventory *gpus; /* NULL: none were reported */
@@ -92,6 +93,14 @@ void fleet_group_ask(struct fleet *f, struct fleet_group *g, const struct functi
                      const struct digest *revision, const struct digest *image);
 /* From the next fleet_group_ask on, agents need at least this version, whatever the spec says. */
 void fleet_group_need_version(struct fleet_group *g, uint32_t version);
+/* Which nodes the group's namespace uses. None uses the nodes that are reserved for another. */
+enum fleet_reach {
+    FLEET_REACH_COMMON,    /* it has no reserved nodes */
+    FLEET_REACH_OWN_FIRST, /* its own nodes count as a preferred label */
+    FLEET_REACH_OWN_ONLY,  /* they count as a required label */
+};
+/* Holds from the next fleet_group_ask on. */
+void fleet_group_reach(struct fleet_group *g, enum fleet_reach reach);
 /* The node has refused to start what the group asks for: until then all others come first, and of
  * such nodes the one whose time ends first. 0: forgets it. Another revision forgets all. */
 void fleet_group_avoid(struct fleet *f, struct fleet_group *g, struct fleet_node *n,
@@ -150,7 +159,9 @@ bool fleet_hold_has_gpu(const struct fleet_hold *h, const char *uuid);
 
 enum fleet_check {
     FLEET_CHECK_READY,
-    FLEET_CHECK_MODE, /* cordoned or draining */
+    FLEET_CHECK_MODE,     /* cordoned or draining */
+    FLEET_CHECK_RESERVED, /* for another namespace */
+    FLEET_CHECK_CONFINED, /* a common node, and the namespace may use only its own */
     FLEET_CHECK_VERSION,
     FLEET_CHECK_LABELS,
     FLEET_CHECK_NETWORK,

@@ -99,6 +99,7 @@ struct core {
     char leader_address[CATALOG_TEXT_BYTES_MAX];
     struct peer *peers;
     struct node *nodes;
+    struct node_reservation *reservations;   /* reserved_nodes.h */
     uint32_t nodes_admitted, nodes_reported; /* in the catalog; and registered, too */
     uint32_t nodes_awaited;   /* reports that suffice to settle; 0: those of all nodes */
     uint64_t node_arrival_us; /* when a new or long absent node last appeared */

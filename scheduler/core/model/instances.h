@@ -67,6 +67,7 @@ struct instance {
     uint64_t misplaced_us; /* since when it must leave its node (label_updates.h); 0: it may stay */
     uint64_t restarted_ms; /* the function's last restart before this instance began: restarts.h */
     enum holding holding;
+    bool on_own_node;       /* as counted in function_share.on_own_nodes */
     enum balance_tier tier; /* while in_free */
     struct leaving leaving;
     struct awaited_callee callee;

@@ -63,11 +63,12 @@ struct node {
     struct pair *claims; /* the labels that its agent reports */
     struct pair *labels; /* the labels that count: label_updates.h */
     size_t claims_count, labels_count;
-    uint32_t processors;    /* of its machine; 0: its agent does not say */
-    struct instance *wave;  /* the starts that need those processors */
-    bool idle_frees_cpu;    /* its agent starts instances in the CPU of idle ones */
-    uint64_t overbooked_us; /* since when more than its CPU is at work; 0: not so */
-    bool egress;            /* can give instances a network */
+    struct name reserved_for; /* a namespace (reserved_nodes.h); empty: all share the node */
+    uint32_t processors;      /* of its machine; 0: its agent does not say */
+    struct instance *wave;    /* the starts that need those processors */
+    bool idle_frees_cpu;      /* its agent starts instances in the CPU of idle ones */
+    uint64_t overbooked_us;   /* since when more than its CPU is at work; 0: not so */
+    bool egress;              /* can give instances a network */
     bool clock_told;
     int64_t clock_ms; /* what its clock is ahead of this process's monotonic one */
     /* the address where other agents get snapshots and images from it; "": nowhere */

@@ -42,6 +42,7 @@ struct rank {
 
 struct function_share {
     struct resources held[HOLDINGS]; /* HOLDING_NONE stays zero */
+    struct resources on_own_nodes;   /* of that; it does not count against other namespaces */
     struct share_parts parts[SHARE_KINDS];
     struct resources surge;             /* quota_surge_set */
     uint32_t priority;                  /* under which the parts are summed */
