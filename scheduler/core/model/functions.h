@@ -125,6 +125,7 @@ struct function_state {
     struct job_function *jobs; /* its durable invocations */
     uint32_t turn;             /* whose turn it is: a call's or a durable invocation's */
     uint32_t parents_max;      /* running durable attempts (queued_children.h); 0: no limit */
+    uint64_t parents_cut_us;   /* when that was last lowered */
     uint64_t jobs_pause_us;    /* no durable attempt starts before */
     uint64_t job_started_us;   /* when its last durable attempt started */
     struct run_times times;
