@@ -3,6 +3,7 @@
 #define SCHEDULER_CORE_MODEL_INSTANCES_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/invocations/hold_notices.h"
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/fair_share.h"
@@ -70,6 +71,7 @@ struct instance {
     bool on_own_node;       /* as counted in function_share.on_own_nodes */
     enum balance_tier tier; /* while in_free */
     struct leaving leaving;
+    struct hold_notice notices[HOLD_CAUSES];
     struct awaited_callee callee;
     struct instance_health health;
     uint64_t timeout_us, stream_grace_us; /* of its revision */

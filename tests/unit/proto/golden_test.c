@@ -109,6 +109,8 @@ static void message_is(enum message_type type, const char *hex)
         m.call_reply.offset = 0;
         m.call_reply.unserved = false;
         m.call_reply.release_token = 0;
+        m.call_reply.notice = "";
+        m.call_reply.ends_in_ms = 0;
     }
     if (type == MESSAGE_INVOKE) {
         m.invoke.kind = m.invoke.stream = m.invoke.depth = 0;
