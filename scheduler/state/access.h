@@ -197,6 +197,7 @@ struct access_token {
     const struct access_role *role;
     struct access_scope scope;
     uint64_t until_ms, time_ms, used_ms;
+    uint64_t for_ms;             /* the stated lifetime; 0: until_ms - time_ms */
     uint64_t since_ms;           /* Earlier invocations belong to a former token of this name. */
     char by[NAME_BYTES_MAX + 1]; /* who created this value */
     struct access_review review;

@@ -49,7 +49,7 @@ static struct status apply_binding_put(struct catalog *c, const struct command *
                                        struct errmsg *msg)
 {
     const struct command_binding_put *put = &cmd->command_binding_put;
-    struct access_gift g = {.for_ms = put->for_ms, .ahead_ms = put->ahead_ms};
+    struct access_gift g = {.for_ms = put->for_ms};
     TRY(access_person_check(put->user, msg));
     TRY(reason_check(put->reason, msg));
     TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
@@ -119,8 +119,7 @@ static struct status apply_emergency(struct catalog *c, const struct command *cm
     /* Beyond the limit if need be: an emergency user has one such binding at most. */
     const struct access_gift g = {.role = access_role_find(&c->access, "root"),
                                   .scope = access_cluster,
-                                  .until_ms = c->time_ms + cmd->command_access_emergency.ahead_ms +
-                                              ACCESS_EMERGENCY_MS};
+                                  .until_ms = c->time_ms + c->clock_ahead_ms + ACCESS_EMERGENCY_MS};
     access_binding_make(c, actor, &g, ACCESS_BY_EMERGENCY, reason);
     if (access_tracks_holders(c)) {
         u->emergency_ms = c->access.emergency_ms = c->time_ms;

@@ -92,7 +92,7 @@ struct status access_gift_judge(const struct catalog *c, const char *actor, cons
     if (g->for_ms > ACCESS_FOR_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "--for: ten years at most");
     }
-    g->until_ms = g->for_ms == 0 ? 0 : c->time_ms + g->ahead_ms + g->for_ms;
+    g->until_ms = g->for_ms == 0 ? 0 : c->time_ms + c->clock_ahead_ms + g->for_ms;
     uint32_t rights = access_role_rights(g->role, &g->scope);
     TRY(access_may_give(c, actor, rights, &g->scope, g->until_ms, msg));
     const struct access_scope space = access_scope_namespace(&g->scope);

@@ -49,7 +49,6 @@ struct access_gift {
     const struct access_role *role;
     struct access_scope scope;
     uint64_t for_ms;   /* 0: no end */
-    uint64_t ahead_ms; /* for_ms counts from this long after cluster time */
     uint64_t until_ms; /* the same */
 };
 

@@ -265,7 +265,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
 {
     const struct command_api_token_put *put = &cmd->command_api_token_put;
     struct access_token like = {.hash = put->hash, .time_ms = c->time_ms};
-    struct access_gift g = {.for_ms = put->for_ms, .ahead_ms = put->ahead_ms};
+    struct access_gift g = {.for_ms = put->for_ms};
     TRY(token_name_check(put->name, msg));
     if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
         return status_fail(msg, STATUS_INVALID, "a token needs a hash and an expiry: --for 720h");
@@ -373,8 +373,7 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
                    max_ms = lifetime_max_ms(c, access_actor(cmd));
     struct access_gift g = {.for_ms = r->for_ms != 0    ? r->for_ms
                                       : had_ms < max_ms ? had_ms
-                                                        : max_ms,
-                            .ahead_ms = r->ahead_ms};
+                                                        : max_ms};
     TRY(lifetime_check(c, access_actor(cmd), g.for_ms, msg));
     TRY(rotation_judge(c, access_actor(cmd), k, &g, msg));
     TRY(overlap_check(c, k, r->overlap_ms, msg));
@@ -392,7 +391,8 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
     k->until_ms = g.until_ms;
     (void)snprintf(k->by, sizeof k->by, "%s", access_actor(cmd));
     k->delegated = begins_delegated(c, k);
-    older_values_cut(
-        c, k, c->time_ms + r->ahead_ms + (r->overlap_ms < g.for_ms ? r->overlap_ms : g.for_ms));
+    older_values_cut(c, k,
+                     c->time_ms + c->clock_ahead_ms +
+                         (r->overlap_ms < g.for_ms ? r->overlap_ms : g.for_ms));
     return status_ok();
 }

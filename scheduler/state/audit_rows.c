@@ -440,6 +440,7 @@ ROW(command_finish, NO_RECORD)
 ROW(command_part, NO_RECORD)
 ROW(command_expire, NO_RECORD)
 ROW(command_lease_term, NO_RECORD)
+ROW(command_clock, NO_RECORD)
 ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires. */
     tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)),
     with_function(t, c, m->invocation))

@@ -103,6 +103,7 @@ struct catalog_token {
     char role[CATALOG_TEXT_BYTES_MAX];
     char name[NAME_BYTES_MAX + 1];
     uint64_t expires_ms;
+    bool provisional;                      /* expires_ms includes the catalog's clock_ahead_ms */
     char used_by[CATALOG_TEXT_BYTES_MAX];  /* empty: not used */
     char by[NAME_BYTES_MAX + 1];           /* its maker; empty before ACCESS_VERSION */
     char grant[CATALOG_TEXT_BYTES_MAX];    /* ROLE@SCOPE for who joins; may be empty */
@@ -133,6 +134,9 @@ struct catalog_setting {
 struct catalog {
     uint64_t index;   /* of the last command applied */
     uint64_t time_ms; /* never goes back */
+    /* How far the leader's unconfirmed clock is ahead of time_ms, and since when; otherwise both
+     * are 0. See access_clock.h. */
+    uint64_t clock_ahead_ms, clock_since_ms;
     /* 0: version 1, whose states do not have the field. See catalog_cluster_version. */
     uint32_t cluster_version;
     /* The index of the last command that may have named new chunks. Not part of the state: after a

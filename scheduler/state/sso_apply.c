@@ -388,13 +388,14 @@ static struct status role_check(const struct catalog *c, const struct command_ss
 static struct state_personal_token token_of(const struct catalog *c,
                                             const struct command_sso_login *m, const char *family)
 {
-    return (struct state_personal_token){
-        .hash = m->token,
-        .user = m->name,
-        .family = family,
-        .host = m->host,
-        .time_ms = c->time_ms,
-        .until_ms = c->time_ms + m->ahead_ms + sso_option_ms(&c->access.sso->options, SSO_VALID)};
+    return (struct state_personal_token){.hash = m->token,
+                                         .user = m->name,
+                                         .family = family,
+                                         .host = m->host,
+                                         .time_ms = c->time_ms,
+                                         .until_ms =
+                                             c->time_ms + c->clock_ahead_ms +
+                                             sso_option_ms(&c->access.sso->options, SSO_VALID)};
 }
 
 static struct status login_check(struct catalog *c, const struct command_sso_login *m,

@@ -10,6 +10,9 @@ struct core_clock {
     bool unconfirmed;  /* it is ahead, and too few nodes are connected to confirm it */
     bool slow;         /* the cluster's time is ahead of all clocks, and waits for them */
     bool told;         /* in the journal */
+    bool proposing;    /* a COMMAND_CLOCK is in flight */
+    bool recorded;     /* this leader has committed the catalog's clock_ahead_ms */
+    bool ignored;      /* during a check that cannot be undone: rights end by cluster time */
     int64_t own_ms;    /* what the clock was ahead of the monotonic one at the last look */
     uint64_t doubt_us; /* since when the two are apart; 0: they are not */
 };
@@ -29,5 +32,8 @@ void clock_heard(struct node *n, struct core_time now, uint64_t unix_ms);
 void clock_begin(struct core *c, struct core_time now);
 /* Compares the leader's clock. */
 void clock_tick(struct core *c, struct core_time now);
+/* Returns whether the catalog's record of the leader's clock is outdated, and the command that
+ * updates it. */
+bool clock_record_is_due(const struct core *c, struct core_time now, struct command_clock *out);
 
 #endif

@@ -90,36 +90,12 @@ static void secret_offer(const struct core *c, struct command *cmd,
     cmd->command_spawn.input_secret = bytes_of(secret, JOB_SECRET_BYTES);
 }
 
-/* Adds what only the leader knows: which revisions run, and how far its unconfirmed clock is
- * ahead. */
-static void soft_state_add(const struct core *c, struct core_time now, struct command *cmd,
-                           struct digest in_use[CATALOG_REVISIONS_MAX])
+/* Only the leader knows which revisions run. */
+static void in_use_add(const struct core *c, struct core_time now, struct command *cmd,
+                       struct digest in_use[CATALOG_REVISIONS_MAX])
 {
-    if (core_cluster_version(c) < REVISIONS_IN_USE_VERSION) {
-        return;
-    }
-    const uint64_t ahead_ms = core_rights_ms(c, now) - cmd->time_ms;
-    switch (cmd->type) {
-    case COMMAND_DEPLOY:
+    if (cmd->type == COMMAND_DEPLOY && core_cluster_version(c) >= REVISIONS_IN_USE_VERSION) {
         cmd->command_deploy.in_use = in_use_list(c, now, command_function(cmd), in_use);
-        break;
-    case COMMAND_BINDING_PUT:
-        cmd->command_binding_put.ahead_ms = ahead_ms;
-        break;
-    case COMMAND_API_TOKEN_PUT:
-        cmd->command_api_token_put.ahead_ms = ahead_ms;
-        break;
-    case COMMAND_API_TOKEN_ROTATE:
-        cmd->command_api_token_rotate.ahead_ms = ahead_ms;
-        break;
-    case COMMAND_ACCESS_EMERGENCY:
-        cmd->command_access_emergency.ahead_ms = ahead_ms;
-        break;
-    case COMMAND_SSO_LOGIN:
-        cmd->command_sso_login.ahead_ms = ahead_ms;
-        break;
-    default:
-        break;
     }
 }
 
@@ -148,7 +124,7 @@ static void submit(struct core *c, struct core_time now, const struct command *c
     uint64_t secret[JOB_SECRET_BYTES / sizeof(uint64_t)];
     secret_offer(c, &stamped, secret);
     struct digest in_use[CATALOG_REVISIONS_MAX];
-    soft_state_add(c, now, &stamped, in_use);
+    in_use_add(c, now, &stamped, in_use);
     struct proposal *p = mem_must(mem_zalloc(1, sizeof *p));
     *p = *like;
     p->ticket = ++c->ticket_last;
