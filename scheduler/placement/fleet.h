@@ -120,6 +120,13 @@ struct fleet_choice {
  * since; without such nodes it costs nothing. */
 bool fleet_choose(struct fleet *f, struct fleet_group *g, uint64_t now_us,
                   struct fleet_choice *out);
+/* The node that the group's next instance would get if it could not use n; NULL: there is none.
+ * The packer does not learn of the question. */
+struct fleet_node *fleet_elsewhere(struct fleet *f, struct fleet_group *g, struct fleet_node *n,
+                                   uint64_t now_us);
+/* Whether the group is spread as evenly if one of its instances changes nodes. */
+bool fleet_keeps_spread(const struct fleet_group *g, const struct fleet_node *from,
+                        const struct fleet_node *to);
 /* How many nodes and branches of the index all decisions have looked at: their work, as a count. */
 uint64_t fleet_looks(const struct fleet *f);
 /* Grows whenever a node may have become able to take an instance that it could not take before. */

@@ -109,3 +109,16 @@ bool fleet_choose(struct fleet *f, struct fleet_group *g, uint64_t now_us, struc
     choice_write(&c, out);
     return true;
 }
+
+struct fleet_node *fleet_elsewhere(struct fleet *f, struct fleet_group *g, struct fleet_node *n,
+                                   uint64_t now_us)
+{
+    struct contest c = {.group = g, .now_us = now_us};
+    const uint64_t until_us = fleet_group_avoids(g, n, now_us);
+    if (g->asks) {
+        fleet_group_avoid(f, g, n, UINT64_MAX);
+        contest_run(f, g, &c);
+        fleet_group_avoid(f, g, n, until_us);
+    }
+    return c.rank.avoided_until_us == 0 ? c.winner : NULL;
+}

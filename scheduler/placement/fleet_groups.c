@@ -335,3 +335,10 @@ uint32_t fleet_group_crowd(const struct fleet_group *g, const struct fleet_node 
     }
     return fleet_group_crowd_of(g, id);
 }
+
+bool fleet_keeps_spread(const struct fleet_group *g, const struct fleet_node *from,
+                        const struct fleet_node *to)
+{
+    return crowd_id(g, to) == crowd_id(g, from) ||
+           fleet_group_crowd(g, to) < fleet_group_crowd(g, from);
+}

@@ -37,8 +37,7 @@ struct nested_parent {
     uint64_t since_us;
     /* nested_deadlocks.c */
     bool stuck;
-    uint64_t stuck_us;   /* since when every check has found it stuck; 0: the last one did not */
-    uint64_t delayed_us; /* when it last waited for a search for moves */
+    uint64_t stuck_us; /* since when every check has found it stuck; 0: the last one did not */
     UT_hash_handle hh;
 };
 

@@ -16,7 +16,6 @@
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/headroom.h"
 #include "scheduler/core/scaling/instance_health.h"
-#include "scheduler/core/scaling/moves.h"
 #include "scheduler/core/scaling/obstacles.h"
 #include "scheduler/core/scaling/restarts.h"
 #include "scheduler/core/scaling/revision_records.h"
@@ -100,7 +99,6 @@ struct function_state {
     uint32_t priority;     /* the same, or a higher one that it inherits: awaited.h */
     struct awaited awaited;
     struct headroom headroom;
-    struct moves moves;
     int32_t serving_excluded[2]; /* by victim_exclude; the second counts those of the canary */
     /* scaling.min, max and buffer with their overrides. Read these, never those of the spec. */
     struct scale_bounds bounds;

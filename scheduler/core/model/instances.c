@@ -203,9 +203,6 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
             known == NULL ? NULL : catalog_revision_find(known, claim->revision);
         own.spec = r == NULL ? NULL : &r->spec;
     }
-    if (i->side == f->side && i->side->starting == 0) {
-        f->moves.adopted_us = 0; /* The adopted starts have ended. */
-    }
     settings_take(i, own.spec);
     i->packed = own.spec != NULL && function_packs(c, own.spec);
     if (f->hold != HOLD_NONE) {

@@ -61,7 +61,7 @@ struct instance {
     uint64_t lent_us, unlent_us; /* when it last lent its CPU, and took it back; 0: never */
     bool cpu_lent;               /* it has released its CPU because it waits */
     bool pause_renewed;          /* set while preemption.c updates the pauses of a claim */
-    bool counts_as_gone;         /* false outside of a search in headroom.c */
+    bool counts_as_gone;         /* false outside of a count in headroom.c */
     bool reported;               /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
     bool just_ready;
@@ -127,12 +127,6 @@ static inline uint32_t instance_slots_used(const struct instance *i)
 static inline bool instance_has_slot(const struct instance *i)
 {
     return instance_slots_used(i) + i->withheld < i->concurrency && !i->spent;
-}
-
-/* Whether it leaves its node for a child: scaling/moves.h. */
-static inline bool instance_is_moving(const struct instance *i)
-{
-    return i->leaving.ordered == LEAVE_CHILD;
 }
 
 /* Unlike other work, the calls to a held instance go on after a deploy and during a drain. */

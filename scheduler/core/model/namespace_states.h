@@ -50,7 +50,6 @@ struct namespace_state {
     /* Since when the function that is first in line for that rule has waited, and when this
      * expires unless the function's next search renews it. */
     uint64_t starved_since_us, starved_expires_us;
-    uint64_t moves_paid_us; /* when the effort of its searches for moves is paid off */
     UT_hash_handle hh;
 };
 

@@ -119,9 +119,6 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     if (current && i->state == INSTANCE_READY) {
         node_image_add(c, n, &live->spec);
     }
-    if (r->state == INSTANCE_STARTING) {
-        f->moves.adopted_us = now.mono_us;
-    }
     decisions_of(c, now, ABOUT(.function = f->name), "adopted an instance on %s", n->name);
 }
 

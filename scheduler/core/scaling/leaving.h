@@ -20,7 +20,6 @@ enum leave_reason {
     LEAVE_MAX,
     LEAVE_CPU,
     LEAVE_UNHEALTHY,
-    LEAVE_CHILD, /* moves.h */
     /* These follow from the state of the function or the node. */
     LEAVE_RESTART,
     LEAVE_REVISION,

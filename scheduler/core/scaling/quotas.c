@@ -164,7 +164,7 @@ static const struct resources nothing[HOLDINGS];
 
 bool quota_leaves_headroom(struct headroom_check *k)
 {
-    return !headroom_applies(k->function) || may_surge(k->function) || headroom_in_quota(k);
+    return !headroom_applies(k->function) || may_surge(k->function) || headroom_allows(k, NULL);
 }
 
 bool quota_allows(const struct core *c, const struct function_state *f)

@@ -18,8 +18,6 @@ struct handover {
     uint32_t slots;     /* the most that was in use at once lately, of all instances */
     uint64_t slots_us;  /* when that was */
     bool old_serves, leaving_serves;
-    bool takes_headroom;      /* headroom_is_taken_by_old, as last found */
-    uint64_t headroom_due_us; /* when that is checked again */
     bool finished; /* the current revision has taken over, and no other revision serves again */
     uint64_t finished_order; /* as in catalog_function, for a rollout that this leader finished */
 };

@@ -13,7 +13,6 @@ struct claimant {
     const struct function_state *function;
     struct rank next[SHARE_KINDS];
     int64_t waited_us;
-    bool moves;      /* for a child without an instance, and evicts as that child would: moves.h */
     bool starved;    /* it has work and no instance */
     bool spares_own; /* its own old instances are no candidates */
     /* Only those are, unless another function has paused one until it was idle. One of them must

@@ -180,8 +180,10 @@ static void a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle(voi
     user_calls("front", NULL);
     calls(running("front"), "middle");
     assert_non_null(running("middle"));
-    assert_false(headroom_in_quota(&(struct headroom_check){
-        .core = w->core, .function = function_state_find(w->core, "middle")}));
+    assert_false(headroom_allows(
+        &(struct headroom_check){.core = w->core,
+                                 .function = function_state_find(w->core, "middle")},
+        NULL));
     calls(running("middle"), "leaf");
     assert_non_null(running("leaf"));
 }
