@@ -46,7 +46,6 @@ struct preemption_view {
     /* The claimant. */
     int64_t waited_us;
     bool starved;               /* it has work and no instance */
-    bool awaited;               /* parents wait for its first instance */
     bool prefers_others;        /* it needs its old instances, and others could be evicted */
     int64_t starvation_wait_us; /* until its namespace may use PREEMPT_STARVATION again */
 };

@@ -75,7 +75,7 @@ uint32_t awaited_instances_lacking(const struct function_state *f)
     if (f->priority == f->own_priority) {
         return UINT32_MAX;
     }
-    const int64_t lacking = instances_needed(f) - instances_held(f) - claim_expected(f);
+    const int64_t lacking = instances_needed(f) - instances_held(f) - f->claim.granted;
     return lacking > 0 ? (uint32_t)lacking : 0;
 }
 

@@ -84,8 +84,6 @@ void claim_grant_in_place(struct function_state *f, struct capacity_scope *s, ui
 /* The capacity that was freed for f is gone before its start. Unless its starts fail, f may give
  * up another instance of its own. */
 void claim_displace(struct function_state *f);
-/* How many instances f's granted nodes will hold: a large victim may free enough for several. */
-int64_t claim_expected(const struct function_state *f);
 /* Whether f's first instance passes the reservation of a quota, whose holder may be waiting for the
  * capacity of f's parents. */
 bool scope_quota_admits_child(const struct capacity_scope *s, const struct function_state *f);

@@ -255,7 +255,7 @@ struct rank fair_share_rank_next(const struct core *c, const struct function_sta
     const bool old_count = f->handover.old_serves && !rollout_is_unproven(f);
     const struct resources held =
         old_count ? holdings_total(f->share.held) : f->share.held[HOLDING_STAYING];
-    return fair_share_rank(c, f, resources_add(held, function_request(f), claim_expected(f)), kind);
+    return fair_share_rank(c, f, resources_add(held, function_request(f), f->claim.granted), kind);
 }
 
 struct rank fair_share_rank_of(const struct core *c, const struct instance *i, enum share_kind kind)

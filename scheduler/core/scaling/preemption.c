@@ -19,7 +19,6 @@ enum {
     SEARCH_IN_VAIN_EVERY_US = 1000000,
     START_US_MIN = 250000,
     TARGET_MARGIN_US = 1000000,
-    STARVED_EXPIRES_US = 5000000,
     PASSING_US_MAX = 20000000, /* of work that may start while a higher priority waits */
 };
 
@@ -52,7 +51,7 @@ uint32_t preemption_wanted(const struct core *c, struct core_time now,
         return f->claim.granted == 0 && f->canary->starting == 0 && !release_is_staged(f);
     }
     const int64_t ready = f->side->ready - f->side->leaving, starting = f->side->starting;
-    const int64_t granted = claim_expected(f);
+    const int64_t granted = f->claim.granted;
     const int64_t start_us = larger(f->times.start_us, START_US_MIN);
     const int64_t required = larger(f->bounds.min - ready - starting, rollout_wanted(f));
     const int64_t waited_us =
@@ -206,21 +205,6 @@ static void resume_others(struct core *c, struct function_state *f)
     }
 }
 
-static void starvation_line_up(struct core_time now, const struct function_state *f,
-                               const struct preemption_plan *p)
-{
-    struct namespace_state *s = f->space;
-    if (now.mono_us < s->starved_expires_us && s->starved_since_us < f->claim.since_us) {
-        return;
-    }
-    for (size_t n = 0; n < p->count; n++) {
-        if (p->victims[n].verdict.rule == PREEMPT_STARVATION) {
-            s->starved_since_us = f->claim.since_us;
-            s->starved_expires_us = now.mono_us + STARVED_EXPIRES_US;
-        }
-    }
-}
-
 static void plan_await(struct core *c, struct core_time now, struct function_state *f,
                        const struct preemption_plan *p)
 {
@@ -233,7 +217,6 @@ static void plan_await(struct core *c, struct core_time now, struct function_sta
         claim_reserve(f, s, p->freed, until_us);
     }
     pause_victims(c, &k, f, p);
-    starvation_line_up(now, f, p);
 }
 
 /* The claim keeps its scope unless another is twice as near, since moving wastes the pauses. */
@@ -264,47 +247,7 @@ static void search_await(struct core *c, struct core_time now, struct function_s
     resume_others(c, f);
 }
 
-/* The first plan is for the quota, and the others are for nodes. */
-static bool needs_quota_and_node(const struct preemption_search *s)
-{
-    return s->count > 1 && s->plans[0].scope->node == NULL;
-}
-
-static bool search_is_ready(const struct preemption_search *s)
-{
-    return s->plans[0].ready_us == 0 && (!needs_quota_and_node(s) || s->plans[1].ready_us == 0);
-}
-
-/* The victims of both plans stop together, so each plan waits as long as the later one. */
-static void search_await_both(struct core *c, struct core_time now, struct function_state *f,
-                              struct preemption_search *s)
-{
-    struct preemption_plan *quota = &s->plans[0];
-    struct preemption_plan *node = plan_to_await(f, s->plans + 1, s->count - 1);
-    quota->ready_us = node->ready_us = larger(quota->ready_us, node->ready_us);
-    claim_unwatch(f);
-    claim_watch(c, f, node->scope);
-    plan_await(c, now, f, quota);
-    plan_await(c, now, f, node);
-    resume_others(c, f);
-}
-
 /* ---- Searching ---- */
-
-/* The node comes first, because its victims may free the quota too. */
-static void search_execute_both(struct core *c, struct core_time now, struct function_state *f,
-                                struct preemption_search *s)
-{
-    const struct claimant k = claimant_of(c, now, f); /* as it is without the node */
-    struct preemption_plan quota;
-    plan_execute(c, now, f, &s->plans[1]);
-    if (preemption_plan_open(&quota, &k, s->plans[0].scope, &s->steps)) {
-        if (quota.ready_us == 0) {
-            plan_execute(c, now, f, &quota);
-        }
-        preemption_plan_close(&quota);
-    }
-}
 
 /* Each plan after the first is made again, because the evictions before it have changed ranks. */
 static void search_execute(struct core *c, struct core_time now, struct function_state *f,
@@ -353,10 +296,10 @@ void preemption_search(struct core *c, struct core_time now, struct function_sta
         f->claim.search_us = now.mono_us + SEARCH_EVERY_US; /* It gets the node back. */
     } else if (s.count == 0) {
         search_failed(c, now, f, s.steps);
-    } else if (search_is_ready(&s)) {
-        (needs_quota_and_node(&s) ? search_execute_both : search_execute)(c, now, f, &s);
+    } else if (s.plans[0].ready_us == 0) {
+        search_execute(c, now, f, &s);
     } else {
-        (needs_quota_and_node(&s) ? search_await_both : search_await)(c, now, f, &s);
+        search_await(c, now, f, &s);
         f->claim.search_us = now.mono_us + SEARCH_EVERY_US;
     }
     effort_spend(&c->effort, s.steps);

@@ -8,13 +8,13 @@
 enum { SEARCH_NODES_MAX = 32 };
 
 struct preemption_search {
-    struct preemption_plan plans[SEARCH_NODES_MAX + 1]; /* the best first */
+    struct preemption_plan plans[SEARCH_NODES_MAX]; /* the best first */
     size_t count;
     uint64_t steps; /* the effort */
 };
 
-/* For a function above its namespace's quota, the first plan is one for the quota, and exists only
- * if a node could be found afterwards. Plans for nodes follow if the quota must wait for one. */
+/* For a function above its namespace's quota, the only plan is one for the quota, and exists only
+ * if a node could be found afterwards. */
 void preemption_search_open(struct preemption_search *s, struct core *c, struct core_time now,
                             struct function_state *f);
 void preemption_search_close(struct preemption_search *s);

@@ -6,7 +6,6 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/state/settings.h"
@@ -264,18 +263,9 @@ void quota_watch(struct core *c, const struct namespace_state *n)
     c->allocation.over_quota = c->allocation.over_quota || quota_has_excess(n);
 }
 
-/* If parents have taken back the CPU that they lent, their own tree gives it up: a parent that has
- * other instances, else an idle child, else the parent. What scaling.min keeps goes last. Higher
- * values go first. */
-static int blame_of(const struct core *c, const struct function_state *f)
+static int64_t above_min(const struct function_state *f)
 {
-    if (f->share.held[HOLDING_STAYING].instances <= f->bounds.min) {
-        return -2;
-    }
-    if (f->awaited.waits > 0) {
-        return f->slots + f->side->starting + function_demand(c, f) == 0 ? 2 : -1;
-    }
-    return !headroom_applies(f) ? 0 : f->share.held[HOLDING_STAYING].instances > 1 ? 3 : 1;
+    return f->share.held[HOLDING_STAYING].instances - f->bounds.min;
 }
 
 /* The function that ranks last among those that hold an exceeded resource. */
@@ -283,10 +273,6 @@ static struct function_state *last_function(const struct core *c, const struct n
 {
     struct function_state *last = NULL;
     struct rank last_rank = {0};
-    const struct function_state *child = n->functions;
-    while (child != NULL && child->awaited.waits == 0) {
-        child = child->space_next;
-    }
     for (struct function_state *f = n->functions; f != NULL; f = f->space_next) {
         const struct resources held = f->share.held[HOLDING_STAYING];
         const enum quota_resource r = excess_of(n, held);
@@ -295,10 +281,8 @@ static struct function_state *last_function(const struct core *c, const struct n
         }
         const struct rank rank = fair_share_rank(c, f, resources_add(held, function_request(f), -1),
                                                  r == QUOTA_GPUS ? SHARE_GPU : SHARE_COMPUTE);
-        const int blame = last == NULL || child == NULL ? 0 : blame_of(c, f) - blame_of(c, last);
-        const int order = last == NULL ? 1 : blame != 0 ? blame : rank_compare(rank, last_rank);
-        if (order > 0 ||
-            (order == 0 && held.instances > last->share.held[HOLDING_STAYING].instances)) {
+        const int order = last == NULL ? 1 : rank_compare(rank, last_rank);
+        if (order > 0 || (order == 0 && above_min(f) > above_min(last))) {
             last = f;
             last_rank = rank;
         }
