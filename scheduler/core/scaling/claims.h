@@ -56,8 +56,9 @@ struct claim {
     struct instance *paused;
     struct capacity_scope *watches[CLAIM_WATCHES_MAX];
     uint32_t watches_count;
-    struct node *cursor;   /* where its next search continues */
-    bool no_other_victims; /* its last search found only the function's own old instances */
+    struct node *cursor;      /* where its next search continues */
+    uint32_t spared_priority; /* from this priority on, it takes no last instance of a minimum */
+    bool no_other_victims;    /* its last search found only the function's own old instances */
 };
 
 bool claim_is_open(const struct function_state *f);

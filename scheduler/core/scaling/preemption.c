@@ -87,8 +87,9 @@ static void reason_write(const struct function_state *f, const struct victim *v,
                        other);
     } else {
         (void)snprintf(out, REASON_BYTES_MAX, "evicted for %s%s", other,
-                       v->verdict.rule == PREEMPT_OVER_SHARE ? ", which has less than its share"
-                                                             : "");
+                       v->verdict.rule == PREEMPT_OVER_SHARE  ? ", which has less than its share"
+                       : v->verdict.rule == PREEMPT_RELOCATED ? "; it starts again on another node"
+                                                              : "");
     }
 }
 
@@ -146,13 +147,18 @@ static bool must_serve_parents(const struct instance *i)
     return oldest == i;
 }
 
+static bool is_by_priority(const struct victim *v)
+{
+    return v->verdict.rule == PREEMPT_LOWER_PRIORITY || v->verdict.rule == PREEMPT_LAST_MINIMUM;
+}
+
 /* Work that ends well before the plan is ready does not delay it. But streams that only the
  * function's timeout can end must stop arriving, since that time runs from the pause. Both times
  * are estimates, so a higher priority lets only short work pass. */
 static bool should_pause(const struct preemption_plan *p, const struct victim *v)
 {
     const struct instance *i = v->instance;
-    const bool bounded = v->verdict.rule == PREEMPT_LOWER_PRIORITY && p->ready_us > PASSING_US_MAX;
+    const bool bounded = is_by_priority(v) && p->ready_us > PASSING_US_MAX;
     return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 && !must_serve_parents(i) &&
            (!run_times_fit(&i->function->times, 0, bounded ? PASSING_US_MAX : p->ready_us) ||
             (!v->ends_streams && instance_has_streams(i)));
@@ -164,7 +170,7 @@ static bool needs_only_grace(const struct victim *v)
 {
     const struct instance *i = v->instance;
     return v->ends_streams && instance_has_streams(i) && i->paused_for == NULL &&
-           v->ready_us <= (int64_t)i->stream_grace_us && v->verdict.rule != PREEMPT_LOWER_PRIORITY;
+           v->ready_us <= (int64_t)i->stream_grace_us && !is_by_priority(v);
 }
 
 static void pause_victims(struct core *c, const struct claimant *k, struct function_state *f,

@@ -26,7 +26,6 @@ struct victim {
     bool outranked;    /* it ranks after the claimant's next instance */
     bool ends_streams; /* the claimant may end its streams, after their grace period */
     bool paused;       /* for this claimant */
-    bool hands_over;   /* its grace period is the wait for the instance that takes over */
     int64_t ready_us;  /* until it can be evicted; 0: now; PREEMPTION_NEVER */
     int64_t lost_us;   /* the run time of its attempts, which an eviction now would lose */
     double excess;     /* of otherwise equal victims, the one with the most is evicted first */
@@ -45,6 +44,8 @@ int64_t victim_attempt_limit_us(const struct claimant *k, const struct victim *v
                                 const struct attempt *a);
 /* Whether the instance gets new attempts unless a claimant pauses it. */
 bool victim_takes_work(const struct instance *i);
+/* 0 for a victim that nobody misses; otherwise its priority. */
+uint32_t victim_harm(const struct victim *v);
 /* For qsort: the soonest first, then the least harmful. */
 int victim_compare(const void *a, const void *b);
 

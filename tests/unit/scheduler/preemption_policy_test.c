@@ -89,6 +89,45 @@ static void a_function_evicts_only_what_it_replaces_and_others_first(void **stat
             .prefers_others = true, .waited_us = S);
 }
 
+static void only_a_higher_priority_without_other_victims_takes_the_last_of_a_minimum(void **state)
+{
+    (void)state;
+    KEPT(KEEP_LAST_MINIMUM, .last_minimum = true, .rank_order = 1, .starved = true,
+         .idle_us = 999 * S, .waited_us = 999 * S);
+    KEPT(KEEP_HIGHER_PRIORITY, .last_minimum = true, .priority_order = -1, .idle_us = 999 * S);
+    KEPT(KEEP_LAST_MINIMUM, .last_minimum = true, .priority_order = 1, .spares_minimum = true);
+    VERDICT(PREEMPT_LAST_MINIMUM, 0, .last_minimum = true, .priority_order = 1);
+}
+
+static void a_further_instance_of_a_minimum_is_relocated_once_per_time_slice(void **state)
+{
+    (void)state;
+#define FURTHER .starved = true, .same_namespace = true, .siblings = 1, .scale_min = 2
+    KEPT(KEEP_MINIMUM, FURTHER);
+    VERDICT(PREEMPT_RELOCATED, 15 * S, FURTHER, .relocatable = true, .start_us = 2 * S,
+            .age_us = 5 * S);
+    KEPT(KEEP_HIGHER_PRIORITY, FURTHER, .relocatable = true, .priority_order = -1);
+    VERDICT(PREEMPT_RELOCATED, 0, FURTHER, .relocatable = true, .priority_order = -1,
+            .idle_us = 5 * S);
+}
+
+static void an_equal_waits_for_the_start_that_takes_over(void **state)
+{
+    (void)state;
+    VERDICT(PREEMPT_TAKEOVER, 9 * S, .rank_order = 1, .siblings = 1, .takeover_us = 9 * S);
+    VERDICT(PREEMPT_OVER_SHARE, 0, .rank_order = 1, .siblings = 1, .takeover_us = 9 * S,
+            .starved = true, .waited_us = 300 * S);
+    VERDICT(PREEMPT_LOWER_PRIORITY, 0, .priority_order = 1, .siblings = 1, .takeover_us = 9 * S);
+}
+
+static void an_instance_that_would_not_become_idle_is_no_victim(void **state)
+{
+    (void)state;
+    KEPT(KEEP_PARENT, .awaits_claimant = true, .stopping = true);
+    KEPT(KEEP_STOP_HANGS, .stopping = true, .stop_hangs = true);
+    KEPT(KEEP_LONG_WORK, .rank_order = 1, .pause_blocks = true);
+}
+
 static void an_attempt_that_outlives_the_mean_is_expected_to_run_long(void **state)
 {
     (void)state;
@@ -123,6 +162,10 @@ int main(void)
         cmocka_unit_test(a_function_without_an_instance_waits_one_slice_for_an_equal),
         cmocka_unit_test(a_namespace_with_its_share_starts_a_starved_function_once_a_minute),
         cmocka_unit_test(a_function_evicts_only_what_it_replaces_and_others_first),
+        cmocka_unit_test(only_a_higher_priority_without_other_victims_takes_the_last_of_a_minimum),
+        cmocka_unit_test(a_further_instance_of_a_minimum_is_relocated_once_per_time_slice),
+        cmocka_unit_test(an_equal_waits_for_the_start_that_takes_over),
+        cmocka_unit_test(an_instance_that_would_not_become_idle_is_no_victim),
         cmocka_unit_test(an_attempt_that_outlives_the_mean_is_expected_to_run_long),
         cmocka_unit_test(one_long_attempt_rules_out_backfill),
     };
