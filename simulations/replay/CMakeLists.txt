@@ -1,7 +1,7 @@
 # Reads workload files and traces.
 skep_library(replay_workload
-  SOURCES directives.c traces.c workload.c workload_lines.c
-  LINK skep_common m)
+  SOURCES directives.c traces.c workload.c workload_callees.c workload_lines.c
+  LINK skep_message skep_common m)
 
 # The leader's core under a virtual clock, with models of the agents, and its reports.
 skep_library(replay
@@ -12,6 +12,7 @@ skep_library(replay
     html_report.c
     model_agents.c
     model_manifest.c
+    model_parents.c
     model_pools.c
     model_snapshots.c
     replay.c
@@ -19,6 +20,7 @@ skep_library(replay
     round_checks.c
     sheet.c
     tally.c
+    wants.c
   LINK replay_workload agent_core scheduler_core skep_manifest_load skep_proto skep_common
     PkgConfig::popt m)
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Release")

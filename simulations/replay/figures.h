@@ -47,7 +47,5 @@ struct machines_point figures_machines(const struct workload *w, const struct re
 /* Returns, for each function, the index of the first function of its namespace. The caller frees
  * the array. */
 size_t *figures_namespace_firsts(const struct workload *w);
-/* Counts the functions that miss their want= in the run. */
-size_t figures_missed(const struct workload *w, const struct replay_run *run);
 
 #endif

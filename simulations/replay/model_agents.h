@@ -2,7 +2,7 @@
  * start= time, a stop 20 ms, and an attempt the time that its input names. Instances do not slow
  * each other down, except that a node with starts=N has the agent's line of starts for N
  * processors. With legacy=1 it is an older agent: it gets its starts without waves, and its idle
- * instances reserve CPU.
+ * instances reserve CPU. model_parents.h plays the attempts that call other functions.
  *
  * Thread: the owner's. Reports are sent from alarms, never from inside model_agents_receive. */
 #ifndef SIMULATIONS_REPLAY_MODEL_AGENTS_H
@@ -22,6 +22,8 @@ struct model_agents_env {
     void *data;
     /* Passes a message of the node to the leader. */
     void (*report)(void *data, size_t node, const struct message *m);
+    /* Returns when an unfinished durable invocation was spawned. */
+    int64_t (*spawned_us)(void *data, struct id128 invocation);
 };
 
 struct model_agents *model_agents_new(const struct model_agents_env *env, size_t nodes_count);

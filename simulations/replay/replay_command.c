@@ -4,6 +4,7 @@
 #include "common/folders.h"
 #include "simulations/replay/directives.h"
 #include "simulations/replay/html_report.h"
+#include "simulations/replay/wants.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -63,13 +64,15 @@ static const char help[] =
     "  fn NAME copies=1 cpu=1000 memory=256 gpus=0 share=0 priority=5 min=0 max=100\n"
     "          slots=1 queue=1000 idle=60000 warm=normal start=500 ms=1000 sigma=0.5\n"
     "          calls=0 spawns=0 backlog=0 burst=0 repeat=1 timeout=60000 snapshot=0\n"
-    "          from=0 to=SECOND period=SECONDS on=SECONDS buffer=0 want=0\n"
+    "          from=0 to=SECOND period=SECONDS on=SECONDS buffer=0 limit=86400\n"
+    "          callees=NAME,NAME fan=1 durable=0 server=0\n"
+    "          want=0 want_done=0 want_failed=N want_starts=N want_p50=MS want_p99=MS\n"
     "  at SECOND deploy|break FUNCTION\n"
     "  at SECOND drain|uncordon NODE\n"
     "  at SECOND set KEY VALUE\n"
     "  at SECOND failover\n\n"
     "A trace of your own has the columns function,time,duration, in seconds.\n"
-    "Exit code 0: every want= is met; 1: one is missed; 2: bad input.\n"
+    "Exit code 0: every want is met; 1: one is missed; 2: bad input.\n"
     "The manual has the details: /usr/share/skep/docs/reference/replay.md\n";
 
 /* An option that changes the workload after the files are read. */
@@ -442,7 +445,7 @@ int replay_command(int argc, const char **argv)
         result = EXIT_USAGE;
     }
     for (size_t i = 0; i < c.runs_count; i++) {
-        if (result == EXIT_SUCCESS && figures_missed(&c.workload, &c.runs[i]) > 0) {
+        if (result != EXIT_USAGE && wants_missed(&c.workload, &c.runs[i], stderr) > 0) {
             result = EXIT_MISSED;
         }
         replay_run_close(&c.runs[i]);

@@ -2,6 +2,7 @@
 
 #include "simulations/replay/directives.h"
 #include "simulations/replay/traces.h"
+#include "simulations/replay/workload_callees.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -150,6 +151,7 @@ struct status workload_complete(struct workload *w, const char *file, struct err
     if (w->nodes_count + w->pools_count == 0) {
         TRY(workload_nodes_add(w, &trace_cluster, msg));
     }
+    TRY(workload_callees_resolve(w, msg));
     for (size_t i = 0; i < w->actions_count; i++) {
         TRY(workload_blame(w->actions[i].place, action_check(w, &w->actions[i], msg), msg));
     }

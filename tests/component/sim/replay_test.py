@@ -17,6 +17,14 @@ MANUAL = pathlib.Path(__file__).resolve().parents[3] / "docs/reference/replay.md
 SMALL = "seconds 60\nnode cpu=4000\nfn api calls=5 ms=100 want=100\n"
 
 
+def chain(depth: int) -> str:
+    return "".join(f"fn c{k} callees=c{k + 1} burst={int(k == 0)}\n" for k in range(depth)) + f"fn c{depth}\n"
+
+
+def star(callees: int) -> str:
+    return f"fn hub burst=1 callees={','.join(f's{k + 1}' for k in range(callees))}\nfn s copies={callees}\n"
+
+
 class ReplayTest(unittest.TestCase):
     def setUp(self):
         directory = tempfile.TemporaryDirectory()
@@ -205,6 +213,73 @@ class ReplayTest(unittest.TestCase):
         self.replay(SMALL + "fn huge cpu=8000 backlog=1\nfn unused\n")
         self.assertEqual(self.summary("functions_starved"), [1])
 
+    def columns(self, *keys: str) -> list[list[float]]:
+        return [[float(row[key]) for key in keys] for row in self.rows()]
+
+    def test_a_parent_waits_for_each_callee_in_turn(self) -> None:
+        for options in ("durable=0", "durable=1", "server=1", "server=1 durable=1"):
+            with self.subTest(options):
+                self.replay("seconds 20\nnode cpu=16000\nfn t/root ms=2000 burst=1 from=1 callees=wide,unused,default/last\n"
+                            "fn t/wide fan=4 ms=3000\nfn last ms=4000\nfn t/unused fan=0\n", "--fn", "sigma=0 start=0 " + options)
+                self.assertEqual(self.columns("asked", "done", "cpus"), [[1, 1, 0.1], [4, 4, 0.6], [1, 1, 0.2], [0, 0, 0]])
+                for row, wait_ms in zip(self.rows(), (9000, 0, 0)):
+                    self.assertAlmostEqual(float(row["wait_p99_ms"]), wait_ms, delta=300)
+                self.assertEqual(float(self.rows("timeline")[40]["cpus"]), 4)
+
+    def test_children_wait_from_their_own_arrival(self) -> None:
+        for durable in (0, 1):
+            self.replay(f"seconds 30\nnode cpu=4000\nfn root ms=9000 burst=1 callees=leaf\nfn leaf fan=3 max=1 durable={durable}\n",
+                        "--fn", "sigma=0 start=0")
+            self.assertAlmostEqual(float(self.rows()[1]["wait_p99_ms"]), 2000, delta=150)
+            self.assertAlmostEqual(float(self.rows()[1]["waited_s"]), 0 + 1 + 2, delta=0.3)
+
+    def test_equal_parents_have_children_of_different_lengths(self) -> None:
+        self.replay("seconds 60\nnode cpu=8000\nfn root sigma=0 ms=1 calls=2 callees=leaf\nfn leaf sigma=1\n", "--fn", "start=0 min=1 slots=50")
+        p50, p99 = self.columns("wait_p50_ms", "wait_p99_ms")[0]
+        self.assertGreater(p99, 3 * p50)
+
+    def test_a_parent_lends_its_cpu_and_a_server_does_not(self) -> None:
+        load = "seconds 20\nnode cpu=1000\nfn leaf\nfn root burst=1 callees=leaf want=100"
+        self.replay(load)
+        self.replay(load + " server=1", code=1)
+
+    def test_a_tree_that_does_not_fit_counts_a_deadlock(self) -> None:
+        self.replay("seconds 30\nnode cpu=4000 gpus=1\nfn root gpus=1 burst=1 callees=leaf\nfn leaf gpus=1\n")
+        self.assertEqual(self.columns("failed", "deadlocks"), [[1, 1], [1, 0]])
+
+    def test_a_parent_fails_with_its_child(self) -> None:
+        for durable in (0, 1):
+            self.replay(f"seconds 50\nnode cpu=4000\nfn root burst=1 callees=leaf\nfn leaf ms=9000 sigma=0 limit=1 durable={durable}\n")
+            self.assertEqual(self.columns("asked", "failed"), [[1, 1], [1, 1]])
+
+    def test_the_last_timeout_of_a_parent_cancels_its_children(self) -> None:
+        for durable, children in ((0, 6), (1, 2)):  # A retry repeats its calls, and finds its spawns again.
+            self.replay("seconds 90\nnode cpu=4000\nfn root backlog=1 to=1 limit=5 callees=leaf\n"
+                        f"fn leaf ms=900000 fan=2 durable={durable}\n", "--fn", "sigma=0")
+            self.assertEqual(self.columns("asked", "failed", "timeouts"), [[1, 1, 3], [children, children, 0]])
+            self.assertEqual([float(self.rows("timeline")[-1][key]) for key in ("waiting", "cpus")], [0, 0])
+
+    def test_a_parent_keeps_its_spawns_across_a_failover(self) -> None:
+        self.replay("seconds 30\nnode cpu=4000\nfn root backlog=1 to=1 ms=10000 callees=leaf\nfn leaf ms=5000 fan=2 durable=1\nat 8 failover\n",
+                    "--fn", "sigma=0 start=0")
+        self.assertEqual(self.columns("asked", "done"), [[1, 1], [2, 2]])
+        self.assertAlmostEqual(float(self.rows()[0]["wait_p99_ms"]), 15000, delta=500)
+
+    def test_callees_at_their_limits(self) -> None:
+        self.replay(SMALL + chain(8), "--fn", "cpu=100 ms=10 want_done=1")
+        self.replay(SMALL + star(16), "--fn", "cpu=100 ms=10 want_done=1")
+        self.assertIn("--fn: callees= cannot be overridden", self.replay(SMALL, "--fn", "callees=api", code=2).stderr)
+
+    def test_each_want_has_its_boundary_and_names_its_figure(self) -> None:
+        load = "seconds 20\nnode cpu=1000\nfn f burst=5 start=0 sigma=0 timeout=3500 "
+        for key, met, missed in (("want", 60, 61), ("want_done", 3, 4), ("want_failed", 2, 1), ("want_starts", 1, 0),
+                                 ("want_p50", 2200, 1800), ("want_p99", 3500, 3499)):
+            with self.subTest(key):
+                self.replay(f"{load}{key}={met}", "--seeds", "1..2")
+                self.assertEqual(self.rows()[0]["want"], "met")
+                self.assertIn(f"input:3: f misses {key}={missed} with ", self.replay(f"{load}{key}={missed}", "--seeds", "1..2", code=1).stderr)
+        self.replay(SMALL + "fn huge cpu=8000 backlog=1 want_p99=1000\n", code=1)
+
     def machines(self):
         """The machines of the pools, ready or booting, by the second at which a part of the run ends."""
         return {float(row["until_s"]): float(row["machines"]) + float(row["booting"]) for row in self.rows("timeline")}
@@ -282,6 +357,16 @@ class ReplayTest(unittest.TestCase):
             (SMALL + "fn api\n", "input:4: function api is already defined at input:3"),
             (SMALL + "fn g min=5 max=2\n", "input:4: g: scaling."),
             (SMALL + "at 5 deploy g\n", "input:4: no fn line defines"),
+            (SMALL + "fn t/g callees=api\n", "input:4: callees: no fn line defines the function 't/api'"),
+            (SMALL + "fn g callees=api,default/api\n", "input:4: callees: api is named twice"),
+            (SMALL + "fn g callees=api,\n", "input:4: callees: write names between commas"),
+            (SMALL + "fn g callees=\n", "input:4: callees: write names between commas"),
+            (SMALL + "fn g callees=[api]\n", "input:4: callees: the function's name"),
+            (SMALL + "fn g callees=" + "api," * 128, "input:4: callees: write names between commas, in 1 to 511 bytes"),
+            (SMALL + "fn g callees=h\nfn h callees=g\n", "input:4: callees: the calls of g lead into a cycle"),
+            (SMALL + chain(9), "input:4: callees: the calls of c0 lead into a cycle, or nest more than 8 deep"),
+            (SMALL + star(17), "input:4: callees: more than 16 functions"),
+            (SMALL + "fn g fan=1001\n", "input:4: fan (children of each parent): '1001'"),
             (SMALL + "at 5 drain n9\n", "input:4: "),
             (SMALL + "node count=10000 cpu=1000\n", "input:4: more than 10000 nodes"),
             (SMALL + "pool p cpu=1000 min=3 max=2\n", "input:4: count= and min= must not exceed max="),
@@ -306,6 +391,10 @@ class ReplayTest(unittest.TestCase):
         ):
             with self.subTest(said):
                 self.assertIn(said, self.replay(content, code=2).stderr)
+
+    def test_the_manuals_pipeline_meets_its_wants(self) -> None:
+        self.replay(textwrap.dedent(re.findall(r"## Nested calls\n\n((?:    .*\n)+)", MANUAL.read_text())[0]))
+        self.assertEqual(self.columns("done"), [[20], [200], [20]])
 
     def test_the_manuals_example_gives_a_page_that_loads_nothing(self):
         example = re.search(r"`shop.load`:\n\n((?:    .*\n)+)", MANUAL.read_text())

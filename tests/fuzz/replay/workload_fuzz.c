@@ -1,5 +1,6 @@
 /* Workload files and traces: an error is one line that names the file, and an accepted workload is
  * within its limits. A form feed separates the files of one input. */
+#include "proto/nested.h"
 #include "simulations/replay/workload.h"
 
 #include <string.h>
@@ -22,6 +23,10 @@ static void function_check(const struct workload *w, const struct workload_funct
 {
     CHECK(workload_function_find(w, f->name.text) == f);
     CHECK(f->keys.slots >= 1 && f->keys.period > 0 && f->keys.on > 0);
+    CHECK(f->callees_count <= WORKLOAD_CALLEES_MAX && f->depth <= NESTED_DEPTH_MAX);
+    for (size_t i = 0; i < f->callees_count; i++) {
+        CHECK(f->callees[i]->depth < f->depth);
+    }
     for (size_t i = 0; i < f->traced_count; i++) {
         CHECK(f->traced[i].at_s >= (i == 0 ? 0 : f->traced[i - 1].at_s));
         CHECK(f->traced[i].at_s <= WORKLOAD_SECONDS_MAX && f->traced[i].length_s >= 0);
