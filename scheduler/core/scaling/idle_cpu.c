@@ -105,8 +105,13 @@ static bool has_excess_at_work(const struct node *n)
     return cpu_millis > n->cpu_millis;
 }
 
-/* Among equals, the newest instance goes. If scaling.min needs it, it serves until it is
- * replaced. */
+static bool is_last_of_minimum(const struct instance *i)
+{
+    return i->function->bounds.min > 0 && i->side->ready - i->side->leaving == 1;
+}
+
+/* Within a priority, the last instance of a minimum goes last. Among equals, the newest instance
+ * goes. If scaling.min needs it, it serves until it is replaced. */
 static void evict_last(struct core *c, struct core_time now, const struct node *n)
 {
     struct instance *last = NULL;
@@ -116,7 +121,10 @@ static void evict_last(struct core *c, struct core_time now, const struct node *
             continue;
         }
         const struct rank rank = fair_share_rank_of(c, i, SHARE_COMPUTE);
-        if (last == NULL || rank_compare(rank, last_rank) >= 0) {
+        const bool by_minimum = last != NULL && rank.priority == last_rank.priority &&
+                                is_last_of_minimum(i) != is_last_of_minimum(last);
+        if (last == NULL ||
+            (by_minimum ? is_last_of_minimum(last) : rank_compare(rank, last_rank) >= 0)) {
             last = i;
             last_rank = rank;
         }

@@ -164,6 +164,39 @@ static void a_closed_last_instance_serves_again_when_the_overbooking_ends(void *
     expect(w, "u1 call_reply 2 OK \na1 invoke v4.1 i2 \n");
 }
 
+/* The newer instance, i2 of "low", has a minimum and the priority of "f". */
+static void equals_overbook(struct world *w)
+{
+    w->spec.priority = 5;
+    world_deploy(w, "low", 4);
+    low_works(w);
+    user_admin(w, 9, "function.scale", "low", "min", "1");
+    user_call(w, 1, 3, "f", "", 0);
+    world_run(w, 90000);
+    forget_lines(w);
+    agent_result(w, 1, 2, 1, 2, STATUS_OK, "");
+    user_call(w, 1, 4, "low", "", 0);
+    world_run(w, 100);
+    expect(w, "u1 call_reply 2 OK \na1 invoke v4.1 i2 \n");
+}
+
+static void an_overbooking_evicts_others_before_the_last_of_a_minimum(void **state)
+{
+    struct world *w = *state;
+    equals_overbook(w);
+    user_query(w, 9, "why", "f");
+    expect_records(w, "takes no new work: the CPU of its node is overbooked");
+    forget_lines(w);
+}
+
+static void the_last_instances_of_two_minimums_share_an_overbooked_node(void **state)
+{
+    struct world *w = *state;
+    user_admin(w, 9, "function.scale", "f", "min", "1");
+    forget_lines(w);
+    equals_overbook(w);
+}
+
 static void a_quota_counts_the_cpu_of_idle_instances(void **state)
 {
     struct world *w = *state;
@@ -210,6 +243,8 @@ int main(void)
         TEST(an_overbooking_that_has_passed_claims_no_capacity),
         TEST(the_end_of_an_overbooking_does_not_prolong_a_drain),
         TEST(a_closed_last_instance_serves_again_when_the_overbooking_ends),
+        TEST(an_overbooking_evicts_others_before_the_last_of_a_minimum),
+        TEST(the_last_instances_of_two_minimums_share_an_overbooked_node),
         TEST(a_quota_counts_the_cpu_of_idle_instances),
         TEST(on_an_older_agent_idle_instances_reserve_their_cpu),
         TEST(idle_instances_beyond_the_cpu_are_adopted),
