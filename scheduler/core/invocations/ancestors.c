@@ -10,11 +10,11 @@
 
 #include <string.h>
 
-static const struct attempt *parent_find(const struct core *c, const struct attempt *a)
+struct attempt *ancestors_parent(const struct core *c, const struct attempt *a)
 {
     const bool is_alone = a->job != NULL && a->job->child != NULL && a->job->child->detached &&
                           a->job->waiters == NULL;
-    const struct attempt *parent = is_alone ? NULL : attempt_find(c, attempt_parent(a));
+    struct attempt *parent = is_alone ? NULL : attempt_find(c, attempt_parent(a));
     return parent != NULL && parent->instance != NULL ? parent : NULL;
 }
 
@@ -38,7 +38,7 @@ struct inheritance ancestors_inheritance(const struct core *c, struct core_time 
     struct inheritance from = {.began_us = a == NULL && !id_is_zero(invocation) ? 0 : now.mono_us};
     ancestor_add(&from, i, true);
     a = a != NULL && a->instance == i ? a : NULL;
-    for (uint32_t k = 0; a != NULL && k <= NESTED_DEPTH_MAX; k++, a = parent_find(c, a)) {
+    for (uint32_t k = 0; a != NULL && k <= NESTED_DEPTH_MAX; k++, a = ancestors_parent(c, a)) {
         const uint64_t began_us = a->job != NULL && a->attempt_term != c->term ? 0 : a->sent_us;
         from.began_us = began_us < from.began_us ? began_us : from.began_us;
         ancestor_add(&from, a->instance, a->function->space == i->function->space);
@@ -51,7 +51,7 @@ bool ancestors_include(const struct core *c, struct id128 invocation,
 {
     const struct attempt *a = attempt_find(c, invocation);
     for (uint32_t k = 0; a != NULL && a->function != f && k < NESTED_DEPTH_MAX; k++) {
-        a = parent_find(c, a);
+        a = ancestors_parent(c, a);
     }
     return a != NULL && a->function == f;
 }

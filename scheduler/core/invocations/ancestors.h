@@ -5,6 +5,9 @@
 
 #include "scheduler/core/scaling/awaited.h"
 
+/* The running attempt above a; NULL if there is none, or if a is detached and not awaited. */
+struct attempt *ancestors_parent(const struct core *c, const struct attempt *a);
+
 /* For the children of an invocation, which may be zero, that runs on the instance. */
 struct inheritance ancestors_inheritance(const struct core *c, struct core_time now,
                                          const struct instance *i, struct id128 invocation);

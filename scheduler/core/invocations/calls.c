@@ -13,6 +13,7 @@
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/former_calls.h"
 #include "scheduler/core/invocations/pinned_calls.h"
+#include "scheduler/core/invocations/queued_children.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -145,6 +146,11 @@ static void call_end(struct core *c, struct core_time now, struct attempt *a,
         .type = MESSAGE_CALL_REPLY, .request = a->request, .call_reply = *reply};
     answer.call_reply.invocation = a->id;
     answer.call_reply.cold = a->cold;
+    char text[REASON_BYTES_MAX];
+    if (reply->code == STATUS_TIMEOUT) {
+        answer.call_reply.message = queued_children_explain(
+            queued_children_judge(c, now, a, STATUS_TIMEOUT), reply->message, text);
+    }
     if (a->release.tag.release != 0 && reply->code == STATUS_OK && !stream_has_begun(&a->stream)) {
         answer.call_reply.release_token = release_token_next(a);
     }

@@ -18,6 +18,7 @@
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/limit_turns.h"
 #include "scheduler/core/invocations/output_queue.h"
+#include "scheduler/core/invocations/queued_children.h"
 #include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -200,8 +201,10 @@ void dispatch_count_result(struct core *c, struct core_time now, struct attempt 
                       i->forced && code != STATUS_OK ? STATUS_UNKNOWN
                                                      : output_queue_verdict(a->output, code),
                       r->message);
-        failing_calls_note(now, a, i, code);
-        health_count(c, now, a, code, r->final);
+        if (!queued_children_judge(c, now, a, code).excused) {
+            failing_calls_note(now, a, i, code);
+            health_count(c, now, a, code, r->final);
+        }
     }
 }
 

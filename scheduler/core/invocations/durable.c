@@ -243,6 +243,9 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
                 (void)function_holds_get(c, c->applying, base->state, j->function->hold);
             }
             nested_cancels_job(c, j);
+            if (j->function->queued == 1 && j->function->state != NULL) {
+                j->function->state->parents_max = 0; /* The backlog that needed it is gone. */
+            }
             if (j->tenant->jobs == 1) {
                 tenant_limits(c, j->tenant);
             }
@@ -428,7 +431,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
         return false;
     }
     const struct function_spec *spec = &f->current->spec;
-    if (jobs_running_allowance(f->jobs->running, spec->running_max) == 0 ||
+    if (jobs_running_allowance(f->jobs->running, durable_running_max(f)) == 0 ||
         jobs_namespace_allowance(f->jobs, now.mono_us) == 0 ||
         durable_parent_allowance(c, f) == 0 ||
         (f->writes_shared && !attempt_leases_admit(c, now, f))) {

@@ -66,7 +66,7 @@ static void parent_turn_enter(const struct core *c, struct core_time now,
 {
     struct job_turn *t = &f->jobs->space->parent_turn;
     if (!durable_may_start(c, f) || f->jobs->awaited != NULL || !can_get_slot(f) ||
-        jobs_running_allowance(f->jobs->running, f->current->spec.running_max) == 0) {
+        jobs_running_allowance(f->jobs->running, durable_running_max(f)) == 0) {
         return;
     }
     if (durable_parent_allowance(c, f) == 0 ||

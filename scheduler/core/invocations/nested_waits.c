@@ -8,6 +8,7 @@
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/invocations/nested_deadlocks.h"
 #include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/invocations/queued_children.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/idle_cpu.h"
@@ -258,6 +259,7 @@ void nested_tick(struct core *c, struct core_time now)
         struct instance *i = nested_parent_instance(c, p);
         if (i != NULL) {
             parent_check(c, now, p, i);
+            queued_children_note(c, now, p, period_us(n));
         }
     }
     nested_deadlocks_break(c, now);

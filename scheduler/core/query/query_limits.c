@@ -93,6 +93,9 @@ static void say_durable(const struct limit_rows *r, const struct function_state 
     const struct job_namespace *n = f->jobs->space;
     if (spec->running_max > 0 && f->jobs->running >= spec->running_max) {
         say(r, "limits.running (%u) holds back the invocations of %s", spec->running_max, f->name);
+    } else if (jobs_running_allowance(f->jobs->running, durable_running_max(f)) == 0) {
+        say(r, "%s runs only %u at a time, since attempts timed out while their calls were queued",
+            f->name, f->parents_max);
     }
     if (n->running_max > 0 && n->running >= n->running_max) {
         say(r, "namespace.%s.running (%u) holds back the invocations of namespace %s", n->name.text,

@@ -91,6 +91,13 @@ static uint64_t awaited_waiting(const struct function_state *f)
     return count;
 }
 
+uint32_t durable_running_max(const struct function_state *f)
+{
+    const uint32_t own = f->current->spec.running_max;
+    const uint32_t paced = f->awaited.most.recursive ? 0 : f->parents_max;
+    return paced != 0 && (own == 0 || paced < own) ? paced : own;
+}
+
 uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
                                const struct function_state *f)
 {
@@ -101,9 +108,10 @@ uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
     const bool held = f->jobs->awaited != NULL && durable_hold(c) != NULL;
     const uint64_t admitted =
         smaller(held ? awaited_waiting(f) : UINT64_MAX, durable_parent_allowance(c, f));
-    return smaller(smaller(admitted, jobs_running_allowance(f->jobs->running, spec->running_max)),
-                   bucket_allowance(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now_us,
-                                    rate_horizon_us(f)));
+    return smaller(
+        smaller(admitted, jobs_running_allowance(f->jobs->running, durable_running_max(f))),
+        bucket_allowance(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now_us,
+                         rate_horizon_us(f)));
 }
 
 uint32_t durable_demand(const struct core *c, const struct function_state *f)

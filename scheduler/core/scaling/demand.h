@@ -12,6 +12,8 @@ const char *durable_hold(const struct core *c);
 void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX]);
 /* Returns how many durable invocations could start if there were slots. */
 uint32_t durable_demand(const struct core *c, const struct function_state *f);
+/* limits.running, or less after timeouts behind queued calls (queued_children.h); 0: no limit. */
+uint32_t durable_running_max(const struct function_state *f);
 /* Returns how many attempts the function's own limits let start at that time. */
 uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
                                const struct function_state *f);

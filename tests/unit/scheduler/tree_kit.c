@@ -1,5 +1,7 @@
 #include "tests/unit/scheduler/tree_kit.h"
 
+#include <stdio.h>
+
 struct world *w;
 uint64_t requests;
 unsigned slow, broken;
@@ -26,6 +28,9 @@ void deploy(struct function f)
     spec.scale_min = f.min;
     spec.scale_max = f.max != 0 ? f.max : spec.scale_max;
     spec.idle_ms = f.idle_ms != 0 ? f.idle_ms : LONG_MS;
+    spec.timeout_ms = f.timeout_ms != 0 ? f.timeout_ms : spec.timeout_ms;
+    spec.gpu_count = f.gpus;
+    spec.spread = f.spread != NULL ? f.spread : spec.spread;
     spec.calls = f.calls;
     spec.calls_count = (size_t)(f.calls[0].text != NULL) + (f.calls[1].text != NULL);
     apply((struct command){
@@ -44,6 +49,26 @@ void node_add(unsigned n)
 {
     agent_open(w, n);
     agent_register(w, n, &(struct node_register){.idle_frees_cpu = true});
+}
+
+void gpu_node_add(unsigned n, uint32_t gpus)
+{
+    char uuids[GPUS_MAX][32];
+    struct gpu_report reports[GPUS_MAX];
+    for (uint32_t k = 0; k < gpus; k++) {
+        (void)snprintf(uuids[k], sizeof uuids[k], "GPU-%u-%u", n, k);
+        reports[k] = (struct gpu_report){.uuid = uuids[k], .model = "NVIDIA H100", .index = k};
+    }
+    struct gpu_inventory all = {.state = GPU_STATE_OK, .gpus = reports, .gpus_count = gpus};
+    agent_open(w, n);
+    agent_register(w, n,
+                   &(struct node_register){.idle_frees_cpu = true, .gpu = &all, .gpu_count = 1});
+}
+
+void namespace_add(const char *name)
+{
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = name, .owner = "user2"}});
 }
 
 int setup(void **state)
@@ -84,6 +109,7 @@ bool agents_step(void)
                                 .revision = i->side->id,
                                 .function = i->function->name,
                                 .state = starts && !fails ? INSTANCE_READY : INSTANCE_ENDED,
+                                .hold = i->function->hold,
                                 .concurrency = 1,
                                 .message = ""};
     receive(i->node->peer,
@@ -101,6 +127,13 @@ void settle(void)
         }
         world_run(w, STEP_MS);
         core_check(w->core);
+    }
+}
+
+void settle_for(uint64_t ms)
+{
+    for (uint64_t passed = 0; passed < ms; passed += SETTLE_MS) {
+        settle();
     }
 }
 
@@ -187,6 +220,15 @@ void user_spawns(const char *name)
     settle();
 }
 
+void user_opens_sandbox(const char *name)
+{
+    for (const struct node *n = w->core->nodes; n != NULL; n = n->hh.next) {
+        core_agent_speaks(w->core, n->peer, VERSION_LATEST);
+    }
+    user_spawn(w, 1, ++requests, &(struct spawn){.function = name, .hold = HOLD_HANDLER});
+    settle();
+}
+
 void call_send(const struct attempt *parent, const char *name)
 {
     struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
@@ -232,7 +274,7 @@ struct id128 awaits(const struct attempt *parent, const char *name, uint32_t pri
     return invocation_n(w, n);
 }
 
-void result_send(const struct attempt *a)
+void result_send_as(const struct attempt *a, enum status_code code)
 {
     receive(a->instance->node->peer, (struct message){.type = MESSAGE_RESULT,
                                                       .term = WORLD_TERM,
@@ -241,7 +283,13 @@ void result_send(const struct attempt *a)
                                                                  .attempt_term = a->attempt_term,
                                                                  .durable = a->job != NULL,
                                                                  .instance = a->instance->id,
+                                                                 .code = code,
                                                                  .message = ""}});
+}
+
+void result_send(const struct attempt *a)
+{
+    result_send_as(a, STATUS_OK);
 }
 
 void finish(const struct attempt *a)

@@ -33,7 +33,8 @@ extern unsigned slow, broken; /* the revisions whose starts do not end, and fail
 struct function {
     const char *name;
     unsigned revision;
-    uint32_t memory, cpu, priority, min, max, idle_ms;
+    uint32_t memory, cpu, priority, min, max, idle_ms, gpus, timeout_ms;
+    const char *spread;
     struct text calls[2];
     uint32_t application, functions; /* as in command_deploy */
     bool canary;                     /* It is held, and gets only the calls that name it. */
@@ -45,12 +46,15 @@ void apply(struct command cmd);
 void set(const char *key, const char *value);
 void deploy(struct function f);
 void node_add(unsigned n);
+void gpu_node_add(unsigned n, uint32_t gpus);
+void namespace_add(const char *name);
 int setup(void **state);
 void receive(uint64_t peer, struct message m);
 /* Returns whether an agent has reported the end of a start or of a stop. */
 bool agents_step(void);
 /* Runs until a deadlock would have been reported. */
 void settle(void);
+void settle_for(uint64_t ms);
 /* The leader forgets all that is not replicated, and the agents report what they run. */
 void leader_change(void);
 bool said(const char *text);
@@ -61,11 +65,13 @@ const struct attempt *running(const char *name);
 /* revision: a prefix in hex, or NULL. */
 void user_calls(const char *name, const char *revision);
 void user_spawns(const char *name);
+void user_opens_sandbox(const char *name);
 void call_send(const struct attempt *parent, const char *name);
 void calls(const struct attempt *parent, const char *name);
 void wait_send(const struct attempt *parent, struct id128 child);
 /* The parent spawns a child and waits for it. Returns the child. */
 struct id128 awaits(const struct attempt *parent, const char *name, uint32_t priority);
+void result_send_as(const struct attempt *a, enum status_code code);
 void result_send(const struct attempt *a);
 void finish(const struct attempt *a);
 /* The first node is full, and has the first instance of `kept`. */
