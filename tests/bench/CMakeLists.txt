@@ -174,5 +174,9 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT SKEP_SANITIZE AND NOT SKEP_COVERA
   add_test(NAME bench_scaling COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/scaling_bench.py $<TARGET_FILE:skep-sim>
     --only "^(one herd|steady|bursts|ramp|on and off|a herd every 120 s|two herds within)") # All loads take minutes.
   set_tests_properties(bench_scaling PROPERTIES TIMEOUT 900 LABELS bench)
+  foreach(name bands gpus mixed rollouts teams turns) # longjobs.load has no wants.
+    add_test(NAME bench_workload_${name} COMMAND skep-sim replay ${CMAKE_CURRENT_SOURCE_DIR}/workloads/${name}.load --seed 7101)
+    set_tests_properties(bench_workload_${name} PROPERTIES TIMEOUT 300 LABELS bench)
+  endforeach()
 endif()
 add_subdirectory(fleet)

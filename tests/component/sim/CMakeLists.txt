@@ -51,3 +51,11 @@ skep_test(test_linear
 
 add_test(NAME sim_replay COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/replay_test.py $<TARGET_FILE:skep-sim>)
 set_tests_properties(sim_replay PROPERTIES TIMEOUT 300 LABELS "component;sim")
+
+# Ordinary situations for the allocator. A want for a measured figure allows about 10 % of change.
+file(GLOB workloads CONFIGURE_DEPENDS workloads/*.load)
+foreach(workload ${workloads})
+  get_filename_component(name ${workload} NAME_WE)
+  add_test(NAME sim_workload_${name} COMMAND skep-sim replay ${workload})
+  set_tests_properties(sim_workload_${name} PROPERTIES TIMEOUT 300 LABELS "component;sim")
+endforeach()
