@@ -6,9 +6,10 @@
 
 #include <pthread.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { AWAIT_MS = 2000, ANSWER_MS = 15000, PAUSE_MS = 50, END_MS = 5000 };
-enum { CREATE_TRIES_MAX = 10 };
+enum { CREATE_TRIES_MAX = 10, NOTICE_BYTES = 128, NOTICE_NEAR_MS = 10000 };
 
 /* Another thread may end the sandbox while its hold is replaced. */
 static pthread_mutex_t hold_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -104,6 +105,34 @@ static bool may_pass(enum status_code code)
            code == STATUS_TIMEOUT || code == STATUS_LIMIT || code == STATUS_CANCELED;
 }
 
+/* Prints a notice when it is new or withdrawn, and again when its end is near. A process calls one
+ * sandbox at a time, from any thread. */
+static void notice_tell(const struct call *call, const struct call_reply *r)
+{
+    static char told[NOTICE_BYTES];
+    static bool told_near;
+    const bool is_near = r->notice[0] != '\0' && r->ends_in_ms <= NOTICE_NEAR_MS;
+    (void)pthread_mutex_lock(&hold_lock);
+    const bool is_news = strncmp(told, r->notice, sizeof told - 1) != 0 || is_near > told_near;
+    (void)snprintf(told, sizeof told, "%s", r->notice);
+    told_near = is_near;
+    (void)pthread_mutex_unlock(&hold_lock);
+    if (!is_news) {
+        return;
+    }
+    const bool is_terminal = isatty(STDERR_FILENO); /* It may be raw, and show a prompt. */
+    (void)!write(STDERR_FILENO, "\r\n", is_terminal ? 2 : 0);
+    (void)fprintf(stderr, "skep: your instance of %s ", call->function);
+    if (r->notice[0] == '\0') {
+        (void)fputs("no longer has to end", stderr);
+    } else {
+        (void)fprintf(stderr, "may end in %u s: ", r->ends_in_ms / 1000);
+        output_text(stderr, r->notice);
+    }
+    (void)!write(STDERR_FILENO, "\r", is_terminal ? 1 : 0);
+    (void)fputc('\n', stderr);
+}
+
 static struct status call_repeat(struct client *c, const struct message *m,
                                  struct sandbox_exchange *x, struct errmsg *msg)
 {
@@ -111,6 +140,7 @@ static struct status call_repeat(struct client *c, const struct message *m,
     for (uint64_t until_ms = 0;; client_pause(c, PAUSE_MS)) {
         const struct status s = ask(c, m, m->call.timeout_ms + ANSWER_MS, &x->arena, &answer, msg);
         if (status_is_ok(s)) {
+            notice_tell(&m->call, &answer.call_reply);
             return exec_message_decode(answer.call_reply.output, &x->arena, &x->response, msg);
         }
         if (s.code == STATUS_DENIED) {

@@ -28,7 +28,8 @@ struct sandbox_exchange {
     struct arena arena;   /* of the response; the caller closes it */
 };
 
-/* Sends the request. NOT_FOUND: the sandbox has ended. UNAVAILABLE: the patience is over. */
+/* Sends the request. Standard error gets a notice that the sandbox is about to end.
+ * NOT_FOUND: the sandbox has ended. UNAVAILABLE: the patience is over. */
 NODISCARD struct status sandbox_ask(const struct sandbox *s, struct client *c,
                                     struct sandbox_exchange *x, struct errmsg *msg);
 /* Cancels the hold. If that fails, sandbox.idle ends it. */

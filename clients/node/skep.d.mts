@@ -120,7 +120,15 @@ export interface Invocation<Out = unknown> {
   release(options?: Abortable): Promise<void>;
 }
 
+/** Why a sandbox is about to end, and in how many milliseconds it may. */
+export interface Notice {
+  reason: string;
+  ms: number;
+}
+
 export interface HoldOptions extends Abortable {
+  /** Gets a notice when a response brings a new one and when its end is near, and null when it is withdrawn. The default emits a warning. */
+  onNotice?: (notice: Notice | null) => void;
   /** The instance ends after this time; "1h". */
   timeout?: Duration;
   /** You get your sandbox of this key, if it still lives. */
@@ -137,6 +145,8 @@ export interface Hold {
   readonly instance: string;
   /** Its key was known. */
   readonly existing: boolean;
+  /** Asks whether the instance is about to end. This does not keep it from becoming idle. */
+  notice(options?: Abortable): Promise<Notice | null>;
   /** Ends the instance, with its processes and files. */
   close(options?: Abortable): Promise<void>;
 }

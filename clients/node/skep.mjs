@@ -53,6 +53,8 @@ const WAIT_GRACE_MS = 200; // the same for a wait for a result, where a missed a
 const RECONNECT_MS = 10_000; // for a server that restarts, where `patience` does not apply
 const RESTART_MS = 30_000; // the same for a server that was reached before: it gives running calls 20 s before it restarts
 const LONG_WAIT_MS = 20_000;
+const EXEC_WAIT_MS = 5_000; // A sandbox's notice arrives with a response.
+const NOTICE_NEAR_MS = 10_000;
 const SHARED_WAIT_MS = 1000; // on a connection that other waits may need
 const WRITE_BYTES_MAX = 64 << 10; // of a body at once, so that a slow upload shows progress
 const SHORT_WAIT_MS = 50;
@@ -1312,9 +1314,30 @@ async function holdAwait(link, id, until, signal) {
   }
 }
 
-// Spawns an invocation that holds an instance, and waits for the instance.
-async function holdOpen(link, path, handler, { timeout = "1h", key, wait = "10m", priority, signal, ...others }) {
+async function holdNotice(link, id, { signal, ...others }) {
   noOthers(others);
+  const request = { method: "GET", path: `/invocations/${id}/sandbox`, lane: "call", parameters: { wait_ms: 0 }, waits: 0, needs: ["state"] };
+  const { fields } = await link.send({ ...request, signal, NotFound: Gone });
+  if (fields.state !== "queued") throw errorOf(Gone, { message: `the sandbox has ended: ${fields.message}`, invocation: id });
+  return fields.notice ? { reason: fields.notice, ms: fields.ends_in_ms } : null;
+}
+
+// Returns a function that takes each response's headers. It reports a notice that is new, near its end or withdrawn.
+function noticeTeller(id, onNotice) {
+  let told = null;
+  return ({ "skep-notice": reason, "skep-ends-in-ms": ms }) => {
+    const before = told;
+    told = reason ? `${reason} ${Number(ms) <= NOTICE_NEAR_MS}` : null;
+    if (told === before) return;
+    if (onNotice) onNotice(reason ? { reason, ms: Number(ms) } : null);
+    else process.emitWarning(`the sandbox ${id} ${reason ? `may end in ${Math.floor(ms / 1000)} s: ${reason}` : "no longer has to end"}`);
+  };
+}
+
+// Spawns an invocation that holds an instance, and waits for the instance.
+async function holdOpen(link, path, handler, { timeout = "1h", key, wait = "10m", priority, onNotice, signal, ...others }) {
+  noOthers(others);
+  if (onNotice !== undefined && typeof onNotice !== "function") throw new Invalid("onNotice: not a function");
   const until = now() + milliseconds("wait", wait), parameters = { ...spawnOptions({ timeout, priority }), handler };
   const request = { method: "POST", path: `${path}/sandboxes`, lane: "spawn", parameters, key: keyOf(key), needs: ["invocation"], signal };
   const { fields } = await link.send({ ...request, until: Math.max(until, now() + GRACE_MS) }).catch((error) => {
@@ -1331,8 +1354,9 @@ async function holdOpen(link, path, handler, { timeout = "1h", key, wait = "10m"
   });
   if (instance === null) {
     await sleep(SHORT_WAIT_MS, signal);
-    return holdOpen(link, path, handler, { timeout, key, wait: Math.max(1, Math.ceil(until - now())), priority, signal });
+    return holdOpen(link, path, handler, { timeout, key, wait: Math.max(1, Math.ceil(until - now())), priority, onNotice, signal });
   }
+  const tell = noticeTeller(id, onNotice);
 
   // Unreachable means that the call has not begun, so it is sent again.
   async function send(call) {
@@ -1340,22 +1364,30 @@ async function holdOpen(link, path, handler, { timeout = "1h", key, wait = "10m"
     const end = Math.min(call.until ?? Infinity, now() + (call.repeatable ? 0 : link.patience));
     for (let delayed = false; ; delayed = true) {
       try {
-        return await link.send({ ...named, delayed });
+        const answer = await link.send({ ...named, delayed });
+        tell(answer.headers);
+        return answer;
       } catch (error) {
         if (!(error instanceof Unreachable) || now() + SHORT_WAIT_MS >= end) throw error;
       }
       await sleep(SHORT_WAIT_MS, call.signal);
     }
   }
-  return { id, instance, existing, close, send };
+  return { id, instance, existing, close, send, notice: (options) => holdNotice(link, id, options) };
 }
 
 class Hold {
   #close;
+  #notice;
 
-  constructor({ id, instance, existing, close }) {
+  constructor({ id, instance, existing, close, notice }) {
     Object.assign(this, { id, instance, existing });
     this.#close = close;
+    this.#notice = notice;
+  }
+
+  notice(options = {}) {
+    return this.#notice(options);
   }
 
   close(options = {}) {
@@ -1512,7 +1544,7 @@ class Process {
   }
 
   async #collect(fields, until, how) {
-    const { out, err } = this.#offsets, waits = Math.min(LONG_WAIT_MS, Math.max(0, until - now()));
+    const { out, err } = this.#offsets, waits = Math.min(EXEC_WAIT_MS, Math.max(0, until - now()));
     const response = await this.#ask({ output: true, out, err, ...fields }, { ...how, waits }), { data, number } = response;
     if ((number("out") !== out || number("err") !== err) && !this.#drops) {
       throw new Unknown("an answer was lost, and the sandbox has dropped the command's output since");
@@ -1554,7 +1586,7 @@ class Process {
     let rest = bytesOf("data", content);
     if (this.#writing) this.#offsets.in = (await this.#ask({}, { signal })).number("in"); // An aborted write may have arrived.
     for (this.#writing = true; rest.length > 0; ) {
-      const { number } = await this.#ask({ in: this.#offsets.in }, { data: rest.subarray(0, EXEC_DATA_BYTES), waits: LONG_WAIT_MS, signal });
+      const { number } = await this.#ask({ in: this.#offsets.in }, { data: rest.subarray(0, EXEC_DATA_BYTES), waits: EXEC_WAIT_MS, signal });
       rest = rest.subarray(number("in") - this.#offsets.in);
       this.#offsets.in = number("in");
       if (rest.length > 0 && number("closed")) throw Object.assign(new Error("the command takes no more input"), { code: "EPIPE" });

@@ -49,7 +49,8 @@ if TYPE_CHECKING:
 __version__ = "0.2.0"
 __all__ = [
     "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Held",
-    "Invalid", "Invocation", "Map", "NotEnded", "Process", "Progress", "Sandbox", "Stream", "Timeout", "Unknown", "Unreachable", "function", "invocation",
+    "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Sandbox", "Stream", "Timeout", "Unknown", "Unreachable", "function",
+    "invocation",
 ]
 
 Duration = Union[float, str, datetime.timedelta]  # seconds, or a string such as "1h30m"
@@ -92,6 +93,8 @@ _WAIT_GRACE_S = 0.2  # the same for a wait for a result, where a missed answer d
 _RECONNECT_S = 10.0  # for a server that restarts, where `patience` does not apply
 _RESTART_S = 30.0  # the same for a server that was reached before: it gives running calls 20 s before it restarts
 _LONG_WAIT_S = 20.0
+_EXEC_WAIT_S = 5.0  # A sandbox's notice arrives with a response.
+_NOTICE_NEAR_S = 10.0
 _SHARED_WAIT_S = 1.0  # on a connection that other waits may need
 _SHORT_WAIT_S = 0.05
 _MAP_WAIT_S = 3.0  # a map learns at the end of a wait that it is blocked
@@ -1699,8 +1702,18 @@ class Function:
 # ---- Sandboxes ----
 
 
+class Notice(NamedTuple):
+    """Why a sandbox is about to end, and in how many seconds it may."""
+
+    reason: str
+    seconds: float
+
+
 class _Hold:
-    """An invocation that holds an instance. `id` is the invocation's, and `existing` says that its key was known."""
+    """An invocation that holds an instance. `id` is the invocation's, and `existing` says that its key was known.
+
+    `on_notice` gets a Notice when a response brings a new one and when its end is near, and None when it is withdrawn. The default logs a warning.
+    """
 
     _HANDLER = False
 
@@ -1708,6 +1721,8 @@ class _Hold:
         self._function, self._client = of, of._client
         self.id = self.instance = ""
         self.existing = False
+        self.on_notice: Callable[[Notice | None], object] | None = None
+        self._told: tuple[str, bool] | None = None
 
     def __repr__(self) -> str:
         return f"<skep.{type(self).__name__} {self.id} of {self._function.name}>"
@@ -1718,6 +1733,13 @@ class _Hold:
 
     async def aclose(self) -> None:
         await self._close(_LOOP)
+
+    def notice(self) -> Notice | None:
+        """Asks whether the instance is about to end. This does not keep it from becoming idle. Gone: it has ended."""
+        return _run(self._notice(_BLOCKING))
+
+    async def anotice(self) -> Notice | None:
+        return await self._notice(_LOOP)
 
     def __enter__(self: _H) -> _H:
         return self
@@ -1736,6 +1758,25 @@ class _Hold:
     async def _close(self, waiter: _Waiter) -> None:
         with contextlib.suppress(Gone):
             await Invocation(self._client, self.id)._cancel(waiter, "its owner closed it")
+
+    async def _notice(self, waiter: _Waiter) -> Notice | None:
+        request = _Request("GET", f"/invocations/{self.id}/sandbox", "call", {"wait_ms": 0}, needs=("state",), not_found=Gone)
+        outcome = (await self._client._request(waiter, request)).json
+        if outcome["state"] != "queued":
+            raise _error(Gone, {"message": f"the sandbox has ended: {outcome['message']}", "invocation": self.id})
+        return Notice(outcome["notice"], outcome["ends_in_ms"] / 1000) if outcome.get("notice") else None
+
+    def _notice_text(self, notice: Notice | None) -> str:
+        return f"your instance of {self._function.name} " + (f"may end in {int(notice.seconds)} s: {notice.reason}" if notice else "no longer has to end")
+
+    def _tell(self, headers: Mapping[str, str]) -> None:
+        notice = Notice(headers["skep-notice"], int(headers.get("skep-ends-in-ms", 0)) / 1000) if "skep-notice" in headers else None
+        before, self._told = self._told, (notice.reason, notice.seconds <= _NOTICE_NEAR_S) if notice else None
+        if before != self._told and self.on_notice:
+            self.on_notice(notice)
+        elif before != self._told:
+            import logging
+            logging.getLogger("skep").warning("skep: %s (%s)", self._notice_text(notice), self.id)
 
     async def _open(self: _H, waiter: _Waiter, timeout: Duration, key: str | None, wait: Duration, priority: int | None) -> _H:
         until = time.monotonic() + _seconds("wait", wait)
@@ -1791,10 +1832,13 @@ class _Hold:
         until = min(request.until, time.monotonic() + (0 if request.repeatable else self._client._patience))
         while True:
             try:
-                return await self._client._request(waiter, request)
+                answer = await self._client._request(waiter, request)
             except Unreachable:
                 if time.monotonic() + _SHORT_WAIT_S >= until:
                     raise
+            else:
+                self._tell(answer.headers)
+                return answer
             request.delayed = True
             await waiter.sleep(_SHORT_WAIT_S)
 
@@ -1970,7 +2014,7 @@ class Process:
         return self
 
     async def _collect(self, waiter: _Waiter, fields: dict[str, object], until: float, data: bytes | memoryview = b"") -> _ExecResponse:
-        waits = min(_LONG_WAIT_S, max(0.0, until - time.monotonic()))
+        waits = min(_EXEC_WAIT_S, max(0.0, until - time.monotonic()))
         response = await self._ask(waiter, {"output": True, "out": self._out, "err": self._err, **fields}, data, waits)
         if (response["out"], response["err"]) != (self._out, self._err) and not self._drops:
             raise Unknown("an answer was lost, and the sandbox has dropped the command's output since")
@@ -2007,7 +2051,7 @@ class Process:
             self._in = (await self._ask(waiter, {}))["in"]
         rest, self._writing = memoryview(data), True
         while rest:
-            response = await self._ask(waiter, {"in": self._in}, rest[:_EXEC_DATA_BYTES], _LONG_WAIT_S)
+            response = await self._ask(waiter, {"in": self._in}, rest[:_EXEC_DATA_BYTES], _EXEC_WAIT_S)
             rest, self._in = rest[response["in"] - self._in:], response["in"]
             if rest and response["closed"]:
                 raise BrokenPipeError(errno.EPIPE, "the command takes no more input")

@@ -57,7 +57,7 @@ const struct route routes[] = {
           serve_sandbox_call,
           .params = PARAMS_OF_TRACE | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(SANDBOX) |
                     PARAM_BIT(INSTANCE), .body = ROUTE_BYTES, .answer = ROUTE_OUTPUT,
-          .headers = CALL_HEADERS),
+          .headers = CALL_HEADERS " Skep-Notice? Skep-Ends-In-Ms?"),
     ROUTE("POST", ROUTE_ROOT "/outcomes", "getOutcomes", "Wait for the first of several outcomes",
           serve_outcomes, .params = PARAM_BIT(TAKES_PARTS), BODY(OUTCOMES), ONE(OUTCOMES_ANSWER)),
     ROUTE("POST", ROUTE_ROOT "/releases", "releaseMany", "Release up to 256 outputs",

@@ -55,6 +55,10 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     if (!id_is_zero(r->instance)) {
         json_out_id(o, "instance", r->instance, INSTANCE_PREFIX);
     }
+    if (r->notice[0] != '\0') {
+        json_out_text(o, "notice", r->notice);
+        json_out_number(o, "ends_in_ms", r->ends_in_ms);
+    }
     if (r->blocked[0] != '\0') {
         json_out_text(o, "blocked", r->blocked);
     }

@@ -32,14 +32,21 @@ static void on_call(struct upstream_request *e, const struct message *m)
     id_format(r->instance, INSTANCE_PREFIX, instance);
     (void)snprintf(queue_us, sizeof queue_us, "%" PRIu64, r->queue_us);
     (void)snprintf(run_us, sizeof run_us, "%" PRIu64, r->run_us);
+    const bool has_notice = r->notice != NULL && r->notice[0] != '\0';
+    char ends_in_ms[16] = "";
+    if (has_notice) {
+        (void)snprintf(ends_in_ms, sizeof ends_in_ms, "%" PRIu32, r->ends_in_ms);
+    }
     const struct http_header headers[] = {
         {"skep-invocation", invocation}, {"skep-instance", instance},
         {"skep-node", r->node},          {"skep-cold", r->cold ? "true" : "false"},
-        {"skep-queue-us", queue_us},     {"skep-run-us", run_us}};
+        {"skep-queue-us", queue_us},     {"skep-run-us", run_us},
+        {"skep-notice", r->notice},      {"skep-ends-in-ms", ends_in_ms}};
+    const size_t count = sizeof headers / sizeof headers[0] - (has_notice ? 0 : 2);
     exchange_respond(x, &(struct http_answer){.status = 200,
                                               .type = "application/octet-stream",
                                               .headers = headers,
-                                              .headers_count = sizeof headers / sizeof headers[0],
+                                              .headers_count = count,
                                               .body = r->output});
 }
 

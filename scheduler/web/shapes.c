@@ -50,25 +50,25 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "old_calls old_failures old_p50_us old_p99_us old_instances",
         BOOLS = "open hold"},
     [SHAPE_INSTANCE] = {.name = "Instance", .states = "starting ready stopping ended",
-        TEXTS = "instance function node state revision origin origin_why sandbox?",
+        TEXTS = "instance function node state revision origin origin_why sandbox? notice?",
         NUMBERS = "running concurrency connections? startup_us memory_bytes memory_peak_bytes "
-                  "cpu_us gpus",
+                  "cpu_us gpus ends_in_ms?",
         BOOLS = "canary?"},
 
     [SHAPE_INVOCATION] = {.name = "Invocation",
         .states = "queued delayed running ending done dead canceled",
         TEXTS = "invocation function tenant state code message key node held? parent? "
-                "parent_function? children? trace_id? sandbox?",
+                "parent_function? children? trace_id? sandbox? notice?",
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
-                  "deadline_ms ended_ms expires_ms children_count?"},
+                  "deadline_ms ended_ms expires_ms children_count? ends_in_ms?"},
     [SHAPE_SANDBOX] = {.name = "Sandbox", .states = "waiting running ending",
-        TEXTS = "invocation function tenant sandbox state instance node",
-        NUMBERS = "created_ms memory_bytes"},
+        TEXTS = "invocation function tenant sandbox state instance node notice?",
+        NUMBERS = "created_ms memory_bytes ends_in_ms?"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
-                "output_base64? instance?",
+                "output_base64? instance? notice?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
-                  "expires_ms run_us output_bytes output_parts?",
+                  "expires_ms run_us output_bytes output_parts? ends_in_ms?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},
     [SHAPE_SPAWNED] = {.name = "Spawned", TEXTS = "invocation", BOOLS = "existing"},
     [SHAPE_SPAWN_ITEM] = {.name = "SpawnItem",

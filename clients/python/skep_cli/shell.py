@@ -74,6 +74,14 @@ def _tell(process: skep.Process, fields: dict[str, object]) -> None:
         skep._run(process._ask(skep._BLOCKING, fields))
 
 
+def _announce(text: str) -> None:
+    """A terminal may be raw, and show a prompt."""
+    exact = console.Output(sys.stderr, "terminal")
+    exact.write(b"\r\n" if os.isatty(2) else b"")
+    console.warn(f"skep: {text}")
+    exact.write(b"\r" if os.isatty(2) else b"")
+
+
 def _size() -> dict[str, object]:
     size = shutil.get_terminal_size()
     return {"rows": size.lines, "cols": size.columns}
@@ -132,6 +140,7 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
     if has_terminal and by_line:  # This console has shown the line already.
         words = ["sh", "-c", 'stty -echo 2>/dev/null; exec "$@"', "sh", *words]
     with api.client().function(api.plain_name(args.name)).sandbox(timeout=args.timeout) as box:
+        box.on_notice = lambda notice: _announce(box._notice_text(notice))
         process = skep.Process(box, words, variables if has_terminal else None, None, None)
         try:
             skep._run(process._ask(skep._BLOCKING, {"tty": has_terminal, "attached": True, **_size()}))

@@ -368,8 +368,11 @@ bool calls_run(struct core *c, struct core_time now, struct function_state *f)
 void calls_ended(struct core *c, struct core_time now, struct attempt *a, const struct result *r,
                  const struct instance *i, struct start_phase *phases, size_t phases_count)
 {
+    const struct hold_ending ending = hold_ending_of(c, i);
     const struct call_reply reply = {.code = status_from_wire(r->code),
                                      .message = r->message,
+                                     .notice = ending.reason,
+                                     .ends_in_ms = ending.in_ms,
                                      .output = r->output,
                                      .kind = r->kind,
                                      .offset = r->offset,

@@ -157,7 +157,9 @@ static struct result as_forced(const struct result *r, const struct instance *i)
     struct result lost = *r;
     if (i->forced && !r->durable && r->code == STATUS_CRASHED) {
         lost.code = STATUS_UNKNOWN;
-        lost.message = "the drain deadline of its node passed; the call may have been done";
+        lost.message = i->spent
+                           ? "the sandbox was ended; the call may have been done"
+                           : "the drain deadline of its node passed; the call may have been done";
     }
     return lost;
 }

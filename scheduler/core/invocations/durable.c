@@ -25,6 +25,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/hold_quotas.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -277,7 +278,7 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
 
 bool durable_is_held(const struct core *c, const struct job *j)
 {
-    if (j->state != INVOCATION_QUEUED || j->busy || durable_hold(c) == NULL) {
+    if (j->state != INVOCATION_QUEUED || j->busy || !durable_is_paused(c, j->function)) {
         return false;
     }
     const struct waiter *w = j->waiters;
@@ -392,7 +393,7 @@ static struct job *pick(struct core *c, struct core_time now, const struct place
 {
     const struct job_filter filter = {has_place, p};
     struct job_function *f = p->function->jobs;
-    const bool held = f->awaited != NULL && durable_hold(c) != NULL;
+    const bool held = f->awaited != NULL && durable_is_paused(c, f);
     struct job *passed[PASSED_MAX], *j = NULL;
     size_t count = 0;
     while (j == NULL && count < PASSED_MAX &&
@@ -562,6 +563,7 @@ void durable_tick(struct core *c, struct core_time now)
     attempt_leases_tick(c, now);
     evictions_tick(c, now);
     holds_tick(c, now);
+    hold_quotas_tick(c, now);
     jobs_collect(&c->catalog.jobs, COLLECT_MAX);
     uint64_t wall_ms = durable_wall_ms(c, now);
     (void)jobs_wake(&c->catalog.jobs, wall_ms, WAKE_MAX);

@@ -146,7 +146,10 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
                                     .blocked = blocked}};
     char obstacle[REASON_BYTES_MAX];
     if (hold_instance(j) != NULL) {
+        const struct hold_ending ending = hold_ending_of(c, hold_instance(j));
         m.outcome.instance = hold_instance(j)->id;
+        m.outcome.notice = ending.reason;
+        m.outcome.ends_in_ms = ending.in_ms;
     } else if (j->function->hold != HOLD_NONE && j->lane != NULL && j->function->state != NULL) {
         trial_obstacle(c, j->function->state, obstacle, sizeof obstacle);
         m.outcome.result_message = obstacle;

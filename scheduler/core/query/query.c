@@ -80,6 +80,7 @@ struct status ask_instances(const struct core *c, const struct query *q, struct 
         put_number(t, "concurrency", i->concurrency);
         if (i->function->hold != HOLD_NONE) {
             put(t, "sandbox", VALUE_TEXT, hold_kind_name(i->function->hold));
+            put_hold_ending(c, t, i);
         } else if (i->connections_max > 0) {
             put_number(t, "connections", i->connections);
         }

@@ -80,6 +80,8 @@ void put_snapshot_state(const struct core *c, struct table *t, const struct cata
 /* query_volumes.c: the fields of `skep node show`, and the change that would let a node pass the
  * check of directories or of its disk. */
 void put_node_volumes(struct table *t, const struct node *n);
+/* query_sandboxes.c: the notice of the instance's hold, if it has one. i may be NULL. */
+void put_hold_ending(const struct core *c, struct table *t, const struct instance *i);
 void why_directories(const struct core *c, struct line *l, const struct node *n,
                      const struct function_spec *spec, bool down);
 void why_disk(struct line *l, const struct node *n, bool share);

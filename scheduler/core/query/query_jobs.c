@@ -57,6 +57,7 @@ static void job_row(const struct core *c, struct table *t, const struct job *j)
     trace_context_id(s.trace, trace_id);
     put(t, "trace_id", VALUE_TEXT, reads ? trace_id : "");
     put(t, "sandbox", VALUE_TEXT, hold_kind_name(s.hold));
+    put_hold_ending(c, t, hold_instance(j));
     arena_close(&a);
 }
 

@@ -4,7 +4,16 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
 
-static void sandbox_row(struct table *t, const struct job *j)
+void put_hold_ending(const struct core *c, struct table *t, const struct instance *i)
+{
+    const struct hold_ending ending = hold_ending_of(c, i);
+    if (ending.reason[0] != '\0') {
+        put(t, "notice", VALUE_TEXT, ending.reason);
+        put_number(t, "ends_in_ms", ending.in_ms);
+    }
+}
+
+static void sandbox_row(const struct core *c, struct table *t, const struct job *j)
 {
     const struct instance *i = hold_instance(j);
     row_begin(t);
@@ -17,6 +26,7 @@ static void sandbox_row(struct table *t, const struct job *j)
     put_id_or_none(t, "instance", i != NULL ? i->id : (struct id128){0}, INSTANCE_PREFIX);
     put(t, "node", VALUE_TEXT, i != NULL ? i->node->name : "");
     put_number(t, "memory_bytes", i != NULL ? i->usage.memory_bytes : 0);
+    put_hold_ending(c, t, i);
 }
 
 struct status ask_sandboxes(const struct core *c, const struct query *q, struct table *t,
@@ -28,7 +38,7 @@ struct status ask_sandboxes(const struct core *c, const struct query *q, struct 
         const bool listed = f->hold != HOLD_NONE && query_selects(c, q, f->name);
         const struct job *j = listed ? f->lists[JOB_LIST_QUEUED] : NULL;
         for (; j != NULL; j = j->list_next) {
-            sandbox_row(t, j);
+            sandbox_row(c, t, j);
         }
     }
     return status_ok();

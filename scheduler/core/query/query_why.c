@@ -98,6 +98,11 @@ static void why_invocation(const struct core *c, const char *name, struct table 
         time_ms -= (t->now.mono_us - j->running->sent_us) / 1000;
         (void)snprintf(text, sizeof text, "holds the instance %s on %s as a sandbox of %s",
                        instance, hold_instance(j)->node->name, j->tenant->name);
+        const struct hold_ending ending = hold_ending_of(c, hold_instance(j));
+        if (ending.reason[0] != '\0') {
+            (void)snprintf(text + strlen(text), sizeof text - strlen(text),
+                           "; it may end in %u s: %s", ending.in_ms / 1000, ending.reason);
+        }
     } else if (j->running != NULL) {
         time_ms -= (t->now.mono_us - j->running->sent_us) / 1000;
         (void)snprintf(text, sizeof text, "attempt %u runs on %s", j->running->attempt,

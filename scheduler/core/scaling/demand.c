@@ -15,6 +15,11 @@ const char *durable_hold(const struct core *c)
     return catalog_setting_find(&c->catalog, HOLD_SETTING, NULL);
 }
 
+bool durable_is_paused(const struct core *c, const struct job_function *f)
+{
+    return f->hold == HOLD_NONE && durable_hold(c) != NULL;
+}
+
 void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX])
 {
     const char *why = durable_hold(c);
@@ -28,7 +33,8 @@ void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX])
 bool durable_may_start(const struct core *c, const struct function_state *f)
 {
     return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 &&
-           (f->jobs->awaited != NULL || durable_hold(c) == NULL) && !unstored_blocks(c, f->jobs);
+           (f->jobs->awaited != NULL || !durable_is_paused(c, f->jobs)) &&
+           !unstored_blocks(c, f->jobs);
 }
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -105,7 +111,7 @@ uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
         return 0;
     }
     const struct function_spec *spec = &f->current->spec;
-    const bool held = f->jobs->awaited != NULL && durable_hold(c) != NULL;
+    const bool held = f->jobs->awaited != NULL && durable_is_paused(c, f->jobs);
     const uint64_t admitted =
         smaller(held ? awaited_waiting(f) : UINT64_MAX, durable_parent_allowance(c, f));
     return smaller(

@@ -4,10 +4,14 @@
 
 #include "scheduler/core/base/parts.h"
 
+struct job_function;
+
 /* The calls and durable invocations that wait for a slot. */
 uint32_t function_demand(const struct core *c, const struct function_state *f);
 /* Why no durable work starts and no schedule fires: the setting work.hold; NULL without it. */
 const char *durable_hold(const struct core *c);
+/* Whether that setting applies to the queue. Shells, sandboxes and builds pass it, as calls do. */
+bool durable_is_paused(const struct core *c, const struct job_function *f);
 /* What keeps work from starting, and what ends that; empty: no hold. */
 void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX]);
 /* Returns how many durable invocations could start if there were slots. */

@@ -199,6 +199,9 @@ void fair_share_set_memory(const struct core *c, struct instance *i, uint64_t me
 void fair_share_exclude(const struct core *c, const struct instance *i, bool gone)
 {
     holdings_add(i->function->share.held, i, gone ? -1 : 1);
+    if (i->spent) { /* hold_shares.c judges by the namespace's total. */
+        holdings_add(i->function->space->share.held, i, gone ? -1 : 1);
+    }
     parts_update(c, i->function);
 }
 

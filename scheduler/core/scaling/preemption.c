@@ -6,6 +6,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/hold_shares.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/preemption_search.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -72,7 +73,9 @@ static void reason_write(const struct function_state *f, const struct victim *v,
 {
     const struct instance *i = v->instance;
     const char *other = decisions_other(i->function->name, f->name);
-    if (i->function == f) {
+    if (i->spent && i->inflight > 0) {
+        (void)snprintf(out, REASON_BYTES_MAX, "%s", hold_shares_reason(f, i));
+    } else if (i->function == f) {
         (void)snprintf(out, REASON_BYTES_MAX, "%s",
                        f->next == f->canary                    ? "evicted for the canary revision"
                        : !instance_is_live(i)                  ? "evicted for the new revision"
@@ -223,6 +226,7 @@ static void plan_await(struct core *c, struct core_time now, struct function_sta
         claim_reserve(f, s, p->freed, until_us);
     }
     pause_victims(c, &k, f, p);
+    hold_shares_notify(c, &k, p);
 }
 
 /* The claim keeps its scope unless another is twice as near, since moving wastes the pauses. */
@@ -293,6 +297,7 @@ static void search_failed(struct core *c, struct core_time now, struct function_
 void preemption_search(struct core *c, struct core_time now, struct function_state *f)
 {
     struct preemption_search s;
+    hold_shares_update(c, now, f);
     preemption_search_open(&s, c, now, f);
     s.steps += EFFORT_STEPS_FREE + 1; /* Many small searches add up, so each one counts. */
     if (s.count > 0 && f->claim.entitled_us == 0) {

@@ -88,6 +88,7 @@ function durable(v) {
       parts.card("Details", null, parts.facts([
         ["Function", parts.functionLink(v.function)],
         ["Sandbox", v.sandbox],
+        ["May end", v.notice && `in ${format.span(v.ends_in_ms)}: ${v.notice}`],
         ["Held", v.held],
         ["Spawned by", v.tenant],
         ["Parent", v.parent && parts.invocationLink(v.parent)],

@@ -10,6 +10,11 @@ import * as route from "./route.js";
 
 const TONES = { running: "good", waiting: "warn" };
 
+function state(s) {
+  if (!s.notice) return parts.badge(TONES[s.state] ?? "idle", s.state);
+  return [parts.badge("warn", `may end in ${format.span(s.ends_in_ms)}`), h("small.wide", ` ${s.notice}`)];
+}
+
 export function sandboxList() {
   const answer = live.asked(route.api("sandboxes"), { all: "skep ps" });
   const heading = parts.heading("Sandboxes", { below: "Each sandbox, shell or remote deploy holds an instance for its owner." });
@@ -22,7 +27,7 @@ export function sandboxList() {
       { title: "Sandbox", cell: (s) => [parts.invocationLink(s.invocation), h("small.wide", ` ${s.sandbox}`)] },
       { title: "Function", cell: (s) => parts.functionLink(s.function) },
       { title: "Owner", class: "text", cell: (s) => s.tenant },
-      { title: "State", cell: (s) => parts.badge(TONES[s.state] ?? "idle", s.state) },
+      { title: "State", cell: state },
       { title: "Instance", class: "wide whole", cell: (s) => s.instance && [parts.instanceLink(s.instance), " on ", parts.nodeLink(s.node)] },
       { title: "Memory", class: "number wide", cell: (s) => (s.memory_bytes > 0 ? format.bytes(s.memory_bytes) : format.NOTHING) },
       { title: "Created", class: "number wide", cell: (s) => parts.ago(s.created_ms) },

@@ -57,6 +57,14 @@ const held = await fn("tools").hold();
 assert.deepEqual([await held.call(1), await held.call(2)], [[1], [1, 2]]);
 await held.close();
 """
+NODE_NOTICE = """
+import assert from "node:assert/strict";
+import { fn } from "%s";
+const told = [], box = await fn("lab/box").sandbox({ key: "k", onNotice: (notice) => told.push(notice.reason) });
+await box.run("true");
+await box.run("true");
+assert.deepEqual(told, [(await box.notice()).reason]);
+"""
 
 
 class Terminal:
@@ -249,6 +257,46 @@ class Sandboxes(SandboxCase):
             self.cluster.skep("node", "drain", "n1")
             wait_for(lambda: len(self.cluster.ps()) == 1, "the other instances have left")
             self.assertEqual(old.run("true").code, 0)
+
+    def setting(self, key, value):
+        self.addCleanup(self.cluster.skep, "setting", "set", key, "")
+        self.cluster.skep("setting", "set", key, value)
+
+    def test_owners_are_told_before_a_quota_ends_their_instances(self):
+        cluster, why, told = self.cluster, "its namespace exceeds its quota", []
+        cluster.skep("namespace", "create", "lab")
+        cluster.deploy_python("lab/box", COUNTER, **OPEN)
+        self.setting("work.hold", "shells and sandboxes start all the same")
+        box = self.enterContext(self.client.function("lab/box").sandbox(key="k"))
+        programs = [os.path.join(cluster.programs, "skep")], [sys.executable, "-B", "-m", "skep"]
+        environ = {**cluster.environ, "PYTHONPATH": str(CLIENTS / "python")}
+        shells = [self.enterContext(Terminal([*program, "shell", "lab/box"], environ)) for program in programs]
+        for shell in shells:
+            shell.type("", "$ ")
+        self.assertIsNone(box.notice())
+
+        self.setting("namespace.lab.cpu", "50m")
+        for shell in shells:
+            shell.type("", "\r\nskep: your instance of lab/box may end in ")
+            shell.type("", why)
+        self.assertEqual(box.notice().reason, why)
+        self.assertRegex(cluster.skep("ps").stdout.decode(), rf"\ds +{why}")
+        with self.assertLogs("skep") as logs:
+            box.run("true")
+        self.assertIn(why, logs.output[0])
+        done = run([shutil.which("node"), "--input-type=module", "-e", NODE_NOTICE % (CLIENTS / "node/skep.mjs")], env=cluster.environ)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+        box.on_notice = told.append
+        self.setting("namespace.lab.cpu", "100m")  # The oldest instance fits again.
+        wait_for(lambda: box.run("true") and None in told, "the notice is withdrawn")
+        self.setting("placement.reclaim_after", "1s")
+        self.setting("namespace.lab.cpu", "50m")
+        self.assertRaisesRegex(skep.Gone, why, box.run, "sleep 600")
+        self.assertRaisesRegex(skep.Gone, why, box.notice)
+        for shell in shells:
+            shell.type("", "the sandbox has ended")
+            shell.type("", why)
 
     def test_who_may(self):
         cluster = self.cluster

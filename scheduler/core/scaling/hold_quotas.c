@@ -1,0 +1,63 @@
+#include "scheduler/core/scaling/hold_quotas.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/instance_states.h"
+
+enum { CHECK_EVERY_US = 1000000, STANDS_US = 3 * CHECK_EVERY_US };
+
+static bool fits(const struct quota *q, struct resources used, struct resources more)
+{
+    used = resources_add(used, more, 1);
+    used.cpu_millis -= used.lent_cpu_millis;
+    for (enum quota_resource r = 0; r < QUOTA_RESOURCES; r++) {
+        if (quota_amount(more, r) > 0 && quota_amount(used, r) > q->limits[r]) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Adds a hold that may go on to *used. */
+static void leaving_check(struct core *c, struct core_time now, struct instance *i,
+                          struct resources *used)
+{
+    if (fits(&i->function->space->quota, *used, instance_resources(i))) {
+        *used = resources_add(*used, instance_resources(i), 1);
+        if (i->leaving.ordered == LEAVE_QUOTA) {
+            leaving_reopen(c, i);
+        }
+    } else if (hold_notice_left_us(c, now, i, HOLD_CAUSE_QUOTA) > 0) {
+        hold_notice_give(c, now, i, HOLD_CAUSE_QUOTA, STANDS_US);
+    } else {
+        claim_resume(c, i);
+        instance_interrupt(c, now, i, hold_cause_text(HOLD_CAUSE_QUOTA));
+    }
+}
+
+static void namespace_check(struct core *c, struct core_time now, const struct namespace_state *n)
+{
+    struct resources used = resources_add(n->share.held[HOLDING_STAYING], n->surge, -1);
+    for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+        struct instance *i = f->hold != HOLD_NONE ? f->instances : NULL;
+        for (; i != NULL; i = i->next) {
+            c->holds_run = true;
+            if (i->spent && i->holding == HOLDING_LEAVING) {
+                leaving_check(c, now, i, &used);
+            }
+        }
+    }
+}
+
+void hold_quotas_tick(struct core *c, struct core_time now)
+{
+    if (now.mono_us < c->hold_quotas_us) {
+        return;
+    }
+    c->hold_quotas_us = now.mono_us + CHECK_EVERY_US;
+    c->holds_run = false;
+    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        namespace_check(c, now, n);
+    }
+}

@@ -1,0 +1,222 @@
+#include "scheduler/core/scaling/hold_shares.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/scale.h"
+#include "scheduler/placement/gpu_fit.h"
+
+enum {
+    UPDATE_EVERY_US = 3000000,
+    STANDS_US = 5000000,
+    /* A claimant does not search while its first instances start. */
+    FURTHER_STANDS_US = 30000000,
+    FURTHER_LOOKS_MAX = 256,
+};
+
+/* ---- Shares ---- */
+
+static struct resources usable_capacity(const struct core *c, const struct function_state *f)
+{
+    struct resources all = {0};
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (fleet_failing_empty(f->group, n->placed) != 0) {
+            continue;
+        }
+        all.cpu_millis += n->cpu_millis;
+        all.memory_bytes += resources_bytes(n->memory_bytes);
+        uint32_t gpus = 0;
+        for (size_t k = 0; k < n->gpu.gpus_count && gpus < fleet_node_gpus(n->placed); k++) {
+            gpus += gpu_is_of_kind(&n->gpu.gpus[k], function_next_spec(f));
+        }
+        all.gpu_millis += gpus * INT64_C(1000);
+    }
+    return all;
+}
+
+void hold_shares_update(struct core *c, struct core_time now, struct function_state *f)
+{
+    if (!c->holds_run ||
+        (f->unit_share_us != 0 && now.mono_us - f->unit_share_us < UPDATE_EVERY_US)) {
+        return;
+    }
+    int64_t weights = f->space->quota.weight, gpu_weights = weights;
+    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        const struct resources held = holdings_total(n->share.held);
+        weights += n != f->space && held.instances > 0 ? n->quota.weight : 0;
+        gpu_weights += n != f->space && held.gpu_millis > 0 ? n->quota.weight : 0;
+    }
+    const struct resources all = usable_capacity(c, f);
+    /* Rounded up, so that exactly the share is not too much. */
+    f->unit_share =
+        (struct resources){.cpu_millis = (all.cpu_millis + weights - 1) / weights,
+                           .memory_bytes = (all.memory_bytes + weights - 1) / weights,
+                           .gpu_millis = (all.gpu_millis + gpu_weights - 1) / gpu_weights};
+    f->unit_share_us = now.mono_us;
+    effort_spend(&c->effort, HASH_COUNT(c->nodes) + HASH_COUNT(c->namespaces));
+}
+
+/* What the namespace holds beyond its share; negative below it. */
+static int64_t excess_of(const struct namespace_state *n, struct resources unit_share,
+                         enum quota_resource r)
+{
+    struct resources held = holdings_total(n->share.held);
+    held.cpu_millis = resources_cpu_reserved(held);
+    return quota_amount(held, r) - quota_amount(unit_share, r) * n->quota.weight;
+}
+
+/* A function's only instance ranks first whatever its size is. So a hold that is not outranked
+ * yields too, if the claimant's namespace stays within its own share. */
+static bool exceeds_share(const struct claimant *k, const struct victim *v)
+{
+    static const uint32_t checks[QUOTA_RESOURCES] = {[QUOTA_CPU] = 1u << FLEET_CHECK_CPU,
+                                                     [QUOTA_MEMORY] = 1u << FLEET_CHECK_MEMORY,
+                                                     [QUOTA_GPUS] = 1u << FLEET_CHECK_GPU};
+    const struct function_state *f = k->function;
+    const struct instance *i = v->instance;
+    const uint32_t lacking = fleet_failing(f->group, i->node->placed, NULL, 0);
+    for (enum quota_resource r = 0; r < QUOTA_RESOURCES; r++) {
+        const int64_t request = quota_amount(function_request(f), r) * (f->claim.granted + 1);
+        if ((lacking & checks[r]) != 0 && quota_amount(instance_resources(i), r) > 0 &&
+            excess_of(i->function->space, f->unit_share, r) > 0 &&
+            (v->outranked || excess_of(f->space, f->unit_share, r) + request <= 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum hold_cause cause_of(const struct function_state *f, const struct instance *i)
+{
+    return i->function->priority < f->priority ? HOLD_CAUSE_PRIORITY : HOLD_CAUSE_SHARE;
+}
+
+static bool may_end(const struct claimant *k, const struct victim *v)
+{
+    const struct function_state *f = k->function, *g = v->instance->function;
+    if (!v->instance->spent || v->instance->holding == HOLDING_NONE) {
+        return false;
+    }
+    return g->priority != f->priority
+               ? g->priority < f->priority
+               : g->space != f->space && f->unit_share_us != 0 && exceeds_share(k, v);
+}
+
+int64_t hold_shares_interrupt_us(const struct claimant *k, const struct victim *v)
+{
+    const struct instance *i = v->instance;
+    return may_end(k, v) ? hold_notice_left_us(k->core, k->now, i, cause_of(k->function, i))
+                         : PREEMPTION_NEVER;
+}
+
+const char *hold_shares_reason(const struct function_state *f, const struct instance *i)
+{
+    const enum hold_cause cause = cause_of(f, i);
+    return i->notices[cause].due_us != 0 ? hold_cause_text(cause) : "it has reached its timeout";
+}
+
+/* ---- Notices ---- */
+
+/* The holds that get notice beside those of a plan. Each is excluded from the shares meanwhile. */
+struct further {
+    struct core *core;
+    const struct claimant *claimant;
+    struct instance *chosen[FURTHER_LOOKS_MAX];
+    size_t count, wanted, looks;
+};
+
+/* How many instances the claimant and the equals that wait behind it in its namespace lack. */
+static size_t instances_lacking(const struct claimant *k)
+{
+    size_t count = 0;
+    for (const struct function_state *g = k->function->space->functions; g != NULL;
+         g = g->space_next) {
+        if (g->pending_us != 0 && !g->pending_for_good && !g->obstacles.quota &&
+            g->priority == k->function->priority) {
+            count += scale_wanted(k->core, k->now, g);
+        }
+    }
+    return count;
+}
+
+static bool plan_has(const struct preemption_plan *p, const struct instance *i)
+{
+    size_t n = 0;
+    while (n < p->count && p->victims[n].instance != i) {
+        n++;
+    }
+    return n < p->count;
+}
+
+static void further_try(struct further *s, struct instance *i)
+{
+    const struct claimant *k = s->claimant;
+    const struct victim v = victim_assess(k, i);
+    const int64_t left_us = hold_shares_interrupt_us(k, &v);
+    s->looks++;
+    if (left_us != PREEMPTION_NEVER && v.ready_us <= left_us) {
+        hold_notice_give(s->core, k->now, i, cause_of(k->function, i),
+                         left_us < STANDS_US ? FURTHER_STANDS_US : STANDS_US);
+        victim_exclude(s->core, i, true);
+        s->chosen[s->count++] = i;
+    }
+}
+
+/* Tries the namespace's holds that have a notice, or else those that have none; newest first. */
+static void further_choose(struct further *s, const struct preemption_plan *p,
+                           const struct namespace_state *n, bool notified)
+{
+    const struct claimant *k = s->claimant;
+    for (const struct function_state *g = n->functions; g != NULL; g = g->space_next) {
+        struct instance *i = g->instances;
+        for (uint32_t left = g->hold != HOLD_NONE ? g->instances_count : 0;
+             left > 0 && s->count < s->wanted && s->looks < FURTHER_LOOKS_MAX; left--) {
+            i = i->prev;
+            if (hold_notice_stands(k->now, i, cause_of(k->function, i)) == notified &&
+                fleet_failing_empty(k->function->group, i->node->placed) == 0 && !plan_has(p, i)) {
+                further_try(s, i);
+            }
+        }
+    }
+}
+
+static void further_notify(struct further *s, const struct preemption_plan *p,
+                           const struct namespace_state *n)
+{
+    for (size_t k = 0; k < p->count; k++) {
+        victim_exclude(s->core, p->victims[k].instance, true);
+    }
+    further_choose(s, p, n, true);
+    further_choose(s, p, n, false);
+    for (size_t k = 0; k < s->count; k++) {
+        victim_exclude(s->core, s->chosen[k], false);
+    }
+    for (size_t k = 0; k < p->count; k++) {
+        victim_exclude(s->core, p->victims[k].instance, false);
+    }
+    effort_spend(&s->core->effort, s->looks);
+}
+
+void hold_shares_notify(struct core *c, const struct claimant *k, const struct preemption_plan *p)
+{
+    const struct namespace_state *space = NULL;
+    size_t count = 0;
+    for (const struct victim *v = p->victims; v < p->victims + p->count; v++) {
+        const enum hold_cause cause = cause_of(k->function, v->instance);
+        const int64_t left_us = hold_shares_interrupt_us(k, v);
+        /* No grace period begins while the plan has longer to wait for other work. */
+        const int64_t wait_us =
+            hold_notice_stands(k->now, v->instance, cause) ? v->ready_us : p->ready_us;
+        if (left_us != PREEMPTION_NEVER && wait_us <= left_us) {
+            hold_notice_give(c, k->now, v->instance, cause, STANDS_US);
+            space = v->instance->function->space;
+            count++;
+        }
+    }
+    const size_t lacking = space != NULL ? instances_lacking(k) : 0;
+    if (lacking > 1) {
+        struct further s = {.core = c, .claimant = k, .wanted = (lacking - 1) * count};
+        further_notify(&s, p, space);
+    }
+}
