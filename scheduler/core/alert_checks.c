@@ -14,6 +14,7 @@
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/minimum_alerts.h"
 #include "scheduler/core/model/alerts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -355,6 +356,7 @@ void alert_check_function(struct core *c, struct core_time now, const struct fun
     check_timeouts(c, now, f);
     check_failures(c, now, f);
     release_run_alert(c, now, f);
+    minimum_alerts_raise(c, now, f);
     while (f != NULL && !allocation_is_short(f)) {
         f = function_holds_next(f);
     }

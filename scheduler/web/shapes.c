@@ -165,7 +165,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "to payloads endpoint region credentials source set_by failure old_versions?",
         NUMBERS = "every_ms keep stored_ms overdue_at_ms", BOOLS = "active endpoint_ca?"},
     [SHAPE_WHY] = {.name = "Decision",
-        TEXTS = "subject decision function? kind? fits? checks? checks_lasting? nodes? node? pool?",
+        TEXTS = "subject decision function? kind? fits? checks? checks_lasting? nodes? node? pool? "
+                "rule?",
         NUMBERS = "time_ms times? first_ms? nodes_count? waiting_ms? machines? ready? booting? "
                   "leaving? wanted? min? max? busy? backlog? waiting? reserved? spare_milli? "
                   "boot_ms? growth_milli? load_milli? prepared_milli? needed? lacking? spare? "

@@ -140,7 +140,8 @@ static struct alert *alert_add(struct alerts *s, struct core_time now,
     }
     struct alert *a = mem_must(mem_zalloc(1, sizeof *a));
     a->share = share;
-    a->of_function = s->stage >= ALERTS_AT_FUNCTIONS && found->kind != ALERT_NAMESPACE_FULL;
+    a->of_function = s->stage >= ALERTS_AT_FUNCTIONS && found->kind != ALERT_NAMESPACE_FULL &&
+                     found->kind != ALERT_MINIMUMS_BLOCK;
     (void)snprintf(a->object, sizeof a->object, "%s", found->object);
     a->since_us = found->since_us != 0 ? found->since_us : now.mono_us;
     a->since_ms = now.unix_ms - (now.mono_us - a->since_us) / 1000;

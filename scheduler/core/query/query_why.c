@@ -15,6 +15,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/start_phases.h"
+#include "scheduler/core/query/capacity_texts.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/drain.h"
@@ -461,16 +462,19 @@ static void why_decided(const struct core *c, const struct query *q, struct tabl
     mem_free(s.found);
 }
 
-/* The journal, the last event at the end, and behind it what keeps an instance from a place; name
- * filters by subject, and limit leaves the last events. */
+/* The deciding rule, then the journal with the last event at the end, then what keeps an instance
+ * from a node. name filters by subject, and limit leaves the last events. */
 struct status ask_why(const struct core *c, const struct query *q, struct table *t,
                       struct errmsg *msg)
 {
     TRY(query_selection_check(c, &(struct query){.name = "", .space = q->space}, msg));
     bool shows = subject_shows(c, q->name), all = gate_may(c, MAY(CLUSTER_READ), &access_cluster);
+    const struct function_state *waiting = shows ? function_waiting(c, q->name) : NULL;
     if (shows) {
         why_held(c, q->name, t);
         why_blocked(c, q->name, t);
+        why_rule(c, waiting, q->name, t);
+        why_rule_of_parent(c, q->name, t);
         why_invocation(c, q->name, t);
         why_family(c, q->name, t);
         why_instance(c, q->name, t);
@@ -498,7 +502,6 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     if (all && strcmp(q->name, "cluster") == 0) {
         alerts_explain(c, q->name, t);
     }
-    const struct function_state *waiting = shows ? function_waiting(c, q->name) : NULL;
     why_starts(c, waiting, q->name, t);
     why_limits(c, waiting, q->name, t);
     why_allocation(c, waiting, q->name, t);

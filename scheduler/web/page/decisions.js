@@ -14,7 +14,7 @@ const TONES = [
   ["good", /^start an|^registered|^adopted|^waited for/],
 ];
 
-export const toneOf = (row) => (row.fits ? "warn" : (TONES.find(([, words]) => words.test(row.decision))?.[0] ?? "idle"));
+export const toneOf = (row) => (row.fits || row.rule ? "warn" : (TONES.find(([, words]) => words.test(row.decision))?.[0] ?? "idle"));
 
 // The newest first. Rows of one millisecond keep the leader's order, turned round.
 export const newestFirst = (rows) => rows.toReversed().sort((a, b) => b.time_ms - a.time_ms);
@@ -42,7 +42,7 @@ export function decisions(rows, characters = 160) {
   return h("ol.decisions", rows.map((row) => h("li", { key: `${row.subject} ${row.decision}`, class: toneOf(row) },
     parts.moment(row.time_ms),
     h("i.dot"),
-    h("p", subject(row.subject), " ", cut(sentence(row), { characters, draw: linked }),
+    h("p", subject(row.subject), " ", cut(sentence(row), { characters: row.rule ? Infinity : characters, draw: linked }),
       row.times > 1 && h("span.quiet", ` · ${format.count(row.times)} times since ${format.moment(row.first_ms)}`)))));
 }
 

@@ -57,6 +57,7 @@ const KINDS = new Map(Object.entries({
   never_fits: ["bad", "function", "fits on no node"],
   calls_time_out: ["bad", "function", "has calls that time out while they wait"],
   no_room: ["warn", "function", "waits for capacity"],
+  minimums_block: ["warn", "function", "is kept out by the minimums of another namespace"],
   starts_refused: ["warn", "function", "is refused by nodes"],
   gpu_unhealthy: ["warn", "node", "has an unhealthy GPU"],
   gpu_dirty: ["warn", "node", "has a GPU that stays dirty"],
@@ -109,7 +110,7 @@ export function isShown({ about, object }) {
 
 function explainPlacement(need) {
   const rows = live.asked(route.api("why", "", { subject: need.object, limit: 30 })).data?.items ?? [];
-  const told = rows.filter((row) => ["quota", "holders", "preemption", "nodes", "change"].includes(row.kind));
+  const told = rows.filter((row) => ["rule", "quota", "holders", "preemption", "nodes", "change"].includes(row.kind));
   const cure = told.findLast((row) => row.kind === "change")?.decision.match(/: run (skep node uncordon [\w.-]+)$/)?.[1];
   return told.length > 0 ? { lines: told.map((row) => row.decision), command: cure } : {};
 }

@@ -40,6 +40,7 @@ skep_test(scheduler_retention_test SOURCES retention_test.c LINK scheduler_world
 skep_test(scheduler_failing_calls_test SOURCES failing_calls_test.c LINK scheduler_world)
 skep_test(scheduler_allocation_test SOURCES allocation_test.c workload.c LINK scheduler_world)
 skep_test(scheduler_keep_warm_test SOURCES keep_warm_test.c workload.c LINK scheduler_world)
+skep_test(scheduler_why_rules_test SOURCES why_rules_test.c workload.c LINK scheduler_world)
 skep_test(scheduler_preemption_policy_test SOURCES preemption_policy_test.c LINK scheduler_placement)
 skep_test(scheduler_share_sums_test SOURCES share_sums_test.c LINK scheduler_placement)
 skep_test(scheduler_pool_forecast_test SOURCES pool_forecast_test.c LINK scheduler_placement)

@@ -156,6 +156,21 @@ static void leaving_sandboxes_count_against_the_quota(void **state)
     has(w, "a1 start i3");
 }
 
+static void why_tells_a_waiting_shell_from_its_function(void **state)
+{
+    struct world *w = *state;
+    w->spec.memory_bytes = WORLD_MEMORY;
+    w->spec.scale_min = 1;
+    world_deploy(w, "f", 2);
+    world_run(w, 100);
+    agent_ready(w, 1, 1);
+    hold_spawn(w, NULL);
+    world_run(w, 1000);
+    user_query(w, 2, "why", "f");
+    expect_records(w, "Minimums: a sandbox or shell needs its own instance, and f keeps the last");
+    assert_null(strstr(w->records, "f has 0 instances"));
+}
+
 static void an_older_agent_gets_no_hold(void **state)
 {
     struct world *w = *state;
@@ -196,6 +211,7 @@ int main(void)
         TEST(a_new_leader_waits_for_a_slow_node),
         TEST(an_ended_hold_frees_its_key_but_not_from_the_limit),
         TEST(leaving_sandboxes_count_against_the_quota),
+        TEST(why_tells_a_waiting_shell_from_its_function),
         TEST(an_older_agent_gets_no_hold),
         TEST(open_holds_are_listed_with_their_instances),
     };

@@ -70,7 +70,7 @@ static void work_that_fits_nowhere_is_explained_once_too(void **state)
     world_run(w, 2000);
     forget_lines(w);
     user_query(w, 4, "why", "large");
-    expect(w, "u1 records 4 OK rows=8\n");
+    expect(w, "u1 records 4 OK rows=9\n");
     expect_records(w, "1 node: 1 with too little CPU left times=1 ");
     char id[ID_STRING_BYTES];
     id_format(invocation_n(w, 3), INVOCATION_PREFIX, id);

@@ -137,9 +137,14 @@ static void second_parent_waits(struct world *w, const char *why)
     not_said(w, "start");
     user_query(w, 9, "why", "parent");
     expect_records(w, why);
+    expect_records(w, "Callers: it leaves the remaining capacity to its callee, child");
     CALL(1, "child");
     world_run(w, 100);
     said(w, "a1 start i2 child");
+    char id[ID_STRING_BYTES];
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
+    user_query(w, 9, "why", id);
+    expect_records(w, "Children: its children are queued for child");
 }
 
 static void parents_leave_memory_for_their_child(void **state)
@@ -162,7 +167,10 @@ static void a_tree_that_cannot_fit_starts_and_is_a_deadlock(void **state)
     parents_run(w, 1);
     SPAWN(1, "child", "k");
     AWAIT(1, 2);
-    world_run(w, DEADLOCK_MS);
+    world_run(w, 1000);
+    user_query(w, 9, "why", "parent");
+    expect_records(w, "Stuck trees: its children are queued for child");
+    world_run(w, DEADLOCK_MS - 1000);
     said(w, "outcome 7 LIMIT deadlock: child cannot start, since parents that wait for children "
             "hold the capacity that it needs: parent (v-");
 }
