@@ -7,6 +7,9 @@
 #include <cmocka.h>
 
 #include "proto/version.h"
+#include "scheduler/state/access_holders.h"
+#include "scheduler/state/catalog_restore.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
@@ -102,7 +105,7 @@ static void without_nodes_that_tell_a_clock_is_followed_after_a_while(void **sta
 }
 
 /* The scheduler starts from its stored state with its clock so far ahead, and no node connects. */
-static struct world *restarted(void **state, uint64_t ahead_ms)
+static struct world *just_restarted(void **state, uint64_t ahead_ms)
 {
     struct world *old = *state;
     struct buffer snapshot = {0};
@@ -119,9 +122,15 @@ static struct world *restarted(void **state, uint64_t ahead_ms)
         STATUS_OK);
     buffer_close(&snapshot);
     world_lead(w, WORLD_TERM);
+    world_commit(w);
     user_open(w, 1);
-    world_run(w, 10000);
     return w;
+}
+
+static struct world *restarted(void **state, uint64_t ahead_ms)
+{
+    world_run(just_restarted(state, ahead_ms), 10000);
+    return *state;
 }
 
 static bool lists(struct world *w, const char *what, const char *text)
@@ -239,37 +248,304 @@ static void submit(struct world *w, struct command cmd)
 #define SUBMIT(w, TYPE, member, ...)                                                               \
     submit(w, (struct command){.type = COMMAND_##TYPE, .command_##member = {__VA_ARGS__}})
 
-static void tokens_logins_and_break_glass_count_from_an_unconfirmed_clock(void **state)
+/* ---- Each kind of right, and each outcome of an unconfirmed clock ---- */
+
+#define FAMILY "4111111111111111"
+enum { JUMP_MS = 2 * DAY_MS, MARGIN_MS = 100, ANN = 9 };
+static const struct digest FIRST = {{1}}, SECOND = {{2}};
+
+static const struct access *access_of(const struct world *w)
+{
+    return &core_catalog(w->core)->access;
+}
+
+static uint64_t rights_ms(const struct world *w)
+{
+    return core_rights_ms(w->core, w->now);
+}
+
+static void binding(struct world *w)
+{
+    SUBMIT(w, BINDING_PUT, binding_put, "ann", "root", "cluster", HOUR_MS, "");
+}
+
+static void break_glass(struct world *w)
+{
+    SUBMIT(w, USER_PUT, user_put, .name = "ann", .change = USER_EMERGENCY);
+    SUBMIT(w, ACCESS_EMERGENCY, access_emergency, .reason = "all nodes are down");
+}
+
+static void login(struct world *w)
 {
     struct pair sso[] = {
         {"issuer", "https://idp.test", 0}, {"client", "skep", 0}, {"valid", "1h", 0}};
-    finalize(*state);
-    SUBMIT(*state, USER_PUT, user_put, .name = "ann", .change = USER_EMERGENCY);
-    struct world *w = restarted(state, 2 * DAY_MS);
-    const struct access *a = &core_catalog(w->core)->access;
-    const uint64_t end_ms = w->now.unix_ms + HOUR_MS;
-    SUBMIT(w, ACCESS_EMERGENCY, access_emergency, .reason = "all nodes are down");
-    assert_true(access_somewhere(access_user_find(a, "ann"), RIGHTS_ALL, end_ms - 1));
-    assert_false(access_somewhere(access_user_find(a, "ann"), RIGHTS_ALL, end_ms));
     SUBMIT(w, SSO_SET, sso_set, .options = sso, .options_count = 3,
            .groups = &(struct pair){"team", "viewer@cluster", 0}, .groups_count = 1);
     SUBMIT(w, SSO_LOGIN, sso_login, .name = "kim", .subject = "kim",
            .groups = &(struct text){"group.team"}, .groups_count = 1, .strength = "none",
-           .nonce = {{1}}, .family = "4111111111111111", .options_index = a->sso->index,
-           .address = "");
-    assert_int_equal(access_user_find(a, "kim")->link->until_ms, end_ms);
-    SUBMIT(w, API_TOKEN_PUT, api_token_put, .name = "ci", .hash = {{2}}, .role = "viewer",
-           .scope = "cluster", .for_ms = 60000);
-    assert_int_equal(a->tokens->until_ms, w->now.unix_ms + 60000);
-    SUBMIT(w, API_TOKEN_ROTATE, api_token_rotate, .name = "ci", .hash = {{3}}, .scope = "cluster",
-           .for_ms = HOUR_MS, .overlap_ms = 1000);
-    assert_int_equal(a->tokens->until_ms, end_ms);
-    assert_int_equal(a->tokens->older->until_ms, w->now.unix_ms + 1000);
-    assert_false(lists(w, "api_tokens", "expired"));
-    world_tick(w, HOUR_MS);
-    assert_true(lists(w, "api_tokens", "expired"));
-    assert_true(cluster_ms(w) < end_ms - DAY_MS);
+           .nonce = {{1}}, .family = FAMILY, .options_index = access_of(w)->sso->index,
+           .address = "", .token = FIRST, .host = "");
 }
+
+static void token_for(struct world *w, struct digest hash, uint64_t for_ms)
+{
+    SUBMIT(w, API_TOKEN_PUT, api_token_put, "ci", hash, "viewer", "cluster", for_ms);
+}
+
+static void rotate(struct world *w, struct digest hash, uint64_t overlap_ms)
+{
+    SUBMIT(w, API_TOKEN_ROTATE, api_token_rotate, "ci", "cluster", hash, 0, overlap_ms);
+}
+
+static void token(struct world *w)
+{
+    token_for(w, FIRST, HOUR_MS);
+}
+
+static void rotated_token(struct world *w)
+{
+    token_for(w, SECOND, HOUR_MS);
+    rotate(w, FIRST, 0);
+}
+
+static void overlap(struct world *w)
+{
+    token_for(w, FIRST, 10 * DAY_MS);
+    rotate(w, SECOND, HOUR_MS);
+}
+
+/* The certificate's expiry cuts it to an hour. */
+static void personal_token(struct world *w)
+{
+    char hash[DIGEST_STRING_BYTES];
+    digest_format(&FIRST, hash);
+    world_tick(w, 1000 - w->now.unix_ms % 1000);
+    const struct identity ann = {.role = ROLE_USER,
+                                 .name = {"ann"},
+                                 .serial = FAMILY FAMILY,
+                                 .not_after_s = (int64_t)(w->now.unix_ms + HOUR_MS) / 1000};
+    struct pair args[] = {{"hash", hash, 0}, {"for_ms", "7200000", 0}};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = "personal_token.create", .name = "", .args = args, .args_count = 2}};
+    core_peer_open(w->core, w->now, ANN, &ann);
+    core_receive(w->core, w->now, ANN, &m);
+    world_commit(w);
+}
+
+static void join_token(struct world *w)
+{
+    SUBMIT(w, TOKEN_CREATE, token_create, .id = "j", .role = "agent", .name = "", .grant = "",
+           .expires_ms = cluster_ms(w) + HOUR_MS);
+}
+
+static bool is_root(struct world *w)
+{
+    return access_somewhere(access_user_find(access_of(w), "ann"), RIGHTS_ALL, rights_ms(w));
+}
+
+static bool in_emergency(struct world *w)
+{
+    return access_in_emergency(access_user_find(access_of(w), "ann"), rights_ms(w));
+}
+
+static bool is_logged_in(struct world *w)
+{
+    return rights_ms(w) < access_user_find(access_of(w), "kim")->link->until_ms;
+}
+
+static bool token_works(struct world *w)
+{
+    return access_token_shown(access_of(w), &FIRST, rights_ms(w)) != NULL ||
+           personal_token_shown(access_of(w), &FIRST, rights_ms(w)) != NULL;
+}
+
+/* The wrong role keeps the token unused, and is checked after its expiry. */
+static bool can_join(struct world *w)
+{
+    struct errmsg msg;
+    const struct command use = {.type = COMMAND_TOKEN_USE,
+                                .time_ms = cluster_ms(w),
+                                .by = "",
+                                .command_token_use = {.id = "j", .role = "user", .name = "x"}};
+    assert_int_equal(core_apply(w->core, w->now, ++w->index, &use, &msg).code, STATUS_DENIED);
+    return strstr(msg.text, "is for role agent") != NULL;
+}
+
+/* Each lasts an hour. */
+static const struct right {
+    const char *name;
+    void (*make)(struct world *w);
+    bool (*works)(struct world *w);
+} rights[] = {
+    {"binding", binding, is_root},
+    {"break-glass binding", break_glass, is_root},
+    {"emergency", break_glass, in_emergency},
+    {"login", login, is_logged_in},
+    {"token of a login", login, token_works},
+    {"token", token, token_works},
+    {"rotated token", rotated_token, token_works},
+    {"overlap", overlap, token_works},
+    {"personal token", personal_token, token_works},
+    {"join token", join_token, can_join},
+};
+
+/* Each letter of `events` is a case of event_happens. */
+static const struct outcome_row {
+    const char *events;
+    bool keeps, keeps_login; /* what was made before the events */
+    bool was_wrong;          /* the clock */
+} outcomes[] = {
+    {"", true, true, false},     {"n", true, true, false},   {"nr", true, true, false},
+    {"c", true, false, true},    {"cn", true, false, true},  {"x", true, false, true},
+    {"L", true, false, true},    {"R", true, false, true},   {"lc", true, false, true},
+    {"rc", true, false, true},   {"jcc", true, false, true}, {"ln", false, false, false},
+    {"rn", false, false, false},
+};
+
+/* Returns how long it took. */
+static uint64_t event_happens(void **state, char event)
+{
+    struct world *w = *state;
+    switch (event) {
+    case 'n': /* A node agrees with the clock. */
+    case 'x': /* A node contradicts it. */
+        w->clocks_ahead_ms = event == 'x' ? -JUMP_MS : 0;
+        agent_up(w, 1);
+        w->alive[1] = w->clocks_told = true;
+        break;
+    case 'c': /* The clock is corrected. */
+    case 'j': /* It jumps further. */
+        w->now.unix_ms += (uint64_t)(event == 'c' ? -JUMP_MS : JUMP_MS);
+        break;
+    case 'l': /* The next leader has the same clock. */
+    case 'L': /* It has the correct one. */
+        world_follow(w, "127.0.0.1:2");
+        w->now.unix_ms -= event == 'L' ? JUMP_MS : 0;
+        world_lead(w, WORLD_TERM + 1);
+        break;
+    default: /* The same for a restart. */
+        restarted(state, (uint64_t)(event == 'R' ? -JUMP_MS : 0));
+        return 10000;
+    }
+    world_run(w, 1000);
+    return 1000;
+}
+
+static uint64_t outcome_happens(void **state, const struct outcome_row *o)
+{
+    uint64_t ms = 0;
+    for (const char *event = o->events; *event != '\0'; event++) {
+        ms += event_happens(state, *event);
+    }
+    return ms;
+}
+
+static struct world *fresh(void **state)
+{
+    assert_int_equal(world_teardown(state), 0);
+    assert_int_equal(world_setup_led(state), 0);
+    finalize(*state);
+    return *state;
+}
+
+static void time_passes(struct world *w, uint64_t ms)
+{
+    w->now.mono_us += ms * 1000;
+    w->now.unix_ms += ms;
+}
+
+#define RIGHT_COUNT (sizeof rights / sizeof rights[0])
+#define OUTCOME_COUNT (sizeof outcomes / sizeof outcomes[0])
+
+static void expect_right(struct world *w, const struct right *r, const char *when, bool works)
+{
+    if (r->works(w) != works) {
+        fail_msg("the %s %s after \"%s\"", r->name, works ? "has ended" : "still works", when);
+    }
+}
+
+static void a_right_from_an_unconfirmed_clock_lasts_no_longer_than_stated(void **state)
+{
+    for (size_t k = 0; k < RIGHT_COUNT * OUTCOME_COUNT; k++) {
+        const struct right *r = &rights[k % RIGHT_COUNT];
+        const struct outcome_row *o = &outcomes[k / RIGHT_COUNT];
+        fresh(state);
+        r->make(restarted(state, JUMP_MS));
+        expect_right(*state, r, "its creation", true);
+        const uint64_t passed_ms = outcome_happens(state, o);
+        time_passes(*state, HOUR_MS - passed_ms - MARGIN_MS);
+        expect_right(*state, r, o->events, r->make == login ? o->keeps_login : o->keeps);
+        time_passes(*state, 2 * MARGIN_MS);
+        expect_right(*state, r, o->events, false);
+    }
+}
+
+static void an_earlier_right_returns_only_if_the_clock_was_wrong(void **state)
+{
+    for (size_t k = 0; k < RIGHT_COUNT * OUTCOME_COUNT; k++) {
+        const struct right *r = &rights[k % RIGHT_COUNT];
+        const struct outcome_row *o = &outcomes[k / RIGHT_COUNT];
+        r->make(fresh(state));
+        expect_right(just_restarted(state, JUMP_MS), r, "the jump", false);
+        outcome_happens(state, o);
+        expect_right(*state, r, o->events, o->was_wrong);
+    }
+}
+
+static void a_value_that_a_rotation_ended_never_returns(void **state)
+{
+    for (size_t k = 0; k < OUTCOME_COUNT; k++) {
+        token_for(fresh(state), FIRST, 10 * DAY_MS);
+        rotate(restarted(state, JUMP_MS), SECOND, 0);
+        outcome_happens(state, &outcomes[k]);
+        assert_null(access_token_shown(access_of(*state), &FIRST, 0));
+    }
+}
+
+static void a_later_rotation_keeps_the_stated_lifetime(void **state)
+{
+    for (size_t k = 0; k < OUTCOME_COUNT; k++) {
+        fresh(state);
+        token(restarted(state, JUMP_MS));
+        outcome_happens(state, &outcomes[k]);
+        rotate(*state, SECOND, 0);
+        assert_int_equal(access_of(*state)->tokens->until_ms, rights_ms(*state) + HOUR_MS);
+    }
+}
+
+/* The grant follows the uncommitted confirmation in the log. */
+static void a_grant_during_the_confirmation_counts_the_jump_once(void **state)
+{
+    finalize(*state);
+    struct world *w = restarted(state, JUMP_MS);
+    agent_up(w, 1);
+    w->alive[1] = w->clocks_told = w->hold = true;
+    world_run(w, 100);
+    assert_int_equal(rights_ms(w), w->now.unix_ms);
+    token(w);
+    assert_int_equal(cluster_ms(w), w->now.unix_ms);
+    assert_in_range(access_of(w)->tokens->until_ms - w->now.unix_ms, HOUR_MS - 100, HOUR_MS);
+}
+
+static void a_restore_takes_back_the_unconfirmed_clock_of_its_backup(void **state)
+{
+    finalize(*state);
+    struct world *w = restarted(state, JUMP_MS);
+    token(w);
+    struct arena a = {0};
+    struct state backup;
+    struct catalog c = {.cluster_version = VERSION_LATEST};
+    const struct command cmd = {.by = "", .command_restore = {.kind = RESTORE_SAME_CA}};
+    assert_int_equal(catalog_export(core_catalog(w->core), &a, &backup).code, STATUS_OK);
+    assert_int_equal(catalog_restore(&c, &backup, &cmd, NULL).code, STATUS_OK);
+    assert_int_equal(c.access.tokens->until_ms, cluster_ms(w) + HOUR_MS);
+    assert_int_equal(c.clock_ahead_ms, 0);
+    catalog_close(&c);
+    arena_close(&a);
+}
+
+/* ---- Work ---- */
 
 /* Nobody knows yet whether the clock is right: what is promised now must live either way. */
 static void work_that_comes_in_doubt_is_not_lost(void **state)
@@ -394,7 +670,12 @@ int main(void)
         LED(one_of_several_nodes_confirms_only_a_short_jump),
         LED(a_cluster_without_nodes_follows_its_clock),
         LED(rights_begin_and_end_by_an_unconfirmed_clock),
-        LED(tokens_logins_and_break_glass_count_from_an_unconfirmed_clock),
+        LED(a_right_from_an_unconfirmed_clock_lasts_no_longer_than_stated),
+        LED(an_earlier_right_returns_only_if_the_clock_was_wrong),
+        LED(a_value_that_a_rotation_ended_never_returns),
+        LED(a_later_rotation_keeps_the_stated_lifetime),
+        LED(a_grant_during_the_confirmation_counts_the_jump_once),
+        LED(a_restore_takes_back_the_unconfirmed_clock_of_its_backup),
         LED(work_that_comes_in_doubt_is_not_lost),
         LED(a_result_that_comes_in_doubt_is_taken_later),
         LED(a_time_that_is_ahead_waits_for_the_clocks),
