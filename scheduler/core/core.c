@@ -11,6 +11,7 @@
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/cluster/clock_record.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/cluster/quotes.h"
@@ -520,6 +521,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     }
     nodes_begin(c, now);
     nested_cancels_begin(c);
+    clock_record_update(c, now);
     decisions_add(c, now, "cluster", "%s is the leader in term %llu", leader_name,
                   (unsigned long long)term);
 }
@@ -537,6 +539,7 @@ void core_tick(struct core *c, struct core_time now)
         return;
     }
     clock_tick(c, now);
+    clock_record_update(c, now);
     access_notes_tick(c, now);
     alerts_tick(c, now);
     audit_summary_tick(c, now);

@@ -44,7 +44,9 @@ static void send_row(struct server *s, struct session *to, const struct message 
 static const struct catalog_token *token_unexpired(struct server *s, const char *id)
 {
     const struct catalog_token *t = catalog_token_find(core_catalog(s->core), id);
-    return t != NULL && t->expires_ms >= core_wall_ms(s->core, server_now(s)) ? t : NULL;
+    const uint64_t now_ms =
+        core_wall_ms(s->core, server_now(s)) + core_catalog(s->core)->clock_ahead_ms;
+    return t != NULL && t->expires_ms >= now_ms ? t : NULL;
 }
 
 static void token_state(struct server *s, struct session *from, const struct message *m)

@@ -4,6 +4,7 @@ skep_library(scheduler_state
     access.c
     access_apply.c
     access_callers.c
+    access_clock.c
     access_effects.c
     access_gifts.c
     access_holders.c
@@ -12,7 +13,6 @@ skep_library(scheduler_state
     access_reviews.c
     access_snapshot.c
     access_tokens.c
-    access_words.c
     audit_chain.c
     audit_rows.c
     backup_spec.c

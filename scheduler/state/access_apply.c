@@ -3,6 +3,7 @@
 #include "common/manifest/web.h"
 #include "proto/drill.h"
 #include "scheduler/state/access_callers.h"
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
@@ -68,7 +69,7 @@ static struct status outlasts_check(const struct catalog *c, const char *actor,
     const struct access_user *u = access_user_find(&c->access, actor);
     if (!access_tracks_holders(c) || c->access.mode != ACCESS_ENFORCE ||
         !access_binding_live(b, c->time_ms) || (b->role->rights & MAY(ACCESS_GRANT)) == 0 ||
-        access_in_emergency(u, c->time_ms) ||
+        access_in_emergency(u, access_now_ms(c)) ||
         (access_rights(u, &b->scope, b->until_ms - 1) & MAY(ACCESS_GRANT)) != 0) {
         return status_ok();
     }
@@ -119,10 +120,10 @@ static struct status apply_emergency(struct catalog *c, const struct command *cm
     /* Beyond the limit if need be: an emergency user has one such binding at most. */
     const struct access_gift g = {.role = access_role_find(&c->access, "root"),
                                   .scope = access_cluster,
-                                  .until_ms = c->time_ms + c->clock_ahead_ms + ACCESS_EMERGENCY_MS};
+                                  .until_ms = access_now_ms(c) + ACCESS_EMERGENCY_MS};
     access_binding_make(c, actor, &g, ACCESS_BY_EMERGENCY, reason);
     if (access_tracks_holders(c)) {
-        u->emergency_ms = c->access.emergency_ms = c->time_ms;
+        u->emergency_ms = c->access.emergency_ms = access_now_ms(c);
         (void)snprintf(u->emergency_reason, sizeof u->emergency_reason, "%s", reason);
     }
     return status_ok();
@@ -501,7 +502,7 @@ static struct status apply_mode(struct catalog *c, const struct command *cmd, st
                            "only a break-glass user can leave mode enforce; see skep user list");
     }
     bool lowers = enforced && set->mode != ACCESS_ENFORCE && access_tracks_holders(c);
-    if (lowers && !access_in_emergency(u, c->time_ms)) {
+    if (lowers && !access_in_emergency(u, access_now_ms(c))) {
         return status_fail(msg, STATUS_DENIED,
                            "leaving mode enforce needs an emergency: first skep access emergency "
                            "--reason TEXT");

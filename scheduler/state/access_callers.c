@@ -3,6 +3,7 @@
 #include "common/dates.h"
 #include "common/store/digest.h"
 #include "proto/nested.h"
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
@@ -203,7 +204,7 @@ static bool depends_on(const struct catalog *c, const char *actor, const struct 
         return c->access.mode == ACCESS_ENFORCE && actor[0] != '\0' &&
                (access_token_rights(&c->access, k, scope, c->time_ms) & MAY(FUNCTION_CALL)) == 0;
     }
-    return !access_in_emergency(u, c->time_ms) &&
+    return !access_in_emergency(u, access_now_ms(c)) &&
            (access_rights(u, &access_cluster, UINT64_MAX) & MAY(FUNCTION_CALL)) == 0;
 }
 
@@ -563,6 +564,7 @@ void access_callers_follow(struct catalog *c, const struct command *cmd, struct 
             access_callers_end_deployer(c, cmd->command_user_put.name);
         }
         break;
+    case COMMAND_CLOCK:
     case COMMAND_NAMESPACE_SET:
     case COMMAND_ROLE_PUT:
     case COMMAND_BINDING_PUT:

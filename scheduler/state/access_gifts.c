@@ -1,5 +1,6 @@
 /* What somebody may give, and the bindings that come of it. In mode enforce, nobody gives what he
  * does not have, or for longer than he has it. */
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
@@ -28,9 +29,9 @@ struct status access_has_all(const struct catalog *c, const char *actor, uint32_
     const struct access_user *u = access_user_find(&c->access, actor);
     bool held = c->access.mode == ACCESS_ENFORCE || (u != NULL && u->suspended);
     uint32_t lacking =
-        held ? access_rights_to_give(rights) & ~access_rights(u, scope, c->time_ms) : 0;
+        held ? access_rights_to_give(rights) & ~access_rights(u, scope, access_now_ms(c)) : 0;
     return lacking == 0 ? status_ok()
-                        : access_refusal(&c->access, actor, lacking, scope, c->time_ms, msg);
+                        : access_refusal(&c->access, actor, lacking, scope, access_now_ms(c), msg);
 }
 
 struct status access_may_give(const struct catalog *c, const char *actor, uint32_t rights,
@@ -42,7 +43,7 @@ struct status access_may_give(const struct catalog *c, const char *actor, uint32
                       "you can grant only permissions that you hold"));
     const struct access_user *u = access_user_find(&c->access, actor);
     if (c->access.mode != ACCESS_ENFORCE ||
-        (u->emergency && (access_rights(u, scope, c->time_ms) | MAY(EXERCISE_RUN) |
+        (u->emergency && (access_rights(u, scope, access_now_ms(c)) | MAY(EXERCISE_RUN) |
                           MAY(FUNCTION_PUBLISH)) == RIGHTS_ALL)) {
         return status_ok();
     }
@@ -58,7 +59,7 @@ struct status access_may_give(const struct catalog *c, const char *actor, uint32
 
 bool access_is_hidden(const struct catalog *c, const char *actor, const struct access_scope *scope)
 {
-    uint32_t rights = access_rights(access_user_find(&c->access, actor), scope, c->time_ms);
+    uint32_t rights = access_rights(access_user_find(&c->access, actor), scope, access_now_ms(c));
     return c->access.mode == ACCESS_ENFORCE &&
            (rights & (MAY(ACCESS_READ) | MAY(ACCESS_GRANT))) == 0;
 }
@@ -92,7 +93,7 @@ struct status access_gift_judge(const struct catalog *c, const char *actor, cons
     if (g->for_ms > ACCESS_FOR_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "--for: ten years at most");
     }
-    g->until_ms = g->for_ms == 0 ? 0 : c->time_ms + c->clock_ahead_ms + g->for_ms;
+    g->until_ms = g->for_ms == 0 ? 0 : access_now_ms(c) + g->for_ms;
     uint32_t rights = access_role_rights(g->role, &g->scope);
     TRY(access_may_give(c, actor, rights, &g->scope, g->until_ms, msg));
     const struct access_scope space = access_scope_namespace(&g->scope);

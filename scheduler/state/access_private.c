@@ -1,6 +1,7 @@
 #include "scheduler/state/access_private.h"
 
 #include "scheduler/state/access_callers.h"
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/log_export.h"
@@ -170,7 +171,7 @@ void access_private_host_changed(struct catalog *c, const char *actor, const cha
     struct access_scope scope;
     (void)snprintf(scope.text, sizeof scope.text, "%s", space);
     const uint32_t own =
-        access_rights_within(access_user_find(&c->access, actor), &scope, c->time_ms);
+        access_rights_within(access_user_find(&c->access, actor), &scope, access_now_ms(c));
     const struct access_token *k = access_token_find(&c->access, actor);
     struct access_namespace *n = namespace_of(&c->access, &scope);
     if (catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && n != NULL && n->is_private &&

@@ -48,6 +48,7 @@ static struct status export_tokens(const struct access *a, struct arena *arena, 
                                          .role = v->role->name,
                                          .scope = v->scope.text,
                                          .until_ms = v->until_ms,
+                                         .for_ms = v->for_ms,
                                          .by = v->by,
                                          .time_ms = v->time_ms,
                                          .used_ms = v->used_ms,
@@ -204,6 +205,7 @@ static struct status import_token(struct access *a, const struct state_api_token
                              .until_ms = from->until_ms,
                              .time_ms = from->time_ms,
                              .used_ms = from->used_ms,
+                             .for_ms = from->for_ms,
                              .delegated = from->delegated,
                              .review = {.time_ms = from->reviewed_ms}};
     TRY(name_is_new("token", from->name,
@@ -369,6 +371,7 @@ uint64_t access_digest(uint64_t h, const struct access *a)
                       v->delegated ? "delegated" : "");
             h = numbers(state_hash(h, &v->hash, sizeof v->hash), v->until_ms, v->time_ms,
                         v->used_ms);
+            h = v->for_ms == 0 ? h : state_hash_word(h, v->for_ms);
         }
         h = review_digest(h, a, &k->review, 0);
     }

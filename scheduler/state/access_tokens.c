@@ -8,6 +8,7 @@
  * that user knows it: a rotation neither lifts a restriction of an older value, nor leaves the new
  * value tied to somebody else. */
 #include "common/units.h"
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
@@ -255,6 +256,15 @@ static struct status lifetime_check(const struct catalog *c, const char *actor, 
         max);
 }
 
+/* time_ms stays in cluster time, because it is compared with the times of invocations. */
+static void lifetime_set(const struct catalog *c, struct access_token *k,
+                         const struct access_gift *g)
+{
+    k->time_ms = c->time_ms;
+    k->until_ms = g->until_ms;
+    k->for_ms = c->clock_ahead_ms != 0 ? g->for_ms : 0;
+}
+
 static bool hash_is_taken(const struct access *a, const struct digest *hash)
 {
     return access_token_shown(a, hash, 0) != NULL || personal_token_is_stored(a, hash);
@@ -264,7 +274,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
                                      struct errmsg *msg)
 {
     const struct command_api_token_put *put = &cmd->command_api_token_put;
-    struct access_token like = {.hash = put->hash, .time_ms = c->time_ms};
+    struct access_token like = {.hash = put->hash};
     struct access_gift g = {.for_ms = put->for_ms};
     TRY(token_name_check(put->name, msg));
     if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
@@ -273,7 +283,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
     TRY(lifetime_check(c, access_actor(cmd), put->for_ms, msg));
     struct access_token *known = access_token_in(c, put->name, &g.scope);
-    if (known != NULL && known->until_ms > c->time_ms) {
+    if (known != NULL && known->until_ms > access_now_ms(c)) {
         return status_fail(
             msg, STATUS_EXISTS,
             "token %s already exists: choose another name, or first skep token revoke %s",
@@ -289,7 +299,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     TRY(tokens_make_room(c, msg));
     like.role = g.role;
     like.scope = g.scope;
-    like.until_ms = g.until_ms;
+    lifetime_set(c, &like, &g);
     (void)snprintf(like.by, sizeof like.by, "%s", access_actor(cmd));
     (void)snprintf(like.name, sizeof like.name, "%s", put->name);
     like.delegated = begins_delegated(c, &like);
@@ -331,7 +341,7 @@ static struct status overlap_check(const struct catalog *c, const struct access_
 {
     unsigned live = 0;
     for (const struct access_token *v = k; v != NULL; v = v->older) {
-        live += v->until_ms > c->time_ms;
+        live += v->until_ms > access_now_ms(c);
     }
     if (overlap_ms > ACCESS_FOR_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "--overlap: ten years at most");
@@ -349,7 +359,7 @@ static void older_values_cut(struct catalog *c, struct access_token *k, uint64_t
 {
     for (struct access_token *v = k; v->older != NULL;) {
         v->older->until_ms = v->older->until_ms < until_ms ? v->older->until_ms : until_ms;
-        if (v->older->until_ms <= c->time_ms) {
+        if (v->older->until_ms <= access_now_ms(c)) {
             access_token_older_free(&c->access, v);
         } else {
             v = v->older;
@@ -369,7 +379,7 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
         return status_fail(msg, STATUS_INVALID, "a token needs a hash");
     }
     TRY(access_token_named(c, &named, &k, msg));
-    const uint64_t had_ms = k->until_ms - k->time_ms,
+    const uint64_t had_ms = access_token_lifetime_ms(k),
                    max_ms = lifetime_max_ms(c, access_actor(cmd));
     struct access_gift g = {.for_ms = r->for_ms != 0    ? r->for_ms
                                       : had_ms < max_ms ? had_ms
@@ -387,12 +397,10 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
     HASH_DELETE(by_hash, c->access.tokens_by_hash, k);
     k->hash = r->hash;
     HASH_ADD(by_hash, c->access.tokens_by_hash, hash, sizeof k->hash, k);
-    k->time_ms = c->time_ms;
-    k->until_ms = g.until_ms;
+    lifetime_set(c, k, &g);
     (void)snprintf(k->by, sizeof k->by, "%s", access_actor(cmd));
     k->delegated = begins_delegated(c, k);
     older_values_cut(c, k,
-                     c->time_ms + c->clock_ahead_ms +
-                         (r->overlap_ms < g.for_ms ? r->overlap_ms : g.for_ms));
+                     access_now_ms(c) + (r->overlap_ms < g.for_ms ? r->overlap_ms : g.for_ms));
     return status_ok();
 }

@@ -2,6 +2,7 @@
 
 #include "proto/codec.h"
 #include "scheduler/state/access_callers.h"
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/backup_spec.h"
@@ -532,6 +533,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_RELEASE] = apply_release,
         [COMMAND_EXPIRE] = apply_expire,
         [COMMAND_LEASE_TERM] = apply_lease_term,
+        [COMMAND_CLOCK] = access_clock_apply,
         [COMMAND_KEY_PUT] = apply_key_put,
         [COMMAND_AUDIT] = audit_chain_apply,
         [COMMAND_IMAGE_PUT] = apply_image_put,

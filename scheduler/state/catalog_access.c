@@ -1,4 +1,5 @@
 /* Whose certificates the cluster takes: join tokens, revocations, and names that change hands. */
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/catalog_restore.h"
@@ -247,7 +248,8 @@ struct status catalog_apply_token_create(struct catalog *c, const struct command
 {
     const struct command_token_create *create = &cmd->command_token_create;
     tokens_expire(c);
-    struct catalog_token t = {.expires_ms = create->expires_ms};
+    struct catalog_token t = {.expires_ms = create->expires_ms + c->clock_ahead_ms,
+                              .provisional = c->clock_ahead_ms != 0};
     TRY(catalog_take_text("token id", create->id, t.id, sizeof t.id, msg));
     TRY(catalog_take_text("token role", create->role, t.role, sizeof t.role, msg));
     TRY(catalog_take_text("token name", create->name, t.name, sizeof t.name, msg));
@@ -327,7 +329,7 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
         return status_ok(); /* The joiner did not get the answer, and asks again. */
     }
     struct catalog_token *t = catalog_token_find(c, use->id);
-    if (t == NULL || t->expires_ms < c->time_ms) {
+    if (t == NULL || t->expires_ms < access_now_ms(c)) {
         return status_fail(msg, STATUS_DENIED, "join token %.40s is not known or has expired",
                            use->id);
     }

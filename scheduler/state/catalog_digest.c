@@ -141,6 +141,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = t->used_family[0] == '\0' ? h : hash_text(h, t->used_family);
         h = hash_count(hash_count(hash_text(h, t->pool), t->uses), t->uses_max);
         h = state_hash(h, &t->expires_ms, sizeof t->expires_ms);
+        h = t->provisional ? hash_text(h, "provisional") : h;
     }
     h = pool_certificates_digest(c, h);
     h = hash_count(h, HASH_COUNT(c->revoked));
@@ -163,6 +164,9 @@ uint64_t catalog_digest(const struct catalog *c)
     if (c->lease_term.term != 0) { /* Replicas of older versions compute the same digest. */
         h = state_hash(h, &c->lease_term.term, sizeof c->lease_term.term);
         h = state_hash(h, c->lease_term.kept.data, c->lease_term.kept.size);
+    }
+    if (c->clock_ahead_ms != 0) {
+        h = state_hash_word(state_hash_word(h, c->clock_ahead_ms), c->clock_since_ms);
     }
     h = audit_chain_digest(&c->audit, h);
     h = vulns_digest(c, h);

@@ -7,6 +7,7 @@
 #include "scheduler/state/catalog_restore.h"
 
 #include "common/dates.h"
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog_internal.h"
@@ -385,6 +386,18 @@ static const struct {
 
 /* ---- The restore ---- */
 
+/* Nobody can confirm the clock of the backup's leader any more. */
+static void clock_replace(struct merge *m)
+{
+    if (m->with_access && m->backup.clock_ahead_ms != 0) {
+        /* This cluster's join tokens move back too. */
+        m->next.clock_ahead_ms = later(m->backup.clock_ahead_ms, m->own.clock_ahead_ms);
+        access_clock_withdraw(&m->next);
+    }
+    m->next.clock_ahead_ms = m->own.clock_ahead_ms;
+    m->next.clock_since_ms = m->own.clock_since_ms;
+}
+
 static struct status next_build(struct merge *m, struct errmsg *msg)
 {
     TRY(catalog_import(&m->saved, &m->backup, msg));
@@ -393,6 +406,7 @@ static struct status next_build(struct merge *m, struct errmsg *msg)
         edits[i](m);
     }
     TRY(catalog_import(&m->next, &m->out, msg));
+    clock_replace(m);
     if (m->kind != RESTORE_SAME_CA) { /* The agents need no new list of revocations. */
         m->next.revoked_index = m->cluster->revoked_index;
     }

@@ -107,6 +107,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
                                                 .role = t->role,
                                                 .name = t->name,
                                                 .expires_ms = t->expires_ms,
+                                                .provisional = t->provisional,
                                                 .used_by = t->used_by,
                                                 .used_family = t->used_family,
                                                 .by = t->by,
@@ -144,6 +145,8 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(audit_chain_export(&c->audit, a, out));
     TRY(access_export(&c->access, a, out));
     TRY(images_export(&c->images, a, out));
+    out->clock_ahead_ms = c->clock_ahead_ms;
+    out->clock_since_ms = c->clock_since_ms;
     out->lease_term = c->lease_term.term;
     out->leases_kept = bytes_of(c->lease_term.kept.data, c->lease_term.kept.size);
     TRY(secrets_export(&c->secrets, a, out));
@@ -218,8 +221,10 @@ static struct status import_node(struct catalog *c, const struct state_node *fro
 static struct status import_token(struct catalog *c, const struct state_token *from,
                                   struct errmsg *msg)
 {
-    struct catalog_token t = {
-        .expires_ms = from->expires_ms, .uses = from->uses, .uses_max = from->uses_max};
+    struct catalog_token t = {.expires_ms = from->expires_ms,
+                              .provisional = from->provisional,
+                              .uses = from->uses,
+                              .uses_max = from->uses_max};
     TRY(catalog_take_text("token id", from->id, t.id, sizeof t.id, msg));
     TRY(catalog_take_text("token role", from->role, t.role, sizeof t.role, msg));
     TRY(catalog_take_text("token name", from->name, t.name, sizeof t.name, msg));
@@ -284,6 +289,8 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
         TRY(name_parse("schedule", k->name, strlen(k->name), &name, msg));
         jobs_fired(&c->jobs, k->function, k->name, k->fired_ms);
     }
+    c->clock_ahead_ms = s->clock_ahead_ms;
+    c->clock_since_ms = s->clock_since_ms;
     c->jobs.late = s->jobs_late;
     TRY(status_prefix(msg, jobs_secret_take(&c->jobs, s->input_secret), "secret of inputs"));
     TRY(jobs_uploads_import(&c->jobs, s, msg));

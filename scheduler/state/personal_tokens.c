@@ -138,7 +138,7 @@ struct status personal_tokens_apply(struct catalog *c, const struct command *cmd
                                            .family = m->family,
                                            .host = "",
                                            .time_ms = c->time_ms,
-                                           .until_ms = m->until_ms};
+                                           .until_ms = m->until_ms + c->clock_ahead_ms};
     if (m->until_ms == 0) {
         struct personal_token *own = find(&c->access, &m->hash);
         if (own != NULL && strcmp(own->user, k.user) == 0) {

@@ -2,6 +2,7 @@
  * because the provider decides who is which user. */
 #include "common/units.h"
 #include "scheduler/state/access_callers.h"
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
@@ -310,7 +311,7 @@ static void nonce_spend(struct catalog *c, const struct digest *nonce)
         HASH_DEL(s->nonces, oldest);
         mem_free(oldest);
     }
-    sso_nonce_put(s, nonce, c->time_ms + SSO_NONCE_MS);
+    sso_nonce_put(s, nonce, access_now_ms(c) + SSO_NONCE_MS);
 }
 
 /* An account may have chosen its name claim, so only a verified address proves that bindings were
@@ -388,14 +389,13 @@ static struct status role_check(const struct catalog *c, const struct command_ss
 static struct state_personal_token token_of(const struct catalog *c,
                                             const struct command_sso_login *m, const char *family)
 {
-    return (struct state_personal_token){.hash = m->token,
-                                         .user = m->name,
-                                         .family = family,
-                                         .host = m->host,
-                                         .time_ms = c->time_ms,
-                                         .until_ms =
-                                             c->time_ms + c->clock_ahead_ms +
-                                             sso_option_ms(&c->access.sso->options, SSO_VALID)};
+    return (struct state_personal_token){
+        .hash = m->token,
+        .user = m->name,
+        .family = family,
+        .host = m->host,
+        .time_ms = c->time_ms,
+        .until_ms = access_now_ms(c) + sso_option_ms(&c->access.sso->options, SSO_VALID)};
 }
 
 static struct status login_check(struct catalog *c, const struct command_sso_login *m,

@@ -3,6 +3,7 @@
 #include "common/dates.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/access_callers.h"
+#include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/pool_joins.h"
 #include "scheduler/state/user_certificates.h"
@@ -42,7 +43,8 @@ static void expiry_raise(struct core *c, struct core_time now, const struct expi
 static void api_tokens_check(struct core *c, struct core_time now)
 {
     for (const struct access_token *k = c->catalog.access.tokens; k != NULL; k = k->hh.next) {
-        if (k->used_ms != 0 && is_due(k->time_ms, k->until_ms, core_rights_ms(c, now))) {
+        const uint64_t from_ms = k->until_ms - access_token_lifetime_ms(k);
+        if (k->used_ms != 0 && is_due(from_ms, k->until_ms, core_rights_ms(c, now))) {
             struct expiry e = {.object = k->user,
                                .command = "skep token list",
                                .scope = k->scope.text,

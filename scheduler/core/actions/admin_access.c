@@ -295,9 +295,10 @@ struct status make_personal_token_create(const struct action *a, struct command 
     if (for_ms == 0 || for_ms > PERSONAL_TOKEN_MS_MAX) {
         return status_fail(a->msg, STATUS_INVALID, "--for: a personal token lasts at most 24h");
     }
-    const uint64_t until_ms = core_rights_ms(a->core, a->now) + for_ms;
+    const uint64_t now_ms = core_rights_ms(a->core, a->now), until_ms = now_ms + for_ms;
     const uint64_t end_ms = (uint64_t)p->who.not_after_s * 1000;
     k->until_ms = end_ms != 0 && end_ms < until_ms ? end_ms : until_ms;
+    k->until_ms -= now_ms - core_wall_ms(a->core, a->now); /* The command has cluster time. */
     k->family = mem_must(arena_text(a->arena, p->who.serial, SERIAL_FAMILY_DIGITS));
     return status_ok();
 }

@@ -19,6 +19,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/state/access_clock.h"
 
 enum { APART_MS = 60000, DOUBT_US = 5000000, ONE_NODE_JUMP_MS_MAX = 24 * 3600 * 1000 };
 
@@ -60,8 +61,10 @@ uint64_t durable_wall_ms(const struct core *c, struct core_time now)
 {
     uint64_t paced = paced_ms(c, now);
     bool near = now.unix_ms <= paced || !apart(now.unix_ms, paced) || c->catalog.time_ms == 0;
+    /* A recorded lead enters cluster time only through the log, or it would count twice. */
+    const bool settled = c->catalog.clock_ahead_ms == 0 && !c->clock.proposing;
     /* A clock that was set since the last look has to be looked at first. */
-    bool follow = near || (c->clock.followed && !was_set(c, now));
+    bool follow = near || (c->clock.followed && settled && !was_set(c, now));
     return follow && now.unix_ms > paced ? now.unix_ms : paced;
 }
 
@@ -78,7 +81,29 @@ uint64_t clock_latest_ms(const struct core *c, struct core_time now)
 
 uint64_t core_rights_ms(const struct core *c, struct core_time now)
 {
-    return c->clock.unconfirmed ? clock_latest_ms(c, now) : durable_wall_ms(c, now);
+    const uint64_t wall_ms = durable_wall_ms(c, now);
+    if (c->clock.ignored) {
+        return wall_ms;
+    }
+    /* The two differ until COMMAND_CLOCK is committed. */
+    const uint64_t recorded_ms = wall_ms + c->catalog.clock_ahead_ms;
+    const uint64_t own_ms = c->clock.doubt_us != 0 ? clock_latest_ms(c, now) : 0;
+    return own_ms > recorded_ms ? own_ms : recorded_ms;
+}
+
+bool clock_record_is_due(const struct core *c, struct core_time now, struct command_clock *out)
+{
+    const struct core_clock *k = &c->clock;
+    if (k->proposing || catalog_cluster_version(&c->catalog) < ACCESS_CLOCK_VERSION) {
+        return false;
+    }
+    const uint64_t wall_ms = durable_wall_ms(c, now), lead_ms = c->catalog.clock_ahead_ms;
+    const bool in_doubt = now.unix_ms > wall_ms && !k->followed && !k->refused;
+    /* A new leader cannot vouch for a former leader's clock: downtime may hide a correction. */
+    const bool same_clock = lead_ms != 0 && k->recorded && !apart(wall_ms + lead_ms, now.unix_ms);
+    *out = (struct command_clock){.confirmed = same_clock && k->followed,
+                                  .unconfirmed_ms = in_doubt ? now.unix_ms : 0};
+    return in_doubt ? !same_clock : lead_ms != 0;
 }
 
 uint64_t clock_cluster_ms(const struct core *c, struct core_time now, uint64_t unix_ms)
@@ -161,7 +186,8 @@ void clock_tick(struct core *c, struct core_time now)
     struct core_clock *k = &c->clock;
     uint64_t paced = paced_ms(c, now);
     if (c->catalog.time_ms == 0 || (!apart(now.unix_ms, paced) && !k->slow)) {
-        *k = (struct core_clock){.followed = true, .own_ms = offset(now.unix_ms, now)};
+        *k = (struct core_clock){
+            .followed = true, .proposing = k->proposing, .own_ms = offset(now.unix_ms, now)};
         return;
     }
     if (k->doubt_us == 0) {

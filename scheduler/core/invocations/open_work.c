@@ -106,7 +106,9 @@ static bool right_has_ended(struct core *c, struct core_time now, const struct j
 {
     const uint64_t wall_ms = core_wall_ms(c, now);
     c->gate.now.unix_ms = wall_ms < now.unix_ms ? wall_ms : now.unix_ms;
+    c->clock.ignored = true;
     const bool has_ended = !status_is_ok(hold_rights_check(c, j, why));
+    c->clock.ignored = false;
     c->gate.now = now;
     return has_ended;
 }

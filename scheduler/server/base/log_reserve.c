@@ -28,6 +28,7 @@ static const char *class_of(const struct command *cmd)
     case COMMAND_EXPIRE: /* Without work, it is the barrier of a user's read. */
         return cmd->command_expire.max == 0 && cmd->command_expire.cut.size == 0 ? "reads"
                                                                                  : "expiries";
+    case COMMAND_CLOCK:
     case COMMAND_IMAGE_GC:
     case COMMAND_LEASE_TERM:
     case COMMAND_NAMESPACE_END:

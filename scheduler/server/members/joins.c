@@ -529,7 +529,7 @@ static void token_submit(struct server *s, struct session *from, const struct me
     char by[2 * NAME_BYTES_MAX];
     session_who(from, by);
     struct core_time now = server_now(s);
-    uint64_t expires_ms = core_rights_ms(s->core, now) + (uint64_t)terms.valid_s * 1000;
+    uint64_t expires_ms = core_wall_ms(s->core, now) + (uint64_t)terms.valid_s * 1000;
     const struct command cmd = {.type = COMMAND_TOKEN_CREATE,
                                 .by = by,
                                 .command_token_create = {.id = id,
