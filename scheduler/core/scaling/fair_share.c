@@ -4,6 +4,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
 
 #include <stdlib.h>
@@ -71,10 +72,18 @@ static int64_t base_count(const struct function_state *f)
     return f->bounds.min == 0 ? 1 : f->bounds.min;
 }
 
+/* Namespaces compete only for the nodes that are not reserved. */
+static struct resources on_common_nodes(const struct function_state *f, struct resources r)
+{
+    r = resources_add(r, f->share.on_own_nodes, -1);
+    const bool none = r.instances <= 0 || r.memory_bytes < 0 || r.gpu_millis < 0;
+    return none && f->share.on_own_nodes.instances > 0 ? (struct resources){0} : r;
+}
+
 static struct share_parts parts_of(const struct core *c, const struct function_state *f,
                                    enum share_kind kind)
 {
-    const struct resources all = holdings_total(f->share.held);
+    const struct resources all = on_common_nodes(f, holdings_total(f->share.held));
     const int64_t held = share_of(c, all, kind);
     const int64_t one = share_of(c, function_request(f), kind);
     const int64_t base = smaller(held, one * base_count(f));
@@ -154,19 +163,34 @@ struct resource_seconds fair_share_used(const struct core *c, const struct names
         .until_us = c->round_us};
 }
 
+static void function_account(const struct instance *i, int64_t times)
+{
+    struct function_share *s = &i->function->share;
+    holdings_add(s->held, i, times);
+    s->on_own_nodes = resources_add(s->on_own_nodes, instance_resources(i), times * i->on_own_node);
+}
+
+static void account(const struct core *c, const struct instance *i, int64_t times)
+{
+    struct namespace_share *s = &i->function->space->share;
+    s->used = fair_share_used(c, s);
+    holdings_add(s->held, i, times);
+    function_account(i, times);
+}
+
 void fair_share_count(struct core *c, struct instance *i)
 {
     struct function_state *f = i->function;
     const enum holding holding = holding_of(i);
-    if (holding == i->holding) {
+    const bool own =
+        holding != HOLDING_NONE && strcmp(i->node->reserved_for.text, f->space->name.text) == 0;
+    if (holding == i->holding && own == i->on_own_node) {
         return;
     }
-    f->space->share.used = fair_share_used(c, &f->space->share);
-    holdings_add(f->share.held, i, -1);
-    holdings_add(f->space->share.held, i, -1);
+    account(c, i, -1);
     i->holding = holding;
-    holdings_add(f->share.held, i, 1);
-    holdings_add(f->space->share.held, i, 1);
+    i->on_own_node = own;
+    account(c, i, 1);
     fair_share_follow(c, f);
     claim_holdings_changed(c, i);
 }
@@ -174,31 +198,25 @@ void fair_share_count(struct core *c, struct instance *i)
 void fair_share_release_cpu(const struct core *c, struct instance *i, bool released)
 {
     struct function_state *f = i->function;
-    f->space->share.used = fair_share_used(c, &f->space->share);
-    holdings_add(f->share.held, i, -1);
-    holdings_add(f->space->share.held, i, -1);
+    account(c, i, -1);
     i->cpu_released = released;
     i->cpu_lent = released && i->waiting > 0;
-    holdings_add(f->share.held, i, 1);
-    holdings_add(f->space->share.held, i, 1);
+    account(c, i, 1);
     parts_update(c, f);
 }
 
 void fair_share_set_memory(const struct core *c, struct instance *i, uint64_t memory_bytes)
 {
     struct function_state *f = i->function;
-    f->space->share.used = fair_share_used(c, &f->space->share);
-    holdings_add(f->share.held, i, -1);
-    holdings_add(f->space->share.held, i, -1);
+    account(c, i, -1);
     i->memory_bytes = memory_bytes;
-    holdings_add(f->share.held, i, 1);
-    holdings_add(f->space->share.held, i, 1);
+    account(c, i, 1);
     parts_update(c, f);
 }
 
 void fair_share_exclude(const struct core *c, const struct instance *i, bool gone)
 {
-    holdings_add(i->function->share.held, i, gone ? -1 : 1);
+    function_account(i, gone ? -1 : 1);
     if (i->spent) { /* hold_shares.c judges by the namespace's total. */
         holdings_add(i->function->space->share.held, i, gone ? -1 : 1);
     }
@@ -224,6 +242,14 @@ void fair_share_rescale(struct core *c)
 
 /* ---- Ranks ---- */
 
+static int64_t level_of(const struct core *c, const struct function_state *f, struct resources r,
+                        enum share_kind kind)
+{
+    const int64_t level =
+        share_of(c, r, kind) - (base_count(f) - 1) * share_of(c, function_request(f), kind);
+    return r.instances < base_count(f) ? 0 : level > 0 ? level : 1;
+}
+
 /* The namespace is charged only for what comes before this instance. So a small function does not
  * pay for a backlog beside it, and splitting a backlog into several functions gains nothing. In CPU
  * and memory, first instances fill evenly too, so that a small one does not pay for a large one. */
@@ -232,12 +258,10 @@ struct rank fair_share_rank(const struct core *c, const struct function_state *f
 {
     const struct share_sums *sums = f->space->share.sums[f->priority][kind];
     const struct share_parts own = f->share.parts[kind];
-    int64_t level = 0, total = share_of(c, before, kind);
-    if (before.instances >= base_count(f)) {
-        level = total - (base_count(f) - 1) * share_of(c, function_request(f), kind);
-        level = level > 0 ? level : 1;
-    }
-    if (sums != NULL && before.instances == 0) {
+    const struct resources common = on_common_nodes(f, before);
+    const int64_t level = level_of(c, f, common, kind);
+    int64_t total = share_of(c, common, kind);
+    if (sums != NULL && common.instances == 0) {
         const int64_t size = kind == SHARE_GPU ? SHARE_MAX : share_of(c, function_request(f), kind);
         total += share_tree_filled(&sums->first, size, own.first);
     } else if (sums != NULL) {
@@ -246,7 +270,7 @@ struct rank fair_share_rank(const struct core *c, const struct function_state *f
     }
     return (struct rank){.priority = f->priority,
                          .space = f->space,
-                         .function_share = level,
+                         .function_share = level_of(c, f, before, kind),
                          .namespace_share = (double)total / f->space->quota.weight};
 }
 

@@ -22,6 +22,8 @@ enum {
 static const char *const texts[FLEET_CHECKS] = {
     [FLEET_CHECK_READY] = "not ready",
     [FLEET_CHECK_MODE] = "cordoned or draining",
+    [FLEET_CHECK_RESERVED] = "reserved for another namespace",
+    [FLEET_CHECK_CONFINED] = "outside the nodes to which its namespace is confined",
     [FLEET_CHECK_VERSION] = "with an agent that is too old",
     [FLEET_CHECK_LABELS] = "without the required labels",
     [FLEET_CHECK_NETWORK] = "without network egress",
