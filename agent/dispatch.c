@@ -517,6 +517,9 @@ static void snapshot_order_take(struct agent *a, uint64_t peer, const struct mes
 {
     if (is_leaders(a, peer, m)) {
         const struct snapshots_order_env env = {a, order_send};
+        if (a->maker != NULL && strcmp(m->snapshot_order.action, "delete") == 0) {
+            snapshot_maker_cancel(a->maker, &m->snapshot_order.revision);
+        }
         snapshots_order_take(a->snapshots, peer, m, &env);
     }
 }

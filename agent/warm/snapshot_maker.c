@@ -521,6 +521,19 @@ static void next_begin(struct snapshot_maker *m)
     }
 }
 
+void snapshot_maker_cancel(struct snapshot_maker *m, const struct digest *revision)
+{
+    struct job *j = m->phase != MAKER_IDLE ? m->jobs->next : m->jobs;
+    while (j != NULL && digest_compare(&j->start.revision, revision) != 0) {
+        j = j->next;
+    }
+    if (j != NULL) {
+        snapshots_not_made(m->config.snapshots, revision, false, "it was deleted");
+        DL_DELETE(m->jobs, j);
+        job_free(j);
+    }
+}
+
 void snapshot_maker_look(struct snapshot_maker *m)
 {
     next_begin(m);

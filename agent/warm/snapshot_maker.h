@@ -55,6 +55,8 @@ void snapshot_maker_close(struct snapshot_maker *m, void (*closed)(void *data), 
  * ready_bytes is that instance's own memory, which can exceed its request; 0 if it is unknown. */
 void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s, uint64_t ready_bytes);
 
+/* Drops the revision's snapshot if it still waits for its turn or for GPUs. */
+void snapshot_maker_cancel(struct snapshot_maker *m, const struct digest *revision);
 /* Begins the next snapshot that waits, since devices may have become free. */
 void snapshot_maker_look(struct snapshot_maker *m);
 /* Called before the core takes a start: gives up the snapshot in the making if it uses a device

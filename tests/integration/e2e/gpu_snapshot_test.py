@@ -172,6 +172,15 @@ class GpuSnapshots(GpuCase):
         self.cluster.restart("n1")
         self.assertEqual(self.cluster.call("hung"), cold)
 
+    def test_a_snapshot_that_waits_for_its_gpu_can_be_deleted(self):
+        """Otherwise its code would start on a node that has been reserved for another namespace meanwhile."""
+        self.node()
+        self.cluster.deploy_python("waits", PROGRAM, snapshot="memory", resources="{gpu: {model: H100}, cpu: 1, memory: 128Mi}", scaling="{min: 1}")
+        self.addCleanup(self.cluster.skep, "function", "delete", "waits", "--yes")
+        wait_for(lambda: "waiting for a free GPU" in self.why("waits"), "the snapshot waits", DEADLINE)
+        self.cluster.skep("snapshot", "delete", "waits", "--yes")
+        wait_for(lambda: "waiting for a free GPU" not in self.why("waits"), "the snapshot is dropped")
+
     def test_no_start_waits_for_a_snapshot(self):
         self.node()
         self.deploy("slow", SLOW)
