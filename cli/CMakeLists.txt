@@ -233,6 +233,7 @@ skep_library(skep_cli
     cluster_file/entry_checks.c
     cluster_file/file_hosts.c
     cluster_file/live_entries.c
+    cluster_file/reservation_order.c
     cluster_file/verb_cluster_export.c
     cluster_file/verb_cluster_up.c
     remote/build_tools.c

@@ -516,14 +516,15 @@ static const struct verb_row verbs[] = {
 {"node", "list", "", LISTS, "List nodes", "--sort -instances",
  LIST("nodes", "no nodes", "name", "state", "?reason", "instances", "cpu=cpu_reserved_millis",
       "memory=memory_reserved_bytes", "?gpus=gpu_count", "?gpu_model", "?pool", "?build",
-      "?encryption", "?disk_state", "?cells_why"),
+      "?reserved_for", "?encryption", "?disk_state", "?cells_why"),
  .request.listing.tell = cells_of_nodes},
 {"node", "show", "NAME", SHOWS, "Show a node with its labels and GPUs", "n1",
  .run = verb_node_show},
 {"node", "label", "NAME KEY=VALUE|KEY-...", ASKS, "Set or remove a node's labels",
  "n1 data=phi rack-", .run = verb_node_label,
  .details = "While any node or pool has a key set this way, no agent.yaml can set that key. "
-            "Instances move off a node that lacks a label they require."},
+            "Instances move off a node that lacks a label they require. To reserve nodes for a "
+            "namespace, use skep setting set namespace.NAME.nodes."},
 {"node", "cordon", "NAME", ASKS, "Stop placing new instances on a node", "n1 --reason 'disk swap'",
  ACTION("node.cordon", "cordoned"), OPTIONS(SENT("reason", "TEXT", "Reason to record"))},
 {"node", "drain", "NAME", ASKS, "Cordon a node and move its instances away",

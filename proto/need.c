@@ -29,7 +29,10 @@ enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
     S("images.builder", 19)
 /* The same for the last word of namespace.NAME.WORD. */
 #define SINCE_NAMESPACE_SETTINGS(S)                                                                \
-    S(".weight", 7) S(".cpu", 7) S(".memory", 7) S(".gpus", 7) S(".images", 8) S(".logs", 16)
+    S(".weight", 7, QUOTA) S(".cpu", 7, QUOTA) S(".memory", 7, QUOTA) S(".gpus", 7, QUOTA)         \
+    S(".images", 8, QUOTA) S(".logs", 16, "a log setting of a namespace")                          \
+    S(".nodes", 20, "a reservation of nodes") S(".confined", 20, "a confined namespace")
+#define QUOTA "a weight or quota of a namespace"
 /* clang-format on */
 
 static void note(struct need *n, uint32_t version, const char *what)
@@ -133,11 +136,9 @@ static void need_setting(const struct command_setting *m, struct need *n)
     SINCE_SETTINGS(SETTING_NOTE)
     if (IS_SET_STR(m->value) && strncmp(m->key, "namespace.", strlen("namespace.")) == 0) {
         note(n, NAMESPACES_SINCE, "a limit of a namespace");
-#define WORD_NOTE(word, since)                                                                     \
+#define WORD_NOTE(word, since, name)                                                               \
     if (strcmp(strrchr(m->key, '.'), word) == 0) {                                                 \
-        note(n, since,                                                                             \
-             strcmp(word, ".logs") == 0 ? "a log setting of a namespace"                           \
-                                        : "a weight or quota of a namespace");                     \
+        note(n, since, name);                                                                      \
     }
         SINCE_NAMESPACE_SETTINGS(WORD_NOTE)
     }

@@ -10,6 +10,7 @@
 #include "scheduler/state/domains.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/values/node_selectors.h"
 
 #include <errno.h>
 #include <string.h>
@@ -17,8 +18,10 @@
 
 enum { FILE_BYTES_MAX = 4 << 20, FILE_NODES_MAX = 1 << 16, ENTRY_KEYS_MAX = 64 };
 
-static const char *const namespace_settings[] = {"cpu",    "gpus",    "images", "logs", "memory",
-                                                 "queued", "running", "weight", NULL};
+static const char *const namespace_settings[] = {"cpu",         "gpus",   "images",
+                                                 "logs",        "memory", "queued",
+                                                 "running",     "weight", RESERVED_NODES_WORD,
+                                                 CONFINED_WORD, NULL};
 
 /* ---- Nodes ---- */
 
@@ -190,6 +193,11 @@ static struct status field_read(struct cluster_file *f, struct entry *e,
     }
     struct entry_field *field = entry_put(&f->entries, e, row, NULL, NULL);
     field->node = n;
+    struct name space;
+    if (e->kind == ENTRY_SETTING && setting_of_namespace(e->name, RESERVED_NODES_WORD, &space)) {
+        TRY(cluster_file_join(f, n, ",", &field->given, msg));
+        return yamldoc_blame_node(f->doc, n, node_selectors_check(field->given, msg), msg);
+    }
     return value_read(f, row, n, field, msg);
 }
 

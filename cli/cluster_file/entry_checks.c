@@ -7,6 +7,7 @@
 #include "scheduler/core/actions/pool_changes.h"
 #include "scheduler/state/access.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/values/node_selectors.h"
 #include "scheduler/state/values/sso_options.h"
 
 #include <string.h>
@@ -93,7 +94,9 @@ static struct status setting_take(struct cluster_file *f, struct entry *e, struc
             msg, STATUS_INVALID,
             "records an event, so it has no place in this file; use skep setting set");
     }
-    if (yamldoc_bool(field->given, &yes) && status_is_ok(setting_check(e->name, "yes", NULL))) {
+    struct name space;
+    if (!setting_of_namespace(e->name, RESERVED_NODES_WORD, &space) &&
+        yamldoc_bool(field->given, &yes) && status_is_ok(setting_check(e->name, "yes", NULL))) {
         field->given = yes ? "yes" : "no";
     }
     TRY(setting_check(e->name, field->given, msg));

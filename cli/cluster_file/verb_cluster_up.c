@@ -2,6 +2,7 @@
  * the rest of the cluster as the file describes it. */
 #include "cli/cluster_file/changes.h"
 #include "cli/cluster_file/file_hosts.h"
+#include "cli/cluster_file/reservation_order.h"
 #include "cli/common/backup_source.h"
 #include "cli/common/cluster_context.h"
 #include "cli/common/gateway_settings.h"
@@ -124,7 +125,8 @@ static int plan_make(struct apply *a, bool with_hosts, bool exists)
     } else if (code != CLI_DONE || !live_entries_read(&a->live, &a->up.view, &a->file, &code)) {
         return code;
     }
-    const struct status s = changes_find(&a->changes, &a->live, &msg);
+    struct status s = changes_find(&a->changes, &a->live, &msg);
+    s = status_is_ok(s) ? reservation_order_apply(&a->changes, &a->live.entries, &msg) : s;
     return status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
 }
 

@@ -93,9 +93,38 @@ static struct status run_in(struct cluster_view *v, const char *directory, const
     return s;
 }
 
+/* Whether reservations keep the function, which is in the namespace default, off the node. node
+ * NULL: off all ready nodes. */
+static bool is_kept_off(struct cluster_view *v, const char *node)
+{
+    struct errmsg ignored;
+    struct records r;
+    const bool confined =
+        status_is_ok(cluster_view_ask(v, "namespace", NAMESPACE_DEFAULT, &r, &ignored)) &&
+        r.rows_count > 0 && record_is(r.rows, "confined", "true");
+    if (!status_is_ok(cluster_view_ask(v, "nodes", "", &r, &ignored))) {
+        return false;
+    }
+    size_t candidates = 0, usable = 0;
+    for (size_t i = 0; i < r.rows_count; i++) {
+        const struct record *n = &r.rows[i];
+        const char *owner = record_value(n, "reserved_for");
+        if (node != NULL ? record_is(n, "name", node) : record_is(n, "state", "ready")) {
+            candidates++;
+            usable += owner[0] == '\0' ? !confined : strcmp(owner, NAMESPACE_DEFAULT) == 0;
+        }
+    }
+    return candidates > 0 && usable == 0;
+}
+
 struct status test_call_run(struct cluster_view *v, const char *node, bool python,
                             struct errmsg *msg)
 {
+    if (is_kept_off(v, node)) {
+        rolling_say(node != NULL ? node : client_cluster(v->link.client),
+                    "test call skipped: a reservation keeps the namespace default out");
+        return status_ok();
+    }
     char directory[PATH_MAX];
     const char *parent = getenv("TMPDIR");
     (void)snprintf(directory, sizeof directory, "%s/" TEST_NAME ".XXXXXX",

@@ -39,6 +39,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_states.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/isolation.h"
@@ -120,6 +121,7 @@ void core_free(struct core *c)
     pool_sizing_clear(c);
     pool_states_clear(c);
     nodes_clear(c);
+    reserved_nodes_free(c->reservations);
     usage_role_lost(c);
     activities_close(c);
     fleet_free(c->fleet);
@@ -421,7 +423,10 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         function_states_sync_moved(c, now,
                                    command_function(cmd) != NULL ? command_function(cmd) : "");
     }
-    if (c->catalog.label_keys_index == index) {
+    if (status_is_ok(s) && reserved_nodes_changed(c, cmd)) {
+        nodes_sync(c);
+        function_states_sync(c, now);
+    } else if (c->catalog.label_keys_index == index) {
         nodes_sync(c);
     } else if (node_of(cmd) != NULL) {
         node_sync(c, node_of(cmd));

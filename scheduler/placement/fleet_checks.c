@@ -18,14 +18,16 @@ static uint32_t failing_size(const struct shape *s, const struct fleet_node *n,
            bit_if(exceeds(use.memory_bytes, s->memory_bytes, n->memory_bytes), FLEET_CHECK_MEMORY);
 }
 
-static bool lacks_label(const struct ask *a, const struct fleet_node *n)
+static uint32_t failing_tags(const struct ask *a, const struct fleet_node *n)
 {
+    uint32_t bits =
+        bit_if(n->reserved_for != NULL && n->reserved_for != a->own, FLEET_CHECK_RESERVED);
     for (size_t i = 0; i < a->require.count; i++) {
-        if (!tag_set_has(&n->tags, a->require.all[i])) {
-            return true;
-        }
+        bits |= a->require.all[i] == a->own
+                    ? bit_if(n->reserved_for == NULL, FLEET_CHECK_CONFINED)
+                    : bit_if(!tag_set_has(&n->tags, a->require.all[i]), FLEET_CHECK_LABELS);
     }
-    return false;
+    return bits;
 }
 
 /* An agent that is too old would leave out what it does not know. */
@@ -33,8 +35,7 @@ static uint32_t failing_facts(const struct ask *a, const struct fleet_node *n)
 {
     const uint64_t unable = a->able & ~n->able;
     return bit_if(!n->ready, FLEET_CHECK_READY) | bit_if(!n->normal, FLEET_CHECK_MODE) |
-           bit_if(a->version > n->reads, FLEET_CHECK_VERSION) |
-           bit_if(lacks_label(a, n), FLEET_CHECK_LABELS) |
+           bit_if(a->version > n->reads, FLEET_CHECK_VERSION) | failing_tags(a, n) |
            bit_if((unable & ABLE_EGRESS) != 0, FLEET_CHECK_NETWORK) |
            bit_if((unable & ABLE_GVISOR) != 0, FLEET_CHECK_GVISOR) |
            bit_if((unable & ABLE_PHI) != 0, FLEET_CHECK_ENCRYPTION) |

@@ -132,6 +132,20 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
     return a;
 }
 
+/* A namespace's own nodes are one more label that it requires or prefers. */
+static void ask_reach(struct tags *t, struct ask *a, const struct fleet_group *g)
+{
+    if (g->reach == FLEET_REACH_COMMON) {
+        a->able |= ABLE_COMMON;
+        return;
+    }
+    struct name space;
+    qname_namespace(tag_text(g->name), &space);
+    struct tag_list *list = g->reach == FLEET_REACH_OWN_ONLY ? &a->require : &a->prefer;
+    list->all = mem_must(mem_realloc(list->all, (list->count + 1) * sizeof(struct tag *)));
+    list->all[list->count++] = a->own = tags_hold_text(t, TAG_NAMESPACE, space.text);
+}
+
 static void ask_close(struct tags *t, struct ask *a)
 {
     tags_release(t, a->shape.model);
@@ -223,6 +237,7 @@ void fleet_group_ask(struct fleet *f, struct fleet_group *g, const struct functi
         return;
     }
     struct ask ask = ask_of(&f->tags, spec, revision, image);
+    ask_reach(&f->tags, &ask, g);
     ask.version = ask.version > g->version_min ? ask.version : g->version_min;
     ask.volumes = volume_needs_new(&f->tags, tag_text(g->name), spec);
     struct ask old = g->ask;
@@ -245,6 +260,11 @@ void fleet_group_ask(struct fleet *f, struct fleet_group *g, const struct functi
 void fleet_group_need_version(struct fleet_group *g, uint32_t version)
 {
     g->version_min = version;
+}
+
+void fleet_group_reach(struct fleet_group *g, enum fleet_reach reach)
+{
+    g->reach = reach;
 }
 
 void fleet_group_avoid(struct fleet *f, struct fleet_group *g, struct fleet_node *n,

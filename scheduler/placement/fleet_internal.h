@@ -38,6 +38,7 @@ enum {
 #define ABLE_SHARES (ABLE_EGRESS << 3)
 #define ABLE_PHI (ABLE_EGRESS << 4)
 #define ABLE_CDI (ABLE_EGRESS << 5)
+#define ABLE_COMMON (ABLE_EGRESS << 6) /* The node is not reserved. */
 
 /* A cache or a directory of a node. The node's set of tags holds the reference. */
 struct node_volume {
@@ -81,6 +82,7 @@ struct fleet_node {
     void *owner;
     struct tag **labels; /* in the order of the description */
     size_t labels_count;
+    struct tag *reserved_for;       /* NULL: nobody; `tags` holds the reference */
     struct fleet_hold *holds;       /* the oldest first */
     uint64_t gained;                /* the fleet's gains at its last one */
     struct fleet_node *prev, *next; /* the latest gain first */
@@ -124,6 +126,7 @@ struct ask {
     struct tag *spread_key;
     struct tag *snapshot, *image;
     struct tag_list require, prefer;
+    struct tag *own; /* its namespace, which one of these lists holds; NULL: FLEET_REACH_COMMON */
     struct volume_needs *volumes; /* NULL: none */
     struct digest revision;
 };
@@ -133,6 +136,7 @@ struct fleet_group {
     bool arrived;                /* the packer has counted its next instance */
     uint64_t floor, floor_since; /* see fleet_choose.c */
     uint32_t version_min;        /* of agents, beside what the spec needs */
+    enum fleet_reach reach;
     struct ask ask;
     struct tag *name;
     struct tag_list shuns; /* anti_affinity; it outlasts the asking, as the instances do */

@@ -86,6 +86,24 @@ static void labels_put(struct fleet *f, struct fleet_node *n, const struct fleet
     holds_count(f, n, true);
 }
 
+static const char *reservation_of(const struct fleet_node *n)
+{
+    return n->reserved_for == NULL ? "" : tag_text(n->reserved_for);
+}
+
+static void reservation_put(struct fleet *f, struct fleet_node *n, const char *space)
+{
+    if (n->reserved_for != NULL) {
+        (void)tag_set_remove(&n->tags, &f->tags, n->reserved_for);
+        n->reserved_for = NULL;
+    }
+    if (space[0] != '\0') {
+        n->reserved_for = tags_hold_text(&f->tags, TAG_NAMESPACE, space);
+        (void)tag_set_add(&n->tags, n->reserved_for);
+        tags_release(&f->tags, n->reserved_for);
+    }
+}
+
 static void devices_put(struct fleet *f, struct fleet_node *n, const struct gpu_inventory *gpus)
 {
     struct devices old = n->devices;
@@ -107,21 +125,27 @@ static void totals_count(struct fleet_totals *t, const struct fleet_node *n, boo
 void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fleet_facts *facts)
 {
     const bool no_cdi = facts->gpus != NULL && facts->gpus->gpus_count > 0 && facts->gpus->no_cdi;
+    const char *space = facts->reserved_for == NULL ? "" : facts->reserved_for;
     const uint64_t able = (facts->egress ? ABLE_EGRESS : 0) | (facts->gvisor ? ABLE_GVISOR : 0) |
                           (facts->no_images ? 0 : ABLE_IMAGES) | (facts->no_phi ? 0 : ABLE_PHI) |
-                          (no_cdi ? 0 : ABLE_CDI);
+                          (no_cdi ? 0 : ABLE_CDI) | (space[0] == '\0' ? ABLE_COMMON : 0);
     const uint32_t reads = facts->reads == 0 ? UINT32_MAX : facts->reads;
     const bool normal = facts->mode == NODE_MODE_NORMAL;
     const bool same_labels = labels_match(n, facts);
     const bool same_devices = devices_match(&n->devices, facts->gpus);
-    if (same_labels && same_devices && n->ready == facts->ready && n->normal == normal &&
-        n->able == able && n->encrypted_only == facts->encrypted_only && n->reads == reads &&
-        n->cpu_millis == facts->cpu_millis && n->memory_bytes == facts->memory_bytes) {
+    const bool same_space = strcmp(reservation_of(n), space) == 0;
+    if (same_labels && same_devices && same_space && n->ready == facts->ready &&
+        n->normal == normal && n->able == able && n->encrypted_only == facts->encrypted_only &&
+        n->reads == reads && n->cpu_millis == facts->cpu_millis &&
+        n->memory_bytes == facts->memory_bytes) {
         return;
     }
     totals_count(&f->totals, n, false);
     if (!same_labels) {
         labels_put(f, n, facts);
+    }
+    if (!same_space) {
+        reservation_put(f, n, space);
     }
     if (!same_devices) {
         devices_put(f, n, facts->gpus);
@@ -180,6 +204,7 @@ void fleet_node_copy(struct fleet *f, struct fleet_node *n, const struct fleet_n
                                               .cpu_millis = from->cpu_millis,
                                               .memory_bytes = from->memory_bytes,
                                               .reads = from->reads,
+                                              .reserved_for = reservation_of(from),
                                               .labels = labels,
                                               .labels_count = from->labels_count,
                                               .gpus = &inventory});

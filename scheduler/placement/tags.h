@@ -18,9 +18,9 @@ enum tag_sort {
     TAG_IMAGE,
     TAG_CACHE, /* by its qualified name */
     TAG_DIRECTORY,
-    TAG_NAMESPACE,
-    TAG_TAKEN,  /* by a group that spreads over nodes: it has an instance there */
-    TAG_OPENED, /* by a group: a device there has room for another of its shares */
+    TAG_NAMESPACE, /* its reserved nodes carry it */
+    TAG_TAKEN,     /* by a group that spreads over nodes: it has an instance there */
+    TAG_OPENED,    /* by a group: a device there has room for another of its shares */
 };
 
 struct tag_set;
@@ -52,7 +52,7 @@ struct tag_set {
     uint64_t marks; /* of its tags */
 };
 
-enum { TAG_MARKS_MAX = 58 };
+enum { TAG_MARKS_MAX = 57 };
 
 struct tags {
     struct tag *all;

@@ -62,6 +62,7 @@ skep_library(scheduler_state
     settings.c
     sso.c
     sso_apply.c
+    values/node_selectors.c
     values/sso_options.c
     sso_snapshot.c
     user_certificates.c

@@ -16,6 +16,7 @@
 #include "proto/routed.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/values/node_selectors.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -310,11 +311,13 @@ static const struct {
     {"isolation.interval", duration_check, UNIT_DURATION, "10m"},
     {"isolation.metadata", yes_or_no_check, UNIT_COUNT, "no"},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT, "cell"},
+    {NAMESPACE_ANY CONFINED_WORD, yes_or_no_check, UNIT_COUNT, "no"},
     {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU, "unlimited"},
     {NAMESPACE_ANY "gpus", count_check, UNIT_COUNT, "unlimited"},
     {NAMESPACE_ANY "images", bytes_check, UNIT_BYTES, ""},
     {NAMESPACE_ANY "logs", logs_check, UNIT_COUNT, ""},
     {NAMESPACE_ANY "memory", bytes_check, UNIT_BYTES, "unlimited"},
+    {NAMESPACE_ANY RESERVED_NODES_WORD, node_selectors_check, UNIT_COUNT, ""},
     {NAMESPACE_ANY "queued", count_check, UNIT_COUNT, ""},
     {NAMESPACE_ANY "running", count_check, UNIT_COUNT, ""},
     {NAMESPACE_ANY "weight", weight_check, UNIT_COUNT, "1"},
@@ -441,9 +444,22 @@ struct status setting_default(const char *key, const char **out, struct errmsg *
     return unknown(key, msg);
 }
 
+bool setting_of_namespace(const char *key, const char *word, struct name *space)
+{
+    const char *last = strrchr(key, '.');
+    return last != NULL && strcmp(last + 1, word) == 0 &&
+           setting_subject(key, NAMESPACE_SETTINGS, space);
+}
+
+bool setting_reserves_nodes(const char *key)
+{
+    return matches(NAMESPACE_ANY RESERVED_NODES_WORD, key) ||
+           matches(NAMESPACE_ANY CONFINED_WORD, key);
+}
+
 bool setting_logs_subject(const char *key, struct name *space)
 {
-    return matches(NAMESPACE_ANY "logs", key) && setting_subject(key, NAMESPACE_SETTINGS, space);
+    return setting_of_namespace(key, "logs", space);
 }
 
 /* By prefix, so that a new key of these groups is guarded from the start. */
@@ -508,7 +524,7 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
         uint64_t amount;
         if (matches(settings[i].key, key) && settings[i].check != reason_check &&
             settings[i].check != web_parent_check && settings[i].check != variable_check &&
-            !is_plain(settings[i].unit, value) &&
+            settings[i].check != node_selectors_check && !is_plain(settings[i].unit, value) &&
             status_is_ok(unit_parse(settings[i].unit, value, strlen(value), &amount, NULL))) {
             unit_format(settings[i].unit, amount, out);
             return out;

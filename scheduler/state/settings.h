@@ -46,6 +46,10 @@ enum {
 
 /* Whether the key is PREFIX NAME.WORD, and the name. Names may have dots. */
 bool setting_subject(const char *key, const char *prefix, struct name *out);
+/* Whether the key is namespace.NAME.WORD for that word, and the name. */
+bool setting_of_namespace(const char *key, const char *word, struct name *space);
+/* Whether the key is namespace.NAME.nodes or .confined. A change also takes node.change. */
+bool setting_reserves_nodes(const char *key);
 
 /* journal or node: whether logs also go to the nodes' journals (log_export.h). */
 #define LOGS_SETTING "namespaces.logs"

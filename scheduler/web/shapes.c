@@ -88,10 +88,11 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},
 
     [SHAPE_NODE] = {.name = "Node", .states = "joining ready cordoned draining suspect lost",
-        TEXTS = "name state reason gpu_model build? pool? encryption? cells_why? disk_state?",
+        TEXTS = "name state reason gpu_model build? pool? encryption? cells_why? disk_state? "
+                "reserved_for?",
         NUMBERS = "instances cpu_millis cpu_reserved_millis cpu_used_millis memory_bytes "
                   "memory_reserved_bytes memory_used_bytes instances_left instances_forced "
-                  "gpu_count",
+                  "gpu_count instances_of_others?",
         BOOLS = "drained"},
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
@@ -119,7 +120,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "min max wanted machines ready booting leaving lost outdated cpu_millis "
                   "memory_bytes gpus"},
     [SHAPE_POOL_WHOLE] = {.name = "PoolWhole", .base = SHAPE_POOL,
-        TEXTS = "spare directories labels options",
+        TEXTS = "spare directories labels options reserved_for?",
         NUMBERS = "boot_ms boot_max_ms idle_ms max_age_ms gpu_memory_bytes disk_bytes",
         BOOLS = "gvisor images egress boot_max_auto?"},
     [SHAPE_POOL_SETTINGS] = {.name = "PoolSettings",
@@ -206,7 +207,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "failed_ms scale_max durable_waiting no_room_ms",
         BOOLS = "start_fails never_fits calls_fail?"},
     [SHAPE_NAMESPACE] = {.name = "Namespace",
-        TEXTS = "namespace owners opened?", BOOLS = "private? gvisor?",
+        TEXTS = "namespace owners opened? nodes?", BOOLS = "private? gvisor? confined?",
         NUMBERS = "functions created_ms weight? share_percent? fair_share_percent? "
                   "cpu_reserved_millis? cpu_quota_millis? memory_reserved_bytes? "
                   "memory_quota_bytes? gpu_reserved_millis? gpu_quota_millis? opened_ms? "

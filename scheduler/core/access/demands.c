@@ -108,6 +108,9 @@ static void demand_setting(const struct asker *k, const char *key, struct reques
         return;
     }
     demand(r, r->row->rights, &access_cluster);
+    if (setting_reserves_nodes(key)) {
+        demand(r, MAY(NODE_CHANGE), &access_cluster);
+    }
     if (r->row->object == OBJECT_RETENTION || setting_guards_retention(key)) {
         demand(r, MAY(ACCESS_CHANGE), &access_cluster);
     }

@@ -6,6 +6,7 @@
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/actions/bulk.h"
+#include "scheduler/core/actions/reservation_changes.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/invocations/work_bounds.h"
@@ -240,7 +241,9 @@ struct status make_setting_set(const struct action *a, struct command *out)
     }
     out->type = COMMAND_SETTING;
     out->command_setting = (struct command_setting){.key = a->admin->name, .value = value};
-    return status_ok();
+    return setting_reserves_nodes(a->admin->name)
+               ? reservation_change_check(a->core, &out->command_setting, a->msg)
+               : status_ok();
 }
 
 /* ---- Proposing and answering ---- */

@@ -8,6 +8,7 @@
 #include "scheduler/core/invocations/function_sync.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/catalog_restore.h"
@@ -227,6 +228,7 @@ static struct status finish(struct core *c, struct core_time now, const struct c
     if (status_is_ok(s)) {
         tenants_limits(c);
         retention_watch_again(c);
+        nodes_sync(c); /* The reservations hold before any function starts. */
         function_states_sync(c, now);
         /* Nobody has deployed them here: as for a new leader, only their records count. */
         for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {

@@ -5,6 +5,7 @@
 #include "common/manifest/web.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/node_images.h"
+#include "scheduler/core/model/reserved_nodes.h"
 
 struct function_state *function_state_find(const struct core *c, const char *name)
 {
@@ -136,6 +137,7 @@ void function_group_ask(struct core *c, const struct function_state *f)
         version = HOLD_VERSION;
     }
     fleet_group_need_version(f->group, version);
+    fleet_group_reach(f->group, reserved_nodes_reach(&c->catalog, f->name));
     const struct function_spec sized =
         r == NULL ? (struct function_spec){0} : function_next_sized(f);
     fleet_group_ask(c->fleet, f->group, r == NULL ? NULL : &sized, &f->next->id,

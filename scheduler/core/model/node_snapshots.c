@@ -6,6 +6,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
 
 #include <string.h>
 
@@ -162,7 +163,9 @@ void node_snapshots_sweep(struct core *c, struct node *n)
     for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
         struct snapshot_report s = n->snapshots.snapshots[k];
         const bool hidden = snapshot_is_orphan(c, &s) || restart_outdates(c, &s);
-        if (!hidden && !is_abandoned(c, &s)) {
+        /* The agent would restore standby instances from it. */
+        const bool excluded = c->leader && reserved_nodes_exclude(n, s.function);
+        if (!hidden && !excluded && !is_abandoned(c, &s)) {
             n->snapshots.snapshots[count++] = s;
             continue;
         }
@@ -172,7 +175,8 @@ void node_snapshots_sweep(struct core *c, struct node *n)
         }
         if (!hidden && !snapshot_is_deleted(&s)) { /* A namespace's deletion waits for it. */
             s.state = s.state == SNAPSHOT_OFFERED ? SNAPSHOT_STALE : s.state;
-            s.why = "its revision was deleted";
+            s.why = excluded ? "its node is reserved for another namespace"
+                             : "its revision was deleted";
             n->snapshots.snapshots[count++] = s;
         }
     }

@@ -3,6 +3,8 @@
 
 #include "proto/node_checks.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/node_snapshots.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pools.h"
 
@@ -64,6 +66,7 @@ struct fleet_facts node_facts(const struct core *c, const struct node *n)
                                 .egress = n->egress,
                                 .no_phi = encryption_excludes(c, n),
                                 .encrypted_only = encryption_guards_directories(c),
+                                .reserved_for = n->reserved_for.text,
                                 .labels = n->labels,
                                 .labels_count = n->labels_count,
                                 .gpus = n->gpu_said ? &n->gpu : NULL};
@@ -91,6 +94,7 @@ void drain_changed(struct node *n)
 
 void label_updates_follow(const struct core *c, struct node *n)
 {
+    n->reserved_for = reserved_nodes_owner(c->reservations, &c->catalog, n->name);
     struct arena *a = &n->labels_arena;
     arena_reset(a);
     size_t count;
@@ -115,8 +119,12 @@ void node_follow_catalog(struct core *c, struct node *n)
     n->admitted = known != NULL;
     c->nodes_admitted += n->admitted;
     n->mode = catalog_node_mode(&c->catalog, n->name);
+    const struct name before = n->reserved_for;
     label_updates_follow(c, n);
     node_describe(c, n);
+    if (strcmp(before.text, n->reserved_for.text) != 0) {
+        node_snapshots_sweep(c, n);
+    }
     node_look_at(c, n, 0);
 }
 
@@ -130,6 +138,8 @@ void node_sync(struct core *c, const char *name)
 
 void nodes_sync(struct core *c)
 {
+    reserved_nodes_free(c->reservations);
+    c->reservations = reserved_nodes_index(&c->catalog, NULL);
     for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_follow_catalog(c, n);
     }

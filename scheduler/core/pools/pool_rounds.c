@@ -3,6 +3,7 @@
 #include "common/dates.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/nodes/node_events.h"
 #include "scheduler/core/pools/pool_moves.h"
 #include "scheduler/core/pools/pool_template.h"
@@ -133,6 +134,10 @@ void pool_rounds_applied(struct core *c, struct core_time now, const struct comm
         nodes_sync(c);
         if (c->leader) {
             templates_follow(c, now);
+        }
+    } else if (c->leader && reserved_nodes_changed(c, cmd)) {
+        for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+            pool_template_follow(c, p, pool_watch_get(c, now, p));
         }
     } else if (cmd->type == COMMAND_POOL_CHANGE &&
                catalog_pool_find(&c->catalog, cmd->command_pool_change.name) == NULL) {

@@ -5,6 +5,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/state/node_labels.h"
 
 #include <stdio.h>
@@ -162,6 +163,7 @@ static void describe(struct core *c, const struct catalog_pool *p, struct pool_t
             n->labels[n->labels_count++] = r->labels[k];
         }
     }
+    n->reserved_for = reserved_nodes_pool_owner(c->reservations, p);
     const struct fleet_facts facts = node_facts(c, n);
     fleet_node_describe(c->fleet, t->placed, &facts);
 }

@@ -2,6 +2,7 @@
  * in their scope. */
 #include "common/units.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/namespace_capacity.h"
 #include "scheduler/state/access_callers.h"
@@ -347,6 +348,12 @@ static void put_switches(const struct core *c, struct table *t, const struct acc
     const struct access_namespace *n = access_namespace_find(&c->catalog.access, space->text);
     put_bool(t, "private", n != NULL && n->is_private);
     put_bool(t, "gvisor", n != NULL && n->gvisor);
+    const char *nodes = reserved_nodes_of(&c->catalog, space->text);
+    const bool confined = reserved_nodes_confine(&c->catalog, space->text);
+    if (nodes[0] != '\0' || confined) {
+        put(t, "nodes", VALUE_TEXT, nodes);
+        put_bool(t, "confined", confined);
+    }
     if (n != NULL && n->opened_ms != 0) {
         put_number(t, "opened_ms", n->opened_ms);
         put(t, "opened", VALUE_TEXT, n->opened);

@@ -6,6 +6,7 @@
 #include "proto/codec.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/builder_sizes.h"
 #include "scheduler/core/scaling/pool_fit.h"
@@ -57,7 +58,8 @@ static bool builder_can_pack(const struct core *c, const char *function, uint64_
     const struct function_spec builder = {.name = function};
     const uint64_t disk = builder_sizes_choose(c, (struct core_time){0}, &builder).disk_bytes;
     const struct node *n = c->nodes;
-    while (n != NULL && n->volumes.disk_bytes < disk) {
+    while (n != NULL &&
+           (n->volumes.disk_bytes < disk || !reserved_nodes_admit(&c->catalog, n, function))) {
         n = n->hh.next;
     }
     return n != NULL && disk / 3 >= bytes;
@@ -102,6 +104,7 @@ struct status ask_function_fit(const struct core *c, const struct query *q, stru
     struct revision_state side = {.revision = &revision};
     const struct function_state f = {
         .current = &revision, .next = &side, .group = fleet_group_new(c->fleet, q->name)};
+    fleet_group_reach(f.group, reserved_nodes_reach(&c->catalog, q->name));
     fleet_group_ask(c->fleet, f.group, &revision.spec, &revision.id, NULL);
     fit_put(c, &f, t);
     if (revision.spec.package_bytes > 0) {

@@ -3,6 +3,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/drain.h"
@@ -84,6 +85,12 @@ static void node_row(const struct core *c, struct table *t, const struct catalog
     const struct catalog_pool *pool = catalog_pool_of(&c->catalog, k->name);
     if (pool != NULL) {
         put(t, "pool", VALUE_TEXT, pool->name);
+    }
+    const struct name owner = reserved_nodes_owner(c->reservations, &c->catalog, k->name);
+    if (owner.text[0] != '\0') {
+        put(t, "reserved_for", VALUE_TEXT, owner.text);
+        put_number(t, "instances_of_others",
+                   n == NULL ? 0 : n->instances_count - reserved_nodes_instances(n, owner.text));
     }
 }
 

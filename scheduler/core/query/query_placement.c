@@ -29,6 +29,8 @@ static const struct {
 } checks[FLEET_CHECKS] = {
     [FLEET_CHECK_READY] = {"ready", 250},
     [FLEET_CHECK_MODE] = {"mode", 100},
+    [FLEET_CHECK_RESERVED] = {"reserved", 1500},
+    [FLEET_CHECK_CONFINED] = {"confined", 1200},
     [FLEET_CHECK_VERSION] = {"version", 600},
     [FLEET_CHECK_LABELS] = {"labels", 500},
     [FLEET_CHECK_NETWORK] = {"network", 800},
@@ -268,6 +270,7 @@ static void say_cure(const struct core *c, struct line *l, enum fleet_check k, c
 {
     static const char *const cures[FLEET_CHECKS] = {
         [FLEET_CHECK_READY] = "restart its agent",
+        [FLEET_CHECK_RESERVED] = "ask an operator to change its reservation",
         [FLEET_CHECK_VERSION] = "upgrade its agent",
         [FLEET_CHECK_NETWORK] = "enable egress there, or drop network.egress",
         [FLEET_CHECK_GVISOR] = "install gVisor there",
@@ -290,6 +293,9 @@ static void say_cure(const struct core *c, struct line *l, enum fleet_check k, c
         line_say(l, "wait for the CUDA check of its GPUs");
     } else if (k == FLEET_CHECK_GPU_CDI) {
         line_say(l, "run " GPU_CDI_COMMAND " there");
+    } else if (k == FLEET_CHECK_CONFINED) {
+        line_say(l, "ask an operator to add it to the setting namespace.%s.nodes",
+                 f->space->name.text);
     } else if (k == FLEET_CHECK_LABELS) {
         say_labels(l, n, spec);
     } else if (k == FLEET_CHECK_CPU) {

@@ -3,6 +3,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
 #include "scheduler/core/model/pool_states.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/pools/pool_tally.h"
 #include "scheduler/core/query/query_internal.h"
 
@@ -125,6 +126,10 @@ struct status ask_pool(const struct core *c, const struct query *q, struct table
     put_bool(t, "images", !size->no_images);
     put_bool(t, "egress", size->egress);
     volumes_put(t, pool_watch_find(c, p->name));
+    const struct name owner = reserved_nodes_pool_owner(c->reservations, p);
+    if (owner.text[0] != '\0') {
+        put(t, "reserved_for", VALUE_TEXT, owner.text);
+    }
     put_pairs(t, "labels", p->spec.labels, p->spec.labels_count);
     put_pairs(t, "options", p->spec.options, p->spec.options_count);
     return status_ok();

@@ -4,6 +4,7 @@
 #include "proto/builders.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/scaling/quotas.h"
 
 #include <string.h>
@@ -20,6 +21,14 @@ static bool has_label(const struct node *n, const struct pair *label)
                 strcmp(n->labels[i].value, label->value) == 0;
     }
     return found;
+}
+
+static bool may_build(const struct core *c, const struct node *n,
+                      const struct function_spec *builder)
+{
+    return node_ready(n) && n->reads >= BUILDER_VERSION &&
+           has_label(n, builder->require_count > 0 ? builder->require : NULL) &&
+           reserved_nodes_admit(&c->catalog, n, builder->name);
 }
 
 static bool is_better(const struct node *n, const struct node *best)
@@ -46,15 +55,15 @@ static uint64_t setting_or(const struct core *c, const char *key, enum unit unit
 }
 
 /* The skep of an older node cannot ask for a larger disk. */
-static bool can_grow(const struct core *c, const struct name *space, const struct pair *label)
+static bool can_grow(const struct core *c, const struct name *space,
+                     const struct function_spec *builder)
 {
     const size_t longest = strlen(space->text) + 1 + strlen(builder_name(BUILDER_INSTALL_GVISOR)) +
                            strlen(builder_step_suffix(BUILDER_STEPS - 1));
     bool can =
         catalog_cluster_version(&c->catalog) >= BUILDER_STEPS_VERSION && longest <= NAME_BYTES_MAX;
     for (const struct node *n = c->nodes; n != NULL && can; n = n->hh.next) {
-        can = !node_ready(n) || !has_label(n, label) || n->reads < BUILDER_VERSION ||
-              n->reads >= BUILDER_STEPS_VERSION;
+        can = !may_build(c, n, builder) || n->reads >= BUILDER_STEPS_VERSION;
     }
     return can;
 }
@@ -63,13 +72,11 @@ static bool can_grow(const struct core *c, const struct name *space, const struc
 struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time now,
                                           const struct function_spec *builder)
 {
-    const struct pair *label = builder->require_count > 0 ? builder->require : NULL;
     const bool gvisor = builder->builder == BUILDER_INSTALL_GVISOR;
     const struct node *best = NULL;
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        if (node_ready(n) && n->mode == NODE_MODE_NORMAL && has_label(n, label) &&
-            n->reads >= BUILDER_VERSION && (!gvisor || n->gvisor[0] != '\0') &&
-            is_better(n, best)) {
+        if (may_build(c, n, builder) && n->mode == NODE_MODE_NORMAL &&
+            (!gvisor || n->gvisor[0] != '\0') && is_better(n, best)) {
             best = n;
         }
     }
@@ -90,6 +97,6 @@ struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time
     s.memory_bytes = setting_or(c, BUILDER_SETTINGS "memory", UNIT_BYTES, s.memory_bytes);
     s.disk_bytes = setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, s.disk_bytes);
     s.grows =
-        setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, 0) == 0 && can_grow(c, &space, label);
+        setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, 0) == 0 && can_grow(c, &space, builder);
     return s;
 }

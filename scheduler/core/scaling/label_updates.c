@@ -6,6 +6,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/state/values/function_spec.h"
 
@@ -62,15 +63,25 @@ static bool lacks_encryption(const struct core *c, const struct instance *i)
 
 const char *label_updates_reason(const struct core *c, const struct instance *i)
 {
+    const char *function = i->function->name;
     return lacks_encryption(c, i) ? "its node lacks the encryption that data_class phi needs"
-                                  : "its node lacks a required label";
+           : reserved_nodes_exclude(i->node, function)
+               ? "its node is reserved for another namespace"
+           : !reserved_nodes_admit(&c->catalog, i->node, function)
+               ? "its namespace is confined to other nodes"
+               : "its node lacks a required label";
 }
 
 void label_updates_look(struct core *c, struct core_time now, struct node *n)
 {
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         const struct pair *missing = label_missing(c, i);
-        const bool exposed = lacks_encryption(c, i), misplaced = missing != NULL || exposed;
+        const bool exposed = lacks_encryption(c, i);
+        const bool misplaced =
+            missing != NULL || exposed || !reserved_nodes_admit(&c->catalog, n, i->function->name);
+        if (i->on_own_node || n->reserved_for.text[0] != '\0') {
+            fair_share_count(c, i);
+        }
         if (misplaced == (i->misplaced_us != 0) && (!exposed || i->leaving.closed)) {
             continue;
         }
@@ -83,10 +94,13 @@ void label_updates_look(struct core *c, struct core_time now, struct node *n)
             decisions_of(c, now, ABOUT(.function = i->function->name),
                          "an instance on %s is replaced: %s; see skep key status", n->name,
                          label_updates_reason(c, i));
-        } else if (misplaced) {
+        } else if (missing != NULL) {
             decisions_of(c, now, ABOUT(.function = i->function->name),
                          "an instance on %s is replaced: the node lacks the label %s=%s", n->name,
                          missing->key, missing->value);
+        } else if (misplaced) {
+            decisions_of(c, now, ABOUT(.function = i->function->name),
+                         "an instance on %s is replaced: %s", n->name, label_updates_reason(c, i));
         } else {
             i->misplaced_us = 0;
             i->function->outdated--;

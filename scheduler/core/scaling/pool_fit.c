@@ -65,7 +65,8 @@ static uint32_t checks_known(const struct core *c, const struct catalog_pool *p,
     const bool counted =
         (sized || size->gpu_count > 0) && size->gpu_count >= p->spec.size->gpu_count;
     const bool gpus = spec->gpu_count > size->gpu_count ? counted : !kind_is_open;
-    return (uint32_t)(size->cpu_millis != 0) << FLEET_CHECK_CPU |
+    return 1u << FLEET_CHECK_RESERVED | 1u << FLEET_CHECK_CONFINED |
+           (uint32_t)(size->cpu_millis != 0) << FLEET_CHECK_CPU |
            (uint32_t)(size->memory_bytes != 0) << FLEET_CHECK_MEMORY |
            (uint32_t)gpus << FLEET_CHECK_GPU | (uint32_t)!t->registered << FLEET_CHECK_IMAGES |
            (uint32_t)declared << FLEET_CHECK_NETWORK | (uint32_t)declared << FLEET_CHECK_GVISOR |

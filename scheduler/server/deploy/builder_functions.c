@@ -7,6 +7,7 @@
 #include "common/store/digest.h"
 #include "proto/builders.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/scaling/builder_sizes.h"
 #include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/server/base/server_internal.h"
@@ -70,7 +71,8 @@ static void placement_fill(const struct catalog *c, struct builder_template *t)
 {
     const char *label = catalog_setting_find(c, BUILDER_SETTINGS "nodes", "");
     const char *equals = strchr(label, '=');
-    if (equals != NULL) {
+    /* A confined namespace builds on its own nodes, whatever their labels. */
+    if (equals != NULL && reserved_nodes_reach(c, t->spec.name) != FLEET_REACH_OWN_ONLY) {
         t->label.key = mem_must(arena_text(&t->arena, label, (size_t)(equals - label)));
         t->label.value = equals + 1;
         t->spec.require = &t->label;

@@ -35,7 +35,8 @@ function namespaceCard(n) {
     h("div.card-head", h("h2", h("a", { href: route.to("", "", { ns: n.namespace }) }, n.namespace)), known && h("small", `weight ${format.count(n.weight)}`)),
     known && bars(n),
     n.opened && h("p.quiet", `Opened ${format.age(n.opened_ms)} ago: ${n.opened}`),
-    h("small", [format.plural(n.functions, "function"), n.private && "private", n.gvisor && "requires gVisor"].filter(Boolean).join(", ")));
+    h("small", [format.plural(n.functions, "function"), n.private && "private", n.gvisor && "requires gVisor",
+      n.nodes && `reserved nodes: ${n.nodes}`, n.confined && "confined"].filter(Boolean).join(", ")));
 }
 
 export function namespaceList() {

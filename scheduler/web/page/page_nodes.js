@@ -64,7 +64,8 @@ export function nodeList({ filters }) {
     h("ul.nodes", nodes.map((n) => h("li.card", { key: n.name },
       h("div.card-head", h("h2", h("a.name", { href: route.to("nodes", n.name) }, n.name)), state(n)),
       room(n, gpus.get(n.name) ?? []),
-      h("small", [format.plural(n.instances, "instance"), n.pool && `pool ${n.pool}`, n.gpu_model, isolationText(checked.get(n.name))]
+      h("small", [format.plural(n.instances, "instance"), n.pool && `pool ${n.pool}`, n.reserved_for && `reserved for ${n.reserved_for}`,
+        n.gpu_model, isolationText(checked.get(n.name))]
         .filter(Boolean).join(" · ")),
       n.disk_state && h("small.warn.toned", `disk ${n.disk_state}`),
       (n.cells_why || n.reason) && h("small.warn.toned", cut(n.cells_why || n.reason))))),
@@ -124,6 +125,7 @@ export function oneNode({ name, needs }) {
           ["Evictable", n.disk_path && format.bytes(n.disk_evictable_bytes)],
           ["Pool", n.pool && parts.poolLink(n.pool)],
           ["Build", n.build],
+          ["Reserved for", n.reserved_for],
           ["Labels", n.label_sources ?? n.labels],
           ["Isolation layers", n.walls],
           ["Checks", isolationText(rounds().get(n.name))],

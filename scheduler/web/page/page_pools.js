@@ -90,6 +90,7 @@ export function onePool({ name, needs }) {
         ["Idle time", managed(p) && time(p.idle_ms, "auto")],
         ["Boot limit", managed(p) && time(p.boot_max_ms)],
         ["Maximum age", managed(p) && time(p.max_age_ms, "none")],
+        ["Reserved for", p.reserved_for],
         ["Labels", p.labels.replaceAll(",", ", ")],
         ["Options", p.options.replaceAll(",", ", ")],
       ])))),

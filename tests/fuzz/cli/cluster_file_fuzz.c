@@ -1,6 +1,7 @@
 /* A cluster file: a refusal names the file, and what is accepted gives a plan for a new cluster. */
 #include "cli/cluster_file/changes.h"
 #include "cli/cluster_file/file_hosts.h"
+#include "cli/cluster_file/reservation_order.h"
 #include "common/check.h"
 
 #include <string.h>
@@ -19,6 +20,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (status_is_ok(s)) {
         live_entries_of_new(&live, "alice");
         s = changes_find(&changes, &live, &msg);
+        s = status_is_ok(s) ? reservation_order_apply(&changes, &live.entries, &msg) : s;
     }
     CHECK(status_is_ok(s) || strstr(msg.text, "x.yaml:") != NULL);
     entries_close(&live.entries);

@@ -70,6 +70,29 @@ class ClusterFile(RoutesCase):
     def exported(self):
         return self.cluster.skep("cluster", "export").stdout.decode()
 
+    def test_a_reserved_node_moves_between_namespaces(self):
+        def owner():
+            return self.cluster.rows("node", "list")[0].get("reserved_for")
+
+        def text(ml="", hr=""):
+            return self.text.replace("  ml:\n", f"  ml:\n{ml}").replace("  hr:\n", f"  hr:\n{hr}")
+
+        def changed(*args):
+            return [name.removeprefix("namespace.") for _, _, name in self.up(*args) if name.endswith((".nodes", ".confined"))]
+
+        self.addCleanup(self.up, self.text, "--prune")
+        own = "    confined: true\n    nodes: [n1, pool/gpu]\n"
+        self.assertEqual(changed(text(hr=own)), ["hr.nodes", "hr.confined"])
+        self.assertEqual(owner(), "hr")
+        self.assertEqual(self.up(self.exported(), "--plan", "--no-hosts"), [])
+        for twice in text(own, own), text(ml=own):
+            self.fails(USAGE, "cluster", "up", self.save(twice), says=r"dev.yaml:\d+: .*n1 is also in the setting namespace")
+        self.assertEqual(changed(text(ml=own), "--prune"), ["hr.confined", "hr.nodes", "ml.nodes", "hr.nodes", "ml.confined"])
+        self.cluster.transfer(self.cluster.followers()[0])
+        self.assertEqual(owner(), "ml")
+        self.assertEqual(changed(self.text, "--prune"), ["ml.confined", "ml.nodes"])
+        self.assertIsNone(owner())
+
     def test_the_file_is_applied_once_also_under_another_leader(self):
         self.assertEqual({kind for _, kind, _ in self.first}, {"setting", "role", "access", "namespace", "domain", "pool", "backup"})
         self.shown("www.ml.test", self.folder / "www.ml.test.90.crt")

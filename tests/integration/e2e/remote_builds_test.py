@@ -231,6 +231,14 @@ class Operators(BuilderCase):
         self.cluster.skep("node", "label", "n1", "role=build")
         self.assertIn(b"picky is deployed", process.communicate(timeout=BUILD_SECONDS)[0])
 
+    def test_a_confined_namespace_builds_on_its_own_nodes(self):
+        self.cluster.skep("namespace", "create", "apart")
+        for key, value in ("builder.nodes", "role=nowhere"), ("namespace.apart.nodes", "n1"), ("namespace.apart.confined", "yes"):
+            self.cluster.skep("setting", "set", key, value)
+            self.addCleanup(self.cluster.skep, "setting", "set", key, "")
+        self.remote(self.project("apart/f", "{python: [base]}"), "--no-trial")
+        self.assertEqual(len(self.cluster.rows("function", "show", "apart/f")), 1)
+
     def test_a_builder_that_gets_no_installer_returns_its_capacity_and_tries_again(self):
         cluster = self.cluster
         cluster.skep("namespace", "create", "tight")

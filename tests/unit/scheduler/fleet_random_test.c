@@ -16,7 +16,7 @@
 #ifdef SKEP_CHECK_SLOW
 enum { OPERATIONS = 12000 };
 #else
-enum { OPERATIONS = 250000 }; /* in each of five scenes */
+enum { OPERATIONS = 250000 }; /* in each scene */
 #endif
 
 enum {
@@ -46,6 +46,7 @@ struct scene {
     size_t nodes, functions;
     size_t gpu_nodes_percent;
     bool asks_gpus, alike; /* alike: nodes of nearly one size, and few wishes */
+    bool reserves;
 };
 
 struct function;
@@ -76,6 +77,8 @@ struct function {
     struct fleet_group *group;
     size_t number, revision, image; /* IMAGES: none */
     char name[16];
+    const char *space;
+    enum fleet_reach reach;
     struct function_spec spec;
     struct pair require[1], prefer[2];
     struct text shuns[1], egress;
@@ -118,6 +121,11 @@ static bool has_label(const struct node *n, const struct pair *label)
         }
     }
     return false;
+}
+
+static bool is_own(const struct node *n, const struct function *f)
+{
+    return f->reach != FLEET_REACH_COMMON && n->facts.reserved_for == f->space;
 }
 
 static bool is_device(const struct node *n, size_t i)
@@ -178,6 +186,8 @@ static uint32_t failing(const struct node *n, const struct function *f)
     const bool fails[FLEET_CHECKS] = {
         [FLEET_CHECK_READY] = !n->facts.ready,
         [FLEET_CHECK_MODE] = n->facts.mode != NODE_MODE_NORMAL,
+        [FLEET_CHECK_RESERVED] = n->facts.reserved_for != NULL && !is_own(n, f),
+        [FLEET_CHECK_CONFINED] = n->facts.reserved_for == NULL && f->reach == FLEET_REACH_OWN_ONLY,
         [FLEET_CHECK_VERSION] = is_new && n->facts.reads == 3,
         [FLEET_CHECK_LABELS] = s->require_count > 0 && !has_label(n, f->require),
         [FLEET_CHECK_NETWORK] = s->egress_count > 0 && !n->facts.egress,
@@ -248,6 +258,7 @@ static struct rank rank_of(const struct world *w, const struct node *n, const st
     for (size_t i = 0; i < n->inventory.gpus_count; i++) {
         devices += is_device(n, i);
     }
+    missed += f->reach == FLEET_REACH_OWN_FIRST && !is_own(n, f);
     const uint64_t until_us = n->avoided_until_us[f->number];
     const uint64_t free =
         (cpu * 1000000 / n->facts.cpu_millis + memory * 1000000 / n->facts.memory_bytes) / 2;
@@ -327,6 +338,9 @@ static void node_describe(struct world *w, struct node *n)
             n->labels[n->facts.labels_count++] = (struct pair){keys[k], n->values[k], 0};
         }
     }
+    if (w->scene->reserves && one_in(w, 2)) { /* Only the first namespace has many nodes. */
+        n->facts.reserved_for = letters[one_in(w, 5)];
+    }
     gpus_draw(w, n);
     fleet_node_describe(w->fleet, n->node, &n->facts);
 }
@@ -395,6 +409,10 @@ static void ask(struct world *w, struct function *f)
         f->spec.gpu_share_millis = f->spec.gpu_count == 1 && !one_in(w, 3) ? shares[draw(w, 6)] : 0;
         f->spec.gpu_model = one_in(w, 3) ? models[draw(w, MODELS)] : NULL;
         f->spec.gpu_memory_bytes = one_in(w, 4) ? 20 : 0;
+    }
+    if (w->scene->reserves) {
+        f->reach = (enum fleet_reach)draw(w, 3);
+        fleet_group_reach(f->group, f->reach);
     }
     const size_t before = f->revision;
     f->revision = draw(w, REVISIONS);
@@ -533,11 +551,13 @@ static uint64_t play(const struct scene *scene, uint64_t seed, size_t operations
         node_add(w, &w->nodes[i]);
     }
     for (size_t i = 0; i < scene->functions; i++) {
-        (void)snprintf(w->functions[i].name, sizeof w->functions[i].name, "f%u", (unsigned)i);
+        (void)snprintf(w->functions[i].name, sizeof w->functions[i].name, "%c/f%u",
+                       letters[i % 2][0], (unsigned)i);
     }
     for (size_t i = 0; i < scene->functions; i++) {
         struct function *f = &w->functions[i];
         f->number = i;
+        f->space = letters[i % 2];
         f->group = fleet_group_new(w->fleet, f->name);
         ask(w, f);
         for (size_t k = i % 4 * scene->nodes / 2; k > 0; k--) {
@@ -582,6 +602,12 @@ static void the_index_equals_a_scan_with_more_tags_than_marks(void **state)
     (void)play(&(struct scene){.nodes = NODES_MAX, .functions = FUNCTIONS_MAX}, 3, OPERATIONS);
 }
 
+static void the_index_equals_a_scan_with_reserved_nodes(void **state)
+{
+    (void)state;
+    (void)play(&(struct scene){.nodes = 100, .functions = 8, .reserves = true}, 6, OPERATIONS);
+}
+
 static const struct scene gpus = {
     .nodes = 100, .functions = 12, .gpu_nodes_percent = 80, .asks_gpus = true};
 
@@ -624,6 +650,7 @@ int main(void)
         cmocka_unit_test(the_index_equals_a_scan_among_nodes_that_are_alike),
         cmocka_unit_test(the_index_equals_a_scan_while_nobody_asks_for_gpus),
         cmocka_unit_test(the_index_equals_a_scan_with_more_tags_than_marks),
+        cmocka_unit_test(the_index_equals_a_scan_with_reserved_nodes),
         cmocka_unit_test(gpus_are_given_within_capacity_and_constraints),
         cmocka_unit_test(so_they_are_where_nodes_come_into_the_lists_and_leave_them),
         cmocka_unit_test(equal_calls_give_equal_decisions_at_other_addresses),

@@ -170,6 +170,29 @@ static void settings_need_both_permissions_and_hold_no_digest(void **state)
     assert_non_null(strstr(w->text, "INVALID"));
 }
 
+static void a_reservation_needs_the_permissions_for_settings_and_nodes(void **state)
+{
+    static const char *const keys[] = {"namespace.shop.cpu", "namespace.shop.nodes",
+                                       "namespace.shop.confined"};
+    struct world *w = *state;
+    struct text may[] = {{"setting.change"}, {"node.change"}};
+    for (size_t count = 1; count <= COUNT(may); count++) {
+        const char *role = count == 1 ? "tuner" : "planner";
+        const struct command put = {
+            .type = COMMAND_ROLE_PUT,
+            .by = "user/alice",
+            .command_role_put = {.name = role, .may = may, .may_count = count}};
+        assert_int_equal(world_apply(w, &put).code, STATUS_OK);
+        grant(w, "nobody", role, "cluster");
+        for (size_t i = 0; i < COUNT(keys); i++) {
+            const struct message m = {.type = MESSAGE_ADMIN,
+                                      .request = 7,
+                                      .admin = {.action = "setting.set", .name = keys[i]}};
+            assert_int_equal(pass(w, NOBODY, &m), i == 0 || count == COUNT(may));
+        }
+    }
+}
+
 static void an_operator_does_not_say_how_long_things_are_kept(void **state)
 {
     static const char *const keys[] = {"isolation.interval", "retention.payloads", "audit.keep",
@@ -725,6 +748,7 @@ int main(void)
         WITH(setup, what_is_of_another_namespace_is_as_what_is_not_there),
         WITH(setup, no_list_tells_of_another_namespace),
         WITH(setup, an_operator_sees_states_but_no_words_of_functions),
+        WITH(setup, a_reservation_needs_the_permissions_for_settings_and_nodes),
         WITH(setup, an_operator_does_not_say_how_long_things_are_kept),
         WITH(setup, neither_an_operator_nor_a_reader_of_backups_redirects_them),
         WITH(setup, an_invoker_reads_and_cancels_his_own_alone),

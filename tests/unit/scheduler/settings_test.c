@@ -39,6 +39,7 @@ static void each_setting_takes_its_values(void **state)
     taken("builder.egress", "internet, 10.0.0.5:443");
     taken("builder.env.PIP_INDEX_URL", "https://mirror.example.com/simple");
     taken("builder.nodes", "role=build");
+    taken("namespace.ml.nodes", "n1, pool/gpu,team=ML");
     taken("isolation.interval", "0s");
     taken("isolation.required", "gvisor");
     taken("schedulers.dead_after", "1h");
@@ -60,6 +61,9 @@ static void another_value_is_refused_with_what_it_takes(void **state)
             "or 1h30m");
     refused("builder.disk", "1Mi", "builder.disk: 1Mi is not between 64Mi and 1Ti");
     refused("builder.egress", "internet internet", "builder.egress: internet is listed twice");
+    refused("namespace.ml.nodes", ",",
+            "namespace.ml.nodes: write names of nodes, pool/NAME or KEY=VALUE");
+    refused("namespace.ml.nodes", "n1,n2,n1", "namespace.ml.nodes: n1 is listed twice");
     refused("builder.nodes", "build", "builder.nodes: write a label of the nodes, as KEY=VALUE");
     refused("images.builder", "yes", "images.builder: write required or optional");
     assert_int_equal(setting_check("builder.env.SKEP_BUILDER", "x", NULL).code, STATUS_INVALID);
@@ -153,7 +157,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
     const char *long_key = "namespace.machine-learning-research-and-development.memroy";
     assert_int_equal(setting_check(long_key, "1", &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "named \"namespace.machine"));
-    assert_non_null(strstr(msg.text, "namespace.NAME.cpu|gpus|images|logs|memory|"));
+    assert_non_null(strstr(msg.text, "namespace.NAME.confined|cpu|gpus|images|logs|memory|"));
     assert_non_null(strstr(msg.text, ", work.hold"));
 }
 

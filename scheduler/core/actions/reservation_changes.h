@@ -1,0 +1,13 @@
+/* Checks a change of namespace.NAME.nodes or .confined before the leader proposes it. */
+#ifndef SCHEDULER_CORE_ACTIONS_RESERVATION_CHANGES_H
+#define SCHEDULER_CORE_ACTIONS_RESERVATION_CHANGES_H
+
+#include "scheduler/core/base/parts.h"
+
+/* NOT_FOUND for an unknown namespace, CONFLICT for another namespace's selector. On success, msg
+ * says what the change does. */
+NODISCARD struct status reservation_change_check(const struct core *c,
+                                                 const struct command_setting *change,
+                                                 struct errmsg *msg);
+
+#endif

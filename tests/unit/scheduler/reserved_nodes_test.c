@@ -1,0 +1,285 @@
+/* Nodes that are reserved for a namespace. Every node has the capacity for four instances. */
+#include "proto/version.h"
+#include "scheduler/core/model/node_snapshots.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
+#include "scheduler/core/scaling/builder_sizes.h"
+#include "tests/unit/scheduler/pool_kit.h"
+
+static struct pair team_ml = {.key = "team", .value = "ml"};
+
+static void set(const char *key, const char *value, const char *reply)
+{
+    forget_lines(provider.world);
+    user_admin(provider.world, 1, "setting.set", key, "value", value);
+    if (strstr(provider.world->text, reply) == NULL) {
+        fail_msg("\"%s\" lacks \"%s\"", provider.world->text, reply);
+    }
+}
+
+static struct load *busy(const char *name, uint32_t backlog)
+{
+    return add((struct load){.name = name, .cpu = 250, .memory = 250, .backlog = backlog});
+}
+
+static uint32_t on(const char *node, const char *space)
+{
+    return reserved_nodes_instances(node_find(provider.world->core, node), space);
+}
+
+static const char *owner(const char *node)
+{
+    return node_find(provider.world->core, node)->reserved_for.text;
+}
+
+static void apply(struct command cmd)
+{
+    cmd.by = "";
+    assert_int_equal(world_apply(provider.world, &cmd).code, STATUS_OK);
+}
+
+static void create(const char *space)
+{
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = space, .owner = "one"}});
+}
+
+/* The agent of the node own0 claims the label team=ml. */
+static int two_nodes(void **state)
+{
+    (void)setup_with_node(state);
+    provider.offer.labels = &team_ml;
+    provider.offer.labels_count = 1;
+    node_add();
+    create("ml");
+    create("web");
+    return 0;
+}
+
+static void others_stay_off_whatever_their_manifest_says(void **state)
+{
+    (void)state;
+    set("namespace.ml.nodes", "own0", "OK ml has 1 node\n");
+    busy("web/many", 20);
+    provider.world->spec.require = &team_ml;
+    provider.world->spec.require_count = 1;
+    const struct load *pushy =
+        add((struct load){.name = "web/pushy", .cpu = 250, .memory = 250, .min = 1, .priority = 9});
+    run(10000);
+    assert_int_equal(on("n1", "web"), 4);
+    assert_int_equal(on("own0", "web") + pushy->starts, 0);
+    ask("why", "web/pushy");
+    expect_records(provider.world, "never: 1 node reserved for another namespace (own0)");
+    set("namespace.ml.nodes", "", "OK ml has 0 nodes\n");
+    run(5000);
+    assert_int_equal(on("own0", "web"), 4);
+}
+
+static void a_namespace_fills_its_own_nodes_first(void **state)
+{
+    (void)state;
+    set("namespace.ml.nodes", "own0", "OK");
+    add((struct load){.name = "ml/f", .cpu = 250, .memory = 250, .min = 5});
+    run(5000);
+    assert_int_equal(on("own0", "ml"), 4);
+    assert_int_equal(on("n1", "ml"), 1);
+}
+
+static void a_confined_namespace_leaves_the_common_nodes(void **state)
+{
+    (void)state;
+    set("namespace.ml.nodes", "own0", "OK");
+    busy("ml/f", 20);
+    run(5000);
+    set("namespace.ml.confined", "yes", "4 of its instances will leave other nodes\n");
+    run(SETTLED_MS);
+    assert_int_equal(on("own0", "ml"), 4);
+    assert_int_equal(on("n1", "ml"), 0);
+    ask("why", "ml/f");
+    expect_records(provider.world, "outside the nodes to which its namespace is confined (n1)");
+    set("namespace.ml.nodes", "", "warning: it is confined, so it can run nothing\n");
+    run(SETTLED_MS);
+    assert_int_equal(on("own0", "ml") + on("n1", "ml"), 0);
+}
+
+static void instances_of_others_move_away(void **state)
+{
+    (void)state;
+    add((struct load){.name = "web/f", .cpu = 250, .memory = 250, .min = 4});
+    run(5000);
+    set("namespace.ml.nodes", "own0", "; 2 instances of other namespaces will leave\n");
+    ask("node", "own0");
+    expect_records(provider.world, "reserved_for=ml instances_of_others=2 ");
+    run(5000);
+    assert_int_equal(on("own0", "web"), 0);
+    assert_int_equal(on("n1", "web"), 4);
+}
+
+static void reserved_nodes_cost_no_share_of_the_common_nodes(void **state)
+{
+    (void)state;
+    busy("ml/f", 40);
+    run(5000);
+    set("namespace.ml.nodes", "own0", "OK");
+    const struct load *web = busy("web/f", 40);
+    run(SETTLED_MS);
+    assert_int_equal(on("own0", "ml"), 4);
+    assert_int_equal(on("n1", "ml"), 2);
+    assert_int_equal(on("n1", "web"), 2);
+    assert_int_equal(web->starts, 2);
+    set("namespace.ml.nodes", "", "OK");
+    run(SETTLED_MS);
+    assert_int_equal(workload_held(provider.load, web), 4);
+}
+
+static void functions_share_their_namespaces_nodes_evenly(void **state)
+{
+    (void)state;
+    set("namespace.ml.nodes", "own0", "OK");
+    set("namespace.ml.confined", "yes", "OK");
+    const struct load *common = busy("web/f", 40), *first = busy("ml/f", 40);
+    run(5000);
+    const struct load *second = busy("ml/g", 40);
+    run(SETTLED_MS);
+    assert_int_equal(workload_held(provider.load, first), 2);
+    assert_int_equal(second->starts, 2);
+    assert_int_equal(common->starts, 4);
+}
+
+static void only_an_operators_label_reserves(void **state)
+{
+    (void)state;
+    set("namespace.ml.nodes", "team=ml", "team=ml matches nothing yet (labels in agent.yaml");
+    assert_string_equal(owner("own0"), "");
+    admin("node.label", "n1", &team_ml, 1);
+    assert_string_equal(owner("n1"), "ml");
+    assert_string_equal(owner("own0"), "");
+}
+
+static void a_node_has_one_namespace(void **state)
+{
+    (void)state;
+    admin("node.label", "n1", &team_ml, 1);
+    set("namespace.ml.nodes", "team=ml, own0", "2 nodes; warning: all nodes are reserved\n");
+    set("namespace.web.nodes", "own0", "CONFLICT own0 is reserved already");
+    set("namespace.web.nodes", "n1", "warning: this takes nodes from ml");
+    assert_string_equal(owner("n1"), "web");
+    set("namespace.wbe.nodes", "n7", "NOT_FOUND no namespace is named wbe");
+}
+
+static void a_node_can_be_reserved_before_it_joins(void **state)
+{
+    (void)state;
+    set("namespace.ml.nodes", "own1", "warning: own1 matches nothing yet\n");
+    const struct load *web = busy("web/f", 40);
+    run(5000);
+    node_add();
+    run(5000);
+    assert_int_equal(web->starts, 8);
+}
+
+static void a_reserved_pool_grows_only_for_its_namespace(void **state)
+{
+    (void)state;
+    pool_create("gpu", "5");
+    set("namespace.ml.nodes", "pool/gpu", "OK ml has 0 nodes and 1 pool\n");
+    set("namespace.ml.confined", "yes", "OK");
+    const struct load *web =
+        add((struct load){.name = "web/f", .cpu = 250, .memory = 250, .min = 12});
+    expect_steady("gpu", 0);
+    ask("why", "web/f");
+    expect_records(provider.world, "pool gpu has machines reserved for another namespace");
+    const struct load *ml = add((struct load){.name = "ml/f", .cpu = 250, .memory = 250, .min = 5});
+    expect_steady("gpu", 2);
+    assert_int_equal(workload_held(provider.load, ml), 5);
+    assert_int_equal(web->starts, 8);
+}
+
+static void a_common_pool_ignores_what_is_reserved_or_confined(void **state)
+{
+    (void)state;
+    pool_create("cpu", "5");
+    set("namespace.ml.nodes", "own0", "OK");
+    set("namespace.ml.confined", "yes", "OK");
+    add((struct load){.name = "web/f", .cpu = 250, .memory = 250, .min = 5});
+    expect_steady("cpu", 1);
+    add((struct load){.name = "ml/f", .cpu = 250, .memory = 250, .min = 12});
+    expect_steady("cpu", 1);
+}
+
+static void a_builder_is_sized_for_a_node_that_it_may_use(void **state)
+{
+    (void)state;
+    struct world *w = provider.world;
+    provider.reads = VERSION_LATEST;
+    node_add();
+    provider.offer.egress = true;
+    node_add();
+    set("namespace.ml.nodes", "own2", "OK");
+    assert_true(
+        builder_sizes_choose(w->core, w->now, &(struct function_spec){.name = "ml/b"}).egress);
+    assert_false(
+        builder_sizes_choose(w->core, w->now, &(struct function_spec){.name = "web/b"}).egress);
+}
+
+static void snapshots_of_others_are_deleted(void **state)
+{
+    (void)state;
+    struct world *w = provider.world;
+    struct snapshot_report s = {.function = "f",
+                                .revision = world_revision(1),
+                                .state = SNAPSHOT_OFFERED,
+                                .why = "",
+                                .made_ms = w->now.unix_ms};
+    node_snapshots_keep(w->core, node_find(w->core, "n1"),
+                        &(struct snapshot_inventory){.snapshots = &s, .snapshots_count = 1});
+    set("namespace.default.nodes", "n1", "OK");
+    assert_null(strstr(w->text, "snapshot_order"));
+    set("namespace.default.nodes", "", "OK");
+    set("namespace.ml.nodes", "n1", "a1 snapshot_order 0 delete r1\n");
+}
+
+static void a_reservation_ends_with_its_namespace(void **state)
+{
+    (void)state;
+    set("namespace.ml.nodes", "own0", "OK");
+    set("namespace.ml.confined", "yes", "OK");
+    apply((struct command){.type = COMMAND_NAMESPACE_END, .command_namespace_end.name = "ml"});
+    assert_string_equal(owner("own0"), "");
+    busy("ml/f", 20);
+    run(5000);
+    assert_int_equal(on("n1", "ml"), 4);
+}
+
+static void an_older_cluster_refuses_both_settings(void **state)
+{
+    provider.world = *state;
+    apply((struct command){.type = COMMAND_CLUSTER_VERSION, .command_cluster_version.version = 19});
+    set("namespace.default.nodes", "n1", "a reservation of nodes needs cluster version 20");
+    set("namespace.default.confined", "yes", "a confined namespace needs cluster version 20");
+}
+
+#define CASE(name) cmocka_unit_test_setup_teardown(name, two_nodes, workload_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        CASE(others_stay_off_whatever_their_manifest_says),
+        CASE(a_namespace_fills_its_own_nodes_first),
+        CASE(a_confined_namespace_leaves_the_common_nodes),
+        CASE(instances_of_others_move_away),
+        CASE(reserved_nodes_cost_no_share_of_the_common_nodes),
+        CASE(functions_share_their_namespaces_nodes_evenly),
+        CASE(only_an_operators_label_reserves),
+        CASE(a_node_has_one_namespace),
+        CASE(a_node_can_be_reserved_before_it_joins),
+        CASE(a_reserved_pool_grows_only_for_its_namespace),
+        CASE(a_common_pool_ignores_what_is_reserved_or_confined),
+        CASE(a_builder_is_sized_for_a_node_that_it_may_use),
+        CASE(snapshots_of_others_are_deleted),
+        CASE(a_reservation_ends_with_its_namespace),
+        cmocka_unit_test_setup_teardown(an_older_cluster_refuses_both_settings, world_setup_led,
+                                        world_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
