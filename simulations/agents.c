@@ -334,17 +334,7 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
         residents_check_start(a, &m.start);
     } else if (m.type == MESSAGE_STOP) {
         if (a->world->ledger != NULL) {
-            ledger_sample(a->world); /* The wait that caused it may end before the next sample. */
-            const struct instance_run *i = instance_run_find(a, m.stop.instance);
-            if (i != NULL) {
-                ledger_record(a->world, i->function)->stopped_us = world_now(a->world);
-            }
-            if (i != NULL && strstr(m.stop.reason, "evicted for") != NULL) {
-                ledger_record(a->world, i->function)->displaced_us = world_now(a->world);
-            }
-            if (i != NULL && strstr(m.stop.reason, "evicted for a function of") != NULL) {
-                ledger_record(a->world, i->function)->evicted_us = world_now(a->world);
-            }
+            ledger_stops(a->world, instance_run_find(a, m.stop.instance), m.stop.reason);
         }
         world_trace(a->world, "%s instance %08x is to stop: %s", a->name,
                     world_short(m.stop.instance), m.stop.reason);

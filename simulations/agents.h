@@ -60,7 +60,6 @@ struct instance_run {
     uint64_t lease_us;                /* as in agent_env.lease */
     uint64_t invoked_us, returned_us; /* when it last got work, and last finished some */
     uint32_t failures;                /* of its last attempts, in a row */
-    uint32_t failures_most;           /* the highest that this count has been */
     uint32_t gpus;                    /* which of its machine, as bits */
     uint32_t hold;                    /* enum hold_kind */
     struct attempt_report held;       /* owners.h: the hold that it has accepted, and until when */

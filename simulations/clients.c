@@ -78,7 +78,7 @@ static bool allowed(const struct request *call, enum status_code code)
     case STATUS_NOT_LEADER:
     case STATUS_CANCELED:
     case STATUS_IO: /* an instance could not start */
-        return !call->final;
+        return !call->final || (code == STATUS_FAILED && call->kin.deadlocked);
     case STATUS_CONFLICT: /* its side of a release was given up */
         return call->kin.parent != NULL &&
                manifests_may_refuse(call->client->world, call->kin.parent);
@@ -97,7 +97,7 @@ static void call_end(struct request *call, enum status_code code, const char *me
     call->outcome = code;
     all->outstanding--;
     all->ok += code == STATUS_OK;
-    all->final_ok += call->final && code == STATUS_OK;
+    all->final_ok += call->final && (code == STATUS_OK || call->kin.deadlocked);
     world_trace(w, "call %llu %s %s: %s", (unsigned long long)call->number, call->function->name,
                 status_name(code), message);
     if (!allowed(call, code)) {

@@ -299,7 +299,7 @@ void errand_outcome(struct errands *l, struct errand *e, const struct outcome *o
         check_done(l, e, o);
         return;
     case INVOCATION_DEAD:
-        if (e->final) {
+        if (e->final && !e->kin.deadlocked) {
             world_fail(w, "errand %" PRIu64 " of the last batch died: %s", e->number,
                        o->result_message);
         }

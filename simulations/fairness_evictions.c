@@ -98,6 +98,31 @@ static void check_time_slice(struct shares *l, const struct eviction *e,
     }
 }
 
+/* Only a higher priority takes the last instance of a minimum, and not if an instance without a
+ * minimum on the same node would do at once. */
+static void check_minimum(struct shares *l, const struct eviction *e, struct shares_instance *i)
+{
+    const struct function *f = e->taker->of, *g = i->function->of;
+    if (f->priority <= g->priority) {
+        shares_fail(l, FAIRNESS_ORDER, "%s evicts the last instance of the minimum of %s", f->name,
+                    g->name);
+    }
+    i->gone = false;
+    for (struct shares_instance *k = l->instances; k != NULL && !e->taker->broken; k = k->next) {
+        const struct function *other = k->function->of;
+        if (shares_holds(k) && other->scale_min == 0 && other->priority <= g->priority &&
+            k->calls == 0) {
+            k->gone = true;
+            if (taker_fits(l, e, true)) {
+                shares_fail(l, FAIRNESS_ORDER, "%s evicts the minimum of %s, although %s would do",
+                            f->name, g->name, other->name);
+            }
+            k->gone = false;
+        }
+    }
+    i->gone = true;
+}
+
 static void check_victim(struct shares *l, const struct eviction *e,
                          const struct shares_instance *i)
 {
@@ -132,6 +157,9 @@ void eviction_check(struct shares *l, const struct eviction *e)
     check_size(l, e);
     for (size_t k = 0; k < e->count; k++) {
         check_victim(l, e, e->victims[k]);
+        if (!e->victims[k]->leaving && shares_is_last_of_minimum(l, e->victims[k])) {
+            check_minimum(l, e, e->victims[k]);
+        }
     }
     for (size_t k = 0; k < e->count; k++) {
         e->victims[k]->gone = false;

@@ -50,7 +50,22 @@ static void restore_all(const struct shares *l)
 
 /* ---- Waiting ---- */
 
-/* Whether f would fit without its equals and lessers, and no higher priority waits. */
+/* Whether its function keeps an instance if its node loses all but the function's oldest there. */
+static bool has_substitute(const struct shares *l, const struct shares_instance *i)
+{
+    bool older = true;
+    for (const struct shares_instance *k = l->instances; k != NULL; k = k->next) {
+        older = older && k != i;
+        if (k->function == i->function && !k->stopped && k->leaving == i->leaving &&
+            (older || k->node != i->node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether f would fit without its equals and lessers, and no higher priority waits. The minimums of
+ * its own namespace stay, and so does the last instance of every other minimum. */
 static bool could_start(struct shares *l, const struct shares_function *f)
 {
     EACH_FUNCTION(l, g)
@@ -61,9 +76,9 @@ static bool could_start(struct shares *l, const struct shares_function *f)
     }
     for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
         const struct shares_function *g = i->function;
-        i->gone =
-            g->of->priority < f->of->priority ||
-            (g->of->priority == f->of->priority && (g->space != f->space || g->of->scale_min == 0));
+        i->gone = g->of->priority < f->of->priority ||
+                  (g->of->priority == f->of->priority &&
+                   (g->of->scale_min == 0 || (g->space != f->space && has_substitute(l, i))));
     }
     const bool fits = fits_somewhere(l, f, false);
     restore_all(l);
@@ -216,7 +231,7 @@ static void check_rest(struct shares *l, const struct shares_function *f)
                     "at rest, %s waits although only lower priorities are in its way", f->of->name);
     }
     for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
-        if (i->gone || i->function == f) {
+        if (i->gone || i->function == f || shares_is_last_of_minimum(l, i)) {
             continue;
         }
         const bool lacks_gpus = !shares_fits_gpus(l, f, i->node);

@@ -40,6 +40,7 @@ struct tree_place {
 struct kin {
     const struct run *parent; /* the last attempt that has; NULL: it is a root */
     uint64_t awaited_us;      /* since when that attempt waits for it; 0: it does not */
+    bool deadlocked;          /* of a root: its tree has had a deadlock error, so it may fail */
 };
 
 struct function {

@@ -190,6 +190,7 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
     check_capacity(a);
     world_trace(w, "%s instance %08x %s starts, of versions %x", a->name, world_short(i->id),
                 f->name, i->versions);
+    tree_checks_instance_began(w, i);
     const uint64_t start_ms = world_between(w, f->start_ms_min, f->start_ms_max);
     world_after(w, is_hurried(i) ? HURRIED_US : start_ms * MS_US, on_started, i, 0);
     return status_ok();
@@ -256,7 +257,6 @@ void run_finish(struct run *r, enum status_code code)
     struct world *w = i->agent->world;
     i->returned_us = world_now(w);
     i->failures = code != STATUS_OK ? i->failures + 1 : 0;
-    i->failures_most = i->failures > i->failures_most ? i->failures : i->failures_most;
     if (r->errand != NULL) {
         errand_executed(w->errands, r);
     } else {

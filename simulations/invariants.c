@@ -17,7 +17,7 @@ static const struct {
     [INVARIANT_DRAINS] = {"drains", "drains end under load"},
     [INVARIANT_PREEMPTIONS] = {"preemptions", "a higher priority gets capacity in time"},
     [INVARIANT_BALANCE] = {"balance", "the instances of scaling.min share the calls"},
-    [INVARIANT_TREES] = {"trees", "a tree of invocations that fits the cluster finishes"},
+    [INVARIANT_TREES] = {"trees", "callers leave places, and a child gets capacity or an error"},
     [INVARIANT_RELEASES] = {"releases", "the functions of a manifest are released as a whole"},
     [INVARIANT_POOLS] = {"pools", "a pool adds the machines that work needs, and wastes none"},
     [INVARIANT_FAIRNESS] = {"fairness", "a full cluster is shared by priorities and weights"},

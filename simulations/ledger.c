@@ -5,6 +5,8 @@
 #include "simulations/errands.h"
 #include "simulations/instances.h"
 
+#include <string.h>
+
 enum { RECENT_MS = 5000 };
 
 struct ledger *ledger_new(const struct world *w)
@@ -181,6 +183,28 @@ void ledger_replaces(struct world *w, struct function_record *r, const char *cha
     r->change = change;
     r->change_us = r->changing_us = world_now(w);
     r->replacing = true;
+}
+
+void ledger_stops(struct world *w, const struct instance_run *i, const char *reason)
+{
+    ledger_sample(w); /* The wait that caused it may end before the next sample. */
+    if (i == NULL) {
+        return;
+    }
+    struct function_record *r = ledger_record(w, i->function);
+    r->stopped_us = world_now(w);
+    if (strstr(reason, "evicted for") != NULL) {
+        r->displaced_us = world_now(w);
+    }
+    if (strstr(reason, "evicted for a function of") != NULL) {
+        r->evicted_us = world_now(w);
+    }
+    if (strstr(reason, "which has a higher priority") != NULL ||
+        strstr(reason, "exceeds its quota") != NULL ||
+        (strstr(reason, "is overbooked") != NULL &&
+         ledger_rival(w, r->function, r->function->priority + 1) != NULL)) {
+        r->taken_us = world_now(w);
+    }
 }
 
 /* Idle instances count too, though they have released their CPU. */

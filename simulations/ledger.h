@@ -39,6 +39,7 @@ struct function_record {
     uint64_t crowded_us; /* an outdated instance could not be replaced in place, for lack of CPU */
     uint64_t evicted_us; /* fair sharing has stopped an instance for another function */
     uint64_t displaced_us;          /* an instance was evicted for any reason */
+    uint64_t taken_us;              /* a higher priority or a quota has stopped an instance */
     uint64_t stopped_us;            /* when a leader last told an instance to stop */
     uint64_t progress_us;           /* a new instance became ready, or an outdated one stopped */
     const struct agent *overbooked; /* the node of overbooked_us */
@@ -58,6 +59,8 @@ struct ledger *ledger_new(const struct world *w);
 void ledger_sample(struct world *w);
 /* The operator has asked for a change that replaces the function's instances. */
 void ledger_replaces(struct world *w, struct function_record *r, const char *change);
+/* A leader tells the instance to stop. NULL: it is gone already. */
+void ledger_stops(struct world *w, const struct instance_run *i, const char *reason);
 
 struct function_record *ledger_record(const struct world *w, const struct function *f);
 /* Whether the instance is of another revision, or from before a restart. */

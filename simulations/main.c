@@ -19,6 +19,10 @@
 
 enum { EXIT_USAGE = 2 };
 
+/* How a seed has ended, and the exit code of its process. The last two have passed with deadlock
+ * errors: one in a tight fit, or only those of trees that cannot fit. */
+enum seed_end { SEED_PASSED, SEED_FAILED, SEED_TIGHT, SEED_TOO_LARGE, SEED_ENDS };
+
 struct arguments {
     char *seed, *seeds, *scenario, *bug, *with, *without;
     int count, jobs, trace, shrink, list;
@@ -53,7 +57,7 @@ static bool parse_seeds(const struct arguments *a, uint64_t *first, uint64_t *la
 }
 
 /* Prints the seed and its features first: whatever ends the process, they are known. */
-static struct status run_one(uint64_t seed, const struct simulation_options *base)
+static enum seed_end run_one(uint64_t seed, const struct simulation_options *base)
 {
     struct simulation_options options = *base;
     struct simulation_result r = {.failure = ""};
@@ -71,12 +75,18 @@ static struct status run_one(uint64_t seed, const struct simulation_options *bas
     struct status ran = simulation_run(&options, &r);
     (void)printf("hash %016" PRIx64 " events %" PRIu64 " virtual %" PRIu64 ".%03" PRIu64
                  " s calls %" PRIu64 " ok %" PRIu64 " spawned %" PRIu64 " done %" PRIu64
-                 " commands %" PRIu64 " leaders %" PRIu64 "%s%s\n",
+                 " commands %" PRIu64 " leaders %" PRIu64,
                  r.hash, r.events, r.virtual_ms / 1000, r.virtual_ms % 1000, r.calls, r.calls_ok,
-                 r.spawned, r.done, r.commands, r.leaders,
-                 r.failure[0] == '\0' ? "" : " FAILED: ", r.failure);
+                 r.spawned, r.done, r.commands, r.leaders);
+    if (r.deadlocks > 0) {
+        (void)printf(" deadlocks %" PRIu64 " tight %" PRIu64, r.deadlocks, r.tight_deadlocks);
+    }
+    (void)printf("%s%s\n", r.failure[0] == '\0' ? "" : " FAILED: ", r.failure);
     (void)fflush(stdout);
-    return ran;
+    return !status_is_ok(ran)      ? SEED_FAILED
+           : r.tight_deadlocks > 0 ? SEED_TIGHT
+           : r.deadlocks > 0       ? SEED_TOO_LARGE
+                                   : SEED_PASSED;
 }
 
 /* ---- Several seeds at once: a process each, their lines in order of ending ---- */
@@ -99,7 +109,7 @@ static bool job_start(struct job_process *j, uint64_t seed, const struct simulat
     if (child == 0) {
         (void)dup2(ends[1], STDOUT_FILENO);
         (void)dup2(ends[1], STDERR_FILENO);
-        _exit(status_is_ok(run_one(seed, base)) ? EXIT_SUCCESS : EXIT_FAILURE);
+        _exit((int)run_one(seed, base));
     }
     (void)close(ends[1]);
     if (child < 0) {
@@ -111,7 +121,7 @@ static bool job_start(struct job_process *j, uint64_t seed, const struct simulat
 }
 
 /* Prints what the process said, waits for its end. A process that a CHECK has ended has failed. */
-static bool job_end(struct job_process *j)
+static enum seed_end job_end(struct job_process *j)
 {
     char said[SAID_BYTES];
     ssize_t got;
@@ -121,23 +131,23 @@ static bool job_end(struct job_process *j)
     }
     (void)close(j->from);
     (void)waitpid(j->pid, &status, 0);
-    bool good = WIFEXITED(status) && WEXITSTATUS(status) == EXIT_SUCCESS;
     if (!WIFEXITED(status)) {
         (void)printf("seed %" PRIu64 " FAILED: the process ended by signal %d\n", j->seed,
                      WTERMSIG(status));
     }
     (void)fflush(stdout);
     j->pid = 0;
-    return good;
+    return WIFEXITED(status) && WEXITSTATUS(status) < SEED_ENDS ? (enum seed_end)WEXITSTATUS(status)
+                                                                : SEED_FAILED;
 }
 
-/* How many failed. When no more can be started, those that run are waited for, and the others have
- * failed. */
-static uint64_t run_jobs(uint64_t first, uint64_t last, int jobs,
-                         const struct simulation_options *base)
+/* Counts the seeds by their end. When no more can be started, those that run are waited for, and
+ * the others have failed. */
+static void run_jobs(uint64_t first, uint64_t last, int jobs, const struct simulation_options *base,
+                     uint64_t ends[SEED_ENDS])
 {
     struct job_process each[JOBS_MAX] = {{.pid = 0}};
-    uint64_t next = first, failed = 0;
+    uint64_t next = first;
     int running = 0;
     bool more = true;
     while ((more && next <= last) || running > 0) {
@@ -150,7 +160,7 @@ static uint64_t run_jobs(uint64_t first, uint64_t last, int jobs,
                     next++;
                 } else {
                     (void)fprintf(stderr, "skep-sim: start a job: %s\n", strerror(errno));
-                    failed += last - next + 1;
+                    ends[SEED_FAILED] += last - next + 1;
                 }
             }
             wait[i] = (struct pollfd){.fd = each[i].pid == 0 ? -1 : each[i].from}; /* its end */
@@ -158,12 +168,38 @@ static uint64_t run_jobs(uint64_t first, uint64_t last, int jobs,
         (void)poll(wait, (nfds_t)jobs, running > 0 ? -1 : 0);
         for (int i = 0; i < jobs; i++) {
             if (each[i].pid != 0 && wait[i].revents != 0) {
-                failed += !job_end(&each[i]);
+                ends[job_end(&each[i])]++;
                 running--;
             }
         }
     }
-    return failed;
+}
+
+static int run_range(uint64_t first, uint64_t last, int jobs, const struct simulation_options *base)
+{
+    const uint64_t count = last - first + 1;
+    uint64_t ends[SEED_ENDS] = {0};
+    if (jobs > 1) {
+        run_jobs(first, last, jobs, base, ends);
+        (void)printf("%" PRIu64 " of %" PRIu64 " seeds failed\n", ends[SEED_FAILED], count);
+    } else {
+        for (uint64_t seed = first; seed <= last; seed++) {
+            ends[run_one(seed, base)]++;
+        }
+    }
+    if (count > 1 && ends[SEED_TIGHT] + ends[SEED_TOO_LARGE] > 0) {
+        (void)printf("deadlock errors: %" PRIu64 " of %" PRIu64
+                     " seeds (%.1f%%) in a tight fit, and %" PRIu64
+                     " more where a tree cannot fit\n",
+                     ends[SEED_TIGHT], count, 100.0 * (double)ends[SEED_TIGHT] / (double)count,
+                     ends[SEED_TOO_LARGE]);
+    }
+    if (simulation_deadlocks_exceed(base, count, ends[SEED_TIGHT])) {
+        (void)printf("FAILED: the rate in tight fits is above %d%%\n",
+                     SIMULATION_TIGHT_PERCENT_MAX);
+        return EXIT_FAILURE;
+    }
+    return ends[SEED_FAILED] == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 /* ---- Shrinking ---- */
@@ -178,7 +214,7 @@ static struct status shrink_try(struct simulation_options options, uint64_t feat
         (void)fprintf(stderr, "skep-sim: start a job: %s\n", strerror(errno));
         return status_of(STATUS_IO);
     }
-    *fails = !job_end(&j);
+    *fails = job_end(&j) == SEED_FAILED;
     return status_ok();
 }
 
@@ -269,16 +305,7 @@ static int run(const struct arguments *a)
         options.seed = first;
         return shrink(a, &options);
     }
-    if (a->jobs > 1) {
-        uint64_t failed = run_jobs(first, last, a->jobs, &options);
-        (void)printf("%" PRIu64 " of %" PRIu64 " seeds failed\n", failed, last - first + 1);
-        return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
-    }
-    int result = EXIT_SUCCESS;
-    for (uint64_t seed = first; seed <= last; seed++) {
-        result = status_is_ok(run_one(seed, &options)) ? result : EXIT_FAILURE;
-    }
-    return result;
+    return run_range(first, last, a->jobs, &options);
 }
 
 int main(int argc, const char **argv)

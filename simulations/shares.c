@@ -271,6 +271,12 @@ int64_t shares_instances(const struct shares *l, const struct shares_function *f
     return count;
 }
 
+bool shares_is_last_of_minimum(const struct shares *l, const struct shares_instance *i)
+{
+    return i->function->of->scale_min > 0 &&
+           shares_instances(l, i->function, false) == (counts(i, false) ? 1 : 0);
+}
+
 int64_t shares_waiting(const struct shares *l, const struct shares_function *f)
 {
     int64_t count = f->calls + f->jobs;

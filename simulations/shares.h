@@ -95,6 +95,8 @@ struct shares_instance *shares_instance_find(const struct shares *l, struct id12
 bool shares_holds(const struct shares_instance *i);
 int64_t shares_instances(const struct shares *l, const struct shares_function *f,
                          bool with_leaving);
+/* Whether its function has a scaling.min, and no other instance that stays. */
+bool shares_is_last_of_minimum(const struct shares *l, const struct shares_instance *i);
 /* The invocations that have no slot. */
 int64_t shares_waiting(const struct shares *l, const struct shares_function *f);
 int64_t shares_time_slice_us(const struct shares_function *f);

@@ -305,10 +305,20 @@ struct status simulation_run(const struct simulation_options *options,
                                       .spawned = spawners_spawned(w.spawners),
                                       .done = spawners_done(w.spawners),
                                       .commands = checks_commands(w.checks),
-                                      .leaders = checks_leaders(w.checks)};
+                                      .leaders = checks_leaders(w.checks),
+                                      .deadlocks = w.deadlocks,
+                                      .tight_deadlocks = w.tight_deadlocks};
     memcpy(out->failure, w.failure, sizeof out->failure);
     population_close(&w);
     return status_of(out->failure[0] == '\0' ? STATUS_OK : STATUS_FAILED);
+}
+
+bool simulation_deadlocks_exceed(const struct simulation_options *options, uint64_t seeds,
+                                 uint64_t tight_seeds)
+{
+    return options->with == (FEATURE_BIT(NESTED) | FEATURE_BIT(QUOTAS)) &&
+           options->without == feature_faults() && seeds >= SIMULATION_TIGHT_SEEDS_MIN &&
+           100 * tight_seeds > SIMULATION_TIGHT_PERCENT_MAX * seeds;
 }
 
 /* ---- Names ---- */

@@ -130,6 +130,8 @@ struct simulation_result {
     uint64_t spawned, done;   /* acknowledged spawns; those of them that succeeded */
     uint64_t commands;        /* acknowledged */
     uint64_t leaders;         /* terms that had one */
+    /* deadlock errors in a healthy cluster; those of them whose tree was not simply too large */
+    uint64_t deadlocks, tight_deadlocks;
     /* what the first failed check said; empty: all held */
     char failure[SIMULATION_FAILURE_BYTES_MAX];
 };
@@ -142,5 +144,12 @@ uint64_t simulation_features(const struct simulation_options *options);
  * parts that fails ends the process. */
 NODISCARD struct status simulation_run(const struct simulation_options *options,
                                        struct simulation_result *out);
+
+enum { SIMULATION_TIGHT_PERCENT_MAX = 2, SIMULATION_TIGHT_SEEDS_MIN = 200 };
+
+/* Whether too many seeds of a range have had a deadlock error in a tight fit. The limit applies to
+ * `--with nested,quotas --without faults`, once the range is long enough to give a rate. */
+bool simulation_deadlocks_exceed(const struct simulation_options *options, uint64_t seeds,
+                                 uint64_t tight_seeds);
 
 #endif

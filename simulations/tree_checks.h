@@ -1,4 +1,6 @@
-/* The invariant `trees`: in a healthy cluster, a tree of invocations that fits finishes.
+/* The invariant `trees`: in a healthy cluster, a caller does not scale into its callee's last
+ * place, and a child that only waiting parents keep out gets capacity or an error. A deadlock error
+ * fails the run only where there is plenty of capacity; the world counts the others.
  *
  * Thread: one. */
 #ifndef SIMULATIONS_TREE_CHECKS_H
@@ -12,6 +14,9 @@ struct tree_checks *tree_checks_new(void);
 void tree_checks_sample(struct world *w, bool applies);
 
 /* These do nothing without the feature `services`. */
+void tree_checks_instance_began(struct world *w, const struct instance_run *i);
+/* A parent's timeout that uses a retry is being committed. */
+void tree_checks_timeout(struct world *w, const struct errand *e);
 /* An instance has begun a durable attempt. */
 void tree_checks_attempt_began(struct world *w, const struct run *r);
 /* What a handler hears: its wait is a deadlock, its child is dead or canceled, or a spawn with the

@@ -174,6 +174,13 @@ static bool running_confirms(struct reading *r)
     return running_max > 0 && (said == 0 || said == running_max);
 }
 
+static bool pace_confirms(struct reading *r)
+{
+    const struct function *f = r->record->function;
+    return f->tree.callees_count > 0 &&
+           (uint64_t)r->record->busy * f->concurrency >= number_after(r->text, "runs only ");
+}
+
 static bool hold_confirms(struct reading *r)
 {
     return r->world->ledger->holds > 0;
@@ -255,6 +262,7 @@ static const struct cause {
     {"", "scaling.max (", max_confirms},
     {"", ".running (", running_confirms},
     {"", "is next under the limit", running_confirms},
+    {"", "since attempts timed out", pace_confirms},
     {"", "are held (", hold_confirms},
     {"", "takes no new work: ", closed_confirms},
     {"", "does not start", broken_confirms},

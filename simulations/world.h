@@ -99,6 +99,7 @@ struct world {
     struct fairness *fairness;
     struct why *why;
     uint64_t bug_count;
+    uint64_t deadlocks, tight_deadlocks; /* as in struct simulation_result */
 };
 
 static inline uint64_t later(uint64_t a, uint64_t b)

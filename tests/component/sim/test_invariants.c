@@ -24,6 +24,7 @@ static void expect_to_hold(uint64_t features, uint64_t seed)
     if (!status_is_ok(simulation_run(&options, &r))) {
         fail_msg("seed %llu: %s", (unsigned long long)seed, r.failure);
     }
+    assert_int_equal(r.tight_deadlocks, 0);
 }
 
 static void instances_share_the_calls(void **state)
@@ -143,6 +144,19 @@ static void large_outputs_finish_one_after_another(void **state)
     expect_to_hold(F(PARTS), 3);
 }
 
+static void tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds(void **state)
+{
+    (void)state;
+    struct simulation_options hardest = {0};
+    assert_true(status_is_ok(feature_parse("nested,quotas", &hardest.with, NULL)));
+    assert_true(status_is_ok(feature_parse("faults", &hardest.without, NULL)));
+    assert_false(simulation_deadlocks_exceed(&hardest, 350, 7));
+    assert_true(simulation_deadlocks_exceed(&hardest, 350, 8));
+    assert_true(simulation_deadlocks_exceed(&hardest, SIMULATION_TIGHT_SEEDS_MIN, 5));
+    assert_false(simulation_deadlocks_exceed(&hardest, SIMULATION_TIGHT_SEEDS_MIN - 1, 5));
+    assert_false(simulation_deadlocks_exceed(&(struct simulation_options){0}, 350, 8));
+}
+
 int main(void)
 {
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, open("/dev/null", O_WRONLY | O_CLOEXEC));
@@ -165,6 +179,7 @@ int main(void)
         cmocka_unit_test(lent_quota_is_not_taken_back_from_a_minimum),
         cmocka_unit_test(trees_of_two_priorities_do_not_block_each_other),
         cmocka_unit_test(large_outputs_finish_one_after_another),
+        cmocka_unit_test(tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
