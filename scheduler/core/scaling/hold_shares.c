@@ -4,6 +4,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/scaling/scale.h"
 #include "scheduler/placement/gpu_fit.h"
 
@@ -17,11 +18,22 @@ enum {
 
 /* ---- Shares ---- */
 
+/* Reserved nodes are in no share. */
+static struct resources held_in_common(const struct core *c, const struct namespace_state *n)
+{
+    struct resources held = holdings_total(n->share.held);
+    const struct function_state *f = c->reservations != NULL ? n->functions : NULL;
+    for (; f != NULL; f = f->space_next) {
+        held = resources_add(held, f->share.on_own_nodes, -1);
+    }
+    return held;
+}
+
 static struct resources usable_capacity(const struct core *c, const struct function_state *f)
 {
     struct resources all = {0};
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        if (fleet_failing_empty(f->group, n->placed) != 0) {
+        if (n->reserved_for.text[0] != '\0' || fleet_failing_empty(f->group, n->placed) != 0) {
             continue;
         }
         all.cpu_millis += n->cpu_millis;
@@ -43,7 +55,7 @@ void hold_shares_update(struct core *c, struct core_time now, struct function_st
     }
     int64_t weights = f->space->quota.weight, gpu_weights = weights;
     for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
-        const struct resources held = holdings_total(n->share.held);
+        const struct resources held = held_in_common(c, n);
         weights += n != f->space && held.instances > 0 ? n->quota.weight : 0;
         gpu_weights += n != f->space && held.gpu_millis > 0 ? n->quota.weight : 0;
     }
@@ -58,12 +70,12 @@ void hold_shares_update(struct core *c, struct core_time now, struct function_st
 }
 
 /* What the namespace holds beyond its share; negative below it. */
-static int64_t excess_of(const struct namespace_state *n, struct resources unit_share,
+static int64_t excess_of(const struct claimant *k, const struct namespace_state *n,
                          enum quota_resource r)
 {
-    struct resources held = holdings_total(n->share.held);
+    struct resources held = held_in_common(k->core, n);
     held.cpu_millis = resources_cpu_reserved(held);
-    return quota_amount(held, r) - quota_amount(unit_share, r) * n->quota.weight;
+    return quota_amount(held, r) - quota_amount(k->function->unit_share, r) * n->quota.weight;
 }
 
 /* A function's only instance ranks first whatever its size is. So a hold that is not outranked
@@ -79,8 +91,8 @@ static bool exceeds_share(const struct claimant *k, const struct victim *v)
     for (enum quota_resource r = 0; r < QUOTA_RESOURCES; r++) {
         const int64_t request = quota_amount(function_request(f), r) * (f->claim.granted + 1);
         if ((lacking & checks[r]) != 0 && quota_amount(instance_resources(i), r) > 0 &&
-            excess_of(i->function->space, f->unit_share, r) > 0 &&
-            (v->outranked || excess_of(f->space, f->unit_share, r) + request <= 0)) {
+            excess_of(k, i->function->space, r) > 0 &&
+            (v->outranked || excess_of(k, f->space, r) + request <= 0)) {
             return true;
         }
     }
@@ -97,6 +109,9 @@ static bool may_end(const struct claimant *k, const struct victim *v)
     const struct function_state *f = k->function, *g = v->instance->function;
     if (!v->instance->spent || v->instance->holding == HOLDING_NONE) {
         return false;
+    }
+    if (g->space != f->space && reserved_nodes_exclude(v->instance->node, g->name)) {
+        return true; /* Its namespace has no share of that node. */
     }
     return g->priority != f->priority
                ? g->priority < f->priority

@@ -145,7 +145,10 @@ class Remote(ClusterCase):
             self.fails(FAILED, *upgrade, says="(?s)n2: failed: .*fewer GPUs work than before", **self.options)
             self.assertEqual((hosts.events(), self.states()[1]), (["other install"], "cordoned"))
         hosts.put("other", "var/lib/skep-upgrade.unverified")
-        cluster.skep(*upgrade[:-2], **self.options)
+        cluster.skep("namespace", "create", "apart")
+        self.addCleanup(cluster.skep, "namespace", "delete", "apart", "--yes")
+        cluster.skep("setting", "set", "namespace.apart.nodes", "n1,n2")
+        self.assertIn(b"test call skipped: a reservation", cluster.skep(*upgrade[:-2], **self.options).stderr)
         self.assertEqual((hosts.events(), self.states()), (["other install", "n1 install"], ["ready"] * 3))
 
     def test_an_upgrade_refuses_before_it_changes_a_host(self):

@@ -130,6 +130,31 @@ static void many_holds_get_notice_together_down_to_the_share(void **state)
     assert_int_equal(workload_held(l, batch), 20);
 }
 
+static void work_on_reserved_nodes_costs_no_hold_elsewhere(void **state)
+{
+    (void)state;
+    boxes("ai/box", 1, 250);
+    jobs("shop/large", 1, 750);
+    run_s(2);
+    workload_set(l, "namespace.ai.nodes", "n2");
+    agent_up(l->world, 2);
+    const struct load *train = jobs("ai/train", 1, 1000);
+    jobs("web/small", 1, 250);
+    AFTER(200, 1, 0);
+    assert_int_equal(workload_held(l, train), 1);
+}
+
+static void a_hold_yields_to_the_namespace_that_has_reserved_its_node(void **state)
+{
+    (void)state;
+    boxes("ai/box", 1, 250);
+    const struct load *large = jobs("shop/large", 1, 1000);
+    workload_set(l, "namespace.shop.nodes", "n1");
+    AFTER(58, 1, 1);
+    AFTER(10, 0, 0);
+    assert_int_equal(workload_held(l, large), 1);
+}
+
 static void holds_of_old_revisions_count(void **state)
 {
     (void)state;
@@ -271,6 +296,8 @@ int main(void)
         TEST(a_hold_above_the_share_ends_after_its_notice),
         TEST(waiting_holds_do_not_take_the_capacity_back),
         TEST(many_holds_get_notice_together_down_to_the_share),
+        TEST(work_on_reserved_nodes_costs_no_hold_elsewhere),
+        TEST(a_hold_yields_to_the_namespace_that_has_reserved_its_node),
         TEST(holds_of_old_revisions_count),
         TEST(one_of_two_shells_gives_up_its_gpu),
         TEST(one_large_hold_yields_to_a_share_but_not_to_a_turn),
