@@ -86,8 +86,10 @@ void claim_grant_in_place(struct function_state *f, struct capacity_scope *s, ui
  * up another instance of its own. */
 void claim_displace(struct function_state *f);
 /* Whether f's first instance passes the reservation of a quota, whose holder may be waiting for the
- * capacity of f's parents. */
-bool scope_quota_admits_child(const struct capacity_scope *s, const struct function_state *f);
+ * capacity of f's parents, or for a node. */
+bool scope_quota_admits(const struct capacity_scope *s, const struct function_state *f);
+/* Whether others have passed its grant of the quota. It evicts them only once it has a node. */
+bool claim_was_passed(const struct core *c, const struct function_state *f);
 /* Ends the scope's reservation, if it has one. */
 void scope_release(struct capacity_scope *s);
 /* Ends f's watches, and its reservations other than grants. */

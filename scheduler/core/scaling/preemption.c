@@ -46,7 +46,7 @@ uint32_t preemption_wanted(const struct core *c, struct core_time now,
     const int64_t wanted = scale_wanted(c, now, f);
     if (wanted == 0 || f->obstacles.never ||
         (f->claim.granted > 0 && !quota_allows_more(f, f->claim.granted))) {
-        return 0;
+        return wanted > 0 && f->claim.granted > 0 && claim_was_passed(c, f);
     }
     if (f->next == f->canary) {
         return f->claim.granted == 0 && f->canary->starting == 0 && !release_is_staged(f);

@@ -97,7 +97,7 @@ static struct resources reserved_against(const struct function_state *f)
     const struct capacity_scope *s = &f->space->scope;
     const bool binds = s->granted && s->holder != f &&
                        s->holder->priority >= awaited_start_priority(f) &&
-                       !scope_quota_admits_child(s, f);
+                       !scope_quota_admits(s, f);
     return binds ? function_request(s->holder) : (struct resources){0};
 }
 
