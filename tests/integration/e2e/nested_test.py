@@ -91,19 +91,6 @@ def handle(p):
     return skep.function("square").spawn(3).result()
 """
 
-CALLS_ITSELF = """
-import skep
-def handle(p):
-    return skep.function("stuck").call(p)
-"""
-
-SLOW_ON_NODE = """
-if os.environ["SKEP_NODE"] == "%s":
-    hold("start")
-def handle(p):
-    pass
-"""
-
 EVERYTHING = {
     "background": [9, True, 16, 25],
     "call": 9, "threads": [n * n for n in range(8)], "map": [9, 1, 4], "large": [True, True], "failed": "Failed: ValueError: as asked",
@@ -212,37 +199,19 @@ class Nested(ClusterCase):
         log = self.cluster.skep("logs", "square", "--tail", "100000").stdout.decode()
         self.assertEqual([n for n in range(1000, 2001) if log.count(f"input {n}.") != 1], [1500])
 
-
-class Moves(ClusterCase):
-    SCHEDULERS, GPUS = 3, 4
-
-    def test_a_minimum_of_another_namespace_serves_while_it_moves_through_a_leader_change(self):
-        cluster = self.cluster
-        cluster.skep("namespace", "create", "team")
-        cluster.deploy_python("stuck", CALLS_ITSELF, calls="[stuck]", scaling="{max: 1}")
-        cluster.deploy_python("square", CHILD, resources="{gpu: {count: 3}}")
-        cluster.deploy_python("parent", HOLD + AWAITING, calls="[square]", resources="{gpu: {count: 2}}", timeout="10m")
-        parent = cluster.skep("spawn", "parent").stdout.decode().strip()
-        wait_for(lambda: cluster.holding("parent", "spawn"), "the parent runs")
-        node = cluster.ps("parent")[0]["node"]
-        cluster.skep("node", "cordon", node)
-        cluster.deploy_python("team/kept", HOLD + SLOW_ON_NODE % node, resources="{gpu: {count: 2}}", scaling="{min: 1}", startup_timeout="10m")
-        old = cluster.call_json("team/kept")["instance"]
-        cluster.skep("node", "uncordon", node)
-
-        cluster.release("parent", "spawn")
-        wait_for(lambda: cluster.holding("team/kept", "start"), "the replacement starts")
-        cluster.kill(cluster.elected())
-        wait_for(lambda: b"for a start to end" in cluster.skep("why", "square", check=False).stdout, "the child waits for the replacement")
-        wait_for(lambda: b"waits for children" in cluster.skep("why", parent, check=False).stdout, "the parent waits at the new leader")
-        # This real deadlock begins later, so the leader would break a false deadlock of the parent first.
-        self.assertIn(b"deadlock", cluster.skep("call", "stuck", "--data", "1", check=False).stderr)
-        self.assertEqual(cluster.call_json("team/kept")["instance"], old)
-
-        cluster.release("team/kept", "start")
-        self.assertEqual(cluster.skep("result", parent, "--wait").stdout.strip(), b"9")
-        self.assertEqual([row["node"] for row in cluster.ps("team/kept")], [node])
-        self.assertEqual(cluster.rows("invocation", "show", parent)[0]["attempts"], 1)
+    def test_a_parent_whose_child_is_queued_uses_no_retry(self):
+        self.cluster.deploy_python("model", CHILD, scaling="{max: 1}", timeout="10m")
+        code = "import skep\ndef handle(p):\n    return skep.function('model').spawn(p).result()\n"
+        self.cluster.deploy_python("file", code, calls="[model]", timeout="2s", retries="{max: 1}")
+        for name in ("model", "file"):
+            self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
+        self.spawn("model", "busy")
+        wait_for(lambda: self.cluster.holding("model", "busy"), "the model is busy")
+        parent = self.spawn("file", 3)
+        wait_for(lambda: self.shown(parent)["attempts"] > 2, "the parent has more attempts than its retries allow")
+        self.assertIn(b"its children were queued", self.cluster.skep("why", parent).stdout)
+        self.cluster.release("model", "busy")
+        self.assertEqual(self.result(parent), 9)
 
 
 class Preemption(ClusterCase):

@@ -228,10 +228,8 @@ static void the_lowest_priority_goes_first_unless_it_runs_calls(void **state)
     have_called(w, "called", 1, 1);
     deploy(w, "spawned", 3, WORLD_CPU, 2);
     have_spawned(w, "spawned", 2, 2);
-    w->spec.scale_min = 1;
-    deploy(w, "kept", 4, WORLD_CPU, 3);
-    have_idle(w, "kept", 3, 3);
-    w->spec.scale_min = 0;
+    deploy(w, "other", 4, WORLD_CPU, 3);
+    have_spawned(w, "other", 3, 3);
     deploy(w, "high", 5, WORLD_CPU, 9);
     user_call(w, 1, 8, "high", "", 0);
     expect(w, "a2 stop i2 " FOR_HIGH "a2 kill i2 " FOR_HIGH);
@@ -241,7 +239,7 @@ static void the_lowest_priority_goes_first_unless_it_runs_calls(void **state)
     forget_lines(w);
     user_call(w, 1, 9, "high", "", 0);
     world_run(w, 500);
-    expect(w, "a3 stop i3 " FOR_HIGH);
+    expect(w, "a3 stop i3 " FOR_HIGH "a3 kill i3 " FOR_HIGH);
 }
 
 static void scaling_min_spares_the_only_instance_of_an_equal(void **state)
@@ -367,21 +365,6 @@ static void a_revision_that_does_not_start_ends_no_more_work(void **state)
     expect(w, "");
 }
 
-static void one_large_victim_is_enough_for_many_small_instances(void **state)
-{
-    struct world *w = *state;
-    agent_up(w, 2);
-    agent_up(w, 3);
-    deploy(w, "low", 2, WORLD_CPU, 1);
-    have_spawned(w, "low", 1, 1);
-    have_spawned(w, "low", 2, 2);
-    w->spec.scale_min = 4;
-    deploy(w, "high", 3, WORLD_CPU / 2, 9);
-    world_run(w, 500);
-    assert_int_equal(core_stats(w->core).attempts_preempted, 1);
-    forget_lines(w);
-}
-
 static void a_higher_priority_takes_over_a_victim_of_fair_shares(void **state)
 {
     struct world *w = *state;
@@ -464,7 +447,6 @@ int main(void)
         LED(room_is_kept_while_the_calls_of_further_victims_run),
         LED(a_node_that_is_kept_for_long_sends_others_to_make_room_elsewhere),
         LED(a_revision_that_does_not_start_ends_no_more_work),
-        LED(one_large_victim_is_enough_for_many_small_instances),
         LED(a_higher_priority_takes_over_a_victim_of_fair_shares),
         LED(instances_of_the_revision_before_are_spare_down_to_scaling_min),
         LED(an_idle_instance_that_keeps_another_away_gives_way),

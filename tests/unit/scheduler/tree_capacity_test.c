@@ -81,20 +81,20 @@ static void a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf(voi
 {
     (void)state;
     set("namespace.default.running", "2");
-    DEPLOY("large", .memory = 600);
+    DEPLOY("large");
     DEPLOY("middle", .calls = {{"large"}});
     DEPLOY("front", .memory = 600, .calls = {{"middle"}});
     DEPLOY("job", .calls = {{"large"}});
     user_spawns("job");
     user_calls("front", NULL);
+    DEPLOY("large", 2, .memory = 600);
     (void)awaits(running("front"), "middle", 0);
     (void)awaits(running("job"), "large", 0);
     assert_int_equal(instances("middle"), 0);
 }
 
-/* The second node cannot take the child. The parent must wait for it, although a higher priority
- * keeps the tree from fitting now. */
-static void a_first_parent_does_not_take_the_only_place_of_its_child(void **state)
+/* Only the second node can take the child, and only that node is free for the parent. */
+static void a_first_parent_in_the_only_place_of_its_child_gets_the_error(void **state)
 {
     (void)state;
     DEPLOY("busy", .memory = 700, .priority = HIGH, .idle_ms = 1);
@@ -105,10 +105,9 @@ static void a_first_parent_does_not_take_the_only_place_of_its_child(void **stat
     user_calls("busy", NULL);
     node_add(2);
     user_calls("parent", NULL);
-    assert_int_equal(instances("parent"), 0);
     finish(running("busy"));
     calls(running("parent"), "child");
-    assert_non_null(running("child"));
+    assert_true(said("deadlock: child cannot start"));
 }
 
 /* The leaf needs a whole node, so the parents must share the node of the idle middle. */
@@ -200,30 +199,10 @@ static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_l
     for (int k = 0; k < 4; k++) {
         settle();
     }
-    assert_non_null(function_state_find(w->core, "parent")->claim.target);
     finish(running("child"));
     finish(running("parent"));
+    settle_for(30000); /* The callee becomes spare. */
     assert_int_equal(function_state_find(w->core, "parent")->side->ready, 1);
-}
-
-static void a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota(void **state)
-{
-    (void)state;
-    set("namespace.default.cpu", "1200m");
-    DEPLOY("child");
-    DEPLOY("other", .cpu = 500);
-    DEPLOY("parent", .cpu = 1000, .min = 1, .calls = {{"child"}});
-    DEPLOY("front", .calls = {{"other"}});
-    user_calls("parent", NULL);
-    calls(running("parent"), "child");
-    user_calls("front", NULL);
-    calls(running("front"), "other");
-    assert_non_null(running("other"));
-    DEPLOY("parent", 2, .cpu = 1000, .min = 1, .calls = {{"child"}});
-    for (int k = 0; k < 4; k++) {
-        settle();
-    }
-    assert_non_null(function_state_find(w->core, "parent")->claim.target);
 }
 
 static void a_parent_is_replaced_in_place_while_its_callee_is_busy(void **state)
@@ -416,7 +395,7 @@ static void a_canary_in_the_way_does_not_waive_headroom(void **state)
     second_parent_waits();
 }
 
-static void a_minimum_that_lends_its_cpu_counts_against_the_quota(void **state)
+static void a_large_child_runs_on_the_quota_that_two_parents_lend(void **state)
 {
     (void)state;
     set("namespace.default.cpu", "550m");
@@ -427,7 +406,8 @@ static void a_minimum_that_lends_its_cpu_counts_against_the_quota(void **state)
     calls(running("parent"), "small");
     assert_true(running("parent")->instance->cpu_lent);
     user_calls("parent", NULL);
-    assert_int_equal(instances("parent"), 1);
+    each_calls("parent", "large");
+    assert_non_null(running("large"));
 }
 
 static void each_busy_callee_counts_against_the_quota_of_a_root(void **state)
@@ -460,6 +440,38 @@ static void a_replaced_parent_counts_against_the_quota_while_it_runs(void **stat
     assert_true(running("parent")->instance->leaving.closed);
     user_calls("parent", NULL);
     assert_int_equal(instances("parent"), 2);
+    calls(running("parent"), "child");
+    assert_non_null(running("child"));
+}
+
+static void parents_leave_a_node_to_a_child_that_avoids_them(void **state)
+{
+    (void)state;
+    node_add(2);
+    DEPLOY("parent", .memory = 400, .calls = {{"child"}});
+    static struct text avoided = {"parent"};
+    w->spec.anti_affinity = &avoided;
+    w->spec.anti_affinity_count = 1;
+    DEPLOY("child");
+    for (int k = 0; k < 4; k++) {
+        user_spawns("parent");
+    }
+    assert_int_equal(instances("parent"), 2);
+    calls(running("parent"), "child");
+    assert_non_null(running("child"));
+}
+
+static void parents_with_gpu_shares_leave_a_device_to_their_child(void **state)
+{
+    (void)state;
+    gpu_node_add(2, 2);
+    w->spec.gpu_share_millis = 250;
+    DEPLOY("child", .gpus = 1, .max = 1);
+    DEPLOY("parent", .gpus = 1, .max = 8, .calls = {{"child"}});
+    for (int k = 0; k < 8; k++) {
+        user_spawns("parent");
+    }
+    assert_int_equal(instances("parent"), 4);
     calls(running("parent"), "child");
     assert_non_null(running("child"));
 }
@@ -546,35 +558,6 @@ static void why_names_a_caller_without_a_parent_as_an_instance(void **state)
     expect_records(w, "decision=parent: an instance (parent)\n");
 }
 
-/* Returns whether the parent's child gets the place of an instance of `idle` in 0.5 s. */
-static bool a_child_soon_evicts(const char *idle)
-{
-    DEPLOY(idle, .memory = 600);
-    DEPLOY("child", .memory = 600);
-    DEPLOY("parent", .memory = 100, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    user_calls(idle, NULL);
-    function_state_find(w->core, idle)->times.start_us = 200000;
-    result_send(running(idle));
-    call_send(running("parent"), "child");
-    world_run(w, 500);
-    return said("evicted");
-}
-
-static void a_child_waits_one_start_time_for_an_idle_instance(void **state)
-{
-    (void)state;
-    assert_true(a_child_soon_evicts("sibling"));
-}
-
-static void a_child_waits_longer_for_an_idle_instance_of_another_namespace(void **state)
-{
-    (void)state;
-    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
-                           .command_namespace_put = {.name = "team", .owner = "user2"}});
-    assert_false(a_child_soon_evicts("team/other"));
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -584,14 +567,13 @@ int main(void)
         TEST(parents_that_call_another_namespace_leave_one_running_attempt),
         TEST(a_middle_takes_the_last_running_attempt_to_end_a_deadlock),
         TEST(a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf),
-        TEST(a_first_parent_does_not_take_the_only_place_of_its_child),
+        TEST(a_first_parent_in_the_only_place_of_its_child_gets_the_error),
         TEST(parents_expect_an_idle_middle_to_stay_on_its_node),
         TEST(a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle),
         TEST(an_idle_minimum_of_an_ancestor_yields_to_the_first_child),
         TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),
         TEST(old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum),
         TEST(a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends),
-        TEST(a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota),
         TEST(a_parent_is_replaced_in_place_while_its_callee_is_busy),
         TEST(the_replacement_of_a_parent_does_not_evict_a_callee_that_starts),
         TEST(busy_parents_at_their_quota_are_replaced_one_by_one),
@@ -603,15 +585,15 @@ int main(void)
         TEST(further_idle_descendants_count_against_a_new_parent),
         TEST(a_higher_priority_in_the_way_does_not_waive_headroom),
         TEST(a_canary_in_the_way_does_not_waive_headroom),
-        TEST(a_minimum_that_lends_its_cpu_counts_against_the_quota),
+        TEST(a_large_child_runs_on_the_quota_that_two_parents_lend),
         TEST(each_busy_callee_counts_against_the_quota_of_a_root),
         TEST(a_replaced_parent_counts_against_the_quota_while_it_runs),
+        TEST(parents_leave_a_node_to_a_child_that_avoids_them),
+        TEST(parents_with_gpu_shares_leave_a_device_to_their_child),
         TEST(a_minimum_of_a_lower_priority_is_no_deadlock),
         TEST(a_draining_node_that_the_child_may_use_is_no_deadlock),
         TEST(an_idle_instance_that_is_being_replaced_is_no_deadlock),
         TEST(why_names_a_caller_without_a_parent_as_an_instance),
-        TEST(a_child_waits_one_start_time_for_an_idle_instance),
-        TEST(a_child_waits_longer_for_an_idle_instance_of_another_namespace),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

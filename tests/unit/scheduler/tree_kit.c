@@ -51,18 +51,27 @@ void node_add(unsigned n)
     agent_register(w, n, &(struct node_register){.idle_frees_cpu = true});
 }
 
-void gpu_node_add(unsigned n, uint32_t gpus)
+/* Valid until the next call. */
+static struct gpu_inventory *gpus_clean(size_t count)
 {
-    char uuids[GPUS_MAX][32];
-    struct gpu_report reports[GPUS_MAX];
-    for (uint32_t k = 0; k < gpus; k++) {
-        (void)snprintf(uuids[k], sizeof uuids[k], "GPU-%u-%u", n, k);
+    static char uuids[GPUS_MAX][16];
+    static struct gpu_report reports[GPUS_MAX];
+    static struct gpu_inventory all;
+    for (uint32_t k = 0; k < count; k++) {
+        (void)snprintf(uuids[k], sizeof uuids[k], "GPU-%u", k);
         reports[k] = (struct gpu_report){.uuid = uuids[k], .model = "NVIDIA H100", .index = k};
     }
-    struct gpu_inventory all = {.state = GPU_STATE_OK, .gpus = reports, .gpus_count = gpus};
+    all = (struct gpu_inventory){
+        .state = GPU_STATE_OK, .gpus = reports, .gpus_count = count, .shared = true};
+    return &all;
+}
+
+void gpu_node_add(unsigned n, uint32_t gpus)
+{
     agent_open(w, n);
-    agent_register(w, n,
-                   &(struct node_register){.idle_frees_cpu = true, .gpu = &all, .gpu_count = 1});
+    agent_register(
+        w, n,
+        &(struct node_register){.idle_frees_cpu = true, .gpu = gpus_clean(gpus), .gpu_count = 1});
 }
 
 void namespace_add(const char *name)
@@ -112,11 +121,17 @@ bool agents_step(void)
                                 .hold = i->function->hold,
                                 .concurrency = 1,
                                 .message = ""};
-    receive(i->node->peer,
+    const struct node *n = i->node;
+    receive(n->peer,
             (struct message){
                 .type = MESSAGE_INSTANCE_EVENT,
                 .term = WORLD_TERM,
                 .instance_event = {.report = &r, .code = fails ? STATUS_CRASHED : STATUS_OK}});
+    if (n->gpu_unchecked) {
+        receive(n->peer, (struct message){
+                             .type = MESSAGE_HEARTBEAT,
+                             .heartbeat = {.gpu = gpus_clean(n->gpu.gpus_count), .gpu_count = 1}});
+    }
     return true;
 }
 
@@ -241,6 +256,15 @@ void call_send(const struct attempt *parent, const char *name)
 void calls(const struct attempt *parent, const char *name)
 {
     call_send(parent, name);
+    settle();
+}
+
+void each_calls(const char *parent, const char *name)
+{
+    for (const struct instance *i = function_state_find(w->core, parent)->instances; i != NULL;
+         i = i->next) {
+        call_send(i->attempts, name);
+    }
     settle();
 }
 

@@ -68,6 +68,8 @@ void user_spawns(const char *name);
 void user_opens_sandbox(const char *name);
 void call_send(const struct attempt *parent, const char *name);
 void calls(const struct attempt *parent, const char *name);
+/* The attempt on each instance of the parent calls. */
+void each_calls(const char *parent, const char *name);
 void wait_send(const struct attempt *parent, struct id128 child);
 /* The parent spawns a child and waits for it. Returns the child. */
 struct id128 awaits(const struct attempt *parent, const char *name, uint32_t priority);

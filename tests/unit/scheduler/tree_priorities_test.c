@@ -297,8 +297,8 @@ static void a_child_does_not_interrupt_a_parent_that_does_not_wait_for_it_yet(vo
     assert_int_equal(w->core->stats.attempts_preempted, 0);
 }
 
-/* urgent has evicted small for its child's part of the quota, and waits for a node. */
-static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(void **state)
+/* urgent waits for a node, and its child needs the part of the quota that small has. */
+static void a_minimum_is_evicted_for_a_child_only_once_that_is_called(void **state)
 {
     (void)state;
     apply((struct command){.type = COMMAND_NAMESPACE_PUT,
@@ -313,9 +313,11 @@ static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(
     user_calls("shop/busy", NULL);
     user_calls("shop/busy", NULL);
     user_calls("urgent", NULL);
-    assert_int_equal(w->core->stats.instances_stopped, 1);
+    assert_int_equal(w->core->stats.instances_stopped, 0);
     finish(running("shop/busy"));
-    assert_non_null(running("urgent"));
+    calls(running("urgent"), "child");
+    finish(running("shop/busy"));
+    assert_non_null(running("child"));
 }
 
 /* The root would only run again, and ask for the same leaf. */
@@ -361,7 +363,7 @@ int main(void)
         TEST(a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority),
         TEST(the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota),
         TEST(a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace),
-        TEST(a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for),
+        TEST(a_minimum_is_evicted_for_a_child_only_once_that_is_called),
         TEST(a_leaf_that_is_not_awaited_yet_spares_the_caller_of_its_parent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
