@@ -17,7 +17,7 @@ skep_library(skep_client
     client/https.c
   LINK agent_runners_channel scheduler_backup skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv PkgConfig::jansson)
 
-file(GLOB programs CONFIGURE_DEPENDS */programs/*.py)
+file(GLOB programs CONFIGURE_DEPENDS */programs/*.py */programs/*.sh)
 add_custom_command(OUTPUT programs.c
   COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR} -D OUT=programs.c -P ${CMAKE_CURRENT_SOURCE_DIR}/common/programs.cmake
   DEPENDS ${programs} common/programs.cmake VERBATIM)
@@ -200,10 +200,12 @@ skep_library(skep_cli
     host/recovery_file.c
     packages/build.c
     packages/conda.c
+    packages/conda_channels.c
     packages/debian.c
     packages/ecosystems.c
     packages/file_layers.c
     packages/file_tree.c
+    packages/git_logins.c
     packages/installer.c
     packages/installer_main.c
     packages/large_packages.c

@@ -1,5 +1,5 @@
 # cmake -D FOLDER=cli -D OUT=... -P programs.cmake: writes the C file that programs.h declares.
-file(GLOB names RELATIVE ${FOLDER} ${FOLDER}/*/programs/*.py)
+file(GLOB names RELATIVE ${FOLDER} ${FOLDER}/*/programs/*.py ${FOLDER}/*/programs/*.sh)
 set(text "#include \"cli/common/programs.h\"\n")
 foreach(name ${names})
   get_filename_component(stem ${name} NAME_WE)

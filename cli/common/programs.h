@@ -1,4 +1,4 @@
-/* The texts of the Python programs in the CLI's directories named `programs`. Those of packages are
+/* The texts of the scripts in the CLI's directories named `programs`. Most of those for packages are
  * written in Python because its libraries parse requirements, markers and TOML.
  *
  * Thread: any; constants. */
@@ -7,6 +7,6 @@
 
 extern const char program_hub_model[], program_pyproject[], program_pip_settings[],
     program_run_uv[], program_site_tree[], program_volume_tool[];
-extern const char program_compile_trees[], program_git_logins[];
+extern const char program_compile_trees[], program_git_wrapper[];
 
 #endif

@@ -332,7 +332,9 @@ struct status build_run(struct build *b, const char *tool, const char *folder,
     WORDS_ADD(b, &argv, "/usr/bin/env", "--unset=SKEP_TOKEN", "--unset=SKEP_TOKEN_FILE", "--chdir",
               folder);
     words_add_all(b, &argv, command->items);
-    const struct child_options files = {.fds = {-1, STDERR_FILENO, STDERR_FILENO}, .count = 3};
+    const struct child_options files = {.fds = {-1, STDERR_FILENO, STDERR_FILENO},
+                                        .count = 3,
+                                        .env = (char *const *)(uintptr_t)b->environment.items};
     pid_t pid;
     TRY(child_spawn(argv.items[0], argv.items, &files, &pid, b->msg));
     work_folder_tool_add(pid);

@@ -94,6 +94,7 @@ struct build {
     const char *python;
     struct build_part *parts; /* build_part_add */
     size_t parts_count;
+    struct words environment; /* of build_run's tools; empty: that of this process */
 };
 
 struct ecosystem {
@@ -102,6 +103,7 @@ struct ecosystem {
     bool keeps_tree;    /* a later build runs programs of the tree */
     bool lock_is_whole; /* the lock and the variant determine the layer, without the inputs */
     bool is_image;      /* the tree is a container image */
+    bool runs_git;      /* its tools may fetch packages with git */
     bool runs_no_tool;  /* a builder needs no installer for it */
     struct status (*inputs)(struct build *b);
     /* Compares the inputs that the lock itself records with the present inputs. May be NULL. */

@@ -1,5 +1,6 @@
 /* packages.conda: micromamba creates an environment for the prefix that the cell has. */
 #include "cli/packages/build.h"
+#include "cli/packages/conda_channels.h"
 #include "cli/packages/lock_names.h"
 #include "cli/packages/python.h"
 
@@ -177,7 +178,8 @@ static struct status lock_export(struct build *b)
         build_ask(b, (const char *[]){"env", "PYTHONDONTWRITEBYTECODE=1", "micromamba", "env",
                                       "export", "--prefix", b->tree, "--explicit", "--md5", NULL});
     const char *list = said != NULL ? strstr(said, "@EXPLICIT") : NULL;
-    b->lock = list != NULL ? build_text(b, "%s%s", target_line(b), list) : NULL;
+    b->lock =
+        list != NULL ? build_text(b, "%s%s", target_line(b), conda_channels_lock(b, list)) : NULL;
     return b->lock != NULL
                ? status_ok()
                : status_fail(b->msg, STATUS_FAILED, "micromamba env export --explicit failed");
@@ -216,47 +218,29 @@ static struct status records_trim(struct build *b)
 static const char *yaml_list(struct build *b, const struct words *words)
 {
     json_auto_t *list = mem_must(json_array());
-    for (size_t i = 0; i < words->count; i++) { /* The YAML parser has checked their encoding. */
+    for (size_t i = 0; i < words->count; i++) { /* They are valid UTF-8. */
         (void)mem_must(json_array_append_new(list, json_string(words->items[i])) == 0 ? list
                                                                                       : NULL);
     }
     return build_json_text(b, list);
 }
 
-/* A lock has its URLs without the logins of their channels. */
-static const char *with_login(struct build *b, const char *url)
-{
-    for (size_t i = 0; i < b->options.count; i++) {
-        const char *channel = b->options.items[i], *login = strstr(channel, "://");
-        const char *at = login != NULL ? memrchr(login + 3, '@', strcspn(login + 3, "/")) : NULL;
-        if (at == NULL) {
-            continue;
-        }
-        const char *bare = build_text(b, "%.*s://%s", (int)(login - channel), channel, at + 1);
-        const size_t size = strlen(bare);
-        if (strncmp(url, bare, size) == 0 &&
-            (url[size] == '/' || (bare[size - 1] == '/' && at[1] != '\0'))) {
-            return build_text(b, "%s%s", channel, url + size);
-        }
-    }
-    return url;
-}
-
 /* The channels are in a file, since their URLs may have credentials, and other users can read the
  * arguments of a process. */
 static struct status specs_write(struct build *b, const char **path)
 {
+    const struct words channels = conda_channels_expand(b);
     if (b->lock != NULL || b->options.count == 0) {
         *path = build_text(b, "%s/specs.txt", b->work);
         const struct words lines = b->lock != NULL ? build_lines(b, b->lock) : b->wanted;
         for (size_t i = 0; i < lines.count; i++) {
-            lines.items[i] = with_login(b, lines.items[i]);
+            lines.items[i] = conda_channels_unlock(b, &channels, lines.items[i]);
         }
         return build_write(b, *path, words_join(b, &lines));
     }
     *path = build_text(b, "%s/specs.yml", b->work);
     return build_write(b, *path,
-                       build_text(b, "channels: %s\ndependencies: %s\n", yaml_list(b, &b->options),
+                       build_text(b, "channels: %s\ndependencies: %s\n", yaml_list(b, &channels),
                                   yaml_list(b, &b->wanted)));
 }
 

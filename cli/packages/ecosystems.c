@@ -1,6 +1,7 @@
 #include "cli/packages/ecosystems.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/packages/git_logins.h"
 #include "cli/packages/lock_file.h"
 #include "common/manifest/packages.h"
 
@@ -58,9 +59,11 @@ struct status ecosystem_tool_check(struct build *b)
 /* The tools create files by the umask, and the cell's user must be able to read them. */
 struct status ecosystem_install(struct build *b)
 {
+    TRY(git_logins_open(b));
     const mode_t before = umask(022);
     const struct status s = b->ecosystem->install(b);
     (void)umask(before);
+    git_logins_close(b);
     return s;
 }
 

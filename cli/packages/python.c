@@ -277,6 +277,7 @@ static struct status python_install(struct build *b)
 
 const struct ecosystem ecosystem_python = {.name = "python",
                                            .tool = "uv",
+                                           .runs_git = true,
                                            .inputs = python_inputs,
                                            .lock_flaw = python_lock_flaw,
                                            .install = python_install};

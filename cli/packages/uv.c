@@ -29,7 +29,6 @@ static struct status script_words(struct build *b, struct words *command)
                         "this copy of Skep lacks lib/skep/uv, so put uv on your PATH"));
     TRY(build_write(b, script, program_run_uv));
     TRY(build_write(b, build_text(b, "%s/pip_settings.py", b->work), program_pip_settings));
-    TRY(build_write(b, build_text(b, "%s/git_logins.py", b->work), program_git_logins));
     WORDS_ADD(b, command, "PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=", uv_host_python(b), "-BES",
               "-X", "utf8", script);
     return status_ok();

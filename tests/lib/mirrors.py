@@ -41,7 +41,7 @@ class Mirrors:
         if os.geteuid() != 0:
             raise unittest.SkipTest("networks need root")
         self.folder, self.ca, self.requests = pathlib.Path(folder), os.path.join(folder, "cert.pem"), []
-        self.authorization = None  # The header that the registry demands.
+        self.authorization = None  # The header that the registry and /git/ demand.
         self.gate = threading.Event()  # Requests wait while it is cleared.
         self.gate.set()
         libc = ctypes.CDLL(None, use_errno=True)
@@ -66,7 +66,7 @@ class Mirrors:
                 mirrors.requests.append(self.path)
                 mirrors.gate.wait(300)
                 with contextlib.suppress(ConnectionError):
-                    if self.path.startswith("/v2/") and mirrors.authorization not in (None, self.headers["Authorization"]):
+                    if self.path.startswith(("/v2/", "/git/")) and mirrors.authorization not in (None, self.headers["Authorization"]):
                         self.send_response(401)
                         self.send_header("WWW-Authenticate", 'Basic realm="mirror"')
                         self.end_headers()

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 import tarfile
 import tempfile
 import threading
@@ -48,6 +49,14 @@ def write_library(folder, name, version):
     """A package in a directory. Its module has VERSION."""
     write_files(folder, {"backend.py": BACKEND, "source.txt": f"VERSION = '{version}'\n",
                          "pyproject.toml": f'[project]\nname = "{name}"\nversion = "0.1"\n{BUILD_SYSTEM}'})
+
+
+def publish_repository(source: str, served: str) -> None:
+    """Commits a directory to the branch main of a repository that any HTTP server can serve."""
+    for words in (["init", "-b", "main"], ["add", "."], ["-c", "user.name=t", "-c", "user.email=t@example.com", "commit", "-m", "first"],
+                  ["update-server-info"]):
+        subprocess.run(["git", "-C", source, *words], check=True, capture_output=True)
+    shutil.copytree(f"{source}/.git", served)
 
 
 def npm_archive(name, version, more=None, **manifest):

@@ -21,7 +21,6 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
-from git_logins import GitLogins
 from pip_settings import PipSettings, local_path
 
 VARIABLE = re.compile(r"\$\{([A-Z0-9_]+)\}")
@@ -62,6 +61,17 @@ def without_secrets(url: str) -> str:
         host = parts.netloc
     query = parts.query if VARIABLE.search(parts.query) else ""
     return url if (host, query) == (parts.netloc, parts.query) else urlunsplit(parts._replace(netloc=host, query=query))
+
+
+def git_login_take(url: str) -> str | None:
+    """Stores a Git URL's login (cli/packages/git_logins.h), and returns the URL without it; None if the URL must stay as it is."""
+    if not re.match(r"git\+https?://[^/]*@", url) or "SKEP_GIT_FOLDER" not in os.environ:
+        return None
+    parts = urlsplit(without_revision(url))
+    login, _, host = parts.netloc.rpartition("@")
+    environ = {**os.environ, "SKEP_GIT_URLS": f"{parts.scheme[4:]}://{quote(login, safe=':%')}@{host}{parts.path}"}
+    stored = subprocess.run(["/bin/sh", f"{environ['SKEP_GIT_FOLDER']}/git", "--skep-store"], env=environ).returncode == 0
+    return url.replace(f"{login}@", "", 1) if stored else None
 
 
 def without_revision(url: str) -> str:
@@ -124,7 +134,6 @@ class Installer:
     def __init__(self, plan: dict[str, Any]) -> None:
         self.plan, self.work = plan, Path(plan["work"])
         self.requirements = list(map(for_uv, plan["requirements"]))
-        self.git = GitLogins()
         self.said = ""  # by the last run of uv
         self.urls = [(name_of(line), url) for line in self.requirements + plan["constraints"] for url in urls_of(line)]
         self.secrets: dict[str, str] = {}
@@ -152,7 +161,7 @@ class Installer:
         return str(self.work / name)
 
     def input_file(self, name: str, lines: list[str]) -> str:
-        return self.file(name, [URL.sub(lambda url: self.git.take(expanded(url[0])) or url[0], line) for line in lines])
+        return self.file(name, [URL.sub(lambda url: git_login_take(expanded(url[0])) or url[0], line) for line in lines])
 
     def run(self, verb: str, lines: list[str], *words: str, quiet: bool = False) -> str | None:
         """Returns uv's standard output, or None if it fails."""
@@ -162,7 +171,6 @@ class Installer:
         command += [] if os.path.exists("uv.toml") else ["--project", str(self.work)]
         command += ["-r"] * (verb == "install") + [self.input_file("requirements.in", lines)]
         environ = {**self.settings.environment(with_indexes=True), "UV_LINK_MODE": "hardlink", "UV_COMPILE_BYTECODE": "0", "UV_NO_WRAP": "1"}
-        environ.update(self.git.environment())
         self.said = ""
         with open(self.work / "output", "wb") as output:
             with subprocess.Popen(command, env=environ, stdout=output, stderr=subprocess.PIPE, text=True, errors="replace") as process:

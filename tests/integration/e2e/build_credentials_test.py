@@ -1,21 +1,24 @@
 """Credentials reach the package tools, but no command line. The servers look at the processes while a tool waits for them."""
 
 import base64
+import json
 import os
 import pathlib
 import shutil
-import subprocess
+import tempfile
+import unittest
 from typing import BinaryIO
 
 from cluster import FAILED
 from ecosystems_test import write_channel
-from projects import ProjectCase, QuietFiles, programs_showing, write_library
+from lock_files_test import PROGRAMS, PROJECT, LockedCase
+from projects import QuietFiles, programs_showing, publish_repository, write_files, write_library
 
 PASSWORD = f"made-up-{os.urandom(8).hex()}"
 
 
 class Private(QuietFiles):
-    """The first part of a path is its user."""
+    """The first part of a path is its user. After /t/, the path itself has the token."""
 
     showing: list[str] = []
 
@@ -23,7 +26,7 @@ class Private(QuietFiles):
         Private.showing += programs_showing(PASSWORD)
         user = self.path.split("/")[1]
         login = f"{PASSWORD}:" if user == "token" else f"{user}:{PASSWORD}"
-        if self.headers["Authorization"] == f"Basic {base64.b64encode(login.encode()).decode()}":
+        if user == "t" or self.headers["Authorization"] == f"Basic {base64.b64encode(login.encode()).decode()}":
             return super().send_head()
         self.send_response(401)
         self.send_header("WWW-Authenticate", 'Basic realm="test"')
@@ -31,7 +34,7 @@ class Private(QuietFiles):
         return None
 
 
-class Credentials(ProjectCase):
+class Credentials(LockedCase):
     @classmethod
     def prepare(cls) -> None:
         super().prepare()
@@ -43,32 +46,107 @@ class Credentials(ProjectCase):
         showing, Private.showing = Private.showing, []
         self.assertEqual(showing, [])
 
+    def publish(self, name: str, files: dict[str, str] | None = None) -> None:
+        """Serves a repository with the files, or with a Python package."""
+        source = f"{self.cluster.folder}/sources/{name}"
+        if files:
+            write_files(source, files)
+        else:
+            write_library(source, f"of{name}", name)
+        publish_repository(source, f"{self.served}/{name}/code.git")
+
     def test_git_repositories(self) -> None:
         logins = {"ann": "ann:${PASSWORD}", "bob": f"bob:{PASSWORD}", "token": "${PASSWORD}"}
         for name in logins:
-            source = f"{self.cluster.folder}/{name}"
-            write_library(source, f"of{name}", name)
-            for words in (["init", "-b", "main"], ["add", "."], ["-c", "user.name=t", "-c", "user.email=t@example.com", "commit", "-m", "first"],
-                          ["update-server-info"]):
-                subprocess.run(["git", "-C", source, *words], check=True, capture_output=True)
-            shutil.copytree(f"{source}/.git", f"{self.served}/{name}/code.git")
+            self.publish(name)
         wanted = "".join(f"of{name} @ git+http://{login}@{self.host}/{name}/code.git@main\n" for name, login in logins.items())
         folder = self.project("git", "{python: requirements.txt}", {"requirements.txt": wanted}, "import ofann, ofbob, oftoken")
-        self.deploy(folder)
+        self.assertNotIn("has a login", self.deploy(folder)[1])
         self.deploy(folder, "--locked", "--rebuild", "--build-env=UV_NO_CACHE=1")
         self.assertEqual(self.value("git", "[ofann.VERSION, ofbob.VERSION, oftoken.VERSION]"), list(logins))
         self.assertNotIn(PASSWORD, pathlib.Path(folder, "requirements.lock").read_text())
 
+    def warns(self, said: str, source: str, name: str) -> None:
+        """The warning is about the moment before Skep's wrapper, a shell script, has removed the login."""
+        Private.showing = [program for program in Private.showing if program != "/bin/sh"]
+        self.assertEqual(said.count(f"warning: {source} has a login for http://{self.host}/{name}/code.git,"), 1, said)
+
+    def node_project(self, name: str, login: str) -> str:
+        """Its package needs a second package, with another login."""
+        inner = {"inner": f"git+http://{name}inner:{PASSWORD}@{self.host}/{name}inner/code.git"} if login else {}
+        self.publish(f"{name}inner", {"package.json": json.dumps({"name": "inner", "version": "1.0.0"})})
+        self.publish(name, {"package.json": json.dumps({"name": "outer", "version": "1.0.0", "dependencies": inner}), "index.js": f"// from {name}"})
+        manifest = {"name": "app", "version": "1.0.0", "dependencies": {"outer": f"git+http://{login}{self.host}/{name}/code.git"}}
+        return self.project(name, "{npm: package.json}", {"package.json": json.dumps(manifest)})
+
+    def deploy_locked_by(self, folder: str, *command: str) -> str:
+        """The deploy does not get the tool's cache."""
+        home = tempfile.mkdtemp(dir=self.cluster.folder)
+        self.tool(folder, "env", f"HOME={home}", f"XDG_CACHE_HOME={home}", *command)
+        Private.showing.clear()
+        for installed in ("node_modules", ".venv"):
+            shutil.rmtree(f"{folder}/{installed}", ignore_errors=True)
+        return self.deploy(folder, "--locked")[1]
+
+    def test_package_json_and_its_dependencies(self) -> None:
+        _, said = self.deploy(self.node_project("npm", f"npm:{PASSWORD}@"))
+        self.warns(said, "package.json", "npm")
+        self.warns(said, "a dependency of package.json", "npminner")
+        self.assertIn(b"// from npm", self.layer_bytes())
+
+    def test_a_credential_helper_needs_no_warning(self) -> None:
+        helper = "!f() { echo username=helped; echo password=$PASSWORD; }; f"
+        _, said = self.deploy(self.node_project("helped", ""), "--build-env=GIT_CONFIG_COUNT=1",
+                              f"--build-env=GIT_CONFIG_KEY_0=credential.http://{self.host}.helper", f"--build-env=GIT_CONFIG_VALUE_0={helper}")
+        self.assertNotIn("has a login", said)
+        self.assertIn(b"// from helped", self.layer_bytes())
+
+    @unittest.skipUnless(all(map(os.path.exists, PROGRAMS)), "the tools are not installed")
+    def test_lock_files_of_node_tools(self) -> None:
+        for tool in ("pnpm", "yarn"):
+            with self.subTest(tool):
+                self.warns(self.deploy_locked_by(self.node_project(tool, f"{tool}:{PASSWORD}@"), tool, "install"), "package.json", tool)
+                self.assertEqual(Private.showing, [])
+
+    @unittest.skipUnless(all(map(os.path.exists, PROGRAMS)), "the tools are not installed")
+    def test_lock_files_of_python_tools(self) -> None:
+        self.cluster.environ["POETRY_SYSTEM_GIT_CLIENT"] = "true"
+        for tool in ("uv", "poetry", "pdm"):
+            with self.subTest(tool):
+                self.publish(tool)
+                text = PROJECT.replace("NEEDS", f'"of{tool} @ git+http://{tool}:{PASSWORD}@{self.host}/{tool}/code.git@main"')
+                folder = self.project(tool, "{python: pyproject.toml}", {"pyproject.toml": text}, f"import of{tool}")
+                self.warns(self.deploy_locked_by(folder, tool, "lock"), "pyproject.toml", tool)
+                self.assertEqual((self.value(tool, f"of{tool}.VERSION"), Private.showing), (tool, []))
+
+    def conda_project(self, channel: str) -> str:
+        return self.project("conda", "{}", {"skep.yaml": "name: conda\ncommand: [cat]\npackages: {conda: environment.yml}\n",
+                                            "environment.yml": f"channels: ['{channel}', nodefaults]\ndependencies: [kernels]\n"})
+
+    @unittest.skipUnless(shutil.which("micromamba"), "no micromamba")
+    def test_a_conda_token_returns_to_a_locked_url(self) -> None:
+        """The lock file is given, since micromamba 2.9 cannot install from such a channel after it resolves."""
+        write_channel(f"{self.served}/t/{PASSWORD}/own")
+        folder = self.conda_project(f"http://{self.host}/t/${{TOKEN}}/own")
+        write_files(folder, {"environment.lock": f"@EXPLICIT\nhttp://{self.host}/own/linux-64/kernels-1-cuda12.tar.bz2\n"})
+        self.fails(FAILED, "deploy", folder, says=r"environment.yml: a channel has \$\{TOKEN\}, which is not set")
+        self.cluster.environ["TOKEN"] = PASSWORD
+        self.assertNotIn(PASSWORD, self.deploy(folder, "--locked")[1])
+
+    @unittest.skipUnless(shutil.which("micromamba"), "no micromamba")
     def test_a_conda_channel(self) -> None:
-        if not shutil.which("micromamba"):
-            self.skipTest("no micromamba")
-        write_channel(f"{self.served}/conda")
-        environment = f"channels: ['http://conda:{PASSWORD}@{self.host}/conda', nodefaults]\ndependencies: [kernels]\n"
-        folder = self.project("conda", "{}", {"skep.yaml": "name: conda\ncommand: [cat]\npackages: {conda: environment.yml}\n", "environment.yml": environment})
-        revision, _ = self.deploy(folder)
-        self.assertIn(f"http://{self.host}/conda/", pathlib.Path(folder, "environment.lock").read_text())
-        again, said = self.deploy(folder, "--locked", "--rebuild", f"--build-env=CONDA_PKGS_DIRS={self.cluster.folder}/empty")
-        self.assertEqual((again, PASSWORD in said), (revision, False))
+        self.cluster.environ["CHANNEL"] = f"http://whole:{PASSWORD}@{self.host}/whole"
+        for path, channel, locked in (("conda", f"http://conda:{PASSWORD}@{self.host}/conda", f"http://{self.host}/conda"),
+                                      ("named", f"http://named:${{PASSWORD}}@{self.host}/named/", f"http://{self.host}/named"),
+                                      ("whole", "${CHANNEL}", "${CHANNEL}")):
+            with self.subTest(locked):
+                write_channel(f"{self.served}/{path}")
+                folder = self.conda_project(channel)
+                caches = [f"--build-env=CONDA_PKGS_DIRS={tempfile.mkdtemp(dir=self.cluster.folder)}" for _ in range(2)]
+                revision, _ = self.deploy(folder, caches[0])
+                self.assertIn(f"\n{locked}/linux-64/", pathlib.Path(folder, "environment.lock").read_text())
+                again, said = self.deploy(folder, "--locked", "--rebuild", caches[1])
+                self.assertEqual((again, PASSWORD in said), (revision, False))
 
     def test_the_proxy_of_apt(self) -> None:
         recorder = '#!/bin/sh\necho "$@" >"$0.words"\nfor word; do case $word in --aptopt=*) cat "${word#*=}" ;; esac; done >"$0.options"\nexit 1\n'

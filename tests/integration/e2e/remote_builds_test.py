@@ -13,7 +13,7 @@ from builders import BUILD_SECONDS, BuilderCase
 from cluster import DENIED, FAILED, USAGE, wait_for
 from image_test import root_files, tar_of, write_layout
 from mirrors import PRIVATE, PUBLIC
-from projects import BACKEND, BUILD_SYSTEM, write_files, write_wheel
+from projects import BACKEND, BUILD_SYSTEM, publish_repository, write_files, write_library, write_wheel
 
 SKOPEO = "/var/cache/skep-registry/usr/bin/skopeo"
 # conda's Python is the node's, which can be told apart by this variable. Like a real one, it writes bytecode when micromamba asks its pip.
@@ -42,6 +42,17 @@ class Packages(BuilderCase):
         self.assertEqual(self.deploy(folder, "--rebuild", "--locked", registry, home)[0], revision)
         (folder / "environment.yml").write_text(environment.replace("top", "base, top"))
         self.assertIn("packages.python: resolving", self.remote(folder)[1], "uv gets the environment although the namespace has its layer")
+
+    def test_git_logins(self) -> None:
+        source, url = tempfile.mkdtemp(dir=self.cluster.folder), f"git+http://ci:p%40ss@{PUBLIC}/git/both.git"
+        write_library(source, "both", "private")
+        write_files(source, {"package.json": '{"name": "both", "version": "1.0.0"}'})
+        publish_repository(source, f"{self.mirrors.folder}/git/both.git")
+        self.mirrors.authorization = f"Basic {base64.b64encode(b'ci:p@ss').decode()}"
+        folder = self.project("logins", "{python: requirements.txt, npm: package.json}", imports="import both", files={
+            "requirements.txt": f"both @ {url}\n", "package.json": json.dumps({"dependencies": {"both": url}})})
+        self.assertEqual(re.findall(r"warning: (.*) has a login .* users of the node", self.remote(folder)[1]), ["package.json"])
+        self.assertEqual(self.value("logins", "[both.VERSION, os.path.isdir('/node_modules/both')]"), ["private", True])
 
     def test_an_image_of_a_registry(self):
         folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))

@@ -1,0 +1,123 @@
+#include "cli/packages/git_logins.h"
+
+#include "cli/common/builder_files.h"
+#include "cli/common/programs.h"
+#include "common/function/package.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static const char *folder_of(struct build *b)
+{
+    return build_text(b, "%s/git", b->work);
+}
+
+static void variable_put(struct build *b, const char *name, const char *value)
+{
+    const char *entry = build_text(b, "%s=%s", name, value);
+    for (size_t i = 0; i < b->environment.count; i++) {
+        if (strncmp(b->environment.items[i], entry, strlen(name) + 1) == 0) {
+            b->environment.items[i] = entry;
+            return;
+        }
+    }
+    words_add(b, &b->environment, entry);
+}
+
+/* For a text between single quotes. */
+static const char *escaped(struct build *b, const char *text)
+{
+    const char *done = "";
+    for (const char *quote; (quote = strchr(text, '\'')) != NULL; text = quote + 1) {
+        done = build_text(b, "%s%.*s'\\''", done, (int)(quote - text), text);
+    }
+    return build_text(b, "%s%s", done, text);
+}
+
+static void environment_make(struct build *b, const char *folder)
+{
+    const char *path = getenv("PATH"), *given = getenv("GIT_CONFIG_PARAMETERS");
+    const char *quoted = escaped(b, folder);
+    words_add_all(b, &b->environment, (const char *const *)environ);
+    variable_put(b, "SKEP_GIT_FOLDER", folder);
+    /* As `git -c` sets it. Git before 2.31 does not read GIT_CONFIG_COUNT. */
+    variable_put(b, "GIT_CONFIG_PARAMETERS",
+                 build_text(b, "%s'include.path=%s/repositories' 'include.path=%s/servers'",
+                            given != NULL && given[0] != '\0' ? build_text(b, "%s ", given) : "",
+                            quoted, quoted));
+    if (strchr(folder, ':') == NULL) {
+        variable_put(b, "PATH",
+                     build_text(b, "%s:%s", folder, path != NULL ? path : "/usr/bin:/bin"));
+    }
+}
+
+struct status git_logins_open(struct build *b)
+{
+    const char *folder = folder_of(b), *wrapper = build_text(b, "%s/skep-git-wrapper", folder);
+    if (b->ecosystem->runs_git && build_has_tool(b, "git")) {
+        TRY(mkdir(folder, 0700) == 0 ? status_ok() : build_file_fail(b, folder));
+        TRY(build_write(b, wrapper, program_git_wrapper));
+        if (chmod(wrapper, 0700) != 0 || symlink(wrapper, build_text(b, "%s/git", folder)) != 0) {
+            return build_file_fail(b, wrapper);
+        }
+        environment_make(b, folder);
+    }
+    return status_ok();
+}
+
+/* Returns the project's file that has the URL with a login. Tools may append ".git" to a URL. */
+static const char *source_find(struct build *b, const char *url)
+{
+    const char *scheme_end = strstr(url, "://");
+    char *mark = build_text(b, "@%s", scheme_end != NULL ? scheme_end + strlen("://") : url);
+    char *suffix = strrchr(mark, '.');
+    if (suffix != NULL && strcmp(suffix, ".git") == 0) {
+        *suffix = '\0';
+    }
+    const char *const files[] = {b->file != NULL ? b->file : "skep.yaml",
+                                 build_text(b, "%spyproject.toml", build_home(b, b->lock_name)),
+                                 b->lock_name};
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        char *text;
+        if (status_is_ok(build_read(b, files[i], &text)) && strstr(text, mark) != NULL) {
+            return files[i];
+        }
+    }
+    return build_text(b, "a dependency of %s", files[0]);
+}
+
+static void shown_warn(struct build *b, const char *shown)
+{
+    const struct words urls = build_lines(b, shown);
+    struct words told = {0};
+    for (size_t i = 0; i < urls.count; i++) {
+        if (!words_have(&told, urls.items[i])) {
+            words_add(b, &told, urls.items[i]);
+            (void)fprintf(stderr,
+                          "warning: %s has a login for %s, which other users of %s could read in "
+                          "a command line for a moment; remove it from the URL, and use a Git "
+                          "credential helper\n",
+                          source_find(b, urls.items[i]), urls.items[i],
+                          builder_own() != BUILDER_NONE ? "the node" : "this machine");
+        }
+    }
+}
+
+void git_logins_close(struct build *b)
+{
+    if (b->environment.count == 0) {
+        return;
+    }
+    const struct errmsg why = *b->msg;
+    char *shown;
+    if (status_is_ok(build_read(b, build_text(b, "%s/shown", folder_of(b)), &shown))) {
+        shown_warn(b, shown);
+    }
+    /* After a failure, the directory is removed with b->work. */
+    (void)!status_is_ok(package_remove(folder_of(b), b->msg));
+    b->environment = (struct words){0};
+    *b->msg = why;
+}
