@@ -106,6 +106,9 @@ void access_token_end(struct catalog *c, struct access_token *k);
 void access_token_settings_end(struct catalog *c, const struct access_scope *space);
 /* Reserves a token's user name for the scope's namespace, unless the name is taken. */
 void access_token_user_reserve(struct catalog *c, const char *user, const char *scope_text);
+/* Gives the invocations of a token that a restore leaves out to the namespace's present or next
+ * token with that user name. Call it after access_token_user_reserve. */
+void access_token_lost(struct catalog *c, const struct state_api_token *lost);
 /* Returns whether the token's creator holds all of its permissions until it expires. */
 bool access_token_backed(const struct access *a, const struct access_token *k);
 /* Call before a user loses a permission. Ties the backed tokens to their creators. The others stay

@@ -1,4 +1,5 @@
 /* Access in the state's snapshot, and in its digest. */
+#include "common/units.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/personal_tokens.h"
@@ -52,11 +53,33 @@ static struct status export_tokens(const struct access *a, struct arena *arena, 
                                          .by = v->by,
                                          .time_ms = v->time_ms,
                                          .used_ms = v->used_ms,
+                                         .since_ms = v->since_ms,
                                          .short_name = plain ? "" : v->name,
                                          .delegated = v->delegated,
                                          .replaced = v != k,
                                          .reviewed_ms = v->review.time_ms,
                                          .reviewed_by = v->review.by};
+        }
+    }
+    return status_ok();
+}
+
+static struct status export_token_users(const struct access *a, struct arena *arena,
+                                        struct state *out)
+{
+    EXPORT_BEGIN(token_users, token_users)
+    EXPORT_BEGIN(lost_tokens, token_users)
+    for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {
+        out->token_users[out->token_users_count++] =
+            (struct pair){.key = r->user, .value = r->space.text};
+        if (r->lost) {
+            char *since = arena_alloc(arena, UNIT_STRING_BYTES);
+            if (since == NULL) {
+                return status_of(STATUS_NOMEM);
+            }
+            unit_format(UNIT_COUNT, r->since_ms, since);
+            out->lost_tokens[out->lost_tokens_count++] =
+                (struct pair){.key = r->user, .value = since};
         }
     }
     return status_ok();
@@ -116,11 +139,7 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                    .revisions = revisions_of(b)};
     }
     TRY(export_tokens(a, arena, out));
-    EXPORT_BEGIN(token_users, token_users)
-    for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {
-        out->token_users[out->token_users_count++] =
-            (struct pair){.key = r->user, .value = r->space.text};
-    }
+    TRY(export_token_users(a, arena, out));
     EXPORT_BEGIN(uses, uses)
     for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
         out->uses[out->uses_count++] =
@@ -206,6 +225,7 @@ static struct status import_token(struct access *a, const struct state_api_token
                              .time_ms = from->time_ms,
                              .used_ms = from->used_ms,
                              .for_ms = from->for_ms,
+                             .since_ms = from->since_ms,
                              .delegated = from->delegated,
                              .review = {.time_ms = from->reviewed_ms}};
     TRY(name_is_new("token", from->name,
@@ -240,6 +260,19 @@ static struct status import_token_user(struct access *a, const struct pair *from
     TRY(access_scope_parse(from->value, &space, msg));
     access_token_user_put(a, from->key, &space);
     return status_ok();
+}
+
+static struct status import_lost_token(struct access *a, const struct pair *from,
+                                       struct errmsg *msg)
+{
+    struct access_token_user *r;
+    HASH_FIND_STR(a->token_users, from->key, r);
+    if (r == NULL) {
+        return status_fail(msg, STATUS_CORRUPT, "the lost token %.80s has no reserved name",
+                           from->key);
+    }
+    r->lost = true;
+    return unit_parse(UNIT_COUNT, from->value, strlen(from->value), &r->since_ms, msg);
 }
 
 static struct status import_user(struct access *a, const struct state_user *from,
@@ -302,6 +335,9 @@ struct status access_import(struct access *a, const struct state *s, struct errm
     }
     for (size_t i = 0; i < s->token_users_count; i++) {
         TRY(import_token_user(a, &s->token_users[i], msg));
+    }
+    for (size_t i = 0; i < s->lost_tokens_count; i++) {
+        TRY(import_lost_token(a, &s->lost_tokens[i], msg));
     }
     for (size_t i = 0; i < s->uses_count; i++) {
         struct access_use_key key;
@@ -374,10 +410,12 @@ uint64_t access_digest(uint64_t h, const struct access *a)
             h = v->for_ms == 0 ? h : state_hash_word(h, v->for_ms);
         }
         h = review_digest(h, a, &k->review, 0);
+        h = k->since_ms != 0 ? state_hash_word(h, k->since_ms) : h;
     }
     h = numbers(h, a->lowered_ms, HASH_COUNT(a->token_users), 0);
     for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {
         h = texts(h, r->user, r->space.text, "");
+        h = r->lost ? state_hash_word(h, r->since_ms) : h;
     }
     for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
         h = numbers(state_hash(h, &u->key, sizeof u->key), u->time_ms, 0, 0);

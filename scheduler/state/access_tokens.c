@@ -6,7 +6,10 @@
  *
  * A rotation gives the token a new value. Each value depends on the user who created it, because
  * that user knows it: a rotation neither lifts a restriction of an older value, nor leaves the new
- * value tied to somebody else. */
+ * value tied to somebody else.
+ *
+ * A token owns the invocations that its user has spawned from since_ms on. A new token takes over
+ * earlier ones only from its creator's expired token, or from a token that a restore left out. */
 #include "common/units.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_holders.h"
@@ -19,6 +22,8 @@
 
 #include <stdio.h>
 #include <string.h>
+
+enum { SINCE_VERSION = 20 }; /* of the cluster, for access_token.since_ms */
 
 static bool is_in(const struct access_token *k, const struct access_scope *scope)
 {
@@ -128,6 +133,7 @@ void access_token_user_take(struct catalog *c, struct access_token *like)
     }
     struct access_token_user *r = reservation_find(a, like->user);
     if (r != NULL) {
+        like->since_ms = r->lost ? r->since_ms : like->since_ms;
         reservation_free(a, r);
     }
 }
@@ -156,6 +162,23 @@ void access_token_user_reserve(struct catalog *c, const char *user, const char *
         reservation_find(&c->access, user) == NULL &&
         status_is_ok(access_scope_parse(scope_text, &scope, NULL))) {
         reserve(c, user, &scope);
+    }
+}
+
+void access_token_lost(struct catalog *c, const struct state_api_token *lost)
+{
+    struct access_token *k = access_token_find(&c->access, lost->name);
+    struct access_token_user *r = reservation_find(&c->access, lost->name);
+    struct access_scope scope;
+    if (catalog_cluster_version(c) < SINCE_VERSION ||
+        !status_is_ok(access_scope_parse(lost->scope, &scope, NULL))) {
+        return;
+    }
+    if (k != NULL && is_in(k, &scope)) {
+        k->since_ms = lost->since_ms;
+    } else if (r != NULL && strcmp(r->space.text, access_scope_namespace(&scope).text) == 0) {
+        r->lost = true;
+        r->since_ms = lost->since_ms;
     }
 }
 
@@ -293,6 +316,10 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
         return status_fail(msg, STATUS_EXISTS, "another token has that hash");
     }
     TRY(namespace_fits(c, STORED_API_TOKENS, access_scope_namespace(&g.scope).text, 1, msg));
+    if (catalog_cluster_version(c) >= SINCE_VERSION) {
+        const bool renews = known != NULL && strcmp(known->by, access_actor(cmd)) == 0;
+        like.since_ms = renews ? known->since_ms : c->time_ms;
+    }
     if (known != NULL) {
         access_token_end(c, known);
     }

@@ -260,6 +260,9 @@ static struct status token_users_add(struct merge *m, struct errmsg *msg)
     }
     for (size_t i = 0; i < s->api_tokens_count; i++) {
         access_token_user_reserve(&m->next, s->api_tokens[i].name, s->api_tokens[i].scope);
+        if (!m->with_access) {
+            access_token_lost(&m->next, &s->api_tokens[i]);
+        }
     }
     return status_ok();
 }

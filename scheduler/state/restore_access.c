@@ -181,6 +181,7 @@ static void access_keep(struct merge *m)
     LIST_KEEP(bindings);
     LIST_KEEP(api_tokens);
     LIST_KEEP(token_users);
+    LIST_KEEP(lost_tokens);
     LIST_KEEP(uses);
     LIST_KEEP(sso);
 }

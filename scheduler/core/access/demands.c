@@ -33,6 +33,10 @@ bool invocation_is_own(const struct core *c, const struct peer *p, const struct 
     if (j->child != NULL || strcmp(j->tenant->name, p->who.name.text) != 0) {
         return false;
     }
+    const struct access_token *k = access_token_find(&c->catalog.access, p->who.name.text);
+    if (k != NULL && j->created_ms < k->since_ms) {
+        return false;
+    }
     const struct access_user *u = access_user_find(&c->catalog.access, p->who.name.text);
     return u == NULL || j->created_ms >= u->since_ms ||
            catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == NULL;

@@ -282,6 +282,8 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
         &(struct state_certificate){"sam", SERIAL("4ddddddddddddddd"), "", 1, 1, 2 * NOW_MS};
     backup.personal_tokens_count = backup.certificates_count = 1;
     static const uint8_t kept[LEASE_KEPT_BYTES] = {1};
+    backup.lost_tokens = &(struct pair){.key = "token.former", .value = "1700000000001"};
+    backup.lost_tokens_count = 1;
     backup.lease_term = 7;
     backup.leases_kept = bytes_of(kept, sizeof kept);
     OK(restore_as(RESTORE_SAME_CA));

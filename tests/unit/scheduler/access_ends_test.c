@@ -1,6 +1,7 @@
 /* What ends with a user, a binding or a namespace, from cluster version 6 on. */
 #define ACCESS_TEST_VERSION ACCESS_VERSION
 #include "common/pki/pki.h"
+#include "proto/version.h"
 #include "scheduler/core/base/parts.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog_restore.h"
@@ -475,6 +476,51 @@ static void a_restore_keeps_token_users(void **state)
     assert_string_equal(token_scope("token.a.ci"), "a");
 }
 
+static uint64_t ci_since_ms(void)
+{
+    return access_token_find(&catalog.access, "token.ci")->since_ms;
+}
+
+static void only_its_creator_takes_over_the_invocations_of_an_expired_token(void **state)
+{
+    (void)state;
+    IS(OK, fresh_token("olga", "ci", "a"));
+    IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST));
+    now_ms += HOUR_MS;
+    IS(OK, fresh_token("olga", "ci", "a"));
+    assert_int_equal(ci_since_ms(), 0);
+    now_ms += HOUR_MS;
+    IS(OK, fresh_token("alice", "ci", "a"));
+    assert_int_equal(ci_since_ms(), now_ms);
+}
+
+static void a_token_that_a_restore_left_out_has_one_successor(void **state)
+{
+    (void)state;
+    struct state_api_token old[3];
+    const char *const names[] = {"token.ci", "token.early", "token.never"};
+    for (size_t i = 0; i < 3; i++) {
+        old[i] = (struct state_api_token){.name = names[i],
+                                          .hash = {{(uint8_t)i, 1}},
+                                          .role = "invoker",
+                                          .scope = "a",
+                                          .by = "",
+                                          .short_name = "",
+                                          .reviewed_by = "",
+                                          .since_ms = 5};
+    }
+    const struct state backup = {.api_tokens = old, .api_tokens_count = 3};
+    IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST));
+    IS(OK, fresh_token("olga", "early", "a"));
+    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){0}, NULL)));
+    assert_int_equal(access_token_find(&catalog.access, "token.early")->since_ms, 5);
+    IS(OK, fresh_token("olga", "ci", "a"));
+    assert_int_equal(ci_since_ms(), 5);
+    IS(OK, AS("olga", API_TOKEN_END, api_token_end, .name = "ci", .scope = ""));
+    IS(OK, fresh_token("olga", "ci", "a"));
+    assert_int_equal(ci_since_ms(), now_ms);
+}
+
 #define FINALIZED(test) cmocka_unit_test_setup_teardown(test, setup_finalized, teardown)
 
 int main(void)
@@ -503,6 +549,8 @@ int main(void)
         FINALIZED(leaving_enforce_needs_a_declared_emergency),
         OFF(a_review_lists_what_was_granted_without_the_right),
         FINALIZED(a_restore_keeps_token_users),
+        FINALIZED(only_its_creator_takes_over_the_invocations_of_an_expired_token),
+        FINALIZED(a_token_that_a_restore_left_out_has_one_successor),
     };
     return cmocka_run_group_tests_name("access_ends", tests, NULL, NULL);
 }

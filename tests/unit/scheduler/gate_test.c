@@ -1,4 +1,5 @@
 /* The gate, by loops over the whole access table: a row that is added is tested with the others. */
+#include "proto/version.h"
 #include "tests/unit/scheduler/gate_world.h"
 
 static void a_person_without_a_binding_is_refused_everywhere(void **state)
@@ -451,6 +452,37 @@ static void a_newcomer_gets_neither_the_former_holders_results_nor_company(void 
     assert_false(ask(w, TOKEN, "functions", ""));
 }
 
+static void ci_open(struct world *w, uint8_t hash)
+{
+    core_peer_close(w->core, w->now, TOKEN);
+    core_token_open(w->core, TOKEN, &(struct identity){.role = ROLE_USER, .name = {"token.ci"}},
+                    &(struct digest){{hash}});
+}
+
+static void ci_create(struct world *w, uint8_t hash)
+{
+    ALICE_DOES(w, API_TOKEN_PUT, api_token_put, .name = "ci", .hash = {{hash}}, .role = "invoker",
+               .scope = "a", .for_ms = 60000);
+    ci_open(w, hash);
+}
+
+static void the_results_of_a_token_survive_a_rotation_but_not_a_revocation(void **state)
+{
+    struct world *w = *state;
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
+    ci_create(w, 1);
+    user_spawn(w, TOKEN, 3, &(struct spawn){.function = "a/f"});
+    world_run(w, 10);
+    ALICE_DOES(w, API_TOKEN_ROTATE, api_token_rotate, .name = "ci", .scope = "", .hash = {{2}});
+    ci_open(w, 2);
+    assert_true(read_outcome(w, TOKEN, 3, 0));
+    ALICE_DOES(w, API_TOKEN_END, api_token_end, .name = "ci", .scope = "");
+    ci_create(w, 3);
+    assert_false(read_outcome(w, TOKEN, 3, 0));
+    user_spawn(w, TOKEN, 4, &(struct spawn){.function = "a/f"});
+    assert_true(read_outcome(w, TOKEN, 4, 0));
+}
+
 static void a_certificate_that_is_no_longer_accepted_can_finish_its_calls(void **state)
 {
     struct world *w = *state;
@@ -760,6 +792,7 @@ int main(void)
         WITH(setup_report, report_tells_once_and_adopt_proposes_what_was_used),
         WITH(setup, the_leader_records_a_holder_at_the_first_request),
         WITH(setup, a_newcomer_gets_neither_the_former_holders_results_nor_company),
+        WITH(setup, the_results_of_a_token_survive_a_rotation_but_not_a_revocation),
         WITH(setup, a_certificate_that_is_no_longer_accepted_can_finish_its_calls),
         WITH(setup, an_emergency_and_a_lowered_mode_stay_alerts),
         WITH(setup, a_caller_cancels_his_own_call_alone),

@@ -532,7 +532,7 @@ static void a_new_token_of_the_same_name_never_reaches_the_sandbox(void **state)
                                        .call = {.function = "shop/f",
                                                 .hold = invocation_n(w, 1),
                                                 .instance = instance_n(w, 1)}}));
-    has(w, "NOT_FOUND the sandbox has ended: its owner's access has ended");
+    has(w, "NOT_FOUND you have no sandbox");
     work_ask(w, &works[SANDBOX], SUCCESSOR);
     has(w, "spawn_reply 7 OK v2\n");
     assert_true(ask(w, OLGA, "why", "shop/f"));
