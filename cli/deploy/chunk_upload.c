@@ -36,7 +36,10 @@ static void done(void *data, uint32_t place, const struct message *answer, uint6
     (void)place;
     (void)took_us;
     if (status_is_ok(s)) {
-        r->upload->stored(r->upload->data, ++r->stored, r->all);
+        r->stored++;
+        if (r->upload->stored != NULL) {
+            r->upload->stored(r->upload->data, r->stored, r->all);
+        }
     } else if (status_is_ok(r->status)) {
         r->status = status_fail(&r->msg, s.code, "%s", text);
     }

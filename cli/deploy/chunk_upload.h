@@ -17,7 +17,7 @@ struct chunk_upload {
     /* Replaces what out holds by the chunk. */
     struct status (*read)(void *data, const struct digest *digest, struct buffer *out,
                           struct errmsg *msg);
-    void (*stored)(void *data, size_t count, size_t all); /* after each chunk */
+    void (*stored)(void *data, size_t count, size_t all); /* after each chunk; may be NULL */
 };
 
 /* False: the first failure was printed, with *code set. */

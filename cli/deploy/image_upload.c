@@ -28,6 +28,7 @@ struct transfer {
     struct reservation reservation;
     const struct image_map *stored; /* the form that the cluster gets */
     struct digest fixed_lists[IMAGE_LISTS_MAX], content_lists[IMAGE_CONTENT_LISTS_MAX];
+    bool *sent;      /* for each chunk of `stored` */
     uint64_t shown;  /* the bytes of the image that the progress includes */
     uint32_t next;   /* where the search for a missing chunk goes on */
     bool incomplete; /* the last answer to the record said that the leader lacks chunks */
@@ -55,6 +56,16 @@ static void progress_to(struct transfer *im, uint64_t offset)
     }
 }
 
+/* A chunk counts once, although a new leader may need it again. */
+static void sent_count(struct transfer *im, uint32_t index)
+{
+    if (!im->sent[index]) {
+        im->sent[index] = true;
+        im->to->counts.sent++;
+        im->to->counts.sent_bytes += im->stored->chunks[index].size;
+    }
+}
+
 static struct status chunk_read(void *data, const struct digest *digest, struct buffer *out,
                                 struct errmsg *msg)
 {
@@ -62,22 +73,14 @@ static struct status chunk_read(void *data, const struct digest *digest, struct 
     /* The scheduler lists missing chunks in the order of the question. */
     for (; im->next < im->stored->count; im->next++) {
         if (digest_compare(&im->stored->chunks[im->next].digest, digest) == 0) {
-            const struct image_chunk *c = &im->stored->chunks[im->next++];
-            im->to->counts.sent_bytes += c->size;
+            const struct image_chunk *c = &im->stored->chunks[im->next];
+            sent_count(im, im->next++);
             progress_to(im, c->offset);
             return image_built_chunk(im->image, c, out, msg);
         }
     }
     return status_fail(msg, STATUS_INTERNAL,
                        "the scheduler asked for a chunk that the image does not have");
-}
-
-static void chunk_stored(void *data, size_t count, size_t all)
-{
-    struct transfer *im = data;
-    (void)count;
-    (void)all;
-    im->to->counts.sent++;
 }
 
 /* Asks which of the QUERY_CHUNKS chunks from first on the leader lacks. Each is listed once. */
@@ -121,8 +124,7 @@ static bool put_some(struct transfer *im, uint32_t first, int *code)
     struct chunk_upload missing = {.function = im->reservation.function,
                                    .upload = im->reservation.upload,
                                    .data = im,
-                                   .read = chunk_read,
-                                   .stored = chunk_stored};
+                                   .read = chunk_read};
     im->next = first;
     const bool ok = query_some(im, first, &a, &missing.digests, code) &&
                     chunk_upload_run(im->to->client, &missing, code);
@@ -265,6 +267,7 @@ static struct status form_choose(struct transfer *im, const struct message *m, s
 /* The upload of a layer ends with its deploy. */
 static void transfer_end(const struct transfer *im)
 {
+    mem_free(im->sent);
     if (im->to->function == NULL) {
         reservation_end(&im->reservation);
     }
@@ -308,6 +311,7 @@ bool image_upload_run(struct image_upload *to, int *code)
     struct errmsg msg = {.text = ""};
     struct status s = form_choose(&im, &m, &msg);
     to->counts.chunks += im.stored->count;
+    im.sent = mem_must(mem_zalloc((size_t)im.stored->count + 1, sizeof *im.sent));
     for (unsigned tries = 0; im.incomplete && tries < TRIES_MAX; tries++) {
         if (!upload(&im, code)) {
             transfer_end(&im);

@@ -9,14 +9,16 @@
 
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/image_upload.h"
+#include "common/cleanup.h"
 
+#include <fcntl.h>
 #include <string.h>
 #include <uv.h>
 
-enum { CHUNKS = 20000, CHUNK_MS = 500, GRACE_MS = 3600 * 1000 };
+enum { CHUNKS = 20000, CHUNK_BYTES = 512, CHUNK_MS = 500, GRACE_MS = 3600 * 1000 };
 
 static uint64_t now_ms = GRACE_MS, used_ms[CHUNKS];
-static unsigned uploaded;
+static unsigned uploaded, leader_changes_at; /* A new leader has no chunks. */
 
 static uint64_t *use_of(const uint8_t *digest)
 {
@@ -82,6 +84,14 @@ bool __wrap_chunk_upload_run(struct client *c, const struct chunk_upload *upload
     (void)c;
     *code = CLI_DONE;
     for (size_t at = 0; at < upload->digests.size; at += DIGEST_BYTES, uploaded++) {
+        struct digest digest;
+        struct buffer data = {0};
+        memcpy(&digest, upload->digests.data + at, sizeof digest);
+        assert_true(status_is_ok(upload->read(upload->data, &digest, &data, NULL)));
+        buffer_close(&data);
+        if (uploaded == leader_changes_at) {
+            memset(used_ms, 0, sizeof used_ms);
+        }
         now_ms += CHUNK_MS;
         *use_of(upload->digests.data + at) = now_ms;
     }
@@ -89,24 +99,48 @@ bool __wrap_chunk_upload_run(struct client *c, const struct chunk_upload *upload
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void an_upload_of_hours_sends_each_chunk_once(void **state)
+static struct image_upload_counts upload_run(unsigned change_at)
 {
-    (void)state;
+    AUTO_CLOSE int zeros = open("/dev/zero", O_RDONLY | O_CLOEXEC);
+    now_ms += GRACE_MS;
+    uploaded = 0;
+    leader_changes_at = change_at;
     static struct image_chunk chunks[CHUNKS];
     for (uint32_t i = 0; i < CHUNKS; i++) {
         memcpy(chunks[i].digest.v, &i, sizeof i);
-        chunks[i].size = IMAGE_CHUNK_BYTES;
+        chunks[i].size = CHUNK_BYTES;
     }
-    const uint64_t bytes = (uint64_t)CHUNKS * IMAGE_CHUNK_BYTES;
-    const struct image_built image = {.bytes = bytes, .content = {bytes, true, chunks, CHUNKS}};
+    const uint64_t bytes = (uint64_t)CHUNKS * CHUNK_BYTES;
+    const struct image_built image = {
+        .fd = zeros, .bytes = bytes, .content = {bytes, true, chunks, CHUNKS}};
     struct image_upload upload = {.image = &image, .space = "shop", .name = "model"};
     int code = CLI_DONE;
     assert_true(image_upload_run(&upload, &code));
+    return upload.counts;
+}
+
+static void an_upload_of_hours_sends_each_chunk_once(void **state)
+{
+    (void)state;
+    (void)upload_run(0);
     assert_int_equal(uploaded, CHUNKS);
+}
+
+static void a_chunk_that_a_new_leader_needs_again_counts_once(void **state)
+{
+    (void)state;
+    const struct image_upload_counts counts = upload_run(CHUNKS - 1);
+    assert_true(uploaded >= 2 * CHUNKS - 1);
+    assert_int_equal(counts.sent, CHUNKS);
+    assert_int_equal(counts.chunks, CHUNKS);
+    assert_int_equal(counts.sent_bytes, CHUNKS * CHUNK_BYTES);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(an_upload_of_hours_sends_each_chunk_once)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_upload_of_hours_sends_each_chunk_once),
+        cmocka_unit_test(a_chunk_that_a_new_leader_needs_again_counts_once),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
