@@ -13,12 +13,18 @@
 #define VOLUME_COMMAND "VOLUME_COMMAND"   /* such as "get" */
 #define VOLUME_DELETED "VOLUME_DELETED"   /* the volume that is deleted as a whole */
 
+/* Whether a function has the name of a temporary function, with or without its namespace. */
+static inline bool volume_command_is_temporary(const char *function)
+{
+    const char *slash = strchr(function, '/');
+    return strncmp(slash != NULL ? slash + 1 : function, VOLUME_COMMAND_PREFIX,
+                   strlen(VOLUME_COMMAND_PREFIX)) == 0;
+}
+
 /* Returns one of these variables; empty if it is not a name, or this is another function. */
 static inline struct name volume_command_stated(const struct function_spec *spec, const char *key)
 {
-    const char *slash = strchr(spec->name, '/');
-    const bool temporary = strncmp(slash != NULL ? slash + 1 : spec->name, VOLUME_COMMAND_PREFIX,
-                                   strlen(VOLUME_COMMAND_PREFIX)) == 0;
+    const bool temporary = volume_command_is_temporary(spec->name);
     struct name value;
     for (size_t i = 0; temporary && i < spec->env_count; i++) {
         const struct pair *p = &spec->env[i];

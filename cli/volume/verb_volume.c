@@ -121,19 +121,12 @@ static void row_add(struct volume_command *v, struct records *r, const struct pa
     r->rows[r->rows_count++] = (struct record){.fields = copy, .fields_count = count};
 }
 
-static bool is_volume_tool(const char *function)
-{
-    static const char prefix[] = VOLUME_COMMAND_PREFIX;
-    const char *slash = strchr(function, '/');
-    return strncmp(slash != NULL ? slash + 1 : function, prefix, strlen(prefix)) == 0;
-}
-
 /* The temporary functions of these commands do not count. */
 static bool mounts(const struct volume_command *v, const struct record *use, const char *volume)
 {
     return record_is(use, "namespace", v->space.text) &&
            (record_is(use, "volume", volume) || record_is(use, "volume", SHARED_ALL)) &&
-           !is_volume_tool(record_value(use, "function"));
+           !volume_command_is_temporary(record_value(use, "function"));
 }
 
 /* The functions of the namespace that use the volume. */
