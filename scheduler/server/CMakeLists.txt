@@ -35,6 +35,7 @@ skep_library(scheduler_server
     archive/backup_schedule.c
     archive/backup_settings.c
     archive/backup_stream.c
+    archive/backup_upkeep.c
     archive/backup_versions.c
     archive/backups.c
     archive/survey_own.c

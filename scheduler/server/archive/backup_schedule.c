@@ -1,4 +1,5 @@
-/* Scheduled backups: see backups.h. One step at a time, each on a thread of its own:
+/* Scheduled backups: see backups.h. One step at a time, each on a thread of its own
+ * (backup_upkeep.h):
  *
  *     LOOKING (what does the target hold?) -> due -> MAKING -> RETAINING (list, remove) -> IDLE
  *
@@ -33,6 +34,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/retention_watch.h"
 #include "scheduler/server/archive/backup_settings.h"
+#include "scheduler/server/archive/backup_upkeep.h"
 #include "scheduler/server/archive/backups_internal.h"
 #include "scheduler/server/base/offload.h"
 #include "scheduler/state/settings.h"
@@ -47,8 +49,7 @@ enum {
     RENEW_STEPS = 4,
     REMOVE_STEPS = 2,
     MOMENT_MS = 1000,
-    CHECK_MS = 3600 * 1000, /* between two checks of the newest CHECKED_MAX backups */
-    CHECKED_MAX = 100,
+    CHECK_MS = 3600 * 1000, /* between two checks of the kept backups */
     WHY_BYTES_MAX = 230,
     LIST_DELAY_US = 10 * 1000 * 1000,
 };
@@ -103,140 +104,9 @@ struct backup_schedule {
     uint64_t settled_us;        /* when it was last idle, or ended a listing or a complete backup */
     uint64_t changed_us;        /* when the schedule last changed */
     bool outdated;              /* `config` has yet to follow that change */
-    /* What the thread works on and leaves. */
-    struct object_actor actor; /* of the leader's sweeps */
-    bool empty;                /* the cluster */
-    uint64_t since_ms;         /* older ones are not this cluster's */
-    uint64_t now_ms;           /* by this machine's clock, as the times in names are */
-    uint64_t expiry_ms;        /* the time by which files are removed */
-    uint64_t elsewhere_ms;     /* of the leader's own newest, if nobody shares the target; or 0 */
-    uint32_t keep;             /* may be newer than config.keep */
-    uint64_t made_ms;
-    char name[TARGET_NAME_BYTES];
-    uint64_t bytes;
-    struct target_list list;
-    uint64_t removed;
-    struct status status;
-    struct errmsg msg;
-    struct errmsg damage; /* of kept backups, at the last check; empty: none */
-    bool newest_damaged;
-    uint64_t checked_ms;
-    uint64_t begun_us;
+    struct backup_upkeep upkeep;
+    uint64_t begun_us, made_ms, bytes; /* of the last backup */
 };
-
-/* ---- On the thread ---- */
-
-static struct status look(struct backup_schedule *c, struct target *t)
-{
-    target_list_close(&c->list);
-    return target_list(t, &c->list, &c->msg);
-}
-
-/* The sweep also runs if a backup could not be removed, but that failure is the result. */
-static struct status sweep_after(struct backup_schedule *c, struct target *t,
-                                 struct object_actor actor, struct status removal)
-{
-    if (atomic_load(&c->canceled)) {
-        return removal;
-    }
-    const struct status s = object_store_sweep(t, actor, status_is_ok(removal) ? &c->msg : NULL);
-    return status_is_ok(removal) ? s : removal;
-}
-
-static struct status retain(struct backup_schedule *c, struct target *t)
-{
-    TRY(look(c, t));
-    size_t before = c->list.count;
-    struct status s = target_retain(t, &c->list, c->since_ms, c->keep, c->name, &c->msg);
-    c->removed = before - c->list.count;
-    return sweep_after(c, t, c->actor, s);
-}
-
-/* Names of the future do not count, because they would displace the newest real backups. No new
- * backup precedes this removal, so the newest ones may be damaged. */
-static struct status surplus_remove(struct backup_schedule *c, struct target *t)
-{
-    const size_t future = target_list_since(&c->list, c->now_ms + 1);
-    if (future == c->list.count) {
-        return status_ok();
-    }
-    struct target_list past = {.items = c->list.items + future, .count = c->list.count - future};
-    const struct target_list own = {.items = past.items,
-                                    .count = target_list_since(&past, c->since_ms)};
-    size_t keep = c->keep;
-    TRY(object_store_keep_intact(t, &own, !c->config.without_payloads, &keep, &c->msg));
-    const struct status s = target_retain(t, &past, c->since_ms, keep, "", &c->msg);
-    c->list.count = future + past.count;
-    return s;
-}
-
-static struct status tidy(struct backup_schedule *c, struct target *t)
-{
-    bool shared;
-    target_stay(t, c->retention.limit_ms - REMOVE_STEPS * c->retention.step_ms);
-    struct status s = target_use(t, &c->b->server->config->id, &shared, &c->msg);
-    TRY(s.code == STATUS_LIMIT ? status_ok() : s); /* A full target needs the removals most. */
-    TRY(look(c, t));
-    const size_t before = c->list.count;
-    s = target_expire(t, &c->list, c->since_ms, c->expiry_ms, shared ? 0 : c->elsewhere_ms,
-                      &c->msg);
-    const size_t unexpired = c->list.count;
-    if (status_is_ok(s) && c->leader && !c->empty) { /* A follower's `keep` may be outdated. */
-        s = surplus_remove(c, t);
-    }
-    c->removed = before - c->list.count;
-    /* An interrupted upload delays the sweep, unless `keep` was lowered to free space. */
-    const struct object_actor actor =
-        c->list.count < unexpired ? c->actor : (struct object_actor){.time_ms = c->expiry_ms};
-    /* No further backup may follow in a follower's own directory. */
-    const bool due = !c->empty && (c->removed > 0 || !shared);
-    return due ? sweep_after(c, t, actor, s) : s;
-}
-
-/* Backups share objects, so a single file that somebody deletes can break all of them. */
-static void kept_check(struct backup_schedule *c, struct target *t)
-{
-    struct target_list own = c->list;
-    struct errmsg why = {.text = ""};
-    own.count = target_list_since(&c->list, c->since_ms);
-    own.count = own.count < CHECKED_MAX ? own.count : CHECKED_MAX;
-    const struct target_entry *latest =
-        target_list_newest(&own, !c->config.without_payloads, c->now_ms);
-    c->checked_ms = c->now_ms;
-    const struct status s = object_store_check(t, &own, latest, &c->newest_damaged, &why);
-    if (s.code == STATUS_CORRUPT) {
-        c->damage = why;
-    } else if (status_is_ok(s)) {
-        c->damage.text[0] = '\0';
-    }
-}
-
-static void on_thread(void *data)
-{
-    struct backup_schedule *c = data;
-    struct target *t = NULL;
-    struct status s =
-        target_open(&t, &c->config, &c->b->server->config->cluster, &c->canceled, &c->msg);
-    if (status_is_ok(s)) {
-        target_set_time(t, c->expiry_ms);
-    }
-    if (status_is_ok(s) && c->step == STEP_RETAINING) {
-        s = retain(c, t);
-    } else if (status_is_ok(s) && c->step == STEP_TIDYING) {
-        s = tidy(c, t);
-    } else if (status_is_ok(s)) {
-        s = c->step == STEP_TRYING ? target_try(t, &c->msg) : look(c, t);
-    }
-    const bool checks =
-        (c->step == STEP_TIDYING && c->now_ms - c->checked_ms >= CHECK_MS - RETRY_MS) ||
-        (c->step == STEP_RETAINING && c->damage.text[0] != '\0');
-    if (t != NULL && c->leader && checks && !atomic_load(&c->canceled) &&
-        (status_is_ok(s) || c->list.count > 0)) {
-        kept_check(c, t);
-    }
-    target_close(t);
-    c->status = s;
-}
 
 /* ---- Whose they are ---- */
 
@@ -363,29 +233,45 @@ static void failed(struct backup_schedule *c, enum failed_step step, struct stat
 static void damage_report(struct backup_schedule *c)
 {
     succeeded(c, FAILED_CHECK);
-    if (c->leader && c->damage.text[0] != '\0' && !atomic_load(&c->canceled)) {
-        failed(c, FAILED_CHECK, status_of(STATUS_CORRUPT), c->damage.text);
+    if (c->leader && c->upkeep.damage.text[0] != '\0' && !atomic_load(&c->canceled)) {
+        failed(c, FAILED_CHECK, status_of(STATUS_CORRUPT), c->upkeep.damage.text);
     }
+}
+
+static void on_thread(void *data)
+{
+    struct backup_schedule *c = data;
+    backup_upkeep_run(&c->upkeep);
 }
 
 static void run(struct backup_schedule *c, enum schedule_step step, void (*done)(void *data))
 {
+    static const enum upkeep_task tasks[] = {[STEP_TRYING] = UPKEEP_TRY,
+                                             [STEP_TIDYING] = UPKEEP_TIDY,
+                                             [STEP_LOOKING] = UPKEEP_LIST,
+                                             [STEP_RETAINING] = UPKEEP_RETAIN};
     struct backups *b = c->b;
+    struct backup_upkeep *u = &c->upkeep;
     c->step = step;
-    c->removed = 0;
-    c->empty = catalog_is_empty(core_catalog(b->server->core));
-    c->since_ms = backups_since_ms(b->server);
-    c->now_ms = server_now(b->server).unix_ms;
-    c->elsewhere_ms = elsewhere_ms(b->server);
-    c->expiry_ms = expiry_ms(b->server);
+    u->task = tasks[step];
+    u->leader = c->leader;
+    u->stay_ms = c->retention.limit_ms - REMOVE_STEPS * c->retention.step_ms;
+    u->removed = 0;
+    u->empty = catalog_is_empty(core_catalog(b->server->core));
+    u->since_ms = backups_since_ms(b->server);
+    u->now_ms = server_now(b->server).unix_ms;
+    u->elsewhere_ms = elsewhere_ms(b->server);
+    u->expiry_ms = expiry_ms(b->server);
     /* After a backup, this scheduler may have lost the lead, so the term stays that of its run. */
-    c->actor = step == STEP_RETAINING ? c->actor : actor_at(b->server, 0);
-    c->actor.time_ms = c->expiry_ms;
-    c->msg.text[0] = '\0';
-    c->status = status_fail(&c->msg, STATUS_UNAVAILABLE, "cannot start a thread");
+    u->actor = step == STEP_RETAINING ? u->actor : actor_at(b->server, 0);
+    u->actor.time_ms = u->expiry_ms;
+    u->checks = (step == STEP_TIDYING && u->now_ms - u->checked_ms >= CHECK_MS - RETRY_MS) ||
+                (step == STEP_RETAINING && u->damage.text[0] != '\0');
+    u->msg.text[0] = '\0';
+    u->status = status_fail(&u->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     c->offload = (struct offload){.work = on_thread, .done = done, .data = c};
     b->under_way++;
-    if (!status_is_ok(offload_start(&c->offload, b->server->loop, &c->msg))) {
+    if (!status_is_ok(offload_start(&c->offload, b->server->loop, &c->upkeep.msg))) {
         done(c);
     }
 }
@@ -407,16 +293,16 @@ static bool text_equal(const char *a, const char *b)
  * schedule keeps. */
 static void step_follow(struct backup_schedule *c)
 {
-    if (backup_settings_are(c->b->server, &c->config) && c->keep == c->config.keep) {
+    if (backup_settings_are(c->b->server, &c->config) && c->upkeep.keep == c->config.keep) {
         return;
     }
     struct config_backup next;
     backup_settings_copy(c->b->server, &next);
     if (!text_equal(next.to, c->config.to) || !text_equal(next.endpoint, c->config.endpoint) ||
-        ((c->step == STEP_RETAINING || c->step == STEP_TIDYING) && next.keep > c->keep)) {
+        ((c->step == STEP_RETAINING || c->step == STEP_TIDYING) && next.keep > c->upkeep.keep)) {
         schedule_stop(c->b);
     } else if (c->step == STEP_MAKING) {
-        c->keep = next.keep;
+        c->upkeep.keep = next.keep;
     }
     config_backup_close(&next);
 }
@@ -426,7 +312,7 @@ static void on_stored(void *data)
     struct backup_schedule *c = data;
     struct backups *b = c->b;
     struct core_time now = server_now(b->server);
-    b->removed += c->removed;
+    b->removed += c->upkeep.removed;
     /* A twin stands for no backup of the work: that may fail next. */
     if (!c->twin) {
         b->stored_at_s = now.unix_ms / 1000;
@@ -437,11 +323,12 @@ static void on_stored(void *data)
         stored_record(c);
     }
     b->stored++;
-    LOG_INFO("scheduled backup stored", LOG_STR("to", c->config.to), LOG_STR("name", c->name),
-             LOG_UINT("bytes", c->bytes), LOG_UINT("removed", c->removed),
+    LOG_INFO("scheduled backup stored", LOG_STR("to", c->config.to),
+             LOG_STR("name", c->upkeep.name), LOG_UINT("bytes", c->bytes),
+             LOG_UINT("removed", c->upkeep.removed),
              LOG_UINT("took_ms", (now.mono_us - c->begun_us) / 1000));
-    if (!status_is_ok(c->status)) {
-        failed(c, FAILED_RETAIN, c->status, c->msg.text);
+    if (!status_is_ok(c->upkeep.status)) {
+        failed(c, FAILED_RETAIN, c->upkeep.status, c->upkeep.msg.text);
     } else {
         succeeded(c, FAILED_RETAIN);
     }
@@ -462,7 +349,7 @@ static void on_made(void *data, const struct made *made)
     }
     if (atomic_load(&c->canceled)) {
         LOG_INFO("scheduled backup canceled", LOG_STR("to", c->config.to),
-                 LOG_STR("name", c->name));
+                 LOG_STR("name", c->upkeep.name));
     }
     if (!status_is_ok(made->status)) {
         b->failed += made->status.code != STATUS_CANCELED;
@@ -510,13 +397,13 @@ static struct making_order order_prepare(struct backup_schedule *c, bool idle, u
     const struct server *s = c->b->server;
     const uint64_t index = core_catalog(s->core)->index;
     if (!idle && spawned_ms != 0) {
-        target_name_since(&s->config->cluster, now_ms, index, spawned_ms, c->name);
+        target_name_since(&s->config->cluster, now_ms, index, spawned_ms, c->upkeep.name);
     } else {
-        target_name(&s->config->cluster, now_ms, index, !idle, c->name);
+        target_name(&s->config->cluster, now_ms, index, !idle, c->upkeep.name);
     }
-    c->actor = actor_at(s, now_ms);
+    c->upkeep.actor = actor_at(s, now_ms);
     return (struct making_order){
-        .idle = idle, .target = &c->config, .name = c->name, .actor = c->actor};
+        .idle = idle, .target = &c->config, .name = c->upkeep.name, .actor = c->upkeep.actor};
 }
 
 static void make(struct backup_schedule *c, const struct target_list *own)
@@ -568,9 +455,9 @@ static void make_when_due(struct backup_schedule *c)
 {
     struct server *s = c->b->server;
     struct core_time now = server_now(s);
-    struct target_list own = c->list;
-    own.count = target_list_since(&c->list, c->since_ms);
-    uint64_t age_ms = c->newest_damaged ? UINT64_MAX : newest_age_ms(c, &own, now.unix_ms);
+    struct target_list own = c->upkeep.list;
+    own.count = target_list_since(&c->upkeep.list, c->upkeep.since_ms);
+    uint64_t age_ms = c->upkeep.newest_damaged ? UINT64_MAX : newest_age_ms(c, &own, now.unix_ms);
     bool empty = catalog_is_empty(core_catalog(s->core));
     if (empty && !c->empty_told) {
         LOG_INFO("no scheduled backup", LOG_STR("why", "the cluster is empty"));
@@ -596,11 +483,11 @@ static void on_looked(void *data)
     struct backup_schedule *c = data;
     c->step = STEP_IDLE;
     succeeded(c, FAILED_LIST);
-    if (!status_is_ok(c->status)) {
-        failed(c, FAILED_LIST, c->status, c->msg.text);
+    if (!status_is_ok(c->upkeep.status)) {
+        failed(c, FAILED_LIST, c->upkeep.status, c->upkeep.msg.text);
     }
     settled_note(c);
-    if (status_is_ok(c->status) && core_is_leader(c->b->server->core) &&
+    if (status_is_ok(c->upkeep.status) && core_is_leader(c->b->server->core) &&
         !atomic_load(&c->canceled) && backup_settings_are(c->b->server, &c->config)) {
         make_when_due(c);
     }
@@ -613,10 +500,10 @@ static void on_tried(void *data)
     c->step = STEP_IDLE;
     c->try_us = UINT64_MAX;
     succeeded(c, FAILED_TRY);
-    if (!status_is_ok(c->status)) {
-        failed(c, FAILED_TRY, c->status, c->msg.text);
+    if (!status_is_ok(c->upkeep.status)) {
+        failed(c, FAILED_TRY, c->upkeep.status, c->upkeep.msg.text);
         c->try_us = c->leader ? retry_at_us(c) : UINT64_MAX;
-        if (c->status.code != STATUS_LIMIT) {
+        if (c->upkeep.status.code != STATUS_LIMIT) {
             c->tidy_us = server_now(c->b->server).mono_us + c->retention.step_ms * 1000;
         }
     }
@@ -627,20 +514,20 @@ static void on_tidied(void *data)
 {
     struct backup_schedule *c = data;
     c->step = STEP_IDLE;
-    c->b->removed += c->removed;
-    if (c->removed > 0) {
+    c->b->removed += c->upkeep.removed;
+    if (c->upkeep.removed > 0) {
         LOG_INFO(
-            "old backups removed", LOG_UINT("removed", c->removed),
+            "old backups removed", LOG_UINT("removed", c->upkeep.removed),
             LOG_STR("why", "they were past the retention limit, or more than the schedule keeps"));
         /* A full target may have space now. */
         c->try_us = c->failures[FAILED_TRY][0] != '\0' ? 0 : c->try_us;
         c->look_us = c->failures[FAILED_STORE][0] != '\0' ? 0 : c->look_us;
     }
     damage_report(c);
-    c->look_us = c->newest_damaged ? 0 : c->look_us;
+    c->look_us = c->upkeep.newest_damaged ? 0 : c->look_us;
     succeeded(c, FAILED_TIDY);
-    if (!status_is_ok(c->status)) {
-        failed(c, FAILED_TIDY, c->status, c->msg.text);
+    if (!status_is_ok(c->upkeep.status)) {
+        failed(c, FAILED_TIDY, c->upkeep.status, c->upkeep.msg.text);
         c->tidy_us = c->leader && retry_at_us(c) < c->tidy_us ? retry_at_us(c) : c->tidy_us;
     }
     backups_ended(c->b);
@@ -689,13 +576,13 @@ static void changes_follow(struct backup_schedule *c)
         config_warn(&c->config);
         c->twin = false;
     }
-    c->keep = c->config.keep;
+    c->upkeep.keep = c->config.keep;
     c->outdated = false;
     if (atomic_exchange(&c->canceled, false) || changed || (leader && !c->leader)) {
         memset(c->failures, 0, sizeof c->failures);
-        c->damage.text[0] = '\0';
-        c->newest_damaged = false;
-        c->checked_ms = 0;
+        c->upkeep.damage.text[0] = '\0';
+        c->upkeep.newest_damaged = false;
+        c->upkeep.checked_ms = 0;
         c->newest_ms = 0;
         c->try_us = 0;
         c->look_us = 0;
@@ -704,7 +591,7 @@ static void changes_follow(struct backup_schedule *c)
     c->leader = leader;
     if (c->damage_suspected) {
         c->damage_suspected = false;
-        c->checked_ms = c->tidy_us = 0;
+        c->upkeep.checked_ms = c->tidy_us = 0;
     }
     if (c->empty_told && !catalog_is_empty(core_catalog(s->core))) {
         c->empty_told = false;
@@ -758,7 +645,7 @@ void schedule_tick(struct backups *b, uint64_t now_us)
         if (!is_founding_second(b->server)) {
             run(c, STEP_LOOKING, on_looked);
         }
-    } else if (now_us >= c->tidy_us || elsewhere_ms(b->server) > c->elsewhere_ms) {
+    } else if (now_us >= c->tidy_us || elsewhere_ms(b->server) > c->upkeep.elsewhere_ms) {
         bool may = may_tidy(c);
         c->tidy_us = now_us + (may ? c->retention.step_ms : MOMENT_MS) * 1000;
         if (may) {
@@ -781,7 +668,7 @@ void schedule_listed(struct backups *b, const struct target_list *list)
 {
     struct backup_schedule *c = b->schedule;
     const bool fails = c->failures[FAILED_LIST][0] != '\0' || c->failures[FAILED_STORE][0] != '\0';
-    if (c->step == STEP_IDLE && (fails || list == NULL || list->count != c->list.count)) {
+    if (c->step == STEP_IDLE && (fails || list == NULL || list->count != c->upkeep.list.count)) {
         c->look_us = 0;
     }
 }
@@ -795,6 +682,10 @@ struct status schedule_open(struct backups *b, struct errmsg *msg)
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     b->schedule->b = b;
+    b->schedule->upkeep = (struct backup_upkeep){.config = &b->schedule->config,
+                                                 .cluster = &b->server->config->cluster,
+                                                 .scheduler = &b->server->config->id,
+                                                 .canceled = &b->schedule->canceled};
     return status_ok();
 }
 
@@ -814,7 +705,7 @@ void schedule_close(struct backups *b)
     struct backup_schedule *c = b->schedule;
     if (c != NULL) {
         config_backup_close(&c->config);
-        target_list_close(&c->list);
+        target_list_close(&c->upkeep.list);
         mem_free(c);
         b->schedule = NULL;
     }

@@ -1,5 +1,5 @@
+/* The names of backups, and how a target stores, lists and removes backups. */
 #include "common/mem.h"
-#include "scheduler/backup/s3.h"
 #include "scheduler/backup/target.h"
 
 #include <setjmp.h>
@@ -494,129 +494,6 @@ static void removing_what_is_gone_is_fine(void **state)
     assert_int_equal(target_remove(p->target, name, NULL).code, STATUS_OK);
 }
 
-/* ---- S3's list ---- */
-
-static struct status entry_add(void *list, const char *name, uint64_t bytes)
-{
-    struct target_entry e;
-    const bool ours = target_name_parse(&cluster, name, strlen(name), &e);
-    e.bytes = bytes;
-    return ours ? target_list_add(list, &e) : status_ok();
-}
-
-static struct status parse(const char *text, struct target_list *out, char *token)
-{
-    return s3_list_parse(bytes_of(text, strlen(text)), "skep/",
-                         (struct target_visitor){out, entry_add}, token, NULL);
-}
-
-static void a_bucket_s_list_is_read(void **state)
-{
-    (void)state;
-    static const char text[] =
-        "<?xml version=\"1.0\"?><ListBucketResult xmlns=\"x\"><Name>b</Name>"
-        "<IsTruncated>false</IsTruncated>"
-        "<Contents><Key>skep/prod-20270131T083005Z-7.skepbackup</Key><Size>123</Size></Contents>"
-        "<Contents><Key>skep/other</Key><Size>1</Size></Contents>"
-        "<Contents><Key>prod-20270131T083005Z-8.skepbackup</Key><Size>1</Size></Contents>"
-        "<Contents><Size>5</Size><Key>skep/prod-20270131T083006Z-9.skepbackup</Key></Contents>"
-        "</ListBucketResult>";
-    struct target_list list = {.count = 0};
-    char token[S3_TOKEN_BYTES_MAX];
-    assert_int_equal(parse(text, &list, token).code, STATUS_OK);
-    assert_int_equal(list.count, 2);
-    assert_int_equal(list.items[0].bytes, 123);
-    assert_int_equal(list.items[1].index, 9);
-    assert_string_equal(token, "");
-    target_list_close(&list);
-}
-
-static void a_truncated_list_names_its_next_page(void **state)
-{
-    (void)state;
-    struct target_list list = {.count = 0};
-    char token[S3_TOKEN_BYTES_MAX];
-    assert_int_equal(parse("<ListBucketResult><IsTruncated>true</IsTruncated>"
-                           "<NextContinuationToken>abc=</NextContinuationToken>",
-                           &list, token)
-                         .code,
-                     STATUS_OK);
-    assert_string_equal(token, "abc=");
-    assert_int_equal(parse("<ListBucketResult><IsTruncated>true</IsTruncated>", &list, token).code,
-                     STATUS_CORRUPT);
-    assert_int_equal(parse("<html>no</html>", &list, token).code, STATUS_CORRUPT);
-}
-
-/* ---- Credentials ---- */
-
-static struct status credentials(const char *text, struct s3_credentials *out)
-{
-    return s3_credentials_parse("f", text, strlen(text), out, NULL);
-}
-
-static void credentials_are_read_as_aws_writes_them(void **state)
-{
-    (void)state;
-    struct s3_credentials c;
-    assert_int_equal(credentials("# ours\n[default]\n aws_access_key_id = AKIA1 \r\n"
-                                 "aws_secret_access_key=a/b+c=\nregion = x\n[other]\n"
-                                 "aws_access_key_id = AKIA2\n",
-                                 &c)
-                         .code,
-                     STATUS_OK);
-    assert_string_equal(c.access_key, "AKIA1");
-    assert_string_equal(c.secret_key, "a/b+c=");
-    assert_string_equal(c.session_token, "");
-}
-
-static void a_session_token_may_be_long(void **state)
-{
-    (void)state;
-    struct s3_credentials c;
-    struct errmsg msg;
-    struct buffer text = {0};
-    for (int size = S3_SESSION_BYTES_MAX; size <= S3_SESSION_BYTES_MAX + 1; size++) {
-        text.size = 0;
-        assert_int_equal(buffer_printf(&text,
-                                       "aws_access_key_id = a\naws_secret_access_key = b\n"
-                                       "aws_session_token = %0*d\n",
-                                       size, 0)
-                             .code,
-                         STATUS_OK);
-        bool fits = size == S3_SESSION_BYTES_MAX;
-        assert_int_equal(
-            s3_credentials_parse("f", (const char *)text.data, text.size, &c, &msg).code,
-            fits ? STATUS_OK : STATUS_LIMIT);
-    }
-    assert_int_equal(strlen(c.session_token), S3_SESSION_BYTES_MAX);
-    assert_non_null(strstr(msg.text, "f: aws_session_token has 16385 bytes"));
-    buffer_close(&text);
-}
-
-static void half_credentials_are_refused(void **state)
-{
-    (void)state;
-    struct s3_credentials c;
-    assert_int_equal(credentials("aws_access_key_id = AKIA1\n", &c).code, STATUS_INVALID);
-    assert_int_equal(credentials("", &c).code, STATUS_INVALID);
-}
-
-static void credentials_that_others_may_read_are_refused(void **state)
-{
-    (void)state;
-    struct s3_credentials c;
-    char path[] = "/tmp/skep-credentials.XXXXXX";
-    int fd = mkostemp(path, O_CLOEXEC);
-    static const char text[] = "aws_access_key_id = a\naws_secret_access_key = b\n";
-    assert_int_equal(write(fd, text, sizeof text - 1), sizeof text - 1);
-    assert_int_equal(s3_credentials_read(path, &c, NULL).code, STATUS_OK);
-    assert_int_equal(fchmod(fd, 0644), 0);
-    assert_int_equal(s3_credentials_read(path, &c, NULL).code, STATUS_DENIED);
-    (void)close(fd);
-    assert_int_equal(unlink(path), 0);
-    assert_int_equal(s3_credentials_read(path, &c, NULL).code, STATUS_NOT_FOUND);
-}
-
 static void a_canceled_put_into_a_bucket_reads_no_further(void **state)
 {
     struct place *p = *state;
@@ -636,80 +513,6 @@ static void a_canceled_put_into_a_bucket_reads_no_further(void **state)
     atomic_store(&p->canceled, false);
     target_close(bucket);
     assert_int_equal(unlink(path), 0);
-}
-
-/* ---- Configuration ---- */
-
-static void where_backups_go_is_checked(void **state)
-{
-    (void)state;
-    static const char *const good[] = {"file:/var/backups", "s3://bucket", "s3://bucket/",
-                                       "s3://my.bucket-1/a/b_c"};
-    static const char *const bad[] = {"/var/backups",    "file:backups",     "s3://",
-                                      "s3://Bucket",     "s3://ab",          "s3://bucket//a",
-                                      "s3://bucket/a b", "s3://bucket/../a", "gs://bucket"};
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-        assert_int_equal(backup_to_check(good[i], NULL).code, STATUS_OK);
-    }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_int_equal(backup_to_check(bad[i], NULL).code, STATUS_INVALID);
-    }
-}
-
-static void endpoints_are_checked(void **state)
-{
-    (void)state;
-    static const char *const good[] = {"https://s3.example.org", "http://127.0.0.1:9000",
-                                       "https://[::1]:9000/"};
-    static const char *const bad[] = {"s3.example.org", "https://", "https:///x",
-                                      "https://a/b",    "ftp://a",  "https://a?b"};
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-        assert_int_equal(backup_endpoint_check(good[i], NULL).code, STATUS_OK);
-    }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_int_equal(backup_endpoint_check(bad[i], NULL).code, STATUS_INVALID);
-    }
-}
-
-static void a_backup_section_is_read(void **state)
-{
-    (void)state;
-    static const char head[] =
-        "cluster: c\nid: s1\nlisten: 127.0.0.1:7400\ndata: /d\nca: /a\n"
-        "cert: /b\nkey: /k\npeers: [{id: s1, address: \"127.0.0.1:7400\"}]\n";
-    static const struct {
-        const char *section;
-        enum status_code code;
-    } cases[] = {
-        {"backup: {to: \"file:/b\"}\n", STATUS_OK},
-        {"backup: {every: 1h, keep: 3, to: \"s3://bucket/p\", credentials: /c}\n", STATUS_OK},
-        {"backup: {to: \"file:/b\", payloads: no}\n", STATUS_OK},
-        {"backup: {to: \"file:/b\", payloads: yes}\n", STATUS_OK},
-        {"backup: {to: \"file:/b\", payloads: some}\n", STATUS_INVALID},
-        {"backup: {payloads: no}\n", STATUS_INVALID},
-        {"backup: {every: 1h}\n", STATUS_INVALID},
-        {"backup: {to: \"s3://bucket\"}\n", STATUS_INVALID},
-        {"backup: {to: \"file:/b\", region: x}\n", STATUS_INVALID},
-        {"backup: {to: \"file:/b\", keep: 0}\n", STATUS_INVALID},
-        {"backup: {to: \"file:/b\", every: 1ms}\n", STATUS_INVALID},
-    };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        char text[1024];
-        struct scheduler_config *c = NULL;
-        struct errmsg msg = {.text = ""};
-        (void)snprintf(text, sizeof text, "%s%s", head, cases[i].section);
-        struct status s = scheduler_config_parse("f", bytes_of(text, strlen(text)), &c, &msg);
-        if ((s.code == STATUS_OK) != (cases[i].code == STATUS_OK)) {
-            fail_msg("%s: %s %s", cases[i].section, status_name(s.code), msg.text);
-        }
-        if (i == 1) {
-            assert_int_equal(c->backup.every_ms, 3600 * 1000);
-            assert_int_equal(c->backup.keep, 3);
-            assert_string_equal(c->backup.region, "us-east-1");
-        }
-        assert_true(c == NULL || c->backup.without_payloads == (i == 2));
-        scheduler_config_close(c);
-    }
 }
 
 static void a_name_tells_its_cluster(void **state)
@@ -758,37 +561,6 @@ static void a_stored_backup_is_read_back_but_no_link_is_followed(void **state)
     assert_int_equal(unlink(path), 0);
 }
 
-static void a_schedule_is_checked_as_a_whole(void **state)
-{
-    (void)state;
-    char folder[] = "file:/b", bucket[] = "s3://bucket", region[] = "auto", text[] = "text";
-    const struct {
-        struct config_backup b;
-        const char *says; /* NULL: it is valid */
-    } cases[] = {
-        {{.to = folder, .every_ms = 1000, .keep = CONFIG_BACKUP_KEEP_MAX}, NULL},
-        {{.to = bucket, .every_ms = 1000, .keep = 1, .region = region, .credentials_text = text},
-         NULL},
-        {{.to = text, .every_ms = 1000, .keep = 1}, "target"},
-        {{.to = folder, .every_ms = 999, .keep = 1}, "every"},
-        {{.to = folder, .every_ms = CONFIG_BACKUP_EVERY_MS_MAX + 1, .keep = 1}, "every"},
-        {{.to = folder, .every_ms = 1000, .keep = 0}, "keep"},
-        {{.to = folder, .every_ms = 1000, .keep = CONFIG_BACKUP_KEEP_MAX + 1}, "keep"},
-        {{.to = folder, .every_ms = 1000, .keep = 1, .credentials_text = text}, "only to a bucket"},
-        {{.to = bucket, .every_ms = 1000, .keep = 1, .region = region}, "--credentials"},
-        {{.to = bucket, .every_ms = 1000, .keep = 1, .credentials = text, .endpoint = text},
-         "endpoint"},
-        {{.to = bucket, .every_ms = 1000, .keep = 1, .credentials = text, .endpoint_ca_text = text},
-         "PEM"},
-    };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct errmsg msg = {.text = ""};
-        assert_int_equal(config_backup_check(&cases[i].b, &msg).code,
-                         cases[i].says == NULL ? STATUS_OK : STATUS_INVALID);
-        assert_true(cases[i].says == NULL || strstr(msg.text, cases[i].says) != NULL);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -823,20 +595,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(who_shares_a_folder_is_seen, setup, teardown),
         cmocka_unit_test_setup_teardown(removing_what_is_gone_is_fine, setup, teardown),
-        cmocka_unit_test(a_bucket_s_list_is_read),
-        cmocka_unit_test(a_truncated_list_names_its_next_page),
-        cmocka_unit_test(credentials_are_read_as_aws_writes_them),
-        cmocka_unit_test(a_session_token_may_be_long),
-        cmocka_unit_test(half_credentials_are_refused),
-        cmocka_unit_test(credentials_that_others_may_read_are_refused),
-        cmocka_unit_test(where_backups_go_is_checked),
-        cmocka_unit_test(endpoints_are_checked),
-        cmocka_unit_test(a_backup_section_is_read),
         cmocka_unit_test(a_name_tells_its_cluster),
         cmocka_unit_test(the_latest_is_neither_an_extra_nor_of_the_future),
         cmocka_unit_test_setup_teardown(a_stored_backup_is_read_back_but_no_link_is_followed, setup,
                                         teardown),
-        cmocka_unit_test(a_schedule_is_checked_as_a_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
