@@ -45,6 +45,7 @@ struct running {
 struct world {
     struct agent_core *core;
     uint64_t now_us, term, rights_index, handles, sequence;
+    uint64_t starting;           /* the instance that was started or adopted last */
     uint64_t gateways[GATEWAYS]; /* 0: closed */
     const struct message *heard; /* from a gateway, while the core handles it */
     struct running calls[CALLS];
@@ -79,8 +80,9 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
     for (size_t i = 0; m->type == MESSAGE_ITEMS && i < m->items.items_count; i++) {
         CHECK(!is_leaders(m->items.items[i].data));
     }
-    w->successes += m->type == MESSAGE_RESULT && m->result.code == STATUS_OK;
-    return !w->full && (peer == w->gateways[0] || peer == w->gateways[1]);
+    const bool takes = !w->full && peer != 0 && (peer == w->gateways[0] || peer == w->gateways[1]);
+    w->successes += takes && m->type == MESSAGE_RESULT && m->result.code == STATUS_OK;
+    return takes;
 }
 
 static struct status env_start(void *data, const struct start *s, struct errmsg *msg)
@@ -108,7 +110,8 @@ static struct status env_invoke(void *data, const struct invoke *v, struct errms
     /* After an overrun, the core has forgotten a call that its instance still runs. */
     CHECK(!c->runs || agent_core_stats(w->core).overruns > 0);
     if (w->heard != NULL) {
-        CHECK(w->heard->invoke.key == KEY && v->index >= w->rights_index);
+        CHECK(w->heard->type == MESSAGE_INVOKE && w->heard->invoke.key == KEY + v->instance.low);
+        CHECK(w->heard->invoke.index >= w->rights_index);
         CHECK(!v->durable && v->depth == 0 && v->payload_bytes == 0);
         CHECK(v->instance.low != SANDBOX && id_is_zero(v->hold));
     }
@@ -144,10 +147,11 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
     CHECK(peer == LEADER && term == w->term);
 }
 
+/* Each instance has its own key. */
 static uint64_t env_random(void *data)
 {
-    (void)data;
-    return KEY;
+    const struct world *w = data;
+    return KEY + w->starting;
 }
 
 /* ---- Steps. In `a`, three bits are the call, one is the gateway, and the rest is the instance. */
@@ -177,21 +181,23 @@ static void gateway_says(struct world *w, uint8_t a, struct message m)
     w->heard = NULL;
 }
 
+/* From a = 192 on, it has the key of another instance. */
 static struct message invoke_of(uint8_t a, uint8_t b, uint64_t rights_index)
 {
-    return (struct message){.type = MESSAGE_INVOKE,
-                            .invoke = {.invocation = id_of(a % CALLS),
-                                       .attempt = 1,
-                                       .instance = id_of(a / 16U % INSTANCES),
-                                       .payload = bytes_of("GET / ", 6),
-                                       .kind = (b & 1) != 0 ? ITEM_KIND_NONE : ITEM_KIND_HTTP,
-                                       .stream = (b & 2) != 0 ? STREAM_OFF : STREAM_ALL,
-                                       .assigned = (b & 4) != 0,
-                                       .slots = b >> 3 & 1U,
-                                       .key = (b & 16) != 0 ? 0 : KEY,
-                                       .index = (b & 32) != 0 ? 0 : rights_index,
-                                       .durable = (b & 64) != 0,
-                                       .user = "user/u"}};
+    return (struct message){
+        .type = MESSAGE_INVOKE,
+        .invoke = {.invocation = id_of(a % CALLS),
+                   .attempt = 1,
+                   .instance = id_of(a / 16U % INSTANCES),
+                   .payload = bytes_of("GET / ", 6),
+                   .kind = (b & 1) != 0 ? ITEM_KIND_NONE : ITEM_KIND_HTTP,
+                   .stream = (b & 2) != 0 ? STREAM_OFF : STREAM_ALL,
+                   .assigned = (b & 4) != 0,
+                   .slots = b >> 3 & 1U,
+                   .key = (b & 16) != 0 ? 0 : KEY + (a / 16U + a / 192U) % INSTANCES,
+                   .index = (b & 32) != 0 ? 0 : rights_index,
+                   .durable = (b & 64) != 0,
+                   .user = "user/u"}};
 }
 
 /* From b = 128 on, the leader sends it. */
@@ -299,6 +305,7 @@ static void step_instance(struct world *w, uint8_t a, uint8_t b)
     struct function_spec spec = {
         .name = "f", .cpu_millis = 1, .memory_bytes = 1, .concurrency = 3, .timeout_ms = 20000};
     if (!w->lives[id.low]) {
+        w->starting = id.low;
         leader_says(w,
                     (struct message){.type = MESSAGE_START,
                                      .start = {.instance = id,
@@ -394,6 +401,7 @@ static void begin(struct world *w)
     const struct attempt_report call = {
         .invocation = id_of(ADOPTED), .attempt = 1, .instance = id_of(1), .routed = true};
     CHECK(status_is_ok(agent_core_new(&w->core, &config, &env)));
+    w->starting = 1;
     CHECK(status_is_ok(agent_core_adopt(w->core, w->now_us, &instance, 20000)));
     CHECK(status_is_ok(agent_core_adopt_attempt(w->core, w->now_us, &call, 20000, true)));
     w->lives[1] = true;
@@ -464,9 +472,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 /* ---- Seeds ---- */
 
 #ifdef FUZZ_SEEDS
-static void seed_end(const char *name, struct buffer *steps, unsigned successes_min)
+static void seed_end(const char *name, struct buffer *steps, unsigned successes)
 {
-    CHECK(play(bytes_of(steps->data, steps->size)) >= successes_min);
+    CHECK(play(bytes_of(steps->data, steps->size)) == successes);
     seed_put(name, bytes_of(steps->data, steps->size));
     buffer_close(steps);
 }
@@ -485,7 +493,8 @@ void seeds_make(void)
           {LINK, 0, 0}, {RESULT, 0, 98}, {RESUME, 8, 0}, {WAIT, 0, 3}, {BEAT, 8, 7});
     seed_end("resumed", &out, 2);
     STEPS(&out, {INVOKE, 0, 128}, {RESUME, 0, 0}, {OUTPUT, 0, 99}, {INPUT, 0, 9}, {CANCEL, 0, 0},
-          {RESULT, 0, 98}, {INVOKE, 33, 16}, {INVOKE, 2, 16}, {INVOKE, 3, 64});
+          {RESULT, 0, 98}, {INVOKE, 33, 16}, {INVOKE, 2, 16}, {INVOKE, 3, 64}, {INVOKE, 196, 0},
+          {RESULT, 1, 0}, {RESULT, 2, 0}, {RESULT, 3, 0}, {RESULT, 4, 0});
     seed_end("forbidden", &out, 0);
     STEPS(&out, {INVOKE, 0, 0}, {OUTPUT, 0, 99}, {LIST, 1, 0}, {INVOKE, 1, 32}, {BEAT, 0, 1},
           {WAIT, 0, 90}, {BEAT, 0, 1}, {WAIT, 0, 120}, {INVOKE, 2, 0}, {RESULT, 2, 0},
@@ -501,8 +510,8 @@ void seeds_make(void)
         m = value_message(&a, types[i]);
         STEPS(&out, {INVOKE, 0, 0}, {OUTPUT, 0, 99});
         step_message_put(&out, m.type == MESSAGE_INVOKE ? ADOPTED : 0, 0, &m);
-        STEPS(&out, {OUTPUT, ADOPTED, 9}, {RESULT, 0, 0});
-        seed_end(message_type_name(m.type), &out, 0);
+        STEPS(&out, {OUTPUT, ADOPTED, 9}, {RESULT, 0, 0}, {WAIT, 0, 3});
+        seed_end(message_type_name(m.type), &out, 1);
     }
     arena_close(&a);
 }

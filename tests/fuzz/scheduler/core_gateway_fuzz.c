@@ -91,7 +91,7 @@ static void observe(struct core_world *w, uint64_t peer, const struct message *m
                       m->type == MESSAGE_WEB_LIST,
                   peer == GATEWAY);
     for (size_t i = 0; m->type == MESSAGE_PERMITS && i < m->permits.permits_count; i++) {
-        CHECK(m->permits.permits_count == seen.asked->keys_count);
+        CHECK(seen.asked != NULL && m->permits.permits_count == seen.asked->keys_count);
         if (m->permits.permits[i].valid_ms > 0) {
             right_check(w, &seen.asked->keys[i], m->permits.permits[i].valid_ms - 1);
             seen.permits++;
@@ -122,6 +122,11 @@ static void session_close(struct core_world *w, uint64_t peer)
     w->connected[peer] = false;
 }
 
+static bool is_same_holder(const struct identity *a, const struct identity *b)
+{
+    return strcmp(a->name.text, b->name.text) == 0 && a->not_after_s == b->not_after_s;
+}
+
 static void forward(struct core_world *w, unsigned credential, struct message m)
 {
     const uint64_t peer = SESSIONS + credential;
@@ -132,7 +137,7 @@ static void forward(struct core_world *w, unsigned credential, struct message m)
                                                        core_wall_ms(w->core, w->now), &who))) {
         return;
     }
-    if (!w->connected[peer] || strcmp(who.name.text, seen.holders[credential].name.text) != 0) {
+    if (!w->connected[peer] || !is_same_holder(&who, &seen.holders[credential])) {
         session_close(w, peer);
         core_token_open(w->core, peer, &who, &hash);
         core_peer_carry(w->core, peer, GATEWAY);
@@ -168,7 +173,8 @@ static void builder_says(struct core_world *w, const struct sent *builder, const
         return;
     }
     builder_message_check(m, builder->function);
-    if (!w->connected[BUILDER] || digest_compare(&owner.token, &seen.owner.token) != 0) {
+    if (!w->connected[BUILDER] || digest_compare(&owner.token, &seen.owner.token) != 0 ||
+        !is_same_holder(&owner.who, &seen.owner.who)) {
         session_close(w, BUILDER);
         if (digest_is_zero(&owner.token)) {
             core_peer_open(w->core, w->now, BUILDER, &owner.who);
@@ -189,7 +195,7 @@ static void gateway_says(struct core_world *w, const struct message *m)
     if (w->connected[GATEWAY] &&
         (m->type == MESSAGE_PERMITS_GET || m->type == MESSAGE_WEB_LIST_GET ||
          m->type == MESSAGE_WEB_REPORT)) {
-        seen.asked = &m->permits_get;
+        seen.asked = m->type == MESSAGE_PERMITS_GET ? &m->permits_get : NULL;
         core_receive(w->core, w->now, GATEWAY, m);
         seen.asked = NULL;
     }
@@ -198,7 +204,11 @@ static void gateway_says(struct core_world *w, const struct message *m)
 /* a: the sender, and above it the builder's instance; b: as in core_world_aim, or 0. */
 static void say(struct core_world *w, uint8_t a, uint8_t b, struct message *m)
 {
-    if (b != 0) {
+    static char id[ID_STRING_BYTES];
+    if (b != 0 && m->type == MESSAGE_ADMIN && strcmp(m->admin.action, "invocation.cancel") == 0) {
+        id_format(w->spawned[b % SEEN], INVOCATION_PREFIX, id);
+        m->admin.name = id;
+    } else if (b != 0) {
         core_world_aim(w, m, b);
     }
     if (a % SENDERS < CREDENTIALS) {
@@ -471,7 +481,7 @@ static void builder_seeds(void)
         {.type = MESSAGE_IMAGE_PUT, .image_put.spec = &layer},
         {.type = MESSAGE_QUERY, .query = {.what = "function", .name = "team/api"}},
         {.type = MESSAGE_LOGS, .logs.selector = "team/api"},
-        {.type = MESSAGE_ADMIN, .admin = {.action = "invocation.cancel", .name = "inv-0"}},
+        {.type = MESSAGE_ADMIN, .admin = {.action = "invocation.cancel"}},
         {.type = MESSAGE_OUTCOME_QUERY},
         {.type = MESSAGE_CALL, .call = {.function = functions[INSTALLER], .hold = {1, 1}}},
     };
@@ -482,15 +492,18 @@ static void builder_seeds(void)
     for (const struct message *m = messages; m < messages + sizeof messages / sizeof *m; m++) {
         STEPS(&out, BUILDING);
         step_message_put(&out, FROM_BUILDER, 0, &install);
-        step_message_put(&out, FROM_BUILDER, m->type == MESSAGE_OUTCOME_QUERY, m);
+        step_message_put(&out, FROM_BUILDER,
+                         m->type == MESSAGE_OUTCOME_QUERY || m->type == MESSAGE_ADMIN, m);
         STEPS(&out, WAIT, {TOKEN, DEVELOPER, 0}, WAIT);
         seed_end("builder", message_type_name(m->type), &out);
-        CHECK(seen.builder_requests > 0);
+        CHECK(seen.builder_requests == 2);
     }
     STEPS(&out, BUILDING);
+    step_message_put(&out, FROM_BUILDER, 0, &install);
     step_message_put(&out, FROM_BUILDER, 0,
                      &(struct message){.type = MESSAGE_DEPLOY, .deploy.spec = &other});
     seed_end("builder", "elsewhere", &out);
+    CHECK(seen.builder_requests == 1);
 }
 
 void seeds_make(void)

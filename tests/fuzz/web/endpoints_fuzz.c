@@ -129,7 +129,8 @@ static void credential_check(const struct http_request *r, const char *host,
         CHECK(strcmp(t->credential, PUBLIC_CREDENTIAL "shop") == 0);
     } else if (t->by_cookie) {
         CHECK(r->secure && !login_is_cross_origin(r));
-        CHECK(strcmp(t->credential + strcspn(t->credential, "@") + 1, host) == 0);
+        const char *at = strchr(t->credential, '@');
+        CHECK(at != NULL && strcmp(at + 1, host) == 0);
     } else if (way != LOGIN_NONE) {
         CHECK(token_form_matches(t->credential) && strcmp(t->credential, own.token) == 0);
         CHECK_IMPLIES(way == LOGIN_BASIC, !login_is_cross_origin(r));
@@ -152,7 +153,7 @@ static void target_check(const struct http_request *r, const struct function_tar
     }
     const struct web_route *route = route_expected(host, r->path);
     if (t->function[0] == '\0') {
-        CHECK(t->concealed && !t->anonymous);
+        CHECK(t->concealed && !t->anonymous && (route == NULL || web_path_climbs(r->path)));
     } else {
         CHECK(route != NULL && strcmp(t->function, route->function) == 0);
         CHECK(t->anonymous == route->is_public);
@@ -163,10 +164,16 @@ static void target_check(const struct http_request *r, const struct function_tar
 
 /* ---- What the function and the client get ---- */
 
+/* Browsers and servers ignore blanks before the equals sign. */
+static bool is_named(const char *pair, const char *name)
+{
+    return begins(pair, name) && pair[strlen(name) + strspn(pair + strlen(name), " \t")] == '=';
+}
+
 static bool is_own_cookie(const char *pair)
 {
     return begins(pair, PAGE_COOKIE_PREFIX) ||
-           (has(DEVELOPMENT) && begins(pair, BROWSER_KEY_NAME "="));
+           (has(DEVELOPMENT) && is_named(pair, BROWSER_KEY_NAME));
 }
 
 static void line_check(char *line, const struct function_header_rules *rules)
@@ -192,6 +199,18 @@ static void line_check(char *line, const struct function_header_rules *rules)
     }
 }
 
+/* The function must get the path by which it was chosen. Returns the first header. */
+static char *request_line_check(char *head, const struct http_request *r)
+{
+    static const char version[] = " HTTP/1.1\r\n";
+    char *at = head + strcspn(head, " \r\n");
+    CHECK(at > head && *at == ' ' && strncmp(at + 1, r->path, strlen(r->path)) == 0);
+    CHECK(strcspn(at + 1, "? \r\n") == strlen(r->path));
+    at += 1 + strcspn(at + 1, " \r\n");
+    CHECK(strncmp(at, version, strlen(version)) == 0);
+    return at + strlen(version);
+}
+
 static void request_check(const struct http_request *r, const struct function_header_rules *rules)
 {
     struct buffer out = {0};
@@ -201,8 +220,9 @@ static void request_check(const struct http_request *r, const struct function_he
     char *head = (char *)out.data, *end = memmem(head, out.size, "\r\n\r\n", 4);
     CHECK(end != NULL &&
           bytes_equal(bytes_of(end + 4, out.size - (size_t)(end + 4 - head)), r->body));
+    CHECK(memchr(head, '\0', (size_t)(end - head)) == NULL);
     end[2] = '\0';
-    for (char *line = head + strcspn(head, "\r") + 2; *line != '\0'; line = end + 2) {
+    for (char *line = request_line_check(head, r); *line != '\0'; line = end + 2) {
         end = strstr(line, "\r\n");
         CHECK(end != NULL);
         *end = '\0';
@@ -227,7 +247,7 @@ static void response_header_check(const struct http_header *h)
     CHECK(!is_own_cookie(h->value + strspn(h->value, "= \t")));
     for (const char *at = strchr(h->value, ';'); at != NULL; at = strchr(at, ';')) {
         at += strspn(at, "; \t");
-        CHECK(!begins(at, "domain="));
+        CHECK(!is_named(at, "domain"));
     }
 }
 
@@ -347,7 +367,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
 
 static void on_head(void *endpoints, struct http_request *r)
 {
-    char caller[HTTP_ADDRESS_BYTES], host[WEB_HOST_BYTES_MAX + 1];
+    char caller[HTTP_ADDRESS_BYTES], host[WEB_HOST_BYTES_MAX + 1] = "";
     endpoints_caller(endpoints, r, caller);
     CHECK(has(FROM_PROXY) || strcmp(caller, r->address) == 0);
     CHECK(caller[strspn(caller, "0123456789abcdefABCDEF.:[]")] == '\0');

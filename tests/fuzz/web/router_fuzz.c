@@ -83,7 +83,8 @@ static struct open_call *call_sent_as(struct world *w, struct id128 id)
 
 static void invoke_note(struct world *w, uint64_t link, const struct invoke *v)
 {
-    CHECK(v->payload.size == sizeof w->calls[0].payload);
+    CHECK(v->payload.size == sizeof w->calls[0].payload &&
+          v->payload.data[v->payload.size - 1] < CALLS);
     struct open_call *c = &w->calls[v->payload.data[v->payload.size - 1]];
     CHECK(c->open && !c->committed && c->sends_left > 0 && w->links[link % LINKS] == link);
     CHECK(bytes_equal(v->payload, bytes_of(c->payload, sizeof c->payload)) && v->key != 0);
@@ -99,6 +100,7 @@ static bool env_send(void *data, uint64_t link, const char *function, const stru
     struct world *w = data;
     const bool takes = (w->trouble & LINKS_FULL) == 0;
     (void)function;
+    CHECK(link != 0);
     step_message_check(m);
     if (m->type == MESSAGE_INVOKE && m->invoke.resumes && !w->answering) {
         struct open_call *c = call_sent_as(w, m->invoke.invocation);
@@ -187,6 +189,7 @@ static bool env_permits_get(void *data, const struct message *m)
     CHECK(w->renewing_count == 0 && m->permits_get.keys_count <= ROUTED_PERMITS_MAX);
     for (size_t i = 0; i < m->permits_get.keys_count && (w->trouble & LEADER_FULL) == 0; i++) {
         const struct permit_key *k = &m->permits_get.keys[i];
+        CHECK(k->token.v[0] < TOKENS);
         w->renewing[w->renewing_count++] =
             &w->until_us[k->token.v[0]][strcmp(k->function, functions[0]) != 0];
     }
@@ -424,8 +427,11 @@ static void step_wait(struct world *w, uint8_t a, uint8_t b)
     w->now.mono_us += ms * 1000;
     w->now.unix_ms += ms;
     router_tick(w->router, w->now);
-    CHECK_IMPLIES(router_permits(w->router, w->now, &(struct digest){{1}}, functions[0]),
-                  w->now.mono_us < w->until_us[1][0]);
+    for (unsigned n = 0; n < TOKENS * FUNCTIONS; n++) {
+        const struct digest token = {{(uint8_t)(n % TOKENS)}};
+        CHECK_IMPLIES(router_permits(w->router, w->now, &token, functions[n / TOKENS]),
+                      w->now.mono_us < w->until_us[n % TOKENS][n / TOKENS]);
+    }
 }
 
 static void step_trouble(struct world *w, uint8_t a, uint8_t b)
@@ -495,9 +501,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 /* ---- Seeds ---- */
 
 #ifdef FUZZ_SEEDS
-static void seed_end(const char *name, struct buffer *steps, unsigned successes_min)
+static void seed_end(const char *name, struct buffer *steps, unsigned successes)
 {
-    CHECK(play(bytes_of(steps->data, steps->size)) >= successes_min);
+    CHECK(play(bytes_of(steps->data, steps->size)) == successes);
     seed_put(name, bytes_of(steps->data, steps->size));
     buffer_close(steps);
 }
@@ -532,7 +538,8 @@ void seeds_make(void)
         STEPS(&out, WARM, {START, 0, 8}, {START, 2, 0}, {WAIT, 100, 0});
         step_message_put(&out, i < 3 ? 0 : 2, i < 3 ? AGENT : LEADER, &m);
         STEPS(&out, {START, 3, 0}, {RESULT, 0, 0});
-        seed_end(message_type_name(m.type), &out, 1);
+        /* The sample result and the sample items end call 0 with an error. */
+        seed_end(message_type_name(m.type), &out, i < 2 ? 1 : 2);
         arena_close(&a);
     }
 }
