@@ -1,4 +1,4 @@
-"""Functions on a kernel without SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, as before Linux 5.19. `without` imitates such a kernel."""
+"""Functions on a kernel without SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, as before Linux 5.19, or without nfnetlink. `without` imitates such a kernel."""
 
 import json
 import os
@@ -66,6 +66,16 @@ class OldKernel(unittest.TestCase):
         for name, settings in {"plain": {}, "restored": {"snapshot": "memory"}}.items():
             cluster.deploy_python(name, SIGNALED, timeout="2m", **settings)
             self.assertEqual(json.loads(cluster.call(name, "1000")), {"errors": {}, "leaked": False, "signaled": True})
+        cluster.stop()
+
+    def test_an_agent_without_nfnetlink_serves_but_offers_no_egress(self) -> None:
+        cluster = Cluster(1, 1, gvisor=False, without="nfnetlink")
+        self.addCleanup(cluster.remove)
+        cluster.start()
+        self.assertIs(cluster.rows("node", "show", "n1")[0]["egress"], False)
+        self.assertRegex(cluster.log("n1"), "no network egress.*the kernel lacks nfnetlink")
+        cluster.deploy_python("plain", "def handle(event):\n    return event + 1\n")
+        self.assertEqual(json.loads(cluster.call("plain", "1")), 2)
         cluster.stop()
 
     def test_the_host_check_passes(self):

@@ -7,46 +7,14 @@
 #include <cmocka.h>
 
 #include "common/hex.h"
-#include "proto/holds.h"
-#include "proto/volume_command.h"
-#include "proto/volumes.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/state/audit_rows.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/proto/values.h"
-#include "tests/unit/scheduler/durable_kit.h"
+#include "tests/unit/scheduler/audit_kit.h"
 
 #include <stdio.h>
 #include <string.h>
-
-static const struct audit_chain *chain(const struct world *w)
-{
-    return &core_catalog(w->core)->audit;
-}
-
-/* How often the state's records hold that text. */
-static size_t times(const struct world *w, const char *text)
-{
-    size_t count = 0;
-    for (const struct audit_segment *s = chain(w)->segments; s != NULL; s = s->next) {
-        const uint8_t *at = s->lines.data, *end = at + s->lines.size;
-        for (; (at = memmem(at, (size_t)(end - at), text, strlen(text))) != NULL; at++) {
-            count++;
-        }
-    }
-    return count;
-}
-
-static void apply(struct world *w, struct command cmd)
-{
-    cmd.by = "user/user1";
-    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
-}
-
-static void audit_apply(struct world *w, struct command_audit body)
-{
-    apply(w, (struct command){.type = COMMAND_AUDIT, .command_audit = body});
-}
 
 static struct world *of_version_5(void **state)
 {
@@ -84,16 +52,6 @@ static void proposal_fails(struct world *w, enum status_code code)
     w->pending_count = 0;
     buffer_close(&w->pending[0].command);
     core_proposed(w->core, w->now, w->pending[0].ticket, status_of(code), 0);
-}
-
-static void fill(struct world *w, uint64_t bytes)
-{
-    static char text[AUDIT_TEXT_BYTES_MAX + 1];
-    memset(text, '"', sizeof text - 1);
-    struct audit_entry e = {text, text, text, text, text, text, STATUS_OK, 1};
-    for (uint64_t made = 0; made < bytes; made += UINT64_C(12) * AUDIT_TEXT_BYTES_MAX) {
-        audit_apply(w, (struct command_audit){.entries = &e, .entries_count = 1});
-    }
 }
 
 #define READ "\"action\":\"outcome_query\""
@@ -680,110 +638,6 @@ static void a_snapshot_brings_the_chain_and_refuses_a_changed_record(void **stat
     buffer_close(&snapshot);
 }
 
-/* ---- What a revision uses ---- */
-
-static void version_raise(struct world *w, uint32_t version)
-{
-    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {.version = version}});
-}
-
-/* f mounts as many volumes as it can, with the longest names. */
-static struct world *with_volumes(void **state, uint32_t version)
-{
-    static struct volume_use volumes[VOLUMES_MAX];
-    static char paths[VOLUMES_MAX][NAME_BYTES_MAX + 2];
-    struct world *w = *state;
-    for (int i = 0; i < VOLUMES_MAX; i++) {
-        (void)snprintf(paths[i], sizeof paths[i], "/%063d", i);
-        volumes[i] = (struct volume_use){.path = paths[i],
-                                         .cache = "",
-                                         .directory = "",
-                                         .shared = paths[i] + 1,
-                                         .write = i == 0};
-    }
-    if (catalog_cluster_version(core_catalog(w->core)) < version) {
-        version_raise(w, version);
-    }
-    w->spec.volumes = volumes;
-    w->spec.volumes_count = VOLUMES_MAX;
-    w->spec.sandbox_max = 100;
-    world_deploy(w, "f", 2);
-    return w;
-}
-
-static void no_volume_is_cut_from_a_deploy_a_hold_or_a_rollback(void **state)
-{
-    struct world *w = with_volumes(state, AUDIT_VERSION_USES);
-    user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_EXEC});
-    w->spec.volumes_count = 0;
-    world_deploy(w, "f", 3);
-    apply(w, (struct command){
-                 .type = COMMAND_FUNCTION_ROLLBACK,
-                 .command_function_rollback = {.name = "f", .revision = world_revision(2)}});
-    for (int i = 0; i < VOLUMES_MAX; i++) {
-        char text[AUDIT_TEXT_BYTES_MAX];
-        (void)snprintf(text, sizeof text, " volume=%063d:%s", i, i == 0 ? "rw" : "ro");
-        assert_int_equal(times(w, text), 3);
-        (void)snprintf(text, sizeof text, "\"%063d\",\"detail\":\"in=default/f access=%s", i,
-                       i == 0 ? "write" : "read");
-        assert_int_equal(times(w, text), 3);
-    }
-    assert_int_equal(times(w, " sandbox=v-"), VOLUMES_MAX);
-}
-
-static void an_older_cluster_keeps_its_records(void **state)
-{
-    struct world *w = with_volumes(state, AUDIT_VERSION_USES - 1);
-    user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_EXEC});
-    assert_int_equal(times(w, "\"kind=exec in=default/f\""), 1);
-    assert_int_equal(times(w, "volume"), 0);
-}
-
-static void a_stated_command_hides_no_mount(void **state)
-{
-    struct world *w = with_volumes(state, AUDIT_VERSION_USES);
-    struct pair env = {.key = VOLUME_COMMAND, .value = "ls"};
-    w->spec.env = &env;
-    w->spec.env_count = 1;
-    world_deploy(w, "g", 3);
-    assert_int_equal(times(w, "command="), 0);
-    world_deploy(w, VOLUME_COMMAND_PREFIX "1", 4);
-    assert_int_equal(times(w, "access=write command=ls\""), 1);
-    env.value = "ls in=bank";
-    world_deploy(w, VOLUME_COMMAND_PREFIX "2", 5);
-    assert_int_equal(times(w, "-2 access=write\""), 1);
-}
-
-static void a_hold_that_starts_after_a_deploy_names_the_new_revision(void **state)
-{
-    struct world *w = *state;
-    version_raise(w, AUDIT_VERSION_USES);
-    user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_EXEC});
-    const struct job *j = jobs_find(&core_catalog(w->core)->jobs, invocation_n(w, 1));
-    const struct catalog_function *f = catalog_function_find(core_catalog(w->core), "f");
-    audit_note_held(w->core, j, &f->current);
-    with_volumes(state, AUDIT_VERSION_USES);
-    audit_note_held(w->core, j, &f->current);
-    audit_flush(w->core, w->now);
-    world_commit(w);
-    assert_int_equal(times(w, "sandbox.start"), 1);
-    assert_int_equal(times(w, " sandbox=v-"), VOLUMES_MAX);
-}
-
-static void a_long_run_of_holds_is_counted_whatever_they_use(void **state)
-{
-    struct world *w = with_volumes(state, AUDIT_VERSION_USES);
-    fill(w, AUDIT_UNSTORED_BYTES_MAX / 2);
-    audit_apply(w, (struct command_audit){.cut = true});
-    for (int i = 0; i < 2 * AUDIT_REPEATS_MAX; i++) {
-        user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_EXEC});
-    }
-    assert_int_equal(times(w, "sandbox.create"), AUDIT_REPEATS_MAX);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -817,11 +671,6 @@ int main(void)
         TEST(only_closed_segments_that_are_stored_leave_the_state),
         TEST(the_state_holds_no_more_than_its_limit),
         TEST(a_snapshot_brings_the_chain_and_refuses_a_changed_record),
-        TEST(no_volume_is_cut_from_a_deploy_a_hold_or_a_rollback),
-        TEST(an_older_cluster_keeps_its_records),
-        TEST(a_stated_command_hides_no_mount),
-        TEST(a_hold_that_starts_after_a_deploy_names_the_new_revision),
-        TEST(a_long_run_of_holds_is_counted_whatever_they_use),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
