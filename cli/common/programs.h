@@ -1,4 +1,4 @@
-/* The texts of the scripts in the CLI's directories named `programs`. Most of those for packages are
+/* The texts of the scripts in the CLI's directories named `programs`. Most of them are
  * written in Python because its libraries parse requirements, markers and TOML.
  *
  * Thread: any; constants. */

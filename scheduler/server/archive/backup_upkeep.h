@@ -1,7 +1,7 @@
 /* The upkeep of a backup target: trying it, listing it, removing old backups and checking the kept
  * ones. backup_schedule.c decides when, and explains the rules.
  *
- * Thread: a worker; blocking. Until it returns, the loop may only set *canceled, and read the inputs. */
+ * Thread: a worker; blocking. Meanwhile, the loop may only set *canceled and read the inputs. */
 #ifndef SCHEDULER_SERVER_ARCHIVE_BACKUP_UPKEEP_H
 #define SCHEDULER_SERVER_ARCHIVE_BACKUP_UPKEEP_H
 

@@ -154,6 +154,8 @@ static void a_start_that_only_a_registration_tells_is_recorded(void **state)
                                      .attempt_term = WORLD_TERM,
                                      .instance = instance.instance,
                                      .durable = true};
+    core_peer_close(w->core, w->now, AGENT);
+    agent_open(w, 1);
     agent_register(w, 1,
                    &(struct node_register){.instances = &instance,
                                            .instances_count = 1,
