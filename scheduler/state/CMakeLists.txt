@@ -13,6 +13,7 @@ skep_library(scheduler_state
     access_reviews.c
     access_snapshot.c
     access_tokens.c
+    access_words.c
     audit_chain.c
     audit_rows.c
     backup_spec.c
@@ -20,7 +21,6 @@ skep_library(scheduler_state
     catalog_access.c
     catalog_digest.c
     catalog_functions.c
-    catalog_restore.c
     catalog_snapshot.c
     domains.c
     exercises.c
@@ -54,7 +54,8 @@ skep_library(scheduler_state
     pool_certificates.c
     pool_joins.c
     releases.c
-    restore_access.c
+    restore/catalog_restore.c
+    restore/restore_access.c
     revision_history.c
     revoked_list.c
     scale_overrides.c

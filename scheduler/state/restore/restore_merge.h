@@ -2,8 +2,8 @@
  * certificates and access.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_RESTORE_MERGE_H
-#define SCHEDULER_STATE_RESTORE_MERGE_H
+#ifndef SCHEDULER_STATE_RESTORE_RESTORE_MERGE_H
+#define SCHEDULER_STATE_RESTORE_RESTORE_MERGE_H
 
 #include "common/mem.h"
 #include "scheduler/state/catalog_restore.h"

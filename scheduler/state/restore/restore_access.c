@@ -5,7 +5,7 @@
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools.h"
-#include "scheduler/state/restore_merge.h"
+#include "scheduler/state/restore/restore_merge.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
 

@@ -17,7 +17,7 @@
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
-#include "scheduler/state/restore_merge.h"
+#include "scheduler/state/restore/restore_merge.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/vulns.h"
