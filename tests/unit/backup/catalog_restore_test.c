@@ -226,6 +226,8 @@ static const struct {
     {"keys", true},
     {"lease_term", true}, /* Terms count in one cluster's log. */
     {"leases_kept", true},
+    {"clock_ahead_ms", true}, /* Nobody can confirm the clock of the backup's leader. */
+    {"clock_since_ms", true},
     {"uploads", true},           /* Backups leave out the parts of unfinished uploads. */
     {"jobs_count", true},        /* The core loads invocations, which restore_test.c compares. */
     {"personal_tokens", true},   /* Their users may be other people now. */
@@ -284,6 +286,8 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
     static const uint8_t kept[LEASE_KEPT_BYTES] = {1};
     backup.lost_tokens = &(struct pair){.key = "token.former", .value = "1700000000001"};
     backup.lost_tokens_count = 1;
+    backup.clock_ahead_ms = 1;
+    backup.clock_since_ms = 2 * NOW_MS;
     backup.lease_term = 7;
     backup.leases_kept = bytes_of(kept, sizeof kept);
     OK(restore_as(RESTORE_SAME_CA));
