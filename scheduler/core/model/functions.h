@@ -72,7 +72,7 @@ struct function_state {
     struct function_state *holds[HOLD_KINDS]; /* NULL until such a hold needs an instance */
     struct catalog_revision *derived;         /* what `current` of a state for holds points to */
 
-    /* The fair share for a weight of 1, on the nodes that it can use: invocations/hold_shares.h */
+    /* The fair share for a weight of 1, on the nodes that it can use: scaling/hold_shares.h */
     struct resources unit_share;
     uint64_t unit_share_us; /* when that was computed; 0: never */
 

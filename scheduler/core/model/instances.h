@@ -3,10 +3,10 @@
 #define SCHEDULER_CORE_MODEL_INSTANCES_H
 
 #include "scheduler/core/base/parts.h"
-#include "scheduler/core/invocations/hold_notices.h"
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/fair_share.h"
+#include "scheduler/core/scaling/hold_notices.h"
 #include "scheduler/core/scaling/instance_health.h"
 #include "scheduler/core/scaling/leaving.h"
 #include "scheduler/core/scaling/secret_updates.h"

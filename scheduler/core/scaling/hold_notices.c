@@ -1,4 +1,4 @@
-#include "scheduler/core/invocations/hold_notices.h"
+#include "scheduler/core/scaling/hold_notices.h"
 
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
@@ -26,6 +26,7 @@ const char *hold_cause_text(enum hold_cause cause)
         [HOLD_CAUSE_SHARE] = "its namespace exceeds its fair share, and another namespace waits",
         [HOLD_CAUSE_QUOTA] = "its namespace exceeds its quota",
         [HOLD_CAUSE_PRIORITY] = "work with a higher priority needs its capacity",
+        [HOLD_CAUSE_RESERVED] = "its node is reserved for another namespace, which waits",
     };
     return texts[cause];
 }

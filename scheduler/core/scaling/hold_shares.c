@@ -101,7 +101,9 @@ static bool exceeds_share(const struct claimant *k, const struct victim *v)
 
 static enum hold_cause cause_of(const struct function_state *f, const struct instance *i)
 {
-    return i->function->priority < f->priority ? HOLD_CAUSE_PRIORITY : HOLD_CAUSE_SHARE;
+    return i->function->priority < f->priority                  ? HOLD_CAUSE_PRIORITY
+           : reserved_nodes_exclude(i->node, i->function->name) ? HOLD_CAUSE_RESERVED
+                                                                : HOLD_CAUSE_SHARE;
 }
 
 static bool may_end(const struct claimant *k, const struct victim *v)
@@ -141,14 +143,21 @@ struct further {
     size_t count, wanted, looks;
 };
 
-/* How many instances the claimant and the equals that wait behind it in its namespace lack. */
+static bool uses_gpus(const struct function_state *f)
+{
+    return function_request(f).gpu_millis > 0;
+}
+
+/* How many instances the claimant lacks, with the functions of its namespace that wait behind it
+ * for as much of the same capacity. */
 static size_t instances_lacking(const struct claimant *k)
 {
     size_t count = 0;
     for (const struct function_state *g = k->function->space->functions; g != NULL;
          g = g->space_next) {
         if (g->pending_us != 0 && !g->pending_for_good && !g->obstacles.quota &&
-            g->priority == k->function->priority) {
+            g->priority == k->function->priority && uses_gpus(g) == uses_gpus(k->function) &&
+            function_request(g).cpu_millis >= function_request(k->function).cpu_millis) {
             count += scale_wanted(k->core, k->now, g);
         }
     }
@@ -185,7 +194,8 @@ static void further_choose(struct further *s, const struct preemption_plan *p,
     const struct claimant *k = s->claimant;
     for (const struct function_state *g = n->functions; g != NULL; g = g->space_next) {
         struct instance *i = g->instances;
-        for (uint32_t left = g->hold != HOLD_NONE ? g->instances_count : 0;
+        const bool suits = g->hold != HOLD_NONE && (!uses_gpus(g) || uses_gpus(k->function));
+        for (uint32_t left = suits ? g->instances_count : 0;
              left > 0 && s->count < s->wanted && s->looks < FURTHER_LOOKS_MAX; left--) {
             i = i->prev;
             if (hold_notice_stands(k->now, i, cause_of(k->function, i)) == notified &&

@@ -104,6 +104,14 @@ static void a_hold_above_the_share_ends_after_its_notice(void **state)
     user_query(l->world, 1, "why", "ai/box");
     expect_records(l->world, "may end in 60 s");
     assert_null(strstr(l->world->records, "shop"));
+    for (const struct instance *i = l->world->core->instances; i != NULL; i = i->hh.next) {
+        const struct call poll = {.function = "ai/box", .hold = i->attempts->id, .instance = i->id};
+        core_receive(
+            l->world->core, l->world->now, 1,
+            &(struct message){.type = MESSAGE_CALL, .request = ++l->requests, .call = poll});
+    }
+    user_query(l->world, 1, "why", "shop/api");
+    expect_records(l->world, "which has at most 58 s left");
     AFTER(57, 4, 1);
     AFTER(4, 3, 0);
     assert_int_equal(workload_held(l, api), 1);
@@ -183,9 +191,15 @@ static void one_of_two_shells_gives_up_its_gpu(void **state)
     l->world->spec.gpu_model = "H100";
     boxes("ai/one", 1, 10);
     boxes("ai/two", 1, 10);
-    jobs("shop/model", 2, 10);
-    AFTER(58, 2, 1);
-    AFTER(100, 1, 0);
+    struct load *model = jobs("shop/model", 0, 10);
+    l->world->spec.gpu_count = 0;
+    l->world->spec.gpu_model = "";
+    boxes("ai/box", 4, 240);
+    model->backlog = 2;
+    jobs("shop/api", 1, 240);
+    AFTER(53, 6, 2); /* The wait for CPU concerns one sandbox, and not the other shell. */
+    run_s(100);
+    assert_int_equal(listed("ai/one") + listed("ai/two"), 1);
 }
 
 static void one_large_hold_yields_to_a_share_but_not_to_a_turn(void **state)

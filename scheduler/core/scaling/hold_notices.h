@@ -6,12 +6,18 @@
  *
  * The replies to the hold's calls, its outcome and the listings carry the notice. It names no other
  * function or namespace. Notices are soft state: a new leader gives a new grace period. */
-#ifndef SCHEDULER_CORE_INVOCATIONS_HOLD_NOTICES_H
-#define SCHEDULER_CORE_INVOCATIONS_HOLD_NOTICES_H
+#ifndef SCHEDULER_CORE_SCALING_HOLD_NOTICES_H
+#define SCHEDULER_CORE_SCALING_HOLD_NOTICES_H
 
 #include "scheduler/core/base/parts.h"
 
-enum hold_cause { HOLD_CAUSE_SHARE, HOLD_CAUSE_QUOTA, HOLD_CAUSE_PRIORITY, HOLD_CAUSES };
+enum hold_cause {
+    HOLD_CAUSE_SHARE,
+    HOLD_CAUSE_QUOTA,
+    HOLD_CAUSE_PRIORITY,
+    HOLD_CAUSE_RESERVED,
+    HOLD_CAUSES
+};
 
 /* All zeros: none was ever given. */
 struct hold_notice {
@@ -32,7 +38,7 @@ void hold_notice_give(struct core *c, struct core_time now, struct instance *i,
                       enum hold_cause cause, uint64_t stands_us);
 bool hold_notice_stands(struct core_time now, const struct instance *i, enum hold_cause cause);
 const char *hold_cause_text(enum hold_cause cause);
-/* The earliest of the notices, a drain's deadline and a timeout that is near, as of the last round.
+/* The earliest of the notices, a drain's deadline and a timeout that is near.
  * The instance may be NULL, and need not be held. */
 struct hold_ending hold_ending_of(const struct core *c, const struct instance *i);
 
