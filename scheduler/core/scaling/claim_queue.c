@@ -5,12 +5,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Within a priority, users of GPUs come first, because few nodes can take them. */
+bool claim_restores_minimum(const struct function_state *f)
+{
+    return f->bounds.min > 0 && f->ready_us != 0 && holdings_total(f->share.held).instances == 0;
+}
+
+/* Users of GPUs come next within a priority, because few nodes can take them. */
 struct claim_order claim_order_of(const struct core *c, const struct function_state *f)
 {
     const bool gpus = function_next_spec(f)->gpu_count > 0;
     const struct rank rank = fair_share_rank_next(c, f, gpus ? SHARE_GPU : SHARE_COMPUTE);
-    return (struct claim_order){.band = 2 * rank.priority + gpus,
+    return (struct claim_order){.band = 4 * rank.priority + 2 * claim_restores_minimum(f) + gpus,
                                 .namespace_share = rank.namespace_share,
                                 .function_share = rank.function_share,
                                 .since_us = f->claim.since_us};

@@ -19,6 +19,8 @@ struct claim_queue {
     size_t count;
 };
 
+/* Whether a function with scaling.min has lost its last instance. It precedes its equals then. */
+bool claim_restores_minimum(const struct function_state *f);
 /* Where the function's next instance comes now. */
 struct claim_order claim_order_of(const struct core *c, const struct function_state *f);
 

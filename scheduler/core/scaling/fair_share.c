@@ -5,6 +5,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/claim_queue.h"
 #include "scheduler/core/scaling/instance_states.h"
 
 #include <stdlib.h>
@@ -306,6 +307,9 @@ int rank_compare(struct rank a, struct rank b)
 bool fair_share_precedes(const struct core *c, const struct function_state *f,
                          const struct function_state *g)
 {
+    if (f->priority == g->priority && claim_restores_minimum(f) != claim_restores_minimum(g)) {
+        return claim_restores_minimum(f);
+    }
     const bool gpus = function_request(f).gpu_millis > 0 && function_request(g).gpu_millis > 0;
     const enum share_kind kind = gpus ? SHARE_GPU : SHARE_COMPUTE;
     const int order =
