@@ -194,18 +194,24 @@ static void examine(struct core *c, struct core_time now, const struct function_
     }
     const bool suffices = found.blocking > 0;
     struct line command = {.text = ""};
-    line_quota_command(&command, found.space, found.resource,
-                       (suffices ? found.blocking : found.partial) - 1, false);
+    const int64_t quota = (suffices ? found.blocking : found.partial) - 1;
+    line_quota_command(&command, found.space, found.resource, quota, false);
+    /* A quota also counts instances on nodes that the waiting function cannot use. */
+    const int64_t held = quota_amount(found.space->share.held[HOLDING_STAYING], found.resource);
+    const int64_t kept = found.resource == QUOTA_GPUS ? quota / 1000 * 1000 : quota;
     const struct alert_found alert = {.kind = ALERT_MINIMUMS_BLOCK,
                                       .object = f->name,
                                       .since_us = f->pending_us,
                                       .count = found.count,
                                       .command = command.text};
-    alert_raise(c, now, &alert, "it is kept out by the scaling.min of %s; the quota stops %s",
+    alert_raise(c, now, &alert,
+                "it is kept out by the scaling.min of %s; the quota stops %s; it allows %d%% of "
+                "that namespace's current use",
                 found.names.text,
                 suffices
                     ? "enough instances of that namespace"
-                    : "only part of what is in the way, and this alert then names the next quota");
+                    : "only part of what is in the way, and this alert then names the next quota",
+                held > kept ? (int)(100.0 * (double)kept / (double)held) : 100);
 }
 
 static bool is_kept_out(struct core_time now, const struct function_state *f)

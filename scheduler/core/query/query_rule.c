@@ -9,6 +9,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/blockers.h"
 #include "scheduler/core/query/capacity_texts.h"
+#include "scheduler/core/scaling/hold_shares.h"
 #include "scheduler/core/scaling/preemption.h"
 
 #include <inttypes.h>
@@ -118,6 +119,13 @@ static void say_work(struct answer *a, const struct claimant *k, const struct vi
 {
     a->rule = v->verdict.rule == PREEMPT_REPLACED ? DEPLOYS : EVICTION;
     say_holder(a, k, v);
+    if (v->instance->spent) {
+        line_say(&a->cause, "%s",
+                 hold_shares_interrupt_us(k, v) != PREEMPTION_NEVER
+                     ? "ends after a notice period"
+                     : "keeps the capacity for its session");
+        return;
+    }
     line_say(&a->cause, "%s",
              a->rule == DEPLOYS ? "replaces an old instance in place, after its running work"
                                 : "finishes its running work first");

@@ -164,6 +164,7 @@ static void only_the_alert_names_the_minimums(void **state)
     assert_non_null(strstr(ask(l, "alerts", ""), "minimums_block/lab/job"));
     expect_records(l->world, "kept out by the scaling.min of shop/");
     expect_records(l->world, " and 1 more;");
+    expect_records(l->world, "it allows 99% of that namespace's current use");
     expect_records(l->world, "namespace.shop.memory 999");
     command_follow(l);
     assert_true(job->done > 0);
