@@ -5,6 +5,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/claim_queue.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/hold_shares.h"
 #include "scheduler/core/scaling/instance_states.h"
@@ -280,7 +281,7 @@ static void search_execute(struct core *c, struct core_time now, struct function
 }
 
 /* Searches in vain become rarer as more functions wait, so that all get their part of the
- * effort. */
+ * effort. A lost minimum uses all of its part, to find a new victim before its equals do. */
 static void search_failed(struct core *c, struct core_time now, struct function_state *f,
                           uint64_t steps)
 {
@@ -291,7 +292,8 @@ static void search_failed(struct core *c, struct core_time now, struct function_
         scope_release(&f->space->scope);
     }
     f->claim.entitled_us = 0;
-    f->claim.search_us = now.mono_us + (uint64_t)larger(every_us, (int64_t)all_us);
+    f->claim.search_us =
+        now.mono_us + (uint64_t)larger(claim_restores_minimum(f) ? 0 : every_us, (int64_t)all_us);
 }
 
 void preemption_search(struct core *c, struct core_time now, struct function_state *f)
