@@ -26,7 +26,7 @@ const char *hold_cause_text(enum hold_cause cause)
         [HOLD_CAUSE_SHARE] = "its namespace exceeds its fair share, and another namespace waits",
         [HOLD_CAUSE_QUOTA] = "its namespace exceeds its quota",
         [HOLD_CAUSE_PRIORITY] = "work with a higher priority needs its capacity",
-        [HOLD_CAUSE_RESERVED] = "its node is reserved for another namespace, which waits",
+        [HOLD_CAUSE_RESERVED] = "a node reservation excludes its namespace from its node",
     };
     return texts[cause];
 }

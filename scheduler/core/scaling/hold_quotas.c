@@ -3,6 +3,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
 
 enum { CHECK_EVERY_US = 1000000, STANDS_US = 3 * CHECK_EVERY_US };
@@ -19,20 +20,30 @@ static bool fits(const struct quota *q, struct resources used, struct resources 
     return true;
 }
 
+static void end_after_notice(struct core *c, struct core_time now, struct instance *i,
+                             enum hold_cause cause)
+{
+    if (hold_notice_left_us(c, now, i, cause) > 0) {
+        hold_notice_give(c, now, i, cause, STANDS_US);
+    } else {
+        claim_resume(c, i);
+        instance_interrupt(c, now, i, hold_cause_text(cause));
+    }
+}
+
 /* Adds a hold that may go on to *used. */
 static void leaving_check(struct core *c, struct core_time now, struct instance *i,
                           struct resources *used)
 {
-    if (fits(&i->function->space->quota, *used, instance_resources(i))) {
+    if (!reserved_nodes_admit(&c->catalog, i->node, i->function->name)) {
+        end_after_notice(c, now, i, HOLD_CAUSE_RESERVED);
+    } else if (fits(&i->function->space->quota, *used, instance_resources(i))) {
         *used = resources_add(*used, instance_resources(i), 1);
         if (i->leaving.ordered == LEAVE_QUOTA) {
             leaving_reopen(c, i);
         }
-    } else if (hold_notice_left_us(c, now, i, HOLD_CAUSE_QUOTA) > 0) {
-        hold_notice_give(c, now, i, HOLD_CAUSE_QUOTA, STANDS_US);
     } else {
-        claim_resume(c, i);
-        instance_interrupt(c, now, i, hold_cause_text(HOLD_CAUSE_QUOTA));
+        end_after_notice(c, now, i, HOLD_CAUSE_QUOTA);
     }
 }
 

@@ -1,4 +1,5 @@
-/* Ends the holds that keep a namespace above its quota, after a notice.
+/* Ends the holds that keep a namespace above its quota, or on a node that it may no longer use
+ * (reserved_nodes.h), after a notice.
  *
  * scaling/quotas.c makes instances leave until those that stay fit the quota. Other leaving
  * instances stop when their work is done, but a held instance does not. So a leaving hold, such as

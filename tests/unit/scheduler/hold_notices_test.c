@@ -163,6 +163,30 @@ static void a_hold_yields_to_the_namespace_that_has_reserved_its_node(void **sta
     assert_int_equal(workload_held(l, large), 1);
 }
 
+static void a_reservation_ends_holds_although_nobody_waits(void **state)
+{
+    (void)state;
+    boxes("ai/box", 1, 250);
+    boxes("shop/box", 1, 250);
+    workload_set(l, "namespace.shop.nodes", "n1");
+    AFTER(58, 2, 1);
+    assert_int_equal(listed("a node reservation"), 1);
+    AFTER(5, 1, 0);
+    assert_int_equal(listed("shop/box"), 1);
+}
+
+static void a_confinement_ends_holds_unless_it_is_lifted(void **state)
+{
+    (void)state;
+    boxes("ai/box", 1, 250);
+    workload_set(l, "namespace.ai.confined", "yes");
+    AFTER(30, 1, 1);
+    workload_set(l, "namespace.ai.confined", "");
+    AFTER(60, 1, 0);
+    workload_set(l, "namespace.ai.confined", "yes");
+    AFTER(35, 0, 0);
+}
+
 static void holds_of_old_revisions_count(void **state)
 {
     (void)state;
@@ -312,6 +336,8 @@ int main(void)
         TEST(many_holds_get_notice_together_down_to_the_share),
         TEST(work_on_reserved_nodes_costs_no_hold_elsewhere),
         TEST(a_hold_yields_to_the_namespace_that_has_reserved_its_node),
+        TEST(a_reservation_ends_holds_although_nobody_waits),
+        TEST(a_confinement_ends_holds_unless_it_is_lifted),
         TEST(holds_of_old_revisions_count),
         TEST(one_of_two_shells_gives_up_its_gpu),
         TEST(one_large_hold_yields_to_a_share_but_not_to_a_turn),
