@@ -47,51 +47,66 @@ static struct status overlap_check(const struct changes *c, const struct entry *
     return status_ok();
 }
 
-static bool takes_from(const struct change *row, const struct entry *holder)
+static bool is_changed(const struct changes *c, const struct entry *setting)
 {
-    const char *list =
-        sets(row, RESERVED_NODES_WORD) && row->entry != NULL ? row->entry->fields->given : "";
-    for (struct node_selector s; node_selectors_next(&list, &s);) {
-        if (node_selectors_have(holder->fields->given, s.text)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void release_insert(struct changes *c, const struct entry *holder, struct change *before)
-{
-    struct entries *texts = &c->file->entries;
-    const char *list = holder->fields->given, *kept = "";
-    for (struct node_selector s; node_selectors_next(&list, &s);) {
-        if (taker_of(c, holder, s.text) == NULL) {
-            kept = entries_text(texts, "%s%s%s", kept, kept[0] != '\0' ? "," : "", s.text);
-        }
-    }
-    struct change *row = changes_note(c, "change", entry_kind_name(ENTRY_SETTING), holder->name,
-                                      "first releases the nodes that other namespaces get");
-    const char *words[] = {"setting", "set", "--", row->name, kept, NULL};
-    row->words = memcpy(mem_must(arena_alloc(&texts->arena, sizeof words)), words, sizeof words);
-    DL_DELETE(c->list, row);
-    DL_PREPEND_ELEM(c->list, before, row);
-}
-
-/* holder: a setting that the cluster has now. */
-static struct status release_plan(struct changes *c, const struct entry *holder, struct errmsg *msg)
-{
-    struct change *row = c->list, *taker = NULL;
+    const struct change *row = c->list;
     while (row != NULL &&
-           !(sets(row, RESERVED_NODES_WORD) && strcmp(row->name, holder->name) == 0)) {
-        taker = taker == NULL && takes_from(row, holder) ? row : taker;
+           !(sets(row, RESERVED_NODES_WORD) && strcmp(row->name, setting->name) == 0)) {
         row = row->next;
     }
-    if (row == NULL) {
-        return overlap_check(c, holder, msg);
+    return row != NULL;
+}
+
+/* NULL unless the row sets a list of the file. Removals follow all such rows. */
+static const char *list_of(const struct change *row)
+{
+    return sets(row, RESERVED_NODES_WORD) && row->entry != NULL ? row->entry->fields->given : NULL;
+}
+
+/* overlap_check has shown that the file means each move. */
+static void command_put(struct changes *c, struct change *row, const char *list)
+{
+    const char *words[] = {"setting", "set", "--force", "--", row->name, list, NULL};
+    row->words =
+        memcpy(mem_must(arena_alloc(&c->file->entries.arena, sizeof words)), words, sizeof words);
+}
+
+/* The selectors that the row would release while a later row may still take their nodes. */
+static const char *released_early(struct changes *c, const struct change *row,
+                                  const struct entries *live)
+{
+    const struct entry *old = entries_find(live, ENTRY_SETTING, row->name);
+    const struct change *later = row->next;
+    while (later != NULL && list_of(later) == NULL) {
+        later = later->next;
     }
-    if (taker != NULL) {
-        release_insert(c, holder, taker);
+    const char *list = old != NULL && later != NULL ? old->fields->given : "";
+    for (const struct change *done = c->list; done != row->next; done = done->next) {
+        char rest[NODE_SELECTORS_BYTES_MAX + 1];
+        if (list_of(done) != NULL && node_selectors_subtract(list, list_of(done), rest)) {
+            list = entries_text(&c->file->entries, "%s", rest);
+        }
     }
-    return status_ok();
+    return list;
+}
+
+static struct status list_plan(struct changes *c, struct change *row, const struct entries *live,
+                               struct errmsg *msg)
+{
+    const char *list = list_of(row), *kept = released_early(c, row, live);
+    if (kept[0] != '\0') {
+        command_put(
+            c, changes_note(c, "change", row->kind, row->name, "then releases its former nodes"),
+            list);
+        list = entries_text(&c->file->entries, "%s,%s", list, kept);
+    }
+    command_put(c, row, list);
+    return strlen(list) <= NODE_SELECTORS_BYTES_MAX
+               ? status_ok()
+               : yamldoc_fail_node(c->file->doc, row->entry->node, STATUS_INVALID, msg,
+                                   "the old and new items together exceed %d bytes; change fewer "
+                                   "at once, or use a label",
+                                   NODE_SELECTORS_BYTES_MAX);
 }
 
 static void confinements_order(struct changes *c)
@@ -119,7 +134,11 @@ struct status reservation_order_apply(struct changes *c, const struct entries *l
         TRY(is_setting(e->name, RESERVED_NODES_WORD) ? overlap_check(c, e, msg) : status_ok());
     }
     for (const struct entry *e = live->of_kind[ENTRY_SETTING]; e != NULL; e = e->next) {
-        TRY(is_setting(e->name, RESERVED_NODES_WORD) ? release_plan(c, e, msg) : status_ok());
+        TRY(is_setting(e->name, RESERVED_NODES_WORD) && !is_changed(c, e) ? overlap_check(c, e, msg)
+                                                                          : status_ok());
+    }
+    for (struct change *row = c->list; row != NULL; row = row->next) {
+        TRY(list_of(row) != NULL ? list_plan(c, row, live, msg) : status_ok());
     }
     confinements_order(c);
     return status_ok();

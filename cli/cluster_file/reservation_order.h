@@ -1,6 +1,6 @@
-/* Orders the changes of reserved nodes, so that no step is refused or leaves a confined namespace
- * without nodes: a confinement ends first and begins last, and a namespace gives up a node just
- * before another namespace gets it. */
+/* Orders the changes of reserved nodes, so that a node that moves between namespaces is never
+ * unreserved: all namespaces get their new nodes before any gives one up. A confinement ends first
+ * and begins last. */
 #ifndef CLI_CLUSTER_FILE_RESERVATION_ORDER_H
 #define CLI_CLUSTER_FILE_RESERVATION_ORDER_H
 

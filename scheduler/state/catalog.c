@@ -18,6 +18,7 @@
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/values/node_selectors.h"
 #include "scheduler/state/vulns.h"
 
 #include <stdio.h>
@@ -279,6 +280,25 @@ struct status catalog_setting_put(struct catalog *c, const char *key, const char
     return catalog_setting_load(c, key, value, msg);
 }
 
+/* Removes the selectors from the other namespaces' lists, so that a node moves in one log entry.
+ * No such list exists before cluster version 20. */
+static struct status reserved_nodes_take(struct catalog *c, const struct command_setting *taker,
+                                         struct errmsg *msg)
+{
+    struct catalog_setting *s, *next;
+    HASH_ITER(hh, c->settings, s, next) {
+        char key[CATALOG_TEXT_BYTES_MAX], kept[NODE_SELECTORS_BYTES_MAX + 1];
+        struct name space;
+        if (setting_of_namespace(s->key, RESERVED_NODES_WORD, &space) &&
+            strcmp(s->key, taker->key) != 0 &&
+            node_selectors_subtract(s->value, taker->value, kept)) {
+            (void)snprintf(key, sizeof key, "%s", s->key); /* The change may free s. */
+            TRY(catalog_setting_load(c, key, kept, msg));
+        }
+    }
+    return status_ok();
+}
+
 static struct status apply_setting(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     const char *key = cmd->command_setting.key;
@@ -288,6 +308,10 @@ static struct status apply_setting(struct catalog *c, const struct command *cmd,
         vulns_lateness_keep(c);
     }
     TRY(catalog_setting_put(c, key, cmd->command_setting.value, msg));
+    struct name space;
+    if (setting_of_namespace(key, RESERVED_NODES_WORD, &space)) {
+        TRY(reserved_nodes_take(c, &cmd->command_setting, msg));
+    }
     if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0) {
         domains_follow_setting(c, cmd, before);
     }

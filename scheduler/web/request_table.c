@@ -73,7 +73,7 @@ static const struct pair arguments[] = {
     {.key = "alert.take", .value = ""},
     {.key = "evidence.begin", .value = ""},
     {.key = "evidence.export", .value = ""},
-    {.key = "setting.set", .value = "value"},
+    {.key = "setting.set", .value = "value force=yes"},
     {.key = "cluster.promote", .value = ""},
     {.key = "cluster.remove", .value = "force=yes"},
     {.key = "cluster.transfer", .value = ""},

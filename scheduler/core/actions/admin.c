@@ -242,7 +242,8 @@ struct status make_setting_set(const struct action *a, struct command *out)
     out->type = COMMAND_SETTING;
     out->command_setting = (struct command_setting){.key = a->admin->name, .value = value};
     return setting_reserves_nodes(a->admin->name)
-               ? reservation_change_check(a->core, &out->command_setting, a->msg)
+               ? reservation_change_check(a->core, &out->command_setting,
+                                          strcmp(arg_find(a->admin, "force"), "yes") == 0, a->msg)
                : status_ok();
 }
 

@@ -105,7 +105,7 @@ static void effect_say(const struct effect *e, struct errmsg *msg)
 }
 
 struct status reservation_change_check(const struct core *c, const struct command_setting *change,
-                                       struct errmsg *msg)
+                                       bool force, struct errmsg *msg)
 {
     struct effect e = {.nodes = 0};
     const bool lists = setting_of_namespace(change->key, RESERVED_NODES_WORD, &e.space);
@@ -118,11 +118,10 @@ struct status reservation_change_check(const struct core *c, const struct comman
     const char *list = lists ? change->value : "";
     for (struct node_selector s; node_selectors_next(&list, &s);) {
         const struct name owner = reserved_nodes_find(c->reservations, s.text);
-        if (owner.text[0] != '\0' && strcmp(owner.text, e.space.text) != 0) {
+        if (!force && owner.text[0] != '\0' && strcmp(owner.text, e.space.text) != 0) {
             return status_fail(msg, STATUS_CONFLICT,
-                               "%s is reserved already; first remove it from the "
-                               "setting " NAMESPACE_SETTINGS "%s." RESERVED_NODES_WORD,
-                               s.text, owner.text);
+                               "%s is reserved already for %s; to move it, add --force", s.text,
+                               owner.text);
         }
         unknown = is_known(&c->catalog, s) ? unknown : s;
     }

@@ -4,10 +4,10 @@
 
 #include "scheduler/core/base/parts.h"
 
-/* NOT_FOUND for an unknown namespace, CONFLICT for another namespace's selector. On success, msg
- * says what the change does. */
+/* NOT_FOUND for an unknown namespace, CONFLICT for another namespace's selector without force. On
+ * success, msg says what the change does. */
 NODISCARD struct status reservation_change_check(const struct core *c,
-                                                 const struct command_setting *change,
+                                                 const struct command_setting *change, bool force,
                                                  struct errmsg *msg);
 
 #endif

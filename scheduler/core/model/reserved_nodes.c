@@ -25,7 +25,7 @@ struct name reserved_nodes_find(const struct node_reservation *index, const char
     return r != NULL ? r->space : (struct name){""};
 }
 
-/* A restore, or two changes at once, can repeat a selector. The older setting keeps it. */
+/* A selector that the index has already keeps its namespace. */
 static void index_add(struct node_reservation **index, const char *key, const char *list)
 {
     struct name space;
@@ -47,13 +47,13 @@ struct node_reservation *reserved_nodes_index(const struct catalog *k,
                                               const struct command_setting *change)
 {
     struct node_reservation *index = NULL;
+    if (change != NULL) {
+        index_add(&index, change->key, change->value);
+    }
     for (const struct catalog_setting *s = k->settings; s != NULL; s = s->hh.next) {
         if (change == NULL || strcmp(s->key, change->key) != 0) {
             index_add(&index, s->key, s->value);
         }
-    }
-    if (change != NULL) {
-        index_add(&index, change->key, change->value);
     }
     return index;
 }
@@ -123,10 +123,14 @@ struct name reserved_nodes_pool_owner(const struct node_reservation *index,
 
 /* ---- Namespaces ---- */
 
+/* Runs for each instance of an overbooked node, so it avoids snprintf. */
 static const char *setting_find(const struct catalog *k, const char *space, const char *word)
 {
     char key[CATALOG_TEXT_BYTES_MAX];
-    (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s.%s", space, word);
+    char *end = stpcpy(key, NAMESPACE_SETTINGS);
+    end = mempcpy(end, space, strnlen(space, NAME_BYTES_MAX));
+    *end++ = '.';
+    memcpy(end, word, strlen(word) + 1);
     return catalog_setting_find(k, key, "");
 }
 

@@ -26,6 +26,23 @@ bool node_selectors_have(const char *list, const char *selector)
     return false;
 }
 
+bool node_selectors_subtract(const char *list, const char *others,
+                             char out[NODE_SELECTORS_BYTES_MAX + 1])
+{
+    bool shorter = false;
+    out[0] = '\0';
+    for (struct node_selector s; node_selectors_next(&list, &s);) {
+        const size_t used = strlen(out);
+        if (node_selectors_have(others, s.text)) {
+            shorter = true;
+        } else {
+            (void)snprintf(out + used, NODE_SELECTORS_BYTES_MAX + 1 - used, "%s%s",
+                           used > 0 ? "," : "", s.text);
+        }
+    }
+    return shorter;
+}
+
 static struct status selector_check(const char *text, struct errmsg *msg)
 {
     const char *equals = strchr(text, '=');

@@ -20,6 +20,9 @@ struct node_selector {
 /* Reads the selector at *list, and moves past it. False at the end. */
 bool node_selectors_next(const char **list, struct node_selector *out);
 bool node_selectors_have(const char *list, const char *selector);
+/* Writes the selectors of `list` that `others` lacks. Returns whether it has left any out. */
+bool node_selectors_subtract(const char *list, const char *others,
+                             char out[NODE_SELECTORS_BYTES_MAX + 1]);
 /* INVALID or LIMIT, with a message. */
 NODISCARD struct status node_selectors_check(const char *list, struct errmsg *msg);
 

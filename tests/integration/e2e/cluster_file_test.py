@@ -4,6 +4,7 @@ import json
 
 from cluster import DONE, FAILED, USAGE
 from routes_test import RoutesCase
+from web import Api
 
 FILE = """\
 # Zürich
@@ -87,10 +88,17 @@ class ClusterFile(RoutesCase):
         self.assertEqual(self.up(self.exported(), "--plan", "--no-hosts"), [])
         for twice in text(own, own), text(ml=own):
             self.fails(USAGE, "cluster", "up", self.save(twice), says=r"dev.yaml:\d+: .*n1 is also in the setting namespace")
-        self.assertEqual(changed(text(ml=own), "--prune"), ["hr.confined", "hr.nodes", "ml.nodes", "hr.nodes", "ml.confined"])
+        self.assertEqual(changed(text(ml=own), "--prune"), ["hr.confined", "ml.nodes", "hr.nodes", "ml.confined"])
+        api = Api(self.web["url"], self.web["token"], self.web["ca"])
+        self.assertEqual(api.ok("GET", "/nodes/n1")["reserved_for"], "ml")
+        self.assertRegex(json.dumps(api.ok("GET", "/namespaces")), '"nodes": "n1,pool/gpu", "confined": true')
+        self.up(text(ml="    nodes: [n1]\n", hr="    nodes: [n2]\n"), "--prune")
+        swapped = text(ml="    nodes: [n2]\n", hr="    nodes: [n1]\n")
+        self.assertEqual(changed(swapped), ["ml.nodes", "hr.nodes", "ml.nodes"])
+        self.assertIn(b"n2,n1", self.cluster.skep("audit", "list", "-o", "json").stdout, "ml keeps n1 until hr takes it")
         self.cluster.transfer(self.cluster.followers()[0])
-        self.assertEqual(owner(), "ml")
-        self.assertEqual(changed(self.text, "--prune"), ["ml.confined", "ml.nodes"])
+        self.assertEqual((owner(), changed(swapped)), ("hr", []))
+        self.assertCountEqual(changed(self.text, "--prune"), ["hr.nodes", "ml.nodes"])
         self.assertIsNone(owner())
 
     def test_the_file_is_applied_once_also_under_another_leader(self):

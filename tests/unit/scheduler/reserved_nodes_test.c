@@ -167,6 +167,19 @@ static void a_node_has_one_namespace(void **state)
     set("namespace.wbe.nodes", "n7", "NOT_FOUND no namespace is named wbe");
 }
 
+static void force_moves_a_node_in_one_step(void **state)
+{
+    (void)state;
+    struct pair args[] = {{.key = "value", .value = "own0"}, {.key = "force", .value = "yes"}};
+    set("namespace.ml.nodes", "n1, own0, n7", "OK");
+    admin("setting.set", "namespace.web.nodes", args, 2);
+    assert_non_null(strstr(provider.world->text, "this takes nodes from ml"));
+    assert_string_equal(owner("own0"), "web");
+    assert_string_equal(reserved_nodes_of(catalog(), "ml"), "n1,n7");
+    admin("setting.set", "namespace.default.nodes", args, 2);
+    assert_null(catalog_setting_find(catalog(), "namespace.web.nodes", NULL));
+}
+
 static void a_node_can_be_reserved_before_it_joins(void **state)
 {
     (void)state;
@@ -272,6 +285,7 @@ int main(void)
         CASE(functions_share_their_namespaces_nodes_evenly),
         CASE(only_an_operators_label_reserves),
         CASE(a_node_has_one_namespace),
+        CASE(force_moves_a_node_in_one_step),
         CASE(a_node_can_be_reserved_before_it_joins),
         CASE(a_reserved_pool_grows_only_for_its_namespace),
         CASE(a_common_pool_ignores_what_is_reserved_or_confined),
