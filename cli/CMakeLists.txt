@@ -107,6 +107,7 @@ skep_library(skep_cli
     common/payload_lines.c
     common/progress.c
     common/renewal.c
+    common/usable_nodes.c
     common/secret_text.c
     common/id_lookup.c
     common/listing.c

@@ -75,6 +75,12 @@ void help_group(FILE *to, const char *noun)
 {
     (void)fprintf(to, "Usage: skep %s COMMAND [OPTION...] [ARGUMENT...]\n", noun);
     put_subcommands(to, noun);
+    if (strcmp(noun, "node") == 0 || strcmp(noun, "namespace") == 0) {
+        (void)fputs("\nTo reserve nodes for a namespace, and to confine it to them:\n"
+                    "  skep setting set namespace.NAME.nodes NODE,...\n"
+                    "  skep setting set namespace.NAME.confined yes\n",
+                    to);
+    }
     (void)fprintf(to, "\nskep %s COMMAND --help shows the options and an example.\n", noun);
 }
 

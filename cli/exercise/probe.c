@@ -1,6 +1,7 @@
 #include "cli/exercise/probe.h"
 
 #include "cli/common/leader_link.h"
+#include "cli/common/usable_nodes.h"
 #include "cli/deploy/deployment.h"
 
 #include <inttypes.h>
@@ -56,16 +57,26 @@ static struct records query(struct client *c, const char *what, const char *name
                : (struct records){.rows_count = 0};
 }
 
-static uint32_t count_ready(struct client *c, const char *what, const char *name)
+/* Counts the ready nodes that the probe may use. Fails if reservations exclude all of them. */
+static struct status nodes_count(struct client *c, uint32_t *usable, struct errmsg *msg)
 {
     struct arena a = {0};
-    const struct records r = query(c, what, name, &a);
+    const bool confined = namespace_is_confined(c, PROBE_NAMESPACE);
+    const struct records r = query(c, "nodes", "", &a);
     uint32_t ready = 0;
+    *usable = 0;
     for (size_t i = 0; i < r.rows_count; i++) {
-        ready += strcmp(record_value(&r.rows[i], "state"), "ready") == 0;
+        if (record_is(&r.rows[i], "state", "ready")) {
+            ready++;
+            *usable += node_is_usable_by(&r.rows[i], PROBE_NAMESPACE, confined);
+        }
     }
     arena_close(&a);
-    return ready;
+    return ready == 0 || *usable > 0
+               ? status_ok()
+               : status_fail(msg, STATUS_FAILED,
+                             "reservations leave the probe function no ready node; add one to the "
+                             "setting namespace." PROBE_NAMESPACE ".nodes");
 }
 
 /* Whether a later run uses the probe: this run may have been stopped or abandoned. */
@@ -191,9 +202,10 @@ bool probe_web_slots(struct client *c, uint32_t within_ms, uint64_t *slots)
 
 struct status probe_deploy(struct cli *cli, struct client *c, struct trial *t, struct errmsg *msg)
 {
-    uint32_t nodes = count_ready(c, "nodes", "");
-    nodes = nodes == 0 ? 1 : nodes > NODES_MAX ? NODES_MAX : nodes;
+    uint32_t nodes;
     TRY(namespace_ensure(c, msg));
+    TRY(nodes_count(c, &nodes, msg));
+    nodes = nodes == 0 ? 1 : nodes > NODES_MAX ? NODES_MAX : nodes;
     TRY(deploy(cli, t, nodes, msg));
     const struct message call = {.type = MESSAGE_CALL, .call = {.function = PROBE_FUNCTION}};
     struct status s =

@@ -1,5 +1,6 @@
 #include "cli/remote/test_call.h"
 
+#include "cli/common/usable_nodes.h"
 #include "common/pki/pki.h"
 
 #include <errno.h>
@@ -108,10 +109,9 @@ static bool is_kept_off(struct cluster_view *v, const char *node)
     size_t candidates = 0, usable = 0;
     for (size_t i = 0; i < r.rows_count; i++) {
         const struct record *n = &r.rows[i];
-        const char *owner = record_value(n, "reserved_for");
         if (node != NULL ? record_is(n, "name", node) : record_is(n, "state", "ready")) {
             candidates++;
-            usable += owner[0] == '\0' ? !confined : strcmp(owner, NAMESPACE_DEFAULT) == 0;
+            usable += node_is_usable_by(n, NAMESPACE_DEFAULT, confined);
         }
     }
     return candidates > 0 && usable == 0;

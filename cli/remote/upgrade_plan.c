@@ -1,5 +1,6 @@
 #include "cli/remote/upgrade_plan.h"
 
+#include "cli/common/usable_nodes.h"
 #include "cli/remote/cluster_view.h"
 
 #include <stdlib.h>
@@ -65,6 +66,19 @@ static int by_stage(const void *a, const void *b)
                                                       : strcmp(x->name, y->name);
 }
 
+/* The first node is one where an earlier run failed, or else one that can run the test call. The
+ * namespace of that call may be confined, so its own nodes come first. 0: not a candidate. */
+static int rank_as_first(const struct remote_host *h, const struct record *node)
+{
+    return h->stage == STAGE_FIRST_NODE                        ? 6
+           : h->stage != STAGE_NODE || node == NULL            ? 0
+           : !node_is_connected(node)                          ? 5
+           : !record_is(node, "state", "ready")                ? 1
+           : node_is_usable_by(node, NAMESPACE_DEFAULT, true)  ? 4
+           : node_is_usable_by(node, NAMESPACE_DEFAULT, false) ? 3
+                                                               : 2;
+}
+
 void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members,
                        const struct records *nodes, const char *version)
 {
@@ -77,7 +91,6 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
                                           [STAGE_GATEWAY] = "upgrade",
                                           [STAGE_POOL] = "left to its pool",
                                           [STAGE_LOST] = "skipped: lost"};
-    /* The first node is one where an earlier run failed, or else one that can run the test call. */
     struct remote_host *first = NULL;
     int first_rank = 0;
     for (size_t i = 0; i < hosts->count; i++) {
@@ -89,11 +102,7 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
             h->stage = STAGE_CURRENT;
         }
         h->stage = h->stage == STAGE_NODE && h->facts.unverified ? STAGE_FIRST_NODE : h->stage;
-        int rank = h->stage == STAGE_FIRST_NODE             ? 4
-                   : h->stage != STAGE_NODE || node == NULL ? 0
-                   : !node_is_connected(node)               ? 3
-                   : record_is(node, "state", "ready")      ? 2
-                                                            : 1;
+        const int rank = rank_as_first(h, node);
         first = rank > first_rank ? h : first;
         first_rank = rank > first_rank ? rank : first_rank;
     }

@@ -2,6 +2,7 @@
  * expect between two of them. */
 #include "cli/volume/volume_tool.h"
 
+#include "cli/common/usable_nodes.h"
 #include "common/mem.h"
 #include "proto/volumes.h"
 
@@ -36,10 +37,11 @@ struct check {
     struct client *client;
     struct arena arena;
     struct records rows;
+    const char *space; /* in which the tests run */
     const char *nodes[2];
     struct volume_tool tools[2];
     unsigned pauses;
-    bool failed, unavailable;
+    bool confined, failed, unavailable;
 };
 
 static const char *keep(struct check *c, const char *text)
@@ -92,7 +94,7 @@ static struct status node_check(struct check *c, const struct record *node, stru
                 : state[0] != '\0' ? state
                                    : SHARED_SETTING " is not set, or the agent is too old");
     }
-    if (available && c->nodes[1] == NULL) {
+    if (available && c->nodes[1] == NULL && node_is_usable_by(node, c->space, c->confined)) {
         c->nodes[c->nodes[0] != NULL] = keep(c, name);
     }
     c->unavailable = c->unavailable || !available;
@@ -105,6 +107,8 @@ static struct status nodes_check(struct check *c, struct errmsg *msg)
     struct records nodes;
     TRY(cli_records_ask(c->client, "nodes", "", &c->arena, &nodes, msg));
     records_sort_first(&nodes);
+    c->space = c->cli->options.in != NULL ? c->cli->options.in : NAMESPACE_DEFAULT;
+    c->confined = namespace_is_confined(c->client, c->space);
     c->rows.rows =
         mem_must(arena_zalloc(&c->arena, nodes.rows_count + TESTS, sizeof *c->rows.rows));
     for (size_t i = 0; i < nodes.rows_count; i++) {
@@ -112,8 +116,15 @@ static struct status nodes_check(struct check *c, struct errmsg *msg)
                                                         : status_ok());
     }
     c->nodes[1] = c->nodes[1] != NULL ? c->nodes[1] : c->nodes[0];
-    return c->rows.rows_count > 0 ? status_ok()
-                                  : status_fail(msg, STATUS_FAILED, "no node is ready");
+    if (c->rows.rows_count == 0) {
+        return status_fail(msg, STATUS_FAILED, "no node is ready");
+    }
+    return c->nodes[0] != NULL || c->unavailable
+               ? status_ok()
+               : status_fail(msg, STATUS_FAILED,
+                             "reservations leave the namespace %s no ready node; choose another "
+                             "namespace with --in",
+                             c->space);
 }
 
 static struct status step_run(struct check *c, const char *step, struct errmsg *msg)

@@ -39,6 +39,15 @@ class Exercises(ClusterCase):
     def record(self, name):
         return next((r for r in self.cluster.rows("exercise", "list") if r["name"] == name), {})
 
+    def test_the_probe_needs_a_node_that_is_not_reserved(self):
+        self.cluster.skep("setting", "set", "namespace.default.nodes", "n1")
+        self.addCleanup(self.cluster.skep, "setting", "set", "namespace.default.nodes", "")
+        path = self.write("reserved", "{fault: process.kill, on: leader}", "load: {spawns: 10/s}\ncriteria: {lost: 0}")
+        done = self.cluster.skep("exercise", "run", path, "--out", self.directory, check=False, timeout=RUN_SECONDS)
+        self.addCleanup(self.cluster.skep, "exercise", "forget", "reserved", check=False)
+        self.assertNotEqual(done.returncode, DONE)
+        self.assertIn(b"namespace.exercises.nodes", done.stdout + done.stderr)
+
     def test_a_killed_leader_loses_nothing(self):
         path = self.write("killed", "{fault: process.kill, on: leader}",
                           "load: {spawns: 10/s, calls: 10/s, web: 10/s, before: 1s, after: 1s}\ncriteria: {rto: 10m, lost: 0, twice: 0, leaked: 0}")

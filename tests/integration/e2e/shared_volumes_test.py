@@ -155,6 +155,18 @@ class Volumes(SharedCase):
         reads = [json.loads(line) for line in (evidence / "data-reads.jsonl").read_text().splitlines() if "in=clinic/f " in line]
         self.assertEqual([row["action"] for row in reads if row["serial"] and row["address"]], ["volume.mount", "sandbox.create", "volume.mount"])
 
+    def test_commands_deploy_their_functions_around_reserved_nodes(self):
+        def tested(*options):
+            return {row["nodes"] for row in self.cluster.rows("volume", "check", *options) if row["test"] != "mount"}
+
+        self.cluster.skep("namespace", "create", "apart")
+        for key, value in ("namespace.apart.nodes", "n1"), ("namespace.apart.confined", "yes"):
+            self.cluster.skep("setting", "set", key, value)
+            self.addCleanup(self.cluster.skep, "setting", "set", key, "")
+        self.assertEqual((tested(), tested("--in", "apart")), ({"n2, n2"}, {"n1, n1"}))
+        self.cluster.skep("setting", "set", "namespace.apart.nodes", "n1,n2")
+        self.fails(FAILED, "volume", "check", says="reservations leave the namespace default no ready node")
+
     def test_a_root_without_the_marker_is_not_used(self):
         self.assertEqual({row["result"] for row in self.cluster.rows("volume", "check")}, {"ok"})
         self.mounts("waits")

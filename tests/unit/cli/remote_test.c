@@ -321,6 +321,17 @@ static void an_upgrade_begins_with_what_is_down_and_ends_with_gateways(void **st
     assert_int_equal(host("n2")->stage, STAGE_FIRST_NODE);
 }
 
+static void an_upgrade_tests_a_node_that_is_not_reserved(void **state)
+{
+    (void)state;
+    struct record nodes[] = {ROW(F("name", "n1"), F("state", "ready"), F("reserved_for", "ml")),
+                             ROW(F("name", "n2"), F("state", "ready"))};
+    hosts_add("n1,n2", HOST_AGENT);
+    upgrade_plan_make(&hosts, &(struct records){0}, &(struct records)RECORDS(nodes),
+                      packages.version);
+    assert_int_equal(host("n2")->stage, STAGE_FIRST_NODE);
+}
+
 static void pools_replace_only_machines_of_another_build(void **state)
 {
     (void)state;
@@ -367,6 +378,7 @@ int main(void)
         T(up_repeats_an_interrupted_bootstrap_on_its_host),
         T(up_refuses_hosts_that_cannot_take_their_roles),
         T(an_upgrade_begins_with_what_is_down_and_ends_with_gateways),
+        T(an_upgrade_tests_a_node_that_is_not_reserved),
         T(pools_replace_only_machines_of_another_build),
         T(a_downgrade_to_older_packages_needs_an_open_upgrade),
     };

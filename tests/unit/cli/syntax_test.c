@@ -93,6 +93,13 @@ static bool has_word(const char *text, const char *word)
     return false;
 }
 
+static void group_help_says_how_to_reserve_nodes(void **state)
+{
+    (void)state;
+    assert_true(has_word(help_of(NULL, "node"), "namespace.NAME.nodes"));
+    assert_true(has_word(help_of(NULL, "namespace"), "namespace.NAME.confined"));
+}
+
 static void each_example_parses_as_its_command_and_as_its_alias(void **state)
 {
     (void)state;
@@ -421,6 +428,7 @@ static void asking_for_help_never_runs_the_command(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(group_help_says_how_to_reserve_nodes),
         cmocka_unit_test(each_example_parses_as_its_command_and_as_its_alias),
         cmocka_unit_test(each_command_of_the_security_promises_parses),
         cmocka_unit_test(each_command_does_something_and_can_be_confirmed),
