@@ -26,6 +26,7 @@ struct finding {
     enum quota_resource resource;        /* of its quota */
     int64_t blocking;                    /* the least of that with which it blocks its nodes */
     int64_t partial;                     /* what it has on nodes that others block too */
+    struct resources reserved;           /* what the waiting namespace holds on its own nodes */
     uint32_t count;
     struct line names;
 };
@@ -101,11 +102,13 @@ static void namespace_choose(struct finding *found, struct blocked *b)
                                                                  : QUOTA_MEMORY;
     }
     const enum quota_resource r = found->resource;
+    const struct namespace_state *own = b->list.function->space;
+    const double own_share =
+        share_of(own, r) - (double)quota_amount(found->reserved, r) / own->quota.weight;
     for (size_t at = minimums_gather(b, NULL); at-- > b->from;) {
         const struct namespace_state *n = b->list.all[at].instance->function->space;
-        const struct namespace_state *most =
-            found->space != NULL ? found->space : b->list.function->space;
-        if (amount_of(&b->list.all[at], r) > 0 && share_of(n, r) > share_of(most, r)) {
+        const double most = found->space != NULL ? share_of(found->space, r) : own_share;
+        if (amount_of(&b->list.all[at], r) > 0 && share_of(n, r) > most) {
             found->space = n;
         }
     }
@@ -184,6 +187,10 @@ static void examine(struct core *c, struct core_time now, const struct function_
 {
     const struct claimant k = claimant_of(c, now, f);
     struct finding found = {.space = NULL};
+    const struct function_state *g = c->reservations != NULL ? f->space->functions : NULL;
+    for (; g != NULL; g = g->space_next) {
+        found.reserved = resources_add(found.reserved, g->share.on_own_nodes, 1);
+    }
     blocked_each(&k, &found, namespace_choose);
     if (found.passes || found.space == NULL) {
         return;

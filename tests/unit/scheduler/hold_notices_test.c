@@ -112,6 +112,7 @@ static void a_hold_above_the_share_ends_after_its_notice(void **state)
     }
     user_query(l->world, 1, "why", "shop/api");
     expect_records(l->world, "which has at most 58 s left");
+    expect_records(l->world, "ends after a notice period");
     AFTER(57, 4, 1);
     AFTER(4, 3, 0);
     assert_int_equal(workload_held(l, api), 1);

@@ -146,6 +146,19 @@ static void functions_share_their_namespaces_nodes_evenly(void **state)
     assert_int_equal(common->starts, 4);
 }
 
+static void work_on_reserved_nodes_hides_no_alert(void **state)
+{
+    (void)state;
+    set("namespace.ml.nodes", "own0", "OK");
+    add((struct load){.name = "ml/model", .cpu = 10, .memory = 1000, .min = 1});
+    add((struct load){.name = "web/model", .cpu = 10, .memory = 900, .min = 1});
+    run(5000);
+    busy("ml/f", 1);
+    run(400000);
+    ask("alerts", "");
+    expect_records(provider.world, "minimums_block/ml/f");
+}
+
 static void only_an_operators_label_reserves(void **state)
 {
     (void)state;
@@ -283,6 +296,7 @@ int main(void)
         CASE(instances_of_others_move_away),
         CASE(reserved_nodes_cost_no_share_of_the_common_nodes),
         CASE(functions_share_their_namespaces_nodes_evenly),
+        CASE(work_on_reserved_nodes_hides_no_alert),
         CASE(only_an_operators_label_reserves),
         CASE(a_node_has_one_namespace),
         CASE(force_moves_a_node_in_one_step),
