@@ -255,7 +255,7 @@ class ReplayTest(unittest.TestCase):
     def test_the_last_timeout_of_a_parent_cancels_its_children(self) -> None:
         for durable, children in ((0, 6), (1, 2)):  # A retry repeats its calls, and finds its spawns again.
             self.replay("seconds 90\nnode cpu=4000\nfn root backlog=1 to=1 limit=5 callees=leaf\n"
-                        f"fn leaf ms=900000 fan=2 durable={durable}\n", "--fn", "sigma=0")
+                        f"fn leaf ms=900000 fan=2 durable={durable}\n", "--fn", "sigma=0 start=0")
             self.assertEqual(self.columns("asked", "failed", "timeouts"), [[1, 1, 3], [children, children, 0]])
             self.assertEqual([float(self.rows("timeline")[-1][key]) for key in ("waiting", "cpus")], [0, 0])
 
