@@ -48,21 +48,26 @@ static void environment_make(struct build *b, const char *folder)
                  build_text(b, "%s'include.path=%s/repositories' 'include.path=%s/servers'",
                             given != NULL && given[0] != '\0' ? build_text(b, "%s ", given) : "",
                             quoted, quoted));
-    if (strchr(folder, ':') == NULL) {
+    /* npm chooses a program by its mode, and would fail on a noexec file system. */
+    if (strchr(folder, ':') == NULL && build_has_tool(b, build_text(b, "%s/git", folder))) {
         variable_put(b, "PATH",
                      build_text(b, "%s:%s", folder, path != NULL ? path : "/usr/bin:/bin"));
+    } else {
+        (void)fprintf(stderr,
+                      "warning: the cache directory is noexec or has a colon in its path, so "
+                      "logins in Git URLs may show in command lines; set XDG_CACHE_HOME\n");
     }
 }
 
 struct status git_logins_open(struct build *b)
 {
-    const char *folder = folder_of(b), *wrapper = build_text(b, "%s/skep-git-wrapper", folder);
+    const char *folder = folder_of(b), *wrapper = build_text(b, "%s/git", folder);
     if (b->ecosystem->runs_git && build_has_tool(b, "git")) {
         TRY(mkdir(folder, 0700) == 0 ? status_ok() : build_file_fail(b, folder));
         TRY(build_write(b, wrapper, program_git_wrapper));
-        if (chmod(wrapper, 0700) != 0 || symlink(wrapper, build_text(b, "%s/git", folder)) != 0) {
-            return build_file_fail(b, wrapper);
-        }
+        /* The wrapper skips the directories with this file when it looks for the real git. */
+        TRY(build_write(b, build_text(b, "%s/skep-git-wrapper", folder), ""));
+        (void)chmod(wrapper, 0700); /* environment_make checks the result. */
         environment_make(b, folder);
     }
     return status_ok();
@@ -98,7 +103,7 @@ static void shown_warn(struct build *b, const char *shown)
             words_add(b, &told, urls.items[i]);
             (void)fprintf(stderr,
                           "warning: %s has a login for %s, which other users of %s could read in "
-                          "a command line for a moment; remove it from the URL, and use a Git "
+                          "a command line; remove it from the URL, and use a Git "
                           "credential helper\n",
                           source_find(b, urls.items[i]), urls.items[i],
                           builder_own() != BUILDER_NONE ? "the node" : "this machine");

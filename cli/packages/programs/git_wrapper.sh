@@ -34,6 +34,25 @@ store() {
     printf '[credential "%s"]\nhelper = "%s"\n' "$server" "$helper" >>"$SKEP_GIT_FOLDER/servers" || exit
 }
 
+# Prints what Git's insteadOf settings make of a URL.
+rewritten() {
+    printf '[remote "skep"]\nurl = "%s"\n' "$1" >"$file.url" &&
+        git -c "include.path=$file.url" ls-remote --get-url skep </dev/null
+}
+
+# Sets target to where $url leads, and makes the URL without the login lead there too. An insteadOf setting may match only one of the two.
+# A login without a user name stays in the target, since Git takes none from a helper.
+target_keep() {
+    target=$(rewritten "$url") || target=$url
+    if [ "$target" = "$url" ] && [ -n "${login%%:*}" ]; then
+        target=$server$path
+    fi
+    if [ "$(rewritten "$server$path")" != "$target" ]; then
+        quoted=$(printf '%s\n' "$target" | sed 's/["\\]/\\&/g')
+        printf '[url "%s"]\ninsteadOf = "%s"\n' "$quoted" "$server$path" >>"$SKEP_GIT_FOLDER/repositories" || exit
+    fi
+}
+
 # This command line still shows the logins, so only built-in commands run until it is replaced.
 urls=
 for word; do
@@ -62,7 +81,10 @@ IFS='
 for url in $SKEP_GIT_URLS; do
     has_login "$url" || exit
     store
-    [ "$1" = --skep-store ] || printf '%s\n' "$server${path%%[?#]*}" >>"$SKEP_GIT_FOLDER/shown"
+    target_keep
+    if [ "$1" != --skep-store ] || [ "$target" = "$url" ]; then
+        printf '%s\n' "$server${path%%[?#]*}" >>"$SKEP_GIT_FOLDER/shown"
+    fi
 done
 unset SKEP_GIT_URLS
 [ "$1" = --skep-store ] || exec git "$@"

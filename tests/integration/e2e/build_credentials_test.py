@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 import tempfile
 import unittest
 from typing import BinaryIO
@@ -25,7 +26,7 @@ class Private(QuietFiles):
     def send_head(self) -> BinaryIO | None:
         Private.showing += programs_showing(PASSWORD)
         user = self.path.split("/")[1]
-        login = f"{PASSWORD}:" if user == "token" else f"{user}:{PASSWORD}"
+        login = {"token": f"{PASSWORD}:", "nameless": f":{PASSWORD}"}.get(user, f"{user}:{PASSWORD}")
         if user == "t" or self.headers["Authorization"] == f"Basic {base64.b64encode(login.encode()).decode()}":
             return super().send_head()
         self.send_response(401)
@@ -65,6 +66,32 @@ class Credentials(LockedCase):
         self.deploy(folder, "--locked", "--rebuild", "--build-env=UV_NO_CACHE=1")
         self.assertEqual(self.value("git", "[ofann.VERSION, ofbob.VERSION, oftoken.VERSION]"), list(logins))
         self.assertNotIn(PASSWORD, pathlib.Path(folder, "requirements.lock").read_text())
+
+    def deploy_requirement(self, name: str, login: str, settings: str = "") -> str:
+        self.publish(name)
+        files = {"requirements.txt": f"of{name} @ git+http://{login}@{self.host}/{name}/code.git@main\n", "gitconfig": settings}
+        folder = self.project(name, "{python: requirements.txt}", files, f"import of{name}")
+        _, said = self.deploy(folder, f"--build-env=GIT_CONFIG_GLOBAL={folder}/gitconfig")
+        self.assertEqual(self.value(name, f"of{name}.VERSION"), name)
+        return said
+
+    def test_insteadof_applies_to_the_url_with_its_login(self) -> None:
+        self.deploy_requirement("direct", "direct:${PASSWORD}", f'[url "{self.served}/missing/"]\ninsteadOf = http://{self.host}/\n')
+        self.deploy_requirement("moved", "git", f'[url "{self.served}/"]\ninsteadOf = http://git@{self.host}/\n')
+
+    def test_a_password_without_a_user_works_with_a_warning(self) -> None:
+        self.warns(self.deploy_requirement("nameless", ":${PASSWORD}"), "requirements.txt", "nameless")
+        Private.showing.clear()
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root mounts file systems")
+    def test_a_noexec_cache_works_with_a_warning(self) -> None:
+        folder, cache = self.node_project("noexec", f"noexec:{PASSWORD}@"), tempfile.mkdtemp(dir=self.cluster.folder)
+        script = 'mount -t tmpfs -o noexec cache "$0"; XDG_CACHE_HOME=$0 exec "$@"'
+        done = subprocess.run(["unshare", "--mount", "sh", "-ec", script, cache, f"{self.cluster.programs}/skep", "deploy", "--no-trial", folder],
+                              env=self.cluster.environ, capture_output=True, text=True, timeout=280)
+        Private.showing.clear()
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn("the cache directory is noexec", done.stderr)
 
     def warns(self, said: str, source: str, name: str) -> None:
         """The warning is about the moment before Skep's wrapper, a shell script, has removed the login."""
