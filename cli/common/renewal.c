@@ -34,6 +34,19 @@ static int lock_folder(const struct context *k, bool wait)
     return fd;
 }
 
+/* A certificate that is not valid yet must not replace one that works. */
+static struct status start_check(const char *cert, struct errmsg *msg)
+{
+    struct identity fresh;
+    TRY(pki_identity_of(cert, &fresh, msg));
+    if (fresh.not_before_s > (int64_t)time(NULL)) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "the scheduler's clock is ahead of this machine's, so you keep your "
+                           "current certificate; correct the wrong clock");
+    }
+    return status_ok();
+}
+
 static struct status ask(struct client *c, const struct context *k, uint32_t timeout_ms,
                          const struct pki_pair *request, struct errmsg *msg)
 {
@@ -49,6 +62,7 @@ static struct status ask(struct client *c, const struct context *k, uint32_t tim
             (void)status_fail(msg, s.code, "%s", text[0] != '\0' ? text : status_text(s.code));
         }
     }
+    s = status_is_ok(s) ? start_check(answer.join_reply.cert, msg) : s;
     if (status_is_ok(s)) {
         const struct pki_pair pair = {.cert_path = k->cert,
                                       .key_path = k->key,

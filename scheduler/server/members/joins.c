@@ -327,6 +327,15 @@ static struct status renewable(const struct session *from, int64_t now_s, struct
                                         "join again with a token from 'skep ca token'");
 }
 
+/* Would a certificate signed now start in the future, if the clock were set back to cluster time?
+ * A follower's cluster time may be stale, so it relies on what the leader has recorded. */
+static bool clock_is_unconfirmed(struct server *s)
+{
+    const struct core_time now = server_now(s);
+    return (core_is_leader(s->core) || core_catalog(s->core)->clock_ahead_ms != 0) &&
+           now.unix_ms > core_wall_ms(s->core, now) + PKI_BACKDATE_S * UINT64_C(1000);
+}
+
 void renew_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
@@ -354,6 +363,13 @@ void renew_receive(struct server *s, struct session *from, const struct message 
     if (!status_is_ok(signs)) {
         join_fail(s, from->handle, m->request, signs.code, msg.text);
         link_close(from->link, true, "the certificate has expired");
+        return;
+    }
+    /* Daemons still renew, because the nodes must stay connected to confirm the clock. */
+    if (from->who.role == ROLE_USER && clock_is_unconfirmed(s)) {
+        join_fail(s, from->handle, m->request, STATUS_CONFLICT,
+                  "the nodes have not confirmed the scheduler's clock, so you keep your current "
+                  "certificate; see skep why cluster");
         return;
     }
     char *cert = NULL;

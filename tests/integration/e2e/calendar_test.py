@@ -1,4 +1,4 @@
-"""400 days of ordinary use, with a holiday of three weeks. Whatever stops has had an alert before."""
+"""400 days of ordinary use, with a holiday of three weeks. Whatever stops has had an alert before. A wrong date locks nobody out."""
 
 import json
 import os
@@ -7,16 +7,18 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from cluster import DONE, ClusterCase, run, wait_for
+from cluster import DONE, FAILED, ClusterCase, run, wait_for
 from seal_test import FAKETIME
 
 DAYS, STEP, HOLIDAY, AWAY = 400, 2, range(190, 212), 100
 # A scheduler checks its own certificate each minute of real time, and when it starts.
 RESTART_EVERY = 6
+# Days pass faster here than the node reports its clock, and users renew only under a confirmed clock.
+CONFIRM_EVERY = 14
 
 
 @unittest.skipUnless(FAKETIME, "needs faketime's library")
-class Calendar(ClusterCase):
+class CalendarCase(ClusterCase):
     AGENTS = 1
 
     def set_day(self, day):
@@ -43,7 +45,8 @@ class Calendar(ClusterCase):
         command = ["openssl", "x509", "-checkend", STEP * 86400 + 3600, "-in", f"{self.cluster.data}/{name}/cert.pem"]
         return run(command, env=self.cluster.environ).returncode == 0
 
-    def test_nothing_stops_without_an_alert(self):
+    def setUp(self) -> None:
+        super().setUp()
         cluster, self.clock = self.cluster, Path(self.cluster.folder, "clock")
         self.set_day(0)
         self.enterContext(mock.patch.dict(cluster.environ, LD_PRELOAD=FAKETIME, FAKETIME_TIMESTAMP_FILE=str(self.clock), FAKETIME_NO_CACHE="1",
@@ -52,6 +55,31 @@ class Calendar(ClusterCase):
             cluster.kill(name, signal.SIGTERM)
             cluster.restart(name)
         wait_for(lambda: self.works(cluster.environ), "the cluster answers")
+
+    def renews(self, env: dict[str, str]) -> bool:
+        return self.cluster.skep("ca", "renew", env=env, check=False).returncode == DONE
+
+
+class WrongDate(CalendarCase):
+    def test_a_renewal_locks_nobody_out(self) -> None:
+        cluster, kim = self.cluster, self.person("kim", "viewer@default")
+        true_date = {**kim, "LD_PRELOAD": ""}
+        cluster.kill("n1")
+        cluster.kill("s1", signal.SIGTERM)
+        self.set_day(2)
+        cluster.restart("s1")
+        wait_for(lambda: self.works(kim), "the scheduler answers")
+        self.fails(FAILED, "ca", "renew", env=kim, says="have not confirmed the scheduler's clock")
+        self.assertTrue(self.works(true_date))
+        cluster.restart("n1")
+        wait_for(lambda: self.renews(cluster.environ), "the node confirms the date")
+        self.fails(FAILED, "ca", "renew", env=true_date, says="ahead of this machine's")
+        self.assertTrue(self.works(true_date))
+
+
+class Calendar(CalendarCase):
+    def test_nothing_stops_without_an_alert(self):
+        cluster, probe = self.cluster, self.person("probe", "viewer@default")
         cluster.deploy_python("echo", "def handle(p):\n    return p\n")
         users = {"admin": cluster.environ, "worker": self.person("worker", "developer@default"), "away": self.person("away", "viewer@default")}
         tokens = {name: self.program("create", name, "--role", role, "--in", "cluster", "--for", f"{days * 24}h")
@@ -63,6 +91,8 @@ class Calendar(ClusterCase):
                 cluster.kill("s1", signal.SIGTERM)
                 cluster.restart("s1")
             wait_for(lambda: self.renewed("n1") and self.renewed("w1") and self.works(tokens["monitor"]), f"day {day}: the daemons work")
+            if day % CONFIRM_EVERY == HOLIDAY.stop % CONFIRM_EVERY:
+                wait_for(lambda: self.renews(probe), f"day {day}: the node confirms the date")
             alerts = {row["object"] for row in cluster.rows("alerts", env=tokens["monitor"]) if row["kind"] == "credential_expires"}
             working = day not in HOLIDAY and day % 7 < 5
             active = {f"token.{name}": env for name, env in tokens.items()}
