@@ -124,7 +124,7 @@ static void notice_tell(const struct call *call, const struct call_reply *r)
     (void)!write(STDERR_FILENO, "\r\n", is_terminal ? 2 : 0);
     (void)fprintf(stderr, "skep: your instance of %s ", call->function);
     if (r->notice[0] == '\0') {
-        (void)fputs("no longer has to end", stderr);
+        (void)fputs("continues for now; the notice may return", stderr);
     } else {
         (void)fprintf(stderr, "may end in %u s: ", r->ends_in_ms / 1000);
         output_text(stderr, r->notice);

@@ -1330,7 +1330,7 @@ function noticeTeller(id, onNotice) {
     told = reason ? `${reason} ${Number(ms) <= NOTICE_NEAR_MS}` : null;
     if (told === before) return;
     if (onNotice) onNotice(reason ? { reason, ms: Number(ms) } : null);
-    else process.emitWarning(`the sandbox ${id} ${reason ? `may end in ${Math.floor(ms / 1000)} s: ${reason}` : "no longer has to end"}`);
+    else process.emitWarning(`the sandbox ${id} ${reason ? `may end in ${Math.floor(ms / 1000)} s: ${reason}` : "continues for now; the notice may return"}`);
   };
 }
 

@@ -1767,7 +1767,8 @@ class _Hold:
         return Notice(outcome["notice"], outcome["ends_in_ms"] / 1000) if outcome.get("notice") else None
 
     def _notice_text(self, notice: Notice | None) -> str:
-        return f"your instance of {self._function.name} " + (f"may end in {int(notice.seconds)} s: {notice.reason}" if notice else "no longer has to end")
+        news = f"may end in {int(notice.seconds)} s: {notice.reason}" if notice else "continues for now; the notice may return"
+        return f"your instance of {self._function.name} {news}"
 
     def _tell(self, headers: Mapping[str, str]) -> None:
         notice = Notice(headers["skep-notice"], int(headers.get("skep-ends-in-ms", 0)) / 1000) if "skep-notice" in headers else None
