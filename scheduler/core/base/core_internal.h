@@ -94,7 +94,7 @@ struct core {
     struct attempt_leases attempt_leases;
     uint64_t inherited_index;                 /* of the last command of earlier leaders */
     bool holds_checked;                       /* no hold of theirs waits any more */
-    bool holds_run;                           /* as of the last check of their quotas */
+    bool holds_run;                           /* or did at the last check of their quotas */
     uint64_t hold_quotas_us;                  /* when that check is due */
     uint64_t settle_until_us, settle_last_us; /* the second bounds the first */
     char leader_name[NAME_BYTES_MAX + 1];

@@ -75,6 +75,7 @@ static void function_state_free(struct core *c, struct function_state *f)
     release_group_leave(c, f);
     release_run_close(f);
     mem_free(f->derived);
+    mem_free(f->hold_shares);
     mem_free(f->sessions);
     mem_free(f->canary);
     mem_free(f->side);

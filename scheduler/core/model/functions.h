@@ -71,10 +71,7 @@ struct function_state {
     struct function_state *base; /* of a state for holds: the function's own, which outlives it */
     struct function_state *holds[HOLD_KINDS]; /* NULL until such a hold needs an instance */
     struct catalog_revision *derived;         /* what `current` of a state for holds points to */
-
-    /* The fair share for a weight of 1, on the nodes that it can use: scaling/hold_shares.h */
-    struct resources unit_share;
-    uint64_t unit_share_us; /* when that was computed; 0: never */
+    struct hold_shares *hold_shares;          /* scaling/hold_shares.h; one block, or NULL */
 
     bool writes_shared;          /* a revision has had a writable shared volume or directory */
     uint64_t lost_work_until_us; /* until then, work on a lost node may resume: in_use.h */

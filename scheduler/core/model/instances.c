@@ -217,6 +217,9 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
     DL_APPEND2(n->instances, i, node_prev, node_next);
     i->side->instances++;
     f->instances_count++;
+    if (f->hold != HOLD_NONE) {
+        c->holds_run = f->space->holds_run = true;
+    }
     f->draining += n->drain.on;
     n->instances_count++;
     drain_changed(n);

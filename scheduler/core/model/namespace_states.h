@@ -47,6 +47,8 @@ struct namespace_state {
     struct capacity_scope scope; /* of its quota */
     uint64_t repaid_us; /* when its brief excesses of the CPU quota are forgotten (quotas.c) */
     uint64_t starvation_next_us; /* no eviction by PREEMPT_STARVATION for it before */
+    struct resources unusable;   /* scratch space of hold_shares.c */
+    bool holds_run;              /* as core.holds_run */
     UT_hash_handle hh;
 };
 

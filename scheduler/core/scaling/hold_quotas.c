@@ -47,13 +47,14 @@ static void leaving_check(struct core *c, struct core_time now, struct instance 
     }
 }
 
-static void namespace_check(struct core *c, struct core_time now, const struct namespace_state *n)
+static void namespace_check(struct core *c, struct core_time now, struct namespace_state *n)
 {
+    n->holds_run = false;
     struct resources used = resources_add(n->share.held[HOLDING_STAYING], n->surge, -1);
     for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
         struct instance *i = f->hold != HOLD_NONE ? f->instances : NULL;
         for (; i != NULL; i = i->next) {
-            c->holds_run = true;
+            c->holds_run = n->holds_run = true;
             if (i->spent && i->holding == HOLDING_LEAVING) {
                 leaving_check(c, now, i, &used);
             }
@@ -63,12 +64,14 @@ static void namespace_check(struct core *c, struct core_time now, const struct n
 
 void hold_quotas_tick(struct core *c, struct core_time now)
 {
-    if (now.mono_us < c->hold_quotas_us) {
+    if (!c->holds_run || now.mono_us < c->hold_quotas_us) {
         return;
     }
     c->hold_quotas_us = now.mono_us + CHECK_EVERY_US;
     c->holds_run = false;
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
-        namespace_check(c, now, n);
+    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        if (n->holds_run) {
+            namespace_check(c, now, n);
+        }
     }
 }

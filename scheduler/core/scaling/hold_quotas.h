@@ -9,7 +9,7 @@
 
 #include "scheduler/core/base/parts.h"
 
-/* Checks all holds once a second, and sets c->holds_run. */
+/* Checks all holds once a second, and clears holds_run where none is left. */
 void hold_quotas_tick(struct core *c, struct core_time now);
 
 #endif

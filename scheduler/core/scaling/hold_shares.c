@@ -14,68 +14,136 @@ enum {
     /* A claimant does not search while its first instances start. */
     FURTHER_STANDS_US = 30000000,
     FURTHER_LOOKS_MAX = 256,
+    INSTANCES_A_STEP = 16,
 };
 
 /* ---- Shares ---- */
 
+/* What a namespace held at the last update, split by whether the claimant can use it. */
+struct share_holder {
+    const struct namespace_state *space; /* only compared, since it may be gone */
+    struct resources usable, unusable;
+};
+
+struct hold_shares {
+    uint64_t updated_us;
+    struct resources unit; /* the share for a weight of 1 */
+    size_t count;
+    struct share_holder holders[]; /* the claimant's namespace, and those with holds */
+};
+
 /* Reserved nodes are in no share. */
-static struct resources held_in_common(const struct core *c, const struct namespace_state *n)
+static bool is_usable(const struct function_state *f, const struct node *n)
 {
-    struct resources held = holdings_total(n->share.held);
-    const struct function_state *f = c->reservations != NULL ? n->functions : NULL;
-    for (; f != NULL; f = f->space_next) {
-        held = resources_add(held, f->share.on_own_nodes, -1);
-    }
-    return held;
+    return n->reserved_for.text[0] == '\0' && fleet_failing_empty(f->group, n->placed) == 0;
 }
 
-static struct resources usable_capacity(const struct core *c, const struct function_state *f)
+/* Counts the node's GPUs of the kind that f asks for. With an instance, only its GPUs count. */
+static uint32_t gpus_of_kind(const struct function_state *f, const struct node *n,
+                             const struct instance *i)
+{
+    uint32_t count = 0;
+    for (size_t k = 0; k < n->gpu.gpus_count; k++) {
+        count += gpu_is_of_kind(&n->gpu.gpus[k], function_next_spec(f)) &&
+                 (i == NULL || fleet_hold_has_gpu(i->hold, n->gpu.gpus[k].uuid));
+    }
+    return count;
+}
+
+/* What an instance on a usable node holds, without GPUs of another kind. */
+static struct resources usable_part(const struct function_state *f, const struct instance *i)
+{
+    struct resources r = instance_resources(i);
+    r.gpu_millis = i->gpus == 0 ? 0 : r.gpu_millis * gpus_of_kind(f, i->node, i) / i->gpus;
+    return r;
+}
+
+static void unusable_add(const struct function_state *f, const struct node *n, bool node_is_usable)
+{
+    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        struct resources r = instance_resources(i), *sum = &i->function->space->unusable;
+        r = node_is_usable ? resources_add(r, usable_part(f, i), -1) : r;
+        *sum = resources_add(*sum, r, i->holding != HOLDING_NONE);
+    }
+}
+
+/* Returns the capacity that f can use, and sets `unusable` in each namespace. */
+static struct resources nodes_survey(struct core *c, const struct function_state *f)
 {
     struct resources all = {0};
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        if (n->reserved_for.text[0] != '\0' || fleet_failing_empty(f->group, n->placed) != 0) {
-            continue;
-        }
-        all.cpu_millis += n->cpu_millis;
-        all.memory_bytes += resources_bytes(n->memory_bytes);
-        uint32_t gpus = 0;
-        for (size_t k = 0; k < n->gpu.gpus_count && gpus < fleet_node_gpus(n->placed); k++) {
-            gpus += gpu_is_of_kind(&n->gpu.gpus[k], function_next_spec(f));
-        }
-        all.gpu_millis += gpus * INT64_C(1000);
+    uint64_t instances = 0;
+    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        n->unusable = (struct resources){0};
     }
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        const bool usable = is_usable(f, n);
+        const uint32_t gpus = gpus_of_kind(f, n, NULL), healthy = fleet_node_gpus(n->placed);
+        if (usable) {
+            all.cpu_millis += n->cpu_millis;
+            all.memory_bytes += resources_bytes(n->memory_bytes);
+            all.gpu_millis += (gpus < healthy ? gpus : healthy) * INT64_C(1000);
+        }
+        if (!usable || gpus < n->gpu.gpus_count) {
+            unusable_add(f, n, usable);
+            instances += n->instances_count;
+        }
+    }
+    effort_spend(&c->effort,
+                 HASH_COUNT(c->nodes) + HASH_COUNT(c->namespaces) + instances / INSTANCES_A_STEP);
     return all;
 }
 
 void hold_shares_update(struct core *c, struct core_time now, struct function_state *f)
 {
-    if (!c->holds_run ||
-        (f->unit_share_us != 0 && now.mono_us - f->unit_share_us < UPDATE_EVERY_US)) {
+    struct hold_shares *s = f->hold_shares;
+    if (!c->holds_run || (s != NULL && now.mono_us - s->updated_us < UPDATE_EVERY_US)) {
         return;
     }
+    size_t count = 1;
+    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        count += n->holds_run;
+    }
+    mem_free(s);
+    s = f->hold_shares = mem_must(mem_zalloc(1, sizeof *s + count * sizeof s->holders[0]));
+    s->updated_us = now.mono_us;
+
+    const struct resources all = nodes_survey(c, f);
     int64_t weights = f->space->quota.weight, gpu_weights = weights;
     for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
-        const struct resources held = held_in_common(c, n);
+        const struct resources held = resources_add(holdings_total(n->share.held), n->unusable, -1);
         weights += n != f->space && held.instances > 0 ? n->quota.weight : 0;
         gpu_weights += n != f->space && held.gpu_millis > 0 ? n->quota.weight : 0;
+        if (n == f->space || n->holds_run) {
+            s->holders[s->count++] = (struct share_holder){n, held, n->unusable};
+        }
     }
-    const struct resources all = usable_capacity(c, f);
     /* Rounded up, so that exactly the share is not too much. */
-    f->unit_share =
-        (struct resources){.cpu_millis = (all.cpu_millis + weights - 1) / weights,
-                           .memory_bytes = (all.memory_bytes + weights - 1) / weights,
-                           .gpu_millis = (all.gpu_millis + gpu_weights - 1) / gpu_weights};
-    f->unit_share_us = now.mono_us;
-    effort_spend(&c->effort, HASH_COUNT(c->nodes) + HASH_COUNT(c->namespaces));
+    s->unit = (struct resources){.cpu_millis = (all.cpu_millis + weights - 1) / weights,
+                                 .memory_bytes = (all.memory_bytes + weights - 1) / weights,
+                                 .gpu_millis = (all.gpu_millis + gpu_weights - 1) / gpu_weights};
 }
 
-/* What the namespace holds beyond its share; negative below it. */
+static int64_t reserved_amount(struct resources held, enum quota_resource r)
+{
+    return r == QUOTA_CPU ? resources_cpu_reserved(held) : quota_amount(held, r);
+}
+
+/* What the namespace holds beyond its share; negative below it. What it has gained since the update
+ * may be on any node, so that counts only against the claimant. */
 static int64_t excess_of(const struct claimant *k, const struct namespace_state *n,
                          enum quota_resource r)
 {
-    struct resources held = held_in_common(k->core, n);
-    held.cpu_millis = resources_cpu_reserved(held);
-    return quota_amount(held, r) - quota_amount(k->function->unit_share, r) * n->quota.weight;
+    const struct hold_shares *s = k->function->hold_shares;
+    for (const struct share_holder *h = s->holders; h < s->holders + s->count; h++) {
+        if (h->space == n) {
+            const int64_t before = reserved_amount(h->usable, r);
+            const int64_t held =
+                reserved_amount(holdings_total(n->share.held), r) - reserved_amount(h->unusable, r);
+            return (held < before || n == k->function->space ? held : before) -
+                   quota_amount(s->unit, r) * n->quota.weight;
+        }
+    }
+    return 0;
 }
 
 /* A function's only instance ranks first whatever its size is. So a hold that is not outranked
@@ -90,7 +158,7 @@ static bool exceeds_share(const struct claimant *k, const struct victim *v)
     const uint32_t lacking = fleet_failing(f->group, i->node->placed, NULL, 0);
     for (enum quota_resource r = 0; r < QUOTA_RESOURCES; r++) {
         const int64_t request = quota_amount(function_request(f), r) * (f->claim.granted + 1);
-        if ((lacking & checks[r]) != 0 && quota_amount(instance_resources(i), r) > 0 &&
+        if ((lacking & checks[r]) != 0 && reserved_amount(usable_part(f, i), r) > 0 &&
             excess_of(k, i->function->space, r) > 0 &&
             (v->outranked || excess_of(k, f->space, r) + request <= 0)) {
             return true;
@@ -117,7 +185,7 @@ static bool may_end(const struct claimant *k, const struct victim *v)
     }
     return g->priority != f->priority
                ? g->priority < f->priority
-               : g->space != f->space && f->unit_share_us != 0 && exceeds_share(k, v);
+               : g->space != f->space && f->hold_shares != NULL && exceeds_share(k, v);
 }
 
 int64_t hold_shares_interrupt_us(const struct claimant *k, const struct victim *v)

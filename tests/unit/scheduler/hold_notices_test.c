@@ -139,6 +139,25 @@ static void many_holds_get_notice_together_down_to_the_share(void **state)
     assert_int_equal(workload_held(l, batch), 20);
 }
 
+/* Neither the team's own jobs there nor a third team lower its share of n1. */
+static void work_on_nodes_that_the_claimant_cannot_use_costs_no_hold(void **state)
+{
+    (void)state;
+    static struct pair zone = {.key = "zone", .value = "a"};
+    user_admin(l->world, 1, "node.label", "n1", zone.key, zone.value);
+    boxes("ai/box", 4, 250);
+    agent_up(l->world, 2);
+    jobs("ai/train", 3, 250);
+    jobs("lab/train", 1, 250);
+    run_s(5);
+    l->world->spec.require = &zone;
+    l->world->spec.require_count = 1;
+    const struct load *pinned = jobs("shop/pinned", 4, 250);
+    AFTER(5, 4, 2);
+    AFTER(200, 2, 0);
+    assert_int_equal(workload_held(l, pinned), 2);
+}
+
 static void work_on_reserved_nodes_costs_no_hold_elsewhere(void **state)
 {
     (void)state;
@@ -200,19 +219,43 @@ static void holds_of_old_revisions_count(void **state)
     AFTER(5, 0, 0);
 }
 
-static void one_of_two_shells_gives_up_its_gpu(void **state)
+static struct gpu_report gpus[] = {{.uuid = "GPU-1", .model = "H100"},
+                                   {.uuid = "GPU-2", .model = "H100"},
+                                   {.uuid = "GPU-3", .model = "T4"},
+                                   {.uuid = "GPU-4", .model = "T4"}};
+static struct gpu_inventory inventory = {.state = GPU_STATE_OK, .gpus = gpus, .gpus_count = 4};
+
+static void gpus_of_two_models(void)
 {
-    (void)state;
-    struct gpu_report gpus[] = {{.uuid = "GPU-1", .model = "H100"},
-                                {.uuid = "GPU-2", .model = "H100"},
-                                {.uuid = "GPU-3", .model = "T4"},
-                                {.uuid = "GPU-4", .model = "T4"}};
-    struct gpu_inventory inventory = {.state = GPU_STATE_OK, .gpus = gpus, .gpus_count = 4};
     agent_close(l->world, 1);
     agent_open(l->world, 1);
     core_agent_speaks(l->world->core, AGENT, VERSION_LATEST);
     agent_register(l->world, 1, &(struct node_register){.gpu = &inventory, .gpu_count = 1});
     l->world->spec.gpu_count = 1;
+}
+
+static void gpus_of_another_model_cost_no_hold(void **state)
+{
+    (void)state;
+    gpus_of_two_models();
+    l->world->spec.gpu_model = "T4";
+    boxes("ai/small", 2, 10);
+    l->world->spec.gpu_model = "H100";
+    boxes("ai/large", 2, 10);
+    const struct load *model = jobs("shop/model", 2, 10);
+    AFTER(5, 4, 1);
+    AFTER(57, 3, 0);
+    const struct message clean = {.type = MESSAGE_HEARTBEAT,
+                                  .heartbeat = {.gpu = &inventory, .gpu_count = 1}};
+    core_receive(l->world->core, l->world->now, AGENT, &clean);
+    AFTER(200, 3, 0);
+    assert_int_equal(workload_held(l, model), 1);
+}
+
+static void one_of_two_shells_gives_up_its_gpu(void **state)
+{
+    (void)state;
+    gpus_of_two_models();
     l->world->spec.gpu_model = "H100";
     boxes("ai/one", 1, 10);
     boxes("ai/two", 1, 10);
@@ -335,11 +378,13 @@ int main(void)
         TEST(a_hold_above_the_share_ends_after_its_notice),
         TEST(waiting_holds_do_not_take_the_capacity_back),
         TEST(many_holds_get_notice_together_down_to_the_share),
+        TEST(work_on_nodes_that_the_claimant_cannot_use_costs_no_hold),
         TEST(work_on_reserved_nodes_costs_no_hold_elsewhere),
         TEST(a_hold_yields_to_the_namespace_that_has_reserved_its_node),
         TEST(a_reservation_ends_holds_although_nobody_waits),
         TEST(a_confinement_ends_holds_unless_it_is_lifted),
         TEST(holds_of_old_revisions_count),
+        TEST(gpus_of_another_model_cost_no_hold),
         TEST(one_of_two_shells_gives_up_its_gpu),
         TEST(one_large_hold_yields_to_a_share_but_not_to_a_turn),
         TEST(holds_within_the_share_and_jobs_above_it_stay),
