@@ -199,10 +199,30 @@ static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_l
     for (int k = 0; k < 4; k++) {
         settle();
     }
+    assert_non_null(function_state_find(w->core, "parent")->claim.target);
     finish(running("child"));
     finish(running("parent"));
-    settle_for(30000); /* The callee becomes spare. */
     assert_int_equal(function_state_find(w->core, "parent")->side->ready, 1);
+}
+
+static void a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "1200m");
+    DEPLOY("child");
+    DEPLOY("other", .cpu = 500);
+    DEPLOY("parent", .cpu = 1000, .min = 1, .calls = {{"child"}});
+    DEPLOY("front", .calls = {{"other"}});
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    user_calls("front", NULL);
+    calls(running("front"), "other");
+    assert_non_null(running("other"));
+    DEPLOY("parent", 2, .cpu = 1000, .min = 1, .calls = {{"child"}});
+    for (int k = 0; k < 4; k++) {
+        settle();
+    }
+    assert_non_null(function_state_find(w->core, "parent")->claim.target);
 }
 
 static void a_parent_is_replaced_in_place_while_its_callee_is_busy(void **state)
@@ -574,6 +594,7 @@ int main(void)
         TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),
         TEST(old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum),
         TEST(a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends),
+        TEST(a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota),
         TEST(a_parent_is_replaced_in_place_while_its_callee_is_busy),
         TEST(the_replacement_of_a_parent_does_not_evict_a_callee_that_starts),
         TEST(busy_parents_at_their_quota_are_replaced_one_by_one),
