@@ -417,8 +417,37 @@ static void two_trees_do_not_wait_for_each_other(void **state)
     SIZED(4, "leaf", 2);
     calls(running("front1"), "middle1");
     calls(running("front2"), "middle2");
-    settle();
-    assert_non_null(running("middle1"));
+    if (in_quota) { /* The sums prove that no middle could finish. */
+        assert_true(said("deadlock: middle"));
+    } else {
+        settle();
+        assert_non_null(running("middle1"));
+    }
+}
+
+static void parents_leave_a_place_that_a_long_job_holds_now(void **state)
+{
+    (void)state;
+    SIZED(3, "job");
+    SIZED(8, "child");
+    user_spawns("job");
+    SIZED(2, "parent", .min = 3, .calls = {{"child"}});
+    assert_int_equal(instances("parent"), 1);
+    finish(running("job"));
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    assert_non_null(running("child"));
+}
+
+static void a_root_gains_no_place_by_evicting_its_middle(void **state)
+{
+    (void)state;
+    SIZED(4, "leaf");
+    SIZED(4, "middle", .min = 1, .calls = {{"leaf"}});
+    const struct id128 middle = function_state_find(w->core, "middle")->instances->id;
+    SIZED(2, "root", .min = 2, .priority = HIGH, .calls = {{"middle"}});
+    assert_non_null(instance_find(w->core, middle));
+    assert_int_equal(instances("root"), 1);
 }
 
 static void a_durable_tree_that_never_fits_gets_the_error(void **state)
@@ -472,6 +501,8 @@ int main(void)
         TEST(the_newest_calling_parent_gets_the_error),
         TEST(a_root_behind_a_stuck_middle_is_stuck_too),
         TEST(two_trees_do_not_wait_for_each_other),
+        TEST(parents_leave_a_place_that_a_long_job_holds_now),
+        TEST(a_root_gains_no_place_by_evicting_its_middle),
         TEST(a_durable_tree_that_never_fits_gets_the_error),
     };
     const struct CMUnitTest cpu[] = {
