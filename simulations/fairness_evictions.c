@@ -123,6 +123,17 @@ static void check_minimum(struct shares *l, const struct eviction *e, struct sha
     i->gone = true;
 }
 
+/* A further instance of a minimum yields to a function without an instance, and starts again on
+ * another node. */
+static bool is_relocated(const struct shares *l, const struct eviction *e,
+                         const struct shares_instance *i)
+{
+    const int64_t left = shares_instances(l, i->function, false);
+    return !e->for_quota && l->world->contention->nodes_count > 1 &&
+           shares_instances(l, e->taker, true) == 0 && left > 0 &&
+           left < i->function->of->scale_min;
+}
+
 static void check_victim(struct shares *l, const struct eviction *e,
                          const struct shares_instance *i)
 {
@@ -132,7 +143,7 @@ static void check_victim(struct shares *l, const struct eviction *e,
     if (turn) {
         starvation_note(l, e, i);
     }
-    if (i->leaving || is_spare(l, i)) {
+    if (i->leaving || is_spare(l, i) || is_relocated(l, e, i)) {
         return;
     }
     if (equal) {

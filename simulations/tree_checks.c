@@ -115,6 +115,17 @@ static bool is_bystander(const struct question *q, const struct instance_run *i)
     return i->function != q->caller && i->function != q->callee;
 }
 
+static bool is_other_minimum(const struct question *q, const struct instance_run *i)
+{
+    const struct function_record *r = ledger_record(q->world, i->function);
+    return is_bystander(q, i) && (r->min > 0 || ledger_is_recent(q->world, r->scaled_us));
+}
+
+static bool is_caller(const struct question *q, const struct instance_run *i)
+{
+    return i->function == q->caller && !i->stopping;
+}
+
 /* Callers, minimums and long work are no place for a child. */
 static bool certainly_lasts(const struct question *q, const struct instance_run *i)
 {
@@ -170,8 +181,15 @@ static void places_check(struct world *w, const struct instance_run *i,
     const struct question without = {w, f, callee, priority, is_bystander, true};
     const int64_t left = in_quota ? places_in(&with, NULL) : places_on_nodes(&with);
     const int64_t all = in_quota ? places_in(&without, NULL) : places_on_nodes(&without);
-    if (left < smaller(wanted, (all + 1) / 2) &&
-        places_in(&without, in_quota ? NULL : i->agent) > 0) {
+    const struct question alone = {w, f, callee, priority, is_caller, false};
+    const struct question idle = {w, f, callee, priority, is_other_minimum, true};
+    if ((in_quota ? places_in(&alone, NULL) : places_on_nodes(&alone)) == 0 &&
+        places_in(&idle, in_quota ? NULL : i->agent) > 0) {
+        invariants_violate(w, INVARIANT_TREES,
+                           "%s scales out, so that %s could never start beside it", f->name,
+                           callee->name);
+    } else if (left < smaller(wanted, (all + 1) / 2) &&
+               places_in(&without, in_quota ? NULL : i->agent) > 0) {
         invariants_violate(w, INVARIANT_TREES,
                            "%s scales out, and leaves %s %" PRId64 " of its %" PRId64 " places %s",
                            f->name, callee->name, left, all,
@@ -430,9 +448,8 @@ void tree_checks_deadlock(struct world *w, const struct run *r, const char *text
 void tree_checks_timeout(struct world *w, const struct errand *e)
 {
     const struct tree_place *t = &e->function->tree;
-    if (e->executions_count > FREE_ATTEMPTS ||
-        ledger_is_recent(w, ledger_record(w, e->function)->changing_us)) {
-        return; /* A canary's timeouts count, so that its release can be judged. */
+    if (e->executions_count > FREE_ATTEMPTS || w->manifests != NULL) {
+        return; /* On the side of a canary, a timeout keeps its code and is free all the same. */
     }
     for (uint32_t step = 0; step < t->callees_count; step++) {
         for (uint32_t k = 0; e->children[step] != NULL && k < t->callees[step].count; k++) {

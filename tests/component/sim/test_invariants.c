@@ -16,7 +16,7 @@
 #define LONG_CALLS (F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES))
 #define TREES (F(NESTED) | F(QUOTAS) | F(BAD_CALLEE) | F(CHANGES))
 
-static void expect_to_hold(uint64_t features, uint64_t seed)
+static struct simulation_result expect_to_hold(uint64_t features, uint64_t seed)
 {
     const struct simulation_options options = {
         .seed = seed, .with = features, .without = UINT64_MAX};
@@ -24,7 +24,7 @@ static void expect_to_hold(uint64_t features, uint64_t seed)
     if (!status_is_ok(simulation_run(&options, &r))) {
         fail_msg("seed %llu: %s", (unsigned long long)seed, r.failure);
     }
-    assert_int_equal(r.tight_deadlocks, 0);
+    return r;
 }
 
 static void instances_share_the_calls(void **state)
@@ -79,15 +79,15 @@ static void long_calls_do_not_pass_a_higher_priority(void **state)
 static void parents_leave_memory_for_their_children(void **state)
 {
     (void)state;
-    expect_to_hold(F(NESTED), 2);
-    expect_to_hold(TREES | F(MANIFESTS), 1162);
+    assert_int_equal(expect_to_hold(F(NESTED), 2).tight_deadlocks, 0);
+    assert_int_equal(expect_to_hold(TREES | F(MANIFESTS), 1162).tight_deadlocks, 0);
 }
 
 static void parents_leave_quota_and_running_attempts_for_their_children(void **state)
 {
     (void)state;
-    expect_to_hold(TREES, 25);
-    expect_to_hold(TREES, 12);
+    assert_int_equal(expect_to_hold(TREES, 25).tight_deadlocks, 0);
+    assert_int_equal(expect_to_hold(TREES, 12).tight_deadlocks, 0);
 }
 
 static void an_awaited_child_passes_drains_and_holds(void **state)
@@ -119,9 +119,9 @@ static void a_dead_child_yields_to_a_redrive_and_to_another_input(void **state)
 static void a_release_on_a_full_cluster_lets_the_old_trees_finish(void **state)
 {
     (void)state;
-    expect_to_hold(F(MANIFESTS), 2);
-    expect_to_hold(F(MANIFESTS), 49);
-    expect_to_hold(TREES | F(MANIFESTS), 1179);
+    assert_int_equal(expect_to_hold(F(MANIFESTS), 2).tight_deadlocks, 0);
+    assert_int_equal(expect_to_hold(F(MANIFESTS), 49).tight_deadlocks, 0);
+    assert_int_equal(expect_to_hold(TREES | F(MANIFESTS), 1179).tight_deadlocks, 0);
 }
 
 static void lent_quota_is_not_taken_back_from_a_minimum(void **state)
@@ -133,15 +133,23 @@ static void lent_quota_is_not_taken_back_from_a_minimum(void **state)
 static void trees_of_two_priorities_do_not_block_each_other(void **state)
 {
     (void)state;
-    expect_to_hold(TREES, 308);
-    expect_to_hold(TREES, 403);
-    expect_to_hold(TREES, 413);
+    assert_int_equal(expect_to_hold(TREES, 308).tight_deadlocks, 0);
+    assert_int_equal(expect_to_hold(TREES, 403).tight_deadlocks, 0);
+    assert_int_equal(expect_to_hold(TREES, 413).tight_deadlocks, 0);
 }
 
 static void large_outputs_finish_one_after_another(void **state)
 {
     (void)state;
     expect_to_hold(F(PARTS), 3);
+}
+
+static void deadlock_errors_are_counted_by_the_fit_of_their_tree(void **state)
+{
+    (void)state;
+    const struct simulation_result too_large = expect_to_hold(TREES, 15);
+    assert_true(too_large.deadlocks > too_large.tight_deadlocks);
+    assert_true(expect_to_hold(TREES, 2).tight_deadlocks > 0);
 }
 
 static void tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds(void **state)
@@ -179,6 +187,7 @@ int main(void)
         cmocka_unit_test(lent_quota_is_not_taken_back_from_a_minimum),
         cmocka_unit_test(trees_of_two_priorities_do_not_block_each_other),
         cmocka_unit_test(large_outputs_finish_one_after_another),
+        cmocka_unit_test(deadlock_errors_are_counted_by_the_fit_of_their_tree),
         cmocka_unit_test(tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
