@@ -106,9 +106,8 @@ static void a_further_instance_of_a_minimum_is_relocated_once_per_time_slice(voi
     KEPT(KEEP_MINIMUM, FURTHER);
     VERDICT(PREEMPT_RELOCATED, 15 * S, FURTHER, .relocatable = true, .start_us = 2 * S,
             .age_us = 5 * S);
-    KEPT(KEEP_HIGHER_PRIORITY, FURTHER, .relocatable = true, .priority_order = -1);
-    VERDICT(PREEMPT_RELOCATED, 0, FURTHER, .relocatable = true, .priority_order = -1,
-            .idle_us = 5 * S);
+    KEPT(KEEP_HIGHER_PRIORITY, FURTHER, .priority_order = -1, .idle_us = 999 * S);
+    VERDICT(PREEMPT_RELOCATED, 0, FURTHER, .relocatable = true, .priority_order = -1, .age_us = S);
 }
 
 static void an_equal_waits_for_the_start_that_takes_over(void **state)
