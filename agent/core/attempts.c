@@ -491,6 +491,18 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     }
 }
 
+static void attempt_time_out(struct agent_core *c, uint64_t now_us, struct core_attempt *a)
+{
+    c->stats.timeouts++;
+    char text[VERDICT_BYTES];
+    (void)snprintf(text, sizeof text, "timeout of %llu ms exceeded",
+                   (unsigned long long)((a->due_us - a->begun_us) / 1000));
+    /* Such a call is late only after a restart of the agent, which must not end the sandbox. */
+    const uint64_t grace_ms = a->instance->hold == HOLD_EXEC ? HOLD_EXEC_CALL_MS : ATTEMPT_GRACE_MS;
+    attempt_give_up(c, a, STATUS_TIMEOUT, text, after_ms(now_us, grace_ms));
+    core_attempts_hurry(c, now_us, a->instance);
+}
+
 void agent_core_result(struct agent_core *c, uint64_t now_us, const struct result *r)
 {
     struct core_attempt *a = core_attempt_find(c, r->invocation, r->attempt);
@@ -501,6 +513,11 @@ void agent_core_result(struct agent_core *c, uint64_t now_us, const struct resul
     if (core_attempt_is_hold(a)) {
         core_hold_end(c, a, STATUS_CRASHED, "its runner has failed");
         return;
+    }
+    /* A handler that waits for a child gets an exception in its last millisecond, and its failure
+     * may arrive before the tick. */
+    if (r->code == STATUS_FAILED && a->verdict == STATUS_OK && after_ms(now_us, 1) >= a->due_us) {
+        attempt_time_out(c, now_us, a);
     }
     struct core_instance *i = a->instance;
     struct result whole = *r;
@@ -571,15 +588,7 @@ bool core_attempts_go_on(const struct core_instance *i)
 static void attempt_due(struct agent_core *c, uint64_t now_us, struct core_attempt *a)
 {
     if (a->verdict == STATUS_OK) {
-        c->stats.timeouts++;
-        char text[VERDICT_BYTES];
-        (void)snprintf(text, sizeof text, "timeout of %llu ms exceeded",
-                       (unsigned long long)((a->due_us - a->begun_us) / 1000));
-        /* Such a call is late only after a restart of the agent, which must not end the sandbox. */
-        const uint64_t grace_ms =
-            a->instance->hold == HOLD_EXEC ? HOLD_EXEC_CALL_MS : ATTEMPT_GRACE_MS;
-        attempt_give_up(c, a, STATUS_TIMEOUT, text, after_ms(now_us, grace_ms));
-        core_attempts_hurry(c, now_us, a->instance);
+        attempt_time_out(c, now_us, a);
         return;
     }
     struct core_instance *i = a->instance;

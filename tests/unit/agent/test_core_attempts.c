@@ -129,6 +129,17 @@ static void a_timeout_cancels_and_is_answered_when_the_place_is_free(void **stat
     assert_int_equal(agent_core_stats(r->core).timeouts, 1);
 }
 
+static void an_error_at_the_deadline_is_a_timeout(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 1);
+    receive_invoke(r, 1, 5, 1, 1, 500);
+    recording_clear(r);
+    r->now_us += 500000;
+    result_of(r, 1, STATUS_FAILED, "the calling invocation has timed out");
+    recording_expect(r, "cancel v1.1 i1\nsend 1 result v1.1 TIMEOUT timeout of 500 ms exceeded\n");
+}
+
 static void success_after_the_timeout_is_a_timeout(void **state)
 {
     struct recording *r = *state;
@@ -571,6 +582,7 @@ int main(void)
         LED(an_invoke_that_the_edge_cannot_pass_on_is_refused),
         LED(invoke_survives_oom),
         LED(a_timeout_cancels_and_is_answered_when_the_place_is_free),
+        LED(an_error_at_the_deadline_is_a_timeout),
         LED(success_after_the_timeout_is_a_timeout),
         LED(a_result_of_an_unknown_attempt_is_dropped),
         LED(an_instance_that_does_not_give_up_is_killed),
