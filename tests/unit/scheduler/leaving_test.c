@@ -307,8 +307,10 @@ static void fair_sharing_does_not_pause_the_only_ready_instance_while_others_sta
     world_deploy(w, "shop/g", 3);
     user_spawn(w, 2, 1, &(struct spawn){.function = "shop/g"});
     world_run(w, 5000);
-    assert_non_null(function_state_find(w->core, "shop/g")->claim.target);
     assert_int_equal(place_of(send_get()), 1);
+    agent_ready(w, 2, 2);
+    world_run(w, 1000);
+    assert_non_null(function_state_find(w->core, "shop/g")->claim.target);
 }
 
 static void a_start_does_not_make_the_only_ready_instance_of_a_minimum_spare(void **state)
