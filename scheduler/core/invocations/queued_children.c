@@ -65,10 +65,16 @@ void queued_children_note(struct core *c, struct core_time now, const struct nes
     }
 }
 
+/* The leader's own deadline, due_us, is later than the agent's. */
+static uint64_t timeout_at_us(const struct attempt *a)
+{
+    return a->sent_us + a->attempt_ms * 1000;
+}
+
 static bool was_delayed(struct core_time now, const struct attempt *a)
 {
     const struct attempt_children *k = &a->children;
-    const uint64_t end_us = now.mono_us < a->due_us ? now.mono_us : a->due_us;
+    const uint64_t end_us = now.mono_us < timeout_at_us(a) ? now.mono_us : timeout_at_us(a);
     return k->seen_us != 0 &&
            (a->sent_us + (uint64_t)k->queued_ms * 1000 * BRIEF_ONE_IN >= end_us ||
             k->seen_us + RECENT_US >= end_us);
@@ -131,7 +137,8 @@ void queued_children_pace(struct core_time now, const struct attempt *a, enum st
     struct function_state *f = a->function;
     const struct attempt_children *k = &a->children;
     if (code != STATUS_TIMEOUT || !was_delayed(now, a)) {
-        const bool had_time = k->queued_ms == 0 || now.mono_us + k->queued_ms * 1000ULL < a->due_us;
+        const bool had_time =
+            k->queued_ms == 0 || now.mono_us + k->queued_ms * 1000ULL < timeout_at_us(a);
         f->parents_max += f->parents_max != 0 && f->jobs->waiting > 0 && had_time;
     } else if (k->called && k->served && !k->hopeless && a->sent_us >= f->parents_cut_us) {
         f->parents_max = (f->jobs->running + 1) / 2;

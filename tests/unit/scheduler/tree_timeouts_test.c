@@ -48,7 +48,7 @@ static void timeout_send(const struct attempt *a)
 static void parent_times_out(void)
 {
     const struct attempt *a = running("parent");
-    world_run(w, (uint32_t)((a->due_us - w->now.mono_us) / 1000));
+    world_run(w, TIMEOUT_MS - (w->now.mono_us - a->sent_us) / 1000);
     timeout_send(a);
     settle();
 }
@@ -295,7 +295,12 @@ static void fewer_parents_run_after_their_calls_were_queued(void **state)
     expect_records(w, "parent runs only 3 at a time");
     finish(running("parent"));
     assert_int_equal(f->jobs->running, PARENTS / 2 + 1);
-    for (int k = 1; k < PARENTS; k++) {
+    const struct attempt *tight = running("parent");
+    calls(tight, "model");
+    settle_for(TIMEOUT_MS / 2);
+    finish(tight);
+    assert_int_equal(f->parents_max, PARENTS / 2 + 1);
+    for (int k = 2; k < PARENTS; k++) {
         finish(running("parent"));
     }
     for (int k = 0; k < PARENTS; k++) {
