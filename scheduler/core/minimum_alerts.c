@@ -8,6 +8,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/blockers.h"
 #include "scheduler/core/query/capacity_texts.h"
+#include "scheduler/placement/min_max.h"
 
 enum {
     NAMED_MAX = 3,
@@ -37,11 +38,6 @@ struct blocked {
     size_t from;
     uint32_t failing;
 };
-
-static int64_t smaller(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
 
 static int64_t amount_of(const struct victim *v, enum quota_resource r)
 {

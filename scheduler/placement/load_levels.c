@@ -1,6 +1,7 @@
 #include "scheduler/placement/load_levels.h"
 
 #include "common/mem.h"
+#include "scheduler/placement/min_max.h"
 
 #include <stdbool.h>
 
@@ -11,16 +12,6 @@ void load_levels_close(struct load_levels *l)
 {
     mem_free(l->levels);
     *l = (struct load_levels){0};
-}
-
-static int64_t smaller(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
-
-static int64_t larger(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
 }
 
 static bool level_add(struct load_levels *l)

@@ -1,6 +1,7 @@
 #include "scheduler/placement/pool_plan.h"
 
 #include "scheduler/placement/fleet_internal.h"
+#include "scheduler/placement/min_max.h"
 
 #include <string.h>
 
@@ -22,11 +23,6 @@ struct plan_item {
     bool charged; /* to `vacant` of the node that it tries to move to */
     struct plan_item *next, *next_resting;
 };
-
-static int64_t smaller(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* ---- Placements ---- */
 

@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/mem.h"
+#include "scheduler/placement/min_max.h"
 
 #include <assert.h>
 
@@ -15,11 +16,6 @@ struct share_node {
     uint32_t children[DIGITS]; /* 0: none */
     uint32_t next_free;
 };
-
-static int64_t smaller(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* ---- First instances ---- */
 

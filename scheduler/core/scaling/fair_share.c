@@ -7,14 +7,10 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/claim_queue.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/placement/min_max.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-static int64_t smaller(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
 
 struct resources spec_request(const struct function_spec *spec)
 {

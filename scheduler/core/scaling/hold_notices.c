@@ -7,6 +7,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/placement/min_max.h"
 
 #include <inttypes.h>
 
@@ -32,11 +33,6 @@ const char *hold_cause_text(enum hold_cause cause)
 }
 
 /* ---- Grace periods ---- */
-
-static int64_t smaller(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
 
 static int64_t until(uint64_t now_us, uint64_t then_us)
 {

@@ -13,6 +13,7 @@
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/scale.h"
 #include "scheduler/core/scaling/start_failures.h"
+#include "scheduler/placement/min_max.h"
 
 #include <stdio.h>
 
@@ -23,11 +24,6 @@ enum {
     TARGET_MARGIN_US = 1000000,
     PASSING_US_MAX = 20000000, /* of work that may start while a higher priority waits */
 };
-
-static int64_t larger(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* ---- How much to ask for ---- */
 
