@@ -127,7 +127,8 @@ struct name reserved_nodes_pool_owner(const struct node_reservation *index,
 static const char *setting_find(const struct catalog *k, const char *space, const char *word)
 {
     char key[CATALOG_TEXT_BYTES_MAX];
-    char *end = stpcpy(key, NAMESPACE_SETTINGS);
+    CHECK(sizeof NAMESPACE_SETTINGS + NAME_BYTES_MAX + strlen(word) < sizeof key);
+    char *end = mempcpy(key, NAMESPACE_SETTINGS, sizeof NAMESPACE_SETTINGS - 1);
     end = mempcpy(end, space, strnlen(space, NAME_BYTES_MAX));
     *end++ = '.';
     memcpy(end, word, strlen(word) + 1);
