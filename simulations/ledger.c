@@ -185,6 +185,26 @@ void ledger_replaces(struct world *w, struct function_record *r, const char *cha
     r->replacing = true;
 }
 
+/* Whether the instance exceeds its CPU quota, or the CPU of a node that it shares with a higher
+ * priority. It may be closed for that, and then stopped for whichever function waits. */
+static bool exceeds_cpu(const struct world *w, const struct instance_run *own)
+{
+    const struct function *f = own->function;
+    uint64_t in_quota = 0, on_node = 0;
+    bool outranked = false;
+    for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
+        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+            const bool beside = !i->gone && a == own->agent;
+            in_quota += !i->gone && i->function->tree.member ? i->cpu_millis : 0;
+            on_node += beside ? i->cpu_millis : 0;
+            outranked = outranked ||
+                        (beside && i != own && function_top_priority(i->function) > f->priority);
+        }
+    }
+    return (f->tree.quota_cpu_millis != 0 && in_quota > f->tree.quota_cpu_millis) ||
+           (outranked && on_node > own->agent->cpu_millis);
+}
+
 void ledger_stops(struct world *w, const struct instance_run *i, const char *reason)
 {
     ledger_sample(w); /* The wait that caused it may end before the next sample. */
@@ -200,7 +220,7 @@ void ledger_stops(struct world *w, const struct instance_run *i, const char *rea
         r->evicted_us = world_now(w);
     }
     if (strstr(reason, "which has a higher priority") != NULL ||
-        strstr(reason, "exceeds its quota") != NULL ||
+        strstr(reason, "exceeds its quota") != NULL || exceeds_cpu(w, i) ||
         (strstr(reason, "is overbooked") != NULL &&
          ledger_rival(w, r->function, r->function->priority + 1) != NULL)) {
         r->taken_us = world_now(w);
