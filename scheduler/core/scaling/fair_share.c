@@ -6,7 +6,6 @@
 #include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/claim_queue.h"
-#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/placement/min_max.h"
 
 #include <stdlib.h>
@@ -59,8 +58,7 @@ static int64_t share_of(const struct core *c, struct resources r, enum share_kin
     const int64_t ratio = c->shares.bytes_per_cpu_milli;
     const int64_t count = r.instances > 1 ? r.instances : 1;
     const int64_t memory = ratio == 0 ? 0 : r.memory_bytes / count / ratio * count;
-    const int64_t cpu = resources_cpu_reserved(r);
-    return smaller(memory > cpu ? memory : cpu, SHARE_MAX);
+    return smaller(larger(memory, resources_cpu_reserved(r)), SHARE_MAX);
 }
 
 /* How many instances come before any function's surplus. */
@@ -226,8 +224,7 @@ void fair_share_rescale(struct core *c)
     if (all.cpu_millis == 0) {
         return;
     }
-    const int64_t exact = resources_bytes(all.memory_bytes / all.cpu_millis);
-    const int64_t ratio = exact > 0 ? exact : 1;
+    const int64_t ratio = larger(resources_bytes(all.memory_bytes / all.cpu_millis), 1);
     /* A small change is not worth a pass over all functions. */
     if (llabs(ratio - c->shares.bytes_per_cpu_milli) > ratio / 10) {
         c->shares.bytes_per_cpu_milli = ratio;

@@ -224,6 +224,7 @@ static void plan_await(struct core *c, struct core_time now, struct function_sta
     }
     pause_victims(c, &k, f, p);
     hold_shares_notify(c, &k, p);
+    resume_others(c, f);
 }
 
 /* The claim keeps its scope unless another is twice as near, since moving wastes the pauses. */
@@ -251,7 +252,6 @@ static void search_await(struct core *c, struct core_time now, struct function_s
         }
     }
     plan_await(c, now, f, best);
-    resume_others(c, f);
 }
 
 /* ---- Searching ---- */
@@ -332,7 +332,6 @@ static void offer_to(struct core *c, struct core_time now, struct function_state
             plan_execute(c, now, f, &plan);
         } else if (f->claim.target == scope) {
             plan_await(c, now, f, &plan); /* The idle instance may replace a busy victim. */
-            resume_others(c, f);
         }
         preemption_plan_close(&plan);
     }

@@ -6,7 +6,6 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/state/settings.h"
 
