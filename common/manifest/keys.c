@@ -606,6 +606,10 @@ const struct manifest_key manifest_keys[] = {
     {TEXT("isolation", isolation), WORDS("cell", "gvisor"), .default_text = "cell",
      .flags = KEY_ZERO_IS_DEFAULT, .check = isolation_offered,
      .help = "Sandbox type. `gvisor` runs only on nodes that have [gVisor](../operate/gvisor.md)."},
+    {TEXT("root", root), WORDS("writable", "read-only"),
+     .help = "`writable` gives each instance a private, writable copy of its image, with the "
+             "image's users. That is the default for an image's entry point, and for a `sandbox` "
+             "with an image."},
     {TEXT("snapshot", snapshot), WORDS("none", "memory"), .default_text = "none",
      .flags = KEY_ZERO_IS_DEFAULT | KEY_MAY_BE_OFF,
      .help = "`memory` starts instances from a [memory snapshot](../guides/cold-starts.md). Not "

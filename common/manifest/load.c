@@ -324,6 +324,7 @@ static uint32_t sizes_omitted(const struct loader *l)
         {"resources.tmp_exec", SIZE_TMP_EXEC},
         {"resources.processes", SIZE_PROCESSES},
         {"startup_timeout", SIZE_STARTUP},
+        {"root", SIZE_ROOT},
     };
     uint32_t omitted = 0;
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {

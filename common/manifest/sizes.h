@@ -19,7 +19,8 @@ enum size_key {
     SIZE_TMP_EXEC = 1 << 3,
     SIZE_PROCESSES = 1 << 4,
     SIZE_STARTUP = 1 << 5,
-    SIZE_ALL = (1 << 6) - 1,
+    SIZE_ROOT = 1 << 6, /* common/manifest/root.h */
+    SIZE_ALL = (1 << 7) - 1,
 };
 
 enum { CPU_LIMIT_NONE = 1024000 }; /* as cpu_limit_millis: the instance has no CPU quota */

@@ -40,6 +40,7 @@ struct fleet_facts {
     uint32_t reads;      /* the highest version that its agent speaks; 0: not known */
     bool gvisor;         /* runsc works there */
     bool no_images;      /* it cannot mount images */
+    bool writable_root;  /* it can give an instance a writable root */
     bool egress;         /* it can give an instance a network */
     bool no_phi;         /* functions with data_class phi must stay off it */
     bool encrypted_only; /* and they may write only to directories that are declared encrypted */
@@ -174,6 +175,7 @@ enum fleet_check {
     FLEET_CHECK_NETWORK,
     FLEET_CHECK_GVISOR,
     FLEET_CHECK_IMAGES,
+    FLEET_CHECK_WRITABLE_ROOT,
     FLEET_CHECK_GPU_CDI,
     FLEET_CHECK_ENCRYPTION,
     FLEET_CHECK_DIRECTORY,      /* not offered, or not to the namespace, or not writable */

@@ -75,6 +75,8 @@ struct node {
     char address[NODE_ADDRESS_BYTES];
     char no_cells[NODE_CELLS_WHY_BYTES];   /* as in node_register */
     char no_images[NODE_IMAGES_WHY_BYTES]; /* why it cannot mount images; empty: it can */
+    bool writable_root;                    /* these two as in node_register */
+    char writable_root_why[NODE_CELLS_WHY_BYTES];
     /* images that instances have run in since its agent began */
     struct digest images[NODE_IMAGES_MAX];
     uint32_t images_count; /* of them all; only the last ones are kept */

@@ -1,0 +1,40 @@
+#include "common/manifest/root.h"
+
+#include "common/manifest/sizes.h"
+
+#include <string.h>
+
+static bool is_set(const char *text)
+{
+    return text != NULL && text[0] != '\0';
+}
+
+static bool has_root_or_default(const struct function_spec *spec)
+{
+    return is_set(spec->root) || (spec->sizes_omitted & SIZE_ROOT) != 0;
+}
+
+bool spec_root_needs_writable(const struct function_spec *spec)
+{
+    return is_set(spec->root) && strcmp(spec->root, "writable") == 0;
+}
+
+bool spec_root_wants_writable(const struct function_spec *spec)
+{
+    if (is_set(spec->root)) {
+        return spec_root_needs_writable(spec);
+    }
+    return spec_runs_image_as_built(spec) ||
+           (has_root_or_default(spec) && is_set(spec->image) && spec->sandbox_max > 0);
+}
+
+bool spec_runs_image_as_built(const struct function_spec *spec)
+{
+    return has_root_or_default(spec) && is_set(spec->image) &&
+           strcmp(spec->runtime, "server") == 0 && spec->server_count == 0;
+}
+
+bool spec_has_workstations(const struct function_spec *spec)
+{
+    return has_root_or_default(spec);
+}
