@@ -48,6 +48,8 @@ ROW_DIGESTER(secret_use)
 ROW_DIGESTER(volume_use)
 #define ROW_DIGEST_DIGEST(name) h = state_hash(h, &m->name, sizeof m->name);
 ROW_DIGESTER(function_spec)
+ROW_DIGESTER(image_group)
+ROW_DIGESTER(image_run)
 ROW_DIGESTER(image_spec)
 ROW_DIGESTER(release_step)
 ROW_DIGESTER(release_figures)
