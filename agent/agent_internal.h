@@ -88,6 +88,7 @@ struct agent {
     struct agent_gpus *gpus;
     struct spare_gpus spare;
     struct gvisor *gvisor;
+    struct errmsg no_writable_root; /* the reason; empty if the node offers a writable root */
     struct machine machine;
     struct machine_sample sample;
     struct instance_usages usages;

@@ -79,6 +79,8 @@ struct instance {
     uint64_t fetch_us;                /* how long it waited for code and images */
     bool gvisor;                      /* the kind of its cell; false: adopted */
     const char *root;                 /* unless it has an image; "": the host's */
+    bool writable_root;               /* false: adopted */
+    bool root_fell_back;              /* the node lacks the writable root that is its default */
     bool own;  /* of the agent itself: not adopted, in no list, no log kept */
     bool park; /* its runner is to say when it can be frozen */
     /* its runner waits to be frozen, and skep-cell has not reported the process yet */

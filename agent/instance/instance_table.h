@@ -122,6 +122,9 @@ struct instance_table_config {
     /* Outside users of cells: each living cell has one of its own. count 0: cells run as the
      * agent's user. */
     uint32_t uid_first, uid_count;
+    uint32_t id_ranges_first, id_ranges_count; /* as in cell_spec */
+    /* Why the node offers no writable root, with the remedy. NULL or empty: it offers one. */
+    const char *no_writable_root;
     struct code_store *code;
     struct egress *egress; /* NULL: no instance has a network */
     struct image_store *images;

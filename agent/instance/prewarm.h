@@ -30,6 +30,7 @@ struct prewarm_kind {
     const char *root;
     bool resolves; /* with the node's resolver in its files */
     bool has_net;  /* its network namespace is given a network before it begins */
+    bool writable_root;
 };
 
 /* One pre-warmed cell, or none if its pid is 0. */
@@ -40,6 +41,7 @@ struct prewarmed_cell {
     char cgroup[PREWARM_CGROUP_BYTES];
     char root[CELL_STRING_BYTES_MAX];
     bool resolves;
+    bool writable_root;
 };
 
 struct prewarm;

@@ -29,6 +29,9 @@ enum {
     CONFIG_GPU_MODEL_BYTES_MAX = 64,
     CONFIG_UID_FIRST_DEFAULT = 2000000000,
     CONFIG_UID_COUNT_DEFAULT = 65536,
+    /* Above the ranges of useradd, systemd and SSSD, and below 2^31. */
+    CONFIG_ID_RANGES_FIRST_DEFAULT = 0x78000000,
+    CONFIG_ID_RANGES_COUNT_DEFAULT = 2046,
     CONFIG_CELLS_PREWARMED_MAX = 1000,
     CONFIG_CELLS_PREWARMED_DEFAULT = 4,
     CONFIG_CELLS_STANDBY_MAX = 64,
@@ -260,6 +263,8 @@ struct agent_config {
     wall_set walls_not_needed;
     uint32_t cells_uid_first; /* outside uids of cells, where the agent is root */
     uint32_t cells_uid_count;
+    uint32_t cells_id_ranges_first; /* of cells with a writable root; a range has 65,536 IDs */
+    uint32_t cells_id_ranges_count;
     uint64_t cells_io_bps;    /* 0: no limit */
     uint32_t cells_prewarmed; /* blank cells kept ready */
     uint32_t cells_standby;   /* restored instances that wait, of each function at most */

@@ -84,6 +84,9 @@ enum {
     CELL_MOUNTS_MAX = 256,
     CELL_LAYERS_MAX = 64,
     CELL_DEVICES_MAX = 96,
+    CELL_GROUPS_MAX = 64,
+    CELL_IDS = 65536,       /* users and groups of a cell that has more than one */
+    CELL_UPPER_FD = 900,    /* the supervisor's descriptor of a writable root's upper directory */
     CELL_FILES_SOFT = 1024, /* open files; select(2) takes no higher descriptor */
     CELL_FILES_MAX = 65536,
     CELL_SPEC_BYTES_MAX = 256 << 10,
@@ -145,6 +148,21 @@ struct cell_spec {
     /* The root: a folder bound read-only, or empty: a skeleton made of read-only binds of the
      * host's /usr (and /lib, /lib64, /bin links), which is the image `host` of the first form. */
     char root[CELL_STRING_BYTES_MAX];
+    /* 1: the root is a writable overlay of `root` (agent/cell/writable_root.h), and /tmp is part of
+     * it. root_disk and root_layers apply only then. */
+    uint32_t writable_root;
+    /* The scratch disk's directory, which holds the upper directory. /scratch is then part of the
+     * root. Empty: the upper directory is in memory, and has tmp_bytes. */
+    char root_disk[CELL_STRING_BYTES_MAX];
+    struct cell_mount *root_layers; /* above `root`, from top to bottom; each target is "/" */
+    size_t root_layers_count;
+    /* If the count is not 0, a native cell has CELL_IDS users and groups. Its supervisor takes one
+     * of these consecutive ranges of host IDs (id_range.h), and ignores `uid`. */
+    uint32_t id_ranges_first, id_ranges_count;
+    /* The identity of process 1, with a writable root or ID ranges. Each ID is below CELL_IDS. */
+    uint32_t user, group;
+    uint32_t groups[CELL_GROUPS_MAX];
+    size_t groups_count;
     /* Names of the machine's /etc that it has besides the usual ones, each followed by a comma. Of
      * no meaning with a root of its own. */
     char etc[CELL_ETC_BYTES_MAX];
@@ -162,6 +180,7 @@ struct cell_spec {
     /* 1: process 1 becomes the process of a snapshot; it has two descriptors more (struct
      * cell_restore) and the filter for restored cells. */
     uint32_t restore;
+    uint32_t park;            /* 1: a snapshot will be made of the instance */
     uint32_t interfaces;      /* 1: the cell may open NETLINK_ROUTE sockets */
     uint32_t terminal;        /* 1: the cell has pseudo-terminals of its own */
     uint32_t tmp_exec;        /* 1: /tmp may hold programs and libraries */
@@ -209,6 +228,12 @@ struct cell_spec {
     char runsc[CELL_STRING_BYTES_MAX];
     char platform[CELL_PLATFORM_BYTES_MAX];
 };
+
+/* Whether the instance has real users, instead of CELL_INSIDE_UID alone. */
+static inline bool cell_has_users(const struct cell_spec *spec)
+{
+    return spec->writable_root != 0 || spec->id_ranges_count != 0;
+}
 
 /* The size of /dev/shm, which is memory of the cell: half of what it has, and never less than 64
  * MiB or tmp_bytes, whichever is smaller. */
