@@ -69,6 +69,8 @@ ROW_COPIER(volume_use)
 #define ROW_COPY_DIGEST(name) to->name = from->name;
 #define ROW_COPY_ID(name) to->name = from->name;
 ROW_COPIER(function_spec)
+ROW_COPIER(image_group)
+ROW_COPIER(image_run)
 ROW_COPIER(image_spec)
 ROW_COPIER(start)
 

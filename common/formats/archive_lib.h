@@ -22,6 +22,8 @@
     X(archive_entry_new)                                                                           \
     X(archive_entry_pathname)                                                                      \
     X(archive_entry_perm)                                                                          \
+    X(archive_entry_uid)                                                                           \
+    X(archive_entry_gid)                                                                           \
     X(archive_entry_set_filetype)                                                                  \
     X(archive_entry_set_gid)                                                                       \
     X(archive_entry_mtime)                                                                         \
@@ -88,6 +90,8 @@ NODISCARD struct status archive_load(struct errmsg *msg);
 #define archive_entry_new archive_functions.archive_entry_new
 #define archive_entry_pathname archive_functions.archive_entry_pathname
 #define archive_entry_perm archive_functions.archive_entry_perm
+#define archive_entry_uid archive_functions.archive_entry_uid
+#define archive_entry_gid archive_functions.archive_entry_gid
 #define archive_entry_set_filetype archive_functions.archive_entry_set_filetype
 #define archive_entry_set_gid archive_functions.archive_entry_set_gid
 #define archive_entry_mtime archive_functions.archive_entry_mtime
