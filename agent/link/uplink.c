@@ -31,6 +31,9 @@ struct dial {
     struct peer *peer; /* connected now, or NULL */
 };
 
+/* Schedulers number their own requests from 1, and those must not pass for answers. */
+#define UPLINK_REQUEST (UINT64_C(1) << 60)
+
 struct request {
     uint64_t number;
     uint64_t peer;
@@ -135,7 +138,7 @@ struct status uplink_ask(struct uplink *u, uint64_t peer, struct message *m, upl
     if (r == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    m->request = ++u->number_last;
+    m->request = UPLINK_REQUEST | ++u->number_last;
     if (!uplink_send(u, peer, m)) {
         mem_free(r);
         return status_of(STATUS_UNAVAILABLE);

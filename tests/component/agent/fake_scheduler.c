@@ -230,6 +230,8 @@ static void take(struct fake *f, struct link *l, const struct message *m)
         break;
     case MESSAGE_RENEW:
         f->renewals++;
+        /* Like a leader's first request, this query has the number 1. */
+        send_to(l, &(struct message){.type = MESSAGE_METRICS_QUERY, .request = 1});
         sign(f, l, m->request, m->renew.csr, link_peer(l));
         break;
     case MESSAGE_JOIN:

@@ -348,7 +348,8 @@ static void the_certificate_is_renewed_in_time(void **state)
     char path[FAKE_PATH_BYTES + 16];
     fake_agent_certificate(f, 60); /* Made as if 5 minutes ago, so that it is due at once. */
     fake_agent_start(f);
-    FAKE_UNTIL(f, f->renewals > 0);
+    FAKE_UNTIL(f, f->renewals > 0 && f->metrics.size > 0);
+    assert_int_equal(f->renewals, 1);
     (void)snprintf(path, sizeof path, "%s/cert.pem", f->folder);
     struct identity id = {.not_after_s = 0};
     while (id.not_after_s < (int64_t)time(NULL) + 600) {
