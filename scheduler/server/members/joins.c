@@ -22,6 +22,7 @@
 #include <time.h>
 
 enum {
+    JOIN_USABLE_S_MIN = 24 * 3600,
     TOKEN_VALID_S_DEFAULT = 900,
     TOKEN_VALID_S_MAX = 24 * 3600,
     REUSABLE_TOKEN_VALID_S_MAX = 366 * 24 * 3600,
@@ -39,6 +40,7 @@ struct join_job {
     struct identity id;
     char key[JOIN_KEY_DIGITS + 1]; /* see command_token_use; empty unless it is a pool's machine */
     char *csr;
+    int64_t begins_s; /* of the certificate */
 };
 
 /* A daemon renews by itself, but a person may be on holiday. */
@@ -47,6 +49,35 @@ static int64_t valid_s_of(const struct server *s, const struct identity *id)
     return id->role == ROLE_USER && core_cluster_version(s->core) >= ACCESS_VERSION_PRINCIPALS
                ? USER_CERTIFICATE_S
                : CERTIFICATE_VALID_S;
+}
+
+/* Would a certificate signed now start in the future, if the clock were set back to cluster time?
+ * A follower's cluster time may be stale, so it relies on what the leader has recorded. */
+static bool clock_is_unconfirmed(struct server *s)
+{
+    const struct core_time now = server_now(s);
+    return (core_is_leader(s->core) || core_catalog(s->core)->clock_ahead_ms != 0) &&
+           now.unix_ms > core_wall_ms(s->core, now) + PKI_BACKDATE_S * UINT64_C(1000);
+}
+
+/* Chooses when a joiner's certificate begins. Under an unconfirmed clock that is cluster time, so
+ * that the certificate works by both times and outlasts its lifetime by neither. If the two are too
+ * far apart for that, only daemons join, since they must connect to confirm the clock. */
+static struct status join_date(struct server *s, struct join_job *job, struct errmsg *msg)
+{
+    job->begins_s = (int64_t)time(NULL);
+    if (!clock_is_unconfirmed(s)) {
+        return status_ok();
+    }
+    const int64_t cluster_s = (int64_t)(core_wall_ms(s->core, server_now(s)) / 1000);
+    if (cluster_s + valid_s_of(s, &job->id) >= job->begins_s + JOIN_USABLE_S_MIN) {
+        job->begins_s = cluster_s;
+    } else if (job->id.role == ROLE_USER) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "the nodes have not confirmed the scheduler's clock; join after they "
+                           "have connected, or after the clock is corrected");
+    }
+    return status_ok();
 }
 
 static void join_answer(struct server *s, uint64_t client, uint64_t request,
@@ -115,7 +146,7 @@ static void on_token_used(void *data, struct status status, const char *message,
     } else {
         const struct catalog_pool *pool =
             job->key[0] == '\0' ? NULL : catalog_pool_of(core_catalog(s->core), job->id.name.text);
-        status = pki_renew(s->ca_pem, s->ca_key_pem, job->csr, &job->id, (int64_t)time(NULL),
+        status = pki_renew(s->ca_pem, s->ca_key_pem, job->csr, &job->id, job->begins_s,
                            valid_s_of(s, &job->id), &cert, &msg);
         struct pair schedulers[CATALOG_SCHEDULERS_MAX];
         struct buffer keys = {0};
@@ -274,6 +305,7 @@ static struct status join_check(struct server *s, const struct session *from, co
     TRY(joiner_identify(s, from, j, job, msg));
     TRY(join_name_check(s, &job->id, msg));
     TRY(join_newcomer_check(s, from, &job->id, msg));
+    TRY(join_date(s, job, msg));
     if (job->id.role == ROLE_SCHEDULER) {
         TRY(versions_check_joiner(s, from, job->id.name.text, msg));
         TRY(ca_key_check_joiner(from, job->id.name.text, msg));
@@ -325,15 +357,6 @@ static struct status renewable(const struct session *from, int64_t now_s, struct
                           : status_fail(msg, STATUS_DENIED,
                                         "the certificate has expired and can no longer be renewed; "
                                         "join again with a token from 'skep ca token'");
-}
-
-/* Would a certificate signed now start in the future, if the clock were set back to cluster time?
- * A follower's cluster time may be stale, so it relies on what the leader has recorded. */
-static bool clock_is_unconfirmed(struct server *s)
-{
-    const struct core_time now = server_now(s);
-    return (core_is_leader(s->core) || core_catalog(s->core)->clock_ahead_ms != 0) &&
-           now.unix_ms > core_wall_ms(s->core, now) + PKI_BACKDATE_S * UINT64_C(1000);
 }
 
 void renew_receive(struct server *s, struct session *from, const struct message *m)

@@ -77,6 +77,30 @@ class WrongDate(CalendarCase):
         self.assertTrue(self.works(true_date))
 
 
+class JoinUnderWrongDate(CalendarCase):
+    def test_a_certificate_keeps_its_lifetime(self) -> None:
+        cluster = self.cluster
+        cluster.kill("n1")
+        cluster.kill("s1", signal.SIGTERM)
+        self.set_day(2)
+        cluster.restart("s1")
+        wait_for(lambda: self.works(cluster.environ), "the scheduler answers")
+        kim = self.person("kim", "viewer@default")
+        self.assertTrue(self.works(kim))
+        self.assertTrue(self.works({**kim, "LD_PRELOAD": ""}))
+        certificate, = Path(cluster.folder, "kim").rglob("cert.pem")
+        lasts = [run(["openssl", "x509", "-checkend", days * 86400, "-in", certificate]).returncode == 0 for days in (44, 45)]
+        self.assertEqual(lasts, [True, False])
+
+        self.set_day(44.5)
+        cluster.kill("s1", signal.SIGTERM)
+        cluster.restart("s1")
+        wait_for(lambda: self.works(cluster.environ), "the scheduler answers")
+        token = cluster.skep("ca", "token", "--role", "user").stdout
+        lee = {**kim, "SKEP_CONTEXTS": f"{cluster.folder}/lee/contexts.yaml"}
+        self.fails(FAILED, "join", "--token-file", "-", "--name", "lee", env=lee, input=token, says="have not confirmed the scheduler's clock")
+
+
 class Calendar(CalendarCase):
     def test_nothing_stops_without_an_alert(self):
         cluster, probe = self.cluster, self.person("probe", "viewer@default")
