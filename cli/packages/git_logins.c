@@ -94,18 +94,22 @@ static const char *source_find(struct build *b, const char *url)
     return build_text(b, "a dependency of %s", files[0]);
 }
 
-static void shown_warn(struct build *b, const char *shown)
+/* list: a file in which the wrapper has noted URLs. source NULL: the project's files name them. */
+static void shown_warn(struct build *b, const char *list, const char *source, struct words *told)
 {
+    char *shown;
+    if (!status_is_ok(build_read(b, build_text(b, "%s/%s", folder_of(b), list), &shown))) {
+        return;
+    }
     const struct words urls = build_lines(b, shown);
-    struct words told = {0};
     for (size_t i = 0; i < urls.count; i++) {
-        if (!words_have(&told, urls.items[i])) {
-            words_add(b, &told, urls.items[i]);
+        if (!words_have(told, urls.items[i])) {
+            words_add(b, told, urls.items[i]);
             (void)fprintf(stderr,
                           "warning: %s has a login for %s, which other users of %s could read in "
                           "a command line; remove it from the URL, and use a Git "
                           "credential helper\n",
-                          source_find(b, urls.items[i]), urls.items[i],
+                          source != NULL ? source : source_find(b, urls.items[i]), urls.items[i],
                           builder_own() != BUILDER_NONE ? "the node" : "this machine");
         }
     }
@@ -117,10 +121,9 @@ void git_logins_close(struct build *b)
         return;
     }
     const struct errmsg why = *b->msg;
-    char *shown;
-    if (status_is_ok(build_read(b, build_text(b, "%s/shown", folder_of(b)), &shown))) {
-        shown_warn(b, shown);
-    }
+    struct words told = {0};
+    shown_warn(b, "shown", NULL, &told);
+    shown_warn(b, "shown-by-git", ".gitmodules or Git's configuration", &told);
     /* After a failure, the directory is removed with b->work. */
     (void)!status_is_ok(package_remove(folder_of(b), b->msg));
     b->environment = (struct words){0};

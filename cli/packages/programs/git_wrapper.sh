@@ -36,8 +36,14 @@ store() {
 
 # Prints what Git's insteadOf settings make of a URL.
 rewritten() {
-    printf '[remote "skep"]\nurl = "%s"\n' "$1" >"$file.url" &&
-        git -c "include.path=$file.url" ls-remote --get-url skep </dev/null
+    printf '[remote "skep"]\nurl = "%s"\n' "$1" >"$SKEP_GIT_FOLDER/url.$$" &&
+        git -c "include.path=$SKEP_GIT_FOLDER/url.$$" ls-remote --get-url skep </dev/null
+}
+
+# Makes the first URL lead to the second. Git applies the longest insteadOf setting that matches.
+redirect() {
+    quoted=$(printf '%s\n' "$2" | sed 's/["\\]/\\&/g')
+    printf '[url "%s"]\ninsteadOf = "%s"\n' "$quoted" "$1" >>"$SKEP_GIT_FOLDER/repositories" || exit
 }
 
 # Sets target to where $url leads, and makes the URL without the login lead there too. An insteadOf setting may match only one of the two.
@@ -48,16 +54,52 @@ target_keep() {
         target=$server$path
     fi
     if [ "$(rewritten "$server$path")" != "$target" ]; then
-        quoted=$(printf '%s\n' "$target" | sed 's/["\\]/\\&/g')
-        printf '[url "%s"]\ninsteadOf = "%s"\n' "$quoted" "$server$path" >>"$SKEP_GIT_FOLDER/repositories" || exit
+        redirect "$server$path" "$target"
     fi
 }
+
+# Stores the login that an insteadOf setting adds to the URL, before Git passes that login to a subprocess.
+added_login_store() {
+    case $1 in
+    *[[:space:]\"\\]*) ;;
+    *://* | *@*:*)
+        if has_login "$(rewritten "$1")" && [ -n "${login%%:*}" ]; then
+            store
+            redirect "$1" "$server$path"
+        fi
+        ;;
+    esac
+}
+
+# Git runs the `git` of its exec path. So this script also sees the logins that Git finds by itself, such as those of .gitmodules.
+subprocesses_wrap() {
+    if [ ! -e "$SKEP_GIT_FOLDER/linked" ]; then
+        ln -s "$(git --exec-path)"/git-* "$SKEP_GIT_FOLDER" 2>/dev/null # Another git may be making the same links.
+        : >"$SKEP_GIT_FOLDER/linked"
+    fi
+    if [ -e "$SKEP_GIT_FOLDER/git-remote-http" ]; then
+        export GIT_EXEC_PATH="$SKEP_GIT_FOLDER"
+    fi
+}
+
+# Git's transport gets the final URL, to which no insteadOf setting applies.
+case $1 in
+remote-http | remote-https) transport=yes ;;
+*) transport= ;;
+esac
+shown=$SKEP_GIT_FOLDER/shown
+[ "$GIT_EXEC_PATH" != "$SKEP_GIT_FOLDER" ] || shown=$shown-by-git
 
 # This command line still shows the logins, so only built-in commands run until it is replaced.
 urls=
 for word; do
     shift
     if [ -n "$SKEP_GIT_FOLDER" ] && [ -n "$GIT_CONFIG_PARAMETERS" ] && has_login "$word"; then
+        if [ -n "$transport" ] && [ -z "${login%%:*}" ]; then
+            printf '%s\n' "$server${path%%[?#]*}" >>"$shown"
+            set -- "$@" "$word"
+            continue
+        fi
         urls="$urls$word
 "
         word=$server$path
@@ -81,10 +123,18 @@ IFS='
 for url in $SKEP_GIT_URLS; do
     has_login "$url" || exit
     store
-    target_keep
+    [ -n "$transport" ] || target_keep
     if [ "$1" != --skep-store ] || [ "$target" = "$url" ]; then
-        printf '%s\n' "$server${path%%[?#]*}" >>"$SKEP_GIT_FOLDER/shown"
+        printf '%s\n' "$server${path%%[?#]*}" >>"$shown"
     fi
 done
 unset SKEP_GIT_URLS
-[ "$1" = --skep-store ] || exec git "$@"
+[ "$1" != --skep-store ] || exit 0
+if [ -n "$SKEP_GIT_FOLDER" ] && [ -n "$GIT_CONFIG_PARAMETERS" ] && [ -z "$transport" ]; then
+    for word; do
+        added_login_store "$word"
+    done
+    set +f
+    subprocesses_wrap
+fi
+exec git "$@"

@@ -69,7 +69,7 @@ class Credentials(LockedCase):
 
     def deploy_requirement(self, name: str, login: str, settings: str = "") -> str:
         self.publish(name)
-        files = {"requirements.txt": f"of{name} @ git+http://{login}@{self.host}/{name}/code.git@main\n", "gitconfig": settings}
+        files = {"requirements.txt": f"of{name} @ git+http://{login and login + '@'}{self.host}/{name}/code.git@main\n", "gitconfig": settings}
         folder = self.project(name, "{python: requirements.txt}", files, f"import of{name}")
         _, said = self.deploy(folder, f"--build-env=GIT_CONFIG_GLOBAL={folder}/gitconfig")
         self.assertEqual(self.value(name, f"of{name}.VERSION"), name)
@@ -78,6 +78,17 @@ class Credentials(LockedCase):
     def test_insteadof_applies_to_the_url_with_its_login(self) -> None:
         self.deploy_requirement("direct", "direct:${PASSWORD}", f'[url "{self.served}/missing/"]\ninsteadOf = http://{self.host}/\n')
         self.deploy_requirement("moved", "git", f'[url "{self.served}/"]\ninsteadOf = http://git@{self.host}/\n')
+
+    def test_a_login_that_insteadof_adds(self) -> None:
+        said = self.deploy_requirement("added", "", f'[url "http://added:{PASSWORD}@{self.host}/"]\ninsteadOf = http://{self.host}/\n')
+        self.assertNotIn("has a login", said)
+
+    def test_a_login_of_a_submodule(self) -> None:
+        self.publish("part", {"README": "a submodule"})
+        source = f"{self.cluster.folder}/sources/parent"
+        subprocess.run(["git", "clone", "-q", f"{self.served}/part/code.git", f"{source}/part"], check=True)
+        write_files(source, {".gitmodules": f'[submodule "part"]\npath = part\nurl = http://part:{PASSWORD}@{self.host}/part/code.git\n'})
+        self.warns(self.deploy_requirement("parent", "parent:${PASSWORD}"), ".gitmodules or Git's configuration", "part")
 
     def test_a_password_without_a_user_works_with_a_warning(self) -> None:
         self.warns(self.deploy_requirement("nameless", ":${PASSWORD}"), "requirements.txt", "nameless")
