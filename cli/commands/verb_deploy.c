@@ -12,6 +12,7 @@
 #include "cli/deploy/release_plan.h"
 #include "cli/deploy/release_wait.h"
 #include "cli/deploy/remote_deploy.h"
+#include "common/manifest/root.h"
 #include "common/manifest/web.h"
 
 #include <inttypes.h>
@@ -131,7 +132,8 @@ static void commit_tell(struct deployment *d, bool deployed, json_t *rows)
     if (d->spec.web && (url[0] == '\0' || d->spec.web_hosts_count > 0)) {
         function_url_warn(d->client, d->spec.name);
     }
-    if (d->spec.volumes_count > 0) { /* Nothing else notices a mistyped directory. */
+    /* Nothing else notices a mistyped directory, or a root that is read-only after all. */
+    if (d->spec.volumes_count > 0 || spec_root_wants_writable(&d->spec)) {
         deploy_plan_warn_of_fit(d);
     }
     deployment_warn_of_callees(d);

@@ -9,6 +9,7 @@
 #include "common/hex.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/revision.h"
+#include "common/manifest/root.h"
 #include "common/manifest/show.h"
 #include "common/mem.h"
 #include "proto/codec.h"
@@ -30,6 +31,7 @@ struct plan {
     enum { FILES_UNKNOWN, FILES_SAME, FILES_CHANGED } files; /* except skep.yaml */
     struct manifest_change *changes;
     const char *fits;      /* node, pool, never or unknown */
+    const char *read_only; /* why no fitting node has a writable root; may be empty or NULL */
     const char *pools;     /* what the pools can do for it; may be empty */
     uint64_t layer_bytes;  /* fit_find also asks about new layers of this size */
     const char *obstacle;  /* to those layers; may be empty */
@@ -210,6 +212,7 @@ static void fit_find(struct plan *p)
                                   .layers = s->layers,
                                   .layers_count = s->layers_count,
                                   .isolation = s->isolation,
+                                  .root = s->root,
                                   .egress = s->egress,
                                   .egress_count = s->egress_count,
                                   .require = s->require,
@@ -228,6 +231,7 @@ static void fit_find(struct plan *p)
         if (status_is_ok(ask(p, query, &answer, &ignored))) {
             p->fits = value_keep(p, answer.rows, "fits");
             p->pools = value_keep(p, answer.rows, "pools");
+            p->read_only = value_keep(p, answer.rows, "writable_root_why");
             p->obstacle = value_keep(p, answer.rows, "layers_obstacle");
         }
     }
@@ -243,6 +247,14 @@ static void fit_tell(const struct plan *p)
                     stderr);
         (void)fputs(p->pools[0] != '\0' ? "; " : "", stderr);
         output_text(stderr, p->pools);
+        (void)fputc('\n', stderr);
+    } else if (p->read_only != NULL && p->read_only[0] != '\0' &&
+               spec_root_wants_writable(&p->spec)) {
+        (void)fprintf(stderr,
+                      "warning: %s gets a read-only root and user 1000, because no node for it can "
+                      "mount a writable root; ",
+                      p->spec.name);
+        output_text(stderr, p->read_only);
         (void)fputc('\n', stderr);
     }
 }

@@ -12,7 +12,7 @@
  * code. current: the function's row of the query "functions", or NULL for a new function. */
 int deploy_plan(const struct deployment *d, const struct record *current, json_t *plans);
 void deploy_plan_files(const struct package_list *files);
-/* Warns if no node could run an instance of the selected function. */
+/* Warns if no node could run an instance of the selected function, or give it a writable root. */
 void deploy_plan_warn_of_fit(const struct deployment *d);
 /* The revision that deployment_send would create. NOMEM. */
 NODISCARD struct status deploy_plan_revision(const struct deployment *d,

@@ -8,6 +8,7 @@
 #include "common/function/zone.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
+#include "common/manifest/root.h"
 #include "common/manifest/rules.h"
 #include "common/manifest/sizes.h"
 #include "common/manifest/volumes.h"
@@ -277,6 +278,15 @@ static struct status server_show(const struct function_spec *spec, struct buffer
         TRY(word_append(out, spec->server[i].text));
     }
     return status_ok();
+}
+
+static struct status root_show(const struct function_spec *spec, struct buffer *out)
+{
+    return buffer_printf(out, "%s",
+                         spec_root_needs_writable(spec)   ? "writable"
+                         : spec_root_wants_writable(spec) ? "writable where possible"
+                         : spec->root != NULL             ? spec->root
+                                                          : "");
 }
 
 static struct status env_show(const struct function_spec *spec, struct buffer *out)
@@ -606,10 +616,12 @@ const struct manifest_key manifest_keys[] = {
     {TEXT("isolation", isolation), WORDS("cell", "gvisor"), .default_text = "cell",
      .flags = KEY_ZERO_IS_DEFAULT, .check = isolation_offered,
      .help = "Sandbox type. `gvisor` runs only on nodes that have [gVisor](../operate/gvisor.md)."},
-    {TEXT("root", root), WORDS("writable", "read-only"),
-     .help = "`writable` gives each instance a private, writable copy of its image, with the "
-             "image's users. That is the default for an image's entry point, and for a `sandbox` "
-             "with an image."},
+    {TEXT("root", root), WORDS("writable", "read-only"), .flags = KEY_FIELD_OPTIONAL,
+     .show_text = root_show,
+     .default_help = "writable for an image's entry point, and for a `sandbox` with an image",
+     .help = "`writable` lets each instance change its own copy of the image, with the image's "
+             "users. It also excludes nodes that cannot mount such a root, which the default "
+             "only avoids."},
     {TEXT("snapshot", snapshot), WORDS("none", "memory"), .default_text = "none",
      .flags = KEY_ZERO_IS_DEFAULT | KEY_MAY_BE_OFF,
      .help = "`memory` starts instances from a [memory snapshot](../guides/cold-starts.md). Not "

@@ -402,6 +402,9 @@ static struct status new_rules(const struct manifest_checker *c, const struct fu
         return REFUSE(c, "packages.debian",
                       "cannot be combined with image: the Debian packages become the image");
     }
+    if (is(s->root, "writable") && is(s->image, "") && s->packages_debian_count == 0) {
+        return REFUSE(c, "root", "writable needs an image; set image or packages.debian");
+    }
     return egress_rules(c, s);
 }
 

@@ -23,9 +23,10 @@ static uint32_t failing_tags(const struct ask *a, const struct fleet_node *n)
     uint32_t bits =
         bit_if(n->reserved_for != NULL && n->reserved_for != a->own, FLEET_CHECK_RESERVED);
     for (size_t i = 0; i < a->require.count; i++) {
-        bits |= a->require.all[i] == a->own
-                    ? bit_if(n->reserved_for == NULL, FLEET_CHECK_CONFINED)
-                    : bit_if(!tag_set_has(&n->tags, a->require.all[i]), FLEET_CHECK_LABELS);
+        const struct tag *tag = a->require.all[i];
+        bits |= tag == a->own             ? bit_if(n->reserved_for == NULL, FLEET_CHECK_CONFINED)
+                : tag == a->writable_root ? bit_if(!n->writable_root, FLEET_CHECK_WRITABLE_ROOT)
+                                          : bit_if(!tag_set_has(&n->tags, tag), FLEET_CHECK_LABELS);
     }
     return bits;
 }

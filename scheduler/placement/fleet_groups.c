@@ -1,4 +1,5 @@
 /* What a function asks for, which nodes it avoids, and how its instances are spread. */
+#include "common/manifest/root.h"
 #include "common/manifest/sizes.h"
 #include "proto/need.h"
 #include "scheduler/placement/fleet_rank.h"
@@ -102,6 +103,12 @@ static struct shape shape_of(struct tags *t, const struct function_spec *spec)
     return s;
 }
 
+static void list_append(struct tag_list *list, struct tag *tag)
+{
+    list->all = mem_must(mem_realloc(list->all, (list->count + 1) * sizeof(struct tag *)));
+    list->all[list->count++] = tag;
+}
+
 static struct ask ask_of(struct tags *t, const struct function_spec *spec,
                          const struct digest *revision, const struct digest *image)
 {
@@ -129,6 +136,10 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
     a.image = image == NULL ? NULL : tags_hold(t, TAG_IMAGE, image, sizeof *image);
     a.require = list_of_labels(t, spec->require, spec->require_count);
     a.prefer = list_of_labels(t, spec->prefer, spec->prefer_count);
+    if (spec_root_wants_writable(spec)) {
+        a.writable_root = tags_hold_text(t, TAG_WRITABLE_ROOT, "");
+        list_append(spec_root_needs_writable(spec) ? &a.require : &a.prefer, a.writable_root);
+    }
     return a;
 }
 
@@ -141,9 +152,8 @@ static void ask_reach(struct tags *t, struct ask *a, const struct fleet_group *g
     }
     struct name space;
     qname_namespace(tag_text(g->name), &space);
-    struct tag_list *list = g->reach == FLEET_REACH_OWN_ONLY ? &a->require : &a->prefer;
-    list->all = mem_must(mem_realloc(list->all, (list->count + 1) * sizeof(struct tag *)));
-    list->all[list->count++] = a->own = tags_hold_text(t, TAG_NAMESPACE, space.text);
+    a->own = tags_hold_text(t, TAG_NAMESPACE, space.text);
+    list_append(g->reach == FLEET_REACH_OWN_ONLY ? &a->require : &a->prefer, a->own);
 }
 
 static void ask_close(struct tags *t, struct ask *a)

@@ -74,6 +74,7 @@ struct fleet_node {
     uint64_t able;
     uint32_t reads; /* UINT32_MAX: not known */
     bool ready, normal, encrypted_only;
+    bool writable_root; /* its tags include TAG_WRITABLE_ROOT */
     struct devices devices;
     struct node_volumes volumes;
     uint64_t id;                /* never given twice */
@@ -100,6 +101,7 @@ struct fleet_hold {
     uint32_t gpu_millis;          /* of each device */
     uint64_t devices;             /* bits by the node's devices */
     uint64_t run;                 /* of its group, when it has a share */
+    struct tag *writable_root;    /* likewise in one of these lists, or NULL */
     struct volume_needs *volumes; /* NULL: none */
     void *owner;
     size_t uuids_count;

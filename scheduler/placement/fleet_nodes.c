@@ -104,6 +104,14 @@ static void reservation_put(struct fleet *f, struct fleet_node *n, const char *s
     }
 }
 
+static void writable_root_put(struct fleet *f, struct fleet_node *n, bool offered)
+{
+    struct tag *tag = tags_hold_text(&f->tags, TAG_WRITABLE_ROOT, "");
+    (void)(offered ? tag_set_add(&n->tags, tag) : tag_set_remove(&n->tags, &f->tags, tag));
+    tags_release(&f->tags, tag);
+    n->writable_root = offered;
+}
+
 static void devices_put(struct fleet *f, struct fleet_node *n, const struct gpu_inventory *gpus)
 {
     struct devices old = n->devices;
@@ -134,7 +142,8 @@ void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fle
     const bool same_labels = labels_match(n, facts);
     const bool same_devices = devices_match(&n->devices, facts->gpus);
     const bool same_space = strcmp(reservation_of(n), space) == 0;
-    if (same_labels && same_devices && same_space && n->ready == facts->ready &&
+    const bool same_root = n->writable_root == facts->writable_root;
+    if (same_labels && same_devices && same_space && same_root && n->ready == facts->ready &&
         n->normal == normal && n->able == able && n->encrypted_only == facts->encrypted_only &&
         n->reads == reads && n->cpu_millis == facts->cpu_millis &&
         n->memory_bytes == facts->memory_bytes) {
@@ -146,6 +155,9 @@ void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fle
     }
     if (!same_space) {
         reservation_put(f, n, space);
+    }
+    if (!same_root) {
+        writable_root_put(f, n, facts->writable_root);
     }
     if (!same_devices) {
         devices_put(f, n, facts->gpus);
@@ -204,6 +216,7 @@ void fleet_node_copy(struct fleet *f, struct fleet_node *n, const struct fleet_n
                                               .cpu_millis = from->cpu_millis,
                                               .memory_bytes = from->memory_bytes,
                                               .reads = from->reads,
+                                              .writable_root = from->writable_root,
                                               .reserved_for = reservation_of(from),
                                               .labels = labels,
                                               .labels_count = from->labels_count,

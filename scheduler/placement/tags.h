@@ -19,8 +19,9 @@ enum tag_sort {
     TAG_CACHE, /* by its qualified name */
     TAG_DIRECTORY,
     TAG_NAMESPACE, /* its reserved nodes carry it */
-    TAG_TAKEN,     /* by a group that spreads over nodes: it has an instance there */
-    TAG_OPENED,    /* by a group: a device there has room for another of its shares */
+    TAG_WRITABLE_ROOT,
+    TAG_TAKEN,  /* by a group that spreads over nodes: it has an instance there */
+    TAG_OPENED, /* by a group: a device there has room for another of its shares */
 };
 
 struct tag_set;

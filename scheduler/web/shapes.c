@@ -98,12 +98,12 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
                 "label_sources? boot? gpu_cuda? encryption_why? plaintext? disk_why? "
                 "directories? gpu_images_why? disk_path? gateways? egress_why? sentry? "
-                "shared_volumes? python?",
+                "shared_volumes? python? writable_root_why?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes? "
                   "disk_bytes? disk_reserved_bytes? disk_total_bytes? disk_floor_bytes? "
                   "disk_evictable_bytes? disk_code_bytes? disk_image_bytes? disk_snapshot_bytes? "
                   "disk_volume_bytes?",
-        BOOLS = "egress? images? gpu_shared?"},
+        BOOLS = "egress? images? gpu_shared? writable_root?"},
     [SHAPE_CACHE] = {.name = "Cache",
         TEXTS = "name node used_by?", NUMBERS = "bytes used_bytes instances used_ms"},
     [SHAPE_VOLUME_USE] = {.name = "VolumeUse",

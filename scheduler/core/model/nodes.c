@@ -63,6 +63,7 @@ struct fleet_facts node_facts(const struct core *c, const struct node *n)
                                 .reads = n->reads,
                                 .gvisor = n->gvisor[0] != '\0',
                                 .no_images = n->no_images[0] != '\0',
+                                .writable_root = n->writable_root,
                                 .egress = n->egress,
                                 .no_phi = encryption_excludes(c, n),
                                 .encrypted_only = encryption_guards_directories(c),

@@ -225,12 +225,23 @@ static void keep_cells(struct node *n, const char *why)
 /* Returns whether the node has gained an ability since it registered. */
 static bool keep_abilities(struct node *n, const struct heartbeat *h)
 {
-    const bool gained = (h->has_egress && !n->egress) || (h->has_images && n->no_images[0] != '\0');
+    const bool gained = (h->has_egress && !n->egress) ||
+                        (h->has_images && n->no_images[0] != '\0') ||
+                        (h->has_writable_root && !n->writable_root);
+    n->writable_root = n->writable_root || h->has_writable_root;
     n->egress = n->egress || h->has_egress;
     if (h->has_images) {
         n->no_images[0] = '\0';
     }
     return gained;
+}
+
+static void keep_writable_root(struct node *n, const struct node_register *r)
+{
+    const bool explained = r->writable_root_why != NULL && r->writable_root_why[0] != '\0';
+    n->writable_root = r->writable_root;
+    (void)snprintf(n->writable_root_why, sizeof n->writable_root_why, "%s",
+                   explained ? r->writable_root_why : "its agent is too old; upgrade it");
 }
 
 static void keep_gvisor(struct node *n, const char *platform, const char *why)
@@ -293,6 +304,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     n->agent_clock_us = m->node_register.clock_us;
     (void)snprintf(n->address, sizeof n->address, "%s",
                    m->node_register.address == NULL ? "" : m->node_register.address);
+    keep_writable_root(n, &m->node_register);
     const char *no_images = m->node_register.no_images;
     (void)snprintf(n->no_images, sizeof n->no_images, "%s", no_images == NULL ? "" : no_images);
     keep_claims(n, &m->node_register);

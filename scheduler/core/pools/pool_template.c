@@ -88,6 +88,7 @@ static struct machine_size size_of(const struct node *n, struct arena *a, struct
     }
     struct node_register r = registration_of(&size, a);
     r.encryption = n->encryption.method;
+    r.writable_root = n->writable_root;
     r.gpu->shared = n->gpu.shared;
     r.gpu->no_cdi = n->gpu.no_cdi;
     for (size_t i = 0; i < n->gpu.gpus_count && size.gpu_count < POOL_GPUS_MAX; i++) {
@@ -148,6 +149,7 @@ static void describe(struct core *c, const struct catalog_pool *p, struct pool_t
     n->memory_bytes = r->memory_bytes;
     n->reads = t->size->reads;
     n->egress = r->egress;
+    n->writable_root = r->writable_root;
     n->gvisor[0] = r->gvisor[0];
     n->no_images[0] = r->no_images[0];
     (void)snprintf(n->encryption.method, sizeof n->encryption.method, "%s", r->encryption);

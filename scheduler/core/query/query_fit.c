@@ -52,6 +52,26 @@ static void fit_put(const struct core *c, const struct function_state *f, struct
     put(t, "pools", VALUE_TEXT, pools.text);
 }
 
+/* Names a node and its reason, if all nodes that fit lack a writable root. */
+static void read_only_root_put(const struct core *c, const struct function_state *f,
+                               struct table *t)
+{
+    const struct node *found = NULL;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (n->registered && obstacles_lasting(n, f) == 0) {
+            if (n->writable_root) {
+                return;
+            }
+            found = n;
+        }
+    }
+    if (found != NULL) {
+        struct line l = {.text = ""};
+        line_say(&l, "%s: %s", found->name, found->writable_root_why);
+        put(t, "writable_root_why", VALUE_TEXT, l.text);
+    }
+}
+
 /* A builder holds the files and their layers, beside the directory and its archive. */
 static bool builder_can_pack(const struct core *c, const char *function, uint64_t bytes)
 {
@@ -107,6 +127,7 @@ struct status ask_function_fit(const struct core *c, const struct query *q, stru
     fleet_group_reach(f.group, reserved_nodes_reach(&c->catalog, q->name));
     fleet_group_ask(c->fleet, f.group, &revision.spec, &revision.id, NULL);
     fit_put(c, &f, t);
+    read_only_root_put(c, &f, t);
     if (revision.spec.package_bytes > 0) {
         put(t, "layers_obstacle", VALUE_TEXT,
             layers_obstacle(c, q->name, revision.spec.package_bytes, by_builder));

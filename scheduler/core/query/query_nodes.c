@@ -211,6 +211,8 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put(t, "python", VALUE_TEXT, n->python);
     put_bool(t, "images", n->no_images[0] == '\0');
     put(t, "images_why", VALUE_TEXT, n->no_images);
+    put_bool(t, "writable_root", n->writable_root);
+    put(t, "writable_root_why", VALUE_TEXT, n->writable_root ? "" : n->writable_root_why);
     put(t, "encryption_why", VALUE_TEXT, n->encryption.why);
     put(t, "plaintext", VALUE_TEXT, n->encryption.plaintext);
     put_gpus(t, n);

@@ -36,6 +36,7 @@ static const struct {
     [FLEET_CHECK_NETWORK] = {"network", 800},
     [FLEET_CHECK_GVISOR] = {"gvisor", 800},
     [FLEET_CHECK_IMAGES] = {"images", 800},
+    [FLEET_CHECK_WRITABLE_ROOT] = {"writable_root", 800},
     [FLEET_CHECK_GPU_CDI] = {"gpu_cdi", 150},
     [FLEET_CHECK_ENCRYPTION] = {"encryption", 800},
     [FLEET_CHECK_DIRECTORY] = {"directory", 500},
@@ -291,6 +292,8 @@ static void say_cure(const struct core *c, struct line *l, enum fleet_check k, c
         line_say(l, "repair its GPUs (skep node show %s), or request other GPUs", n->name);
     } else if (k == FLEET_CHECK_GPU_DIRTY && node_gpus_await_check(n)) {
         line_say(l, "wait for the CUDA check of its GPUs");
+    } else if (k == FLEET_CHECK_WRITABLE_ROOT) {
+        line_say(l, "enable writable roots there (%s)", n->writable_root_why);
     } else if (k == FLEET_CHECK_GPU_CDI) {
         line_say(l, "run " GPU_CDI_COMMAND " there");
     } else if (k == FLEET_CHECK_CONFINED) {

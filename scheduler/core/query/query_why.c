@@ -1,6 +1,7 @@
 /* What people ask when something waits or has gone wrong: what the leader has decided, and what is
  * still missing. */
 #include "common/dates.h"
+#include "common/manifest/root.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/invocations/attempt_leases.h"
@@ -207,8 +208,8 @@ static void row_now(struct table *t, const char *name, const char *text)
 }
 
 /* Of an instance, or of the first instance of a function for which there is something to say. */
-static void why_sizes(const struct core *c, const char *name, struct table *t,
-                      bool (*explain)(const struct instance *i, char out[REASON_BYTES_MAX]))
+static void why_of_instance(const struct core *c, const char *name, struct table *t,
+                            bool (*explain)(const struct instance *i, char out[REASON_BYTES_MAX]))
 {
     struct id128 id;
     char text[REASON_BYTES_MAX];
@@ -223,6 +224,16 @@ static void why_sizes(const struct core *c, const char *name, struct table *t,
     if (i != NULL) {
         row_now(t, name, text);
     }
+}
+
+static bool read_only_root_explain(const struct instance *i, char out[REASON_BYTES_MAX])
+{
+    const struct catalog_revision *r = i->side->revision;
+    if (r == NULL || i->node->writable_root || !spec_root_wants_writable(&r->spec)) {
+        return false;
+    }
+    return snprintf(out, REASON_BYTES_MAX, "the root is read-only on %s: %s", i->node->name,
+                    i->node->writable_root_why) > 0;
 }
 
 /* What holds up the function's starts. f may be NULL. */
@@ -478,8 +489,9 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_invocation(c, q->name, t);
         why_family(c, q->name, t);
         why_instance(c, q->name, t);
-        why_sizes(c, q->name, t, instance_size_explain);
-        why_sizes(c, q->name, t, instance_throttling_explain);
+        why_of_instance(c, q->name, t, instance_size_explain);
+        why_of_instance(c, q->name, t, instance_throttling_explain);
+        why_of_instance(c, q->name, t, read_only_root_explain);
     }
     if (all) {
         why_draining(c, q->name, t);

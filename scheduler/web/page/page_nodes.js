@@ -130,6 +130,7 @@ export function oneNode({ name, needs }) {
           ["Isolation layers", n.walls],
           ["Checks", isolationText(rounds().get(n.name))],
           ["gVisor", n.gvisor],
+          ["Writable root", n.writable_root ? "yes" : n.writable_root_why],
           ["Python", n.python],
           ["GPU driver", n.gpu_driver],
           ["GPUs in images", n.gpu_images_why],

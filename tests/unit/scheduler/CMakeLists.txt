@@ -24,6 +24,7 @@ foreach(test capacity_rules_test tree_capacity_test tree_minimums_test tree_pree
 endforeach()
 skep_test(scheduler_access_random_test SOURCES access_random_test.c LINK scheduler_world)
 skep_test(scheduler_instance_sizes_test SOURCES instance_sizes_test.c LINK scheduler_world)
+skep_test(scheduler_writable_root_test SOURCES writable_root_test.c LINK scheduler_world)
 skep_test(scheduler_pools_test SOURCES pools_test.c LINK scheduler_world)
 skep_test(scheduler_revisions_test SOURCES revisions_test.c LINK scheduler_world)
 skep_test(scheduler_restarts_test SOURCES restarts_test.c LINK scheduler_world)

@@ -1,0 +1,124 @@
+/* Where instances with a writable root are placed, and what users learn about other nodes. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/function/image_ref.h"
+#include "common/hex.h"
+#include "common/manifest/sizes.h"
+#include "proto/codec.h"
+#include "tests/unit/scheduler/world.h"
+
+#include <string.h>
+
+#define WHY "the agent lacks root"
+
+/* The node n1 has no writable root, and w->spec is a sandbox with an image. */
+static int setup(void **state)
+{
+    static const uint8_t list[DIGEST_BYTES];
+    static char ref[IMAGE_REF_BYTES];
+    (void)world_setup(state);
+    struct world *w = *state;
+    world_lead(w, WORLD_TERM);
+    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
+                                    .command_cluster_version = {SIZES_VERSION}};
+    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
+    user_open(w, 1);
+    agent_open(w, 1);
+    agent_register(w, 1, &(struct node_register){.writable_root_why = WHY});
+    struct image_spec image = {.name = "debian",
+                               .digest = {{1}},
+                               .bytes = IMAGE_CHUNK_BYTES,
+                               .lists = bytes_of(list, sizeof list),
+                               .workdir = ""};
+    const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &image}};
+    assert_int_equal(world_apply(w, &put).code, STATUS_OK);
+    image_ref_format(image.name, &image.digest, ref);
+    w->spec.image = ref;
+    w->spec.sandbox_max = 1;
+    w->spec.sizes_omitted = SIZE_ROOT;
+    return 0;
+}
+
+static void deploy_and_call(struct world *w)
+{
+    world_deploy(w, "f", 1);
+    forget_lines(w);
+    user_call(w, 1, 1, "f", "", 0);
+}
+
+static void expect_start(struct world *w, const char *line)
+{
+    assert_non_null(strstr(w->text, line));
+    forget_lines(w);
+}
+
+static bool deploy_warns(struct world *w)
+{
+    struct function_spec spec = {.cpu_millis = 100};
+    const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &spec}};
+    struct buffer encoded = {0};
+    char text[512];
+    assert_true(status_is_ok(command_encode(&cmd, &encoded)) && 2 * encoded.size < sizeof text);
+    hex_format(bytes_of(encoded.data, encoded.size), text);
+    buffer_close(&encoded);
+    const struct message m = {.type = MESSAGE_QUERY,
+                              .request = 9,
+                              .query = {.what = "function_fit", .name = "f", .after = text}};
+    core_receive(w->core, w->now, 1, &m);
+    const bool warns = strstr(w->records, "writable_root_why=n1: " WHY) != NULL;
+    expect_records(w, "fits=node");
+    return warns;
+}
+
+static void the_default_prefers_a_capable_node(void **state)
+{
+    struct world *w = *state;
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.writable_root = true});
+    deploy_and_call(w);
+    expect_start(w, "a2 start i1 f\n");
+    assert_false(deploy_warns(w));
+}
+
+static void the_default_runs_on_another_node_and_says_so(void **state)
+{
+    struct world *w = *state;
+    deploy_and_call(w);
+    expect_start(w, "a1 start i1 f\n");
+    user_query(w, 7, "why", "f");
+    expect_records(w, "the root is read-only on n1: " WHY);
+    user_query(w, 8, "node", "n1");
+    expect_records(w, "writable_root=false writable_root_why=" WHY);
+    assert_true(deploy_warns(w));
+}
+
+static void the_key_waits_for_a_capable_node(void **state)
+{
+    struct world *w = *state;
+    w->spec.root = "writable";
+    deploy_and_call(w);
+    expect(w, "");
+    user_query(w, 7, "why", "f");
+    expect_records(w, "enable writable roots there (" WHY ")");
+    const struct message beat = {.type = MESSAGE_HEARTBEAT,
+                                 .request = 9,
+                                 .heartbeat = {.sequence = 9, .has_writable_root = true}};
+    core_receive(w->core, w->now, AGENT_PEERS + 1, &beat);
+    expect_start(w, "a1 start i1 f\n");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(the_default_prefers_a_capable_node, setup, world_teardown),
+        cmocka_unit_test_setup_teardown(the_default_runs_on_another_node_and_says_so, setup,
+                                        world_teardown),
+        cmocka_unit_test_setup_teardown(the_key_waits_for_a_capable_node, setup, world_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
