@@ -92,7 +92,8 @@ struct instance {
     bool restoring;
     int spec_fd;          /* what its cell is made of, until the cell has it; -1: none */
     int secrets_fd;       /* its first secrets, likewise */
-    int secrets_watch_fd; /* with `park`: inotify of its secrets' placeholders; -1: none */
+    int secrets_watch_fd; /* with `park`: for the supervisor, see cell_secrets_begin; -1: none */
+    int secrets_links_fd; /* the other end, if that is a socket (secret_links.h); -1: none */
     bool secrets_waiting; /* a standby was sent them: its runner hears RESTORED after the answer */
     struct logmask mask;  /* for the error messages of its runner */
     bool mask_awaited;    /* it was adopted, and its cell has not sent the values yet */
