@@ -31,6 +31,7 @@ enum instance_phase { PHASE_FETCHING, PHASE_RUNNING, PHASE_ENDING };
 
 /* How an instance is to be made. */
 struct instance_how {
+    bool gpu_files;
     bool own, park, standby;
     const char *root;                 /* as in instance_own */
     const struct cell_restore *files; /* NULL: none, or what the function's snapshot gives */
@@ -119,6 +120,7 @@ struct instance {
     char origin_why[SNAPSHOT_TEXT_BYTES];
     uint64_t launched_us, cell_us; /* when skep-cell was started, and how long it took */
     int runner_pid;
+    bool gpu_files; /* as in instance_own */
     struct start_turn turn;
     bool turn_told;   /* that it waits */
     uint64_t turn_us; /* since when it waits, or starts */

@@ -554,6 +554,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
                                 struct errmsg *msg)
 {
     TRY(spec_fill(p, s, place, msg));
+    p->spec.gpu |= place->gpu_files;
     p->spec.uid = uid;
     p->spec.walls_not_needed = place->walls_not_needed;
     p->spec.io_bps = place->io_bps;

@@ -81,6 +81,7 @@ struct instance_place {
     bool secrets_watched;             /* likewise */
     const struct cell_mount *volumes; /* its volumes and scratch disk */
     size_t volumes_count;
+    bool gpu_files;                      /* as in instance_own */
     uint64_t file_bytes_max;             /* as in cell_spec */
     const struct logring_seal *log_seal; /* NULL: its log is plain */
     bool writable_root;                  /* this and the rest: as in cell_spec */

@@ -225,7 +225,7 @@ static struct status place_choose(struct instance *i, const struct start *s, con
         .root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
     if (!i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
         s->spec->layers_count == 0 && !spec_has_volumes(s->spec) && s->spec->builder == 0 &&
-        prewarm_take(t->prewarm, &kind, &i->blank)) {
+        !i->gpu_files && prewarm_take(t->prewarm, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
         *uid = i->blank.uid;
         return status_ok();
@@ -290,6 +290,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .runsc = i->gvisor ? t->config.runsc : "",
         .platform = i->gvisor ? gvisor_platform(t->config.gvisor) : "",
         .gpu = gpu,
+        .gpu_files = i->gpu_files,
         .park = i->park,
         .cpu_later = !i->own,
         .restore = i->restoring,
@@ -588,6 +589,7 @@ static struct status instance_make(struct instance_table *t, const struct start 
     i->root = how->root != NULL ? how->root : i->root;
     i->root = s->spec->builder != 0 ? "" : i->root; /* skep needs the host's libraries. */
     i->park = how->park;
+    i->gpu_files = how->gpu_files;
     i->standby = how->standby;
     i->journal = s->journal;
     if (how->files != NULL) {
@@ -671,8 +673,11 @@ struct status instance_table_start_trial(struct instance_table *t, const struct 
 struct status instance_table_start_own(struct instance_table *t, const struct start *s,
                                        const struct instance_own *own, struct errmsg *msg)
 {
-    const struct instance_how how = {
-        .own = true, .park = own->park, .root = own->root, .files = own->files};
+    const struct instance_how how = {.own = true,
+                                     .park = own->park,
+                                     .root = own->root,
+                                     .files = own->files,
+                                     .gpu_files = own->gpu_files};
     struct instance *i;
     TRY(instance_make(t, s, own->code, &how, &i, msg));
     struct status status = net_begin(i, s->spec, msg);

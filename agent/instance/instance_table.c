@@ -209,6 +209,12 @@ int instance_table_cell_pid(const struct instance_table *t, struct id128 instanc
     return i == NULL ? 0 : (int)i->process.pid;
 }
 
+int instance_table_runner_pid(const struct instance_table *t, struct id128 instance)
+{
+    const struct instance *i = instance_find(t, instance);
+    return i == NULL ? 0 : i->runner_pid;
+}
+
 void instance_table_stop(struct instance_table *t, struct id128 instance, bool kill)
 {
     struct instance *i = instance_find(t, instance);

@@ -195,6 +195,7 @@ struct instance_own {
     const char *root;
     bool park;                        /* it waits for a snapshot (events.parked) */
     const struct cell_restore *files; /* the snapshot that it restores, or NULL */
+    bool gpu_files;                   /* a GPU cell's /proc and /sys, without a device */
 };
 /* Starts an instance of the agent's own, whose code is a folder of this machine. A later agent does
  * not adopt it but ends it, and its log is not kept. s->revision is ignored. */
@@ -227,6 +228,8 @@ void instance_table_end_standbys(struct instance_table *t, const struct digest *
 void instance_table_free_disk(struct instance_table *t);
 /* Returns the process of the instance's skep-cell; 0: none. */
 int instance_table_cell_pid(const struct instance_table *t, struct id128 instance);
+/* Returns the host's PID of the instance's process 1; 0 if it is not known. */
+int instance_table_runner_pid(const struct instance_table *t, struct id128 instance);
 void instance_table_stop(struct instance_table *t, struct id128 instance, bool kill);
 NODISCARD struct status instance_table_invoke(struct instance_table *t, const struct invoke *i,
                                               uint64_t term, struct errmsg *msg);
