@@ -177,6 +177,7 @@ struct cell_spec {
     struct cell_mount *devices;
     size_t devices_count;
     uint32_t gpu; /* 1: the devices are GPUs, and their system calls (gpu_ioctls.h) are needed */
+    uint32_t gpu_simulated; /* 1: it has GPUs without devices (agent/cell/system_files.h) */
     /* 1: process 1 becomes the process of a snapshot; it has two descriptors more (struct
      * cell_restore) and the filter for restored cells. */
     uint32_t restore;
