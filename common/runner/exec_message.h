@@ -54,6 +54,7 @@ struct exec_message {
     uint64_t out_size; /* the data is that much standard output, and then standard error */
     uint64_t closed;   /* the process takes no more input */
     uint64_t exited, code, timed_out;
+    const char *out_of_memory;      /* why a process of the failed command was killed */
     uint64_t size;                  /* of the file */
     const char *error, *error_name; /* the request has failed; the name is errno's: ENOENT */
 

@@ -185,6 +185,7 @@ struct cell_spec {
     uint32_t interfaces;      /* 1: the cell may open NETLINK_ROUTE sockets */
     uint32_t terminal;        /* 1: the cell has pseudo-terminals of its own */
     uint32_t tmp_exec;        /* 1: /tmp may hold programs and libraries */
+    uint32_t workstation;     /* 1: /app is writable, and a lack of memory ends one process */
     uint32_t secret_files;    /* 1: the cell has CELL_SECRETS_FOLDER */
     uint32_t secrets_follow;  /* 1: process 1 begins with the values of the next packet */
     uint32_t secrets_watched; /* 1: the files are empty, and the agent learns of each lookup */
@@ -202,6 +203,8 @@ struct cell_spec {
     uint32_t cpu_later;            /* 1: the agent sets the quota once the program is ready */
     uint32_t pids_max;             /* required */
     uint64_t tmp_bytes;            /* size of the writable tmpfs (/tmp), required */
+    uint64_t tmp_inodes;           /* 0: the default of cell_tmp_inodes */
+    uint64_t shm_bytes;            /* 0: the default of cell_shm_bytes */
     uint64_t file_bytes_max;       /* of a file in its volumes; 0: it has no writable volume */
     uint32_t files_max;            /* RLIMIT_NOFILE, 0: CELL_FILES_SOFT and CELL_FILES_MAX */
     uint64_t log_bytes;            /* of the ring, 0: CELL_LOG_BYTES_DEFAULT */
@@ -240,8 +243,23 @@ static inline bool cell_has_users(const struct cell_spec *spec)
  * MiB or tmp_bytes, whichever is smaller. */
 static inline uint64_t cell_shm_bytes(const struct cell_spec *spec)
 {
+    if (spec->shm_bytes != 0) {
+        return spec->shm_bytes;
+    }
     uint64_t least = spec->tmp_bytes < CELL_SHM_BYTES_MIN ? spec->tmp_bytes : CELL_SHM_BYTES_MIN;
     return spec->memory_bytes / 2 > least ? spec->memory_bytes / 2 : least;
+}
+
+/* The number of files in a tmpfs of that size. */
+static inline uint64_t cell_tmpfs_inodes(uint64_t bytes)
+{
+    return bytes / 4096 > 1024 ? bytes / 4096 : 1024;
+}
+
+/* The number of files in the tmpfs of tmp_bytes. */
+static inline uint64_t cell_tmp_inodes(const struct cell_spec *spec)
+{
+    return spec->tmp_inodes != 0 ? spec->tmp_inodes : cell_tmpfs_inodes(spec->tmp_bytes);
 }
 
 /* RLIMIT_FSIZE, where a cell has that limit. */

@@ -68,6 +68,7 @@ struct cgroup_limits {
     /* The limit of the parent group, which exists only while it has children; 0: leave it. */
     uint64_t parent_memory_bytes;
     bool exceeds_request; /* Without this, the parent's limit is only raised. */
+    bool oom_kills_one;   /* Without this, cgroup v2 kills all processes together. */
     uint32_t cpu_millis;  /* the quota, and the weight where processors are short */
     bool cpu_later;       /* the weight alone: the quota comes by cgroup_quota_set */
     uint32_t pids_max;
