@@ -44,6 +44,7 @@
 #define ROW_COPIER(type)                                                                           \
     static bool copy_##type(struct arena *a, const struct type *from, struct type *to)             \
     {                                                                                              \
+        (void)a;                                                                                   \
         FIELDS_##type(ROW_COPY_F, ROW_COPY_L, ROW_COPY_M) return true;                             \
     }
 

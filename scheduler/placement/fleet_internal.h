@@ -101,7 +101,6 @@ struct fleet_hold {
     uint32_t gpu_millis;          /* of each device */
     uint64_t devices;             /* bits by the node's devices */
     uint64_t run;                 /* of its group, when it has a share */
-    struct tag *writable_root;    /* likewise in one of these lists, or NULL */
     struct volume_needs *volumes; /* NULL: none */
     void *owner;
     size_t uuids_count;
@@ -129,6 +128,7 @@ struct ask {
     struct tag *snapshot, *image;
     struct tag_list require, prefer;
     struct tag *own; /* its namespace, which one of these lists holds; NULL: FLEET_REACH_COMMON */
+    struct tag *writable_root;    /* likewise in one of these lists, or NULL */
     struct volume_needs *volumes; /* NULL: none */
     struct digest revision;
 };

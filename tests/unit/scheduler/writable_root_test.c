@@ -14,6 +14,8 @@
 
 #include <string.h>
 
+enum { AGENT_PEERS = 100 };
+
 #define WHY "the agent lacks root"
 
 /* The node n1 has no writable root, and w->spec is a sandbox with an image. */
