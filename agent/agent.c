@@ -1,4 +1,5 @@
 #include "agent/agent_internal.h"
+#include "agent/check/root_support.h"
 
 #include "agent/cell/common/walls_probe.h"
 #include "agent/precedence.h"
@@ -191,6 +192,8 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .interruptible = walls_probe_interruptible(),
         .egress = egress_able(a->egress, &why),
     };
+    root_support_check(a->config, &a->no_writable_root);
+    config.no_writable_root = a->no_writable_root.text;
     host_python_version(config.python, sizeof config.python);
     dispatch_term_heard(a, &config);
     const struct agent_env env = dispatch_core(a);
@@ -397,6 +400,9 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .io_bps = a->config->cells_io_bps,
         .uid_first = a->config->cells_uid_first,
         .uid_count = geteuid() == 0 ? a->config->cells_uid_count : 0,
+        .id_ranges_first = a->config->cells_id_ranges_first,
+        .id_ranges_count = a->config->cells_id_ranges_count,
+        .no_writable_root = a->no_writable_root.text,
         .code = a->code,
         .egress = a->egress,
         .images = a->images,

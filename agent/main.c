@@ -212,11 +212,9 @@ static struct status paths_find(const struct options *o, const struct agent_conf
 
 static struct status users_check(const struct agent_config *config, struct errmsg *msg)
 {
-    static const struct user_files files = {"/etc/passwd", "/etc/group", "/etc/subuid",
-                                            "/etc/subgid"};
-    return geteuid() == 0
-               ? cell_users_check(config->cells_uid_first, config->cells_uid_count, &files, msg)
-               : status_ok();
+    return geteuid() == 0 ? cell_users_check("uids", config->cells_uid_first,
+                                             config->cells_uid_count, &host_user_files, msg)
+                          : status_ok();
 }
 
 /* What must be known of the machine before anything else runs, and before there are threads. */

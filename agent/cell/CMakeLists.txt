@@ -8,6 +8,7 @@ skep_library(cell_builder
     cell_secrets.c
     clock.c
     confine.c
+    id_map.c
     launch.c
     layer_stack.c
     plan.c
@@ -15,6 +16,7 @@ skep_library(cell_builder
     supervisor.c
     volume_tree.c
     walls.c
+    writable_root.c
   LINK cell_parts cell_filter cell_sentry skep_runner_protocol)
 
 # Static where it can be: starting it is part of starting a cell, and the dynamic linker would be half of that.

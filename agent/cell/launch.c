@@ -3,9 +3,11 @@
 #include "agent/cell/clock.h"
 #include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/fd_packet.h"
+#include "agent/cell/common/id_range.h"
 #include "agent/cell/root_scan.h"
 #include "agent/cell/sentry/sentry.h"
 #include "agent/cell/walls.h"
+#include "agent/cell/writable_root.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -40,8 +42,15 @@ static struct status step_fail(struct errmsg *msg, const char *step, int error)
     return status_fail(msg, status_from_errno(error), "step %s: %s", step, strerror(error));
 }
 
+/* *uid is the host ID of the cell's only user, or of its user 0. */
 static struct status uid_choose(const struct cell_spec *spec, uint32_t *uid, struct errmsg *msg)
 {
+    if (cell_has_users(spec)) {
+        const int locks = id_range_locks_open(); /* It stays open until the supervisor ends. */
+        return locks < 0
+                   ? file_error(msg, "step user map: open", ID_RANGE_LOCKS)
+                   : id_range_take(locks, spec->id_ranges_first, spec->id_ranges_count, uid, msg);
+    }
     if (geteuid() == 0) {
         *uid = spec->uid != 0 ? spec->uid : OUTSIDE_UID_DEFAULT;
         return status_ok();
@@ -63,16 +72,17 @@ static struct status proc_write(pid_t pid, const char *file, const char *text, s
                                                     : file_error(msg, "step user map:", file);
 }
 
-static struct status maps_write(pid_t pid, uint32_t uid, struct errmsg *msg)
+static struct status maps_write(pid_t pid, uint32_t uid, bool has_users, struct errmsg *msg)
 {
+    const int first = has_users ? 0 : CELL_INSIDE_UID, count = has_users ? CELL_IDS : 1;
     char text[64];
     if (geteuid() != 0) {
         TRY(proc_write(pid, "setgroups", "deny", msg));
     }
     uint32_t gid = geteuid() == 0 ? uid : getegid();
-    (void)snprintf(text, sizeof text, "%d %u 1\n", CELL_INSIDE_UID, gid);
+    (void)snprintf(text, sizeof text, "%d %u %d\n", first, gid, count);
     TRY(proc_write(pid, "gid_map", text, msg));
-    (void)snprintf(text, sizeof text, "%d %u 1\n", CELL_INSIDE_UID, uid);
+    (void)snprintf(text, sizeof text, "%d %u %d\n", first, uid, count);
     return proc_write(pid, "uid_map", text, msg);
 }
 
@@ -235,6 +245,9 @@ __attribute__((noreturn)) static void sentry_process(const struct walls *w, stru
     cleanup_close(&e->order[0]); /* So that the end of skep-cell is seen. */
     cleanup_close(&e->report[0]);
     cleanup_close(&e->log[0]);
+    if (w->has_users) { /* An image's link to /proc/self/fd must not lead there. */
+        (void)close(CELL_UPPER_FD);
+    }
     if (!has_groups && read(e->order[1], &go, 1) != 1) {
         _exit(0);
     }
@@ -339,7 +352,7 @@ static struct status start(const struct walls *w, struct ends *e, uint32_t uid, 
         s = process_1_await(e, &made, msg);
     }
     if (status_is_ok(s)) {
-        s = maps_write(made.pid, uid, msg);
+        s = maps_write(made.pid, uid, w->has_users, msg);
     }
     if (status_is_ok(s)) {
         s = oom_score_write(made.pid, w->oom_score, msg);
@@ -368,8 +381,9 @@ static struct status start_with_ends(struct walls *w, uint32_t uid, int birthpla
 {
     struct ends ends;
     TRY(ends_open(&ends, msg));
-    /* /dev/stdout can be opened by whom it belongs to. */
-    if (geteuid() == 0 && fchown(ends.log[1], uid, uid) != 0) {
+    /* Every user of the cell can open /dev/stdout. */
+    if ((geteuid() == 0 && fchown(ends.log[1], uid, uid) != 0) ||
+        (w->has_users && fchmod(ends.log[1], 0666) != 0)) {
         struct status s = step_fail(msg, "pipes", errno);
         ends_close(&ends);
         return s;
@@ -384,15 +398,13 @@ static struct status start_with_ends(struct walls *w, uint32_t uid, int birthpla
 }
 
 /* w lacks what lies between the processes. */
-static struct status launch_planned(const struct cell_spec *spec, struct walls *w,
+static struct status launch_planned(const struct cell_spec *spec, struct walls *w, uint32_t uid,
                                     struct cgroup *cgroup, struct launched *out, struct errmsg *msg)
 {
-    uint32_t uid = 0;
     if (!proc_is_ours()) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "step sentry: /proc belongs to another pid namespace");
     }
-    TRY(uid_choose(spec, &uid, msg));
     w->oom_score = cell_oom_score(spec);
     struct status s = spec->cgroup[0] != '\0' ? cgroup_make(spec, cgroup, msg) : status_ok();
     const int birthplace = status_is_ok(s) ? cgroup_birthplace(cgroup) : -1;
@@ -415,20 +427,25 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
                      struct launched *out, struct errmsg *msg)
 {
     CHECK(cgroup->count == 0);
+    uint32_t uid = 0;
+    TRY(uid_choose(spec, &uid, msg));
     struct root_scan scan;
     TRY(status_prefix(msg, root_scan(spec, &scan, msg), "step root"));
     struct plan_facts facts = {
         .entries = scan.entries,
         .entries_count = scan.count,
+        .root_fd = -1,
     };
     facts_of_mounts(spec, &facts);
     struct plan plan;
     struct status s = netns_enter(spec, &facts.has_netns, msg);
     if (status_is_ok(s) && geteuid() == 0) {
-        const uint32_t uid = spec->uid != 0 ? spec->uid : OUTSIDE_UID_DEFAULT;
         s = volume_trees_open(&facts.volumes, spec, uid, msg);
     } else if (status_is_ok(s)) {
         s = volume_shared_make(spec, msg);
+    }
+    if (status_is_ok(s) && spec->writable_root != 0) {
+        s = writable_root_open(spec, uid, -1, &facts.root_fd, msg);
     }
     if (status_is_ok(s)) {
         s = status_prefix(msg, plan_build(spec, &facts, &plan, msg), "step plan");
@@ -438,13 +455,15 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
             .plan = &plan,
             .drop_groups = geteuid() == 0,
             .has_netns = facts.has_netns,
+            .has_users = cell_has_users(spec),
             .channel_fd = channel_fd,
         };
-        s = launch_planned(spec, &w, cgroup, out, msg);
+        s = launch_planned(spec, &w, uid, cgroup, out, msg);
         if (!status_is_ok(s)) {
             plan_close(&plan);
         }
     }
+    cleanup_close(&facts.root_fd);
     volume_trees_close(&facts.volumes);
     root_scan_close(&scan);
     return s;
@@ -463,18 +482,42 @@ static bool netns_fits(const struct cell_spec *blank, const struct cell_spec *sp
             ours.st_dev == wanted.st_dev && ours.st_ino == wanted.st_ino);
 }
 
+static const struct cell_mount *mount_at(const struct cell_spec *spec, const char *target)
+{
+    for (size_t i = 0; i < spec->mounts_count; i++) {
+        if (strcmp(spec->mounts[i].target, target) == 0) {
+            return &spec->mounts[i];
+        }
+    }
+    return NULL;
+}
+
+/* A writable root can get more mounts later, but no layer and no disk. */
+static bool root_fits(const struct cell_spec *blank, const struct cell_spec *spec)
+{
+    if (strcmp(blank->root, spec->root) != 0 || blank->writable_root != spec->writable_root ||
+        cell_has_users(blank) != cell_has_users(spec)) {
+        return false;
+    }
+    return spec->writable_root == 0
+               ? blank->mounts_count == spec->mounts_count
+               : spec->restore == 0 && spec->root_disk[0] == '\0' && blank->root_disk[0] == '\0' &&
+                     spec->root_layers_count == 0 && blank->root_layers_count == 0;
+}
+
 /* True when the blank cell has the walls and the root of the other. */
 static bool blank_fits(const struct cell_spec *blank, const struct cell_spec *spec)
 {
-    bool fits = strcmp(blank->root, spec->root) == 0 && strcmp(blank->etc, spec->etc) == 0 &&
+    bool fits = root_fits(blank, spec) && strcmp(blank->etc, spec->etc) == 0 &&
                 strcmp(blank->cgroup, spec->cgroup) == 0 && netns_fits(blank, spec) &&
                 blank->uid == spec->uid && blank->gpu == spec->gpu && spec->secret_files == 0 &&
                 blank->walls_not_needed == spec->walls_not_needed && blank->devices_count == 0 &&
-                spec->devices_count == 0 && blank->mounts_count == spec->mounts_count &&
-                blank->layers_count == 0 && spec->layers_count == 0;
+                spec->devices_count == 0 && blank->layers_count == 0 && spec->layers_count == 0;
     for (size_t i = 0; fits && i < spec->mounts_count; i++) {
-        fits = strcmp(blank->mounts[i].target, spec->mounts[i].target) == 0 &&
-               spec->mounts[i].volume == 0;
+        fits = spec->mounts[i].volume == 0;
+    }
+    for (size_t i = 0; fits && i < blank->mounts_count; i++) {
+        fits = mount_at(spec, blank->mounts[i].target) != NULL;
     }
     return fits;
 }
@@ -504,9 +547,11 @@ static struct status blank_change(struct launched *l, const struct launch_order 
         return status_fail(msg, STATUS_INVALID,
                            "step pre-warm: the cell was built for a different specification");
     }
+    TRY(o->spec->writable_root != 0 ? writable_root_resize(o->spec, msg) : status_ok());
     for (size_t i = 0; i < o->spec->mounts_count; i++) {
         const char *source = o->spec->mounts[i].source;
-        if (strcmp(o->blank->mounts[i].source, source) == 0) {
+        const struct cell_mount *there = mount_at(o->blank, o->spec->mounts[i].target);
+        if (there != NULL && strcmp(there->source, source) == 0) {
             continue;
         }
         if (with->fds_count == PLAN_COVERS_MAX) {

@@ -6,6 +6,8 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <linux/capability.h>
+#include <linux/securebits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,7 +16,17 @@
 
 enum { INODE_BYTES = 4096, INODES_MIN = 1024, INODES_MAX = 65536, NPROC_SLACK = 16 };
 enum { STACK_BYTES = 8 << 20, SIGNALS_MAX = 1024, TMP_MODE = 01777, SECRETS_MODE = 0700 };
-enum { TERMINALS_MAX = 16 };
+enum { TERMINALS_MAX = 16, TERMINAL_GROUP = 5, SHARED_SECRETS_MODE = 0755 };
+
+/* User 0 manages the cell's files, users and processes, and nothing else. */
+enum {
+    ROOT_CAPABILITIES = 1 << CAP_CHOWN | 1 << CAP_DAC_OVERRIDE | 1 << CAP_FOWNER | 1 << CAP_FSETID |
+                        1 << CAP_KILL | 1 << CAP_SETGID | 1 << CAP_SETUID,
+    USERS_SECUREBITS = SECBIT_NO_CAP_AMBIENT_RAISE | SECBIT_NO_CAP_AMBIENT_RAISE_LOCKED,
+    ONE_USER_SECUREBITS = USERS_SECUREBITS | SECBIT_NOROOT | SECBIT_NOROOT_LOCKED |
+                          SECBIT_NO_SETUID_FIXUP | SECBIT_NO_SETUID_FIXUP_LOCKED |
+                          SECBIT_KEEP_CAPS_LOCKED,
+};
 
 /* Steps, text and words, one behind the other. */
 enum {
@@ -217,6 +229,9 @@ static void add_dev(struct builder *b, const struct cell_spec *spec, const struc
         {"/dev/stderr", "/proc/self/fd/2"},
     };
     add(b, (struct step){.kind = STEP_DIR, .path = "/dev"});
+    if (spec->writable_root != 0) {
+        add(b, (struct step){.kind = STEP_TMPFS, .path = "/dev", .text = "size=64k,mode=755"});
+    }
     for (size_t i = 0; i < DEVICES_COUNT; i++) {
         add(b, (struct step){.kind = STEP_ATTACH,
                              .path = text(b, "/dev/%s", devices[i]),
@@ -240,7 +255,9 @@ static void add_dev(struct builder *b, const struct cell_spec *spec, const struc
 static void add_root(struct builder *b, const struct cell_spec *spec,
                      const struct plan_facts *facts, const struct trees *trees)
 {
-    add(b, (struct step){.kind = STEP_NEW_ROOT});
+    const bool writable = spec->writable_root != 0;
+    add(b, writable ? (struct step){.kind = STEP_WRITABLE_ROOT, .resource = facts->root_fd}
+                    : (struct step){.kind = STEP_NEW_ROOT});
     add(b, (struct step){.kind = STEP_PIVOT});
     /* Mount points are created through the symbolic links of images and volumes. "/.." would lead
      * into the old root, and /proc/self/fd to the host's directories, so neither is there. */
@@ -263,13 +280,17 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
         add_parents(b, CELL_SECRETS_FOLDER "/");
         add(b, (struct step){.kind = STEP_SECRETS,
                              .path = CELL_SECRETS_FOLDER,
-                             .text = tmpfs_options(b, CELL_SECRETS_BYTES, SECRETS_MODE)});
+                             .text = tmpfs_options(b, CELL_SECRETS_BYTES,
+                                                   cell_has_users(spec) ? SHARED_SECRETS_MODE
+                                                                        : SECRETS_MODE)});
     }
     add_dev(b, spec, trees);
-    add(b, (struct step){.kind = STEP_DIR, .path = "/tmp"});
-    add(b, (struct step){.kind = STEP_TMPFS,
-                         .path = "/tmp",
-                         .text = tmpfs_options(b, spec->tmp_bytes, TMP_MODE)});
+    if (!writable) {
+        add(b, (struct step){.kind = STEP_DIR, .path = "/tmp"});
+        add(b, (struct step){.kind = STEP_TMPFS,
+                             .path = "/tmp",
+                             .text = tmpfs_options(b, spec->tmp_bytes, TMP_MODE)});
+    }
     add(b, (struct step){.kind = STEP_DIR, .path = "/proc"});
     /* A link in the image must not move a volume: skep-checkpoint reads /tmp and /dev/shm as root,
      * which is safe only while no other cell can change a path there. */
@@ -279,7 +300,8 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
         }
     }
     add(b, (struct step){.kind = STEP_PROC, .path = "/proc"});
-    add(b, (struct step){.kind = STEP_ROOT_READONLY});
+    add(b, writable ? (struct step){.kind = STEP_READONLY, .path = "/dev"}
+                    : (struct step){.kind = STEP_ROOT_READONLY});
 }
 
 static void add_rlimit(struct builder *b, int resource, const char *name, uint64_t value)
@@ -363,14 +385,20 @@ static void add_ahead(struct builder *b, const struct cell_spec *spec,
         add(b, (struct step){.kind = STEP_LOOPBACK});
     }
     add_sources(b, spec, facts, trees);
-    add(b, (struct step){.kind = STEP_IDENTITY});
+    const bool has_users = cell_has_users(spec);
+    add(b, (struct step){.kind = STEP_IDENTITY, .value = has_users ? 0 : CELL_INSIDE_UID});
     add(b, (struct step){.kind = STEP_KEYRING});
     add_root(b, spec, facts, trees);
     add(b, (struct step){.kind = STEP_STDIO, .path = "/dev/null"});
-    add(b, (struct step){.kind = STEP_SECUREBITS});
-    add(b, (struct step){.kind = STEP_BOUNDING});
+    add(b, (struct step){.kind = STEP_SECUREBITS,
+                         .value = has_users ? USERS_SECUREBITS : ONE_USER_SECUREBITS});
+    add(b, (struct step){.kind = STEP_BOUNDING, .value = has_users ? ROOT_CAPABILITIES : 0});
     if (needs(spec, WALL_BIT(LANDLOCK))) {
         add(b, (struct step){.kind = STEP_LANDLOCK_RULES});
+        if (spec->writable_root != 0) {
+            add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = "/"});
+            add(b, (struct step){.kind = STEP_LANDLOCK_EXEC, .path = "/"});
+        }
         for (size_t i = 0; i < spec->mounts_count; i++) {
             if ((spec->mounts[i].volume & CELL_VOLUME_WRITE) != 0) {
                 add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = spec->mounts[i].target});
@@ -380,15 +408,33 @@ static void add_ahead(struct builder *b, const struct cell_spec *spec,
     b->plan.ahead = b->plan.count;
 }
 
+static void add_credentials(struct builder *b, const struct cell_spec *spec)
+{
+    if (cell_has_users(spec)) {
+        b->plan.user = (struct plan_user){
+            .uid = spec->user, .gid = spec->group, .groups_count = spec->groups_count};
+        memcpy(b->plan.user.groups, spec->groups, sizeof spec->groups);
+        add(b, (struct step){.kind = STEP_USER});
+    }
+    const bool is_root = cell_has_users(spec) && spec->user == 0;
+    add(b, (struct step){.kind = STEP_CAPABILITIES, .value = is_root ? ROOT_CAPABILITIES : 0});
+}
+
 static void add_program(struct builder *b, const struct cell_spec *spec)
 {
-    if (spec->tmp_exec != 0) { /* after RESIZE, which sets noexec again */
+    if (spec->writable_root != 0) {
+        add_parents(b, text(b, "%s/", spec->workdir[0] != '\0' ? spec->workdir : "/"));
+    } else if (spec->tmp_exec != 0) { /* after RESIZE, which sets noexec again */
         add(b, (struct step){.kind = STEP_TMP_EXEC, .path = "/tmp"});
     }
     if (spec->terminal != 0) { /* All mounts share the host's kernel.pty.max. */
-        add(b, (struct step){.kind = STEP_TERMINALS,
-                             .path = "/dev/pts",
-                             .text = text(b, "ptmxmode=0600,mode=0600,max=%d", TERMINALS_MAX)});
+        add(b,
+            (struct step){.kind = STEP_TERMINALS,
+                          .path = "/dev/pts",
+                          .text = cell_has_users(spec)
+                                      ? text(b, "ptmxmode=0666,mode=0620,gid=%d,max=%d",
+                                             TERMINAL_GROUP, TERMINALS_MAX)
+                                      : text(b, "ptmxmode=0600,mode=0600,max=%d", TERMINALS_MAX)});
     }
     add(b,
         (struct step){.kind = STEP_HOSTNAME,
@@ -398,7 +444,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
     if (spec->restore != 0) {
         add(b, (struct step){.kind = STEP_SNAPSHOT});
     }
-    add(b, (struct step){.kind = STEP_CAPABILITIES});
+    add_credentials(b, spec);
     add(b, (struct step){.kind = STEP_NO_NEW_PRIVILEGES});
     add(b, (struct step){.kind = STEP_PARENT_DEATH});
     if (needs(spec, WALL_BIT(LANDLOCK))) {
@@ -474,11 +520,13 @@ struct status plan_change(struct plan *p, const struct cell_spec *blank,
     b.plan.count = p->ahead;
     b.plan.words_size = 0; /* Process 1 may still be at work on the first part: texts stay. */
     for (size_t i = 0; i < covers_count; i++) {
-        add(&b, (struct step){.kind = STEP_COVER,
-                              .path = text(&b, "%s", spec->mounts[covers[i]].target),
-                              .tree = (uint32_t)i});
+        const char *target = text(&b, "%s", spec->mounts[covers[i]].target);
+        if (spec->writable_root != 0) {
+            add(&b, (struct step){.kind = STEP_MOUNT_POINT, .path = target, .tree = (uint32_t)i});
+        }
+        add(&b, (struct step){.kind = STEP_COVER, .path = target, .tree = (uint32_t)i});
     }
-    if (spec->tmp_bytes != blank->tmp_bytes) {
+    if (spec->writable_root == 0 && spec->tmp_bytes != blank->tmp_bytes) {
         add(&b, (struct step){.kind = STEP_RESIZE,
                               .path = "/tmp",
                               .text = tmpfs_options(&b, spec->tmp_bytes, TMP_MODE)});

@@ -38,6 +38,7 @@ enum {
     X(IDENTITY, "become the cell's user")                                                          \
     X(KEYRING, "session keyring")                                                                  \
     X(NEW_ROOT, "new root")                                                                        \
+    X(WRITABLE_ROOT, "writable root")                                                              \
     X(PIVOT, "pivot_root")                                                                         \
     X(DIR, "mkdir")                                                                                \
     X(LINK, "symlink")                                                                             \
@@ -49,12 +50,15 @@ enum {
     X(PROC, "mount proc")                                                                          \
     X(DROP_OLD_ROOT, "detach old root")                                                            \
     X(ROOT_READONLY, "read-only root")                                                             \
+    X(READONLY, "read-only mount")                                                                 \
     X(LOOPBACK, "loopback up")                                                                     \
     X(STDIO, "standard descriptors")                                                               \
     X(SECUREBITS, "securebits")                                                                    \
     X(BOUNDING, "bounding set")                                                                    \
     X(LANDLOCK_RULES, "landlock")                                                                  \
     X(LANDLOCK_WRITE, "allow writes in")                                                           \
+    X(LANDLOCK_EXEC, "allow programs in")                                                          \
+    X(MOUNT_POINT, "create the mount point")                                                       \
     X(COVER, "mount")                                                                              \
     X(RESIZE, "resize tmpfs")                                                                      \
     X(TMP_EXEC, "allow programs in")                                                               \
@@ -63,6 +67,7 @@ enum {
     X(WORKDIR, "working directory")                                                                \
     X(SNAPSHOT, "snapshot")                                                                        \
     X(RLIMIT, "resource limit")                                                                    \
+    X(USER, "become the image's user")                                                             \
     X(CAPABILITIES, "capabilities")                                                                \
     X(NO_NEW_PRIVILEGES, "no_new_privs")                                                           \
     X(PARENT_DEATH, "parent death signal")                                                         \
@@ -87,8 +92,10 @@ struct step {
     const char *text; /* link target, file content, tmpfs options, host name */
     uint32_t tree;    /* OPEN_TREE fills this slot, ATTACH empties it; COVER: of what was given */
     uint32_t flags;   /* enum step_flags */
-    int resource;     /* RLIMIT; OPEN_TREE: an inherited mount, or 0 */
-    uint64_t value;   /* RLIMIT: the hard limit; FILTER: the cell's memory */
+    int resource;     /* RLIMIT; OPEN_TREE, WRITABLE_ROOT: an inherited mount, or 0 */
+    /* RLIMIT: the hard limit; FILTER: the cell's memory; IDENTITY: the ID; SECUREBITS: the bits;
+     * BOUNDING, CAPABILITIES: the capabilities that stay */
+    uint64_t value;
     uint32_t cpu_millis;          /* FILTER: the cell's quota */
     uint32_t soft;                /* RLIMIT: the soft limit; 0: the same as the hard limit */
     const struct cell_spec *spec; /* OPEN_STACK, where `value` is the index of the mount */
@@ -127,7 +134,15 @@ struct plan_facts {
     bool mount_is_file[CELL_MOUNTS_MAX];
     /* Process 1 inherits these. Where there are none, it opens the volumes itself. */
     struct volume_trees volumes;
+    int root_fd;    /* Process 1 inherits this writable root, if the cell has one. */
     bool has_netns; /* skep-cell is in the cell's network namespace, and its loopback is up */
+};
+
+/* The identity of the program in a cell with several users. */
+struct plan_user {
+    uint32_t uid, gid;
+    uint32_t groups[CELL_GROUPS_MAX];
+    size_t groups_count;
 };
 
 struct plan {
@@ -141,6 +156,7 @@ struct plan {
     size_t words_size;
     char **args; /* of the program, ended by NULL, and so is env */
     char **env;
+    struct plan_user user;
 };
 
 /* Builds the plan. LIMIT when a maximum above is reached; NOMEM. *out is written only on success.

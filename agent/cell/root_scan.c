@@ -280,7 +280,9 @@ static struct status scan_sysfs(struct scan *s)
 struct status root_scan(const struct cell_spec *spec, struct root_scan *out, struct errmsg *msg)
 {
     struct scan s = {.spec = spec, .msg = msg};
-    struct status status = spec->root[0] != '\0' ? scan_folder(&s, spec->root, "") : scan_host(&s);
+    struct status status = spec->writable_root != 0 ? status_ok()
+                           : spec->root[0] != '\0'  ? scan_folder(&s, spec->root, "")
+                                                    : scan_host(&s);
     if (status_is_ok(status) && spec->gpu != 0) {
         status = scan_sysfs(&s);
     }

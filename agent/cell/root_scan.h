@@ -6,6 +6,8 @@
  * and its own names are bound in its place, so that the target exists though the image is read-only
  * and lacks it. A cell with GPUs also gets parts of the host's sysfs.
  *
+ * A writable root is mounted as a whole, so its image is not scanned.
+ *
  * Thread: any; no shared state. */
 #ifndef AGENT_CELL_ROOT_SCAN_H
 #define AGENT_CELL_ROOT_SCAN_H

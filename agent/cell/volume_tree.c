@@ -1,6 +1,8 @@
 #include "agent/cell/volume_tree.h"
 
+#include "agent/cell/common/id_range.h"
 #include "agent/cell/filter/filter.h"
+#include "agent/cell/id_map.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/hash.h"
@@ -9,7 +11,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
-#include <linux/sched.h>
 #include <linux/seccomp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,10 +19,9 @@
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-enum { NOBODY = 65534, MAP_BYTES = 256 };
+enum { NOBODY = 65534 };
 
 /* A function may write to a directory above the operator's, and could put a link in its place. */
 static int source_open(const char *path, bool links)
@@ -129,72 +129,45 @@ int volume_set_id_refuse(void)
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program) == 0 ? 0 : errno;
 }
 
-static void map_add(char text[MAP_BYTES], uint32_t from, uint32_t to, uint32_t count)
+/* The instance may have given the top directory to another of its users. The owner is then the one
+ * that the volume had at first. */
+static uint32_t owner_of(uint32_t top, uint32_t first_owner, uint32_t user)
 {
-    const size_t used = strlen(text);
-    if (count > 0) {
-        (void)snprintf(text + used, MAP_BYTES - used, "%u %u %u\n", from, to, count);
-    }
+    const bool given = top - ID_RANGE_STORED < CELL_IDS && top != ID_RANGE_STORED + user;
+    const uint32_t owner = given ? first_owner : top;
+    return owner != 0 ? owner : NOBODY;
 }
 
-/* All other IDs map to themselves: nobody can write to a directory whose owner has no mapping. */
-static bool swap_write(pid_t pid, const char *file, uint32_t a, uint32_t b)
+/* A shared volume begins with the owner of its namespace's directory. */
+static bool first_owner_find(const struct cell_mount *m, int source, struct stat *out)
 {
-    const uint32_t low = a < b ? a : b, high = a < b ? b : a;
-    char path[64], text[MAP_BYTES] = "";
-    map_add(text, 0, 0, low);
-    map_add(text, low, high, 1);
-    if (low != high) {
-        map_add(text, low + 1, low + 1, high - low - 1);
-        map_add(text, high, low, 1);
-    }
-    map_add(text, high + 1, high + 1, UINT32_MAX - 1 - high);
-    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, file);
-    return file_write_setting(AT_FDCWD, path, text);
+    const uint32_t owner = (m->volume & CELL_VOLUME_DIRECTORY) != 0 ? NOBODY : CELL_INSIDE_UID;
+    *out = (struct stat){.st_uid = owner, .st_gid = owner};
+    return (m->volume & CELL_VOLUME_SHARED) == 0 || fstatat(source, "..", out, 0) == 0;
 }
 
-/* Only a process can begin a user namespace; this one just waits. Returns the namespace, or -1 and
- * errno. */
-static int swap_open(const struct stat *top, uint32_t uid)
+static bool owners_map(const struct cell_spec *spec, const struct cell_mount *m, int source,
+                       int tree, uint32_t id)
 {
-    int ends[2];
-    struct clone_args args = {.flags = CLONE_NEWUSER};
-    char path[64];
-    if (pipe2(ends, O_CLOEXEC) != 0) {
-        return -1;
-    }
-    const pid_t pid = (pid_t)syscall(SYS_clone3, &args, sizeof args);
-    if (pid == 0) {
-        (void)close(ends[1]);
-        (void)!read(ends[0], path, 1);
-        (void)syscall(SYS_exit_group, 0);
-    }
-    (void)snprintf(path, sizeof path, "/proc/%d/ns/user", (int)pid);
-    const bool mapped = pid > 0 &&
-                        swap_write(pid, "uid_map", top->st_uid != 0 ? top->st_uid : NOBODY, uid) &&
-                        swap_write(pid, "gid_map", top->st_gid != 0 ? top->st_gid : NOBODY, uid);
-    const int fd = mapped ? open(path, O_RDONLY | O_CLOEXEC) : -1, error = errno;
-    (void)close(ends[0]);
-    (void)close(ends[1]);
-    if (pid > 0) {
-        (void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, __WALL));
-    }
-    errno = error;
-    return fd;
-}
-
-static bool owner_swap(int tree, uint32_t uid)
-{
-    struct stat top;
+    struct stat top, first;
+    struct id_map users, groups;
     if (fstat(tree, &top) != 0) {
         return false;
     }
-    if (top.st_uid == uid && top.st_gid == uid) {
+    if (cell_has_users(spec)) {
+        if (!first_owner_find(m, source, &first)) {
+            return false;
+        }
+        users = id_map_of_users(owner_of(top.st_uid, first.st_uid, spec->user), id, spec->user);
+        groups = id_map_of_users(owner_of(top.st_gid, first.st_gid, spec->group), id, spec->group);
+    } else if (top.st_uid == id && top.st_gid == id) {
         return true;
+    } else {
+        users = id_map_of_owner(top.st_uid != 0 ? top.st_uid : NOBODY, id);
+        groups = id_map_of_owner(top.st_gid != 0 ? top.st_gid : NOBODY, id);
     }
-    AUTO_CLOSE int swap = swap_open(&top, uid);
-    struct mount_attr attributes = {.attr_set = MOUNT_ATTR_IDMAP, .userns_fd = (uint32_t)swap};
-    return swap >= 0 && mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) == 0;
+    AUTO_CLOSE int ids = id_map_open(&users, &groups);
+    return ids >= 0 && id_map_apply(ids, tree);
 }
 
 /* Replaces *fd by its subdirectory, or by -1 with errno set. A new directory gets its parent's
@@ -241,9 +214,10 @@ static struct status mount_source_open(const struct cell_mount *m, int *out, str
     return status_ok();
 }
 
-static struct status tree_open(const struct cell_mount *m, uint32_t uid, int *out,
-                               struct errmsg *msg)
+static struct status tree_open(const struct cell_spec *spec, size_t index, uint32_t uid,
+                               struct volume_trees *out, struct errmsg *msg)
 {
+    const struct cell_mount *m = &spec->mounts[index];
     const bool directory = (m->volume & CELL_VOLUME_DIRECTORY) != 0;
     struct mount_attr attributes = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV,
                                     .propagation = MS_PRIVATE};
@@ -254,22 +228,25 @@ static struct status tree_open(const struct cell_mount *m, uint32_t uid, int *ou
     AUTO_CLOSE int tree =
         source < 0 ? -1
                    : open_tree(source, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
-    if (tree < 0 || mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) != 0 ||
-        (!owner_swap(tree, uid) && !(directory && (errno == EINVAL || errno == EPERM)))) {
+    const bool made =
+        tree >= 0 && mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) == 0;
+    const bool mapped = made && owners_map(spec, m, source, tree, uid);
+    if (!mapped && !(made && directory && (errno == EINVAL || errno == EPERM))) {
         return status_fail(msg, status_from_errno(errno), "step volume %.200s: %s", m->target,
                            strerror(errno));
     }
-    *out = fd_steal(&tree);
+    out->unmapped |= !mapped;
+    out->fds[index] = fd_steal(&tree);
     return status_ok();
 }
 
 struct status volume_trees_open(struct volume_trees *out, const struct cell_spec *spec,
                                 uint32_t uid, struct errmsg *msg)
 {
-    *out = (struct volume_trees){{0}};
+    *out = (struct volume_trees){.unmapped = false};
     for (size_t i = 0; i < spec->mounts_count; i++) {
         if (spec->mounts[i].volume != 0) {
-            TRY(tree_open(&spec->mounts[i], uid, &out->fds[i], msg));
+            TRY(tree_open(spec, i, uid, out, msg));
         }
     }
     return status_ok();

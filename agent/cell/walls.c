@@ -7,6 +7,7 @@
 #include "agent/cell/filter/filter.h"
 #include "agent/cell/layer_stack.h"
 #include "agent/cell/sentry/sentry.h"
+#include "agent/cell/writable_root.h"
 #include "common/check.h"
 #include "common/file.h"
 #include "common/runner/runner_protocol.h"
@@ -18,7 +19,6 @@
 #include <linux/keyctl.h>
 #include <linux/openat2.h>
 #include <linux/seccomp.h>
-#include <linux/securebits.h>
 #include <net/if.h>
 #include <poll.h>
 #include <sched.h>
@@ -115,14 +115,26 @@ static int do_OPEN_STACK(struct builder *b, const struct step *s)
 
 static int do_IDENTITY(struct builder *b, const struct step *s)
 {
-    (void)s;
+    const uint32_t id = (uint32_t)s->value;
     if (b->w->drop_groups && setgroups(0, NULL) != 0) {
         return errno;
     }
-    if (setresgid(CELL_INSIDE_UID, CELL_INSIDE_UID, CELL_INSIDE_UID) != 0) {
+    if (setresgid(id, id, id) != 0) {
         return errno;
     }
-    return errno_of(setresuid(CELL_INSIDE_UID, CELL_INSIDE_UID, CELL_INSIDE_UID));
+    return errno_of(setresuid(id, id, id));
+}
+
+/* The permitted capabilities stay until the next step. */
+static int do_USER(struct builder *b, const struct step *s)
+{
+    (void)s;
+    const struct plan_user *u = &b->plan.user;
+    if (prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0) != 0 || setgroups(u->groups_count, u->groups) != 0 ||
+        setresgid(u->gid, u->gid, u->gid) != 0) {
+        return errno;
+    }
+    return errno_of(setresuid(u->uid, u->uid, u->uid));
 }
 
 static int do_KEYRING(struct builder *b, const struct step *s)
@@ -131,6 +143,13 @@ static int do_KEYRING(struct builder *b, const struct step *s)
     (void)s;
     int error = errno_of(syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL));
     return error == ENOSYS ? 0 : error; /* A kernel without keys has none to hide. */
+}
+
+static int root_enter(int tree)
+{
+    return move_mount(tree, "", AT_FDCWD, "/", MOVE_MOUNT_F_EMPTY_PATH) != 0
+               ? errno
+               : errno_of(fchdir(tree));
 }
 
 static int do_NEW_ROOT(struct builder *b, const struct step *s)
@@ -148,10 +167,15 @@ static int do_NEW_ROOT(struct builder *b, const struct step *s)
         return errno;
     }
     (void)close(context);
-    if (move_mount(b->root_fd, "", AT_FDCWD, "/", MOVE_MOUNT_F_EMPTY_PATH) != 0) {
-        return errno;
-    }
-    return errno_of(fchdir(b->root_fd));
+    return root_enter(b->root_fd);
+}
+
+static int do_WRITABLE_ROOT(struct builder *b, const struct step *s)
+{
+    (void)b;
+    const int error = root_enter(s->resource);
+    (void)close(s->resource);
+    return error;
 }
 
 /* pivot_root(2), "pivot_root(".", ".")": the old root lies on top of the new one until it is
@@ -290,6 +314,13 @@ static int do_ROOT_READONLY(struct builder *b, const struct step *s)
     return error;
 }
 
+static int do_READONLY(struct builder *b, const struct step *s)
+{
+    (void)b;
+    struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY};
+    return errno_of(mount_setattr(AT_FDCWD, s->path, 0, &attributes, sizeof attributes));
+}
+
 int walls_loopback_up(void)
 {
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -354,6 +385,15 @@ static int do_STDIO(struct builder *b, const struct step *s)
     return close_range(RUNNER_FD + 1, HIGH_FD - 1, 0) != 0
                ? errno
                : errno_of(close_range(HIGH_FD, ~0U, CLOSE_RANGE_CLOEXEC));
+}
+
+/* The working directory is still the root. */
+static int do_MOUNT_POINT(struct builder *b, const struct step *s)
+{
+    struct stat st;
+    return fstat(b->given.fds[s->tree], &st) != 0
+               ? errno
+               : writable_root_point(AT_FDCWD, s->path, !S_ISDIR(st.st_mode));
 }
 
 /* Over what the blank cell has there. */
@@ -425,19 +465,14 @@ static int do_RLIMIT(struct builder *b, const struct step *s)
 static int do_SECUREBITS(struct builder *b, const struct step *s)
 {
     (void)b;
-    (void)s;
-    unsigned long bits = SECBIT_NOROOT | SECBIT_NOROOT_LOCKED | SECBIT_NO_SETUID_FIXUP |
-                         SECBIT_NO_SETUID_FIXUP_LOCKED | SECBIT_KEEP_CAPS_LOCKED |
-                         SECBIT_NO_CAP_AMBIENT_RAISE | SECBIT_NO_CAP_AMBIENT_RAISE_LOCKED;
-    return errno_of(prctl(PR_SET_SECUREBITS, bits, 0, 0, 0));
+    return errno_of(prctl(PR_SET_SECUREBITS, s->value, 0, 0, 0));
 }
 
 static int do_BOUNDING(struct builder *b, const struct step *s)
 {
     (void)b;
-    (void)s;
     for (unsigned long cap = 0; cap < 64; cap++) {
-        if (prctl(PR_CAPBSET_DROP, cap, 0, 0, 0) != 0) {
+        if ((s->value >> cap & 1) == 0 && prctl(PR_CAPBSET_DROP, cap, 0, 0, 0) != 0) {
             return errno == EINVAL && cap > CAP_AUDIT_READ ? 0 : errno;
         }
     }
@@ -447,13 +482,13 @@ static int do_BOUNDING(struct builder *b, const struct step *s)
 static int do_CAPABILITIES(struct builder *b, const struct step *s)
 {
     (void)b;
-    (void)s;
     if (prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0) != 0) {
         return errno;
     }
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct none[2] = {{0}};
-    return errno_of(syscall(SYS_capset, &header, none));
+    struct __user_cap_data_struct kept[2] = {
+        {.permitted = (uint32_t)s->value, .effective = (uint32_t)s->value}};
+    return errno_of(syscall(SYS_capset, &header, kept));
 }
 
 static int do_NO_NEW_PRIVILEGES(struct builder *b, const struct step *s)
@@ -495,6 +530,11 @@ static int do_LANDLOCK_RULES(struct builder *b, const struct step *s)
 static int do_LANDLOCK_WRITE(struct builder *b, const struct step *s)
 {
     return landlock_guest_write(b->ruleset_fd, s->path);
+}
+
+static int do_LANDLOCK_EXEC(struct builder *b, const struct step *s)
+{
+    return b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : 0;
 }
 
 static int do_LANDLOCK(struct builder *b, const struct step *s)

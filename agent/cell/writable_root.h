@@ -22,7 +22,7 @@ NODISCARD struct status writable_root_open(const struct cell_spec *spec, uint32_
  * inside the root. A link or a file of another type at `path` is replaced. Returns 0 or an errno. */
 int writable_root_point(int root_fd, const char *path, bool is_file);
 
-/* Changes the size of an upper directory in memory. */
-NODISCARD struct status writable_root_resize(uint64_t bytes, struct errmsg *msg);
+/* Gives an upper directory in memory the size of another specification. */
+NODISCARD struct status writable_root_resize(const struct cell_spec *spec, struct errmsg *msg);
 
 #endif

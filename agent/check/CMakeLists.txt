@@ -7,8 +7,9 @@ skep_library(agent_check
     host_gpus.c
     host_image.c
     host_rig.c
+    root_support.c
     self_check.c
-  LINK agent_instance agent_egress agent_artifact agent_gpu agent_cell skep_function_files skep_config skep_proto PkgConfig::jansson PkgConfig::libuv
+  LINK agent_instance agent_isolation agent_egress agent_artifact agent_gpu agent_cell skep_function_files skep_config skep_proto PkgConfig::jansson PkgConfig::libuv
     ${CMAKE_DL_LIBS})
 
 add_subdirectory(program)

@@ -121,6 +121,11 @@ static uint64_t own_clock_ms(const struct agent_core *c)
     return c->env.unix_ms == NULL ? 0 : c->env.unix_ms(c->env.data);
 }
 
+static bool has_writable_root(const struct agent_core *c)
+{
+    return c->config.no_writable_root == NULL || c->config.no_writable_root[0] == '\0';
+}
+
 /* Tells one scheduler what this node is and what runs on it. The term says which leader's commands
  * this already contains. */
 static struct status node_register(struct agent_core *c, uint64_t now_us, const struct core_peer *p)
@@ -176,6 +181,9 @@ static struct status node_register(struct agent_core *c, uint64_t now_us, const 
                           .probe = c->config.probe,
                           .python = c->config.python,
                           .no_images = "",
+                          .writable_root = has_writable_root(c),
+                          .writable_root_why =
+                              has_writable_root(c) ? "" : c->config.no_writable_root,
                           .encryption = c->encryption.method,
                           .encryption_why = c->encryption.why,
                           .plaintext = c->encryption.plaintext,
@@ -564,6 +572,7 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     m.heartbeat.no_cells = c->no_cells;
     m.heartbeat.has_egress = c->config.egress;
     m.heartbeat.has_images = true;
+    m.heartbeat.has_writable_root = has_writable_root(c);
     m.heartbeat.gvisor = c->gvisor;
     m.heartbeat.gvisor_why = c->gvisor_why;
     m.heartbeat.encryption = c->encryption.method;

@@ -17,6 +17,7 @@ skep_library(agent_instance
     instance_images.c
     instance_meta.c
     instance_parts.c
+    instance_root.c
     instance_runner.c
     instance_secrets.c
     instance_spans.c

@@ -464,6 +464,19 @@ void instance_sizes_fill(struct cell_spec *spec, const struct function_spec *f,
     spec->tmp_bytes = spec_tmp_bytes_on(f, node_memory_bytes);
 }
 
+static struct status root_fill(struct cell_spec *spec, const struct instance_place *place,
+                               struct errmsg *msg)
+{
+    spec->writable_root = place->writable_root;
+    spec->root_layers = place->root_layers;
+    spec->root_layers_count = place->root_layers_count;
+    spec->id_ranges_first = place->id_ranges_first;
+    spec->id_ranges_count = place->id_ranges_count;
+    return text_fill(spec->root_disk, sizeof spec->root_disk,
+                     place->root_disk == NULL ? "" : place->root_disk, "the scratch disk's path",
+                     msg);
+}
+
 static struct status spec_fill(struct spec_parts *p, const struct start *s,
                                const struct instance_place *place, struct errmsg *msg)
 {
@@ -476,6 +489,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     TRY(text_fill(spec->hostname, sizeof spec->hostname, place->node, "the node's name", msg));
     TRY(text_fill(spec->root, sizeof spec->root, place->root == NULL ? "" : place->root,
                   "cells.root", msg));
+    TRY(root_fill(spec, place, msg));
     TRY(text_fill(spec->etc, sizeof spec->etc, place->etc == NULL ? "" : place->etc, "cells.etc",
                   msg));
     TRY(text_fill(p->mounts[0].source, CELL_STRING_BYTES_MAX, place->code, "the code's path", msg));
@@ -600,6 +614,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     p->spec.args = own != NULL ? alone : args.items;
     p->spec.args_count = own != NULL ? 1 : args.count;
     p->spec.restore = place->restore;
+    p->spec.park = place->park;
     struct status status = cell_spec_memory(&p->spec, fd, msg);
     runner_args_close(&args);
     return status;

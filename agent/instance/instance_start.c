@@ -4,6 +4,7 @@
 #include "agent/core/agent_core.h"
 #include "agent/instance/gvisor_probe.h"
 #include "agent/instance/instance.h"
+#include "agent/instance/instance_root.h"
 #include "agent/instance/log_class.h"
 #include "agent/runners/runner_args.h"
 #include "common/check.h"
@@ -190,9 +191,15 @@ struct status instance_blank_describe(void *data, const struct prewarm_kind *kin
     char netns[EGRESS_PATH_BYTES_MAX];
     char resolv[EGRESS_PATH_BYTES_MAX];
     CHECK(spec->mounts_count >= MOUNTS_MAX);
-    spec->mounts_count = 2;
-    mount_describe(&spec->mounts[0], t->config.runners, RUNNER_APP_FOLDER);
-    mount_describe(&spec->mounts[1], t->config.runners, RUNNER_FILES_FOLDER);
+    spec->mounts_count = 0;
+    if (kind->writable_root) { /* The start decides whether code hides the image's /app. */
+        spec->writable_root = 1;
+        spec->id_ranges_first = t->config.id_ranges_first;
+        spec->id_ranges_count = t->config.id_ranges_count;
+    } else {
+        mount_describe(&spec->mounts[spec->mounts_count++], t->config.runners, RUNNER_APP_FOLDER);
+    }
+    mount_describe(&spec->mounts[spec->mounts_count++], t->config.runners, RUNNER_FILES_FOLDER);
     net_paths(t, (struct id128){0}, kind->resolves, netns, resolv);
     if (resolv[0] != '\0') {
         mount_describe(&spec->mounts[spec->mounts_count++], resolv, INSTANCE_RESOLV_FILE);
@@ -221,9 +228,13 @@ static struct status place_choose(struct instance *i, const struct start *s, con
     char netns[EGRESS_PATH_BYTES_MAX];
     char resolv[EGRESS_PATH_BYTES_MAX];
     net_paths_of(i, s->spec, netns, resolv);
-    const struct prewarm_kind kind = {
-        .root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
-    if (!i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
+    const struct prewarm_kind kind = {.root = root,
+                                      .resolves = resolv[0] != '\0',
+                                      .has_net = has_net,
+                                      .writable_root = i->writable_root};
+    /* A snapshot adds a layer to a writable root, and the root of a check is temporary. */
+    const bool root_fits = !i->writable_root || (!i->own && !i->restoring);
+    if (root_fits && !i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
         s->spec->layers_count == 0 && !spec_has_volumes(s->spec) && s->spec->builder == 0 &&
         !i->gpu_files && prewarm_take(t->prewarm, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
@@ -306,6 +317,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     struct status written = instance_volumes_place(i, s->spec, &place);
     written = status_is_ok(written) ? instance_images_place(i, s->spec, &place) : written;
     if (status_is_ok(written)) {
+        instance_root_place(i, s->spec, &place);
         written = instance_files_write(i->folder, s, &place, &meta, &i->spec_fd, msg);
     }
     mem_wipe(&seal, sizeof seal);
@@ -600,6 +612,9 @@ static struct status instance_make(struct instance_table *t, const struct start 
     }
     struct gpu_edits gpu = {.libraries = false};
     struct status status = program_choose(i, s, msg);
+    if (status_is_ok(status)) {
+        status = instance_root_choose(i, s->spec, msg);
+    }
     if (status_is_ok(status)) {
         status = snapshot_begin(i, s, msg);
     }

@@ -32,6 +32,7 @@ struct prewarm {
     size_t count;
     char root[CELL_STRING_BYTES_MAX]; /* of the kind asked for last */
     bool resolves;
+    bool writable_root;
     char prefix[32]; /* cell-OWNER. with the inode number of the data directory */
     char run[32];    /* differs for each agent process */
     uint64_t serial;
@@ -101,7 +102,9 @@ static struct status cell_make(struct prewarm *p, struct prewarmed_cell *c, stru
         memcpy(spec->cgroup, c->cgroup, sizeof c->cgroup);
         memcpy(c->root, p->root, sizeof c->root);
         c->resolves = p->resolves;
-        const struct prewarm_kind kind = {.root = c->root, .resolves = c->resolves};
+        c->writable_root = p->writable_root;
+        const struct prewarm_kind kind = {
+            .root = c->root, .resolves = c->resolves, .writable_root = c->writable_root};
         s = p->config.describe(p->config.data, &kind, spec, msg);
     }
     if (status_is_ok(s)) {
@@ -157,6 +160,7 @@ static void root_choose(struct prewarm *p)
     if (strcmp(p->root, p->config.root) != 0 && !has_entries(p->root)) {
         (void)snprintf(p->root, sizeof p->root, "%s", p->config.root);
         p->resolves = false;
+        p->writable_root = false;
     }
 }
 
@@ -213,7 +217,7 @@ int prewarmed_cell_netns(const struct prewarmed_cell *c)
 static bool is_of_kind(const struct prewarmed_cell *c, const struct prewarm_kind *kind)
 {
     if (!c->client.open || strcmp(c->root, kind->root) != 0 || c->resolves != kind->resolves ||
-        has_ended(c)) {
+        c->writable_root != kind->writable_root || has_ended(c)) {
         return false;
     }
     AUTO_CLOSE int netns_fd = kind->has_net ? prewarmed_cell_netns(c) : -1;
@@ -227,6 +231,7 @@ bool prewarm_take(struct prewarm *p, const struct prewarm_kind *kind, struct pre
     }
     (void)snprintf(p->root, sizeof p->root, "%s", kind->root);
     p->resolves = kind->resolves;
+    p->writable_root = kind->writable_root;
     refill_soon(p, p->count > 1 ? PREWARM_START_MS : PREWARM_REFILL_MS);
     for (size_t i = 0; i < p->count; i++) {
         if (is_of_kind(&p->cells[i], kind)) {
@@ -254,6 +259,7 @@ void prewarm_drop(struct prewarm *p, const char *root)
     if (root == NULL || strcmp(p->root, root) == 0) {
         (void)snprintf(p->root, sizeof p->root, "%s", p->config.root);
         p->resolves = false;
+        p->writable_root = false;
     }
     refill_soon(p, PREWARM_REFILL_MS);
 }

@@ -124,8 +124,8 @@ static bool field_number(const char *line, int at, uint64_t *out)
     return line != NULL && sscanf(line, "%10" SCNu64, out) == 1;
 }
 
-static struct status file_check(uint32_t first, uint32_t count, const struct user_file *f,
-                                struct errmsg *msg)
+static struct status file_check(const char *key, uint32_t first, uint32_t count,
+                                const struct user_file *f, struct errmsg *msg)
 {
     char line[LINE_BYTES_MAX];
     uint64_t last = (uint64_t)first + count - 1;
@@ -139,19 +139,21 @@ static struct status file_check(uint32_t first, uint32_t count, const struct use
         }
         if (from <= last && from + number - 1 >= first) {
             line[strcspn(line, ":")] = '\0';
-            return status_fail(
-                msg, STATUS_CONFLICT,
-                "cells.uids: %u to %" PRIu64 " overlap with %.64s of %s, who has %" PRIu64
-                " to %" PRIu64
-                "; configure cells: {uids: {first: N, count: N}} with unused user IDs",
-                first, last, line, f->path, from, from + number - 1);
+            return status_fail(msg, STATUS_CONFLICT,
+                               "cells.%s: %u to %" PRIu64
+                               " overlap with %.64s of %s, who has %" PRIu64 " to %" PRIu64
+                               "; configure cells: {%s: {first: N, count: N}} with unused user IDs",
+                               key, first, last, line, f->path, from, from + number - 1, key);
         }
     }
     return status_ok();
 }
 
-struct status cell_users_check(uint32_t first, uint32_t count, const struct user_files *files,
-                               struct errmsg *msg)
+const struct user_files host_user_files = {"/etc/passwd", "/etc/group", "/etc/subuid",
+                                           "/etc/subgid"};
+
+struct status cell_users_check(const char *key, uint32_t first, uint32_t count,
+                               const struct user_files *files, struct errmsg *msg)
 {
     const struct user_file all[] = {
         {files->passwd, 2, false},
@@ -160,7 +162,7 @@ struct status cell_users_check(uint32_t first, uint32_t count, const struct user
         {files->subgid, 1, true},
     };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
-        TRY(file_check(first, count, &all[i], msg));
+        TRY(file_check(key, first, count, &all[i], msg));
     }
     return status_ok();
 }

@@ -24,7 +24,9 @@ bool cell_walls_print(const struct agent_config *config, FILE *out);
 struct user_files {
     const char *passwd, *group, *subuid, *subgid;
 };
-NODISCARD struct status cell_users_check(uint32_t first, uint32_t count,
+extern const struct user_files host_user_files;
+/* key: where the section `cells` of the configuration sets these IDs. */
+NODISCARD struct status cell_users_check(const char *key, uint32_t first, uint32_t count,
                                          const struct user_files *files, struct errmsg *msg);
 
 #endif

@@ -194,6 +194,12 @@ static const struct config_key agent_keys[] = {
     {KEY("cells.uids.count", cells_uid_count), NUMBER(COUNT, 1, CONFIG_UID_MAX),
      .default_number = CONFIG_UID_COUNT_DEFAULT,
      .help = "Number of host UIDs for cells. The last UID has the same limit as the first"},
+    {KEY("cells.id_ranges.first", cells_id_ranges_first), NUMBER(COUNT, 65536, CONFIG_UID_MAX),
+     .default_number = CONFIG_ID_RANGES_FIRST_DEFAULT,
+     .help = "First host UID and GID for cells with a [writable root](writable-root.md)"},
+    {KEY("cells.id_ranges.count", cells_id_ranges_count), NUMBER(COUNT, 0, 65534),
+     .default_number = CONFIG_ID_RANGES_COUNT_DEFAULT,
+     .help = "Number of ranges of 65,536 IDs, one per such cell. 0 turns writable roots off"},
     {KEY("cells.io_bps", cells_io_bps), NUMBER(BYTES, CONFIG_IO_BPS_MIN, CONFIG_IO_BPS_MAX),
      .default_help = "unlimited", .help = "Read and write bytes per second, per cell and disk"},
     {KEY("cells.prewarmed", cells_prewarmed), NUMBER(COUNT, 0, CONFIG_CELLS_PREWARMED_MAX),
@@ -271,6 +277,11 @@ static struct status cells_finish(const struct yamldoc *d, struct agent_config *
     }
     if ((uint64_t)c->cells_uid_first + c->cells_uid_count - 1 > CONFIG_UID_MAX) {
         return yamldoc_fail(d, "cells.uids", STATUS_INVALID, msg,
+                            "ends above the highest user ID, %u", (unsigned)CONFIG_UID_MAX);
+    }
+    if (c->cells_id_ranges_first + c->cells_id_ranges_count * UINT64_C(65536) - 1 >
+        CONFIG_UID_MAX) {
+        return yamldoc_fail(d, "cells.id_ranges", STATUS_INVALID, msg,
                             "ends above the highest user ID, %u", (unsigned)CONFIG_UID_MAX);
     }
     if (c->cells_io_bps != 0 && (c->walls_not_needed & WALL_BIT(CGROUP_IO)) != 0) {

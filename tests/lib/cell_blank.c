@@ -17,11 +17,22 @@ static bool is_wanted(const char *program, const struct cell_spec *spec)
            (spec->root[0] == '\0' || access(spec->root, F_OK) == 0);
 }
 
+/* As the agent decides. */
+static bool can_be_blank(const struct cell_spec *spec)
+{
+    bool can = spec->layers_count == 0 && spec->root_layers_count == 0 &&
+               spec->root_disk[0] == '\0' && (spec->writable_root == 0 || spec->restore == 0);
+    for (size_t i = 0; i < spec->mounts_count; i++) {
+        can = can && spec->mounts[i].volume == 0;
+    }
+    return can;
+}
+
 struct status cell_blank_or_start(const char *program, const struct cell_order *order,
                                   const struct cell_spec *spec, struct cell_process *process,
                                   struct cell_client *client, struct errmsg *msg)
 {
-    if (!is_wanted(program, spec) || spec->layers_count > 0) { /* as the agent decides */
+    if (!is_wanted(program, spec) || !can_be_blank(spec)) {
         return cell_start(program, order, STDERR_FILENO, process, client, msg);
     }
     char name[] = "/none";
@@ -33,6 +44,9 @@ struct status cell_blank_or_start(const char *program, const struct cell_order *
                               .pids_max = 1,
                               .tmp_bytes = 1 << 20,
                               .uid = spec->uid,
+                              .writable_root = spec->writable_root,
+                              .id_ranges_first = spec->id_ranges_first,
+                              .id_ranges_count = spec->id_ranges_count,
                               .walls_not_needed = spec->walls_not_needed,
                               .mounts_count = spec->mounts_count};
     memcpy(blank.instance, spec->instance, sizeof blank.instance);
@@ -51,6 +65,9 @@ struct status cell_blank_or_start(const char *program, const struct cell_order *
             (void)snprintf(blank.mounts[i].source, sizeof blank.mounts[i].source, "%s",
                            is_file ? "/etc/passwd" : "/usr/share");
         }
+    }
+    if (spec->writable_root != 0 && blank.mounts_count <= COVERS) {
+        blank.mounts_count = 0; /* Such a root gets its mounts late. */
     }
     struct status s = cell_start_blank(program, &blank, STDERR_FILENO, process, client, msg);
     free(blank.mounts);

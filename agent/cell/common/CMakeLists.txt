@@ -10,6 +10,7 @@ skep_library(cell_parts
     cgroup_limits.c
     cgroup_mounts.c
     fd_packet.c
+    id_range.c
     landlock.c
     lease_watch.c
     line_set.c

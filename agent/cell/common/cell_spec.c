@@ -4,6 +4,7 @@
  * Thread: any; no shared state. */
 #include "agent/cell/common/cell.h"
 
+#include "agent/cell/common/id_range.h"
 #include "common/check.h"
 #include "common/json_buffer.h"
 #include "common/mem.h"
@@ -20,6 +21,8 @@ enum field_kind {
     FIELD_ENV,
     FIELD_MOUNTS,
     FIELD_LAYERS,
+    FIELD_ROOT_LAYERS,
+    FIELD_GROUPS,
     FIELD_DEVICES,
     FIELD_WALLS
 };
@@ -52,12 +55,25 @@ static const struct field fields[] = {
     TEXT_FIELD(instance, true),
     TEXT_FIELD(hostname, false),
     TEXT_FIELD(root, false),
+    NUMBER_FIELD(writable_root, FIELD_U32, false, 1, 1),
+    TEXT_FIELD(root_disk, false),
+    LIST_FIELD(root_layers, FIELD_ROOT_LAYERS, false, CELL_LAYERS_MAX),
+    NUMBER_FIELD(id_ranges_first, FIELD_U32, false, CELL_IDS, UINT32_MAX),
+    NUMBER_FIELD(id_ranges_count, FIELD_U32, false, 1, UINT16_MAX),
+    NUMBER_FIELD(user, FIELD_U32, false, 1, CELL_IDS - 1),
+    NUMBER_FIELD(group, FIELD_U32, false, 1, CELL_IDS - 1),
+    LIST_FIELD(groups, FIELD_GROUPS, false, CELL_GROUPS_MAX),
     TEXT_FIELD(etc, false),
     LIST_FIELD(mounts, FIELD_MOUNTS, false, CELL_MOUNTS_MAX),
     LIST_FIELD(layers, FIELD_LAYERS, false, CELL_LAYERS_MAX),
     LIST_FIELD(devices, FIELD_DEVICES, false, CELL_DEVICES_MAX),
     NUMBER_FIELD(gpu, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(restore, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(park, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(gpu_simulated, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(workstation, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(tmp_inodes, FIELD_U64, false, 1, 1ULL << 46),
+    NUMBER_FIELD(shm_bytes, FIELD_U64, false, 1, 1ULL << 46),
     NUMBER_FIELD(interfaces, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(terminal, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(tmp_exec, FIELD_U32, false, 1, 1),
@@ -134,6 +150,7 @@ void cell_spec_close(struct cell_spec *spec)
     mem_free(spec->env);
     mem_free(spec->mounts);
     mem_free(spec->layers);
+    mem_free(spec->root_layers);
     mem_free(spec->devices);
     mem_wipe(spec, sizeof *spec);
 }
@@ -195,6 +212,16 @@ static struct status set_mounts(json_t *object, const char *key, const struct ce
     return status_ok();
 }
 
+static struct status set_groups(json_t *object, const char *key, const struct cell_spec *spec)
+{
+    json_t *list = json_array();
+    bool good = list != NULL && json_object_set_new(object, key, list) == 0;
+    for (size_t i = 0; good && i < spec->groups_count; i++) {
+        good = json_array_append_new(list, json_integer(spec->groups[i])) == 0;
+    }
+    return good ? status_ok() : status_of(STATUS_NOMEM);
+}
+
 static struct status set_walls(json_t *object, const char *key, wall_set walls)
 {
     json_t *list = json_array();
@@ -233,6 +260,10 @@ static struct status field_encode(json_t *object, const struct cell_spec *spec,
         return spec->layers_count == 0
                    ? status_ok()
                    : set_mounts(object, f->key, spec->layers, spec->layers_count, msg);
+    case FIELD_ROOT_LAYERS:
+        return set_mounts(object, f->key, spec->root_layers, spec->root_layers_count, msg);
+    case FIELD_GROUPS:
+        return set_groups(object, f->key, spec);
     case FIELD_DEVICES:
         return set_mounts(object, f->key, spec->devices, spec->devices_count, msg);
     case FIELD_WALLS:
@@ -391,6 +422,22 @@ static struct status mounts_decode(const struct field *f, const json_t *value,
     return status_ok();
 }
 
+static struct status groups_decode(const struct field *f, const json_t *value,
+                                   struct cell_spec *out, struct errmsg *msg)
+{
+    TRY(list_check(f, value, msg));
+    for (size_t i = 0; i < json_array_size(value); i++) {
+        const json_t *entry = json_array_get(value, i);
+        const json_int_t id = json_is_integer(entry) ? json_integer_value(entry) : -1;
+        if (id < 0 || id >= CELL_IDS) {
+            return status_fail(msg, STATUS_INVALID, "%s[%zu]: not a number below %d", f->key, i,
+                               CELL_IDS);
+        }
+        out->groups[out->groups_count++] = (uint32_t)id;
+    }
+    return status_ok();
+}
+
 static struct status walls_decode(const struct field *f, const json_t *value, struct cell_spec *out,
                                   struct errmsg *msg)
 {
@@ -426,6 +473,10 @@ static struct status field_decode(const struct field *f, const json_t *value, st
         return mounts_decode(f, value, &out->mounts, &out->mounts_count, msg);
     case FIELD_LAYERS:
         return mounts_decode(f, value, &out->layers, &out->layers_count, msg);
+    case FIELD_ROOT_LAYERS:
+        return mounts_decode(f, value, &out->root_layers, &out->root_layers_count, msg);
+    case FIELD_GROUPS:
+        return groups_decode(f, value, out, msg);
     case FIELD_DEVICES:
         return mounts_decode(f, value, &out->devices, &out->devices_count, msg);
     case FIELD_WALLS:
@@ -548,6 +599,28 @@ static struct status devices_check(const struct cell_spec *spec, struct errmsg *
     return status_ok();
 }
 
+static struct status root_check(const struct cell_spec *spec, struct errmsg *msg)
+{
+    if (spec->writable_root != 0 && spec->root[0] == '\0') {
+        return status_fail(msg, STATUS_INVALID, "writable_root: needs a root");
+    }
+    if (spec->root_disk[0] != '\0' && !path_is_plain(spec->root_disk)) {
+        return status_fail(msg, STATUS_INVALID, "root_disk: not a plain path: %.128s",
+                           spec->root_disk);
+    }
+    for (size_t i = 0; i < spec->root_layers_count; i++) {
+        if (spec->writable_root == 0 || !path_is_plain(spec->root_layers[i].source)) {
+            return status_fail(msg, STATUS_INVALID,
+                               "root_layers[%zu]: needs a writable root and a plain path", i);
+        }
+    }
+    return spec->id_ranges_count == 0 ||
+                   id_ranges_are_valid(spec->id_ranges_first, spec->id_ranges_count)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "id_ranges_first: the ranges contain reserved IDs");
+}
+
 static bool hostname_is_plain(const char *name)
 {
     return strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_") ==
@@ -602,6 +675,7 @@ static struct status spec_check(const struct cell_spec *spec, struct errmsg *msg
     if (spec->netns[0] != '\0' && !path_is_plain(spec->netns)) {
         return status_fail(msg, STATUS_INVALID, "netns: not a plain path: %.128s", spec->netns);
     }
+    TRY(root_check(spec, msg));
     TRY(devices_check(spec, msg));
     TRY(layers_check(spec, msg));
     return mounts_check(spec, msg);

@@ -1,5 +1,5 @@
 # Programs inside the cell: static and without sanitizers, whatever the build is.
-foreach(name cell_guest cell_same_guest)
+foreach(name cell_guest cell_root_guest cell_same_guest)
   string(REPLACE cell_ "" source ${name})
   add_executable(${name} ${source}.c)
   target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR})
@@ -23,10 +23,13 @@ add_dependencies(cell_same_test cell_same_guest)
 skep_test(cell_agent_test SOURCES agent_test.c LINK cell_harness LABELS sandbox)
 target_compile_definitions(cell_agent_test PRIVATE CELL_PROGRAM="$<TARGET_FILE:skep-cell>")
 skep_test(cell_walls_test SOURCES walls_test.c LINK cell_harness LABELS sandbox)
+skep_test(cell_root_test SOURCES root_test.c LINK cell_harness skep_function_files LABELS sandbox)
+target_compile_definitions(cell_root_test PRIVATE ROOT_GUEST="$<TARGET_FILE:cell_root_guest>")
+add_dependencies(cell_root_test cell_root_guest)
 skep_test(cell_blank_test SOURCES blank_test.c LINK cell_harness agent_edge LABELS sandbox)
 
 # The same for cells made ahead.
-foreach(name run agent walls)
+foreach(name root run agent walls)
   add_test(NAME cell_${name}_blank_test COMMAND cell_${name}_test)
   set_tests_properties(cell_${name}_blank_test PROPERTIES
     TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS "component;sandbox" ENVIRONMENT CELL_BLANK=1)

@@ -52,7 +52,7 @@ static int teardown(void **state)
 static void expect(uint32_t first, uint32_t count, const char *who)
 {
     struct errmsg msg = {""};
-    struct status s = cell_users_check(first, count, &files, &msg);
+    struct status s = cell_users_check("uids", first, count, &files, &msg);
     if (who == NULL) {
         assert_string_equal(msg.text, "");
         assert_true(status_is_ok(s));

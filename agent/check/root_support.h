@@ -1,0 +1,15 @@
+/* Finds out whether this node can give instances a writable root.
+ *
+ * Thread: any, blocking; no shared state. */
+#ifndef AGENT_CHECK_ROOT_SUPPORT_H
+#define AGENT_CHECK_ROOT_SUPPORT_H
+
+#include "common/config/config.h"
+
+/* Sets `why` to the reason and its remedy if the node cannot, and empties it otherwise. */
+void root_support_check(const struct agent_config *config, struct errmsg *why);
+
+/* Whether a kernel with this release (uname -r) mounts overlays of ID-mapped directories. */
+bool root_support_has_kernel(const char *release);
+
+#endif

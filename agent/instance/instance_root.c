@@ -1,0 +1,44 @@
+#include "agent/instance/instance_root.h"
+
+#include "agent/instance/instance.h"
+#include "common/manifest/root.h"
+#include "proto/volume_command.h"
+
+bool instance_root_is_offered(const struct instance_table *t)
+{
+    const char *why = t->config.no_writable_root;
+    return t->config.id_ranges_count != 0 && (why == NULL || why[0] == '\0');
+}
+
+bool instance_root_is_writable(const struct instance_table *t, const struct function_spec *f)
+{
+    return spec_root_wants_writable(f) && instance_root_is_offered(t);
+}
+
+struct status instance_root_choose(struct instance *i, const struct function_spec *f,
+                                   struct errmsg *msg)
+{
+    const char *why = i->table->config.no_writable_root;
+    i->writable_root = instance_root_is_writable(i->table, f);
+    i->root_fell_back = !i->writable_root && spec_root_wants_writable(f);
+    return i->writable_root || !spec_root_needs_writable(f)
+               ? status_ok()
+               : status_fail(msg, STATUS_UNSUPPORTED, "no writable root on this node: %s",
+                             why != NULL ? why : "it has no ID ranges");
+}
+
+void instance_root_place(const struct instance *i, const struct function_spec *f,
+                         struct instance_place *place)
+{
+    const struct instance_table *t = i->table;
+    /* `skep volume` runs as user 0, so that it can read and delete the files of every user. */
+    const bool is_tool = volume_command_is_temporary(f->name) && f->volumes_count > 0;
+    if (i->writable_root || (is_tool && instance_root_is_offered(t))) {
+        place->id_ranges_first = t->config.id_ranges_first;
+        place->id_ranges_count = t->config.id_ranges_count;
+    }
+    place->writable_root = i->writable_root;
+    if (i->writable_root && f->disk_bytes > 0) {
+        place->root_disk = place->volumes[--place->volumes_count].source;
+    }
+}
