@@ -1,5 +1,6 @@
 #include "agent/cell/cell_secrets.h"
 
+#include "agent/cell/common/secret_links.h"
 #include "common/file.h"
 #include "common/mem.h"
 
@@ -10,6 +11,7 @@
 #include <sys/fsuid.h>
 #include <sys/inotify.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -69,9 +71,13 @@ static struct status file_put(int folder_fd, const struct secret_entry *e, struc
                        strerror(errno));
 }
 
+/* links_fd: -1, or the socket of secret_links.h, whose placeholders replace the files. */
 static struct status files_put(const struct cell_secrets *s, const struct secret_set *set,
-                               struct errmsg *msg)
+                               int links_fd, struct errmsg *msg)
 {
+    if (links_fd >= 0) {
+        return secret_links_make(s->folder_fd, set, links_fd, msg);
+    }
     for (size_t i = 0; i < set->count; i++) {
         const struct secret_entry *e = &set->entries[i];
         if (e->variable[0] != '\0') {
@@ -88,19 +94,19 @@ static struct status files_put(const struct cell_secrets *s, const struct secret
 /* The way back to root wakes capabilities that are to sleep (confine.h), and may let others dump
  * the process: both are undone (setfsuid(2), capabilities(7)). */
 static struct status files_put_as_cell(const struct cell_secrets *s, const struct secret_set *set,
-                                       struct errmsg *msg)
+                                       int links_fd, struct errmsg *msg)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct before[2];
     if (geteuid() != 0 || !s->has_folder) {
-        return files_put(s, set, msg);
+        return files_put(s, set, links_fd, msg);
     }
     if (syscall(SYS_capget, &header, before) != 0) {
         return status_fail(msg, STATUS_IO, "capget: %s", strerror(errno));
     }
     (void)setfsgid(s->gid);
     (void)setfsuid(s->uid);
-    struct status status = files_put(s, set, msg);
+    struct status status = files_put(s, set, links_fd, msg);
     (void)setfsuid(0);
     (void)setfsgid(getegid());
     (void)syscall(SYS_capset, &header, before);
@@ -112,7 +118,7 @@ static struct status set_put(struct cell_secrets *s, const struct secret_set *se
                              struct errmsg *msg)
 {
     TRY(secret_set_hide(set, &s->mask));
-    return files_put_as_cell(s, set, msg);
+    return files_put_as_cell(s, set, -1, msg);
 }
 
 static struct status files_watch(const struct cell_secrets *s, int watch_fd, struct errmsg *msg)
@@ -169,6 +175,9 @@ struct status cell_secrets_begin(struct cell_secrets *s, int fd, int watch_fd,
     for (size_t i = 0; i < s->first.count; i++) {
         const struct secret_entry *e = &s->first.entries[i];
         TRY(e->variable[0] == '\0' ? status_ok() : variable_put(spec, e));
+    }
+    if (spec->secrets_watched != 0 && isfdtype(watch_fd, S_IFSOCK) == 1) {
+        return files_put_as_cell(s, &s->first, watch_fd, msg);
     }
     TRY(set_put(s, &s->first, msg));
     return spec->secrets_watched != 0 ? files_watch(s, watch_fd, msg) : status_ok();

@@ -33,8 +33,8 @@ NODISCARD struct status cell_secrets_folder(struct cell_secrets *s, int folder_f
 NODISCARD struct status cell_secrets_keep_user(const struct cell_secrets *s, struct errmsg *msg);
 
 /* Puts the first values, which the memory file holds, in place: the variables come into spec's env.
- * With spec's secrets_watched, adds the folder to the inotify instance watch_fd. IO, and errors of
- * secret_set_read; the cell must not run then. */
+ * With spec's secrets_watched, watch_fd is a socket for secret_links.h or, under gVisor, an inotify
+ * instance that gets the folder. IO, and errors of secret_set_read; the cell must not run then. */
 NODISCARD struct status cell_secrets_begin(struct cell_secrets *s, int fd, int watch_fd,
                                            struct cell_spec *spec, struct errmsg *msg);
 

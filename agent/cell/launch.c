@@ -264,6 +264,7 @@ __attribute__((noreturn)) static void sentry_process(const struct walls *w, stru
         .proc_fd = open("/proc", O_PATH | O_DIRECTORY | O_CLOEXEC),
         .log_fd = e->log[1],
         .drop_groups = w->drop_groups,
+        .has_users = w->has_users,
         .shared = plan_memory(w->plan),
     };
     cleanup_close(&e->sentry[1]);

@@ -279,6 +279,8 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
     if (spec->secret_files != 0) {
         add_parents(b, CELL_SECRETS_FOLDER "/");
         add(b, (struct step){.kind = STEP_SECRETS,
+                             /* secret_links.h needs access times. */
+                             .flags = spec->secrets_watched != 0 ? STEP_ALLOW_WRITE : 0,
                              .path = CELL_SECRETS_FOLDER,
                              .text = tmpfs_options(b, CELL_SECRETS_BYTES,
                                                    cell_has_users(spec) ? SHARED_SECRETS_MODE
@@ -420,6 +422,15 @@ static void add_credentials(struct builder *b, const struct cell_spec *spec)
     add(b, (struct step){.kind = STEP_CAPABILITIES, .value = is_root ? ROOT_CAPABILITIES : 0});
 }
 
+static bool has_directories(const struct cell_spec *spec)
+{
+    uint32_t all = 0;
+    for (size_t i = 0; i < spec->mounts_count; i++) {
+        all |= spec->mounts[i].volume;
+    }
+    return (all & CELL_VOLUME_DIRECTORY) != 0;
+}
+
 static void add_program(struct builder *b, const struct cell_spec *spec)
 {
     if (spec->writable_root != 0) {
@@ -450,7 +461,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
     if (needs(spec, WALL_BIT(LANDLOCK))) {
         add(b, (struct step){.kind = STEP_LANDLOCK});
     }
-    if (spec->args[0][0] != '/') { /* Behind the filter, the search would wait for the sentry. */
+    if (spec->args[0][0] != '/') {
         add(b, (struct step){.kind = STEP_SEARCH, .path = text(b, "%s", spec->args[0])});
     }
     /* After what may still need memory of this process. */
@@ -462,7 +473,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
                                (spec->terminal != 0 ? (uint32_t)STEP_TERMINAL : 0) |
                                (volume_directory_is_written(spec) ? (uint32_t)STEP_NO_SET_ID : 0) |
                                (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
-                               (spec->secrets_watched != 0 ? (uint32_t)STEP_SECRETS_WATCHED : 0),
+                               (has_directories(spec) ? (uint32_t)STEP_DIRECTORIES : 0),
                       .value = spec->memory_bytes,
                       .cpu_millis = spec->cpu_millis});
     b->plan.args = words(b, spec->args, spec->args_count);

@@ -108,12 +108,12 @@ enum step_flags {
     STEP_TARGET_FILE = 8,  /* ATTACH: the mount point is a file, not a folder */
     STEP_GPU = 16,         /* FILTER: for a cell with GPUs */
     STEP_RESTORED = 32,    /* FILTER: for a restored process */
-    STEP_SECRETS_WATCHED = 64, /* FILTER: as in cell_spec */
-    STEP_ALLOW_WRITE = 128,    /* OPEN_TREE: the mount stays writable */
-    STEP_INTERFACES = 256,     /* FILTER: as in cell_spec */
-    STEP_NO_LINKS = 512,       /* ATTACH: the path must not contain a symbolic link */
-    STEP_NO_SET_ID = 1024,     /* FILTER: with volume_set_id_refuse */
-    STEP_TERMINAL = 2048,      /* FILTER: as in cell_spec */
+    STEP_DIRECTORIES = 64, /* FILTER: the cell mounts an operator's directory */
+    STEP_ALLOW_WRITE = 128, /* OPEN_TREE, SECRETS: the mount stays writable */
+    STEP_INTERFACES = 256,  /* FILTER: as in cell_spec */
+    STEP_NO_LINKS = 512,    /* ATTACH: the path must not contain a symbolic link */
+    STEP_NO_SET_ID = 1024,  /* FILTER: with volume_set_id_refuse */
+    STEP_TERMINAL = 2048,   /* FILTER: as in cell_spec */
 };
 
 /* One name in the cell's root, as the scan of the image (or of the machine) found it. */

@@ -56,8 +56,7 @@ struct builder {
     int sentry_fd;
     int order_fd;
     int ruleset_fd; /* of Landlock, until it binds */
-    bool has_landlock;
-    char *program; /* that SEARCH has found; NULL without that step */
+    char *program;  /* that SEARCH has found; NULL without that step */
 };
 
 /* Every step answers 0 or an errno. */
@@ -256,7 +255,8 @@ static int do_TMPFS(struct builder *b, const struct step *s)
 static int do_SECRETS(struct builder *b, const struct step *s)
 {
     const char packet = WALLS_SECRETS;
-    struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY};
+    struct mount_attr attributes = {.attr_set =
+                                        (s->flags & STEP_ALLOW_WRITE) == 0 ? MOUNT_ATTR_RDONLY : 0};
     int error = do_TMPFS(b, s);
     int fd = error != 0 ? -1 : open_tree(AT_FDCWD, s->path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
     if (fd < 0) {
@@ -540,8 +540,7 @@ static int do_LANDLOCK_EXEC(struct builder *b, const struct step *s)
 static int do_LANDLOCK(struct builder *b, const struct step *s)
 {
     (void)s;
-    b->has_landlock = landlock_enter(b->ruleset_fd);
-    return b->has_landlock ? 0 : errno;
+    return landlock_guest_enter(b->ruleset_fd, landlock_abi());
 }
 
 /* Python finds its library and its virtual environment by argv[0]. */
@@ -552,10 +551,8 @@ static int do_SEARCH(struct builder *b, const struct step *s)
     return program_search(s->path, b->plan.env, found) ? 0 : ENOENT;
 }
 
-/* From here on every call that names something waits for the sentry; what is left to do until the
- * exec is native. A call that the sentry has begun ends before a signal is taken, so that none is
- * done twice. A kernel without that promise needs sentry/interruptible.c, which relies on
- * Landlock. */
+/* The calls between this step and the exec must be native. From Linux 5.19, a call that the sentry
+ * has received ends before a signal is taken. On older kernels, the sentry may answer it twice. */
 static int do_FILTER(struct builder *b, const struct step *s)
 {
     const struct filter *f =
@@ -570,7 +567,7 @@ static int do_FILTER(struct builder *b, const struct step *s)
     }
     struct sentry_cell cell = {
         .kind = f->restored ? SENTRY_RESTORED : SENTRY_PLAIN,
-        .secrets_watched = (s->flags & STEP_SECRETS_WATCHED) != 0,
+        .has_directories = (s->flags & STEP_DIRECTORIES) != 0,
         .gpu = (s->flags & STEP_GPU) != 0,
         .cpu_millis = s->cpu_millis,
         .memory_bytes = s->value,
@@ -584,7 +581,7 @@ static int do_FILTER(struct builder *b, const struct step *s)
     }
     unsigned long flags = SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
     int listener = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
-    if (listener < 0 && errno == EINVAL && b->has_landlock) {
+    if (listener < 0 && errno == EINVAL) {
         cell.interruptible = true;
         listener = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
                                 SECCOMP_FILTER_FLAG_NEW_LISTENER, &program);

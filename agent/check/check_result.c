@@ -64,11 +64,3 @@ void check_result_suggest(struct check_result *r, const char *fix)
         (void)snprintf(r->fix, sizeof r->fix, "%s", fix);
     }
 }
-
-void check_result_suggest_kernel(struct check_result *r)
-{
-    if (strstr(r->text, "seccomp filter: Invalid argument") != NULL) {
-        check_result_suggest(
-            r, "enable Landlock, which cells need before Linux 5.19, or boot a later kernel");
-    }
-}

@@ -28,7 +28,5 @@ void check_result_from_log(struct check_result *r, bool passed);
 void check_result_abort(struct check_result *r, const char *what);
 /* Sets the fix of a failure that has none. */
 void check_result_suggest(struct check_result *r, const char *fix);
-/* Sets the fix of a cell that did not start because the kernel is too old. */
-void check_result_suggest_kernel(struct check_result *r);
 
 #endif

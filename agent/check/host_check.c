@@ -17,7 +17,6 @@ static bool cell_check(struct host_rig *rig)
 {
     struct check_result r;
     host_rig_cell(rig, (struct check_order){.steps = NULL}, &r);
-    check_result_suggest_kernel(&r);
     check_result_suggest(&r, "run skep-agent walls, and check the section cells of agent.yaml");
     host_rig_report(rig, "cell", "", HOST_FAILED, &r);
     return r.passed;

@@ -100,7 +100,6 @@ static bool first_step(struct self_check *s, uint64_t now_us)
     if (strcmp(s->no_cells, NODE_CHECKS_CELL_PENDING) == 0) {
         LOG_ERROR("no cell starts: the node is not ready", LOG_STR("why", r->text));
     }
-    check_result_suggest_kernel(r);
     check_result_suggest(r, FIX_DEFAULT);
     (void)snprintf(s->no_cells, sizeof s->no_cells, "no cell starts: %.240s" CHECK_FIX "%.100s",
                    r->text, r->fix);

@@ -5,7 +5,7 @@
  *     a standby:  when a start takes it; its runner hears RESTORED once they are in place
  *     an update:  at any time; the supervisor's answer goes to the leader
  *
- * The instance that a snapshot is made of gets none. Its files are empty placeholders, which the
+ * The instance that a snapshot is made of gets none. Its files are placeholders, which the
  * agent watches: what code concludes from a missing secret must not get into a snapshot.
  *
  * The supervisor hides the values in the log. Error messages do not pass through the supervisor, so
@@ -14,6 +14,7 @@
 #include "agent/instance/instance.h"
 
 #include "agent/cell/common/logmask.h"
+#include "agent/cell/common/secret_links.h"
 #include "agent/cell/common/secret_set.h"
 #include "common/cleanup.h"
 #include "common/log.h"
@@ -23,6 +24,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/inotify.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 /* An empty file in the instance's folder: the instance has secrets, and its supervisor answers
@@ -72,9 +74,17 @@ static struct status placeholders_write(struct instance *i, const struct functio
     }
     /* The specification may be written again before the launch. */
     cleanup_close(&i->secrets_watch_fd);
-    i->secrets_watch_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    cleanup_close(&i->secrets_links_fd);
+    int ends[2] = {-1, -1};
+    if (i->gvisor) { /* runsc opens each file that it looks up. */
+        ends[0] = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    } else if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        ends[0] = ends[1] = -1;
+    }
+    i->secrets_watch_fd = ends[0];
+    i->secrets_links_fd = ends[1];
     if (i->secrets_watch_fd < 0) {
-        return status_fail(msg, status_from_errno(errno), "inotify_init1: %s", strerror(errno));
+        return status_fail(msg, status_from_errno(errno), "watch secrets: %s", strerror(errno));
     }
     return secret_set_memory(&set, &i->secrets_fd, msg);
 }
@@ -93,6 +103,12 @@ bool instance_table_secret_wanted(struct instance_table *t, struct id128 instanc
     ssize_t size;
     if (i == NULL || i->secrets_watch_fd < 0) {
         return false;
+    }
+    if (i->secrets_links_fd >= 0) {
+        struct name name = {0};
+        const bool used = secret_links_used(i->secrets_links_fd, &name);
+        (void)snprintf(path, SNAPSHOT_TEXT_BYTES, CELL_SECRETS_FOLDER "/%s", name.text);
+        return used;
     }
     while ((size = read(i->secrets_watch_fd, events, sizeof events)) > 0) {
         struct inotify_event e;

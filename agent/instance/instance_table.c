@@ -38,6 +38,7 @@ struct instance *instance_new(struct instance_table *t, struct id128 id)
     i->spec_fd = -1;
     i->secrets_fd = -1;
     i->secrets_watch_fd = -1;
+    i->secrets_links_fd = -1;
     i->origin = "cold";
     i->root = t->config.root != NULL ? t->config.root : "";
     instance_folder(t, id, i->folder);
@@ -142,6 +143,7 @@ void instance_free(struct instance *i)
     instance_spec_close(i);
     instance_secrets_close(i);
     cleanup_close(&i->secrets_watch_fd);
+    cleanup_close(&i->secrets_links_fd);
     logmask_close(&i->mask);
     arena_close(&i->arena);
     HASH_DEL(t->all, i);

@@ -6,7 +6,8 @@
  * unshare(2) with CLONE_NEWUSER is refused. cgroups: in a mount namespace of the command's own no
  * controller is mounted. killable: seccomp(2) lacks WAIT_KILLABLE_RECV, as before Linux 5.19.
  * ptrace: it is refused. erofs: a mount with the arguments of an image finds no such filesystem.
- * xsave: ptrace finds no such registers. nfnetlink: there is no such netlink protocol. */
+ * xsave: ptrace finds no such registers. nfnetlink: there is no such netlink protocol.
+ * filter: seccomp(2) refuses a cell's filter, but not that of the agent's first probe. */
 #include <elf.h>
 #include <errno.h>
 #include <linux/filter.h>
@@ -60,6 +61,11 @@ static int without_killable(void)
     return refuse(SYS_seccomp, 1, BPF_JSET, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, EINVAL);
 }
 
+static int without_filter(void)
+{
+    return refuse(SYS_seccomp, 1, BPF_JSET, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, EPERM);
+}
+
 static int without_ptrace(void)
 {
     return refuse(SYS_ptrace, 0, BPF_JSET, ~0U, EPERM);
@@ -109,7 +115,7 @@ static const struct {
 } things[] = {
     {"landlock", without_landlock}, {"userns", without_userns},       {"cgroups", without_cgroups},
     {"killable", without_killable}, {"ptrace", without_ptrace},       {"erofs", without_erofs},
-    {"xsave", without_xsave},       {"nfnetlink", without_nfnetlink},
+    {"xsave", without_xsave},       {"nfnetlink", without_nfnetlink}, {"filter", without_filter},
 };
 
 int main(int argc, char **argv)

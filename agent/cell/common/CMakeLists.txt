@@ -19,6 +19,7 @@ skep_library(cell_parts
     logmask.c
     logring.c
     program_search.c
+    secret_links.c
     secret_set.c
     unescape.c
   LINK skep_common ${NETTLE_ARCHIVE})

@@ -139,6 +139,11 @@ int landlock_guest_write(int ruleset, const char *path)
     return allow_path(ruleset, path, RIGHTS_SCRATCH & landlock_rights(landlock_abi()));
 }
 
+int landlock_guest_enter(int ruleset, int abi)
+{
+    return abi < ABI_REFER || landlock_enter(ruleset) ? 0 : errno;
+}
+
 int landlock_guest_open(int *out)
 {
     static const struct {

@@ -58,5 +58,8 @@ int landlock_guest_open(int *ruleset);
 int landlock_guest_add(int ruleset, const char *path);
 /* Allows below a volume what the rules allow below /tmp. 0 or an errno. */
 int landlock_guest_write(int ruleset, const char *path);
+/* Enters the rules, except with Landlock's first version, which would refuse every rename and link
+ * between directories. 0 or an errno. */
+int landlock_guest_enter(int ruleset, int abi);
 
 #endif

@@ -26,7 +26,7 @@ struct walls_found {
 /* Probes the walls. Without user namespaces the walls that need them are not tried: user namespaces
  * alone are missing then, the others untried. */
 void walls_probe(const struct walls_question *q, struct walls_found *out);
-/* Whether the kernel lacks WAIT_KILLABLE_RECV of Linux 5.19 (agent/cell/sentry/interruptible.c). */
+/* Whether the kernel lacks WAIT_KILLABLE_RECV of Linux 5.19. */
 bool walls_probe_interruptible(void);
 
 #endif

@@ -1,5 +1,7 @@
 #include "agent/cell/filter/filter_rules.h"
 
+#include "agent/cell/filter/syscall_table.h"
+
 #include <errno.h>
 #include <string.h>
 
@@ -21,10 +23,23 @@ struct status filter_rules_open(struct filter_rules *r, uint32_t otherwise, stru
     return status_ok();
 }
 
+/* The table knows calls that are newer than libseccomp. */
+static int number_of(const char *name)
+{
+    size_t count = 0;
+    const struct syscall_row *rows = syscall_rows(&count);
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(rows[i].name, name) == 0) {
+            return rows[i].number;
+        }
+    }
+    return seccomp_syscall_resolve_name(name);
+}
+
 struct status filter_rule(struct filter_rules *r, uint32_t action, const char *name, unsigned count,
                           const struct scmp_arg_cmp *arguments)
 {
-    int number = seccomp_syscall_resolve_name(name);
+    int number = number_of(name);
     if (number == __NR_SCMP_ERROR) {
         return status_fail(r->msg, STATUS_INVALID, "libseccomp does not know %s", name);
     }

@@ -8,7 +8,6 @@
 #include "agent/cell/filter/filter_table.h"
 #include "agent/cell/filter/requests.h"
 
-#include <fcntl.h>
 #include <linux/seccomp.h>
 #include <signal.h>
 #include <sys/mman.h>
@@ -23,36 +22,17 @@ static const char *const allowed[] = {
     "pidfd_open",
     "pidfd_getfd",
     "openat",
-    "openat2",
     "read",
     "pread64",
     "write",
     "close",
     "newfstatat",
     "fstat",
-    "statx",
     "faccessat2",
-    "readlinkat",
-    "mkdirat",
-    "unlinkat",
-    "renameat2",
-    "linkat",
-    "symlinkat",
-    "fchmodat",
-    "fchownat",
-    "mknodat",
-    "utimensat",
-    "ftruncate",
     "fstatfs",
     "inotify_add_watch",
-    "fchdir",
-    "connect",
-    "bind",
-    "sendto",
-    "getsockopt",
     /* waiting, and children that wait */
     "poll",
-    "waitid",
     "wait4",
     "getppid",
     "exit_group",
@@ -89,17 +69,11 @@ static const struct allowed_if allowed_if[] = {
     {"ioctl", 1, SECCOMP_IOCTL_NOTIF_RECV},
     {"ioctl", 1, SECCOMP_IOCTL_NOTIF_SEND},
     {"ioctl", 1, SECCOMP_IOCTL_NOTIF_ID_VALID},
-    {"ioctl", 1, SECCOMP_IOCTL_NOTIF_ADDFD},
-    {"fcntl", 1, F_GETFL},
-    {"fcntl", 1, F_SETFL},
     {"setsockopt", 2, SO_LINGER},
-    {"clone", 0, REQUEST_CLONE_HELPER},
+    {"clone", 0, SIGCHLD},
     {"memfd_create", 1, MFD_CLOEXEC}, /* sentry/made.c; a program in it could not be run */
     {"prctl", 0, PR_SET_PDEATHSIG},
-    {"pidfd_send_signal", 1, SIGUSR1},
     {"tgkill", 2, SIGABRT},
-    {"tgkill", 2, SIGXFSZ}, /* to whoever wants a file over its limit */
-    {"prlimit64", 2, 0},    /* reading: no new limit */
     {"mmap", 2, PROT_READ | PROT_WRITE},
     /* Detours of threads (sentry/detour.c): the sentry may write their memory, so this gives it no
      * more power over them. */

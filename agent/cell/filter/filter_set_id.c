@@ -11,9 +11,6 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-/* Debian 12's libseccomp has no names for them. */
-enum { NUMBER_FCHMODAT2 = 452, NUMBER_SETXATTRAT = 463 };
-
 /* mkdir is missing because the kernel ignores both bits in its mode. */
 static const struct {
     const char *name;
@@ -55,10 +52,8 @@ static struct status set_id_rules(struct filter_rules *r)
         TRY(filter_rule(r, SCMP_ACT_ERRNO(EOPNOTSUPP), attributes[i], 0, NULL));
     }
     /* Programs fall back to the calls above. The mode of openat2 is behind a pointer. */
-    if (seccomp_rule_add(r->context, SCMP_ACT_ERRNO(ENOSYS), NUMBER_FCHMODAT2, 0) != 0 ||
-        seccomp_rule_add(r->context, SCMP_ACT_ERRNO(ENOSYS), NUMBER_SETXATTRAT, 0) != 0) {
-        return status_fail(r->msg, STATUS_INTERNAL, "libseccomp refuses a call by its number");
-    }
+    TRY(filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "fchmodat2", 0, NULL));
+    TRY(filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "setxattrat", 0, NULL));
     return filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "openat2", 0, NULL);
 }
 

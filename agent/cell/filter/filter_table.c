@@ -17,7 +17,9 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/shm.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 
@@ -41,25 +43,12 @@ static const unsigned long ioctls_allowed[] = {
     SIOCGIFNETMASK, SIOCGIFMTU, SIOCGIFHWADDR};
 
 static const int prctls_allowed[] = {
-    PR_SET_NAME,
-    PR_GET_NAME,
-    PR_SET_PDEATHSIG,
-    PR_GET_PDEATHSIG,
-    PR_GET_DUMPABLE,
-    PR_SET_DUMPABLE,
-    PR_SET_NO_NEW_PRIVS,
-    PR_GET_NO_NEW_PRIVS,
-    PR_SET_VMA,
-    PR_SET_TIMERSLACK,
-    PR_GET_TIMERSLACK,
-    PR_GET_SECCOMP,
-    PR_SET_THP_DISABLE,
-    PR_GET_THP_DISABLE,
-    PR_CAPBSET_READ,
-    PR_GET_SECUREBITS,
-    PR_SET_CHILD_SUBREAPER,
-    PR_GET_CHILD_SUBREAPER,
-    PR_GET_KEEPCAPS,
+    PR_SET_NAME, PR_GET_NAME, PR_SET_PDEATHSIG, PR_GET_PDEATHSIG, PR_GET_DUMPABLE, PR_SET_DUMPABLE,
+    PR_SET_NO_NEW_PRIVS, PR_GET_NO_NEW_PRIVS, PR_SET_VMA, PR_SET_TIMERSLACK, PR_GET_TIMERSLACK,
+    PR_GET_SECCOMP, PR_SET_THP_DISABLE, PR_GET_THP_DISABLE, PR_CAPBSET_READ, PR_GET_SECUREBITS,
+    PR_SET_CHILD_SUBREAPER, PR_GET_CHILD_SUBREAPER, PR_GET_KEEPCAPS,
+    /* Programs use these while they drop root. None adds to the permitted capabilities. */
+    PR_SET_KEEPCAPS, PR_SET_SECUREBITS, PR_CAPBSET_DROP, PR_CAP_AMBIENT,
     PR_GET_TID_ADDRESS, /* skep-checkpoint asks in the process's name */
 };
 
@@ -162,8 +151,8 @@ static struct status interface_rules(struct filter_rules *r)
 }
 
 /* The modes, size, flow and job control of a pseudo-terminal (ioctl_tty(2)). Missing are the
- * requests that forge input or change the line discipline, and TIOCGPTPEER, which would open a file
- * without the sentry. */
+ * requests that forge input or change the line discipline, and TIOCGPTPEER, which C libraries do
+ * without. */
 static struct status terminal_rules(struct filter_rules *r)
 {
     /* TCGETS2 and its three setters take a struct termios2, which glibc's headers lack. */
@@ -234,6 +223,7 @@ static struct status fcntl_rules(struct filter_rules *r)
 static struct status memory_rules(struct filter_rules *r)
 {
     TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "mmap", SCMP_A3(SCMP_CMP_MASKED_EQ, MAP_HUGETLB, 0)));
+    TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "shmget", SCMP_A2(SCMP_CMP_MASKED_EQ, SHM_HUGETLB, 0)));
     return filter_rule_if(r, SCMP_ACT_ALLOW, "memfd_create",
                           SCMP_A1(SCMP_CMP_MASKED_EQ, MFD_HUGETLB, 0));
 }
@@ -263,26 +253,14 @@ static struct status option_rules(struct filter_rules *r)
     return pattern_rules(r, "setsockopt", 1, levels, sizeof levels / sizeof levels[0]);
 }
 
-/* Forms of mediated calls that name nothing: of a descriptor (fstat as glibc makes it; if a path is
- * given after all, the kernel looks it up below the cell's root, and only tells about it), of a
- * connected socket, of the time of an open file; and returns from handlers that need no look. */
-static struct status descriptor_rules(struct filter_rules *r)
+/* Files, named pipes and sockets. The kernel would let any user create the device 0:0. */
+static struct status node_rules(struct filter_rules *r)
 {
-    TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "newfstatat", SCMP_A3(SCMP_CMP_EQ, AT_EMPTY_PATH)));
-    TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "statx", SCMP_A2(SCMP_CMP_EQ, AT_EMPTY_PATH)));
-    TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "utimensat", SCMP_A1(SCMP_CMP_EQ, 0)));
-    TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "rt_sigreturn",
-                       SCMP_A0(SCMP_CMP_EQ, RESTORED_RETURN_MARK)));
-    return filter_rule_if(r, SCMP_ACT_ALLOW, "sendto", SCMP_A4(SCMP_CMP_EQ, 0));
-}
-
-/* O_PATH names a place and opens nothing; a notification cannot put such a descriptor into the
- * process, and what is opened from it later is asked for again. */
-static struct status place_rules(struct filter_rules *r)
-{
-    const scmp_datum_t flag = O_PATH;
-    TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "open", SCMP_A1(SCMP_CMP_MASKED_EQ, flag, flag)));
-    return filter_rule_if(r, SCMP_ACT_ALLOW, "openat", SCMP_A2(SCMP_CMP_MASKED_EQ, flag, flag));
+    static const struct pattern no_device = {S_IFCHR, 0};
+    static_assert((S_IFBLK & S_IFCHR) != 0 && ((S_IFREG | S_IFIFO | S_IFSOCK) & S_IFCHR) == 0,
+                  "one bit marks both kinds of devices");
+    TRY(pattern_rules(r, "mknod", 1, &no_device, 1));
+    return pattern_rules(r, "mknodat", 2, &no_device, 1);
 }
 
 /* Whatever tells how long a process has computed goes on where it was: the sentry knows where.
@@ -371,8 +349,9 @@ static struct status argument_rules(struct filter_rules *r)
 {
     TRY(clone_rules(r));
     TRY(socket_rules(r));
-    TRY(descriptor_rules(r));
-    TRY(place_rules(r));
+    TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "rt_sigreturn",
+                       SCMP_A0(SCMP_CMP_EQ, RESTORED_RETURN_MARK)));
+    TRY(node_rules(r));
     TRY(fcntl_rules(r));
     TRY(memory_rules(r));
     TRY(option_rules(r));

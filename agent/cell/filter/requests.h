@@ -4,9 +4,7 @@
 #ifndef AGENT_CELL_FILTER_REQUESTS_H
 #define AGENT_CELL_FILTER_REQUESTS_H
 
-#include <linux/sched.h>
 #include <linux/seccomp.h>
-#include <signal.h>
 #include <stdint.h>
 #include <sys/ioctl.h>
 
@@ -15,9 +13,6 @@
 #define SECCOMP_IOCTL_NOTIF_SET_FLAGS SECCOMP_IOW(4, __u64)
 #define SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP (1UL << 0)
 #endif
-
-/* A helper's clone(2): a plain child, with a descriptor for it. */
-enum { REQUEST_CLONE_HELPER = CLONE_PIDFD | SIGCHLD };
 
 /* struct procmap_query and its ioctl of linux/fs.h, which may be older than the kernel. */
 struct maps_query {

@@ -5,6 +5,21 @@
 #include <string.h>
 #include <sys/syscall.h>
 
+/* Debian 12's headers lack these calls of Linux 6.6, 6.8 and 6.13. */
+#ifndef SYS_fchmodat2
+#define SYS_fchmodat2 452
+#endif
+#ifndef SYS_statmount
+#define SYS_statmount 457
+#define SYS_listmount 458
+#endif
+#ifndef SYS_setxattrat
+#define SYS_setxattrat 463
+#define SYS_getxattrat 464
+#define SYS_listxattrat 465
+#define SYS_removexattrat 466
+#endif
+
 #define ROW(name, class, error)                                                                    \
     {                                                                                              \
 #name, SYS_##name, class, error                                                            \
@@ -50,8 +65,44 @@ static const struct syscall_row rows[] = {
     NATIVE(sync_file_range),
     NATIVE(ftruncate),
     NATIVE(fallocate),
-    /* descriptors of folders and files, and the working folder (the kernel looks that up below
-     * the cell's own root: nothing is decided by it) */
+    /* files, which the cell's mounts, its user and Landlock confine */
+    NATIVE(open),
+    NATIVE(openat),
+    NATIVE(openat2),
+    NATIVE(creat),
+    NATIVE(stat),
+    NATIVE(lstat),
+    NATIVE(newfstatat),
+    NATIVE(statx),
+    NATIVE(access),
+    NATIVE(faccessat),
+    NATIVE(faccessat2),
+    NATIVE(readlink),
+    NATIVE(readlinkat),
+    NATIVE(mkdir),
+    NATIVE(mkdirat),
+    NATIVE(rmdir),
+    NATIVE(unlink),
+    NATIVE(unlinkat),
+    NATIVE(rename),
+    NATIVE(renameat),
+    NATIVE(renameat2),
+    NATIVE(link),
+    NATIVE(linkat),
+    NATIVE(symlink),
+    NATIVE(symlinkat),
+    NATIVE(chmod),
+    NATIVE(fchmodat),
+    NATIVE(fchmodat2),
+    NATIVE(chown),
+    NATIVE(lchown),
+    NATIVE(fchownat),
+    NATIVE(utime),
+    NATIVE(utimes),
+    NATIVE(utimensat),
+    NATIVE(futimesat),
+    NATIVE(truncate),
+    NATIVE(statfs),
     NATIVE(fstat),
     NATIVE(getdents),
     NATIVE(getdents64),
@@ -85,6 +136,14 @@ static const struct syscall_row rows[] = {
     NATIVE(pkey_free),
     NATIVE(pkey_mprotect),
     NATIVE(get_mempolicy),
+    /* System V memory and semaphores, in the cell's IPC namespace and memory cgroup */
+    NATIVE(shmat),
+    NATIVE(shmdt),
+    NATIVE(shmctl),
+    NATIVE(semget),
+    NATIVE(semop),
+    NATIVE(semtimedop),
+    NATIVE(semctl),
     /* processes and threads, all inside the cell's pid namespace */
     NATIVE(fork),
     NATIVE(vfork),
@@ -131,7 +190,7 @@ static const struct syscall_row rows[] = {
     NATIVE(prlimit64),
     NATIVE(getrusage),
     NATIVE(restart_syscall),
-    /* identity: one user, no capability to gain */
+    /* identity, among the users of the cell's user namespace */
     NATIVE(getuid),
     NATIVE(geteuid),
     NATIVE(getgid),
@@ -139,6 +198,7 @@ static const struct syscall_row rows[] = {
     NATIVE(getresuid),
     NATIVE(getresgid),
     NATIVE(getgroups),
+    NATIVE(setgroups),
     NATIVE(setuid),
     NATIVE(setgid),
     NATIVE(setreuid),
@@ -194,12 +254,15 @@ static const struct syscall_row rows[] = {
     NATIVE(eventfd),
     NATIVE(eventfd2),
     /* sockets that exist, in the cell's own network namespace */
+    NATIVE(bind),
+    NATIVE(connect),
     NATIVE(listen),
     NATIVE(accept),
     NATIVE(accept4),
     NATIVE(getsockname),
     NATIVE(getpeername),
     NATIVE(getsockopt),
+    NATIVE(sendto),
     NATIVE(recvfrom),
     NATIVE(sendmsg),
     NATIVE(recvmsg),
@@ -219,52 +282,13 @@ static const struct syscall_row rows[] = {
     CHECKED(fcntl, EINVAL),
     CHECKED(mmap, ENOMEM),
     CHECKED(memfd_create, EINVAL),
-    /* name something by a path or an address: the sentry does them. Some forms that name nothing
-     * are native: see filter_table.c */
-    MEDIATED(open),
-    MEDIATED(openat),
-    MEDIATED(openat2),
-    MEDIATED(creat),
-    MEDIATED(stat),
-    MEDIATED(lstat),
-    MEDIATED(newfstatat),
-    MEDIATED(statx),
-    MEDIATED(access),
-    MEDIATED(faccessat),
-    MEDIATED(faccessat2),
-    MEDIATED(readlink),
-    MEDIATED(readlinkat),
-    MEDIATED(mkdir),
-    MEDIATED(mkdirat),
-    MEDIATED(rmdir),
-    MEDIATED(unlink),
-    MEDIATED(unlinkat),
-    MEDIATED(rename),
-    MEDIATED(renameat),
-    MEDIATED(renameat2),
-    MEDIATED(link),
-    MEDIATED(linkat),
-    MEDIATED(symlink),
-    MEDIATED(symlinkat),
-    MEDIATED(chmod),
-    MEDIATED(fchmodat),
-    MEDIATED(chown),
-    MEDIATED(lchown),
-    MEDIATED(fchownat),
-    MEDIATED(utime),
-    MEDIATED(utimes),
-    MEDIATED(utimensat),
-    MEDIATED(futimesat),
-    MEDIATED(truncate),
-    MEDIATED(statfs),
-    MEDIATED(mknod),
-    MEDIATED(mknodat),
+    CHECKED(shmget, ENOMEM),
+    CHECKED(mknod, EPERM),
+    CHECKED(mknodat, EPERM),
+    /* could observe or stall others: sentry/watches.c and sentry/linger.c */
     MEDIATED(inotify_add_watch),
-    MEDIATED(connect),
-    MEDIATED(bind),
-    MEDIATED(sendto),
     MEDIATED(setsockopt),
-    /* names nothing: calls that a signal ended too early are made again (sentry/restart.c) */
+    /* calls that a signal ended too early are made again (sentry/restart.c) */
     MEDIATED(rt_sigreturn),
     /* tell of the machine: the sentry tells of the cell */
     MEDIATED(sysinfo),
@@ -312,7 +336,6 @@ static const struct syscall_row rows[] = {
     REFUSED(quotactl, EPERM),
     REFUSED(modify_ldt, EPERM),
     REFUSED(vhangup, EPERM),
-    REFUSED(setgroups, EPERM),
     REFUSED(remap_file_pages, EPERM),
     /* the machine */
     REFUSED(init_module, EPERM),
@@ -342,6 +365,13 @@ static const struct syscall_row rows[] = {
     QUIET(lgetxattr, EOPNOTSUPP),
     QUIET(listxattr, EOPNOTSUPP),
     QUIET(llistxattr, EOPNOTSUPP),
+    /* newer forms, which libraries try first */
+    QUIET(setxattrat, ENOSYS),
+    QUIET(getxattrat, ENOSYS),
+    QUIET(listxattrat, ENOSYS),
+    QUIET(removexattrat, ENOSYS),
+    QUIET(statmount, ENOSYS),
+    QUIET(listmount, ENOSYS),
     REFUSED(io_uring_setup, ENOSYS),
     REFUSED(io_uring_enter, ENOSYS),
     REFUSED(io_uring_register, ENOSYS),

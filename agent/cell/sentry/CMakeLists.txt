@@ -3,21 +3,16 @@ skep_library(cell_sentry
   SOURCES
     cpu_time.c
     detour.c
-    files.c
     guest.c
-    interruptible.c
     kernel_files.c
-    links.c
+    linger.c
     made.c
     memory.c
     origin.c
     refusals.c
     restart.c
     sentry.c
-    sockets.c
-    stat_calls.c
     table.c
-    tree.c
-    where.c
+    watches.c
     zeros.c
   LINK cell_filter cell_parts cell_syscalls skep_common)

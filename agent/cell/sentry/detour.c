@@ -108,8 +108,7 @@ struct answer detour_take(struct sentry *s, const struct call *c, detour_steps *
     }
     (void)ptrace(PTRACE_INTERRUPT, tid, 0, 0);
     sentry_answer(s, c->id, answer(-EAGAIN)); /* unless the detour has another one */
-    /* With interruptible.c a signal may have come first. The thread gets it, and then asks
-     * again. */
+    /* Before Linux 5.19, a signal may have come first. The thread gets it, and asks again. */
     if (stop_await(tid, &signal) == STOP_OTHER && signal == 0) {
         go(tid, c, steps, plan);
     }

@@ -5,12 +5,9 @@
 #include <inttypes.h>
 #include <linux/seccomp.h>
 #include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <sys/resource.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -20,8 +17,6 @@
 #endif
 
 enum {
-    PAGE_BYTES = 4096,
-    FIRST_LOOK_BYTES = 256,
     STATUS_BYTES_MAX = 4096,
     CALL_TEXT_BYTES = 256,
     CALL_LOOKS_MAX = 1000, /* a millisecond each, but for the first ones */
@@ -47,48 +42,10 @@ int guest_write(const struct guest *g, uint64_t address, const void *data, size_
     return n == (ssize_t)size ? 0 : -EFAULT;
 }
 
-/* Copies up to size bytes, page by page, so that what is there before a hole is had: how many. */
-static size_t read_pieces(const struct guest *g, uint64_t address, char *out, size_t size)
-{
-    struct iovec here = {.iov_base = out, .iov_len = size};
-    struct iovec there[3];
-    unsigned count = 0;
-    for (size_t done = 0; done < size && count < 3; count++) {
-        size_t piece = PAGE_BYTES - ((address + done) & (PAGE_BYTES - 1));
-        piece = piece < size - done ? piece : size - done;
-        there[count].iov_base = (void *)(uintptr_t)(address + done);
-        there[count].iov_len = piece;
-        done += piece;
-    }
-    ssize_t n = process_vm_readv(g->tid, &here, 1, there, count, 0);
-    return n > 0 ? (size_t)n : 0;
-}
-
-int guest_read_path(const struct guest *g, uint64_t address, char *out)
-{
-    static const size_t sizes[] = {FIRST_LOOK_BYTES, GUEST_PATH_BYTES};
-    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
-        size_t n = read_pieces(g, address, out, sizes[i]);
-        const char *end = memchr(out, '\0', n);
-        if (end != NULL) {
-            return (int)(end - out);
-        }
-        if (n < sizes[i]) {
-            return -EFAULT;
-        }
-    }
-    return -ENAMETOOLONG;
-}
-
-void guest_own_path(const struct guest *g, const char *name, char out[GUEST_MAGIC_BYTES])
-{
-    (void)snprintf(out, GUEST_MAGIC_BYTES, "%d/%s", (int)g->tid, name);
-}
-
 int guest_open_own(const struct guest *g, const char *name, int flags)
 {
-    char path[GUEST_MAGIC_BYTES];
-    guest_own_path(g, name, path);
+    char path[64];
+    (void)snprintf(path, sizeof path, "%d/%s", (int)g->tid, name);
     int fd = openat(g->proc_fd, path, flags | O_CLOEXEC | O_NOCTTY);
     return fd >= 0 ? fd : -errno;
 }
@@ -114,8 +71,8 @@ int guest_take_fd(const struct guest *g, int fd)
     return taken >= 0 ? taken : -error;
 }
 
-/* The last number of the line that starts with key, read in base. */
-static bool last_number(const char *text, const char *key, int base, long *out)
+/* The last number of the line that starts with key. */
+static bool last_number(const char *text, const char *key, long *out)
 {
     const char *line = strstr(text, key);
     if (line == NULL) {
@@ -125,9 +82,9 @@ static bool last_number(const char *text, const char *key, int base, long *out)
     long value = 0;
     bool digits = false;
     for (const char *at = line + strlen(key); at < end; at++) {
-        bool digit = *at >= '0' && *at < '0' + base;
+        bool digit = *at >= '0' && *at <= '9';
         if (digit) {
-            value = digits ? value * base + (*at - '0') : *at - '0';
+            value = digits ? value * 10 + (*at - '0') : *at - '0';
             if (value > INT32_MAX) {
                 return false;
             }
@@ -143,20 +100,17 @@ static bool last_number(const char *text, const char *key, int base, long *out)
 
 int guest_facts_parse(const char *text, struct guest_facts *out)
 {
-    long mask = 0;
     long process = 0;
     long inner_process = 0;
     long inner_thread = 0;
     /* The name, in the first line, is the process's to choose: looked for behind it. */
     const char *rest = strchr(text, '\n');
-    if (rest == NULL || !last_number(rest, "\nUmask:", 8, &mask) ||
-        !last_number(rest, "\nTgid:", 10, &process) ||
-        !last_number(rest, "\nNStgid:", 10, &inner_process) ||
-        !last_number(rest, "\nNSpid:", 10, &inner_thread)) {
+    if (rest == NULL || !last_number(rest, "\nTgid:", &process) ||
+        !last_number(rest, "\nNStgid:", &inner_process) ||
+        !last_number(rest, "\nNSpid:", &inner_thread)) {
         return -EINVAL;
     }
     *out = (struct guest_facts){
-        .umask = (unsigned)mask & 0777,
         .process = (pid_t)process,
         .inner_process = (pid_t)inner_process,
         .inner_thread = (pid_t)inner_thread,
@@ -184,38 +138,6 @@ int guest_facts_read(const struct guest *g, struct guest_facts *out)
     return text_read(g, "status", text, sizeof text) < 0 ? -ESRCH : guest_facts_parse(text, out);
 }
 
-/* ---- Signals ---- */
-
-/* The set in the line that starts with key; none when there is no such line. */
-static uint64_t set_of(const char *text, const char *key)
-{
-    uint64_t set = 0;
-    const char *line = strstr(text, key);
-    return line != NULL && sscanf(line + strlen(key), "%" SCNx64, &set) == 1 ? set : 0;
-}
-
-bool guest_signal_parse(const char *text)
-{
-    long process = 0;
-    long thread = 0;
-    const char *rest = strchr(text, '\n');
-    if (rest == NULL || !last_number(rest, "\nTgid:", 10, &process) ||
-        !last_number(rest, "\nPid:", 10, &thread)) {
-        return false;
-    }
-    uint64_t pending = set_of(rest, "\nSigPnd:");
-    /* A child's end wakes the thread that made it. */
-    uint64_t shared = set_of(rest, "\nShdPnd:") & ~(UINT64_C(1) << (SIGCHLD - 1));
-    pending |= process == thread ? shared : 0;
-    return (pending & ~set_of(rest, "\nSigBlk:") & ~set_of(rest, "\nSigIgn:")) != 0;
-}
-
-bool guest_has_signal(const struct guest *g)
-{
-    char text[STATUS_BYTES_MAX];
-    return text_read(g, "status", text, sizeof text) > 0 && guest_signal_parse(text);
-}
-
 /* ---- The stack ---- */
 
 int guest_stack_parse(const char *text, uint64_t *out)
@@ -241,27 +163,4 @@ int guest_stack_read(const struct guest *g, uint64_t *out)
         error = size < 0 ? size : guest_stack_parse(text, out);
     }
     return error;
-}
-
-/* ---- Descriptors ---- */
-
-/* Numbers are given from the lowest on: where the last one is free nothing more is to be looked
- * at. */
-bool guest_has_room(const struct guest *g)
-{
-    struct rlimit limit;
-    if (prlimit(g->tid, RLIMIT_NOFILE, NULL, &limit) != 0) {
-        return true;
-    }
-    for (rlim_t number = limit.rlim_cur; number > 0; number--) {
-        char name[32];
-        char path[GUEST_MAGIC_BYTES];
-        struct stat st;
-        (void)snprintf(name, sizeof name, "fd/%" PRIu64, (uint64_t)number - 1);
-        guest_own_path(g, name, path);
-        if (fstatat(g->proc_fd, path, &st, AT_SYMLINK_NOFOLLOW) != 0) {
-            return true;
-        }
-    }
-    return false;
 }

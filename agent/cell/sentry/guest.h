@@ -1,9 +1,7 @@
-/* Reads from a process of the cell, and writes into it: memory, descriptors, the working directory,
- * the umask.
+/* Reads from a process of the cell, and writes into it: its memory and its descriptors.
  *
  * The process may be hostile and change while the sentry looks at it: everything is copied once and
- * judged only in the copy. Numbers of processes are those that the sentry sees (of the machine);
- * the cell's own numbers appear only where a path is translated (where.h).
+ * judged only in the copy. Numbers of processes are those that the sentry sees (of the machine).
  *
  * Thread: the sentry's only one. Functions answer 0 or a positive count, or a negative errno that
  * may be handed to the process as it is. */
@@ -20,10 +18,9 @@ enum { GUEST_PATH_BYTES = 4096, GUEST_MAGIC_BYTES = 64 };
 struct made;
 
 struct guest {
-    int proc_fd;          /* the machine's /proc */
-    pid_t tid;            /* the thread that made the call */
-    struct made *made;    /* what the cell is to know of itself (made.h) */
-    bool secrets_watched; /* as in cell_spec */
+    int proc_fd;       /* the machine's /proc */
+    pid_t tid;         /* the thread that made the call */
+    struct made *made; /* what the cell is to know of itself (made.h) */
     /* A signal may have ended the call, and the thread may use the memory for something else. */
     bool may_have_left;
     int listener;
@@ -33,18 +30,13 @@ struct guest {
 /* Copies size bytes; -EFAULT unless all are there. */
 int guest_read(const struct guest *g, uint64_t address, void *out, size_t size);
 int guest_write(const struct guest *g, uint64_t address, const void *data, size_t size);
-/* Copies a path with its NUL into out[GUEST_PATH_BYTES]: its length; -EFAULT, -ENAMETOOLONG. */
-int guest_read_path(const struct guest *g, uint64_t address, char *out);
 
-/* Opens /proc/TID/NAME (cwd, exe, fd/7) of the machine's /proc, following it: a descriptor. */
+/* Opens /proc/TID/NAME of the machine's /proc: a descriptor. */
 int guest_open_own(const struct guest *g, const char *name, int flags);
-/* "TID/NAME": the path of it below proc_fd. */
-void guest_own_path(const struct guest *g, const char *name, char out[GUEST_MAGIC_BYTES]);
 /* A duplicate of the descriptor fd of the process. */
 int guest_take_fd(const struct guest *g, int fd);
 
 struct guest_facts {
-    unsigned umask;
     pid_t process;                     /* of the machine: the thread's process */
     pid_t inner_process, inner_thread; /* as the cell numbers them */
 };
@@ -53,19 +45,10 @@ int guest_facts_read(const struct guest *g, struct guest_facts *out);
 /* Parses the text of that file; -EINVAL when a line is missing. */
 int guest_facts_parse(const char *text, struct guest_facts *out);
 
-/* Does a signal wait for the thread that it would take now, were it not in a call that only a kill
- * ends? Signals for the whole process count for its first thread alone, which gets them. */
-bool guest_has_signal(const struct guest *g);
-/* The same, from the text of /proc/TID/status. */
-bool guest_signal_parse(const char *text);
-
 /* The thread's stack pointer, while it waits in a call. -EACCES of an undumpable process
  * (prctl(2)). */
 int guest_stack_read(const struct guest *g, uint64_t *out);
 /* Parses the text of /proc/TID/syscall; -EAGAIN: the thread is not in a call yet. */
 int guest_stack_parse(const char *text, uint64_t *out);
-
-/* Has the process a number left for another descriptor? */
-bool guest_has_room(const struct guest *g);
 
 #endif

@@ -4,7 +4,6 @@
 #include "agent/cell/common/cell_usage.h"
 #include "agent/cell/sentry/calls.h"
 #include "agent/cell/sentry/kernel_files.h"
-#include "agent/cell/sentry/where.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -400,9 +399,7 @@ static void make_modules(struct text *t, const struct guest *g)
 static bool put_lines(struct text *t, const struct guest *g, const char *path, const char *word)
 {
     char part[TEXT_BYTES];
-    struct where w = {.dirfd = AT_FDCWD, .made_fd = -1};
-    (void)snprintf(w.path, sizeof w.path, "%s", path);
-    int fd = where_open(&w, O_RDONLY | O_NONBLOCK, 0, 0);
+    int fd = openat(AT_FDCWD, path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     char last = '\n';
     bool found = false;
     ssize_t n = 0;

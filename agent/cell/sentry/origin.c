@@ -71,32 +71,6 @@ int origin_leave_files(const struct guest *g, struct memory_map maps[MEMORY_MAPS
     return part == SNAPSHOT_STATE_AT ? -ENOENT : count;
 }
 
-/* The part of this process, or process 1's for one that was forked since: both may be wrong where
- * several programs fork, and only tell a name. */
-bool origin_program(const struct guest *g, char *out)
-{
-    struct snapshot_header h;
-    struct guest_facts facts;
-    uint64_t part = SNAPSHOT_STATE_AT;
-    uint64_t text = 0;
-    if (guest_facts_read(g, &facts) < 0) {
-        return false;
-    }
-    for (int i = 0; i < SNAPSHOT_PROCESSES_MAX && guest_read(g, part, &h, sizeof h) == 0 &&
-                    memcmp(h.magic, SNAPSHOT_MAGIC, sizeof h.magic) == 0;
-         i++) {
-        bool is_own = h.pid == (uint32_t)facts.inner_process;
-        if (i == 0 || (is_own && (h.flags & SNAPSHOT_ENDED) == 0)) {
-            text = part + h.sections[SNAPSHOT_TEXT].offset + h.program;
-        }
-        if (is_own) {
-            break;
-        }
-        part += h.part_bytes;
-    }
-    return text != 0 && guest_read_path(g, text, out) > 0;
-}
-
 static bool thread_times(const struct guest *g, uint64_t part, const struct snapshot_header *h,
                          uint32_t tid, struct origin_times *out)
 {

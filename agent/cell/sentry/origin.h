@@ -14,10 +14,6 @@
  * the process has started another program, and nothing of it is the snapshot's. */
 int origin_leave_files(const struct guest *g, struct memory_map maps[MEMORY_MAPS_MAX], int count);
 
-/* What program the process was before its snapshot, as /proc/PID/exe showed it:
- * out[GUEST_PATH_BYTES]. False: it was not restored, or has started another program. */
-bool origin_program(const struct guest *g, char *out);
-
 /* How long the process, or the asking thread alone, had computed before its snapshot. */
 struct origin_times {
     uint64_t user_us, system_us;

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -23,6 +24,9 @@ enum { SUBJECT_BYTES = 128 };
 static bool is_mere_question(const struct call *c)
 {
     uint32_t request = (uint32_t)c->a[1];
+    if (c->number == SYS_socket) { /* su, sudo and useradd ask whether the kernel audits. */
+        return c->a[0] == AF_NETLINK && c->a[2] == NETLINK_AUDIT;
+    }
     if (c->number != SYS_ioctl) {
         return false;
     }
@@ -86,25 +90,8 @@ static void log_once(struct sentry *s, int number, int error, const char *subjec
                    name[0] != '\0' ? name : digits, SUBJECT_BYTES, subject, strerrorname_np(error),
                    advice, left == 0 ? "; further refusals may not be logged" : "");
     const size_t size = strlen(line);
-    for (size_t i = 0; i < size; i++) {
-        if (line[i] < ' ' || line[i] > '~') {
-            line[i] = '?';
-        }
-    }
     line[size] = '\n';
     (void)!write(s->log_fd, line, size + 1);
-}
-
-struct answer refuse(struct sentry *s, int number, int error, const char *subject)
-{
-    log_once(s, number, error, subject, "");
-    return answer(-error);
-}
-
-struct answer refuse_terminal(struct sentry *s, int number)
-{
-    log_once(s, number, ENOENT, "/dev/ptmx", "; resources.terminal: yes allows it");
-    return answer(-ENOENT);
 }
 
 /* Names the argument for which the filter has refused a checked call. */
@@ -117,7 +104,8 @@ static void subject_format(const struct call *c, char subject[SUBJECT_BYTES])
     } checked[] = {
         {SYS_clone, 0, "flags"},        {SYS_fcntl, 1, "command"}, {SYS_ioctl, 1, "request"},
         {SYS_memfd_create, 1, "flags"}, {SYS_mmap, 3, "flags"},    {SYS_personality, 0, "persona"},
-        {SYS_prctl, 0, "option"},
+        {SYS_prctl, 0, "option"},       {SYS_mknod, 1, "mode"},    {SYS_mknodat, 2, "mode"},
+        {SYS_shmget, 2, "flags"},
     };
     (void)snprintf(subject, SUBJECT_BYTES, "...");
     if (c->number == SYS_socket || c->number == SYS_socketpair) {

@@ -4,7 +4,7 @@
  *
  *     the thread asks -> a signal comes -> its handler runs -> the call answers EINTR
  *
- * unless the handler was installed with SA_RESTART. Outside, stat(2) and most others never answer
+ * unless the handler was installed with SA_RESTART. Outside, sysinfo(2) and the others never answer
  * so, and no program expects it. Nothing was done yet, so the call can be made again, and the last
  * moment to say so is the handler's return (rt_sigreturn(2)): the registers that the thread goes on
  * with lie on its stack. The sentry sets them back to the instruction that asked, and lets the
@@ -13,8 +13,8 @@
  * A return from a handler can itself be reached by another signal; a program would not survive that
  * EINTR. The return from the other handler has it made again, too.
  *
- * Where EINTR is meant (a connection that takes long), the call is on a list, by its thread and its
- * place in the program, until that thread makes a call there again.
+ * The frame does not hold the call's number, so the sentry reads it from the program's code. That
+ * works for the wrappers of C libraries, but not for syscall(2).
  *
  * Sources: seccomp_unotify(2), signal(7), sigreturn(2). */
 #include "agent/cell/filter/restored_memory.h"
@@ -24,7 +24,6 @@
 #include <errno.h>
 #include <stddef.h>
 #include <string.h>
-#include <sys/syscall.h>
 #include <ucontext.h>
 
 enum {
@@ -33,41 +32,6 @@ enum {
     NUMBER_BYTES = 4,
     REGISTERS = REG_RIP + 1,
 };
-
-/* ---- Who may get EINTR ---- */
-
-static void drop(struct sentry *s, size_t at)
-{
-    s->interrupted_count--;
-    memmove(&s->interrupted[at], &s->interrupted[at + 1],
-            (s->interrupted_count - at) * sizeof s->interrupted[0]);
-}
-
-static bool take(struct sentry *s, pid_t tid, uint64_t at)
-{
-    for (size_t i = 0; i < s->interrupted_count; i++) {
-        if (s->interrupted[i].tid == tid && s->interrupted[i].at == at) {
-            drop(s, i);
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Threads end without a word: the oldest goes when there is no room. */
-void restart_leave(struct sentry *s, pid_t tid, uint64_t at)
-{
-    restart_forget(s, tid, at);
-    if (s->interrupted_count == SENTRY_INTERRUPTED_MAX) {
-        drop(s, 0);
-    }
-    s->interrupted[s->interrupted_count++] = (struct interrupted){.tid = tid, .at = at};
-}
-
-void restart_forget(struct sentry *s, pid_t tid, uint64_t at)
-{
-    (void)take(s, tid, at);
-}
 
 /* ---- Which call it was ---- */
 
@@ -158,12 +122,9 @@ long restart_number(const uint8_t *code, size_t size)
 
 /* What the filter sends here, whatever the answer is; what the kernel does itself may mean its
  * EINTR. */
-static bool comes_here(long number, const greg_t *registers)
+static bool comes_here(long number)
 {
     const struct syscall_row *row = syscall_find((int)number);
-    if (number == SYS_sendto && registers[REG_R8] == 0) {
-        return false;
-    }
     return call_handler((int)number) != NULL || row == NULL || row->class == SYSCALL_REFUSED;
 }
 
@@ -181,7 +142,7 @@ static long number_of(const struct call *c, uint64_t at)
 }
 
 /* stack: where the handler's frame lies. */
-static void repair(struct sentry *s, const struct call *c, uint64_t stack)
+static void repair(const struct call *c, uint64_t stack)
 {
     greg_t registers[REGISTERS];
     uint64_t at = stack + offsetof(ucontext_t, uc_mcontext.gregs);
@@ -190,26 +151,16 @@ static void repair(struct sentry *s, const struct call *c, uint64_t stack)
         return; /* A call leaves its own address in that register. */
     }
     long number = number_of(c, (uint64_t)registers[REG_RIP]);
-    bool is_meant = take(s, c->guest.tid, (uint64_t)registers[REG_RIP]);
-    if (s->interruptible && number == SYS_connect) {
-        is_meant = interruptible_is_connecting(&c->guest, (int)registers[REG_RDI]);
-    }
-    if (number >= 0 && comes_here(number, registers) && !is_meant) {
+    if (number >= 0 && comes_here(number)) {
         registers[REG_RAX] = number;
         registers[REG_RIP] -= CALL_BYTES;
         (void)guest_write(&c->guest, at, registers, sizeof registers);
     }
 }
 
-struct returning {
-    struct sentry *s;
-    const struct call *c;
-};
-
 static int64_t repair_by_detour(struct detour *d, const void *plan)
 {
-    const struct returning *r = plan;
-    repair(r->s, r->c, d->asked->rsp);
+    repair(plan, d->asked->rsp);
     d->first = RESTORED_RETURN_MARK;
     return DETOUR_ASK_AGAIN;
 }
@@ -220,10 +171,9 @@ struct answer call_rt_sigreturn(struct sentry *s, const struct call *c)
     uint64_t stack = 0;
     int error = guest_stack_read(&c->guest, &stack);
     if (error == 0) {
-        repair(s, c, stack);
+        repair(c, stack);
     } else if (error == -EACCES) {
-        const struct returning r = {.s = s, .c = c};
-        struct answer a = detour_take(s, c, repair_by_detour, &r);
+        struct answer a = detour_take(s, c, repair_by_detour, c);
         return a.later ? a : answer_go_on();
     }
     return answer_go_on();

@@ -19,11 +19,8 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 enum {
@@ -31,8 +28,6 @@ enum {
     FIRST_FREE_FD = 3,
     NEEDED_FDS = 3,
     NOTICE_BYTES_MAX = 1024, /* of the kernel's structures, which may grow */
-    LOOK_MS = 50,            /* between two looks at signals for threads that wait */
-    HELPER_END = SIGUSR1,    /* ends a helper that has not done its call yet */
 };
 
 const char *sentry_step_name(enum sentry_step step)
@@ -50,213 +45,34 @@ const char *sentry_step_name(enum sentry_step step)
 
 /* ---- Answers ---- */
 
-static void send_value(const struct sentry *s, uint64_t id, int64_t value)
+void sentry_answer(struct sentry *s, uint64_t id, struct answer a)
 {
     struct seccomp_notif_resp response = {
         .id = id,
-        .val = value >= 0 ? value : 0,
-        .error = value < 0 ? (int)value : 0,
+        .val = a.value >= 0 ? a.value : 0,
+        .error = a.value < 0 ? (int)a.value : 0,
+        .flags = a.go_on ? SECCOMP_USER_NOTIF_FLAG_CONTINUE : 0,
     };
-    /* ENOENT: whoever asked has been killed. */
-    (void)ioctl(s->listener, SECCOMP_IOCTL_NOTIF_SEND, &response);
-}
-
-void sentry_answer(struct sentry *s, uint64_t id, struct answer a)
-{
-    if (a.later) {
-        return;
-    }
-    if (a.go_on) {
-        struct seccomp_notif_resp response = {.id = id, .flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE};
+    if (!a.later) { /* ENOENT: the caller has been killed. */
         (void)ioctl(s->listener, SECCOMP_IOCTL_NOTIF_SEND, &response);
-        return;
-    }
-    if (a.fd < 0) {
-        send_value(s, id, a.value);
-        return;
-    }
-    struct seccomp_notif_addfd add = {
-        .id = id,
-        .flags = a.fd_empties ? 0 : SECCOMP_ADDFD_FLAG_SEND,
-        .srcfd = (uint32_t)a.fd,
-        .newfd_flags = a.fd_cloexec ? O_CLOEXEC : 0,
-    };
-    /* EMFILE is the process's own limit. */
-    int number = ioctl(s->listener, SECCOMP_IOCTL_NOTIF_ADDFD, &add);
-    if (number < 0 && errno != ENOENT) {
-        send_value(s, id, -errno);
-    } else if (number >= 0 && a.fd_empties) {
-        (void)!ftruncate(a.fd, 0);
-        send_value(s, id, number);
-    }
-    (void)close(a.fd);
-}
-
-/* ---- Calls that take time ---- */
-
-static bool is_waiting(const struct sentry *s, uint64_t id)
-{
-    return ioctl(s->listener, SECCOMP_IOCTL_NOTIF_ID_VALID, &id) == 0;
-}
-
-static void wait_end(struct sentry *s, size_t at)
-{
-    (void)close(s->waits[at].fd);
-    s->waits[at] = s->waits[--s->waits_count];
-}
-
-struct answer sentry_wait(struct sentry *s, const struct wait *w)
-{
-    for (size_t i = s->waits_count; s->waits_count == SENTRY_WAITS_MAX && i > 0; i--) {
-        if (!is_waiting(s, s->waits[i - 1].id)) {
-            wait_end(s, i - 1);
-        }
-    }
-    if (s->waits_count == SENTRY_WAITS_MAX) {
-        (void)close(w->fd);
-        return refuse(s, SYS_connect, ENOBUFS, "too many are waiting");
-    }
-    s->waits[s->waits_count++] = *w;
-    return answer_later();
-}
-
-/* A signal that the thread would take now: outside, it would end its wait. */
-static void interrupt(struct sentry *s, uint64_t id, pid_t tid, uint64_t at, int error)
-{
-    restart_leave(s, tid, at);
-    send_value(s, id, error);
-}
-
-static void waits_go_on(struct sentry *s, bool look)
-{
-    for (size_t i = s->waits_count; i > 0; i--) {
-        const struct wait *w = &s->waits[i - 1];
-        int result = 0;
-        if (wait_step(w, &result)) {
-            send_value(s, w->id, result);
-            wait_end(s, i - 1);
-        } else if (look && guest_has_signal(&w->guest)) {
-            /* One with a time limit is not made again, which would begin a new one (signal(7)). */
-            interrupt(s, w->id, w->guest.tid, w->at,
-                      w->until_ms == INT64_MAX ? -ANSWER_INTERRUPTED : -EINTR);
-            wait_end(s, i - 1);
-        } else if (!is_waiting(s, w->id)) {
-            wait_end(s, i - 1);
-        }
     }
 }
 
-/* Ends a helper before anything else is done: a named pipe has no reader then. One that has done
- * its call answers first. */
-static void helper_end(const struct helper *h)
+/* The sentry ignores SIGCHLD, so the kernel reaps the child. */
+struct answer sentry_help(struct sentry *s, const struct call *c, handler *run)
 {
-    siginfo_t info = {0};
-    (void)syscall(SYS_pidfd_send_signal, h->pidfd, HELPER_END, NULL, 0);
-    (void)waitid(P_PIDFD, (id_t)h->pidfd, &info, WEXITED);
-}
-
-static void helpers_reap(struct sentry *s, bool look)
-{
-    for (size_t i = s->helpers_count; i > 0; i--) {
-        struct helper *h = &s->helpers[i - 1];
-        siginfo_t info = {0};
-        bool waits = is_waiting(s, h->id);
-        bool ends = !waits || (look && !h->sends && guest_has_signal(&h->guest));
-        if (ends) {
-            helper_end(h);
-        }
-        if (ends && waits && is_waiting(s, h->id)) {
-            interrupt(s, h->id, h->guest.tid, h->at, -ANSWER_INTERRUPTED);
-        }
-        if (ends ||
-            (waitid(P_PIDFD, (id_t)h->pidfd, &info, WEXITED | WNOHANG) == 0 && info.si_pid != 0)) {
-            (void)close(h->pidfd);
-            *h = s->helpers[--s->helpers_count];
-        }
-    }
-}
-
-static void help(struct sentry *s, const struct call *c, handler *run, pid_t parent)
-{
-    for (size_t i = 0; i < s->waits_count; i++) {
-        (void)close(s->waits[i].fd); /* Whoever closes its own sees it closed. */
+    const pid_t parent = getpid();
+    const long pid = syscall(SYS_clone, SIGCHLD, NULL, NULL, NULL, 0);
+    if (pid != 0) {
+        return pid < 0 ? run(s, c) : answer_later();
     }
     if (prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) == 0 && getppid() == parent) {
-        sigset_t end;
-        struct answer a = run(s, c);
-        /* From here on nobody waits for it any more, as the kernel sees it; but a descriptor that
-         * is on its way would be lost with the helper, and the call answer 0. */
-        (void)sigemptyset(&end);
-        (void)sigaddset(&end, HELPER_END);
-        (void)sigprocmask(SIG_BLOCK, &end, NULL);
-        sentry_answer(s, c->id, a);
+        sentry_answer(s, c->id, run(s, c));
     }
     _exit(0);
 }
 
-struct answer sentry_help(struct sentry *s, const struct call *c, handler *run)
-{
-    helpers_reap(s, false);
-    if (s->helpers_count == SENTRY_HELPERS_MAX) {
-        return refuse(s, c->number, EAGAIN, "too many are waiting");
-    }
-    if (s->interruptible) {
-        restart_leave(s, c->guest.tid, c->at);
-    }
-    pid_t parent = getpid();
-    int pidfd = -1;
-    long pid = syscall(SYS_clone, REQUEST_CLONE_HELPER, NULL, &pidfd, NULL, 0);
-    if (pid < 0) {
-        return answer(-EAGAIN);
-    }
-    if (pid == 0) {
-        help(s, c, run, parent);
-    }
-    s->helpers[s->helpers_count++] = (struct helper){.id = c->id,
-                                                     .guest = c->guest,
-                                                     .at = c->at,
-                                                     .pidfd = pidfd,
-                                                     .sends = c->number == SYS_sendto};
-    return answer_later();
-}
-
 /* ---- The loop ---- */
-
-int64_t sentry_clock_ms(void)
-{
-    struct timespec now = {0};
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
-/* Waits until there is a notification; meanwhile connections go on, and signals are looked for. */
-static void await(struct sentry *s)
-{
-    while (s->waits_count > 0 || s->helpers_count > 0) {
-        struct pollfd polls[1 + SENTRY_WAITS_MAX];
-        int64_t next_ms = s->look_at_ms;
-        polls[0] = (struct pollfd){.fd = s->listener, .events = POLLIN};
-        for (size_t i = 0; i < s->waits_count; i++) {
-            const struct wait *w = &s->waits[i];
-            polls[i + 1] = (struct pollfd){.fd = w->fd, .events = POLLOUT};
-            next_ms = w->until_ms < next_ms ? w->until_ms : next_ms;
-        }
-        int64_t left_ms = next_ms - sentry_clock_ms();
-        int ready = poll(polls, (nfds_t)s->waits_count + 1, left_ms > 0 ? (int)left_ms : 0);
-        if (ready < 0 && errno != EINTR) {
-            _exit(SENTRY_EXIT_STEP + SENTRY_STEP_SERVE);
-        }
-        bool look = sentry_clock_ms() >= s->look_at_ms;
-        waits_go_on(s, look);
-        if (look) {
-            helpers_reap(s, true);
-            s->look_at_ms = sentry_clock_ms() + LOOK_MS;
-        }
-        if (ready > 0 && polls[0].revents != 0) {
-            return;
-        }
-    }
-}
 
 /* The last process of the cell has ended. Asking on would be answered at once, for ever: skep-cell
  * needs the processor to notice. */
@@ -273,7 +89,6 @@ static void serve(struct sentry *s)
         uint8_t room[NOTICE_BYTES_MAX];
     } in;
     for (;;) {
-        await(s);
         memset(&in, 0, sizeof in.notice);
         if (ioctl(s->listener, SECCOMP_IOCTL_NOTIF_RECV, &in.notice) != 0) {
             if (errno == ENOENT && is_over(s)) {
@@ -293,7 +108,6 @@ static void serve(struct sentry *s)
             .guest = {.proc_fd = s->proc_fd,
                       .tid = (pid_t)in.notice.pid,
                       .made = &s->made,
-                      .secrets_watched = s->secrets_watched,
                       .may_have_left = s->interruptible,
                       .listener = s->listener,
                       .call = in.notice.id},
@@ -301,14 +115,6 @@ static void serve(struct sentry *s)
             .a = arguments,
             .at = in.notice.data.instruction_pointer,
         };
-        helpers_reap(s, false);
-        if (c.number != SYS_rt_sigreturn) {
-            restart_forget(s, c.guest.tid, c.at);
-        }
-        if (s->interruptible && interruptible_passes(&c)) {
-            sentry_answer(s, c.id, answer_go_on());
-            continue;
-        }
         handler *run = call_handler(c.number);
         sentry_answer(s, c.id, run != NULL && c.guest.tid > 0 ? run(s, &c) : call_refuse(s, &c));
     }
@@ -365,13 +171,13 @@ static bool descriptors_keep(struct sentry *s)
     return close_range(DESCRIPTORS_MAX, ~0U, 0) == 0;
 }
 
-/* The one right that stays: to read and write memory and descriptors of the cell's processes, which
- * are in the user namespace that it holds for. */
-static bool privileges_drop(void)
+/* The sentry may use the memory and descriptors of the cell's processes. With several users, it may
+ * also read their files, for /proc/PID and inotify. Both apply only in the cell's user namespace. */
+static bool privileges_drop(bool has_users)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct data[2] = {{0}};
-    const uint32_t kept = 1U << CAP_SYS_PTRACE;
+    const uint32_t kept = 1U << CAP_SYS_PTRACE | (has_users ? 1U << CAP_DAC_READ_SEARCH : 0);
     data[0].permitted = kept;
     data[0].effective = kept;
     struct rlimit files = {.rlim_cur = DESCRIPTORS_MAX, .rlim_max = DESCRIPTORS_MAX};
@@ -383,10 +189,11 @@ static bool privileges_drop(void)
            prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) == 0 && setrlimit(RLIMIT_NOFILE, &files) == 0;
 }
 
-static bool identity_take(void)
+static bool identity_take(const struct sentry_start *start)
 {
-    return setresgid(CELL_INSIDE_UID, CELL_INSIDE_UID, CELL_INSIDE_UID) == 0 &&
-           setresuid(CELL_INSIDE_UID, CELL_INSIDE_UID, CELL_INSIDE_UID) == 0;
+    const uid_t uid = start->has_users ? 0 : CELL_INSIDE_UID;
+    const gid_t gid = start->has_users ? 0 : CELL_INSIDE_UID;
+    return setresgid(gid, gid, gid) == 0 && setresuid(uid, uid, uid) == 0;
 }
 
 static bool filter_enter(const struct filter *f)
@@ -424,7 +231,7 @@ static void listener_await(struct sentry *s, struct bytes shared)
         _exit(0); /* Process 1 has ended. */
     }
     s->kind = cell.kind;
-    s->secrets_watched = cell.secrets_watched;
+    s->has_directories = cell.has_directories;
     s->interruptible = cell.interruptible;
     s->made.restored = cell.kind == SENTRY_RESTORED;
     s->made.gpu = cell.gpu;
@@ -453,16 +260,14 @@ void sentry_run(const struct sentry_start *start)
     }
     step_check(SENTRY_STEP_NAMESPACES, setns(start->user_fd, CLONE_NEWUSER) == 0 &&
                                            setns(start->mount_fd, CLONE_NEWNS) == 0);
-    struct stat proc;
-    step_check(SENTRY_STEP_NAMESPACES, stat("/proc", &proc) == 0);
-    s.proc_device = proc.st_dev;
-    step_check(SENTRY_STEP_IDENTITY, identity_take());
+    step_check(SENTRY_STEP_NAMESPACES, fchdir(s.proc_fd) == 0); /* for watches.c */
+    step_check(SENTRY_STEP_IDENTITY, identity_take(start));
     s.listener = start->socket_fd; /* In whose place it comes. */
-    step_check(SENTRY_STEP_PRIVILEGES, descriptors_keep(&s) && privileges_drop());
+    step_check(SENTRY_STEP_PRIVILEGES, descriptors_keep(&s) && privileges_drop(start->has_users));
     /* The change of user has cleared it. */
     step_check(SENTRY_STEP_PRIVILEGES,
                prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) == 0 && getppid() == parent);
-    (void)umask(0);
+    (void)signal(SIGCHLD, SIG_IGN);
     (void)!write(s.listener, &root, 1); /* Process 1 goes on, if it is there. */
     listener_await(&s, start->shared);
     uint64_t flags = SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP;

@@ -1,5 +1,6 @@
-/* The sentry of a cell: a process beside process 1 that does, on the cell's behalf, the system
- * calls that name things (seccomp_unotify(2)), and refuses what is on no list.
+/* The sentry of a cell: a process beside process 1 that answers the system calls that the filter
+ * does not pass to the kernel (seccomp_unotify(2)). It logs refusals, reports the cell's resources
+ * instead of the host's, and corrects the memory and CPU time of restored processes.
  *
  *     born in skep-cell, before process 1, which begins in its memory (launch.c)
  *         -> waits until process 1 says that its root stands
@@ -30,9 +31,9 @@
 enum { SENTRY_PLAIN = 'P', SENTRY_RESTORED = 'R' };
 struct sentry_cell {
     char kind;
-    bool secrets_watched; /* as in cell_spec */
+    bool has_directories; /* it mounts an operator's directory, where a lookup may block */
     bool gpu;             /* as in cell_spec */
-    bool interruptible;   /* interruptible.c */
+    bool interruptible;   /* before Linux 5.19: a signal also ends a call that was received */
     char host[MADE_HOST_BYTES];
     uint32_t cpu_millis;
     uint64_t memory_bytes;
@@ -48,6 +49,7 @@ struct sentry_start {
     int memory_fd; /* made.h: of the control group, or -1 */
     int cpu_fd;
     bool drop_groups;
+    bool has_users;      /* the cell has several users, and the sentry is user 0 */
     struct bytes shared; /* a mapping that goes when process 1 has become the program */
 };
 

@@ -200,8 +200,7 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put_walls(t, n);
     if (n->interruptible) {
         put(t, "sentry", VALUE_TEXT,
-            "interruptible: before Linux 5.19, Landlock confines the calls that change files, and "
-            "the sentry does not");
+            "interruptible: before Linux 5.19, mounts confine file calls without Landlock");
     }
     put_bool(t, "egress", n->egress);
     put(t, "egress_why", VALUE_TEXT, n->egress_why);

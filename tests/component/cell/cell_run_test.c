@@ -668,14 +668,13 @@ static void each_refused_call_is_told_once_by_its_name(void **state)
     static const char *const lines[] = {
         "skep refused the system call ptrace(",
         " mount(",
-        " shmdt(...): ENOSYS\n",
+        " msgget(...): ENOSYS\n",
         " setxattr(",
         " 9999(",
         " ioctl(request 0x1234): ENOTTY\n",
         " ioctl(request 0x1235)",
         " socket(family 17, protocol 0)",
-        " openat(/proc/1/oom_score_adj): EACCES\n",
-        " mknodat(/tmp/a?b): EPERM\n",
+        " mknodat(mode 0x2000): EPERM\n",
     };
     for (uint32_t gpu = 0; gpu < 2; gpu++) {
         struct harness h;

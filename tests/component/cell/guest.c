@@ -162,7 +162,7 @@ static const char *truncated(long long size)
     return truncate("/tmp/named", size) == 0 ? "done" : strerror(errno);
 }
 
-/* The same by path, which the sentry does: the limit is the process's own, also a lowered one. */
+/* The same by path: the limit is the process's own, also a lowered one. */
 static int do_big_named_file(const char *argument)
 {
     struct rlimit limit = {0};
@@ -408,7 +408,7 @@ static int do_write_proc(const char *argument)
 static int do_serve(const char *argument)
 {
     (void)argument;
-    printf("%s\n", access("/tmp", F_OK) == 0 ? "served" : "refused");
+    printf("%s\n", sysinfo(&(struct sysinfo){0}) == 0 ? "served" : "refused");
     (void)fflush(stdout);
     for (;;) {
         pause();
@@ -423,15 +423,14 @@ static int do_forbidden(const char *argument)
     for (int i = 0; i < 2; i++) {
         (void)syscall(SYS_ptrace, i, 0, 0, 0);
         (void)syscall(SYS_mount, 0, 0, 0, 0, 0);
-        (void)syscall(SYS_shmdt, 0);
+        (void)syscall(SYS_msgget, 0, 0);
         (void)syscall(SYS_mbind, 0, 0, 0, 0, 0, 0);
         (void)syscall(SYS_setxattr, "/tmp", "user.a", "", 0, 0);
         (void)syscall(9999);
         (void)ioctl(i, 0x1234);
         (void)ioctl(i, 0x1235);
         (void)socket(AF_PACKET, SOCK_RAW, 0);
-        (void)open("/proc/self/oom_score_adj", O_WRONLY);
-        (void)mknod("/tmp/a\nb", S_IFCHR, 0);
+        (void)mknod("/tmp/a", S_IFCHR, 0);
     }
     return 0;
 }

@@ -9,19 +9,24 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/sem.h>
+#include <sys/shm.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
+#include <sys/sysinfo.h>
 #include <sys/time.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -146,6 +151,30 @@ static long do_bind(void)
     return result;
 }
 
+/* The number is in a register, as in the open and connect of glibc 2.41. */
+static long do_indirect(void)
+{
+    const struct sockaddr none = {.sa_family = AF_UNSPEC};
+    int fd = (int)syscall(SYS_openat, AT_FDCWD, "file", O_RDONLY);
+    fd = fd < 0 || close(fd) != 0 ? -1 : socket(AF_INET, SOCK_DGRAM, 0);
+    return fd < 0 || syscall(SYS_connect, fd, &none, sizeof none) != 0 ? -1 : close(fd);
+}
+
+static long do_resources(void)
+{
+    struct sysinfo info;
+    cpu_set_t cpus;
+    return sysinfo(&info) != 0 ? -1 : sched_getaffinity(0, sizeof cpus, &cpus);
+}
+
+static long do_watch(void)
+{
+    static int fd = -1;
+    fd = fd < 0 ? inotify_init() : fd;
+    const int watch = inotify_add_watch(fd, "file", IN_MODIFY | IN_MASK_CREATE);
+    return watch < 0 ? -1 : inotify_rm_watch(fd, watch);
+}
+
 static volatile bool busy_ends;
 
 static void *busy(void *data)
@@ -155,7 +184,7 @@ static void *busy(void *data)
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, NULL);
     while (!busy_ends) {
-        (void)do_stat();
+        (void)do_resources();
     }
     return NULL;
 }
@@ -166,10 +195,11 @@ static void group_signals(void)
         const char *name;
         long (*call)(void);
     } calls[] = {
-        {"stat", do_stat},   {"access", do_access}, {"readlink", do_readlink},
-        {"open", do_open},   {"make", do_make},     {"folders", do_folder},
-        {"links", do_links}, {"change", do_change}, {"statfs", do_statfs},
-        {"bind", do_bind},
+        {"stat", do_stat},   {"access", do_access},     {"readlink", do_readlink},
+        {"open", do_open},   {"make", do_make},         {"folders", do_folder},
+        {"links", do_links}, {"change", do_change},     {"statfs", do_statfs},
+        {"bind", do_bind},   {"indirect", do_indirect}, {"resources", do_resources},
+        {"watch", do_watch},
     };
     static const int numbers[2] = {SIGALRM, SIGUSR1};
     pthread_t other;
@@ -418,6 +448,57 @@ static void group_sockets(void)
     who("who has sent", &peer);
 }
 
+/* ---- inotify ---- */
+
+static void group_watches(void)
+{
+    static const char *const paths[] = {".", "/proc/self/cwd", "link", "missing", "closed", ""};
+    char events[256];
+    const int fd = inotify_init1(IN_NONBLOCK);
+    const int lowest = dup(fd);
+    (void)close(lowest);
+    (void)symlink(".", "link");
+    (void)mkdir("closed", 0300);
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        say(paths[i], inotify_add_watch(fd, paths[i], IN_CREATE));
+    }
+    say("the link itself", inotify_add_watch(fd, "link", IN_CREATE | IN_DONT_FOLLOW | IN_ONLYDIR));
+    say("no descriptor", inotify_add_watch(lowest, ".", IN_CREATE));
+    say("another descriptor", inotify_add_watch(STDOUT_FILENO, ".", IN_CREATE));
+    (void)rmdir("closed");
+    make("file", "");
+    printf("%ld bytes of events\n", (long)read(fd, events, sizeof events));
+    printf("%d descriptors left open\n", dup(fd) - lowest);
+}
+
+/* ---- System V ---- */
+
+static void group_system_v(void)
+{
+    const int segment = shmget(IPC_PRIVATE, 4096, 0600);
+    const int set = semget(IPC_PRIVATE, 1, 0600);
+    char *text = shmat(segment, NULL, 0);
+    say("remove the segment", shmctl(segment, IPC_RMID, NULL));
+    if (fork() == 0) {
+        text[0] = 'x';
+        _exit(semop(set, &(struct sembuf){.sem_op = 1}, 1));
+    }
+    say("wait", semop(set, &(struct sembuf){.sem_op = -1}, 1));
+    printf("the child wrote %s\n", text);
+    (void)wait(NULL);
+    say("detach", shmdt(text));
+    say("remove the semaphore", semctl(set, 0, IPC_RMID));
+}
+
+/* Only in a cell, whose memory limit ends it. No segment stays mapped. */
+static void group_segments(void)
+{
+    enum { BYTES = 4 << 20, COUNT = 128 };
+    for (int i = 0; i < COUNT; i++) {
+        (void)shmdt(memset(shmat(shmget(IPC_PRIVATE, BYTES, 0600), NULL, 0), 1, BYTES));
+    }
+}
+
 /* ---- Questions ---- */
 
 /* Whatever the sentry says to the log would be a line more. */
@@ -449,9 +530,17 @@ int main(int argc, char **argv)
         const char *name;
         void (*run)(void);
     } groups[] = {
-        {"signals", group_signals}, {"secrets", group_secrets},         {"waits", group_waits},
-        {"pipes", group_pipes},     {"descriptors", group_descriptors}, {"links", group_links},
-        {"sockets", group_sockets}, {"questions", group_questions},
+        {"signals", group_signals},
+        {"secrets", group_secrets},
+        {"waits", group_waits},
+        {"pipes", group_pipes},
+        {"descriptors", group_descriptors},
+        {"links", group_links},
+        {"sockets", group_sockets},
+        {"questions", group_questions},
+        {"watches", group_watches},
+        {"system_v", group_system_v},
+        {"segments", group_segments},
     };
     if (argc != 3 || chdir(argv[2]) != 0) {
         return 2;

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "agent/cell/common/landlock.h"
 #include "tests/component/cell/harness.h"
 
 #include <ftw.h>
@@ -130,6 +131,38 @@ static void questions_leave_no_line_in_the_log(void **state)
     assert_same("questions");
 }
 
+static void watches_find_the_same_files(void **state)
+{
+    (void)state;
+    assert_same("watches");
+}
+
+static void processes_share_system_v_objects(void **state)
+{
+    (void)state;
+    assert_same("system_v");
+}
+
+static void system_v_segments_count_as_memory(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    struct harness h;
+    harness_open(&h, "segments", "/tmp");
+    (void)snprintf(h.mount.source, sizeof h.mount.source, "%s", SAME_GUEST);
+    harness_run(&h);
+    assert_non_null(strstr(h.end_event.message, "memory limit"));
+    harness_close(&h);
+}
+
+/* It would refuse renames between directories. An attempt to enter no ruleset fails. */
+static void the_first_version_of_landlock_is_not_entered(void **state)
+{
+    (void)state;
+    assert_int_equal(landlock_guest_enter(-1, 1), 0);
+    assert_int_not_equal(landlock_guest_enter(-1, 2), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -141,6 +174,10 @@ int main(void)
         cmocka_unit_test(links_lead_to_what_is_the_processs_own),
         cmocka_unit_test(unix_sockets_tell_who_is_there),
         cmocka_unit_test(questions_leave_no_line_in_the_log),
+        cmocka_unit_test(watches_find_the_same_files),
+        cmocka_unit_test(processes_share_system_v_objects),
+        cmocka_unit_test(system_v_segments_count_as_memory),
+        cmocka_unit_test(the_first_version_of_landlock_is_not_entered),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

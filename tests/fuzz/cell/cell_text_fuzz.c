@@ -6,7 +6,6 @@
 #include "agent/cell/sentry/calls.h"
 #include "agent/cell/sentry/kernel_files.h"
 #include "agent/cell/sentry/made.h"
-#include "agent/cell/sentry/where.h"
 #include "common/check.h"
 #include "common/mem.h"
 #include "common/process_stat.h"
@@ -19,9 +18,7 @@ static void thread_read(const char *text, const uint8_t *code, size_t size)
 {
     struct guest_facts facts = {0};
     uint64_t stack = 0;
-    CHECK(guest_facts_parse(text, &facts) != 0 || facts.umask <= 0777);
-    bool signaled = guest_signal_parse(text);
-    (void)signaled;
+    CHECK(guest_facts_parse(text, &facts) != 0 || facts.process >= 0);
     CHECK(guest_stack_parse(text, &stack) == 0 || stack == 0);
     long number = restart_number(code, size);
     CHECK(number < 0 || size > 6);
@@ -43,8 +40,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     text[size] = '\0';
     bool parsed = status_is_ok(process_start_time_parse(text, &value));
     bool found = cell_usage_find(text, "oom_kill", &value);
-    static struct where_parts parts;
-    where_parts_of(text, &parts);
     CHECK(made_find(text, true) == NULL || (text[0] == '/' && strstr(text, "/..") == NULL));
     (void)kernel_files_sysfs_allows(text);
     (void)parsed;

@@ -60,8 +60,9 @@ class HostCheck(unittest.TestCase):
 
     def test_a_host_that_lacks_something_says_what(self):
         self.config.write_text(self.driver.config + "cells: {walls_not_needed: [landlock]}\n")
-        rows = self.check(without="killable landlock")
-        self.expect(rows["cell"], "failed", "seccomp filter", "Linux 5.19")
+        self.assertEqual(self.check("--quick", without="killable landlock")["cell"]["result"], "passed")
+        rows = self.check(without="filter")
+        self.expect(rows["cell"], "failed", "seccomp filter", "skep-agent walls")
         self.assertEqual([rows[name]["result"] for name in ("image", "snapshot", "cuda-host 0")], ["skipped", "skipped", "passed"])
         self.expect(self.check(without="ptrace")["snapshot"], "failed", "not permitted", "ptrace_scope")
         rows = self.check(without="erofs xsave nfnetlink")

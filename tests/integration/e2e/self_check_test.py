@@ -49,11 +49,11 @@ class SelfCheck(GpuCase):
         wait_for(lambda: self.show("n1")["state"] == "ready", "the node recovers by itself")
 
     def test_skep_dev_fails_with_the_cause(self):
-        done = run([os.environ["SKEP_WITHOUT"], "killable", "landlock", "--", f"{BIN}/skep", "dev", "--no-web", "--detach",
-                    "--walls-not-needed", "landlock", "--data", f"{self.cluster.folder}/old"],
+        done = run([os.environ["SKEP_WITHOUT"], "filter", "--", f"{BIN}/skep", "dev", "--no-web", "--detach",
+                    "--data", f"{self.cluster.folder}/old"],
                    env={**self.cluster.environ, "SKEP_CONTEXTS": f"{self.cluster.folder}/old.yaml"})
         self.assertEqual(done.returncode, 1)
-        self.assertRegex(done.stderr.decode(), "no cell starts: .*seccomp.*Linux 5.19")
+        self.assertRegex(done.stderr.decode(), "no cell starts: .*seccomp filter: Operation not permitted")
 
     def test_a_gpu_is_withheld_until_cuda_starts(self):
         self.driver.describe("cuInit=802")

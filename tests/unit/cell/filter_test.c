@@ -28,7 +28,9 @@
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/resource.h>
+#include <sys/shm.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 
@@ -131,10 +133,10 @@ static void dangerous_calls_are_refused(void **state)
 {
     (void)state;
     static const long calls[] = {
-        SYS_mount,   SYS_umount2,   SYS_unshare,     SYS_setns,       SYS_ptrace,
-        SYS_bpf,     SYS_keyctl,    SYS_chroot,      SYS_init_module, SYS_perf_event_open,
-        SYS_fsopen,  SYS_open_tree, SYS_reboot,      SYS_userfaultfd, SYS_process_vm_writev,
-        SYS_seccomp, SYS_setgroups, SYS_pidfd_getfd,
+        SYS_mount,   SYS_umount2,     SYS_unshare, SYS_setns,       SYS_ptrace,
+        SYS_bpf,     SYS_keyctl,      SYS_chroot,  SYS_init_module, SYS_perf_event_open,
+        SYS_fsopen,  SYS_open_tree,   SYS_reboot,  SYS_userfaultfd, SYS_process_vm_writev,
+        SYS_seccomp, SYS_pidfd_getfd,
     };
     for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
         assert_int_equal(ask(calls[i], 0, 0, 0), TO_SENTRY);
@@ -207,7 +209,6 @@ static bool is_restored_only(long number)
            number == SYS_getrusage || number == SYS_times;
 }
 
-/* Whatever names something is done by the sentry, and only that. */
 static void mediated_calls_have_a_handler(void **state)
 {
     (void)state;
@@ -218,7 +219,7 @@ static void mediated_calls_have_a_handler(void **state)
         bool restored = is_restored_only(rows[i].number);
         bool served = mediated || restored; /* in restored cells */
         assert_int_equal(served, call_handler(rows[i].number) != NULL);
-        bool partly = rows[i].number == SYS_sendto || rows[i].number == SYS_setsockopt;
+        bool partly = rows[i].number == SYS_setsockopt;
         if (mediated && !partly) { /* the tests below */
             assert_int_equal(ask(rows[i].number, 1, 1, 1), TO_SENTRY);
         }
@@ -226,18 +227,37 @@ static void mediated_calls_have_a_handler(void **state)
     }
 }
 
-/* fstat, and the data of a connected socket, cost nothing extra. */
-static void calls_on_descriptors_are_native(void **state)
+static void calls_with_paths_and_addresses_are_native(void **state)
 {
     (void)state;
-    struct seccomp_data data = {.nr = SYS_newfstatat, .arch = ARCH, .args = {3, 1, 1, 0x1000}};
-    assert_int_equal(run(&data), ALLOWED);
-    data.args[3] = 0;
-    assert_int_equal(run(&data), TO_SENTRY);
-    data = (struct seccomp_data){.nr = SYS_sendto, .arch = ARCH, .args = {3, 1, 1, 0, 0, 0}};
-    assert_int_equal(run(&data), ALLOWED);
-    data.args[4] = UINT64_C(1) << 32;
-    assert_int_equal(run(&data), TO_SENTRY);
+    enum { FCHMODAT2 = 452 };
+    static const int calls[] = {SYS_openat,    SYS_openat2, SYS_newfstatat, SYS_statx, SYS_readlink,
+                                SYS_renameat2, FCHMODAT2,   SYS_connect,    SYS_bind,  SYS_sendto};
+    for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
+        const struct seccomp_data data = {.nr = calls[i], .arch = ARCH, .args = {1, 1, 1, 1, 1}};
+        assert_int_equal(run(&data), ALLOWED);
+    }
+    assert_int_equal(ask_of(filter_of_set_id(), FCHMODAT2, 3, 1, S_ISUID), ANSWERED(ENOSYS));
+}
+
+static void no_device_is_created(void **state)
+{
+    (void)state;
+    static const uint64_t types[] = {0, S_IFREG, S_IFIFO, S_IFSOCK, S_IFCHR, S_IFBLK};
+    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+        const uint32_t expected = S_ISCHR(types[i]) || S_ISBLK(types[i]) ? TO_SENTRY : ALLOWED;
+        assert_int_equal(ask(SYS_mknod, 1, types[i] | 0644, 0), expected);
+        assert_int_equal(ask(SYS_mknodat, 3, 1, types[i] | 0644), expected);
+    }
+    assert_refused(SYS_mknodat, EPERM);
+}
+
+static void the_kernel_decides_about_dropping_root(void **state)
+{
+    (void)state;
+    assert_int_equal(ask(SYS_setgroups, 0, 0, 0), ALLOWED);
+    assert_int_equal(ask(SYS_prctl, PR_SET_KEEPCAPS, 1, 0), ALLOWED);
+    assert_int_equal(ask(SYS_prctl, PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0), ALLOWED);
 }
 
 /* Only what lets others wait for a socket's end; the kernel looks at 32 bits. */
@@ -273,6 +293,8 @@ static void huge_pages_are_not_for_cells(void **state)
     data.args[3] = flags | MAP_HUGETLB;
     assert_int_equal(run(&data), TO_SENTRY);
     assert_refused(SYS_mmap, ENOMEM);
+    assert_int_equal(ask(SYS_shmget, 0, 4096, IPC_CREAT | IPC_EXCL | 0600), ALLOWED);
+    assert_int_equal(ask(SYS_shmget, 0, 4096, IPC_CREAT | SHM_HUGETLB), TO_SENTRY);
     assert_int_equal(ask(SYS_memfd_create, 0, MFD_CLOEXEC | MFD_ALLOW_SEALING, 0), ALLOWED);
     assert_int_equal(ask(SYS_memfd_create, 0, MFD_CLOEXEC | MFD_HUGETLB, 0), TO_SENTRY);
     assert_refused(SYS_memfd_create, EINVAL);
@@ -510,6 +532,12 @@ static void the_sentry_may_not_do_more_than_it_does(void **state)
         SYS_socketpair,
         SYS_mprotect,
         SYS_open,
+        SYS_connect,
+        SYS_sendto,
+        SYS_unlinkat,
+        SYS_linkat,
+        SYS_fchownat,
+        SYS_prlimit64,
         SYS_mount,
         SYS_unshare,
         SYS_setns,
@@ -544,8 +572,6 @@ static void the_sentry_may_not_do_more_than_it_does(void **state)
             assert_int_equal(ask_of(f, number, 0, 0, 0), SECCOMP_RET_KILL_PROCESS);
         }
         assert_int_equal(ask_of(f, SYS_process_vm_readv, 1, 0, 0), ALLOWED);
-        assert_int_equal(ask_of(f, SYS_prlimit64, 1, RLIMIT_FSIZE, 0), ALLOWED);
-        assert_int_equal(ask_of(f, SYS_prlimit64, 1, RLIMIT_FSIZE, 4096), SECCOMP_RET_KILL_PROCESS);
         assert_int_equal(ask_of(f, SYS_mmap, 0, 4096, PROT_READ | PROT_WRITE), ALLOWED);
         assert_int_equal(ask_of(f, SYS_mmap, 0, 4096, PROT_READ | PROT_EXEC),
                          SECCOMP_RET_KILL_PROCESS);
@@ -583,7 +609,7 @@ int main(void)
         cmocka_unit_test(calls_with_an_older_way_do_not_exist),
         cmocka_unit_test(unknown_calls_do_not_exist),
         cmocka_unit_test(mediated_calls_have_a_handler),
-        cmocka_unit_test(calls_on_descriptors_are_native),
+        cmocka_unit_test(calls_with_paths_and_addresses_are_native),
         cmocka_unit_test(socket_options_are_native_but_one),
         cmocka_unit_test(files_are_not_watched_or_leased),
         cmocka_unit_test(huge_pages_are_not_for_cells),
@@ -602,6 +628,8 @@ int main(void)
         cmocka_unit_test(kinds_agree_on_the_rest),
         cmocka_unit_test(the_sentry_may_not_do_more_than_it_does),
         cmocka_unit_test(another_architecture_is_killed),
+        cmocka_unit_test(no_device_is_created),
+        cmocka_unit_test(the_kernel_decides_about_dropping_root),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,10 +21,7 @@ enum { PAGE = 4096 };
 static struct {
     struct snapshot_header header;
     struct snapshot_map maps[2];
-    char text[32];
 } state[2];
-
-static pid_t asking; /* the process, as the cell numbers it */
 
 int guest_read(const struct guest *g, uint64_t address, void *out, size_t size)
 {
@@ -37,16 +34,10 @@ int guest_read(const struct guest *g, uint64_t address, void *out, size_t size)
     return 0;
 }
 
-int guest_read_path(const struct guest *g, uint64_t address, char *out)
-{
-    int error = guest_read(g, address, out, sizeof state[0].text);
-    return error != 0 ? error : (int)strlen(out);
-}
-
 int guest_facts_read(const struct guest *g, struct guest_facts *out)
 {
     (void)g;
-    *out = (struct guest_facts){.inner_process = asking};
+    *out = (struct guest_facts){.inner_process = 1};
     return 0;
 }
 
@@ -131,39 +122,11 @@ static void a_map_more_than_there_is_room_for_is_left_out(void **unused)
     assert_map(&maps[MEMORY_MAPS_MAX - 1], 3 * (MEMORY_MAPS_MAX - 2), 3 * (MEMORY_MAPS_MAX - 1));
 }
 
-static void assert_program(pid_t process, const char *wanted)
-{
-    const struct guest g = {.tid = 1};
-    char program[GUEST_PATH_BYTES];
-    asking = process;
-    assert_true(origin_program(&g, program));
-    assert_string_equal(program, wanted);
-}
-
-static void each_process_has_its_program(void **unused)
-{
-    (void)unused;
-    static const char *const programs[] = {"/bin/one", "/bin/two"};
-    for (size_t i = 0; i < 2; i++) {
-        state[i].header.pid = i == 0 ? 1 : 7;
-        state[i].header.sections[SNAPSHOT_TEXT].offset =
-            (uint32_t)((const char *)state[i].text - (const char *)&state[i]);
-        (void)snprintf(state[i].text, sizeof state[i].text, "%s", programs[i]);
-    }
-    assert_program(1, "/bin/one");
-    assert_program(7, "/bin/two");
-    assert_program(9, "/bin/one"); /* forked since */
-    state[0].header.magic[0] = 0;
-    char program[GUEST_PATH_BYTES];
-    assert_false(origin_program(&(struct guest){.tid = 1}, program));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(files_are_taken_out, setup),
         cmocka_unit_test_setup(another_program_has_nothing_of_the_snapshot, setup),
-        cmocka_unit_test_setup(each_process_has_its_program, setup),
         cmocka_unit_test_setup(a_map_more_than_there_is_room_for_is_left_out, setup),
     };
     return cmocka_run_group_tests_name("cell_origin", tests, NULL, NULL);

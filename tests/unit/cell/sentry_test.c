@@ -1,4 +1,4 @@
-/* What the sentry makes of paths and of /proc/TID/status, without a cell. */
+/* What the sentry makes of /proc/TID/status, without a cell. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,6 @@
 #include "agent/cell/sentry/kernel_files.h"
 #include "agent/cell/sentry/made.h"
 #include "agent/cell/sentry/memory.h"
-#include "agent/cell/sentry/where.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,56 +18,6 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
-
-static void assert_parts(const char *path, enum where_kind kind, long number, const char *rest)
-{
-    static struct where_parts parts;
-    where_parts_of(path, &parts);
-    assert_int_equal(parts.kind, kind);
-    if (kind != WHERE_PLAIN) {
-        assert_int_equal(parts.number, number);
-        assert_string_equal(parts.rest, rest);
-    }
-}
-
-static void the_own_process_is_recognized(void **state)
-{
-    (void)state;
-    assert_parts("/proc/self", WHERE_SELF, 0, "");
-    assert_parts("/proc/self/maps", WHERE_SELF, 0, "/maps");
-    assert_parts("//proc/./self//fd/3", WHERE_SELF, 0, "//fd/3");
-    assert_parts("/proc/thread-self/comm", WHERE_THREAD, 0, "/comm");
-    assert_parts("/proc/17/exe", WHERE_SELF, 17, "/exe");
-    assert_parts("/proc/17/fd/2", WHERE_SELF, 17, "/fd/2");
-}
-
-static void the_own_descriptors_have_names_in_dev(void **state)
-{
-    (void)state;
-    assert_parts("/dev/fd", WHERE_OWN_FD, 0, "/fd");
-    assert_parts("/dev/fd/9", WHERE_OWN_FD, 0, "/fd/9");
-    assert_parts("/dev/stderr", WHERE_OWN_FD, 0, "/fd/2");
-}
-
-static void everything_else_is_looked_up_as_it_is(void **state)
-{
-    (void)state;
-    static const char *const paths[] = {"",
-                                        "/",
-                                        "/proc",
-                                        "/proc/17/maps",
-                                        "/proc/selfx",
-                                        "/procself",
-                                        "/dev/null",
-                                        "/dev/stdin2",
-                                        "/tmp/proc/self",
-                                        "/proc/../proc/self",
-                                        "/proc/0x1/exe",
-                                        "/proc/99999999999/exe"};
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        assert_parts(paths[i], WHERE_PLAIN, 0, NULL);
-    }
-}
 
 static void what_tells_of_the_machine_is_made(void **state)
 {
@@ -134,7 +83,6 @@ static void facts_are_read_from_status(void **state)
                           "NStgid:\t4711\t7\nNSpid:\t4712\t8\n",
                           &f),
         0);
-    assert_int_equal(f.umask, 027);
     assert_int_equal(f.process, 4711);
     assert_int_equal(f.inner_process, 7);
     assert_int_equal(f.inner_thread, 8);
@@ -145,37 +93,21 @@ static void a_name_cannot_pose_as_a_fact(void **state)
 {
     (void)state;
     struct guest_facts f;
-    assert_int_equal(guest_facts_parse("Name:\tUmask:\t0777\nUmask:\t0022\nTgid:\t1\nNStgid:\t1\n"
+    assert_int_equal(guest_facts_parse("Name:\tTgid:\t777\nUmask:\t0022\nTgid:\t1\nNStgid:\t1\n"
                                        "NSpid:\t1\n",
                                        &f),
                      0);
-    assert_int_equal(f.umask, 022);
+    assert_int_equal(f.process, 1);
     static const char *const bad[] = {
         "",
         "Name:\tx",
         "Name:\tx\nUmask:\t0022\n",
-        "Name:\tx\nUmask:\t0o22\nTgid:\t1\nNStgid:\t1\nNSpid:\t1\n",
+        "Name:\tx\nUmask:\t0022\nTgid:\t0x1\nNStgid:\t1\nNSpid:\t1\n",
         "Name:\tx\nUmask:\t0022\nTgid:\t99999999999999\nNStgid:\t1\nNSpid:\t1\n",
     };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         assert_int_equal(guest_facts_parse(bad[i], &f), -EINVAL);
     }
-}
-
-#define SIGNALS(thread, pending, shared)                                                           \
-    "Name:\tx\nTgid:\t7\nPid:\t" thread "\nSigPnd:\t" pending "\nShdPnd:\t" shared                 \
-    "\nSigBlk:\t0000000000000004\nSigIgn:\t0000000000001000\n"
-
-static void signals_that_a_thread_would_take_are_seen(void **state)
-{
-    (void)state;
-    assert_false(guest_signal_parse(SIGNALS("7", "0000000000000000", "0000000000000000")));
-    assert_true(guest_signal_parse(SIGNALS("7", "0000000000002000", "0000000000000000")));
-    assert_true(guest_signal_parse(SIGNALS("7", "0000000000000000", "8000000000000000")));
-    assert_false(guest_signal_parse(SIGNALS("8", "0000000000000000", "8000000000000000")));
-    assert_false(guest_signal_parse(SIGNALS("7", "0000000000001004", "0000000000001004")));
-    assert_false(guest_signal_parse(""));
-    assert_false(guest_signal_parse("Name:\tx\nSigPnd:\tffffffffffffffff\n"));
 }
 
 static void the_stack_is_read_from_its_call(void **state)
@@ -319,15 +251,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(sysfs_shows_the_pci_topology_and_no_other_device),
-        cmocka_unit_test(the_own_process_is_recognized),
-        cmocka_unit_test(the_own_descriptors_have_names_in_dev),
-        cmocka_unit_test(everything_else_is_looked_up_as_it_is),
         cmocka_unit_test(what_tells_of_the_machine_is_made),
         cmocka_unit_test(memory_is_read_from_both_kinds_of_groups),
         cmocka_unit_test(a_cell_sees_the_processors_that_it_can_keep_busy),
         cmocka_unit_test(facts_are_read_from_status),
         cmocka_unit_test(a_name_cannot_pose_as_a_fact),
-        cmocka_unit_test(signals_that_a_thread_would_take_are_seen),
         cmocka_unit_test(the_stack_is_read_from_its_call),
         cmocka_unit_test(the_number_of_a_call_is_read_from_its_code),
         cmocka_unit_test(maps_are_read_from_their_lines),

@@ -40,7 +40,7 @@ int main(void)
            "[The sandbox](../concepts/sandbox.md) explains the classes.\n"
            "`syscall_list` generates it from `agent/cell/filter/syscall_table.c`.\n");
     print_class(SYSCALL_NATIVE,
-                "The kernel runs these calls directly. They act on the cell's own descriptors, "
+                "The kernel runs these calls directly. They act on the cell's own files, sockets, "
                 "memory, time, signals and processes.\n"
                 "In a cell restored from a memory snapshot, the sentry first inspects `mremap` and "
                 "zeroing `madvise` calls on snapshot memory\n"
@@ -54,13 +54,8 @@ int main(void)
                 "A restored cell may also call `prctl` with PR_SET_MM_MAP. "
                 "With GPUs or `network.interfaces`, a cell may open NETLINK_ROUTE sockets.");
     print_class(SYSCALL_MEDIATED,
-                "The sentry performs these calls for the cell, on copies of the arguments, as the "
-                "cell's user and inside the cell's root.\n"
-                "These forms are native: `newfstatat` and `statx` on a descriptor (only "
-                "AT_EMPTY_PATH), `utimensat` on a descriptor (no path),\n"
-                "`sendto` without an address, and `open` and `openat` with O_PATH.\n"
-                "The sentry inspects these and then lets the kernel run them: `rt_sigreturn`, and "
-                "`connect`, `bind` and `sendto` with a Unix or netlink address.");
+                "[The sentry](../concepts/sandbox.md#the-sentry) answers these calls. `setsockopt` "
+                "is native for the usual options, except SO_LINGER.");
     print_class(SYSCALL_REFUSED,
                 "The sentry refuses these calls with the error in parentheses, and logs the first "
                 "refusal in the cell's log.\n"
