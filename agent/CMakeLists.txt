@@ -1,7 +1,7 @@
 # What an agent mounts at /opt/skep: this folder, and nothing else in it.
 set(SKEP_RUNNERS_FOLDER ${CMAKE_BINARY_DIR}/runners)
 
-foreach(folder core disk cell gvisor runners snapshot gpu egress artifact volume instance isolation warm link exchange probe check)
+foreach(folder core disk cell gvisor runners snapshot gpu egress artifact layer volume instance isolation warm link exchange probe check)
   add_subdirectory(${folder})
 endforeach()
 

@@ -1,3 +1,6 @@
+# skep-cell needs only this part.
+skep_library(agent_loop_device SOURCES loop_device.c LINK skep_common)
+
 # What instances are made of: code and images on this node.
 skep_library(agent_artifact
   SOURCES
@@ -14,6 +17,5 @@ skep_library(agent_artifact
     image_store.c
     image_store_budget.c
     image_store_scrub.c
-    loop_device.c
     vault.c
-  LINK agent_disk skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)
+  LINK agent_disk agent_loop_device skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)

@@ -15,12 +15,13 @@ enum {
     WRITABLE_BLOCK_BYTES = 4096,
 };
 
-int loop_device_attach(int file, bool writable, char device[LOOP_DEVICE_PATH_BYTES])
+static int attach(int file, bool writable, uint64_t bytes, char device[LOOP_DEVICE_PATH_BYTES])
 {
     const struct loop_config config = {
         .fd = (__u32)file,
         .block_size = writable ? WRITABLE_BLOCK_BYTES : 0,
-        .info = {.lo_flags =
+        .info = {.lo_sizelimit = bytes,
+                 .lo_flags =
                      LO_FLAGS_AUTOCLEAR | (writable ? LO_FLAGS_DIRECT_IO : LO_FLAGS_READ_ONLY)}};
     AUTO_CLOSE int control = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
     for (unsigned i = 0; control >= 0 && i < TRIES_MAX; i++) {
@@ -41,6 +42,16 @@ int loop_device_attach(int file, bool writable, char device[LOOP_DEVICE_PATH_BYT
         }
     }
     return -1;
+}
+
+int loop_device_attach(int file, bool writable, char device[LOOP_DEVICE_PATH_BYTES])
+{
+    return attach(file, writable, 0, device);
+}
+
+int loop_device_attach_head(int file, uint64_t bytes, char device[LOOP_DEVICE_PATH_BYTES])
+{
+    return attach(file, false, bytes, device);
 }
 
 bool path_is_mounted(const char *path)

@@ -5,6 +5,7 @@
 #define AGENT_ARTIFACT_LOOP_DEVICE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 enum { LOOP_DEVICE_PATH_BYTES = 32 };
 
@@ -12,6 +13,8 @@ enum { LOOP_DEVICE_PATH_BYTES = 32 };
  * device, or -1 and errno. The device is free again when that descriptor and its last mount are
  * gone. A writable device has blocks of 4 KiB and bypasses the file's page cache where it can. */
 int loop_device_attach(int file, bool writable, char device[LOOP_DEVICE_PATH_BYTES]);
+/* The same for a read-only device that has only the first bytes of the file. */
+int loop_device_attach_head(int file, uint64_t bytes, char device[LOOP_DEVICE_PATH_BYTES]);
 
 /* Whether a filesystem is mounted at the path. */
 bool path_is_mounted(const char *path);

@@ -1,0 +1,7 @@
+# The changes of a writable root as a layer: packed, verified and mounted.
+skep_library(agent_layer
+  SOURCES
+    layer_image.c
+    layer_mount.c
+    layer_pack.c
+  LINK agent_loop_device skep_common)
