@@ -85,7 +85,7 @@ class JoinUnderWrongDate(CalendarCase):
         self.set_day(2)
         cluster.restart("s1")
         wait_for(lambda: self.works(cluster.environ), "the scheduler answers")
-        kim = self.person("kim", "viewer@default")
+        kim = self.person("kim", "root@cluster")
         self.assertTrue(self.works(kim))
         self.assertTrue(self.works({**kim, "LD_PRELOAD": ""}))
         certificate, = Path(cluster.folder, "kim").rglob("cert.pem")
@@ -95,8 +95,8 @@ class JoinUnderWrongDate(CalendarCase):
         self.set_day(44.5)
         cluster.kill("s1", signal.SIGTERM)
         cluster.restart("s1")
-        wait_for(lambda: self.works(cluster.environ), "the scheduler answers")
-        token = cluster.skep("ca", "token", "--role", "user").stdout
+        wait_for(lambda: self.works(kim), "the scheduler answers")
+        token = cluster.skep("ca", "token", "--role", "user", env=kim).stdout
         lee = {**kim, "SKEP_CONTEXTS": f"{cluster.folder}/lee/contexts.yaml"}
         self.fails(FAILED, "join", "--token-file", "-", "--name", "lee", env=lee, input=token, says="have not confirmed the scheduler's clock")
 
