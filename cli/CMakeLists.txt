@@ -125,6 +125,7 @@ skep_library(skep_cli
     deploy/deploy_warnings.c
     deploy/deployment.c
     deploy/deployment_set.c
+    deploy/image_notes.c
     deploy/image_upload.c
     deploy/layer_upload.c
     deploy/remote_deploy.c

@@ -12,7 +12,9 @@ add_library(skep_proto_generated OBJECT ${generated}/skep.pb-c.c)
 target_link_libraries(skep_proto_generated PUBLIC project_options PkgConfig::libprotobuf_c)
 
 # The structs alone: all that the cores may see.
-skep_library(skep_message SOURCES cluster_id.c log_cursor.c log_search.c message.c nested.c need.c part_list.c version.c version_own.c volumes.c LINK skep_common)
+skep_library(skep_message
+  SOURCES cluster_id.c image_run.c log_cursor.c log_search.c message.c nested.c need.c part_list.c version.c version_own.c volumes.c
+  LINK skep_common)
 
 skep_library(skep_proto
   SOURCES codec.c frames.c $<TARGET_OBJECTS:skep_proto_generated>

@@ -6,6 +6,7 @@ skep_library(agent_instance
     ended_log.c
     ended_log_shares.c
     gvisor_probe.c
+    image_settings.c
     instance.c
     instance_adopt.c
     instance_asks.c

@@ -3,6 +3,7 @@
 
 #include "agent/cell/common/cell_client.h"
 #include "agent/gpu/inject_root.h"
+#include "agent/instance/image_settings.h"
 #include "agent/instance/terminal_limit.h"
 #include "agent/runners/runner_args.h"
 #include "common/cleanup.h"
@@ -125,8 +126,8 @@ static struct status gpu_env_fill(struct spec_parts *p, const struct gpu_edits *
     return gpu->programs ? env_extend(p, "PATH", INJECT_PROGRAMS, false, msg) : status_ok();
 }
 
-/* What the image's makers set, below the function's variables and ours. HOME stays a folder that
- * can be written to. */
+/* What the image's makers set, below the function's variables and ours. HOME depends on the user:
+ * see image_settings.h. */
 static struct status image_env_fill(struct spec_parts *p, const struct start *s, struct errmsg *msg)
 {
     size_t room = IMAGE_ENV_BYTES_MAX;
@@ -170,6 +171,9 @@ static struct status image_and_hub_env_fill(struct spec_parts *p, const struct s
         TRY(env_add_missing(p, &offline, 1, msg));
     }
     TRY(image_env_fill(p, s, msg));
+    struct image_variables implied;
+    image_settings_variables(s, place, &implied);
+    TRY(env_add_missing(p, implied.pairs, implied.count, msg));
     return s->spec->egress_count == 0 && !env_has(p, "HF_ENDPOINT")
                ? env_add_missing(p, &offline, 1, msg)
                : status_ok();
@@ -530,6 +534,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     TRY(volumes_fill(p, place, msg));
     TRY(env_fill(p, s, place, msg));
     TRY(f->builder != BUILDER_NONE ? builder_fill(p, f, msg) : layers_fill(p, place, msg));
+    TRY(image_settings_apply(s, place, spec, msg));
     TRY(python_env_fill(p, f, place, msg));
     if (place->gpu != NULL) {
         inject_root_add(spec, place->gpu->files, place->gpu->files_count);

@@ -3,6 +3,7 @@
 
 #include "agent/core/agent_core.h"
 #include "agent/instance/gvisor_probe.h"
+#include "agent/instance/image_settings.h"
 #include "agent/instance/instance.h"
 #include "agent/instance/instance_root.h"
 #include "agent/instance/log_class.h"
@@ -232,8 +233,11 @@ static struct status place_choose(struct instance *i, const struct start *s, con
                                       .resolves = resolv[0] != '\0',
                                       .has_net = has_net,
                                       .writable_root = i->writable_root};
-    /* A snapshot adds a layer to a writable root, and the root of a check is temporary. */
-    const bool root_fits = !i->writable_root || (!i->own && !i->restoring);
+    /* A snapshot adds a layer to a writable root, and the root of a check is temporary. A read-only
+     * pre-warmed cell has covered the image's /app. */
+    const bool root_fits = i->writable_root
+                               ? !i->own && !i->restoring
+                               : !image_settings_keep_app(s, &(struct instance_place){0});
     if (root_fits && !i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
         s->spec->layers_count == 0 && !spec_has_volumes(s->spec) && s->spec->builder == 0 &&
         !i->gpu_files && prewarm_take(t->prewarm, &kind, &i->blank)) {

@@ -9,6 +9,7 @@
 
 #include "cli/common/builder_files.h"
 #include "cli/deploy/application.h"
+#include "cli/deploy/image_notes.h"
 #include "cli/deploy/release_plan.h"
 #include "cli/deploy/release_wait.h"
 #include "cli/deploy/remote_deploy.h"
@@ -58,6 +59,7 @@ static int function_plan(struct deployment *d, json_t *plans)
         struct status s = index_check(d, now, &msg);
         code = status_is_ok(s) ? deploy_plan(d, now, plans) : cli_fail(s, msg.text);
         (void)fflush(stdout);
+        image_notes_print(d);
         deployment_warn_of_callees(d);
         deployment_warn_of_overrides(d);
     }
@@ -167,6 +169,7 @@ static size_t commit_all(struct deployment *d, json_t *rows, int *code)
         if (!commit(d, code)) {
             break;
         }
+        image_notes_print(d);
         if (!d->staged) {
             commit_tell(d, true, rows);
         }

@@ -21,6 +21,7 @@ static void report(const struct image_upload *im)
         (void)fprintf(stderr, "left out %" PRIu64 " device nodes, pipes and sockets\n",
                       im->image->skipped);
     }
+    image_built_warn(im->image);
     if (im->cli->json) {
         (void)output_json(stdout,
                           json_pack("{sssssIsIsI}", "name", name, "digest", digest, "bytes",

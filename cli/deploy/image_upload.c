@@ -292,6 +292,7 @@ bool image_upload_run(struct image_upload *to, int *code)
     for (size_t i = 0; i < c->entrypoint_count; i++) {
         entrypoint[i].text = c->entrypoint[i];
     }
+    struct image_run run = c->run;
     struct image_spec spec = {.name = to->name,
                               .space = to->space,
                               .digest = im.image->digest,
@@ -300,6 +301,8 @@ bool image_upload_run(struct image_upload *to, int *code)
                                   bytes_of(&to->key, digest_is_zero(&to->key) ? 0 : DIGEST_BYTES),
                               .env = env,
                               .env_count = c->env_count,
+                              .run = &run,
+                              .run_count = im.image->has_run,
                               .workdir = c->workdir,
                               .entrypoint = entrypoint,
                               .entrypoint_count = c->entrypoint_count};

@@ -1,6 +1,7 @@
 # Images from what others make: OCI layouts, archives, folders. The command line's alone.
 skep_library(skep_image
   SOURCES
+    accounts.c
     beneath.c
     bytecode.c
     image.c
@@ -9,8 +10,10 @@ skep_library(skep_image
     layout.c
     meter.c
     oci.c
+    owners.c
     packed.c
     parallel.c
+    run_derive.c
     unpack.c
     work_folder.c
-  LINK skep_vuln_files skep_store skep_function_files skep_formats skep_common PkgConfig::jansson PkgConfig::openssl)
+  LINK skep_vuln_files skep_store skep_function_files skep_formats skep_proto skep_message skep_common PkgConfig::jansson PkgConfig::openssl)

@@ -6,6 +6,7 @@
 #include "cli/image/image_saved.h"
 #include "cli/image/layout.h"
 #include "cli/image/meter.h"
+#include "cli/image/run_derive.h"
 #include "cli/image/unpack.h"
 #include "cli/image/work_folder.h"
 #include "common/child_spawn.h"
@@ -45,7 +46,14 @@ struct build {
     char outer[PATH_BYTES + 8]; /* an unpacked archive: `layout`, or the folder above it */
     int layout_fd;              /* the layout's folder */
     struct image_unpack unpack;
+    struct owners owners;
 };
+
+static void unpack_init(struct build *b, struct image_unpack *u, int root)
+{
+    image_unpack_init(u, root);
+    u->owners = b->use == IMAGE_IMPORTED ? &b->owners : NULL;
+}
 
 /* ---- A layout ---- */
 
@@ -86,7 +94,7 @@ static struct status layout_take(struct build *b, enum layout_form form, enum la
     }
     int root = b->unpack.root;
     image_unpack_close(&b->unpack);
-    image_unpack_init(&b->unpack, root);
+    unpack_init(b, &b->unpack, root);
     if (beneath_prune(root, "", NULL, NULL) != 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", b->root, strerror(errno));
     }
@@ -134,7 +142,8 @@ static void top_enter(struct build *b)
 }
 
 /* What an archive holds, unpacked into the temporary folder. */
-static struct status unpacked_take(struct build *b, struct errmsg *msg)
+static struct status unpacked_take(struct build *b, const struct image_unpack *outer,
+                                   struct errmsg *msg)
 {
     enum layout_form second, form = layout_form(b->layout_fd, &second);
     if (form == LAYOUT_NONE && !is_root(b)) {
@@ -145,8 +154,12 @@ static struct status unpacked_take(struct build *b, struct errmsg *msg)
         return layout_take(b, form, second, msg);
     }
     if (is_root(b)) {
-        b->unpack.links = true;
-        return image_unpack_folder(&b->unpack, b->layout, msg);
+        b->unpack.entries = outer->entries;
+        b->unpack.skipped = outer->skipped;
+        return rename(b->layout, b->root) == 0 && fchmod(b->layout_fd, 0755) == 0 &&
+                       dup3(b->layout_fd, b->unpack.root, O_CLOEXEC) >= 0
+                   ? status_ok()
+                   : file_error(msg, "replace", b->root);
     }
     return status_fail(msg, STATUS_INVALID,
                        "holds neither index.json (an OCI image) nor manifest.json (docker save), "
@@ -163,10 +176,10 @@ static struct status archive_take(struct build *b, int fd, struct errmsg *msg)
     if (b->layout_fd < 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", b->layout, strerror(errno));
     }
-    image_unpack_init(&outer, b->layout_fd);
+    unpack_init(b, &outer, b->layout_fd);
     struct status s = image_unpack_outer(&outer, fd, msg);
     image_unpack_close(&outer);
-    return status_is_ok(s) ? unpacked_take(b, msg) : s;
+    return status_is_ok(s) ? unpacked_take(b, &outer, msg) : s;
 }
 
 /* ---- The source ---- */
@@ -247,30 +260,23 @@ static struct status file_take(struct image_built *b, const char *path, struct e
 static struct status pack(struct build *b, struct errmsg *msg)
 {
     char own[PATH_MAX];
-    const char *args[11] = {host_mkfs_erofs(own), "--quiet",   "-x-1", files_date, "-U",
+    const char *args[12] = {host_mkfs_erofs(own), "--quiet",   "-x-1", files_date, "-U",
                             erofs_uuid,           "--all-root"};
     size_t count = 7;
     if (b->use != IMAGE_OF_LAYER) {
         args[count++] = "-Enoinline_data";
+        args[count++] = "-Enosbcrc";
     }
     args[count++] = b->file;
     args[count] = b->root;
     TRY(process_run(args, msg));
+    if (b->use != IMAGE_OF_LAYER) {
+        AUTO_CLOSE int fd = open(b->file, O_RDWR | O_CLOEXEC);
+        TRY(fd < 0 ? file_error(msg, "open", b->file)
+                   : owners_write(&b->owners, b->unpack.root, fd, msg));
+        b->out.narrowed = b->owners.narrowed;
+    }
     return file_take(&b->out, b->file, msg);
-}
-
-static struct status config_mark(const struct build *b, int root, struct errmsg *msg)
-{
-    static const char name[] = ".skep-image";
-    struct digest digest;
-    char hex[DIGEST_STRING_BYTES];
-    TRY(digest_of(&b->out.config.json, 1, &digest));
-    digest_format(&digest, hex);
-    (void)beneath_remove(root, name);
-    AUTO_CLOSE int fd = openat(root, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
-    return fd >= 0 && fchmod(fd, 0644) == 0 && file_write(fd, bytes_of(hex, strlen(hex)))
-               ? status_ok()
-               : file_error(msg, "write", name);
 }
 
 static struct status build_run(struct build *b, struct errmsg *msg)
@@ -282,14 +288,15 @@ static struct status build_run(struct build *b, struct errmsg *msg)
     if (root < 0 || fchmod(root, 0755) != 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", b->root, strerror(errno));
     }
-    image_unpack_init(&b->unpack, root);
+    unpack_init(b, &b->unpack, root);
     struct status s = status_prefix(msg, source_take(b, msg), "%s", b->source);
     image_unpack_close(&b->unpack);
     b->out.entries = b->unpack.entries;
     b->out.skipped = b->unpack.skipped;
     TRY(s);
     (void)beneath_remove(AT_FDCWD, b->outer);
-    TRY(b->use == IMAGE_OF_REGISTRY ? config_mark(b, root, msg) : status_ok());
+    b->out.has_run = b->use == IMAGE_IMPORTED;
+    TRY(b->out.has_run ? run_derive(&b->unpack, &b->out.config, &b->out.arena, msg) : status_ok());
     TRY(bytecode_redate(root, FILES_DATE_S, msg));
     TRY(package_search_image(root, &b->out.inventory));
     return pack(b, msg);
@@ -318,6 +325,7 @@ struct status image_build_in(const struct image_recipe *recipe, struct image_bui
     locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
     locale_t before = utf8 != (locale_t)0 ? uselocale(utf8) : (locale_t)0;
     const struct status s = build_run(b, msg);
+    owners_close(&b->owners);
     (void)beneath_remove(AT_FDCWD, b->root);
     if (utf8 != (locale_t)0) {
         (void)uselocale(before);
@@ -357,6 +365,25 @@ struct status image_build(const char *source, enum image_use use, struct image_b
         image_built_close(out);
     }
     return s;
+}
+
+void image_built_warn(const struct image_built *b)
+{
+    if (b->has_run && b->config.run.user_error[0] != '\0') {
+        (void)fprintf(stderr, "warning: %s, so the image runs only with a read-only root\n",
+                      b->config.run.user_error);
+    }
+    if (b->config.ignored != NULL) {
+        (void)fprintf(stderr,
+                      "warning: the image's %s is invalid or too long, and does not fully apply\n",
+                      b->config.ignored);
+    }
+    if (b->narrowed > 0) {
+        (void)fprintf(
+            stderr,
+            "warning: the image has files with a user or group above %d; those IDs become %d\n",
+            IMAGE_ID_MAX, IMAGE_ID_NOBODY);
+    }
 }
 
 void image_built_close(struct image_built *b)

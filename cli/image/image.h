@@ -1,10 +1,10 @@
 /* An image is made: from what tools write (layout.h; a folder, or an archive of one, also from a
  * pipe), or from a root file system (a folder, or an archive of one), into one erofs file that is
- * the same, byte for byte, whenever the same files go in: one date for all, all owned by root, a
- * fixed UUID, names in order. Python's bytecode is adjusted to that date (bytecode.h).
+ * the same, byte for byte, whenever the same files go in: one date for all, a fixed UUID, names
+ * in order. Python's bytecode is adjusted to that date (bytecode.h).
  *
  *     source -> (archive -> layout) -> layers checked and unpacked into a temporary folder
- *     -> mkfs.erofs (erofs-utils, a process of its own) -> digests of the file and its chunks
+ *     -> mkfs.erofs (a process of its own) -> owners.h -> digests of the file and its chunks
  *
  * Thread: the owner's, blocking; starts a process. */
 #ifndef CLI_IMAGE_IMAGE_H
@@ -26,6 +26,8 @@ struct image_built {
     struct image_map fixed;   /* without chunks unless image_built_has_fixed */
     bool content_only;        /* no agent that needs the fixed-size form will get the image */
     struct oci_config config; /* in arena; empty for a folder */
+    bool has_run;             /* the files have their owners, and config.run is complete */
+    uint64_t narrowed;        /* as in struct owners */
     struct arena arena;
     struct buffer inventory;   /* common/vuln/package_inventory.h */
     uint64_t entries, skipped; /* skipped: device nodes, pipes, sockets */
@@ -38,10 +40,8 @@ static inline bool image_built_has_fixed(const struct image_built *b)
 
 /* In a layer, the last, partial block of a file is among the inodes, where it takes less space. In
  * the other images it has a block of its own, and stays the same when other files change, so that
- * versions share far more chunks. An image of a registry also gets the file .skep-image with the
- * digest of its configuration, so that tags which differ only in CMD or ENV are different
- * versions. */
-enum image_use { IMAGE_OF_LAYER, IMAGE_IMPORTED, IMAGE_OF_REGISTRY };
+ * versions share far more chunks. All files of a layer belong to root. */
+enum image_use { IMAGE_OF_LAYER, IMAGE_IMPORTED };
 
 /* NOT_FOUND, DENIED, INVALID, UNSUPPORTED, CORRUPT (a digest does not fit), LIMIT, IO, NOMEM; the
  * message names the file and what is wrong. *out is written only on success. Temporary files are
@@ -60,6 +60,8 @@ struct image_recipe {
 /* The same in a directory of the caller's, who removes it after a failure. */
 NODISCARD struct status image_build_in(const struct image_recipe *recipe, struct image_built *out,
                                        struct errmsg *msg);
+/* Prints what the import could not keep to standard error. */
+void image_built_warn(const struct image_built *b);
 void image_built_close(struct image_built *b);
 
 /* Replaces what out holds by a chunk of one of its maps. IO, NOMEM. */

@@ -5,7 +5,9 @@
 #include "common/file.h"
 #include "common/store/digest.h"
 #include "common/vuln/package_inventory.h"
+#include "proto/codec.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -100,6 +102,41 @@ static bool lists_load(const char *folder, struct image_built *image, bool by_co
     return good;
 }
 
+/* ---- A file with config.run, inside an upload's message ---- */
+
+static struct status run_save(const char *folder, struct image_run run, struct errmsg *msg)
+{
+    struct image_spec spec = {.run = &run, .run_count = 1};
+    struct buffer data = {0};
+    struct status s = message_encode(
+        &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}}, &data);
+    s = status_is_ok(s) ? file_save(folder, "run", bytes_of(data.data, data.size), msg) : s;
+    buffer_close(&data);
+    return s;
+}
+
+/* A layer lacks the file, and so does an image of an earlier release. */
+static struct status run_load(const char *folder, struct image_built *image, struct errmsg *msg)
+{
+    AUTO_CLOSE int fd = file_open(folder, "run");
+    if (fd < 0) {
+        return errno == ENOENT ? status_ok() : file_error(msg, "read the image in", folder);
+    }
+    struct buffer data = {0};
+    struct message m;
+    const bool good =
+        file_read_all(fd, OCI_JSON_BYTES_MAX, &data) &&
+        status_is_ok(message_decode(bytes_of(data.data, data.size), &image->arena, &m, msg)) &&
+        m.type == MESSAGE_IMAGE_PUT && m.image_put.spec->run_count == 1;
+    buffer_close(&data);
+    if (!good) {
+        return status_fail(msg, STATUS_CORRUPT, "the image in %s is damaged", folder);
+    }
+    image->config.run = m.image_put.spec->run[0];
+    image->has_run = true;
+    return status_ok();
+}
+
 /* ---- The directory ---- */
 
 struct status image_saved_write(const char *folder, const struct image_built *image,
@@ -109,6 +146,7 @@ struct status image_saved_write(const char *folder, const struct image_built *im
     TRY(image->fixed.count > 0 ? lists_save(folder, image, &image->fixed, msg) : status_ok());
     TRY(file_save(folder, "inventory", bytes_of(image->inventory.data, image->inventory.size),
                   msg));
+    TRY(image->has_run ? run_save(folder, image->config.run, msg) : status_ok());
     return file_save(folder, "config", image->config.json, msg);
 }
 
@@ -139,6 +177,7 @@ struct status image_saved_open(const char *folder, struct image_built *image, st
     /* Without the file, the image is listed as having no inventory. */
     (void)file_load(folder, "inventory", PACKAGE_INVENTORY_BYTES_MAX, &image->inventory);
     TRY(image_saved_config(folder, &image->arena, &image->config, msg));
+    TRY(run_load(folder, image, msg));
     if (lists_load(folder, image, true) &&
         (!image_built_has_fixed(image) || lists_load(folder, image, false))) {
         return status_ok();

@@ -4,6 +4,7 @@
 #include "common/units.h"
 
 #include <jansson.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -316,6 +317,75 @@ static struct status diff_ids_take(const json_t *list, struct arena *a, struct o
     return status_ok();
 }
 
+/* Takes the keys of an object such as Volumes. False: out of memory. */
+static bool keys_take(json_t *object, struct arena *a, struct text **out, size_t *count)
+{
+    *out = arena_zalloc(a, IMAGE_RUN_LIST_MAX, sizeof **out);
+    bool good = *out != NULL;
+    for (void *at = json_object_iter(object); good && at != NULL && *count < IMAGE_RUN_LIST_MAX;
+         at = json_object_iter_next(object, at)) {
+        const char *key = json_object_iter_key(at);
+        if (strlen(key) <= IMAGE_RUN_TEXT_BYTES_MAX) {
+            (*out)[*count].text = arena_copy(a, key);
+            good = (*out)[(*count)++].text != NULL;
+        }
+    }
+    return good;
+}
+
+/* Reads SIGQUIT, QUIT, 3 or SIGRTMIN+3. Returns 0 for anything else. */
+static uint32_t signal_parse(const char *text)
+{
+    enum { REAL_TIME_FIRST = 34 };
+    text += strncasecmp(text, "SIG", 3) == 0 ? 3 : 0;
+    for (int number = 1; number < REAL_TIME_FIRST; number++) {
+        const char *name = sigabbrev_np(number);
+        if (name != NULL && strcasecmp(text, name) == 0) {
+            return (uint32_t)number;
+        }
+    }
+    const long base = strncasecmp(text, "RTMIN", 5) == 0   ? REAL_TIME_FIRST
+                      : strncasecmp(text, "RTMAX", 5) == 0 ? IMAGE_SIGNAL_MAX
+                                                           : 0;
+    char *end;
+    const long offset = strtol(text + (base != 0 ? 5 : 0), &end, 10);
+    return *end == '\0' && offset > -base && offset <= IMAGE_SIGNAL_MAX - base
+               ? (uint32_t)(base + offset)
+               : 0;
+}
+
+static bool is_whole(const json_t *object, size_t count)
+{
+    return json_is_object(object) ? json_object_size(object) == count
+                                  : object == NULL || json_is_null(object);
+}
+
+/* A handler can use an image whatever these settings are, so only a malformed user is refused. */
+static struct status run_take(const json_t *from, struct arena *a, struct oci_config *c,
+                              struct errmsg *msg)
+{
+    struct image_run *run = &c->run;
+    const char *user = text_of(from, "User"), *stop = text_of(from, "StopSignal");
+    json_t *ports = json_object_get(from, "ExposedPorts"),
+           *volumes = json_object_get(from, "Volumes");
+    if (user != NULL ? strlen(user) > IMAGE_RUN_TEXT_BYTES_MAX
+                     : !is_whole(json_object_get(from, "User"), 0)) {
+        return status_fail(msg, STATUS_INVALID, "config: User is not a string of at most %d bytes",
+                           IMAGE_RUN_TEXT_BYTES_MAX);
+    }
+    run->user = arena_copy(a, user != NULL ? user : "");
+    if (run->user == NULL || !keys_take(ports, a, &run->ports, &run->ports_count) ||
+        !keys_take(volumes, a, &run->volumes, &run->volumes_count)) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    run->stop_signal = stop != NULL ? signal_parse(stop) : 0;
+    c->ignored = stop != NULL && stop[0] != '\0' && run->stop_signal == 0 ? "STOPSIGNAL"
+                 : !is_whole(volumes, run->volumes_count)                 ? "VOLUME"
+                 : !is_whole(ports, run->ports_count)                     ? "EXPOSE"
+                                                                          : NULL;
+    return status_ok();
+}
+
 static struct status config_take(const json_t *root, struct arena *a, struct oci_config *out,
                                  struct errmsg *msg)
 {
@@ -347,6 +417,7 @@ static struct status config_take(const json_t *root, struct arena *a, struct oci
                    &c.entrypoint_count, IMAGE_WORDS_MAX, msg));
     TRY(texts_take("config: Cmd", json_object_get(run, "Cmd"), a, c.entrypoint, &c.entrypoint_count,
                    IMAGE_WORDS_MAX, msg));
+    TRY(run_take(run, a, &c, msg));
     TRY(diff_ids_take(json_object_get(json_object_get(root, "rootfs"), "diff_ids"), a, &c, msg));
     *out = c;
     return status_ok();

@@ -11,6 +11,7 @@
 #include "common/function/image_ref.h"
 #include "common/ids.h"
 #include "common/status.h"
+#include "proto/image_run.h"
 
 #include <stdint.h>
 
@@ -61,6 +62,8 @@ struct oci_config {
     const char *workdir; /* "" when there is none */
     const char *entrypoint[IMAGE_WORDS_MAX];
     size_t entrypoint_count; /* Entrypoint, then Cmd */
+    struct image_run run;    /* without what run_derive.h takes from the image's files */
+    const char *ignored;     /* NULL, or a setting that is wholly or partly left out of `run` */
     struct digest *diff_ids; /* of each layer's uncompressed archive */
     size_t diff_ids_count;
     struct bytes json; /* that it was decoded from */

@@ -27,6 +27,7 @@ enum { WHITEOUT_PREFIX = sizeof whiteout_prefix - 1 };
 
 struct unpack_made {
     UT_hash_handle hh;
+    const char *first; /* if the key is an inode of a folder: the path of its first name */
     char path[];
 };
 
@@ -34,7 +35,8 @@ struct unpack_entry {
     struct image_unpack *u;
     struct archive *a;
     struct archive_entry *e;
-    struct packed *from; /* what the archive is read from; NULL: a folder */
+    struct packed *from;    /* what the archive is read from; NULL: a folder */
+    const struct stat *top; /* of that folder */
     bool whiteouts;
     bool last;                           /* the archive ends right behind this file's data */
     char path[IMAGE_PATH_BYTES_MAX + 1]; /* clean, relative */
@@ -66,27 +68,27 @@ static bool is_made(const struct image_unpack *u, const char *path)
     return m != NULL;
 }
 
-/* False: out of memory. */
-static bool made_one(struct unpack_made **set, const char *path, size_t size)
+/* Finds or adds the path. NULL: out of memory. */
+static struct unpack_made *made_one(struct unpack_made **set, const char *path, size_t size)
 {
     struct unpack_made *m;
     HASH_FIND(hh, *set, path, size, m);
     if (m != NULL) {
-        return true;
+        return m;
     }
     m = mem_alloc(sizeof *m + size + 1);
     if (m == NULL) {
-        return false;
+        return NULL;
     }
-    memset(&m->hh, 0, sizeof m->hh);
+    memset(m, 0, sizeof *m);
     memcpy(m->path, path, size);
     m->path[size] = '\0';
     HASH_ADD_KEYPTR(hh, *set, m->path, size, m);
     if (m->hh.tbl == NULL) {
         mem_free(m);
-        return false;
+        return NULL;
     }
-    return true;
+    return m;
 }
 
 /* The path and the folders above it. */
@@ -341,12 +343,85 @@ static int parent_open(int root, char path[IMAGE_PATH_BYTES_MAX + 1], bool make,
     return beneath_parent(root, path, make, name);
 }
 
-static struct status hard_link_make(struct unpack_entry *x, struct errmsg *msg)
+struct status image_unpack_directory(struct image_unpack *u, const char *path,
+                                     struct file_owner owner, struct errmsg *msg)
+{
+    char real[IMAGE_PATH_BYTES_MAX + 1];
+    if (strlen(path) > IMAGE_PATH_BYTES_MAX || !beneath_resolve(u->root, path, true, real)) {
+        return fail_path(msg, STATUS_INVALID, path, "is not a path inside the image");
+    }
+    for (char *end = real; *end != '\0';) {
+        end = strchrnul(end + 1, '/');
+        const char separator = *end, *name;
+        *end = '\0';
+        AUTO_CLOSE int parent = beneath_parent(u->root, real, false, &name);
+        if (parent < 0) {
+            return fail_path(msg, STATUS_INVALID, path, "is not in a directory of the image");
+        }
+        if (mkdirat(parent, name, 0755) == 0) {
+            TRY(owners_put(u->owners, parent, name, owner, msg));
+        } else if (errno != EEXIST) {
+            return fail_errno(msg, path, errno);
+        }
+        *end = separator;
+    }
+    return status_ok();
+}
+
+/* Directories that the archive does not list belong to root. */
+static struct status entry_parent_open(struct unpack_entry *x, struct errmsg *msg)
+{
+    struct image_unpack *u = x->u;
+    x->parent = parent_open(u->root, x->path, u->owners == NULL, &x->name);
+    char *slash = strrchr(x->path, '/');
+    if (x->parent < 0 && errno == ENOENT && u->owners != NULL && slash != NULL) {
+        *slash = '\0';
+        TRY(image_unpack_directory(u, x->path, (struct file_owner){.permissions = 0755}, msg));
+        *slash = '/';
+        x->parent = parent_open(u->root, x->path, false, &x->name);
+    }
+    return x->parent >= 0
+               ? status_ok()
+               : fail_path(msg, STATUS_INVALID, x->path, "is not in a directory of the image");
+}
+
+static struct status owner_record(const struct unpack_entry *x, struct errmsg *msg)
+{
+    const uint64_t uid = (uint64_t)archive_entry_uid(x->e), gid = (uint64_t)archive_entry_gid(x->e);
+    const bool is_link = archive_entry_filetype(x->e) == AE_IFLNK;
+    const struct file_owner owner = {.uid = x->top != NULL && uid == x->top->st_uid ? 0 : uid,
+                                     .gid = x->top != NULL && gid == x->top->st_gid ? 0 : gid,
+                                     .permissions =
+                                         is_link ? 0777 : archive_entry_perm(x->e) & ALLPERMS};
+    return owners_put(x->u->owners, x->parent, x->name, owner, msg);
+}
+
+/* Sets *first if an earlier entry of the folder is the same file. */
+static struct status first_name_find(struct unpack_entry *x, const char **first)
+{
+    struct stat st;
+    char key[48];
+    struct unpack_made *inode, *name;
+    if (lstat(archive_entry_pathname(x->e), &st) != 0 || S_ISDIR(st.st_mode) || st.st_nlink < 2) {
+        return status_ok();
+    }
+    (void)snprintf(key, sizeof key, "/%llu/%llu", (unsigned long long)st.st_dev,
+                   (unsigned long long)st.st_ino);
+    inode = made_one(&x->u->made, key, strlen(key));
+    name = made_one(&x->u->made, x->path, strlen(x->path));
+    if (inode == NULL || name == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    *first = inode->first;
+    inode->first = *first != NULL ? *first : name->path;
+    return status_ok();
+}
+
+static struct status hard_link_make(struct unpack_entry *x, const char *first, struct errmsg *msg)
 {
     char target[IMAGE_PATH_BYTES_MAX + 1];
     const char *name;
-    if (!beneath_path_clean(archive_entry_hardlink(x->e), target, IMAGE_DEPTH_MAX) ||
-        target[0] == '\0') {
+    if (!beneath_path_clean(first, target, IMAGE_DEPTH_MAX) || target[0] == '\0') {
         return fail_path(msg, STATUS_INVALID, x->path, "is a hard link to outside the image");
     }
     AUTO_CLOSE int from = parent_open(x->u->root, target, false, &name);
@@ -380,8 +455,10 @@ static struct status entry_make(struct unpack_entry *x, struct errmsg *msg)
         return status_ok();
     }
     unsigned type = archive_entry_filetype(x->e);
-    if (archive_entry_hardlink(x->e) != NULL) {
-        TRY(hard_link_make(x, msg));
+    const char *first = archive_entry_hardlink(x->e);
+    TRY(x->u->owners != NULL && x->from == NULL ? first_name_find(x, &first) : status_ok());
+    if (first != NULL) {
+        TRY(hard_link_make(x, first, msg));
     } else if (type == AE_IFDIR) {
         TRY(folder_make(x, msg));
     } else if (type == AE_IFLNK) {
@@ -389,6 +466,7 @@ static struct status entry_make(struct unpack_entry *x, struct errmsg *msg)
     } else {
         TRY(file_make(x, msg));
     }
+    TRY(x->u->owners != NULL && first == NULL ? owner_record(x, msg) : status_ok());
     return x->whiteouts ? made_add(x->u, x->path) : status_ok();
 }
 
@@ -405,10 +483,7 @@ static struct status entry_take(struct unpack_entry *x, const char *path, struct
     if (++x->u->entries > IMAGE_ENTRIES_MAX) {
         return fail_path(msg, STATUS_LIMIT, x->path, "exceeds the limit on the number of entries");
     }
-    x->parent = parent_open(x->u->root, x->path, true, &x->name);
-    if (x->parent < 0) {
-        return fail_path(msg, STATUS_INVALID, x->path, "is not in a directory of the image");
-    }
+    TRY(entry_parent_open(x, msg));
     struct status s = entry_make(x, msg);
     (void)close(x->parent);
     return s;
@@ -505,6 +580,8 @@ static struct status folder_read(struct image_unpack *u, struct archive *a, cons
                                  struct errmsg *msg)
 {
     size_t skip = strlen(folder);
+    struct stat top = {0};
+    (void)stat(folder, &top); /* libarchive reports a failure. */
     if (archive_read_disk_set_symlink_physical(a) != ARCHIVE_OK ||
         archive_read_disk_set_behavior(a, ARCHIVE_READDISK_NO_XATTR | ARCHIVE_READDISK_NO_ACL |
                                               ARCHIVE_READDISK_NO_FFLAGS) != ARCHIVE_OK ||
@@ -523,7 +600,7 @@ static struct status folder_read(struct image_unpack *u, struct archive *a, cons
             s = fail_archive(a, msg);
             break;
         }
-        *x = (struct unpack_entry){.u = u, .a = a, .e = e};
+        *x = (struct unpack_entry){.u = u, .a = a, .e = e, .top = &top};
         const char *path = archive_entry_pathname(e);
         CHECK(path != NULL && strlen(path) >= skip);
         s = entry_take(x, path + skip + (path[skip] == '/'), msg);

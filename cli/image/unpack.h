@@ -7,7 +7,8 @@
  * symbolic links (their text is whatever it is: it is followed in cells only, below their root) and
  * hard links to what is in the root already. Device nodes, pipes and sockets are left out and
  * counted. Modes are kept without the set-user-id and set-group-id bits, and with what the owner
- * needs to read; of owners and times, only a file's modification time is kept.
+ * needs to read; of owners and times, only a file's modification time is kept. The
+ * table `owners` receives the real owners and modes.
  *
  * `.wh.NAME` removes what lower layers have at NAME, `.wh..wh..opq` all that they have in its
  * folder (OCI image-spec, layer.md); what the same layer brings stays, in whatever order it comes.
@@ -16,6 +17,7 @@
 #ifndef CLI_IMAGE_UNPACK_H
 #define CLI_IMAGE_UNPACK_H
 
+#include "cli/image/owners.h"
 #include "common/ids.h"
 #include "common/status.h"
 
@@ -38,6 +40,7 @@ struct image_unpack {
     uint64_t bytes_max;
     bool links;       /* image_unpack_folder makes hard links where it can, instead of copies */
     bool plain_modes; /* every mode becomes 0644 or 0755 */
+    struct owners *owners;      /* borrowed; NULL: owners are dropped */
     struct unpack_made *made;   /* paths of the layer that is being unpacked, and their folders */
     struct unpack_made *pruned; /* its folders that hold nothing of earlier layers any more */
 };
@@ -52,11 +55,17 @@ void image_unpack_close(struct image_unpack *u);
  * the entry. The folder holds a part of the layer after a failure. */
 NODISCARD struct status image_unpack_layer(struct image_unpack *u, int fd,
                                            const struct digest *wanted, struct errmsg *msg);
-/* A folder, by the same rules; whiteouts in it mean nothing special. */
+/* A folder, by the same rules; whiteouts in it mean nothing special. With `owners`, hard links are
+ * kept, and the user and group of the folder itself count as root. */
 NODISCARD struct status image_unpack_folder(struct image_unpack *u, const char *folder,
                                             struct errmsg *msg);
 
 /* An archive that holds a layout, also from a pipe; whiteouts in it mean nothing special. */
 NODISCARD struct status image_unpack_outer(struct image_unpack *u, int fd, struct errmsg *msg);
+
+/* Creates what is missing of a directory's path, for that owner. It needs `owners`. INVALID if the
+ * path cannot be a directory of the image; IO, NOMEM. */
+NODISCARD struct status image_unpack_directory(struct image_unpack *u, const char *path,
+                                               struct file_owner owner, struct errmsg *msg);
 
 #endif

@@ -144,7 +144,7 @@ static struct status image_make(struct build *b, const struct deployment_layer *
 {
     const struct ecosystem *e = b->ecosystem;
     const struct image_recipe recipe = {.source = b->tree,
-                                        .use = e->is_image ? IMAGE_OF_REGISTRY : IMAGE_OF_LAYER,
+                                        .use = e->is_image ? IMAGE_IMPORTED : IMAGE_OF_LAYER,
                                         .folder = folder,
                                         .plain_modes =
                                             e == &ecosystem_python || e->part_make != NULL,
@@ -155,6 +155,7 @@ static struct status image_make(struct build *b, const struct deployment_layer *
     TRY(image_build_in(&recipe, &image, b->msg));
     const struct status saved = image_saved_write(folder, &image, b->msg);
     digest_format(&image.digest, hex);
+    image_built_warn(&image);
     image_built_close(&image);
     TRY(saved);
     return build_write(b, build_text(b, "%s/digest", folder), hex);

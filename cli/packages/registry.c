@@ -112,7 +112,7 @@ struct status registry_image_build(const char *reference, struct image_built *ou
         if (status_is_ok(s)) {
             (void)fprintf(stderr, "copied %s", b.lock);
             const struct image_recipe recipe = {
-                .source = b.tree, .use = IMAGE_OF_REGISTRY, .folder = work};
+                .source = b.tree, .use = IMAGE_IMPORTED, .folder = work};
             meter_begin("image", "packing", 0);
             s = image_build_in(&recipe, out, msg);
             meter_end();

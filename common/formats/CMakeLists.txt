@@ -1,7 +1,8 @@
-# Foreign formats, read by the libraries for them.
+# Foreign formats, read by a library where there is one.
 skep_library(skep_formats
   SOURCES
     archive_lib.c
+    erofs.c
     yaml_write.c
     yamldoc.c
     yamlkeys.c

@@ -2,6 +2,7 @@
 
 #include "common/store/image_map.h"
 #include "proto/builders.h"
+#include "proto/image_run.h"
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
@@ -52,7 +53,7 @@ struct stored_use image_quota_use(const struct catalog *c, const char *space)
 
 static size_t text_bytes(const struct image_spec *s)
 {
-    size_t bytes = strlen(s->workdir);
+    size_t bytes = strlen(s->workdir) + (s->run_count > 0 ? image_run_text_bytes(s->run) : 0);
     for (size_t i = 0; i < s->env_count; i++) {
         bytes += strlen(s->env[i].text);
     }

@@ -1,6 +1,7 @@
 #include "scheduler/state/images.h"
 
 #include "common/check.h"
+#include "proto/image_run.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/image_forms.h"
 #include "scheduler/state/image_quota.h"
@@ -79,6 +80,7 @@ struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
     if (s->build_keys.size % DIGEST_BYTES != 0 || s->build_keys.size > keys_max * DIGEST_BYTES) {
         return status_fail(msg, STATUS_INVALID, "build_keys: is not at most %zu digests", keys_max);
     }
+    TRY(image_run_check(s->run, s->run_count, msg));
     const struct text workdir = {.text = s->workdir};
     TRY(check_texts("workdir", &workdir, 1, 1, msg));
     TRY(check_texts("env", s->env, s->env_count, IMAGE_ENV_MAX, msg));
@@ -172,6 +174,8 @@ struct status images_layer_check(const struct image_table *t, const struct image
     const struct catalog_image *i = images_find(t, ref);
     return i == NULL || !catalog_image_is_layer(i) ||
                    (strcmp(i->spec.workdir, s->workdir) == 0 &&
+                    (i->spec.run_count == 0 || s->run_count == 0 ||
+                     image_run_equals(i->spec.run, s->run)) &&
                     texts_equal(i->spec.env, i->spec.env_count, s->env, s->env_count) &&
                     texts_equal(i->spec.entrypoint, i->spec.entrypoint_count, s->entrypoint,
                                 s->entrypoint_count))
@@ -325,6 +329,19 @@ static void form_renew(struct catalog_image *i, const struct image_spec *spec)
     }
 }
 
+/* A version that was imported before the upgrade was finalized lacks its run settings. For a layer,
+ * they need the rights of a build key, since they affect the namespace's other functions. */
+static void run_adopt(struct catalog_image *i, const struct image_spec *spec)
+{
+    if (i->spec.run_count == 0 && spec->run_count > 0 &&
+        (!catalog_image_is_layer(i) || spec->build_keys.size > 0)) {
+        struct image_spec copy = {0};
+        (void)mem_must(status_is_ok(image_spec_copy(&i->arena, spec, &copy)) ? i : NULL);
+        i->spec.run = copy.run;
+        i->spec.run_count = copy.run_count;
+    }
+}
+
 /* A key names only the layer that was last built from it. Putting an older layer again, which needs
  * fewer rights, then cannot bring that layer back. */
 static void keys_move(struct image_table *t, struct catalog_image *to, struct bytes keys)
@@ -361,6 +378,7 @@ static struct status image_add(struct image_table *t, const struct image_spec *s
     if (i != NULL) {
         HASH_DEL(t->images, i); /* Put again: it becomes the newest. */
         form_renew(i, spec);
+        run_adopt(i, spec);
         i->spec.built = i->spec.built || spec->built; /* The digest proves that it is that file. */
     } else {
         i = mem_must(mem_zalloc(1, sizeof *i));

@@ -94,6 +94,15 @@ static const char *variable_default(const char *name, const char *value)
     return value;
 }
 
+/* Reads a number that the agent has passed for this runner alone. */
+static int variable_take(const char *name, int max, int otherwise)
+{
+    const char *text = getenv(name);
+    const long value = text != NULL ? strtol(text, NULL, 10) : 0;
+    (void)unsetenv(name);
+    return value > 0 && value <= max ? (int)value : otherwise;
+}
+
 struct status backend_start(struct backend *b, const char *directory, char **argv,
                             struct errmsg *msg)
 {
@@ -106,6 +115,8 @@ struct status backend_start(struct backend *b, const char *directory, char **arg
     }
     *b = (struct backend){.port = (uint16_t)port,
                           .socket_path = variable_default("SKEP_SOCKET", SOCKET_DEFAULT)};
+    b->exposed_port = (uint16_t)variable_take("SKEP_EXPOSED_PORT", UINT16_MAX, 0);
+    b->stop_signal = variable_take("SKEP_STOP_SIGNAL", NSIG - 1, SIGTERM);
     if (chdir(directory) != 0) {
         return status_fail(msg, STATUS_FAILED, "working directory %.256s: %s", directory,
                            strerror(errno));
@@ -126,6 +137,9 @@ void backend_reap(struct backend *b)
         if (pid == b->pid && !b->exited) {
             b->exited = true;
             b->wait_status = wait_status;
+            if (b->stopping && b->stop_signal != SIGTERM) {
+                (void)kill(-b->pid, SIGTERM); /* Its helpers may ignore the image's signal. */
+            }
         }
     }
 }
@@ -150,10 +164,11 @@ void backend_exit_text(const struct backend *b, char out[BACKEND_TEXT_BYTES])
     }
 }
 
-void backend_terminate(const struct backend *b)
+void backend_terminate(struct backend *b)
 {
-    if (kill(-b->pid, SIGTERM) != 0 && !b->exited) {
-        (void)kill(b->pid, SIGTERM); /* It has left its group. */
+    b->stopping = true;
+    if (kill(-b->pid, b->exited ? SIGTERM : b->stop_signal) != 0 && !b->exited) {
+        (void)kill(b->pid, b->stop_signal); /* It has left its group. */
     }
 }
 
@@ -191,16 +206,16 @@ static bool is_connected(int fd, const struct backend_address *to)
            (to->any.sa_family == AF_UNIX || own.v4.sin_port != to->v4.sin_port);
 }
 
-int backend_probe(struct backend *b)
+static int port_probe(struct backend *b, uint16_t port)
 {
     struct backend_address all[] = {
         {.local = {.sun_family = AF_UNIX}, .size = sizeof(struct sockaddr_un)},
         {.v4 = {.sin_family = AF_INET,
-                .sin_port = htons(b->port),
+                .sin_port = htons(port),
                 .sin_addr = {htonl(INADDR_LOOPBACK)}},
          .size = sizeof(struct sockaddr_in)},
         {.v6 = {.sin6_family = AF_INET6,
-                .sin6_port = htons(b->port),
+                .sin6_port = htons(port),
                 .sin6_addr = IN6ADDR_LOOPBACK_INIT},
          .size = sizeof(struct sockaddr_in6)},
     };
@@ -213,4 +228,11 @@ int backend_probe(struct backend *b)
         }
     }
     return -1;
+}
+
+/* $PORT comes first, since an image often inherits an EXPOSE that its server does not use. */
+int backend_probe(struct backend *b)
+{
+    const int fd = port_probe(b, b->port);
+    return fd >= 0 || b->exposed_port == 0 ? fd : port_probe(b, b->exposed_port);
 }

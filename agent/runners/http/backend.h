@@ -29,6 +29,9 @@ struct backend {
     bool exited;
     int wait_status;
     uint16_t port;
+    uint16_t exposed_port; /* the image's, or 0 */
+    int stop_signal;
+    bool stopping;
     const char *socket_path;
     struct backend_address address; /* where backend_probe has found it */
 };
@@ -53,8 +56,8 @@ bool backend_is_exiting(const struct backend *b);
 /* "the server exited with code 3", or the signal. */
 void backend_exit_text(const struct backend *b, char out[BACKEND_TEXT_BYTES]);
 
-/* Sends SIGTERM to the server's process group. */
-void backend_terminate(const struct backend *b);
+/* Sends the image's stop signal, or SIGTERM, to the server's process group. */
+void backend_terminate(struct backend *b);
 /* Whether no process of that group is left. */
 bool backend_is_gone(const struct backend *b);
 

@@ -224,9 +224,14 @@ static bool server_wait(struct runner *r)
         }
         if (!logged && !probe->listened && readiness_waited_ms(probe) >= WAITING_LOG_MS) {
             logged = true;
-            channel_log("skep-runner: waiting for the server to listen on $PORT (%u) or "
+            char exposed[32] = "";
+            if (r->backend.exposed_port != 0) {
+                (void)snprintf(exposed, sizeof exposed, ", the image's port %u",
+                               r->backend.exposed_port);
+            }
+            channel_log("skep-runner: waiting for the server to listen on $PORT (%u)%s or "
                         "$SKEP_SOCKET; if it has a fixed port, set env.PORT to that port",
-                        r->backend.port);
+                        r->backend.port, exposed);
         }
         readiness_pause(probe);
     }

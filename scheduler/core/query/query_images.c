@@ -1,9 +1,11 @@
 /* skep image list and skep image show. */
+#include "proto/image_run.h"
 #include "scheduler/core/model/in_use.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/image_forms.h"
 #include "scheduler/state/image_quota.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -79,6 +81,40 @@ static void put_texts(struct table *t, const char *key, const struct text *texts
     buffer_close(&all);
 }
 
+static void put_user(struct table *t, const struct image_run *run)
+{
+    char groups[IMAGE_RUN_LIST_MAX * sizeof " 65535"] = "";
+    put(t, "user", VALUE_TEXT, run->user[0] != '\0' ? run->user : "root");
+    if (run->user_error[0] != '\0') {
+        put(t, "user_error", VALUE_TEXT, run->user_error);
+        return;
+    }
+    for (size_t i = 0, used = 0; i < run->groups_count; i++) {
+        used += (size_t)snprintf(groups + used, sizeof groups - used, "%s%u", i > 0 ? " " : "",
+                                 run->groups[i].gid);
+    }
+    put_number(t, "uid", run->uid);
+    put_number(t, "gid", run->gid);
+    put(t, "groups", VALUE_TEXT, groups);
+    put(t, "home", VALUE_TEXT, run->home);
+}
+
+static void put_run(struct table *t, const struct image_run *run)
+{
+    char stop[16];
+    const char *name = sigabbrev_np(run->stop_signal != 0 ? (int)run->stop_signal : SIGTERM);
+    (void)(name != NULL ? snprintf(stop, sizeof stop, "SIG%s", name)
+                        : snprintf(stop, sizeof stop, "%u", run->stop_signal));
+    put_user(t, run);
+    put_texts(t, "ports", run->ports, run->ports_count);
+    if (image_run_http_port(run) != 0) {
+        put_number(t, "http_port", image_run_http_port(run));
+    }
+    put_texts(t, "volumes", run->volumes, run->volumes_count);
+    put(t, "stop_signal", VALUE_TEXT, stop);
+    put_bool(t, "has_app", run->has_app);
+}
+
 static struct status image_named(const struct core *c, const char *text,
                                  const struct catalog_image **out, struct errmsg *msg)
 {
@@ -110,5 +146,9 @@ struct status ask_image(const struct core *c, const struct query *q, struct tabl
     put_texts(t, "env", i->spec.env, i->spec.env_count);
     put(t, "workdir", VALUE_TEXT, i->spec.workdir);
     put_texts(t, "entrypoint", i->spec.entrypoint, i->spec.entrypoint_count);
+    put_bool(t, "keeps_owners", i->spec.run_count > 0);
+    if (i->spec.run_count > 0) {
+        put_run(t, i->spec.run);
+    }
     return status_ok();
 }

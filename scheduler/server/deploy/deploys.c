@@ -7,10 +7,12 @@
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/revision.h"
+#include "common/manifest/root.h"
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "common/vuln/package_inventory.h"
 #include "proto/builders.h"
+#include "proto/image_run.h"
 #include "proto/upload_refusal.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/builder_rights.h"
@@ -541,6 +543,13 @@ static struct status deploy_fill(struct server *s, const struct session *from,
                                "server: [...]",
                                image->spec.name);
         }
+        if (spec_root_wants_writable(&job->spec) && image->spec.run_count > 0 &&
+            image->spec.run->user_error[0] != '\0') {
+            return status_fail(
+                msg, STATUS_INVALID,
+                "image %s: %s; correct the image, or set root: read-only to run as user 1000",
+                image->spec.name, image->spec.run->user_error);
+        }
         job->spec.image = arena_text(&job->arena, image->pin, strlen(image->pin));
         TRY(status_of(job->spec.image == NULL ? STATUS_NOMEM : STATUS_OK));
     }
@@ -617,6 +626,7 @@ static struct status image_fill(struct server *s, const struct session *from,
     job->is_layer = put->function[0] != '\0';
     struct image_spec spec = *put->spec;
     spec.built = !id_is_zero(from->builder);
+    spec.run_count = core_cluster_version(s->core) < IMAGE_RUN_VERSION ? 0 : spec.run_count;
     TRY(image_spec_check(put->spec, msg));
     if (image_is_owned(&spec) && images_must_be_built(core_catalog(s->core)) && !spec.built) {
         TRY(is_built(s, &spec) ? status_ok()

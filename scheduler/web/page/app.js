@@ -17,7 +17,7 @@ import { eventList } from "./page_events.js";
 import { failureList } from "./page_failures.js";
 import { oneFunction } from "./page_function.js";
 import { functionList } from "./page_functions.js";
-import { imageList } from "./page_images.js";
+import { imageList, oneImage } from "./page_images.js";
 import { oneInstance } from "./page_instance.js";
 import { oneInvocation } from "./page_invocation.js";
 import { invocationList } from "./page_invocations.js";
@@ -52,7 +52,7 @@ const PAGES = [
   { page: "sandboxes", title: "Sandboxes", all: sandboxList, icon: "M2.5 4h15v12h-15zM6 8l2.5 2L6 12M11 12.5h3" },
   { page: "volumes", title: "Volumes", all: volumeList, icon: "M4 5c0-3 12-3 12 0s-12 3-12 0v10c0 3 12 3 12 0V5M4 10c0 3 12 3 12 0" },
   { page: "secrets", title: "Secrets", all: secretList, icon: "M6.5 10a3.5 3.5 0 1 0 .01 0zM9 11l8-8M14 6l2.5 2.5" },
-  { page: "images", title: "Images", all: imageList, icon: "M10 3l7.5 4-7.5 4-7.5-4zM2.5 12.5l7.5 4 7.5-4" },
+  { page: "images", title: "Images", all: imageList, one: oneImage, icon: "M10 3l7.5 4-7.5 4-7.5-4zM2.5 12.5l7.5 4 7.5-4" },
   { page: "instances", one: oneInstance },
   { page: "cluster", title: "Cluster", group: "Operations", all: cluster, icon: "M8 2h4v4H8zM2 13h4v4H2zM14 13h4v4h-4zM8 8l-3 3M12 8l3 3M8.5 15h3" },
   { page: "nodes", title: "Nodes", needs: ["cluster.read"], all: nodeList, one: oneNode, icon: "M3 3h14v5H3zM3 12h14v5H3zM6 5.5h0M6 14.5h0" },

@@ -10,5 +10,6 @@ skep_fuzz(image_layout_fuzz
   SEEDS image_layout_seeds.c
   LINK fuzz_archives
   CORPUS ${corpus}/image_layout_fuzz)
+skep_fuzz(accounts_fuzz SOURCES accounts_fuzz.c LINK skep_image CORPUS ${corpus}/accounts_fuzz)
 skep_fuzz(oci_fuzz SOURCES oci_fuzz.c LINK skep_image CORPUS ${corpus}/oci_fuzz)
 skep_fuzz(image_map_fuzz SOURCES image_map_fuzz.c LINK skep_digest CORPUS ${corpus}/image_map_fuzz)

@@ -6,6 +6,7 @@ import gzip
 import io
 import json
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -15,7 +16,9 @@ import tarfile
 import time
 
 from cluster import DONE, FAILED, USAGE, ClusterCase, run, spawn, wait_for
+from debian_images import Entry, directory, layer_of, symlink, write_image
 from image_archives import archives, config_of, plain_folder, sha, two_images, write_archive
+from web_apps import Site
 
 PROGRAMS = ("/bin/cat", "/bin/sh")
 BUILD_PYTHON = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "deploy", "build-python-image.sh")
@@ -27,6 +30,14 @@ def handle(p):
     return [p, hashlib.sha256(b"x").name, os.path.exists("/usr/bin/perl")]
 """
 HOUR = 3600
+# A server with a fixed port, which writes into its directories before it listens.
+SERVER = r"""
+open(F, ">", $_) or die "$_: $!" for "here", "/data/file", "$ENV{HOME}/file";
+$SIG{PIPE} = "IGNORE";
+$SIG{QUIT} = sub { print STDERR "stopped by QUIT\n"; exit };
+socket(S, 2, 1, 0) and bind(S, pack("SnNx8", 2, 80, 0)) and listen(S, 8) or die $!;
+while (1) { accept(C, S); sysread(C, $_, 65536); syswrite(C, "HTTP/1.0 200 OK\r\n\r\n$> $) $ENV{HOME} " . readlink("/proc/self/cwd")); close(C) }
+"""
 
 
 def libraries(program):
@@ -35,10 +46,10 @@ def libraries(program):
     return sorted({word for word in text.split() if word.startswith("/")})
 
 
-def root_files(texts):
+def root_files(texts, programs=PROGRAMS):
     """Path to (bytes, mode): what a cell needs to run cat and sh, and these texts."""
     files = {path.lstrip("/"): (text.encode(), 0o644) for path, text in texts.items()}
-    for program in PROGRAMS:
+    for program in programs:
         for path in (program, *libraries(program)):
             with open(path, "rb") as f:
                 files[path.lstrip("/")] = (f.read(), 0o755)
@@ -152,7 +163,7 @@ class Images(ImageCase):
         layers = [tar_of(lower), tar_of(upper)]
         folder, layout = os.path.join(self.work, "root"), os.path.join(self.work, "layout")
         archive, docker = os.path.join(self.work, "oci.tar"), os.path.join(self.work, "docker.tar.gz")
-        write_files(folder, files)
+        write_layout(folder, [tar_of(files)])
         write_layout(layout, layers)
         with tarfile.open(archive, "w") as tar:
             tar.add(layout, ".")
@@ -174,7 +185,8 @@ class Images(ImageCase):
                   tar_of({"usr/lib/.wh.old": (b"", 0o644)}), upper]
         root, archive = os.path.join(self.work, "root"), os.path.join(self.work, "archive")
         write_files(root, {"usr/lib/new": (b"new", 0o644), "etc/only": (b"only", 0o644)})
-        wanted = self.take("tools", root)["digest"]
+        write_layout(root + ".oci", [tar_of({"usr/lib/new": (b"new", 0o644), "etc/only": (b"only", 0o644)})])
+        wanted = self.take("tools", root + ".oci")["digest"]
         for tool, files, packing in archives(layers):
             with self.subTest(tool):
                 write_archive(archive, files, packing)
@@ -188,10 +200,60 @@ class Images(ImageCase):
             with tarfile.open(archive, "w") as tar:
                 tar.add(root, "rootfs")
             writer = spawn(["cp", archive, archive + ".pipe"])
-            self.assertEqual(self.take("tools", archive + ".pipe")["digest"], wanted)
+            self.assertEqual(self.take("tools", archive + ".pipe")["digest"], self.take("tools", root)["digest"])
             self.assertEqual(writer.wait(), 0)
         write_archive(archive, two_images())
         self.fails(USAGE, "image", "import", "tools", archive, says='"docker.io/library/a:1", "docker.io/library/b:1"')
+
+    def programs(self, *programs: str) -> dict[str, Entry]:
+        return {path: Entry(*file) for path, file in root_files({}, programs).items()}
+
+    def test_an_entry_point_runs_with_the_settings_of_its_image(self) -> None:
+        files = {**self.programs("/bin/sh", "/usr/bin/perl"), "app/server.pl": Entry(SERVER, 0o400, 1001), "home/app": directory(0o700, 1001),
+                 "etc/passwd": symlink("/lib/accounts"), "lib/accounts": "app:x:1001:100::/home/app:/bin/sh\n", "etc/group": "video:x:44:app\n"}
+        config = dict(WorkingDir="/work/new", ExposedPorts={"80/tcp": {}}, Volumes={"/data": {}}, StopSignal="SIGQUIT", Cmd=["perl", "/app/server.pl"])
+        self.take("site", write_image(f"{self.work}/ghost", None, files, User="ghost", **config))
+        refused = self.cluster.deploy_files("site", {}, check=False, image="site", web="{}")
+        self.assertIn(b"""USER names "ghost", which is not in the image's /etc/passwd; correct""", refused.stderr)
+        self.take("site", write_image(f"{self.work}/app", None, files, User="app", **config))
+        shown = dict(user="app", uid=1001, gid=100, groups="44", home="/home/app", ports="80/tcp", volumes="/data", stop_signal="SIGQUIT")
+        (row,) = self.cluster.rows("image", "show", "site")
+        self.assertEqual({key: row[key] for key in shown}, shown)
+        self.cluster.deploy_files("site", {"server.pl": "die"}, image="site", web="{login: none}", scaling="{idle: 1s}")
+        self.assertEqual(Site(self.cluster, "site").wait_routed().request("GET", "/").body, b"1001 100 44 /home/app /work/new")
+        self.assertEqual(self.cluster.skep("exec", "site", "--", "perl", "-e", 'print "$> ", -s "/app/server.pl", readlink "/proc/self/cwd"').stdout.decode(),
+                         f"1001 {len(SERVER)}/work/new")
+        wait_for(lambda: b"stopped by QUIT" in self.cluster.skep("logs", "site").stdout, "the image's stop signal")
+        self.delete("site")
+
+    def test_an_import_keeps_owners_and_modes_whoever_runs_it(self) -> None:
+        lower = {**self.programs("/usr/bin/stat"), "m/again": directory(0o700, 9, 9), "m/closed": directory(0, 3, 4), "m/closed/file": Entry("x", 0, 5, 6)}
+        upper = {"m/.wh.again": "", "m/again/file": "", "m/hard": Entry("m/closed/file", 0, 5, 6, tarfile.LNKTYPE), "m/shared": directory(0o3775, 0, 50),
+                 "m/shared/unlisted/file": "", "m/setuid": Entry("", 0o4711), "m/large": Entry("", 0o600, 1000680000, 65535)}
+        wanted = {"again": "755 0 0 2", "closed": "0 3 4 2", "hard": "0 5 6 2", "shared": "3775 0 50 3", "shared/unlisted": "755 0 0 2",
+                  "setuid": "4711 0 0 1", "large": "600 65534 65535 1"}
+        source = write_image(f"{self.work}/image", None, lower, upper)
+        digest = self.take("owners", source)["digest"]
+        # In a user namespace with one ID, the importer can neither give files away nor ignore their modes.
+        again = run(["unshare", "--map-user=1234", "--map-group=1234", "sh", "-c", 'umask 077; exec "$@"', "-", os.path.join(self.cluster.programs, "skep"),
+                     "image", "import", "owners", source], env=self.cluster.environ)
+        self.assertIn(digest.encode(), again.stdout, again.stderr)
+        self.assertIn(b"above 65535", again.stderr)
+        self.cluster.deploy_files("owners", {}, image="owners", root="writable", command=json.dumps(["stat", "-c%a %u %g %h", *(f"/m/{n}" for n in wanted)]))
+        self.assertEqual(dict(zip(wanted, self.cluster.call("owners").decode().splitlines())), wanted)
+        self.delete("owners")
+
+    def test_the_owner_of_a_directory_counts_as_root(self) -> None:
+        archive, folder = pathlib.Path(self.work, "root.tar"), pathlib.Path(self.work, "root")
+        archive.write_bytes(layer_of({"etc": directory(0o2750), "etc/a": Entry("x", 0o640, 5, 6), "etc/b": Entry("etc/a", 0o640, 5, 6, tarfile.LNKTYPE)}))
+        folder.mkdir()
+        subprocess.run(["tar", "-xpf", archive, "-C", folder], check=True)
+        for path in (folder, folder / "etc"):
+            os.chown(path, 1234, 1235)
+        digest = self.take("tree", archive)["digest"]
+        self.assertEqual(self.take("tree", folder)["digest"], digest)
+        os.chown(folder / "etc/a", 7, 6)
+        self.assertNotEqual(self.take("tree", folder)["digest"], digest)
 
     def test_a_damaged_layer_is_refused_by_its_name(self):
         layout = os.path.join(self.work, "layout")

@@ -56,6 +56,9 @@ class Registry(ProjectCase):
 
         self.push("v1", "one", "b")
         self.assertEqual(self.deploy(folder, "--locked", "--rebuild")[0], revision)
+        pin = (folder / "image.lock").read_text().strip().rsplit("@", 1)[1]
+        self.assertIn(f":v1 is pinned to {pin}; to follow the tag, delete image.lock", self.cluster.skep("deploy", folder).stderr.decode())
+        self.assertEqual(self.cluster.rows("image", "show", "default/" + self.cluster.rows("function", "show", "f")[0]["image"])[0]["uid"], 0)
         self.forget_layers()
         done = self.cluster.skep("deploy", folder, "-o", "json", env={**self.cluster.environ, "PATH": "/nowhere"})
         self.assertEqual(json.loads(done.stdout)["revision"], revision, "the namespace has the image")

@@ -248,6 +248,42 @@ static void too_much_json_is_refused(void **state)
     buffer_close(&json);
 }
 
+static void ports_and_signals_are_read(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *key, *value, *ignored;
+        unsigned port, stop;
+    } cases[] = {
+        {"ExposedPorts", "{\"3000\": {}, \"3000/tcp\": {}, \"53/udp\": {}}", "", 3000, 0},
+        {"ExposedPorts", "{\"80/tcp\": {}, \"443/tcp\": {}}", "", 80, 0},
+        {"ExposedPorts", "{\"8080/tcp\": {}, \"80/tcp\": {}}", "", 8080, 0},
+        {"ExposedPorts", "{\"3000/tcp\": {}, \"9229/tcp\": {}}", "", 0, 0},
+        {"ExposedPorts", "{\"65616/tcp\": {}}", "", 0, 0},
+        {"ExposedPorts", "[80]", "EXPOSE", 0, 0},
+        {"Volumes", "null", "", 0, 0},
+        {"Volumes", "\"/data\"", "VOLUME", 0, 0},
+        {"StopSignal", "\"SIGQUIT\"", "", 0, 3},
+        {"StopSignal", "\"winch\"", "", 0, 28},
+        {"StopSignal", "\"SIGRTMIN+3\"", "", 0, 37},
+        {"StopSignal", "\"64\"", "", 0, 64},
+        {"StopSignal", "\"65\"", "STOPSIGNAL", 0, 0},
+        {"StopSignal", "\"SIGNONE\"", "STOPSIGNAL", 0, 0},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char json[256];
+        struct arena a = {0};
+        struct oci_config c;
+        (void)snprintf(json, sizeof json, "{\"architecture\": \"amd64\", \"config\": {\"%s\": %s}}",
+                       cases[i].key, cases[i].value);
+        assert_int_equal(oci_config_decode(text(json), &a, &c, NULL).code, STATUS_OK);
+        assert_int_equal(image_run_http_port(&c.run), cases[i].port);
+        assert_int_equal(c.run.stop_signal, cases[i].stop);
+        assert_string_equal(c.ignored != NULL ? c.ignored : "", cases[i].ignored);
+        arena_close(&a);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -259,6 +295,7 @@ int main(void)
         cmocka_unit_test(what_is_malformed_is_named),
         cmocka_unit_test(layers_keep_their_order_and_have_a_limit),
         cmocka_unit_test(a_configuration_is_read),
+        cmocka_unit_test(ports_and_signals_are_read),
         cmocka_unit_test(another_architecture_is_refused),
         cmocka_unit_test(a_docker_manifest_names_one_image),
         cmocka_unit_test(too_much_json_is_refused),

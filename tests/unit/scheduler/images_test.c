@@ -388,10 +388,45 @@ static void a_key_names_the_layer_that_its_namespace_built_last(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static void a_version_takes_its_run_settings_once(void **state)
+{
+    struct fixture *f = *state;
+    struct image_run run = {.user = "app", .user_error = "", .home = "", .uid = 65536};
+    struct image_spec spec = image(f, "a", 1);
+    assert_int_equal(put(f, "a", 1).code, STATUS_OK);
+    spec.run = &run;
+    spec.run_count = 1;
+    assert_int_equal(images_put(&f->catalog, &spec, &f->msg).code, STATUS_INVALID);
+    for (run.uid = 65535; run.uid > 65533; run.uid--) {
+        assert_int_equal(images_put(&f->catalog, &spec, &f->msg).code, STATUS_OK);
+        assert_int_equal(resolve(f, "a")->spec.run->uid, 65535);
+    }
+}
+
+static void a_layer_takes_run_settings_only_with_a_build_key(void **state)
+{
+    struct fixture *f = *state;
+    struct image_run run = {.user = "app", .user_error = "", .home = "", .uid = 7};
+    struct image_spec spec = image(f, LAYER_NAME_PREFIX "image", 1);
+    spec.space = "default";
+    spec.run = &run;
+    for (int step = 0; step < 3; step++) {
+        spec.run_count = step > 0;
+        spec.build_keys = bytes_of(f->lists, step == 2 ? DIGEST_BYTES : 0);
+        assert_int_equal(images_put(&f->catalog, &spec, &f->msg).code, STATUS_OK);
+        assert_int_equal(f->catalog.images.images->spec.run_count, step == 2);
+    }
+    assert_int_equal(images_layer_check(&f->catalog.images, &spec, &f->msg).code, STATUS_OK);
+    run.uid = 0;
+    assert_int_equal(images_layer_check(&f->catalog.images, &spec, &f->msg).code, STATUS_EXISTS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_name_means_what_was_put_last),
+        TEST(a_version_takes_its_run_settings_once),
+        TEST(a_layer_takes_run_settings_only_with_a_build_key),
         TEST(what_is_no_image_is_refused),
         TEST(a_deploy_needs_its_image),
         TEST(a_current_revision_keeps_its_image_and_an_older_one_does_not),

@@ -1,0 +1,167 @@
+#include "agent/instance/image_settings.h"
+
+#include "agent/runners/runner_args.h"
+#include "common/manifest/root.h"
+#include "proto/image_run.h"
+
+#include <dirent.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <string.h>
+
+#define PATH_WITH_SBIN "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+_Static_assert((int)IMAGE_RUN_LIST_MAX <= (int)CELL_GROUPS_MAX && (int)IMAGE_ID_MAX < (int)CELL_IDS,
+               "a cell takes an image's user");
+
+static bool user_applies(const struct start *s, bool writable_root)
+{
+    return writable_root && s->image_run_count > 0 && s->image_run->user_error[0] == '\0';
+}
+
+void image_settings_user(const struct start *s, bool writable_root, struct cell_spec *spec)
+{
+    const struct image_run *run = s->image_run;
+    if (user_applies(s, writable_root)) {
+        spec->user = run->uid;
+        spec->group = run->gid;
+        spec->groups_count = run->groups_count <= CELL_GROUPS_MAX ? run->groups_count : 0;
+        for (size_t i = 0; i < spec->groups_count; i++) {
+            spec->groups[i] = run->groups[i].gid;
+        }
+    } else if (writable_root && !spec_root_needs_writable(s->spec) &&
+               spec_root_wants_writable(s->spec)) {
+        /* The image's user is not known, and its programs may refuse to run as root. */
+        spec->user = spec->group = CELL_INSIDE_UID;
+    }
+}
+
+static bool runs_as_built(const struct start *s)
+{
+    return s->image_run_count > 0 && spec_runs_image_as_built(s->spec);
+}
+
+/* ---- Variables ---- */
+
+/* The prefix is NAME=. Returns "" if the image does not set the variable. */
+static const char *image_variable(const struct start *s, const char *prefix)
+{
+    for (size_t i = 0; i < s->image_env_count; i++) {
+        if (strncmp(s->image_env[i].text, prefix, strlen(prefix)) == 0) {
+            return s->image_env[i].text + strlen(prefix);
+        }
+    }
+    return "";
+}
+
+static bool manifest_sets_port(const struct function_spec *f)
+{
+    bool sets = false;
+    for (size_t i = 0; i < f->env_count; i++) {
+        sets = sets || strcmp(f->env[i].key, "PORT") == 0;
+    }
+    return sets;
+}
+
+static void variable_add(struct image_variables *v, const char *key, const char *value)
+{
+    if (value[0] != '\0') {
+        v->pairs[v->count++] = (struct pair){.key = key, .value = value};
+    }
+}
+
+void image_settings_variables(const struct start *s, const struct instance_place *place,
+                              struct image_variables *out)
+{
+    *out = (struct image_variables){.count = 0};
+    if (user_applies(s, place->writable_root)) {
+        const char *home = image_variable(s, "HOME=");
+        variable_add(out, "HOME", home[0] != '\0' ? home : s->image_run->home);
+        variable_add(out, "PATH", PATH_WITH_SBIN);
+    }
+    if (!runs_as_built(s) || s->hold == HOLD_EXEC) {
+        return;
+    }
+    const uint16_t port = image_run_http_port(s->image_run);
+    if (port != 0 && !manifest_sets_port(s->spec) && image_variable(s, "PORT=")[0] == '\0') {
+        (void)snprintf(out->port, sizeof out->port, "%u", port);
+        variable_add(out, "SKEP_EXPOSED_PORT", out->port);
+    }
+    if (s->image_run->stop_signal != 0) {
+        (void)snprintf(out->signal, sizeof out->signal, "%u", s->image_run->stop_signal);
+        variable_add(out, "SKEP_STOP_SIGNAL", out->signal);
+    }
+}
+
+/* ---- Directories ---- */
+
+/* Whether the project is more than a manifest with its lock files. */
+static bool has_code(const struct instance_place *place)
+{
+    DIR *dir = place->layers_count > 0 ? NULL : opendir(place->code);
+    if (dir == NULL) {
+        return true;
+    }
+    bool found = false;
+    for (const struct dirent *e; !found && (e = readdir(dir)) != NULL;) {
+        found = fnmatch("@(.|..|.gitignore|.skepignore|skep.yaml|*.lock)", e->d_name,
+                        FNM_EXTMATCH) != 0;
+    }
+    (void)closedir(dir);
+    return found;
+}
+
+/* An entry point may also write into an /app that is empty at first. */
+bool image_settings_keep_app(const struct start *s, const struct instance_place *place)
+{
+    return runs_as_built(s) &&
+           (s->image_run->has_app || (place->writable_root && !has_code(place)));
+}
+
+static void app_mounts_remove(struct cell_mount *mounts, size_t *count)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < *count; i++) {
+        if (strcmp(mounts[i].target, RUNNER_APP_FOLDER) != 0) {
+            memmove(&mounts[kept++], &mounts[i], sizeof *mounts);
+        }
+    }
+    for (; *count > kept; --*count) {
+        memset(&mounts[*count - 1], 0, sizeof *mounts);
+    }
+}
+
+/* A cell takes no path with ".", ".." or extra slashes. */
+static struct status workdir_fill(char out[CELL_STRING_BYTES_MAX], const char *path,
+                                  struct errmsg *msg)
+{
+    size_t used = 0;
+    for (size_t size; *path != '\0'; path += size + (path[size] == '/')) {
+        size = strcspn(path, "/");
+        if (size == 2 && strncmp(path, "..", 2) == 0) {
+            const char *slash = memrchr(out, '/', used);
+            used = slash != NULL ? (size_t)(slash - out) : 0;
+        } else if (used + 1 + size >= CELL_STRING_BYTES_MAX) {
+            return status_fail(msg, STATUS_INVALID, "the image's WORKDIR is too long");
+        } else if (size > 1 || (size == 1 && path[0] != '.')) {
+            out[used++] = '/';
+            memcpy(out + used, path, size);
+            used += size;
+        }
+    }
+    out[0] = '/';
+    out[used > 0 ? used : 1] = '\0';
+    return status_ok();
+}
+
+struct status image_settings_apply(const struct start *s, const struct instance_place *place,
+                                   struct cell_spec *spec, struct errmsg *msg)
+{
+    TRY(image_run_check(s->image_run, s->image_run_count, msg));
+    image_settings_user(s, place->writable_root, spec);
+    if (image_settings_keep_app(s, place)) {
+        app_mounts_remove(spec->mounts, &spec->mounts_count);
+        app_mounts_remove(spec->layers, &spec->layers_count);
+    }
+    return runs_as_built(s) ? workdir_fill(spec->workdir, s->image_workdir, msg) : status_ok();
+}

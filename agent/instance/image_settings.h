@@ -1,0 +1,33 @@
+/* Decides which settings of an image apply to an instance. The user needs a writable root. The
+ * directories, the port and the stop signal apply where the function runs the image as it was built.
+ *
+ * Thread: any; no state. */
+#ifndef AGENT_INSTANCE_IMAGE_SETTINGS_H
+#define AGENT_INSTANCE_IMAGE_SETTINGS_H
+
+#include "agent/instance/instance_files.h"
+
+/* Defaults for the variables that neither the manifest nor the image sets. */
+struct image_variables {
+    struct pair pairs[4];
+    size_t count;
+    char port[8], signal[12];
+};
+
+/* The pairs borrow from the start and from *out. */
+void image_settings_variables(const struct start *s, const struct instance_place *place,
+                              struct image_variables *out);
+
+/* Sets only the user, the group and the groups, which must be zero before. */
+void image_settings_user(const struct start *s, bool writable_root, struct cell_spec *spec);
+
+/* Whether /app is the image's directory, so that the function's code is not mounted. */
+bool image_settings_keep_app(const struct start *s, const struct instance_place *place);
+
+/* Sets the cell's user and working directory, and removes the mounts that would hide the image's
+ * /app. Call it after those mounts are added. INVALID. */
+NODISCARD struct status image_settings_apply(const struct start *s,
+                                             const struct instance_place *place,
+                                             struct cell_spec *spec, struct errmsg *msg);
+
+#endif

@@ -1,0 +1,119 @@
+#include "cli/image/accounts.h"
+
+#include "common/units.h"
+
+#include <string.h>
+
+/* The columns of both files. */
+enum { NAME = 0, ID = 2, USER_GROUP = 3, GROUP_MEMBERS = 3, USER_HOME = 5, COLUMNS = 6 };
+
+struct row {
+    struct bytes columns[COLUMNS];
+    uint64_t id;
+};
+
+/* Takes the text before the separator, or all of it. */
+static struct bytes piece_take(struct bytes *rest, char separator)
+{
+    const uint8_t *end = rest->size > 0 ? memchr(rest->data, separator, rest->size) : NULL;
+    const struct bytes piece = {rest->data, end != NULL ? (size_t)(end - rest->data) : rest->size};
+    *rest = end != NULL ? bytes_of(end + 1, rest->size - piece.size - 1) : bytes_of("", 0);
+    return piece;
+}
+
+static bool number_parse(struct bytes text, uint64_t *out)
+{
+    uint64_t value = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] < '0' || text.data[i] > '9' || value > UINT32_MAX) {
+            return false;
+        }
+        value = value * 10 + (uint64_t)(text.data[i] - '0');
+    }
+    *out = value;
+    return text.size > 0;
+}
+
+static bool row_take(struct bytes *file, struct row *row)
+{
+    while (file->size > 0) {
+        struct bytes line = piece_take(file, '\n');
+        line = piece_take(&line, '\r');
+        for (size_t i = 0; i < COLUMNS; i++) {
+            row->columns[i] = piece_take(&line, ':');
+        }
+        if (row->columns[NAME].size > 0 && row->columns[NAME].data[0] != '#' &&
+            number_parse(row->columns[ID], &row->id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Without an entry, a number or root gives a row with empty columns. */
+static struct status row_find(struct bytes file, const char *path, struct bytes wanted,
+                              struct row *row, struct errmsg *msg)
+{
+    uint64_t id = 0;
+    const bool by_id = wanted.size == 0 || number_parse(wanted, &id);
+    while (row_take(&file, row)) {
+        if (by_id ? row->id == id : bytes_equal(row->columns[NAME], wanted)) {
+            return status_ok();
+        }
+    }
+    *row = (struct row){.id = id};
+    if (by_id || bytes_equal(wanted, bytes_of("root", 4))) {
+        return status_ok();
+    }
+    char quoted[QUOTE_STRING_BYTES];
+    text_quote((const char *)wanted.data, wanted.size, quoted);
+    return status_fail(msg, STATUS_NOT_FOUND, "USER names \"%s\", which is not in the image's %s",
+                       quoted, path);
+}
+
+static bool is_member(struct bytes members, struct bytes name)
+{
+    bool found = false;
+    while (members.size > 0 && !found) {
+        found = bytes_equal(piece_take(&members, ','), name);
+    }
+    return found;
+}
+
+static struct status groups_add(struct account *a, struct bytes group, struct bytes name,
+                                struct errmsg *msg)
+{
+    for (struct row row; name.size > 0 && row_take(&group, &row);) {
+        if (!is_member(row.columns[GROUP_MEMBERS], name)) {
+            continue;
+        }
+        if (a->groups_count == IMAGE_RUN_LIST_MAX) {
+            return status_fail(msg, STATUS_LIMIT, "USER is in more than %d groups",
+                               IMAGE_RUN_LIST_MAX);
+        }
+        a->groups[a->groups_count++].gid = image_id_narrow(row.id);
+    }
+    return status_ok();
+}
+
+struct status accounts_resolve(const char *user, struct bytes passwd, struct bytes group,
+                               struct account *out, struct errmsg *msg)
+{
+    struct bytes rest = bytes_of(user, strlen(user));
+    struct row own = {0}, primary = {0};
+    TRY(row_find(passwd, "/etc/passwd", piece_take(&rest, ':'), &own, msg));
+    struct account a = {.uid = image_id_narrow(own.id)};
+    if (rest.size > 0) {
+        TRY(row_find(group, "/etc/group", rest, &primary, msg));
+    } else {
+        (void)number_parse(own.columns[USER_GROUP], &primary.id);
+        TRY(groups_add(&a, group, own.columns[NAME], msg));
+    }
+    a.gid = image_id_narrow(primary.id);
+    const struct bytes home = own.columns[USER_HOME];
+    if (home.size > 0 && home.size < sizeof a.home && home.data[0] == '/') {
+        memcpy(a.home, home.data, home.size);
+    }
+    *out = a;
+    return status_ok();
+}

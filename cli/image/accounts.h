@@ -1,0 +1,22 @@
+/* Resolves an image's USER in its /etc/passwd and /etc/group, as container runtimes do. Neither
+ * file is trusted, and malformed lines are skipped.
+ *
+ * Thread: any; no state. */
+#ifndef CLI_IMAGE_ACCOUNTS_H
+#define CLI_IMAGE_ACCOUNTS_H
+
+#include "proto/image_run.h"
+
+struct account {
+    uint32_t uid, gid; /* narrowed by image_id_narrow, as are the groups */
+    struct image_group groups[IMAGE_RUN_LIST_MAX];
+    size_t groups_count;
+    char home[IMAGE_RUN_TEXT_BYTES_MAX + 1]; /* an absolute path, or empty */
+};
+
+/* `user` is USER or USER:GROUP, each a name or a number; empty means root. A number needs no entry.
+ * With a GROUP, there are no supplementary groups. NOT_FOUND for an unknown name, LIMIT. */
+NODISCARD struct status accounts_resolve(const char *user, struct bytes passwd, struct bytes group,
+                                         struct account *out, struct errmsg *msg);
+
+#endif
