@@ -5,6 +5,7 @@
 #include "common/function/cron.h"
 #include "common/manifest/keys.h"
 #include "common/manifest/packages.h"
+#include "proto/volumes.h"
 
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -66,6 +67,26 @@ static void warn_of_schedules(FILE *to, const struct function_spec *m)
                 "UTC; for a time of day in %s, write a cron expression such as \"0 0 * * *\"\n",
                 k->name, k->timezone);
         }
+    }
+}
+
+/* runsc keeps every kind of lock in its own kernel, and has no option to refuse or forward them. */
+static void warn_of_locks(FILE *to, const struct function_spec *m)
+{
+    size_t count = 0;
+    if (m->isolation == NULL || strcmp(m->isolation, "gvisor") != 0) {
+        return;
+    }
+    for (size_t i = 0; i < m->volumes_count; i++) {
+        const struct volume_use *v = &m->volumes[i];
+        if (v->write || volume_is_cache(v)) {
+            (void)fprintf(to, "%s%s", count++ > 0 ? ", " : "under gVisor, file locks in ", v->path);
+        }
+    }
+    if (count > 0) {
+        (void)fputs(" do not exclude other instances, so a shared SQLite database can lose data; "
+                    "write to a unique name and rename it (see docs/guides/volumes.md)\n",
+                    to);
     }
 }
 
@@ -184,4 +205,5 @@ void deploy_warnings_of_function(FILE *to, const struct function_spec *spec,
     warn_of_requirements(to, spec, files);
     warn_of_env(to, spec, files);
     warn_of_schedules(to, spec);
+    warn_of_locks(to, spec);
 }

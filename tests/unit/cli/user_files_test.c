@@ -133,6 +133,33 @@ static void expect_warning(const struct folder *f, struct schedule_spec *schedul
     expect_said(to, text);
 }
 
+static void a_deploy_under_gvisor_names_the_volumes_without_locks(void **state)
+{
+    struct volume_use volumes[] = {
+        {.path = "/read", .shared = "a"},
+        {.path = "/cache", .cache = "b"},
+        {.path = "/shared", .shared = "c", .write = true},
+        {.path = "/host", .directory = "d", .write = true},
+    };
+    static const struct {
+        const char *isolation;
+        size_t count;
+        const char *says;
+    } rows[] = {{"gvisor", 4, "file locks in /cache, /shared, /host do not"},
+                {"gvisor", 1, ""},
+                {"cell", 4, ""}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct function_spec spec = {.runtime = "c",
+                                           .isolation = rows[i].isolation,
+                                           .volumes = volumes,
+                                           .volumes_count = rows[i].count};
+        FILE *to = listen_open();
+        deploy_warnings_of_function(to, &spec, &(struct package_list){0});
+        expect_said(to, rows[i].says);
+    }
+}
+
 static void a_deploy_names_secret_files_until_a_rule_decides(void **state)
 {
     struct folder f;
@@ -205,6 +232,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(additions_to_a_secret_are_named),
         cmocka_unit_test(each_takes_one_payload_per_line_or_says_why_not),
+        cmocka_unit_test(a_deploy_under_gvisor_names_the_volumes_without_locks),
         cmocka_unit_test(a_deploy_names_secret_files_until_a_rule_decides),
         cmocka_unit_test(a_deploy_says_that_every_has_no_zone),
         cmocka_unit_test(watch_sees_uploaded_files_the_manifest_and_the_payload),
