@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <linux/fscrypt.h>
 #include <stdio.h>
@@ -48,14 +49,20 @@ static struct status file_make(const char *directory, int *fd, struct errmsg *ms
     return ftruncate(*fd, (off_t)bytes) == 0 ? status_ok() : fail("size its file", errno, msg);
 }
 
-struct status ephemeral_fs_format(int file, const char *features, struct errmsg *msg)
+struct status ephemeral_fs_format(int file, const char *features, uint64_t inodes_min,
+                                  struct errmsg *msg)
 {
+    struct stat st;
+    char inodes[32] = "-i16384";
+    if (fstat(file, &st) == 0 && (uint64_t)st.st_size / 16384 < inodes_min) {
+        (void)snprintf(inodes, sizeof inodes, "-N%" PRIu64, inodes_min);
+    }
     const char *const args[] = {
         MKFS_PROGRAM,
         "-qF",
         "-b4096",
         "-I256",
-        "-i16384",
+        inodes,
         "-m0",
         "-O",
         features,
@@ -142,7 +149,7 @@ struct status ephemeral_fs_make(const char *directory, int *mount_fd, struct err
         return status_fail(msg, STATUS_UNSUPPORTED, "the agent does not run as root");
     }
     TRY(file_make(directory, &file, msg));
-    TRY(ephemeral_fs_format(file, FEATURES, msg));
+    TRY(ephemeral_fs_format(file, FEATURES, 0, msg));
     AUTO_CLOSE int loop = loop_device_attach(file, true, device);
     if (loop < 0) {
         return fail("attach a loop device", errno, msg);

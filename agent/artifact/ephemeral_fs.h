@@ -32,8 +32,10 @@ NODISCARD struct status ephemeral_fs_reserve(const char *directory, uint64_t byt
 
 /* Two steps that volumes share; UNSUPPORTED with the reason. The first makes ext4 in a file of
  * zeros. List its features in full, so that the host's mke2fs.conf adds none that the kernel lacks.
+ * It holds a file per 16 KiB, or inodes_min files if that is more.
  * The second makes the encrypted directory in a mount, with a new key. */
-NODISCARD struct status ephemeral_fs_format(int file, const char *features, struct errmsg *msg);
+NODISCARD struct status ephemeral_fs_format(int file, const char *features, uint64_t inodes_min,
+                                            struct errmsg *msg);
 NODISCARD struct status ephemeral_fs_encrypt(int mount_fd, struct errmsg *msg);
 
 #endif

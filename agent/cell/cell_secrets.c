@@ -32,6 +32,7 @@ struct status cell_secrets_folder(struct cell_secrets *s, int folder_fd, struct 
     }
     s->uid = st.st_uid;
     s->gid = st.st_gid;
+    s->mode = st.st_mode & 0444;
     return status_ok();
 }
 
@@ -59,11 +60,12 @@ static bool file_has(int folder_fd, const struct secret_entry *e)
 }
 
 /* Whoever opens the name gets the old value or the new one, whole. */
-static struct status file_put(int folder_fd, const struct secret_entry *e, struct errmsg *msg)
+static struct status file_put(int folder_fd, const struct secret_entry *e, mode_t mode,
+                              struct errmsg *msg)
 {
     AUTO_DRAFT struct file_draft d = {0};
     (void)unlinkat(folder_fd, NEW_FILE, 0);
-    if (file_draft_open(&d, folder_fd, e->name.text, NEW_FILE, 0400) &&
+    if (file_draft_open(&d, folder_fd, e->name.text, NEW_FILE, 0400) && fchmod(d.fd, mode) == 0 &&
         file_draft_commit(&d, e->value, FILE_UNSYNCED)) {
         return status_ok();
     }
@@ -86,7 +88,7 @@ static struct status files_put(const struct cell_secrets *s, const struct secret
         if (!s->has_folder) {
             return status_fail(msg, STATUS_INVALID, "the cell has no " CELL_SECRETS_FOLDER);
         }
-        TRY(file_has(s->folder_fd, e) ? status_ok() : file_put(s->folder_fd, e, msg));
+        TRY(file_has(s->folder_fd, e) ? status_ok() : file_put(s->folder_fd, e, s->mode, msg));
     }
     return status_ok();
 }

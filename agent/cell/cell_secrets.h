@@ -17,6 +17,7 @@
 /* All zeros: a cell without secrets. */
 struct cell_secrets {
     bool has_folder;
+    mode_t mode; /* of the files: whoever can list the folder can read them */
     int folder_fd;
     uid_t uid; /* the cell's user and group, outside */
     gid_t gid;

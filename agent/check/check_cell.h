@@ -20,6 +20,7 @@ struct check_order {
      * runner, which is static and so runs in any root. */
     const char *steps;
     struct instance_own own; /* its code is the directory of the runners */
+    bool writable_root;      /* on own.root */
     struct text *gpus;
     size_t gpus_count;
     uint32_t timeout_ms;

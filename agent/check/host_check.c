@@ -3,6 +3,8 @@
 #include "agent/artifact/ephemeral_fs.h"
 #include "agent/check/host_gpus.h"
 #include "agent/check/host_image.h"
+#include "agent/check/program/check_program.h"
+#include "agent/check/root_support.h"
 #include "agent/egress/firewall.h"
 #include "agent/egress/nft.h"
 #include "common/cleanup.h"
@@ -20,6 +22,29 @@ static bool cell_check(struct host_rig *rig)
     check_result_suggest(&r, "run skep-agent walls, and check the section cells of agent.yaml");
     host_rig_report(rig, "cell", "", HOST_FAILED, &r);
     return r.passed;
+}
+
+static void root_check(struct host_rig *rig)
+{
+    struct errmsg why = {""};
+    struct check_result r = {.passed = false};
+    if (rig->image[0] == '\0') {
+        host_rig_note(rig, "writable-root", "", HOST_SKIPPED, "no image works");
+        return;
+    }
+    root_support_check(rig->options->config, &why);
+    const bool offered = why.text[0] == '\0';
+    if (offered) {
+        const struct check_order order = {
+            .steps = CHECK_STEPS_NONE, .own.root = rig->image, .writable_root = true};
+        host_rig_cell(rig, order, &r);
+        check_result_suggest(&r, "set cells.id_ranges.count to 0, so that roots are read-only");
+    } else {
+        char *fix = why.text;
+        check_result_set(&r, false, strsep(&fix, ";"));
+        check_result_suggest(&r, fix != NULL ? fix + 1 : HOST_RIG_FIX_REPORT);
+    }
+    host_rig_report(rig, "writable-root", "", offered ? HOST_FAILED : HOST_WARNING, &r);
 }
 
 static bool snapshot_check(struct host_rig *rig)
@@ -101,6 +126,7 @@ static void checks_run(struct host_rig *rig, json_t *report)
         host_rig_note(rig, "image", "", HOST_SKIPPED, "no cell starts");
         host_rig_note(rig, "snapshot", "", HOST_SKIPPED, "no cell starts");
     }
+    root_check(rig);
     python_check(rig);
     fscrypt_check(rig);
     firewall_check(rig);

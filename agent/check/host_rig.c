@@ -363,6 +363,8 @@ struct status host_rig_open(struct host_rig *rig, const struct host_check_option
         .io_bps = c->cells_io_bps,
         .uid_first = c->cells_uid_first,
         .uid_count = geteuid() == 0 ? c->cells_uid_count : 0,
+        .id_ranges_first = c->cells_id_ranges_first,
+        .id_ranges_count = c->cells_id_ranges_count,
         .gpus = rig->gpus,
         .gpu_program = options->gpu,
     };

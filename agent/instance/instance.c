@@ -3,6 +3,7 @@
 
 #include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/cgroup.h"
+#include "agent/cell/common/id_range.h"
 #include "agent/cell/common/logring.h"
 #include "agent/cell/common/refusal_line.h"
 #include "agent/instance/log_class.h"
@@ -142,7 +143,8 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
         runner_channel_drain(&i->channel);
     }
     if (e->end == CELL_END_SETUP && !i->again &&
-        strncmp(e->message, CELL_DIRECTORY_LOST, strlen(CELL_DIRECTORY_LOST)) == 0) {
+        (strncmp(e->message, CELL_DIRECTORY_LOST, strlen(CELL_DIRECTORY_LOST)) == 0 ||
+         strcmp(e->message, ID_RANGES_FULL) == 0)) {
         /* Neither the function nor its snapshot is at fault, so the leader tries another node. */
         i->restoring = false;
         instance_end_soon(i, STATUS_UNAVAILABLE, e->message);
@@ -177,6 +179,9 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
     if (!orderly) {
         const char *of_log = was_ready ? NULL : last_words(i, text, sizeof text);
         const char *remedy = instance_remedy_find(i, bytes_of(text, strlen(text)));
+        if (of_log == NULL && !was_ready && i->root_fell_back) {
+            of_log = REMEDY_WRITABLE_ROOT;
+        }
         /* A failed setup is the node's error, which no key of the function cures. */
         if (e->end != CELL_END_SETUP) {
             remedy_add(text, REMEDY_END_BYTES, remedy != NULL ? remedy : of_log);

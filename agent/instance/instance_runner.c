@@ -114,7 +114,8 @@ const char *instance_remedy_find(const struct instance *i, struct bytes text)
                        memchr(i->meta.layer_kinds, LAYER_PYTHON, i->meta.layers_count) != NULL;
     return remedy_find(text, (i->has_net ? 0U : REMEDY_NO_EGRESS) |
                                  (mixed ? REMEDY_MIXED_PACKAGES : 0U) |
-                                 (i->meta.tmp_exec ? 0U : REMEDY_TMP_NOEXEC) |
+                                 (i->meta.tmp_exec || i->writable_root ? 0U : REMEDY_TMP_NOEXEC) |
+                                 (i->root_fell_back ? REMEDY_ROOT_FELL_BACK : 0U) |
                                  (i->meta.gpus_count > 0 ? 0U : REMEDY_NO_GPU) |
                                  (i->meta.volumes.count > 0 ? REMEDY_HAS_VOLUMES : 0U));
 }

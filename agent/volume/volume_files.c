@@ -41,6 +41,7 @@ void volume_fs_of(const struct volume_store *t, const struct volume *v, struct v
     plain_fs_of(t->folder, v->id, out);
     out->bytes = v->bytes;
     out->encrypted = v->encrypted;
+    out->scratch = !volume_is_named(v);
     out->journal = !v->encrypted && volume_is_named(v);
     if (v->encrypted) {
         (void)snprintf(out->mount, sizeof out->mount, "%s%s", t->config.vault->directory,

@@ -28,6 +28,7 @@
     "huge_file,extra_isize,metadata_csum,64bit"
 
 enum { BLOCK_BYTES = 4096, FULL_TRIES_MAX = 20, FULL_PAUSE_US = 100 * 1000 };
+enum { SCRATCH_INODES = 256 << 10 };
 
 /* Every failure here is the node's, so the leader tries another node. */
 static struct status fail(const char *step, struct errmsg *msg)
@@ -134,6 +135,13 @@ static struct status files_make(const struct volume_fs *fs, struct errmsg *msg)
     return !fs->journal || fsync(root) == 0 ? status_ok() : fail("sync it", msg);
 }
 
+/* An inode for each block costs a sixteenth of the disk, so larger disks get no more of them. */
+static uint64_t inodes_min(const struct volume_fs *fs)
+{
+    const uint64_t blocks = fs->scratch ? fs->bytes / BLOCK_BYTES : 0;
+    return blocks < SCRATCH_INODES ? blocks : SCRATCH_INODES;
+}
+
 struct status volume_fs_make(const struct volume_fs *fs, struct errmsg *msg)
 {
     if (mkdir(fs->home, 0700) != 0 || mkdir(fs->mount, 0700) != 0) {
@@ -145,7 +153,7 @@ struct status volume_fs_make(const struct volume_fs *fs, struct errmsg *msg)
                                              : FEATURES;
         AUTO_CLOSE int disk = disk_open(fs, O_CREAT | O_EXCL);
         TRY(disk < 0 ? fail("create its file", msg) : disk_size(fs, disk, msg));
-        TRY(of_node(ephemeral_fs_format(disk, features, msg)));
+        TRY(of_node(ephemeral_fs_format(disk, features, inodes_min(fs), msg)));
         TRY(disk_mount(fs, disk, msg));
     }
     return files_make(fs, msg);

@@ -26,6 +26,7 @@ struct volume_fs {
     char mount[VOLUME_PATH_BYTES]; /* the mount point; the files are in VOLUME_FILES below it */
     uint64_t bytes;
     bool encrypted;
+    bool scratch; /* it never grows, so a small one can have more inodes */
     bool journal; /* it is to survive a crash of the machine */
 };
 

@@ -14,7 +14,11 @@ enum remedy_fact {
     REMEDY_HAS_VOLUMES = 1 << 2,
     REMEDY_NO_GPU = 1 << 3,
     REMEDY_MIXED_PACKAGES = 1 << 4, /* It has its own Python packages on the node's root. */
+    REMEDY_ROOT_FELL_BACK = 1 << 5, /* Its node lacks the writable root that is its default. */
 };
+
+#define REMEDY_WRITABLE_ROOT                                                                       \
+    "this node has no writable root, which needs a root agent and Linux 5.19; see skep node show"
 
 /* The size for the message of an instance's end, with which the remedy survives the prefixes that
  * the leader adds. */

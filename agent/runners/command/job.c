@@ -11,6 +11,7 @@
 #include <spawn.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -30,6 +31,7 @@ static int pipe_make(int ends[2], int ours)
         ends[1] = -1;
         return errno;
     }
+    (void)fchmod(ends[0], 0666); /* A command may change its user, and then open /dev/stdout. */
     return fcntl(ends[ours], F_SETFL, O_NONBLOCK) == 0 ? 0 : errno;
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 #include <utlist.h>
@@ -230,6 +231,7 @@ struct status api_socket_listen(struct api_socket *s, const char *path, struct e
         return status_fail(msg, status_from_errno(errno), "listen on %s: %s", path,
                            strerror(errno));
     }
+    (void)chmod(path, 0666); /* A server's workers may run as another user. */
     s->listen_fd = fd_steal(&fd);
     return status_ok();
 }

@@ -51,7 +51,8 @@ class HostCheck(unittest.TestCase):
     def test_a_host_with_two_gpus_passes(self):
         self.with_gpus(2)
         rows = self.check()
-        names = ["cell", "image", "snapshot", "python", "fscrypt", "firewall", "driver", "peers-host 0,1", "peers-cell 0,1", "cuda-snapshot 0"]
+        names = ["cell", "image", "snapshot", "writable-root", "python", "fscrypt", "firewall", "driver"]
+        names += ["peers-host 0,1", "peers-cell 0,1", "cuda-snapshot 0"]
         names += [f"cuda-{place} {n}" for n in (0, 1) for place in ("host", "cell", "image")]
         self.assertEqual({name: row["result"] for name, row in rows.items()}, dict.fromkeys(names, "passed"), rows)
         self.assertEqual((self.report["gpu"]["driver"], self.report["system"]["kernel"]), ("580.95.05", os.uname().release))
@@ -67,6 +68,7 @@ class HostCheck(unittest.TestCase):
         self.expect(self.check(without="ptrace")["snapshot"], "failed", "not permitted", "ptrace_scope")
         rows = self.check(without="erofs xsave nfnetlink")
         self.expect(rows["image"], "warning", "unpacked", "linux-modules-extra")
+        self.expect(rows["writable-root"], "warning", "cannot mount images", "modprobe")
         self.expect(rows["snapshot"], "failed", "the CPU lacks XSAVE", "CPU model")
         self.assertIn("the kernel lacks nfnetlink", rows["firewall"]["detail"])
         self.environ["PATH"] = str(self.root)

@@ -271,6 +271,8 @@ static void values_that_cannot_be_are_refused(void **state)
                                           "file or directory directly under /etc"},
         {"cells: {etc: [..]}\n", "a:8: cells.etc[0]: "},
         {"cells: {uids: {first: 4294967000, count: 1000}}\n", "a:8: cells.uids: ends above"},
+        {"cells: {id_ranges: {count: 40000}}\n", "a:8: cells.id_ranges: ends above"},
+        {"cells: {id_ranges: {first: 0}}\n", "a:8: cells.id_ranges.first: "},
         {"cells: {uids: {first: 0}}\n", "a:8: cells.uids.first: "},
         {"cells: {uids: {count: 0}}\n", "a:8: cells.uids.count: "},
         {"cells: {io_bps: 1}\n", "a:8: cells.io_bps: "},

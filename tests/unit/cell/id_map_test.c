@@ -1,0 +1,72 @@
+#include "agent/cell/common/id_range.h"
+#include "agent/cell/id_map.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <stdlib.h>
+#include <cmocka.h>
+
+enum { FIRST = 0x78000000 };
+#define NONE UINT32_MAX
+
+static uint32_t host_of(struct id_map map, uint32_t stored)
+{
+    for (char *at = map.text; *at != '\0'; at++) {
+        const uint64_t from = strtoul(at, &at, 10), to = strtoul(at, &at, 10);
+        if (stored - from < strtoul(at, &at, 10)) {
+            return (uint32_t)(stored - from + to);
+        }
+    }
+    return NONE;
+}
+
+static void one_user_swaps_with_the_owner(void **state)
+{
+    (void)state;
+    assert_string_equal(id_map_of_owner(5, 9).text,
+                        "0 0 5\n5 9 1\n6 6 3\n9 5 1\n10 10 4294967285\n");
+    assert_int_equal(host_of(id_map_of_owner(5, 5), 5), 5);
+}
+
+static void further_users_have_fixed_ids(void **state)
+{
+    (void)state;
+    for (uint32_t first = 0; first <= FIRST; first += FIRST) {
+        const struct id_map map = id_map_of_users(1000, first, 33);
+        assert_int_equal(host_of(map, 1000), first + 33);
+        assert_int_equal(host_of(map, ID_RANGE_STORED), first);
+        assert_int_equal(host_of(map, ID_RANGE_STORED + 65535), first + 65535);
+    }
+}
+
+static void no_user_stands_for_another_user_of_the_host(void **state)
+{
+    (void)state;
+    static const uint32_t others[] = {0, 33, 1001, 65536, UINT32_MAX - 1};
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        assert_int_equal(host_of(id_map_of_users(4000000000, FIRST, 40000), others[i]), others[i]);
+        assert_int_equal(host_of(id_map_of_users(1000, 0, 0), others[i]), NONE);
+    }
+}
+
+static void ranges_avoid_reserved_ids(void **state)
+{
+    (void)state;
+    assert_true(id_ranges_are_valid(FIRST, 2046));
+    assert_false(id_ranges_are_valid(FIRST, 2047));
+    assert_false(id_ranges_are_valid(0, 1));
+    assert_false(id_ranges_are_valid(0xffff0000, 1));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(one_user_swaps_with_the_owner),
+        cmocka_unit_test(further_users_have_fixed_ids),
+        cmocka_unit_test(no_user_stands_for_another_user_of_the_host),
+        cmocka_unit_test(ranges_avoid_reserved_ids),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
