@@ -8,12 +8,15 @@ skep_library(cell_builder
     cell_secrets.c
     clock.c
     confine.c
+    gpu_files.c
+    hosts_file.c
     id_map.c
     launch.c
     layer_stack.c
     plan.c
     root_scan.c
     supervisor.c
+    system_files.c
     volume_tree.c
     walls.c
     writable_root.c

@@ -6,6 +6,7 @@
 #include "agent/cell/common/id_range.h"
 #include "agent/cell/root_scan.h"
 #include "agent/cell/sentry/sentry.h"
+#include "agent/cell/system_files.h"
 #include "agent/cell/walls.h"
 #include "agent/cell/writable_root.h"
 #include "common/check.h"
@@ -161,6 +162,7 @@ static struct status netns_enter(const struct cell_spec *spec, bool *entered, st
             return step_fail(msg, "network namespace", errno);
         }
         walls_ports_open();
+        system_files_hide_net();
         return status_ok();
     }
     if (unshare(CLONE_NEWNET) != 0) {
@@ -176,6 +178,7 @@ static struct status netns_enter(const struct cell_spec *spec, bool *entered, st
         return step_fail(msg, step_name(STEP_LOOPBACK), error);
     }
     walls_ports_open();
+    system_files_hide_net();
     return status_ok();
 }
 

@@ -120,7 +120,7 @@ static uint32_t add_volume(struct builder *b, const struct cell_mount *m, int in
     return tree;
 }
 
-static const char *const devices[] = {"null", "zero", "full", "random", "urandom"};
+static const char *const devices[] = {"null", "zero", "full", "random", "urandom", "tty"};
 enum { DEVICES_COUNT = sizeof devices / sizeof devices[0] };
 static_assert((int)DEVICES_COUNT + (int)CELL_DEVICES_MAX <= (int)PLAN_DEVICES_MAX,
               "each device has its tree");
@@ -261,14 +261,12 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
     add(b, (struct step){.kind = STEP_PIVOT});
     /* Mount points are created through the symbolic links of images and volumes. "/.." would lead
      * into the old root, and /proc/self/fd to the host's directories, so neither is there. */
-    add(b, (struct step){.kind = STEP_OPEN_PROC, .path = "/proc"});
     add(b, (struct step){.kind = STEP_DROP_OLD_ROOT});
     add_entries(b, facts, trees);
     if (spec->root[0] == '\0') {
         add(b, (struct step){.kind = STEP_DIR, .path = "/etc"});
         add(b, (struct step){.kind = STEP_FILE, .path = "/etc/passwd", .text = CELL_ETC_PASSWD});
         add(b, (struct step){.kind = STEP_FILE, .path = "/etc/group", .text = CELL_ETC_GROUP});
-        add(b, (struct step){.kind = STEP_FILE, .path = "/etc/hosts", .text = CELL_ETC_HOSTS});
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
         if (spec->mounts[i].volume == 0) {
@@ -294,6 +292,7 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
                              .text = tmpfs_options(b, spec->tmp_bytes, TMP_MODE)});
     }
     add(b, (struct step){.kind = STEP_DIR, .path = "/proc"});
+    add(b, (struct step){.kind = STEP_DIR, .path = "/sys"});
     /* A link in the image must not move a volume: skep-checkpoint reads /tmp and /dev/shm as root,
      * which is safe only while no other cell can change a path there. */
     for (size_t i = 0; i < spec->mounts_count; i++) {
@@ -301,7 +300,9 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
             add_attach(b, spec->mounts[i].target, trees->mounts[i], STEP_NO_LINKS);
         }
     }
-    add(b, (struct step){.kind = STEP_PROC, .path = "/proc"});
+    add(b, (struct step){.kind = STEP_SYS, .path = "/sys"});
+    add(b, (struct step){.kind = STEP_HOSTS, .path = "/etc/hosts", .spec = spec});
+    add(b, (struct step){.kind = STEP_PROC, .path = "/proc", .spec = spec});
     add(b, writable ? (struct step){.kind = STEP_READONLY, .path = "/dev"}
                     : (struct step){.kind = STEP_ROOT_READONLY});
 }
@@ -390,6 +391,7 @@ static void add_ahead(struct builder *b, const struct cell_spec *spec,
     const bool has_users = cell_has_users(spec);
     add(b, (struct step){.kind = STEP_IDENTITY, .value = has_users ? 0 : CELL_INSIDE_UID});
     add(b, (struct step){.kind = STEP_KEYRING});
+    add(b, (struct step){.kind = STEP_OPEN_PROC, .path = "/proc", .spec = spec});
     add_root(b, spec, facts, trees);
     add(b, (struct step){.kind = STEP_STDIO, .path = "/dev/null"});
     add(b, (struct step){.kind = STEP_SECUREBITS,
@@ -431,6 +433,19 @@ static bool has_directories(const struct cell_spec *spec)
     return (all & CELL_VOLUME_DIRECTORY) != 0;
 }
 
+/* After SNAPSHOT, which sets the clocks through /proc. */
+static void add_proc_finish(struct builder *b, const struct cell_spec *spec)
+{
+    const bool gpu = spec->gpu != 0 || spec->gpu_simulated != 0;
+    add(b, (struct step){.kind = STEP_PROC_FINISH,
+                         .path = "/proc",
+                         .flags = gpu ? STEP_GPU : 0,
+                         .cpu_millis = spec->cpu_millis});
+    if (gpu && needs(spec, WALL_BIT(LANDLOCK))) {
+        add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = "/proc"});
+    }
+}
+
 static void add_program(struct builder *b, const struct cell_spec *spec)
 {
     if (spec->writable_root != 0) {
@@ -455,6 +470,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
     if (spec->restore != 0) {
         add(b, (struct step){.kind = STEP_SNAPSHOT});
     }
+    add_proc_finish(b, spec);
     add_credentials(b, spec);
     add(b, (struct step){.kind = STEP_NO_NEW_PRIVILEGES});
     add(b, (struct step){.kind = STEP_PARENT_DEATH});

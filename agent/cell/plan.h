@@ -47,6 +47,9 @@ enum {
     X(TMPFS, "mount tmpfs")                                                                        \
     X(SECRETS, "mount tmpfs")                                                                      \
     X(OPEN_PROC, "mount proc")                                                                     \
+    X(SYS, "mount")                                                                                \
+    X(HOSTS, "complete")                                                                           \
+    X(PROC_FINISH, "read-only")                                                                    \
     X(PROC, "mount proc")                                                                          \
     X(DROP_OLD_ROOT, "detach old root")                                                            \
     X(ROOT_READONLY, "read-only root")                                                             \
@@ -96,7 +99,7 @@ struct step {
     /* RLIMIT: the hard limit; FILTER: the cell's memory; IDENTITY: the ID; SECUREBITS: the bits;
      * BOUNDING, CAPABILITIES: the capabilities that stay */
     uint64_t value;
-    uint32_t cpu_millis;          /* FILTER: the cell's quota */
+    uint32_t cpu_millis;          /* FILTER, PROC_FINISH: the cell's quota */
     uint32_t soft;                /* RLIMIT: the soft limit; 0: the same as the hard limit */
     const struct cell_spec *spec; /* OPEN_STACK, where `value` is the index of the mount */
 };
@@ -106,7 +109,7 @@ enum step_flags {
     STEP_ALLOW_EXEC = 2,   /* the mount may hold programs */
     STEP_ALLOW_DEVICE = 4, /* the mount is a device node */
     STEP_TARGET_FILE = 8,  /* ATTACH: the mount point is a file, not a folder */
-    STEP_GPU = 16,         /* FILTER: for a cell with GPUs */
+    STEP_GPU = 16,         /* FILTER, PROC_FINISH: for a cell with GPUs */
     STEP_RESTORED = 32,    /* FILTER: for a restored process */
     STEP_DIRECTORIES = 64, /* FILTER: the cell mounts an operator's directory */
     STEP_ALLOW_WRITE = 128, /* OPEN_TREE, SECRETS: the mount stays writable */

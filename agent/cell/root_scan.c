@@ -6,7 +6,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -120,6 +119,16 @@ static struct status add(struct scan *s, enum entry_kind kind, const char *path,
 
 static struct status scan_folder(struct scan *s, const char *source, const char *path);
 
+/* Whether the directory is a native cell's /etc, without a mount point for hosts_file.h. */
+static bool lacks_hosts(const struct scan *s, const char *source, const char *path)
+{
+    char hosts[CELL_STRING_BYTES_MAX + 256];
+    struct stat st;
+    return s->spec->runsc[0] == '\0' && strcmp(path, "/etc") == 0 &&
+           (size_t)snprintf(hosts, sizeof hosts, "%s/hosts", source) < sizeof hosts &&
+           lstat(hosts, &st) != 0;
+}
+
 /* source outside becomes path inside. */
 static struct status scan_name(struct scan *s, const char *source, const char *path, bool optional)
 {
@@ -142,7 +151,8 @@ static struct status scan_name(struct scan *s, const char *source, const char *p
         link[size] = '\0';
         return add(s, ENTRY_LINK, path, link, false);
     }
-    if (S_ISDIR(st.st_mode) && path_is_above_target(s->spec, path)) {
+    if (S_ISDIR(st.st_mode) &&
+        (path_is_above_target(s->spec, path) || lacks_hosts(s, source, path))) {
         TRY(add(s, ENTRY_MADE_DIR, path, NULL, false));
         return scan_folder(s, source, path);
     }
@@ -235,57 +245,12 @@ static struct status scan_host(struct scan *s)
     return scan_etc(s);
 }
 
-/* Adds the directories with a matching name, or the PCI roots that such links lead into. A root
- * need not be directly in /sys/devices: Hyper-V has one below each VMBus device. */
-static struct status scan_sysfs_names(struct scan *s, const char *directory, const char *pattern)
-{
-    DIR *dir = opendir(directory);
-    struct status status = status_ok();
-    const struct dirent *entry = NULL;
-    while (dir != NULL && status_is_ok(status) && (entry = readdir(dir)) != NULL) {
-        char name[PATH_MAX];
-        char path[PATH_MAX];
-        (void)snprintf(name, sizeof name, "%s/%s", directory, entry->d_name);
-        if (fnmatch(pattern, entry->d_name, 0) != 0 || realpath(name, path) == NULL) {
-            continue;
-        }
-        char *bus = strstr(path, "/pci_bus/");
-        if (bus != NULL) {
-            *bus = '\0';
-        }
-        /* Otherwise a root contains it. */
-        if (fnmatch("*/pci*:[0-9a-f][0-9a-f]/*", path, 0) != 0) {
-            status = add(s, ENTRY_DIR, path, path, true);
-        }
-    }
-    if (dir != NULL) {
-        (void)closedir(dir);
-    }
-    return status;
-}
-
-/* Adds the parts of sysfs that CUDA, NVML and NCCL read. The sentry decides which files in them a
- * cell may open (sentry/kernel_files.h). */
-static struct status scan_sysfs(struct scan *s)
-{
-    static const char *const paths[] = {"/sys/bus/pci/devices", "/sys/class/pci_bus",
-                                        "/sys/devices/system/memory", "/sys/devices/system/node"};
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        TRY(add(s, ENTRY_DIR, paths[i], paths[i], true));
-    }
-    TRY(scan_sysfs_names(s, "/sys/class/pci_bus", "*:*"));
-    return scan_sysfs_names(s, "/sys/module", "nvidia*");
-}
-
 struct status root_scan(const struct cell_spec *spec, struct root_scan *out, struct errmsg *msg)
 {
     struct scan s = {.spec = spec, .msg = msg};
     struct status status = spec->writable_root != 0 ? status_ok()
                            : spec->root[0] != '\0'  ? scan_folder(&s, spec->root, "")
                                                     : scan_host(&s);
-    if (status_is_ok(status) && spec->gpu != 0) {
-        status = scan_sysfs(&s);
-    }
     if (!status_is_ok(status)) {
         root_scan_close(&s.found);
         return status;

@@ -4,7 +4,7 @@
  * The root of a cell is a small tmpfs of its own; each name at the image's top is bound into it
  * read-only. A folder that a mount's target goes through (/opt for /opt/skep) is made in the tmpfs,
  * and its own names are bound in its place, so that the target exists though the image is read-only
- * and lacks it. A cell with GPUs also gets parts of the host's sysfs.
+ * and lacks it.
  *
  * A writable root is mounted as a whole, so its image is not scanned.
  *

@@ -5,8 +5,10 @@
 #include "agent/cell/common/landlock.h"
 #include "agent/cell/common/program_search.h"
 #include "agent/cell/filter/filter.h"
+#include "agent/cell/hosts_file.h"
 #include "agent/cell/layer_stack.h"
 #include "agent/cell/sentry/sentry.h"
+#include "agent/cell/system_files.h"
 #include "agent/cell/writable_root.h"
 #include "common/check.h"
 #include "common/file.h"
@@ -49,7 +51,8 @@ struct builder {
     size_t covers_count;
     int *trees;
     int root_fd;
-    int proc_fd; /* from OPEN_PROC until PROC */
+    struct system_files system;
+    struct hosts_file hosts;
     int report_fd;
     int log_fd;
     int channel_fd;
@@ -273,24 +276,28 @@ static int do_SECRETS(struct builder *b, const struct step *s)
 /* The kernel creates a /proc only while the host's is still mounted. */
 static int do_OPEN_PROC(struct builder *b, const struct step *s)
 {
+    return system_files_open(&b->system, s->spec);
+}
+
+static int do_SYS(struct builder *b, const struct step *s)
+{
     (void)s;
-    int context = fsopen("proc", FSOPEN_CLOEXEC);
-    if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "source", "proc", 0) != 0 ||
-        fsconfig(context, FSCONFIG_SET_STRING, "subset", "pid", 0) != 0 ||
-        fsconfig(context, FSCONFIG_SET_STRING, "hidepid", "2", 0) != 0 ||
-        fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
-        return errno;
-    }
-    b->proc_fd =
-        fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC);
-    return b->proc_fd < 0 ? errno : errno_of(close(context));
+    return system_files_mount_sys(&b->system, HIGH_FD);
+}
+
+static int do_HOSTS(struct builder *b, const struct step *s)
+{
+    return hosts_file_open(&b->hosts, s->spec->writable_root != 0, b->system.sources_fd, HIGH_FD);
 }
 
 static int do_PROC(struct builder *b, const struct step *s)
 {
-    int error = errno_of(move_mount(b->proc_fd, "", AT_FDCWD, s->path, MOVE_MOUNT_F_EMPTY_PATH));
-    (void)close(b->proc_fd);
-    return error;
+    return system_files_mount_proc(&b->system, s->spec);
+}
+
+static int do_PROC_FINISH(struct builder *b, const struct step *s)
+{
+    return system_files_finish(&b->system, s->cpu_millis, (s->flags & STEP_GPU) != 0);
 }
 
 static int do_DROP_OLD_ROOT(struct builder *b, const struct step *s)
@@ -350,7 +357,7 @@ static int do_LOOPBACK(struct builder *b, const struct step *s)
 
 static int do_HOSTNAME(struct builder *b, const struct step *s)
 {
-    (void)b;
+    hosts_file_finish(&b->hosts, s->text);
     if (sethostname(s->text, strlen(s->text)) != 0) {
         return errno;
     }
@@ -568,13 +575,9 @@ static int do_FILTER(struct builder *b, const struct step *s)
     struct sentry_cell cell = {
         .kind = f->restored ? SENTRY_RESTORED : SENTRY_PLAIN,
         .has_directories = (s->flags & STEP_DIRECTORIES) != 0,
-        .gpu = (s->flags & STEP_GPU) != 0,
         .cpu_millis = s->cpu_millis,
         .memory_bytes = s->value,
     };
-    if (gethostname(cell.host, sizeof cell.host) != 0) {
-        return errno;
-    }
     int error = (s->flags & STEP_NO_SET_ID) != 0 ? volume_set_id_refuse() : 0;
     if (error != 0) {
         return error;
@@ -634,7 +637,8 @@ static void go_await(const struct walls *w)
 static void sentry_let(const struct builder *b)
 {
     char ready = WALLS_READY;
-    (void)fd_packet_send(b->sentry_fd, bytes_of(&ready, 1), NULL, 0);
+    (void)fd_packet_send(b->sentry_fd, bytes_of(&ready, 1), &b->system.sources_fd, 1);
+    (void)close(b->system.sources_fd);
     (void)!read(b->sentry_fd, &ready, 1);
 }
 

@@ -215,11 +215,12 @@ static int try_tmpfs_limits(void)
 static int try_proc_inside(void)
 {
     if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-        mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, "subset=pid,hidepid=2") !=
-            0) {
+        mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, "hidepid=2") != 0 ||
+        mount("tmpfs", "/proc/sys", "tmpfs", MS_RDONLY, NULL) != 0) {
         return errno;
     }
-    return access("/proc/1/status", F_OK) == 0 && access("/proc/sys", F_OK) != 0 ? 0 : EPROTO;
+    return access("/proc/1/status", F_OK) == 0 && access("/proc/sys/kernel", F_OK) != 0 ? 0
+                                                                                        : EPROTO;
 }
 
 static int try_proc(void)

@@ -8,6 +8,7 @@
 #include "agent/cell/filter/filter_table.h"
 #include "agent/cell/filter/requests.h"
 
+#include <fcntl.h>
 #include <linux/seccomp.h>
 #include <signal.h>
 #include <sys/mman.h>
@@ -31,6 +32,9 @@ static const char *const allowed[] = {
     "faccessat2",
     "fstatfs",
     "inotify_add_watch",
+    /* sentry/live_files.c */
+    "renameat",
+    "unlinkat",
     /* waiting, and children that wait */
     "poll",
     "wait4",
@@ -69,9 +73,10 @@ static const struct allowed_if allowed_if[] = {
     {"ioctl", 1, SECCOMP_IOCTL_NOTIF_RECV},
     {"ioctl", 1, SECCOMP_IOCTL_NOTIF_SEND},
     {"ioctl", 1, SECCOMP_IOCTL_NOTIF_ID_VALID},
+    {"fcntl", 1, F_GETLEASE},
+    {"fcntl", 1, F_SETLEASE},
     {"setsockopt", 2, SO_LINGER},
     {"clone", 0, SIGCHLD},
-    {"memfd_create", 1, MFD_CLOEXEC}, /* sentry/made.c; a program in it could not be run */
     {"prctl", 0, PR_SET_PDEATHSIG},
     {"tgkill", 2, SIGABRT},
     {"mmap", 2, PROT_READ | PROT_WRITE},

@@ -4,8 +4,8 @@ skep_library(cell_sentry
     cpu_time.c
     detour.c
     guest.c
-    kernel_files.c
     linger.c
+    live_files.c
     made.c
     memory.c
     origin.c

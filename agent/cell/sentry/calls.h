@@ -9,6 +9,7 @@
 
 #include "agent/cell/common/refusal_line.h"
 #include "agent/cell/sentry/guest.h"
+#include "agent/cell/sentry/live_files.h"
 #include "agent/cell/sentry/made.h"
 
 #include <linux/seccomp.h>
@@ -47,6 +48,7 @@ struct sentry {
     bool interruptible;   /* as in sentry_cell */
     dev_t memory_device;  /* of memory files (memfd_create(2)); restored cells only */
     struct made made;
+    struct live_files live;
     struct refusal refusals[CELL_REFUSALS_MAX];
     size_t refusals_count;
 };

@@ -23,7 +23,9 @@
 
 #include <errno.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <ucontext.h>
 
 enum {
@@ -128,6 +130,21 @@ static bool comes_here(long number)
     return call_handler((int)number) != NULL || row == NULL || row->class == SYSCALL_REFUSED;
 }
 
+/* Such an open waits for the sentry too (live_files.h). */
+static bool opens_live_file(const struct call *c, long number, const greg_t *registers)
+{
+    const uint64_t address = (uint64_t)registers[number == SYS_open ? REG_RDI : REG_RSI];
+    for (size_t i = 0; (number == SYS_open || number == SYS_openat) && i < MADE_FILES; i++) {
+        char live[32];
+        char path[sizeof live];
+        const size_t size = (size_t)snprintf(live, sizeof live, "/proc/%s", made_name(i)) + 1;
+        if (guest_read(&c->guest, address, path, size) == 0 && memcmp(path, live, size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- The return ---- */
 
 static long number_of(const struct call *c, uint64_t at)
@@ -151,7 +168,7 @@ static void repair(const struct call *c, uint64_t stack)
         return; /* A call leaves its own address in that register. */
     }
     long number = number_of(c, (uint64_t)registers[REG_RIP]);
-    if (number >= 0 && comes_here(number)) {
+    if (number >= 0 && (comes_here(number) || opens_live_file(c, number, registers))) {
         registers[REG_RAX] = number;
         registers[REG_RIP] -= CALL_BYTES;
         (void)guest_write(&c->guest, at, registers, sizeof registers);

@@ -39,6 +39,7 @@ const char *sentry_step_name(enum sentry_step step)
         [SENTRY_STEP_PRIVILEGES] = "drop privileges",
         [SENTRY_STEP_FILTER] = "install its own filter",
         [SENTRY_STEP_SERVE] = "receive notifications",
+        [SENTRY_STEP_FILES] = "create its files of /proc",
     };
     return step < SENTRY_STEPS_COUNT_ ? names[step] : "?";
 }
@@ -89,6 +90,9 @@ static void serve(struct sentry *s)
         uint8_t room[NOTICE_BYTES_MAX];
     } in;
     for (;;) {
+        if (!live_files_serve_until(&s->live, &s->made, s->listener)) {
+            _exit(SENTRY_EXIT_STEP + SENTRY_STEP_SERVE);
+        }
         memset(&in, 0, sizeof in.notice);
         if (ioctl(s->listener, SECCOMP_IOCTL_NOTIF_RECV, &in.notice) != 0) {
             if (errno == ENOENT && is_over(s)) {
@@ -146,7 +150,8 @@ static int listener_take(int socket_fd, struct sentry_cell *cell)
 /* Only what is served with stays open. */
 static bool descriptors_keep(struct sentry *s)
 {
-    int *kept[] = {&s->listener, &s->proc_fd, &s->log_fd, &s->made.memory_fd, &s->made.cpu_fd};
+    int *kept[] = {&s->listener,       &s->proc_fd,     &s->log_fd,
+                   &s->made.memory_fd, &s->made.cpu_fd, &s->live.directory_fd};
     size_t count = NEEDED_FDS;
     for (size_t i = NEEDED_FDS; i < sizeof kept / sizeof kept[0]; i++) {
         if (*kept[i] >= 0) { /* There may be no control group, or not with that controller. */
@@ -234,9 +239,9 @@ static void listener_await(struct sentry *s, struct bytes shared)
     s->has_directories = cell.has_directories;
     s->interruptible = cell.interruptible;
     s->made.restored = cell.kind == SENTRY_RESTORED;
-    s->made.gpu = cell.gpu;
-    memcpy(s->made.host, cell.host, sizeof cell.host);
-    made_limit(&s->made, cell.memory_bytes, cell.cpu_millis);
+    s->made.proc_fd = s->proc_fd;
+    s->made.memory_bytes = cell.memory_bytes;
+    s->made.cpus = made_cpus(cell.cpu_millis);
     step_check(SENTRY_STEP_SERVE, s->kind != SENTRY_RESTORED || memory_device_find(s));
     step_check(SENTRY_STEP_FILTER, filter_enter(filter_of_sentry(s->kind == SENTRY_RESTORED)));
     (void)!read(socket_fd, &none, 1);
@@ -249,12 +254,15 @@ void sentry_run(const struct sentry_start *start)
     static struct sentry s;
     pid_t parent = getppid();
     s = (struct sentry){.proc_fd = start->proc_fd, .log_fd = start->log_fd};
-    made_begin(&s.made, start->memory_fd, start->cpu_fd);
+    s.made.memory_fd = start->memory_fd;
+    s.made.cpu_fd = start->cpu_fd;
     step_check(SENTRY_STEP_LISTENER, prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) == 0);
     char root = 0;
-    if (read(start->socket_fd, &root, 1) != 1) {
+    struct fd_packet with;
+    if (fd_packet_receive(start->socket_fd, &root, 1, 0, &with) != 1 || with.fds_count != 1) {
         _exit(0); /* Process 1 has ended before its walls stood; skep-cell tells why. */
     }
+    s.live.directory_fd = with.fds[0];
     if (start->drop_groups) {
         step_check(SENTRY_STEP_IDENTITY, setgroups(0, NULL) == 0);
     }
@@ -268,6 +276,8 @@ void sentry_run(const struct sentry_start *start)
     step_check(SENTRY_STEP_PRIVILEGES,
                prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) == 0 && getppid() == parent);
     (void)signal(SIGCHLD, SIG_IGN);
+    (void)umask(0);
+    step_check(SENTRY_STEP_FILES, live_files_open(&s.live));
     (void)!write(s.listener, &root, 1); /* Process 1 goes on, if it is there. */
     listener_await(&s, start->shared);
     uint64_t flags = SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP;

@@ -32,9 +32,7 @@ enum { SENTRY_PLAIN = 'P', SENTRY_RESTORED = 'R' };
 struct sentry_cell {
     char kind;
     bool has_directories; /* it mounts an operator's directory, where a lookup may block */
-    bool gpu;             /* as in cell_spec */
     bool interruptible;   /* before Linux 5.19: a signal also ends a call that was received */
-    char host[MADE_HOST_BYTES];
     uint32_t cpu_millis;
     uint64_t memory_bytes;
 };
@@ -62,6 +60,7 @@ enum sentry_step {
     SENTRY_STEP_PRIVILEGES,
     SENTRY_STEP_FILTER,
     SENTRY_STEP_SERVE,
+    SENTRY_STEP_FILES,
     SENTRY_STEPS_COUNT_,
 };
 /* "enter the namespaces" */

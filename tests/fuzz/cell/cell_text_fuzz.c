@@ -4,7 +4,6 @@
 #include "agent/cell/common/cell_usage.h"
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/sentry/calls.h"
-#include "agent/cell/sentry/kernel_files.h"
 #include "agent/cell/sentry/made.h"
 #include "common/check.h"
 #include "common/mem.h"
@@ -40,8 +39,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     text[size] = '\0';
     bool parsed = status_is_ok(process_start_time_parse(text, &value));
     bool found = cell_usage_find(text, "oom_kill", &value);
-    CHECK(made_find(text, true) == NULL || (text[0] == '/' && strstr(text, "/..") == NULL));
-    (void)kernel_files_sysfs_allows(text);
     (void)parsed;
     (void)found;
     cgroup_mounts_parse(text, &mounts);

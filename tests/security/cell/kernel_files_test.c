@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <glob.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -138,8 +139,8 @@ static void only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none(void **st
     };
     expect_with_gpus(patterns, "access r-");
     expect_reach(DRIVER "/params", true, "", "access r-\n" DRIVER "/params");
-    expect_reach("/proc/modules", true, "",
-                 "access r-\nnvidia 0 0 - Live 0x0000000000000000\nnvidia_uvm ");
+    expect_reach(access("/proc/modules", F_OK) == 0 ? "/proc/modules" : "/sys/.skep/proc/modules",
+                 true, "", "access r-\nnvidia 0 0 - Live 0x0000000000000000\nnvidia_uvm ");
     expect_reach("/proc/modules", false, "", "access --");
 }
 
@@ -153,8 +154,12 @@ static void other_files_of_the_host_stay_unreachable(void **state)
         DRIVER "/capabilities/fabric-imex-mgmt",
         DRIVER "-nvlink/capabilities/fabric-mgmt",
         DRIVER "/../other",
-        DRIVER "/gpus/../..",
-        DRIVER "/gpus", /* A directory's descriptor would lead into the host's /proc. */
+        DRIVER "/gpus/../../other",
+        "/proc/sys/kernel/random/boot_id",
+        "/proc/sys/fs/file-nr",
+        "/proc/net/softnet_stat",
+        "/proc/self/net/sockstat",
+        "/proc/thread-self/net/stat/*",
         "/sys/module/nvidia/../other/initstate",
         "/sys/bus/pci/rescan",
         "/sys/bus/pci/devices/*/config",
@@ -168,16 +173,20 @@ static void other_files_of_the_host_stay_unreachable(void **state)
     expect_with_gpus(patterns, "access --");
 }
 
-/* The sentry copies an image's /etc/hosts itself. */
-static void a_link_at_etc_hosts_reveals_no_hidden_file(void **state)
+/* Process 1 copies an image's /etc/hosts itself. */
+static void etc_hosts_is_completed_and_its_link_reveals_no_hidden_file(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
+    expect_reach("/etc/hosts", false, IMAGE, "access r-\n" CELL_ETC_HOSTS "127.0.0.1 hive\n");
     assert_int_equal(symlink("/sys/devices/system/node/node0/vmstat", IMAGE "/etc/hosts"), 0);
     expect_reach("/etc/hosts", true, IMAGE, "access r-\n" CELL_ETC_HOSTS);
+    assert_int_equal(unlink(IMAGE "/etc/hosts"), 0);
+    assert_int_equal(symlink("file", IMAGE "/etc/hosts"), 0);
+    expect_reach("/etc/hosts", false, IMAGE, IMAGE "/etc/file\n" CELL_ETC_HOSTS);
 }
 
-static void a_process_writes_its_own_names_and_nothing_else_in_proc(void **state)
+static void only_a_process_with_a_gpu_writes_in_proc(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
@@ -186,12 +195,105 @@ static void a_process_writes_its_own_names_and_nothing_else_in_proc(void **state
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct harness h;
         harness_open(&h, "name", names[i]);
+        *(i == 0 ? &h.spec.gpu : &h.spec.gpu_simulated) = 1;
         expect(&h, "child: -1\nname: renamed\n");
+        expect_reach(names[i], false, "", "access r-");
     }
     assert_int_equal(symlink("/proc/1/oom_score_adj", IMAGE "/comm"), 0);
     expect_reach("/comm", false, IMAGE, "access r-");
     expect_reach("/proc/1/task/1/oom_score_adj", false, "", "access r-");
     expect_reach("/proc/1/task/1/mem", false, "", "access --");
+    expect_reach("/proc/sys/kernel/hostname", true, "", "access r-");
+    expect_reach("/proc/meminfo", true, "", "access r-");
+    expect_reach("/proc/loadavg", true, "", "access r-");
+}
+
+/* Runs a Python program, in which read() returns a file's text, until its end. */
+static void expect_python(const char *program, bool gpu)
+{
+    char text[2048];
+    struct harness h;
+    (void)snprintf(text, sizeof text,
+                   "import os, time\ndef read(path):\n with open(path) as f: return "
+                   "f.read()\n%s\nprint('passed')",
+                   program);
+    harness_open(&h, "-c", text);
+    free(h.args[0]);
+    h.args[0] = strdup("/usr/bin/python3");
+    h.spec.cpu_millis = 1000;
+    h.spec.gpu = gpu;
+    expect(&h, "passed\n");
+}
+
+static void each_open_has_current_figures_and_an_open_file_never_changes(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    expect_python("def available(): return int(read('/proc/meminfo').split()[7])\n"
+                  "kept = os.open('/proc/meminfo', os.O_RDONLY)\n"
+                  "text, before = os.pread(kept, 4096, 0), available()\n"
+                  "memory = b'x' * (32 << 20)\n"
+                  "assert before - available() > 16 << 10\n"
+                  "assert os.pread(kept, 4096, 0) == text\n"
+                  "for path in '/proc/uptime', '/proc/stat', '/proc/sys/kernel/random/uuid':\n"
+                  " first = read(path)\n"
+                  " while read(path) == first: pass",
+                  false);
+}
+
+static void concurrent_readers_get_whole_files(void **state)
+{
+    (void)state;
+    expect_python("from concurrent.futures import ThreadPoolExecutor\n"
+                  "paths = ['/proc/meminfo', '/proc/meminfo', '/proc/cpuinfo']\n"
+                  "sizes = [len(read(path)) for path in paths]\n"
+                  "texts = ThreadPoolExecutor(4).map(read, paths * 300)\n"
+                  "assert all(sizes) and list(map(len, texts)) == sizes * 300",
+                  false);
+}
+
+/* Python's own open would try again. */
+static void a_signal_does_not_fail_an_open(void **state)
+{
+    (void)state;
+    expect_python("import ctypes, signal\n"
+                  "libc = ctypes.CDLL(None)\n"
+                  "signal.signal(signal.SIGALRM, lambda *_: None)\n"
+                  "for i in range(1000):\n"
+                  " signal.setitimer(signal.ITIMER_REAL, (1 + i % 50) / 1e6)\n"
+                  " os.close(libc.open(b'/proc/meminfo', 0))",
+                  false);
+}
+
+static void proc_net_lists_only_the_cells_sockets(void **state)
+{
+    (void)state;
+    expect_python("import socket\n"
+                  "server = socket.create_server(('127.0.0.1', 8123))\n"
+                  "_, row = read('/proc/net/tcp').splitlines()\n"
+                  "assert '0100007F:1FBB' in row",
+                  false);
+}
+
+static void dev_tty_needs_a_controlling_terminal(void **state)
+{
+    (void)state;
+    expect_python("import errno\n"
+                  "try: exit(os.open('/dev/tty', os.O_RDWR))\n"
+                  "except OSError as error: assert error.errno == errno.ENXIO",
+                  false);
+}
+
+/* libcuda compares the list with the CPUs of the NUMA nodes. */
+static void a_gpu_cell_has_the_hosts_online_cpus(void **state)
+{
+    (void)state;
+    char program[128];
+    (void)snprintf(program, sizeof program,
+                   "assert os.cpu_count() == %ld and len(os.sched_getaffinity(0)) == 1",
+                   sysconf(_SC_NPROCESSORS_ONLN));
+    expect_python(program, true);
+    expect_python("assert os.cpu_count() == 1", false);
 }
 
 /* Gives a GPU cell the most mounts, and reads the last one, which is at the path. */
@@ -251,8 +353,14 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none),
         cmocka_unit_test(other_files_of_the_host_stay_unreachable),
-        cmocka_unit_test(a_link_at_etc_hosts_reveals_no_hidden_file),
-        cmocka_unit_test(a_process_writes_its_own_names_and_nothing_else_in_proc),
+        cmocka_unit_test(etc_hosts_is_completed_and_its_link_reveals_no_hidden_file),
+        cmocka_unit_test(only_a_process_with_a_gpu_writes_in_proc),
+        cmocka_unit_test(each_open_has_current_figures_and_an_open_file_never_changes),
+        cmocka_unit_test(concurrent_readers_get_whole_files),
+        cmocka_unit_test(a_signal_does_not_fail_an_open),
+        cmocka_unit_test(proc_net_lists_only_the_cells_sockets),
+        cmocka_unit_test(dev_tty_needs_a_controlling_terminal),
+        cmocka_unit_test(a_gpu_cell_has_the_hosts_online_cpus),
         cmocka_unit_test(a_drivers_files_are_mounted_in_missing_and_in_large_directories),
         cmocka_unit_test(a_link_in_an_image_creates_no_mount_point_on_the_host),
     };

@@ -7,44 +7,17 @@
 #include <cmocka.h>
 
 #include "agent/cell/sentry/calls.h"
-#include "agent/cell/sentry/kernel_files.h"
 #include "agent/cell/sentry/made.h"
 #include "agent/cell/sentry/memory.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
-
-static void what_tells_of_the_machine_is_made(void **state)
-{
-    (void)state;
-    static const char *const made[] = {"/proc/meminfo", "//proc/.//stat", "/etc/hosts",
-                                       "/sys/devices/system/cpu/online", "/./proc/uptime"};
-    static const char *const others[] = {"",
-                                         "/",
-                                         "/proc",
-                                         "/proc/",
-                                         "/proc/meminfo/",
-                                         "/proc/self/stat",
-                                         "/etc/hosts2",
-                                         "/etc/host",
-                                         "proc/meminfo",
-                                         "/proc/.meminfo",
-                                         "/sys",
-                                         "/proc/stat.",
-                                         "/srv/proc/stat",
-                                         "/etcc/hosts"};
-    for (size_t i = 0; i < sizeof made / sizeof made[0]; i++) {
-        assert_non_null(made_find(made[i], false));
-    }
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        assert_null(made_find(others[i], false));
-    }
-}
 
 static void memory_is_read_from_both_kinds_of_groups(void **state)
 {
@@ -64,13 +37,13 @@ static void memory_is_read_from_both_kinds_of_groups(void **state)
 static void a_cell_sees_the_processors_that_it_can_keep_busy(void **state)
 {
     (void)state;
-    static const uint32_t rows[][3] = {/* there are, quota, seen */
-                                       {8, 10, 1},   {8, 1000, 1}, {8, 1001, 2},
-                                       {8, 8000, 8}, {2, 8000, 2}, {8, 0, 1}};
+    static const uint32_t rows[][2] = {{0, 1},    {10, 1},   {1000, 1},
+                                       {1001, 2}, {8000, 8}, {UINT32_MAX, CPU_SETSIZE}};
+    cpu_set_t all;
+    assert_int_equal(sched_getaffinity(0, sizeof all, &all), 0);
+    const uint32_t host = (uint32_t)CPU_COUNT(&all);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct made m = {.cpus = rows[i][0]};
-        made_limit(&m, 1, rows[i][1]);
-        assert_int_equal(m.cpus, rows[i][2]);
+        assert_int_equal(made_cpus(rows[i][0]), rows[i][1] < host ? rows[i][1] : host);
     }
 }
 
@@ -221,37 +194,9 @@ static void private_maps_of_memory_files_are_found(void **state)
     (void)munmap(at, 4 * PAGE);
 }
 
-static void sysfs_shows_the_pci_topology_and_no_other_device(void **state)
-{
-    (void)state;
-    static const char *const allowed[] = {
-        "/sys/devices/pci0000:3a/0000:3a:00.0/0000:3b:00.0/max_link_speed",
-        "/sys/devices/pci0000:3a/0000:3a:00.0/pci_bus/0000:3b/cpuaffinity",
-        "/sys/devices/LNXSYSTM:00/VMBUS:01/47505500-0001/pci0001:00/0001:00:00.0/numa_node",
-        "/sys/module/nvidia_uvm/initstate",
-    };
-    static const char *const hidden[] = {
-        "/sys/devices/pci0000:00/0000:00:01.0/resource0",
-        "/sys/devices/pci0000:00/0000:00:01.0/rom",
-        "/sys/devices/pci0000:00/0000:00:01.0/net/eth0/address",
-        "/sys/devices/pci0000:00/0000:00:01.0/nvme/nvme0/serial",
-        "/sys/devices/pci0000:00/0000:00:01.0/ata1/host0/target0:0:0/0:0:0:0/vendor",
-        "/sys/module/nvidia/sections/.text",
-        "/sys/kernel/notes",
-    };
-    for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++) {
-        assert_true(kernel_files_sysfs_allows(allowed[i]));
-    }
-    for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
-        assert_false(kernel_files_sysfs_allows(hidden[i]));
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(sysfs_shows_the_pci_topology_and_no_other_device),
-        cmocka_unit_test(what_tells_of_the_machine_is_made),
         cmocka_unit_test(memory_is_read_from_both_kinds_of_groups),
         cmocka_unit_test(a_cell_sees_the_processors_that_it_can_keep_busy),
         cmocka_unit_test(facts_are_read_from_status),
