@@ -126,7 +126,7 @@ static void variables_override_the_home_and_the_exposed_port(void **state)
 {
     (void)state;
     static struct text env[] = {{"HOME=/data"}, {"PORT=9"}};
-    static struct pair port = {"PORT", "9"};
+    static struct pair port = {.key = "PORT", .value = "9"};
     entry_point_init();
     start.image_env = env;
     function.env = &port;
