@@ -8,6 +8,7 @@
  *     -g DEVICE          a device node of a GPU; again for more
  *     -e KEY=VALUE       an environment variable; again for more
  *     -r FOLDER          the root, default the machine's /usr
+ *     -W                 that root is writable, and the program runs as user 0
  *     -w FOLDER          the working directory inside
  *     -M MIB  -T MIB  -P COUNT  -F COUNT   memory, /tmp, processes, descriptors
  *     -C MILLIS          the CPU limit
@@ -41,7 +42,7 @@ static void usage(void)
     (void)fprintf(stderr,
                   "usage: cell_exec [-c SKEP-CELL] [-m SOURCE:TARGET]... [-e KEY=VALUE]... "
                   "[-g DEVICE]... [-r ROOT] [-w FOLDER] [-M MIB] [-T MIB] [-P COUNT] [-F COUNT] "
-                  "[-C MILLIS] [-s SECONDS] [-q] PROGRAM [ARGUMENT...]\n");
+                  "[-C MILLIS] [-s SECONDS] [-q] [-W] PROGRAM [ARGUMENT...]\n");
     exit(EXIT_CELL);
 }
 
@@ -103,7 +104,7 @@ static void limit_set(struct cell_once *c, int letter, const char *text)
 static void options_read(int argc, char **argv, struct cell_once *c, struct options *o)
 {
     int letter = 0;
-    while ((letter = getopt(argc, argv, "+c:m:g:e:r:w:M:T:P:F:C:s:q")) != -1) {
+    while ((letter = getopt(argc, argv, "+c:m:g:e:r:w:M:T:P:F:C:s:qW")) != -1) {
         switch (letter) {
         case 'c':
             o->program = optarg;
@@ -122,6 +123,11 @@ static void options_read(int argc, char **argv, struct cell_once *c, struct opti
             break;
         case 'r':
             (void)snprintf(c->spec.root, sizeof c->spec.root, "%s", optarg);
+            break;
+        case 'W':
+            c->spec.writable_root = 1;
+            c->spec.id_ranges_first = 1U << 30;
+            c->spec.id_ranges_count = 16;
             break;
         case 'w':
             (void)snprintf(c->spec.workdir, sizeof c->spec.workdir, "%s", optarg);
