@@ -8,6 +8,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fts.h>
+#include <ftw.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -16,7 +17,7 @@
 
 #define DIGEST_ATTRIBUTE "user.skep-tree"
 
-enum { PIECE_BYTES = 16 << 10, MODE_WRITABLE = 0755, MODE_READ_ONLY = 0555 };
+enum { PIECE_BYTES = 16 << 10, MODE_WRITABLE = 0755, OPEN_DIRECTORIES_MAX = 16 };
 
 /* ---- The digest of unpacked files ---- */
 
@@ -76,22 +77,41 @@ static bool tree_hash(const char *directory, struct digest *out)
 static void digest_record(const char *directory)
 {
     struct digest digest;
-    if (tree_hash(directory, &digest) && chmod(directory, MODE_WRITABLE) == 0) {
+    if (tree_hash(directory, &digest)) {
         (void)setxattr(directory, DIGEST_ATTRIBUTE, digest.v, sizeof digest.v, 0);
-        (void)chmod(directory, MODE_READ_ONLY);
     }
+}
+
+static int write_bit_add(const char *path, const struct stat *st, int type, struct FTW *at)
+{
+    (void)at;
+    return type == FTW_F || type == FTW_DP ? chmod(path, (st->st_mode & ACCESSPERMS) | S_IWUSR) : 0;
+}
+
+/* Older agents unpacked code without write permission, which a function's copies inherit. The top
+ * directory changes last, so it shows whether the work is done. */
+static bool modes_update(const char *directory)
+{
+    struct stat st;
+    return lstat(directory, &st) == 0 && (st.st_mode & S_IWUSR) == 0 &&
+           nftw(directory, write_bit_add, OPEN_DIRECTORIES_MAX, FTW_PHYS | FTW_DEPTH) == 0;
 }
 
 struct status code_repair_verify(const char *directory)
 {
     struct digest recorded, found;
     if (getxattr(directory, DIGEST_ATTRIBUTE, recorded.v, sizeof recorded.v) != DIGEST_BYTES) {
+        (void)modes_update(directory);
         return status_of(STATUS_UNKNOWN);
     }
     if (!tree_hash(directory, &found)) {
         return status_of(STATUS_UNKNOWN);
     }
-    return status_of(digest_compare(&recorded, &found) == 0 ? STATUS_OK : STATUS_CORRUPT);
+    const bool intact = digest_compare(&recorded, &found) == 0;
+    if (modes_update(directory) && intact) {
+        digest_record(directory);
+    }
+    return status_of(intact ? STATUS_OK : STATUS_CORRUPT);
 }
 
 /* ---- Repairs ---- */
@@ -136,8 +156,7 @@ static bool strays_remove(const char *good, const char *old, size_t *replaced)
     return removed;
 }
 
-/* A directory is writable while its entries are repaired, for an agent that is not root. No link
- * is followed, because each directory is repaired before its entries. */
+/* No link is followed, because each directory is repaired before its entries. */
 static bool entry_repair(const FTSENT *good, const char *old, size_t *replaced)
 {
     struct stat st;
@@ -150,10 +169,9 @@ static bool entry_repair(const FTSENT *good, const char *old, size_t *replaced)
                 return false;
             }
         }
-        return chmod(good->fts_path, MODE_WRITABLE) == 0 && chmod(old, MODE_WRITABLE) == 0 &&
-               strays_remove(good->fts_path, old, replaced);
+        return chmod(old, MODE_WRITABLE) == 0 && strays_remove(good->fts_path, old, replaced);
     case FTS_DP:
-        return chmod(old, MODE_READ_ONLY) == 0;
+        return true;
     case FTS_F:
     case FTS_SL:
         if (exists && st.st_mode == good->fts_statp->st_mode &&

@@ -9,12 +9,11 @@
 
 #include <errno.h>
 #include <fnmatch.h>
-#include <ftw.h>
 #include <stdlib.h>
 #include <sysexits.h>
 #include <unistd.h>
 
-enum { PIECE_BYTES = 256 << 10, OPEN_FOLDERS_MAX = 16, HEAD_BYTES_MAX = 64 << 20 };
+enum { PIECE_BYTES = 256 << 10, HEAD_BYTES_MAX = 64 << 20 };
 /* How often the disk holds the archive's content, and a large file, during a build. */
 enum { ARCHIVE_COPIES = 5, FILE_COPIES = 3 };
 /* The files, and for each its headers and padding. */
@@ -88,13 +87,6 @@ static struct status piece_read(void *data, struct bytes *piece, struct errmsg *
                                                       : file_error(msg, "keep", "the archive");
 }
 
-/* Lock files and the builds of local packages write into the directory. */
-static int make_writable(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-    (void)at;
-    return type == FTW_SL ? 0 : chmod(path, (st->st_mode & ACCESSPERMS) | S_IWUSR);
-}
-
 struct status builder_source_take(FILE *from, const char *folder, int copy, struct errmsg *msg)
 {
     const uint64_t end = (uint64_t)json_integer_value(builder_preamble_get("archive_bytes"));
@@ -109,9 +101,8 @@ struct status builder_source_take(FILE *from, const char *folder, int copy, stru
     }
     builder_disk_expect(ARCHIVE_COPIES * source.bytes +
                         FILE_COPIES * builder_preamble_sent_bytes(builder_preamble_get("files")));
-    return nftw(folder, make_writable, OPEN_FOLDERS_MAX, FTW_PHYS) == 0 && chdir(folder) == 0
-               ? builder_preamble_receive(from, msg)
-               : file_error(msg, "prepare", folder);
+    return chdir(folder) == 0 ? builder_preamble_receive(from, msg)
+                              : file_error(msg, "prepare", folder);
 }
 
 /* clients/python/skep_cli/archive.py has the same list. */

@@ -41,7 +41,7 @@ void package_close(struct package *p);
 typedef struct status (*package_read_fn)(void *data, struct bytes *piece, struct errmsg *msg);
 
 /* Unpacks into folder, which is made by this call and complete when it appears: the work happens in
- * a sibling "FOLDER.XXXXXX". Files get mode 0444 or 0555, folders 0555, all owned by the caller,
+ * a sibling "FOLDER.XXXXXX". Files get mode 0644 or 0755, folders 0755, all owned by the caller,
  * and are on disk before the folder has its name. CORRUPT for what is no archive of ours or is cut,
  * INVALID for what may not travel, LIMIT, EXISTS for a folder that holds something, IO, NOMEM, or
  * what read fails with. Nothing is left after a failure, but after a crash a sibling may be. */

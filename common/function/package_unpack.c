@@ -6,7 +6,6 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/formats/archive_lib.h"
-#include "common/mem.h"
 #include "common/units.h"
 
 #include <dirent.h>
@@ -16,7 +15,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-enum { FOLDER_PATH_BYTES = 4096, BUILD_FOLDER_MODE = 0700, FOLDER_MODE = 0555 };
+enum { FOLDER_PATH_BYTES = 4096, BUILD_FOLDER_MODE = 0700, FOLDER_MODE = 0755 };
 
 struct unpack {
     package_read_fn read;
@@ -24,9 +23,6 @@ struct unpack {
     struct status read_status; /* of the last read */
     struct errmsg read_msg;
     int root;
-    char **folders; /* made so far, to be closed to writing at the end */
-    size_t folders_count;
-    size_t folders_capacity;
     size_t entries;
     uint64_t bytes;
 };
@@ -67,28 +63,11 @@ static int parent_open(int root, const char *path, const char **name)
     return at;
 }
 
-static struct status folder_make(struct unpack *u, int parent, const char *name, const char *path,
-                                 struct errmsg *msg)
+static struct status folder_make(int parent, const char *name, const char *path, struct errmsg *msg)
 {
-    if (u->folders_count == u->folders_capacity) {
-        size_t capacity = u->folders_capacity == 0 ? 16 : 2 * u->folders_capacity;
-        char **grown = mem_realloc(u->folders, capacity * sizeof *grown);
-        if (grown == NULL) {
-            return status_of(STATUS_NOMEM);
-        }
-        u->folders = grown;
-        u->folders_capacity = capacity;
-    }
-    char *copy = mem_strdup(path);
-    if (copy == NULL) {
-        return status_of(STATUS_NOMEM);
-    }
-    if (mkdirat(parent, name, BUILD_FOLDER_MODE) != 0) {
-        mem_free(copy);
-        return fail_entry_errno(msg, path, errno);
-    }
-    u->folders[u->folders_count++] = copy;
-    return status_ok();
+    return mkdirat(parent, name, FOLDER_MODE) == 0 && fchmodat(parent, name, FOLDER_MODE, 0) == 0
+               ? status_ok()
+               : fail_entry_errno(msg, path, errno);
 }
 
 static struct status fail_archive(struct unpack *u, struct archive *a, struct errmsg *msg)
@@ -148,7 +127,7 @@ static struct status file_make(struct unpack *u, struct archive *a, struct archi
     }
     TRY(file_fill(u, a, fd, size, path, msg));
     bool executable = (archive_entry_perm(e) & 0111) != 0;
-    return fchmod(fd, executable ? 0555 : 0444) == 0 ? status_ok()
+    return fchmod(fd, executable ? 0755 : 0644) == 0 ? status_ok()
                                                      : fail_entry_errno(msg, path, errno);
 }
 
@@ -196,7 +175,7 @@ static struct status entry_make(struct unpack *u, struct archive *a, struct arch
                           path, "is not in a directory of the archive");
     }
     if (type == AE_IFDIR) {
-        return folder_make(u, parent, name, path, msg);
+        return folder_make(parent, name, path, msg);
     }
     return type == AE_IFLNK ? link_make(e, parent, name, path, msg)
                             : file_make(u, a, e, parent, name, path, msg);
@@ -235,16 +214,8 @@ static struct status entries_make(struct unpack *u, struct archive *a, struct er
     }
 }
 
-/* Closes the folders to writing, deepest first, and puts all on disk. */
-static struct status folders_finish(struct unpack *u, struct errmsg *msg)
+static struct status root_finish(struct unpack *u, struct errmsg *msg)
 {
-    for (size_t i = u->folders_count; i-- > 0;) {
-        const char *name;
-        AUTO_CLOSE int parent = parent_open(u->root, u->folders[i], &name);
-        if (parent < 0 || fchmodat(parent, name, FOLDER_MODE, 0) != 0) {
-            return fail_entry_errno(msg, u->folders[i], errno);
-        }
-    }
     /* A machine's crash must not leave a cut file under the final name. */
     if (syncfs(u->root) != 0 || fchmod(u->root, FOLDER_MODE) != 0) {
         return status_fail(msg, status_from_errno(errno), "finish the directory: %s",
@@ -261,12 +232,8 @@ static struct status unpack_into(struct unpack *u, struct errmsg *msg)
         (void)archive_read_free(a);
     }
     if (status_is_ok(s)) {
-        s = folders_finish(u, msg);
+        s = root_finish(u, msg);
     }
-    for (size_t i = 0; i < u->folders_count; i++) {
-        mem_free(u->folders[i]);
-    }
-    mem_free(u->folders);
     return s.code == STATUS_NOMEM ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
 }
 

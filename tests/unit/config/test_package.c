@@ -182,14 +182,14 @@ static void what_is_packed_unpacks(void **state)
     assert_true(status_is_ok(unpack(&archive, &to, &msg)));
     assert_int_equal(entries_of(folder_path(&to, "out", path)), 4);
     assert_int_equal(stat(path, &st), 0);
-    assert_int_equal(st.st_mode & 07777, 0555);
+    assert_int_equal(st.st_mode & 07777, 0755);
     assert_int_equal(stat(folder_path(&to, "out/main.py", path), &st), 0);
-    assert_int_equal(st.st_mode & 07777, 0444);
+    assert_int_equal(st.st_mode & 07777, 0644);
     assert_int_equal(st.st_size, 12);
     assert_int_equal(stat(folder_path(&to, "out/tool", path), &st), 0);
-    assert_int_equal(st.st_mode & 07777, 0555);
+    assert_int_equal(st.st_mode & 07777, 0755);
     assert_int_equal(stat(folder_path(&to, "out/lib", path), &st), 0);
-    assert_int_equal(st.st_mode & 07777, 0555);
+    assert_int_equal(st.st_mode & 07777, 0755);
     assert_int_equal(readlink(folder_path(&to, "out/lib/up", path), text, sizeof text - 1), 10);
     assert_string_equal(text, "../main.py");
     assert_int_equal(entries_of(to.path), 1);
