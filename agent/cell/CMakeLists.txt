@@ -19,6 +19,7 @@ skep_library(cell_builder
     system_files.c
     volume_tree.c
     walls.c
+    workdir.c
     writable_root.c
   LINK cell_parts cell_filter cell_sentry skep_runner_protocol)
 

@@ -409,7 +409,7 @@ static struct status launch_planned(const struct cell_spec *spec, struct walls *
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "step sentry: /proc belongs to another pid namespace");
     }
-    w->oom_score = cell_oom_score(spec);
+    w->oom_score = cell_oom_score_of_runner(spec);
     struct status s = spec->cgroup[0] != '\0' ? cgroup_make(spec, cgroup, msg) : status_ok();
     const int birthplace = status_is_ok(s) ? cgroup_birthplace(cgroup) : -1;
     if (status_is_ok(s)) {
@@ -427,6 +427,16 @@ static struct status launch_planned(const struct cell_spec *spec, struct walls *
     return s;
 }
 
+/* uid: as from uid_choose. */
+static struct status workdir_make(const struct cell_spec *spec, uint32_t uid,
+                                  struct workdir_trees *out, struct errmsg *msg)
+{
+    const bool has_users = cell_has_users(spec);
+    const int error = workdir_open(spec, uid + (has_users ? spec->user : 0),
+                                   uid + (has_users ? spec->group : 0), out);
+    return error == 0 ? status_ok() : step_fail(msg, "prepare the writable /app", error);
+}
+
 struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup *cgroup,
                      struct launched *out, struct errmsg *msg)
 {
@@ -439,6 +449,7 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
         .entries = scan.entries,
         .entries_count = scan.count,
         .root_fd = -1,
+        .workdir = {-1, -1},
     };
     facts_of_mounts(spec, &facts);
     struct plan plan;
@@ -450,6 +461,9 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
     }
     if (status_is_ok(s) && spec->writable_root != 0) {
         s = writable_root_open(spec, uid, -1, &facts.root_fd, msg);
+    }
+    if (status_is_ok(s) && geteuid() == 0 && workdir_find(spec) != NULL) {
+        s = workdir_make(spec, uid, &facts.workdir, msg);
     }
     if (status_is_ok(s)) {
         s = status_prefix(msg, plan_build(spec, &facts, &plan, msg), "step plan");
@@ -468,6 +482,8 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
         }
     }
     cleanup_close(&facts.root_fd);
+    cleanup_close(&facts.workdir.app);
+    cleanup_close(&facts.workdir.tmp);
     volume_trees_close(&facts.volumes);
     root_scan_close(&scan);
     return s;
@@ -505,8 +521,9 @@ static bool root_fits(const struct cell_spec *blank, const struct cell_spec *spe
     }
     return spec->writable_root == 0
                ? blank->mounts_count == spec->mounts_count
-               : spec->restore == 0 && spec->root_disk[0] == '\0' && blank->root_disk[0] == '\0' &&
-                     spec->root_layers_count == 0 && blank->root_layers_count == 0;
+               : spec->restore == 0 && spec->workstation == 0 && spec->root_disk[0] == '\0' &&
+                     blank->root_disk[0] == '\0' && spec->root_layers_count == 0 &&
+                     blank->root_layers_count == 0;
 }
 
 /* True when the blank cell has the walls and the root of the other. */
@@ -547,6 +564,7 @@ static struct status blank_change(struct launched *l, const struct launch_order 
                                   struct fd_packet *with, struct errmsg *msg)
 {
     size_t covers[PLAN_COVERS_MAX];
+    AUTO_CLOSE int tmp = -1;
     if (!blank_fits(o->blank, o->spec)) {
         return status_fail(msg, STATUS_INVALID,
                            "step pre-warm: the cell was built for a different specification");
@@ -562,11 +580,24 @@ static struct status blank_change(struct launched *l, const struct launch_order 
             return status_fail(msg, STATUS_LIMIT, "step pre-warm: more than %d mounts differ",
                                PLAN_COVERS_MAX);
         }
-        TRY(cover_open(source, &with->fds[with->fds_count], msg));
+        if (&o->spec->mounts[i] == workdir_find(o->spec)) {
+            struct workdir_trees made;
+            uint32_t uid = 0;
+            TRY(uid_choose(o->spec, &uid, msg));
+            TRY(workdir_make(o->spec, uid, &made, msg));
+            with->fds[with->fds_count] = made.app;
+            tmp = made.tmp;
+        } else {
+            TRY(cover_open(source, &with->fds[with->fds_count], msg));
+        }
         covers[with->fds_count++] = i;
     }
-    return status_prefix(
-        msg, plan_change(&l->plan, o->blank, o->spec, covers, with->fds_count, msg), "step plan");
+    const size_t count = with->fds_count;
+    if (tmp >= 0) {
+        with->fds[with->fds_count++] = fd_steal(&tmp);
+    }
+    return status_prefix(msg, plan_change(&l->plan, o->blank, o->spec, covers, count, msg),
+                         "step plan");
 }
 
 static struct status order_send(struct launched *l, const struct launch_order *o,
@@ -576,6 +607,7 @@ static struct status order_send(struct launched *l, const struct launch_order *o
     struct fd_packet all = *covers;
     static_assert(PLAN_COVERS_MAX + 2 <= FD_PACKET_FDS_MAX, "a snapshot's descriptors fit");
     if (o->spec->restore != 0) {
+        CHECK(o->spec->workstation == 0);
         all.fds[all.fds_count++] = o->snapshot[0];
         all.fds[all.fds_count++] = o->snapshot[1];
     }
@@ -614,6 +646,7 @@ struct status launch_limit(const struct cell_spec *spec, struct cgroup *cgroup, 
         .memory_bytes = spec->memory_bytes,
         .parent_memory_bytes = spec->node_memory_bytes,
         .exceeds_request = spec->memory_request_bytes != 0,
+        .oom_kills_one = spec->workstation != 0,
         .cpu_millis = spec->cpu_millis,
         .cpu_later = spec->cpu_later != 0,
         .pids_max = spec->pids_max + 1, /* the sentry is one */
@@ -629,7 +662,7 @@ struct status launch_go(struct launched *l, const struct launch_order *order, st
 {
     struct fd_packet covers = {.fds_count = 0};
     struct status s = launch_limit(order->spec, cgroup, msg);
-    const int score = cell_oom_score(order->spec);
+    const int score = cell_oom_score_of_runner(order->spec);
     if (status_is_ok(s) && order->blank != NULL && score != cell_oom_score(order->blank)) {
         s = oom_score_write(l->pid, score, msg);
     }
@@ -643,9 +676,11 @@ struct status launch_go(struct launched *l, const struct launch_order *order, st
         s = order_send(l, order, &covers, msg);
     }
     fd_packet_close(&covers);
-    if (status_is_ok(s)) {
+    if (status_is_ok(s) && order->spec->workstation == 0) { /* That runner keeps the socket. */
         cleanup_close(&l->order_fd);
         l->order_fd = -1;
+    }
+    if (status_is_ok(s)) {
         plan_close(&l->plan);
     }
     return s;

@@ -141,7 +141,9 @@ static struct status folder_settle(struct cell *c, struct errmsg *msg)
 static struct status watch_begin(struct cell *c, struct supervisor *s, struct errmsg *msg)
 {
     launch_spare_sentry(&s->cell);
-    TRY(cgroup_watch_oom(&c->cgroup, &s->oom_fd, &s->oom_events, msg));
+    if (c->spec.workstation == 0) { /* Any kill ends the cell. */
+        TRY(cgroup_watch_oom(&c->cgroup, &s->oom_fd, &s->oom_events, msg));
+    }
     bool needed = geteuid() == 0 && cgroup_close_needs_override(&c->cgroup);
     c->kept = needed ? 1ULL << CAP_DAC_OVERRIDE : 0;
     int secrets_fd = c->secrets.has_folder ? c->secrets.folder_fd : -1;

@@ -14,7 +14,7 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 
-enum { INODE_BYTES = 4096, INODES_MIN = 1024, INODES_MAX = 65536, NPROC_SLACK = 16 };
+enum { SHM_INODES_MAX = 65536, SHM_INODES_FEWER = 8, NPROC_SLACK = 16 };
 enum { STACK_BYTES = 8 << 20, SIGNALS_MAX = 1024, TMP_MODE = 01777, SECRETS_MODE = 0700 };
 enum { TERMINALS_MAX = 16, TERMINAL_GROUP = 5, SHARED_SECRETS_MODE = 0755 };
 
@@ -128,6 +128,7 @@ static_assert((int)DEVICES_COUNT + (int)CELL_DEVICES_MAX <= (int)PLAN_DEVICES_MA
 struct trees {
     uint32_t entries[PLAN_ENTRIES_MAX];
     uint32_t mounts[CELL_MOUNTS_MAX];
+    uint32_t tmp; /* of a workstation */
     uint32_t devices[DEVICES_COUNT];
     uint32_t own_devices[CELL_DEVICES_MAX]; /* of the specification */
 };
@@ -135,6 +136,28 @@ struct trees {
 static bool entry_is_mounted(const struct root_entry *e)
 {
     return e->kind == ENTRY_DIR || e->kind == ENTRY_FILE;
+}
+
+/* The step fills two slots, for /app and /tmp. */
+static uint32_t add_workdir(struct builder *b, const struct cell_spec *spec,
+                            const struct plan_facts *facts, struct trees *trees)
+{
+    const uint32_t app = (uint32_t)b->plan.trees_count++;
+    const char *path = workdir_find(spec)->target;
+    trees->tmp = (uint32_t)b->plan.trees_count++;
+    if (facts->workdir.app <= 0) {
+        add(b, (struct step){.kind = STEP_OPEN_WORKDIR, .path = path, .tree = app, .spec = spec});
+        return app;
+    }
+    add(b, (struct step){
+               .kind = STEP_OPEN_TREE, .path = path, .tree = app, .resource = facts->workdir.app});
+    if (facts->workdir.tmp > 0) {
+        add(b, (struct step){.kind = STEP_OPEN_TREE,
+                             .path = "/tmp",
+                             .tree = trees->tmp,
+                             .resource = facts->workdir.tmp});
+    }
+    return app;
 }
 
 static void add_sources(struct builder *b, const struct cell_spec *spec,
@@ -149,8 +172,9 @@ static void add_sources(struct builder *b, const struct cell_spec *spec,
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
         const struct cell_mount *m = &spec->mounts[i];
-        trees->mounts[i] =
-            m->volume != 0 ? add_volume(b, m, facts->volumes.fds[i]) : add_mount(b, spec, i);
+        trees->mounts[i] = m->volume != 0            ? add_volume(b, m, facts->volumes.fds[i])
+                           : m == workdir_find(spec) ? add_workdir(b, spec, facts, trees)
+                                                     : add_mount(b, spec, i);
     }
     for (size_t i = 0; i < DEVICES_COUNT; i++) {
         trees->devices[i] = add_tree(b, text(b, "/dev/%s", devices[i]), STEP_ALLOW_DEVICE);
@@ -213,12 +237,18 @@ static void add_entries(struct builder *b, const struct plan_facts *facts,
     }
 }
 
-static const char *tmpfs_options(struct builder *b, uint64_t bytes, unsigned mode)
+static const char *tmpfs_options(struct builder *b, uint64_t bytes, uint64_t inodes, unsigned mode)
 {
-    uint64_t inodes = bytes / INODE_BYTES;
-    inodes = inodes < INODES_MIN ? INODES_MIN : inodes;
-    inodes = inodes > INODES_MAX ? INODES_MAX : inodes;
     return text(b, "size=%" PRIu64 ",nr_inodes=%" PRIu64 ",mode=%o", bytes, inodes, mode);
+}
+
+/* A workstation sets little memory aside for these inodes. */
+static const char *shm_options(struct builder *b, const struct cell_spec *spec)
+{
+    const uint64_t bytes = cell_shm_bytes(spec);
+    const uint64_t inodes =
+        cell_tmpfs_inodes(spec->workstation != 0 ? bytes / SHM_INODES_FEWER : bytes);
+    return tmpfs_options(b, bytes, inodes < SHM_INODES_MAX ? inodes : SHM_INODES_MAX, TMP_MODE);
 }
 
 static void add_dev(struct builder *b, const struct cell_spec *spec, const struct trees *trees)
@@ -247,9 +277,7 @@ static void add_dev(struct builder *b, const struct cell_spec *spec, const struc
     /* It stays empty without terminals. A blank cell does not know yet whether it gets them. */
     add(b, (struct step){.kind = STEP_DIR, .path = "/dev/pts"});
     add(b, (struct step){.kind = STEP_DIR, .path = "/dev/shm"});
-    add(b, (struct step){.kind = STEP_TMPFS,
-                         .path = "/dev/shm",
-                         .text = tmpfs_options(b, cell_shm_bytes(spec), TMP_MODE)});
+    add(b, (struct step){.kind = STEP_TMPFS, .path = "/dev/shm", .text = shm_options(b, spec)});
 }
 
 static void add_root(struct builder *b, const struct cell_spec *spec,
@@ -280,16 +308,19 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
                              /* secret_links.h needs access times. */
                              .flags = spec->secrets_watched != 0 ? STEP_ALLOW_WRITE : 0,
                              .path = CELL_SECRETS_FOLDER,
-                             .text = tmpfs_options(b, CELL_SECRETS_BYTES,
-                                                   cell_has_users(spec) ? SHARED_SECRETS_MODE
-                                                                        : SECRETS_MODE)});
+                             .text = tmpfs_options(
+                                 b, CELL_SECRETS_BYTES, cell_tmpfs_inodes(CELL_SECRETS_BYTES),
+                                 cell_has_users(spec) ? SHARED_SECRETS_MODE : SECRETS_MODE)});
     }
     add_dev(b, spec, trees);
-    if (!writable) {
+    if (!writable && workdir_find(spec) != NULL) {
+        add_attach(b, "/tmp", trees->tmp, 0);
+    } else if (!writable) {
         add(b, (struct step){.kind = STEP_DIR, .path = "/tmp"});
-        add(b, (struct step){.kind = STEP_TMPFS,
-                             .path = "/tmp",
-                             .text = tmpfs_options(b, spec->tmp_bytes, TMP_MODE)});
+        add(b, (struct step){
+                   .kind = STEP_TMPFS,
+                   .path = "/tmp",
+                   .text = tmpfs_options(b, spec->tmp_bytes, cell_tmp_inodes(spec), TMP_MODE)});
     }
     add(b, (struct step){.kind = STEP_DIR, .path = "/proc"});
     add(b, (struct step){.kind = STEP_DIR, .path = "/sys"});
@@ -446,12 +477,25 @@ static void add_proc_finish(struct builder *b, const struct cell_spec *spec)
     }
 }
 
+static void add_workstation(struct builder *b, const struct cell_spec *spec)
+{
+    const struct cell_mount *app = workdir_find(spec);
+    if (app != NULL && needs(spec, WALL_BIT(LANDLOCK))) {
+        add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = text(b, "%s", app->target)});
+        add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = "/tmp"});
+    }
+    add(b, (struct step){.kind = STEP_WORKSTATION});
+}
+
 static void add_program(struct builder *b, const struct cell_spec *spec)
 {
     if (spec->writable_root != 0) {
         add_parents(b, text(b, "%s/", spec->workdir[0] != '\0' ? spec->workdir : "/"));
     } else if (spec->tmp_exec != 0) { /* after RESIZE, which sets noexec again */
         add(b, (struct step){.kind = STEP_TMP_EXEC, .path = "/tmp"});
+    }
+    if (spec->workstation != 0) {
+        add_workstation(b, spec);
     }
     if (spec->terminal != 0) { /* All mounts share the host's kernel.pty.max. */
         add(b,
@@ -553,15 +597,17 @@ struct status plan_change(struct plan *p, const struct cell_spec *blank,
         }
         add(&b, (struct step){.kind = STEP_COVER, .path = target, .tree = (uint32_t)i});
     }
-    if (spec->writable_root == 0 && spec->tmp_bytes != blank->tmp_bytes) {
-        add(&b, (struct step){.kind = STEP_RESIZE,
-                              .path = "/tmp",
-                              .text = tmpfs_options(&b, spec->tmp_bytes, TMP_MODE)});
+    if (workdir_find(spec) != NULL && blank->workstation == 0) {
+        add(&b, (struct step){.kind = STEP_COVER, .path = "/tmp", .tree = (uint32_t)covers_count});
+    } else if (spec->writable_root == 0 && spec->tmp_bytes != blank->tmp_bytes) {
+        add(&b, (struct step){
+                    .kind = STEP_RESIZE,
+                    .path = "/tmp",
+                    .text = tmpfs_options(&b, spec->tmp_bytes, cell_tmp_inodes(spec), TMP_MODE)});
     }
     if (cell_shm_bytes(spec) != cell_shm_bytes(blank)) {
-        add(&b, (struct step){.kind = STEP_RESIZE,
-                              .path = "/dev/shm",
-                              .text = tmpfs_options(&b, cell_shm_bytes(spec), TMP_MODE)});
+        add(&b,
+            (struct step){.kind = STEP_RESIZE, .path = "/dev/shm", .text = shm_options(&b, spec)});
     }
     add_program(&b, spec);
     *p = b.plan;

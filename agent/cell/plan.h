@@ -16,6 +16,7 @@
 
 #include "agent/cell/common/cell.h"
 #include "agent/cell/volume_tree.h"
+#include "agent/cell/workdir.h"
 #include "common/function/manifest_limits.h"
 
 enum {
@@ -35,6 +36,7 @@ enum {
     X(PRIVATE_MOUNTS, "private mounts")                                                            \
     X(OPEN_TREE, "open_tree")                                                                      \
     X(OPEN_STACK, "mount the overlay of")                                                          \
+    X(OPEN_WORKDIR, "prepare the writable")                                                        \
     X(IDENTITY, "become the cell's user")                                                          \
     X(KEYRING, "session keyring")                                                                  \
     X(NEW_ROOT, "new root")                                                                        \
@@ -66,6 +68,7 @@ enum {
     X(RESIZE, "resize tmpfs")                                                                      \
     X(TMP_EXEC, "allow programs in")                                                               \
     X(TERMINALS, "mount devpts")                                                                   \
+    X(WORKSTATION, "the runner's descriptors")                                                     \
     X(HOSTNAME, "hostname")                                                                        \
     X(WORKDIR, "working directory")                                                                \
     X(SNAPSHOT, "snapshot")                                                                        \
@@ -137,7 +140,8 @@ struct plan_facts {
     bool mount_is_file[CELL_MOUNTS_MAX];
     /* Process 1 inherits these. Where there are none, it opens the volumes itself. */
     struct volume_trees volumes;
-    int root_fd;    /* Process 1 inherits this writable root, if the cell has one. */
+    struct workdir_trees workdir; /* the same for a workstation's /app and /tmp */
+    int root_fd;                  /* Process 1 inherits this writable root, if the cell has one. */
     bool has_netns; /* skep-cell is in the cell's network namespace, and its loopback is up */
 };
 
@@ -168,7 +172,7 @@ NODISCARD struct status plan_build(const struct cell_spec *spec, const struct pl
                                    struct plan *out, struct errmsg *msg);
 /* Puts another second part in the place of that of a plan that was built for the specification
  * `blank`: for a cell whose root and walls are the same. The sources of covers[i] (indexes of
- * spec->mounts) are laid over what is mounted there. LIMIT; the plan is of no use then. */
+ * spec->mounts) are laid over what is mounted there, and then a workstation's /tmp. LIMIT; the plan is of no use then. */
 NODISCARD struct status plan_change(struct plan *p, const struct cell_spec *blank,
                                     const struct cell_spec *spec, const size_t *covers,
                                     size_t covers_count, struct errmsg *msg);

@@ -8,6 +8,7 @@
 #include "agent/cell/walls.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/runner/workstation.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -17,6 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -205,15 +207,37 @@ static void oom_look(struct supervisor *s, uint64_t now_us)
     }
 }
 
+/* Answers a workstation's runner. Descriptors that it might send are dropped. */
+static void on_runner(struct supervisor *s)
+{
+    char question = 0, reason[CELL_MESSAGE_BYTES_MAX];
+    struct cgroup_counters counters;
+    cgroup_count(s->cgroup, &counters);
+    cell_oom_explain(s->spec, &counters, reason);
+    struct workstation_memory answer = {.limit_bytes = s->spec->memory_bytes,
+                                        .kills = counters.oom_kills,
+                                        .command_score = cell_oom_score_of_commands(s->spec)};
+    memcpy(answer.reason, reason, strnlen(reason, sizeof answer.reason - 1));
+    if (recv(s->cell.order_fd, &question, 1, MSG_DONTWAIT) != 1 ||
+        send(s->cell.order_fd, &answer, sizeof answer, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) {
+        cleanup_close(&s->cell.order_fd);
+        s->cell.order_fd = -1;
+    }
+}
+
 /* The end. */
 
-static void say_limits(struct supervisor *s)
+static void say_limits(struct supervisor *s, const siginfo_t *info)
 {
     struct cgroup_counters counters;
     cgroup_count(s->cgroup, &counters);
     s->event.memory_peak_bytes = counters.memory_peak_bytes;
     s->event.pids_limit_hits = counters.pids_limit_hits;
-    if (counters.oom_kills > 0 || s->out_of_memory) {
+    /* A workstation outlives the kills of its commands. */
+    const bool is_victim =
+        s->spec->workstation == 0 ||
+        (info->si_code == CLD_KILLED && info->si_status == SIGKILL && !s->kill_sent);
+    if ((counters.oom_kills > 0 && is_victim) || s->out_of_memory) {
         s->out_of_memory = true;
         char text[CELL_MESSAGE_BYTES_MAX];
         cell_oom_explain(s->spec, &counters, text);
@@ -273,7 +297,7 @@ static void on_end(struct supervisor *s)
     }
     log_drain(s);
     logmask_end(s->mask, log_put, s->log);
-    say_limits(s);
+    say_limits(s, &info);
     say_end(s, &info);
     say_pids(s);
     s->event.kind = CELL_EVENT_EXITED;
@@ -330,6 +354,7 @@ enum {
     POLL_LOG,
     POLL_REPORT,
     POLL_OOM,
+    POLL_RUNNER,
     POLL_SIGNAL,
     POLL_LISTEN,
     POLL_AGENT,
@@ -344,6 +369,7 @@ static void polls_set(const struct supervisor *s, struct pollfd polls[POLLS])
     polls[POLL_LOG] = (struct pollfd){.fd = log_fd, .events = POLLIN};
     polls[POLL_REPORT] = (struct pollfd){.fd = s->cell.report_fd, .events = POLLIN};
     polls[POLL_OOM] = (struct pollfd){.fd = s->oom_fd, .events = s->oom_events};
+    polls[POLL_RUNNER] = (struct pollfd){.fd = s->cell.order_fd, .events = POLLIN};
     polls[POLL_SIGNAL] = (struct pollfd){.fd = s->signal_fd, .events = POLLIN};
     polls[POLL_LISTEN] = (struct pollfd){.fd = s->agent->listen_fd, .events = POLLIN};
     polls[POLL_AGENT] = (struct pollfd){.fd = s->agent->agent_fd, .events = POLLIN};
@@ -414,6 +440,9 @@ static void turn(struct supervisor *s, const struct pollfd polls[POLLS], uint64_
     if (polls[POLL_OOM].revents != 0) {
         on_oom_event(s, now_us);
     }
+    if (polls[POLL_RUNNER].revents != 0) {
+        on_runner(s);
+    }
     if (polls[POLL_REPORT].revents != 0) {
         on_report(s);
     }
@@ -443,7 +472,8 @@ void supervisor_run(struct supervisor *s)
     s->setup_deadline_us = now_us + SUPERVISOR_SETUP_MS_MAX * US_PER_MS;
     s->log_budget = SUPERVISOR_LOG_BURST_BYTES;
     s->log_filled_us = now_us;
-    s->oom_look_until_us = now_us + 1; /* The watch began after process 1 did. */
+    /* The watch began after process 1 did. */
+    s->oom_look_until_us = s->oom_fd >= 0 ? now_us + 1 : 0;
     s->event.pid = (uint32_t)s->cell.pid;
     s->agent->log_fd = &s->cell.log_fd;
     struct log_journal journal;
@@ -473,5 +503,6 @@ void supervisor_run(struct supervisor *s)
     cleanup_close(&s->cell.pidfd);
     cleanup_close(&s->cell.log_fd);
     cleanup_close(&s->cell.report_fd);
+    cleanup_close(&s->cell.order_fd);
     cleanup_close(&s->oom_fd);
 }

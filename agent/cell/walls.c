@@ -13,6 +13,7 @@
 #include "common/check.h"
 #include "common/file.h"
 #include "common/runner/runner_protocol.h"
+#include "common/runner/workstation.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -113,6 +114,15 @@ static int do_OPEN_STACK(struct builder *b, const struct step *s)
     int error = layer_stack_mount(s->spec, top, top->source);
     error = error != 0 ? error : do_OPEN_TREE(b, &copy);
     return error != 0 ? error : errno_of(umount2(top->source, MNT_DETACH));
+}
+
+static int do_OPEN_WORKDIR(struct builder *b, const struct step *s)
+{
+    struct workdir_trees made = {-1, -1};
+    const int error = workdir_open(s->spec, CELL_INSIDE_UID, CELL_INSIDE_UID, &made);
+    b->trees[s->tree] = made.app;
+    b->trees[s->tree + 1] = made.tmp;
+    return error;
 }
 
 static int do_IDENTITY(struct builder *b, const struct step *s)
@@ -431,6 +441,26 @@ static int do_TERMINALS(struct builder *b, const struct step *s)
 {
     (void)b;
     return errno_of(mount("devpts", s->path, "devpts", MS_NOSUID | MS_NOEXEC, s->text));
+}
+
+/* Gives the runner the descriptors of common/runner/workstation.h. */
+static int do_WORKSTATION(struct builder *b, const struct step *s)
+{
+    (void)s;
+    const int context = fsopen("proc", FSOPEN_CLOEXEC);
+    if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "subset", "pid", 0) != 0 ||
+        fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
+        return errno;
+    }
+    const int low =
+        fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC);
+    const int proc = low < 0 ? -1 : fcntl(low, F_DUPFD_CLOEXEC, HIGH_FD);
+    if (proc < 0 ||
+        (b->ruleset_fd >= 0 && !landlock_allow(b->ruleset_fd, proc, LANDLOCK_WRITE_FILE)) ||
+        dup2(proc, WORKSTATION_PROC_FD) < 0) {
+        return errno;
+    }
+    return errno_of(dup2(b->order_fd, WORKSTATION_SUPERVISOR_FD));
 }
 
 /* State and memory, as the only descriptors beside the runner's; and its clock. */

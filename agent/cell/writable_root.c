@@ -1,6 +1,7 @@
 #include "agent/cell/writable_root.h"
 
 #include "agent/cell/id_map.h"
+#include "agent/cell/workdir.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "proto/volumes.h"
@@ -270,6 +271,12 @@ static struct status root_make(const struct cell_spec *spec, uint32_t first_id, 
         upper_make(first_id) && overlay_mount(spec, &lowers) ? tree_clone("root") : -1;
     if (root < 0) {
         return file_error(msg, STEP " mount", "the overlay");
+    }
+    if (workdir_find(spec) != NULL) {
+        AUTO_CLOSE int store = mkdir("app", 0700) == 0 ? tree_clone("app") : -1;
+        if (store < 0 || dup3(store, WORKDIR_STORE_FD, O_CLOEXEC) < 0) {
+            return file_error(msg, STEP " prepare", "the storage of /app");
+        }
     }
     TRY(points_make(root, spec, first_id, msg));
     *root_fd = fd_steal(&root);

@@ -31,6 +31,7 @@ skep_library(agent_instance
     instance_usages.c
     instance_volumes.c
     terminal_limit.c
+    workstation_spec.c
     log_ages.c
     log_class.c
     log_index.c

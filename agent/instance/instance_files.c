@@ -5,12 +5,14 @@
 #include "agent/gpu/inject_root.h"
 #include "agent/instance/image_settings.h"
 #include "agent/instance/terminal_limit.h"
+#include "agent/instance/workstation_spec.h"
 #include "agent/runners/runner_args.h"
 #include "common/cleanup.h"
 #include "common/function/manifest_limits.h"
 #include "common/host_programs.h"
 #include "common/manifest/sizes.h"
 #include "common/mem.h"
+#include "common/runner/workstation.h"
 #include "common/units.h"
 #include "proto/builders.h"
 
@@ -574,6 +576,9 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
 {
     TRY(spec_fill(p, s, place, msg));
     p->spec.gpu |= place->gpu_files;
+    if (workstation_spec_applies(s)) {
+        workstation_spec_fill(&p->spec, s->spec);
+    }
     p->spec.uid = uid;
     p->spec.walls_not_needed = place->walls_not_needed;
     p->spec.io_bps = place->io_bps;
@@ -615,9 +620,10 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     const char *own = by_us                  ? RUNNER_FILES_FOLDER "/skep-restore"
                       : s->hold == HOLD_EXEC ? RUNNER_FILES_FOLDER "/skep-exec-runner"
                                              : NULL;
-    char *alone[] = {(char *)(uintptr_t)own};
+    char *alone[] = {(char *)(uintptr_t)own, (char *)(uintptr_t)WORKSTATION_OPTION};
+    const size_t alone_count = p->spec.workstation != 0 && p->spec.runsc[0] == '\0' ? 2 : 1;
     p->spec.args = own != NULL ? alone : args.items;
-    p->spec.args_count = own != NULL ? 1 : args.count;
+    p->spec.args_count = own != NULL ? alone_count : args.count;
     p->spec.restore = place->restore;
     p->spec.park = place->park;
     struct status status = cell_spec_memory(&p->spec, fd, msg);

@@ -7,6 +7,7 @@
 #include "agent/instance/instance.h"
 #include "agent/instance/instance_root.h"
 #include "agent/instance/log_class.h"
+#include "agent/instance/workstation_spec.h"
 #include "agent/runners/runner_args.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -240,7 +241,8 @@ static struct status place_choose(struct instance *i, const struct start *s, con
                                : !image_settings_keep_app(s, &(struct instance_place){0});
     if (root_fits && !i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
         s->spec->layers_count == 0 && !spec_has_volumes(s->spec) && s->spec->builder == 0 &&
-        !i->gpu_files && prewarm_take(t->prewarm, &kind, &i->blank)) {
+        !i->gpu_files && !(i->writable_root && workstation_spec_applies(s)) &&
+        prewarm_take(t->prewarm, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
         *uid = i->blank.uid;
         return status_ok();

@@ -61,7 +61,11 @@ static struct status command_run(const struct sandbox *s, struct client *c,
     while (output_write(x)) {
         if (r->exited != 0) {
             *code = (int)(r->code & 0xff);
-            return status_ok();
+            return r->out_of_memory[0] == '\0'
+                       ? status_ok()
+                       : status_fail(msg, STATUS_FAILED,
+                                     "the command ran out of memory (%s); raise resources.memory",
+                                     r->out_of_memory);
         }
         TRY(sandbox_ask(s, c, x, msg));
         TRY(r->error[0] == '\0' ? status_ok() : status_fail(msg, STATUS_FAILED, "%s", r->error));

@@ -173,6 +173,8 @@ export interface Completed extends CommandOutput {
   /** After a signal, 128 and the signal's number. */
   code: number;
   timedOut: boolean;
+  /** Why a process of the failed command was killed, such as "memory limit of 256 MiB reached". */
+  outOfMemory: string | null;
 }
 
 /** A command of Sandbox.start. One read or wait, and one write, may be pending at a time. */

@@ -1427,7 +1427,7 @@ function execDecode(body) {
   const end = body[0] === 0 ? -1 : body.indexOf("\0\0");
   const texts = new Map(body.toString("utf8", 0, Math.max(end, 0)).split("\0").map((field) => /^([^=]*)=?(.*)$/s.exec(field).slice(1)));
   if (texts.has("error")) throw Object.assign(new Error(texts.get("error")), { code: texts.get("error_name") });
-  return { data: body.subarray(end + 2), number: (name) => Number(texts.get(name) ?? 0) };
+  return { data: body.subarray(end + 2), texts, number: (name) => Number(texts.get(name) ?? 0) };
 }
 
 function bytesOf(name, data) {
@@ -1460,7 +1460,8 @@ class Sandbox extends Hold {
     const done = await Process.run(new Process(this.#ask, command, { env, cwd, timeout }), bytesOf("stdin", stdin), signal);
     if (!check || done.code === 0) return done;
     if (done.timedOut) throw new Timeout("the command was killed after its timeout");
-    throw new Failed(`the command exited with ${done.code}: ${done.stderr.subarray(-1000).toString().trim()}`);
+    const why = done.outOfMemory ? ` (out of memory: ${done.outOfMemory})` : "";
+    throw new Failed(`the command exited with ${done.code}${why}: ${done.stderr.subarray(-1000).toString().trim()}`);
   }
 
   async start(command, { tty = false, drop = false, env, cwd, timeout, signal, ...others } = {}) {
@@ -1496,6 +1497,7 @@ class Process {
   #signals = 0;
   #drops = false;
   #timedOut = false;
+  #outOfMemory = null;
   #writing = false;
   #unread = { stdout: [], stderr: [] };
   code = null;
@@ -1553,6 +1555,7 @@ class Process {
     Object.assign(this.#offsets, { out: number("out") + stdout.length, err: number("err") + stderr.length });
     if (stdout.length > 0) this.#unread.stdout.push(stdout);
     if (stderr.length > 0) this.#unread.stderr.push(stderr);
+    this.#outOfMemory = response.texts.get("out_of_memory") ?? null;
     if (number("exited")) [this.code, this.#timedOut] = [number("code"), number("timed_out") !== 0];
     return response;
   }
@@ -1578,7 +1581,7 @@ class Process {
       await this.#collect({ until_exit: true }, until, { signal });
       if (this.code === null && now() >= until) throw new NotEnded("the command has not ended yet");
     }
-    return { code: this.code, ...this.#take(), timedOut: this.#timedOut };
+    return { code: this.code, ...this.#take(), timedOut: this.#timedOut, outOfMemory: this.#outOfMemory };
   }
 
   async write(content = NO_BYTES, { end = false, signal, ...others } = {}) {

@@ -1863,12 +1863,13 @@ class Held(_Hold):
 
 @dataclasses.dataclass(frozen=True)
 class Completed:
-    """A command that has ended. After a signal, `code` is 128 and the signal's number."""
+    """A command that has ended. After a signal, `code` is 128 and the signal's number. `out_of_memory` says why one of its processes was killed."""
 
     code: int
     stdout: bytes
     stderr: bytes
     timed_out: bool = False
+    out_of_memory: str | None = None
 
 
 def _exec_encode(fields: Iterable[tuple[str, object]], data: bytes | memoryview) -> bytes:
@@ -1975,6 +1976,7 @@ class Process:
         self._drops = self._timed_out = self._writing = False
         self._unread = bytearray(), bytearray()  # what a wait that has timed out has collected
         self.code: int | None = None
+        self.out_of_memory: str | None = None
 
     def read(self, timeout: Duration | None = None) -> tuple[bytes, bytes]:
         """Waits for new standard output and error. Both are empty at the end, and after `timeout`."""
@@ -2024,6 +2026,7 @@ class Process:
         self._unread[0].extend(stdout)
         self._unread[1].extend(stderr)
         if response["exited"]:
+            self.out_of_memory = response.fields.get("out_of_memory")
             self.code, self._timed_out = response["code"], bool(response["timed_out"])
         return response
 
@@ -2045,7 +2048,7 @@ class Process:
             await self._collect(waiter, {"until_exit": True}, until)
             if self.code is None and time.monotonic() >= until:
                 raise NotEnded("the command has not ended yet")
-        return Completed(self.code, *self._take(), self._timed_out)
+        return Completed(self.code, *self._take(), self._timed_out, self.out_of_memory)
 
     async def _write(self, waiter: _Waiter, data: bytes, end: bool) -> None:
         if self._writing:  # An interrupted write may have arrived.
@@ -2078,10 +2081,11 @@ class Process:
                     self._first = []
                     await self._ask(waiter, {"signal": 9, "signals": next(self._signals), "drop": True})  # Nobody will read the rest.
             raise
-        done = Completed(self.code, *self._take(), self._timed_out)
+        done = Completed(self.code, *self._take(), self._timed_out, self.out_of_memory)
         if check and done.code != 0:
             words = done.stderr[-1000:].decode(errors="replace").strip()
-            raise Timeout("the command was killed after its timeout") if done.timed_out else Failed(f"the command exited with {done.code}: {words}")
+            why = f" (out of memory: {done.out_of_memory})" if done.out_of_memory else ""
+            raise Timeout("the command was killed after its timeout") if done.timed_out else Failed(f"the command exited with {done.code}{why}: {words}")
         return done
 
 

@@ -15,16 +15,16 @@ static const struct field {
     enum field_kind kind;
     size_t offset;
 } fields[] = {
-    FIELD(TEXT, op),           FIELD(TEXT, key),          FIELD(WORDS, arg),
-    FIELD(WORDS, env),         FIELD(TEXT, cwd),          FIELD(NUMBER, tty),
-    FIELD(NUMBER, timeout_ms), FIELD(NUMBER, drop),       FIELD(NUMBER, attached),
-    FIELD(NUMBER, in),         FIELD(NUMBER, eof),        FIELD(NUMBER, output),
-    FIELD(NUMBER, out),        FIELD(NUMBER, err),        FIELD(NUMBER, signal),
-    FIELD(NUMBER, signals),    FIELD(NUMBER, rows),       FIELD(NUMBER, cols),
-    FIELD(NUMBER, wait_ms),    FIELD(NUMBER, until_exit), FIELD(TEXT, path),
-    FIELD(NUMBER, offset),     FIELD(NUMBER, mode),       FIELD(NUMBER, out_size),
-    FIELD(NUMBER, closed),     FIELD(NUMBER, exited),     FIELD(NUMBER, code),
-    FIELD(NUMBER, timed_out),  FIELD(NUMBER, size),       FIELD(TEXT, error),
+    FIELD(TEXT, op),           FIELD(TEXT, key),           FIELD(WORDS, arg),
+    FIELD(WORDS, env),         FIELD(TEXT, cwd),           FIELD(NUMBER, tty),
+    FIELD(NUMBER, timeout_ms), FIELD(NUMBER, drop),        FIELD(NUMBER, attached),
+    FIELD(NUMBER, in),         FIELD(NUMBER, eof),         FIELD(NUMBER, output),
+    FIELD(NUMBER, out),        FIELD(NUMBER, err),         FIELD(NUMBER, signal),
+    FIELD(NUMBER, signals),    FIELD(NUMBER, rows),        FIELD(NUMBER, cols),
+    FIELD(NUMBER, wait_ms),    FIELD(NUMBER, until_exit),  FIELD(TEXT, path),
+    FIELD(NUMBER, offset),     FIELD(NUMBER, mode),        FIELD(NUMBER, out_size),
+    FIELD(NUMBER, closed),     FIELD(NUMBER, exited),      FIELD(NUMBER, code),
+    FIELD(NUMBER, timed_out),  FIELD(NUMBER, size),        FIELD(TEXT, error),
     FIELD(TEXT, error_name),   FIELD(TEXT, out_of_memory),
 };
 enum { FIELDS_COUNT = sizeof fields / sizeof fields[0] };

@@ -1,5 +1,7 @@
 #include "agent/cell/common/cell_oom.h"
 
+#include "common/runner/workstation.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -18,6 +20,29 @@ int cell_oom_score(const struct cell_spec *spec)
         spec->node_memory_bytes == 0 ? 0 : request * SCORE_MAX / spec->node_memory_bytes + 1;
     const int score = part < SCORE_MAX ? SCORE_MAX - (int)part : 1;
     return fixed && score > SCORE_FIXED_MAX ? SCORE_FIXED_MAX : score;
+}
+
+/* The gap is no wider than the runner's size needs. If files alone exhaust the node, the runner
+ * must still be killed before the instances that have reserved their memory. */
+static int score_gap(const struct cell_spec *spec)
+{
+    if (spec->workstation == 0) {
+        return 0;
+    }
+    const uint64_t bytes = 2 * workstation_reserve_bytes(spec->memory_bytes);
+    const uint64_t gap = bytes * SCORE_MAX / spec->memory_bytes + 1;
+    return gap < SCORE_FIXED_MAX ? (int)gap : SCORE_FIXED_MAX - 1;
+}
+
+int cell_oom_score_of_runner(const struct cell_spec *spec)
+{
+    const int score = cell_oom_score(spec) - score_gap(spec);
+    return score > 1 ? score : 1;
+}
+
+int cell_oom_score_of_commands(const struct cell_spec *spec)
+{
+    return cell_oom_score_of_runner(spec) + score_gap(spec);
 }
 
 void cell_oom_explain(const struct cell_spec *spec, const struct cgroup_counters *counters,

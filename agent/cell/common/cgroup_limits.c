@@ -161,7 +161,7 @@ static struct status v2_memory_limit(const struct cgroup_place *p,
     } else if (limits->swap_needed) {
         return swap_fail(p, msg);
     }
-    return cgroup_number_write(p, "memory.oom.group", 1, msg);
+    return cgroup_number_write(p, "memory.oom.group", !limits->oom_kills_one, msg);
 }
 
 static struct status v2_cpu_limit(const struct cgroup_place *p, const struct cgroup_limits *limits,
@@ -199,7 +199,8 @@ static struct status parent_limit(const struct cgroup_place *p, const struct cgr
 static struct status place_limit(const struct cgroup_place *p, const struct cgroup_limits *now,
                                  const struct cgroup_limits *limits, struct errmsg *msg)
 {
-    bool memory = limits->memory_bytes != now->memory_bytes;
+    bool memory =
+        limits->memory_bytes != now->memory_bytes || limits->oom_kills_one != now->oom_kills_one;
     if ((p->controllers & (1U << CGROUP_MEMORY)) != 0 && memory) {
         TRY(p->v2 ? v2_memory_limit(p, limits, msg) : v1_memory_limit(p, now, limits, msg));
     }

@@ -79,7 +79,7 @@ bool deployer_start(struct deployer *d, const struct exec_message *m, struct lau
         return refuse(out, ENOMEM, "the builder is out of memory");
     }
     (void)fd_steal(&own);
-    d->started = launch_start(&forced, theirs, out);
+    d->started = launch_start(&forced, theirs, NULL, out);
     arena_close(&a);
     if (!d->started) {
         deployer_close(d);

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -62,6 +63,7 @@ static bool terminal_open(const struct exec_message *m, struct launch *l, int ch
     if (l->fds[1] < 0 || l->terminal < 0 || child[0] < 0) {
         return fail(l, "cannot open", path);
     }
+    (void)fchmod(child[0], 0666); /* as for pipes */
     if (!keyboard_is_needed(l->terminal, child[0])) {
         return true;
     }
@@ -84,6 +86,7 @@ static bool pipes_open(struct launch *l, int child[LAUNCH_FDS])
         if (pipe2(ends, O_CLOEXEC) != 0) {
             return fail(l, "cannot open", "a pipe");
         }
+        (void)fchmod(ends[0], 0666); /* A command may change its user, and then open /dev/stdout. */
         l->fds[i] = ends[i == STDIN_FILENO ? 1 : 0];
         child[i] = ends[i == STDIN_FILENO ? 0 : 1];
         (void)fcntl(l->fds[i], F_SETFL, O_NONBLOCK);
@@ -126,7 +129,7 @@ static void child_exec(const struct exec_message *m, const int fds[LAUNCH_FDS], 
 
 /* The child reports a failure through a pipe, which a successful exec closes. */
 static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS], int channel,
-                        struct launch *l)
+                        const struct memory_kills *kills, struct launch *l)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {
@@ -134,7 +137,7 @@ static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS
     }
     AUTO_CLOSE int report = ends[0];
     struct launch failure = {0};
-    l->pid = fork();
+    l->pid = memory_kills_fork(kills);
     if (l->pid == 0) {
         if (channel >= 0) {
             (void)dup2(channel, RUNNER_FD);
@@ -154,12 +157,13 @@ static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS
     return false;
 }
 
-bool launch_start(const struct exec_message *m, int channel, struct launch *out)
+bool launch_start(const struct exec_message *m, int channel, const struct memory_kills *kills,
+                  struct launch *out)
 {
     int child[LAUNCH_FDS] = {-1, -1, -1};
     *out = (struct launch){.fds = {-1, -1, -1}, .terminal = -1};
     const bool started = (m->tty != 0 ? terminal_open(m, out, child) : pipes_open(out, child)) &&
-                         child_start(m, child, channel, out);
+                         child_start(m, child, channel, kills, out);
     fds_close(child);
     if (!started) {
         fds_close(out->fds);

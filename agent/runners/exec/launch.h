@@ -6,6 +6,7 @@
 #define AGENT_RUNNERS_EXEC_LAUNCH_H
 
 #include "agent/runners/command/program.h"
+#include "agent/runners/exec/memory_kills.h"
 #include "common/runner/exec_message.h"
 
 #include <sys/types.h>
@@ -23,8 +24,9 @@ struct launch {
 };
 
 /* False: nothing runs, and nothing is open. m has at least one word in `arg`. channel: borrowed,
- * and becomes the program's descriptor RUNNER_FD; -1: it has none. */
-bool launch_start(const struct exec_message *m, int channel, struct launch *out);
+ * and becomes the program's descriptor RUNNER_FD; -1: it has none. kills may be NULL. */
+bool launch_start(const struct exec_message *m, int channel, const struct memory_kills *kills,
+                  struct launch *out);
 /* Sets the size of the terminal, if the request has one. */
 void launch_resize(int master, const struct exec_message *m);
 

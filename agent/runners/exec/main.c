@@ -44,6 +44,7 @@ struct call {
 struct runner {
     struct channel channel;
     struct deployer deployer;
+    struct memory_kills kills;
     struct process *processes; /* oldest first */
     struct call calls[CALLS_MAX];
     uint64_t busy_ms; /* when the agent was last told of a running process */
@@ -150,6 +151,25 @@ static const char *records_trim(struct runner *r)
     return open < OPEN_MAX ? NULL : "64 commands are running in the sandbox already";
 }
 
+/* Killing commands frees none of their output, so a workstation keeps only so much of it. Returns
+ * false if the rest is still too much. The newest delivered output may be asked for again. */
+static bool output_trim(struct runner *r)
+{
+    const uint64_t most = workstation_output_bytes(r->kills.memory.limit_bytes);
+    uint64_t bytes = 0;
+    for (const struct process *p = r->processes; p != NULL && most != 0; p = p->next) {
+        bytes += process_memory_bytes(p);
+    }
+    for (struct process *p = r->processes; bytes > most && p != NULL && p->next != NULL;
+         p = p->next) {
+        if (p->delivered) {
+            bytes -= process_memory_bytes(p);
+            process_drop_output(p);
+        }
+    }
+    return bytes <= most;
+}
+
 /* NULL: the request has been answered. */
 static struct process *process_start(struct runner *r, uint64_t id, const struct exec_message *m)
 {
@@ -163,12 +183,14 @@ static struct process *process_start(struct runner *r, uint64_t id, const struct
         respond_error(r, id, EAGAIN, full);
         return NULL;
     }
+    const uint64_t kills = memory_kills_count(&r->kills);
     if (!(r->deployer.active ? deployer_start(&r->deployer, m, &launch)
-                             : launch_start(m, -1, &launch))) {
+                             : launch_start(m, -1, &r->kills, &launch))) {
         respond_error(r, id, launch.error, launch.why);
         return NULL;
     }
     struct process *p = mem_must(process_new(m, &launch, now_ms()));
+    p->kills_before = kills;
     DL_APPEND(r->processes, p);
     return p;
 }
@@ -208,8 +230,12 @@ static void reap(struct runner *r)
         while (p != NULL && (p->exited || p->pid != pid)) {
             p = p->next;
         }
-        if (p != NULL) {
-            process_exited(p, status);
+        if (p == NULL) {
+            continue;
+        }
+        process_exited(p, status);
+        if (!p->killed && memory_kills_explain(&r->kills, p->kills_before, p->code)) {
+            memcpy(p->out_of_memory, r->kills.memory.reason, sizeof p->out_of_memory);
         }
     }
 }
@@ -299,6 +325,10 @@ static uint64_t look(struct runner *r, uint64_t at_ms)
 {
     uint64_t next_ms = UINT64_MAX;
     bool busy = false;
+    const size_t output_max = output_trim(r) ? PROCESS_OUTPUT_BYTES_MAX : PROCESS_OUTPUT_BYTES_MIN;
+    for (struct process *p = r->processes; p != NULL; p = p->next) {
+        p->output_bytes_max = output_max;
+    }
     for (struct call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
         if (k->process != NULL &&
             (at_ms >= k->until_ms || process_has_news(k->process, &k->request))) {
@@ -361,11 +391,15 @@ static void signals_open(sigset_t *waiting)
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     static struct runner r;
     struct errmsg msg = {0};
     sigset_t waiting;
+    if (argc > 1 && strcmp(argv[1], WORKSTATION_OPTION) == 0 && !memory_kills_open(&r.kills)) {
+        channel_log("skep-runner: cannot reach the supervisor: %s", strerror(errno));
+        return EXIT_USAGE;
+    }
     if (!status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
         channel_log("skep-runner: %s", msg.text);
         return EXIT_USAGE;

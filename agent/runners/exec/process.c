@@ -29,6 +29,7 @@ struct process *process_new(const struct exec_message *m, const struct launch *l
                           .out.fd = l->fds[1],
                           .err.fd = l->fds[2],
                           .deadline_ms = m->timeout_ms == 0 ? UINT64_MAX : now_ms + m->timeout_ms,
+                          .output_bytes_max = PROCESS_OUTPUT_BYTES_MAX,
                           .drops = m->drop != 0,
                           .attached = m->attached != 0};
     (void)snprintf(p->key, sizeof p->key, "%s", m->key);
@@ -138,7 +139,7 @@ static size_t output_read(struct process *p, struct process_stream *s)
     if (p->exited) {
         return (size_t)n;
     }
-    if (p->drops && s->bytes.size >= PROCESS_OUTPUT_BYTES_MAX) {
+    if (p->drops && s->bytes.size >= p->output_bytes_max) {
         stream_advance(s, s->offset + s->bytes.size / 4);
     }
     if (!status_is_ok(buffer_append(&s->bytes, bytes, (size_t)n))) {
@@ -150,7 +151,7 @@ static size_t output_read(struct process *p, struct process_stream *s)
 
 static bool output_is_wanted(const struct process *p, const struct process_stream *s)
 {
-    return p->exited || p->drops || s->bytes.size < PROCESS_OUTPUT_BYTES_MAX;
+    return p->exited || p->drops || s->bytes.size < p->output_bytes_max;
 }
 
 static size_t process_output_bytes(const struct process *p)
@@ -186,9 +187,15 @@ bool process_apply(struct process *p, const struct exec_message *m)
     input_take(p, m);
     if (m->signals > p->signals && !p->exited && m->signal < NSIG) {
         p->signals = m->signals;
+        p->killed = p->killed || m->signal == SIGKILL;
         (void)kill(-p->pid, (int)m->signal);
     }
     return true;
+}
+
+static size_t at_most(size_t size, size_t max)
+{
+    return size < max ? size : max;
 }
 
 bool process_has_news(const struct process *p, const struct exec_message *m)
@@ -196,13 +203,9 @@ bool process_has_news(const struct process *p, const struct exec_message *m)
     const bool is_taken = stream_end(&p->in) >= m->in + m->data.size;
     const bool wants_input = is_taken ? m->data.size > 0 && m->eof == 0
                                       : input_pending(p) <= PROCESS_INPUT_BYTES_MAX / 2;
-    const bool has_output = process_output_bytes(p) >= (m->until_exit != 0 ? BATCH_BYTES : 1);
+    const bool has_output = process_output_bytes(p) >=
+                            (m->until_exit != 0 ? at_most(BATCH_BYTES, p->output_bytes_max) : 1);
     return p->exited || wants_input || (m->output != 0 && has_output);
-}
-
-static size_t at_most(size_t size, size_t max)
-{
-    return size < max ? size : max;
 }
 
 struct status process_respond(struct process *p, const struct exec_message *m, struct buffer *out)
@@ -221,6 +224,7 @@ struct status process_respond(struct process *p, const struct exec_message *m, s
                                           .code = p->code,
                                           .signal = p->signal,
                                           .timed_out = p->timed_out,
+                                          .out_of_memory = p->out_of_memory,
                                           .data = bytes_of(p->out.bytes.data, out_size)};
     TRY(exec_message_encode(&response, out));
     TRY(buffer_append(out, p->err.bytes.data, err_size));
@@ -257,7 +261,7 @@ uint64_t process_tick(struct process *p, uint64_t now_ms)
 {
     if (now_ms >= p->deadline_ms) {
         p->deadline_ms = UINT64_MAX;
-        p->timed_out = true;
+        p->timed_out = p->killed = true;
         (void)kill(-p->pid, SIGKILL);
     }
     if (!p->eof || p->in.fd < 0 || input_pending(p) > 0) {

@@ -15,7 +15,8 @@
 
 enum {
     PROCESS_INPUT_BYTES_MAX = 2 << 20,
-    PROCESS_OUTPUT_BYTES_MAX = 4 << 20, /* of each stream, at which the process blocks */
+    PROCESS_OUTPUT_BYTES_MAX = 4 << 20,  /* of each stream, at which the process blocks */
+    PROCESS_OUTPUT_BYTES_MIN = 64 << 10, /* the same while the runner is short of memory */
 };
 
 struct process_stream {
@@ -33,6 +34,10 @@ struct process {
     uint64_t deadline_ms; /* UINT64_MAX: none */
     uint64_t eof_due_ms, signals;
     uint32_t code, signal;
+    size_t output_bytes_max;
+    uint64_t kills_before; /* memory_kills_count at its start */
+    char out_of_memory[WORKSTATION_REASON_BYTES];
+    bool killed; /* by its caller or its timeout */
     bool drops, attached;
     bool eof; /* all input has arrived */
     bool exited, timed_out, delivered;

@@ -4,9 +4,11 @@
 #include "common/file.h"
 
 #include <errno.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 /* A named pipe or a terminal would block the runner. */
@@ -58,6 +60,14 @@ static int parents_make(const char *path)
     return 0;
 }
 
+/* With fs.protected_regular, O_CREAT fails for another user's file in /tmp, even for user 0. */
+static int target_open(const char *path, bool is_first)
+{
+    const int flags = O_WRONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY | (is_first ? O_TRUNC : 0);
+    const int fd = open(path, flags);
+    return fd < 0 && errno == ENOENT && is_first ? open(path, flags | O_CREAT, 0666) : fd;
+}
+
 int transfer_write(const struct exec_message *m, struct buffer *out)
 {
     int error = m->offset == 0 && m->path[0] != '\0' ? parents_make(m->path) : 0;
@@ -65,14 +75,17 @@ int transfer_write(const struct exec_message *m, struct buffer *out)
         return error;
     }
     struct stat st;
-    const int flags = O_WRONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY;
+    struct statfs fs;
     if (m->mode != 0 && stat(m->path, &st) == 0 && S_ISREG(st.st_mode)) {
         (void)chmod(m->path, st.st_mode | S_IWUSR); /* The request may be a repetition. */
     }
-    AUTO_CLOSE int fd = open(m->path, flags | (m->offset == 0 ? O_CREAT | O_TRUNC : 0), 0666);
+    AUTO_CLOSE int fd = target_open(m->path, m->offset == 0);
     error = regular_check(fd, &st);
     if (error != 0) {
         return error;
+    }
+    if (fstatfs(fd, &fs) != 0 || fs.f_type == PROC_SUPER_MAGIC) {
+        return EROFS; /* The runner's /proc/self/fd leads to WORKSTATION_PROC_FD. */
     }
     if (m->offset > (uint64_t)st.st_size) { /* It was truncated since the last part. */
         return ESTALE;

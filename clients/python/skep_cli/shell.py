@@ -150,7 +150,10 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
         with _raw_terminal(process) if has_terminal and HAS_TERMIOS and os.isatty(0) else contextlib.nullcontext():
             keyboard = _Keyboard(process, has_terminal)
             threading.Thread(target=keyboard.forward, args=(by_line,), daemon=True).start()
-            return _follow(process, keyboard)
+            code = _follow(process, keyboard)
+        if process.out_of_memory:
+            console.warn(f"skep: the command ran out of memory ({process.out_of_memory}); raise resources.memory")
+        return code
 
 
 def run_exec(args: argparse.Namespace) -> int:

@@ -18,7 +18,7 @@ import termios
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import COMMAND_SECONDS, DENIED, FAILED, ClusterCase, run, spawn, wait_for
+from cluster import COMMAND_SECONDS, DENIED, FAILED, Cluster, ClusterCase, run, spawn, wait_for
 from web import Api
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[3] / "clients"
@@ -36,6 +36,13 @@ def handle(p):
     seen.append(p)
     return seen
 """
+EDITS = """
+cp -r /app /tmp/copy; echo >>/tmp/copy/lib/data; touch /tmp/copy/lib/new
+echo b >>lib/data; perl -e 'rename "lib", "old" or die $!'; [ $(cat old/data) = ab ]
+rm -r old main.py; mkdir lib; [ ! -e lib/data ]
+for program in ./true /tmp/true; do cp /bin/true $program; $program; done
+"""
+FILL = "for file in /app/full /tmp/full /dev/shm/full; do cat /dev/zero >$file; done"
 NODE = """
 import assert from "node:assert/strict";
 import { fn, Gone, Timeout } from "%s";
@@ -46,6 +53,7 @@ const done = await box.run("cat; echo $A >&2; exit 4", { stdin: large, env: { A:
 assert.deepEqual([done.code, done.stdout, done.stderr.toString()], [4, large, "é\\n"]);
 await assert.rejects(box.read("/none"), { code: "ENOENT" });
 await assert.rejects(box.run(["sleep", "600"], { timeout: "100ms", check: true }), Timeout);
+assert.match((await box.run("tail /dev/zero")).outOfMemory, /128 MiB/);
 const cat = await box.start(["cat"]);
 await cat.write("one");
 assert.equal((await cat.read()).stdout.toString(), "one");
@@ -65,6 +73,16 @@ await box.run("true");
 await box.run("true");
 assert.deepEqual(told, [(await box.notice()).reason]);
 """
+
+
+def deploy_project(cluster: Cluster, name: str, more: dict[str, bytes], **keys: str) -> None:
+    """Deploys the files that EDITS changes, as a function whose handler cannot run programs in /tmp."""
+    folder = pathlib.Path(cluster.folder, "code", name)
+    (folder / "lib").mkdir(parents=True)
+    manifest = "".join(f"{key}: {value}\n" for key, value in {"name": name, "command": "[sh, -e]", **keys}.items())
+    for path, data in {"skep.yaml": manifest.encode(), "main.py": b"", "lib/data": b"a", **more}.items():
+        (folder / path).write_bytes(data)
+    cluster.skep("deploy", folder, "--no-trial")
 
 
 class Terminal:
@@ -174,7 +192,7 @@ class Sandboxes(SandboxCase):
             self.assertTrue(box.read("/tmp/a/b") == box.run("cat", stdin=data).stdout == data)
             self.assertRaises(FileNotFoundError, other.read, "/tmp/a/b")
             self.assertRaises(FileNotFoundError, box.run, ["nothing"])
-            self.assertRaises(OSError, box.write, "main.py", "read-only")
+            self.assertRaises(OSError, box.write, "/etc/passwd", "read-only")
             self.assertEqual(box.run("echo $A; pwd >&2; exit 3", env={"A": "é"}, cwd="/tmp/a"), skep.Completed(3, "é\n".encode(), b"/tmp/a\n"))
             self.assertEqual(box.run(["head", "-c1"], stdin=data).stdout, data[:1])
             self.assertRaisesRegex(skep.Failed, "exited with 1: no", box.run, "echo no >&2; false", check=True)
@@ -187,6 +205,43 @@ class Sandboxes(SandboxCase):
             self.assertRaises(BrokenPipeError, cat.write, "three")
             for _ in range(2):
                 box.write("/tmp/fixed", data, mode=0o444)
+
+    def test_a_sandbox_changes_its_own_copy_of_the_code(self) -> None:
+        deploy_project(self.cluster, "project", {}, isolation="cell", sandbox="{max: 3}")
+        with self.client.function("project").sandbox() as box:
+            box.run(["sh", "-exc", EDITS], check=True)
+            self.cluster.skep("exec", "project", "--", "sh", "-exc", EDITS, input=b"")
+            self.assertIn(b"'lo'", box.run(["python3", "-Sc", "import socket; print(socket.if_nameindex())"]).stdout)
+            self.assertEqual(box.run("touch /a /etc/a /usr/a /opt/skep/a").stderr.count(b"Read-only"), 4)
+            self.assertGreater(int(box.run("stat -fc %c /tmp").stdout), 65536)
+        self.assertEqual(self.cluster.call("project", "cp -r lib /tmp; printf b >>/tmp/lib/data; cat /tmp/lib/data"), b"ab")
+        self.fails(FAILED, "call", "project", "--data", "touch new", says="Read-only")
+
+    def test_a_lack_of_memory_costs_one_command(self) -> None:
+        why = "memory limit of 128 MiB reached"
+        with self.tools.sandbox() as box:
+            box.write("work", "kept")
+            other = box.start("cat; exit 1")
+            self.assertEqual(box.run(["tail", "/dev/zero"]), skep.Completed(137, b"", b"", out_of_memory=why))
+            self.assertEqual(box.run("kill -9 $$"), skep.Completed(137, b"", b""))
+            self.assertEqual(box.run(FILL).stderr.count(b"No space left"), 3)
+            self.assertRaisesRegex(OSError, "No space left", box.write, "more", bytes(3 << 20))
+            self.assertRaisesRegex(skep.Failed, f"exited with 2 .*{why}", box.run, "tail /dev/zero || exit 2", check=True)
+            other.write(end=True)
+            self.assertEqual(other.wait(), skep.Completed(1, b"", b""))
+            self.assertEqual(box.run("rm full /tmp/full /dev/shm/full && cat work").stdout, b"kept")
+        self.fails(137, "exec", "tools", "--", "tail", "/dev/zero", says=why)
+        done = run([sys.executable, "-B", "-m", "skep", "exec", "tools", "tail", "/dev/zero"], input=b"",
+                   env={**self.cluster.environ, "PYTHONPATH": str(CLIENTS / "python")})
+        self.assertEqual((done.returncode, why in done.stderr.decode()), (137, True))
+
+    def test_the_runner_keeps_its_descriptors_to_itself(self) -> None:
+        with self.tools.sandbox() as box:
+            self.assertEqual(box.run(["ls", "/proc/self/fd"]).stdout.split(), [b"0", b"1", b"2", b"3"])
+            self.assertNotEqual(box.run("ls /proc/1/fd/5/").code, 0)
+            self.assertRaises(OSError, box.run, "true", cwd="/proc/self/fd/5/1")
+            pid = int(box.run("sleep 600 & echo $!").stdout)
+            self.assertRaisesRegex(OSError, "Read-only", box.write, f"/proc/self/fd/5/{pid}/oom_score_adj", "1")
 
     def test_old_output_does_not_fill_the_memory(self):
         with self.tools.sandbox() as box:

@@ -323,7 +323,7 @@ static void tmp_has_the_size_of_the_spec(void **state)
     plan_close(&plan);
     build();
     assert_string_equal(step(STEP_TMPFS, "/tmp")->text,
-                        "size=1099511627776,nr_inodes=65536,mode=1777");
+                        "size=1099511627776,nr_inodes=268435456,mode=1777");
     assert_string_equal(step(STEP_TMPFS, "/dev/shm")->text,
                         "size=67108864,nr_inodes=16384,mode=1777");
 }

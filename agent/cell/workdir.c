@@ -1,0 +1,230 @@
+/* The functions here work in a temporary mount namespace, with the storage as the working
+ * directory. They fail with false and errno. */
+#include "agent/cell/workdir.h"
+
+#include "agent/cell/id_map.h"
+#include "common/cleanup.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <sched.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define TARGET "/app"
+
+enum { COPY_BYTES_MAX = 64 << 20, COPY_ONE_IN = 4, PAGE_BYTES = 4096 };
+
+struct workdir {
+    const struct cell_spec *spec;
+    const char *sources[1 + CELL_LAYERS_MAX]; /* the code, and then its layers */
+    size_t count;
+    uint32_t uid, gid;
+    uint64_t copy_bytes; /* that a copy would take */
+};
+
+const struct cell_mount *workdir_find(const struct cell_spec *spec)
+{
+    for (size_t i = 0; spec->workstation != 0 && i < spec->mounts_count; i++) {
+        if (spec->mounts[i].volume == 0 && strcmp(spec->mounts[i].target, TARGET) == 0) {
+            return &spec->mounts[i];
+        }
+    }
+    return NULL;
+}
+
+static int tree_clone(const char *path)
+{
+    return open_tree(AT_FDCWD, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_SYMLINK_NOFOLLOW);
+}
+
+static bool directory_make(const struct workdir *w, const char *path, mode_t mode)
+{
+    return mkdir(path, mode) == 0 && chown(path, w->uid, w->gid) == 0;
+}
+
+/* Visits everything below the directory, parents first, and follows no link. */
+static bool tree_walk(struct workdir *w, const char *top,
+                      bool (*visit)(struct workdir *, const FTSENT *))
+{
+    FTS *tree =
+        fts_open((char *[]){(char *)(uintptr_t)top, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+    if (tree == NULL) {
+        return false;
+    }
+    const FTSENT *e;
+    while ((e = fts_read(tree)) != NULL) {
+        errno = e->fts_errno;
+        if (errno != 0 || (e->fts_level > 0 && e->fts_info != FTS_DP && !visit(w, e))) {
+            break;
+        }
+    }
+    const int error = errno;
+    const bool whole = e == NULL && error == 0;
+    (void)fts_close(tree);
+    errno = error;
+    return whole;
+}
+
+/* ---- A copy ---- */
+
+static bool entry_fits(struct workdir *w, const FTSENT *e)
+{
+    w->copy_bytes += (uint64_t)e->fts_statp->st_size + PAGE_BYTES;
+    return w->copy_bytes <= COPY_BYTES_MAX && w->copy_bytes <= w->spec->tmp_bytes / COPY_ONE_IN;
+}
+
+static bool content_copy(const FTSENT *e, const char *path)
+{
+    const struct stat *st = e->fts_statp;
+    AUTO_CLOSE int from = open(e->fts_path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    AUTO_CLOSE int to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, st->st_mode & 0777);
+    ssize_t size = from >= 0 && to >= 0 ? 1 : -1;
+    while (size > 0) {
+        size = sendfile(to, from, NULL, COPY_BYTES_MAX);
+    }
+    return size == 0 && futimens(to, (struct timespec[]){st->st_atim, st->st_mtim}) == 0;
+}
+
+static bool entry_copy(struct workdir *w, const FTSENT *e)
+{
+    char path[PATH_MAX], target[PATH_MAX] = "";
+    (void)snprintf(path, sizeof path, "app/%s", e->fts_path + strlen(w->sources[0]));
+    if (e->fts_info == FTS_D) {
+        return directory_make(w, path, 0755);
+    }
+    const bool made = e->fts_info == FTS_F ? content_copy(e, path)
+                                           : readlink(e->fts_path, target, sizeof target - 1) > 0 &&
+                                                 symlink(target, path) == 0;
+    return made && lchown(path, w->uid, w->gid) == 0;
+}
+
+/* ---- An overlay ---- */
+
+/* ids: the user namespace that maps the owners of the lower directories, or -1. These directories
+ * get short names, because the instance can read the options. */
+static bool overlay_mount(const struct workdir *w, int ids, const char *features)
+{
+    char options[128 + (1 + CELL_LAYERS_MAX) * sizeof ":mapped99"], name[32];
+    (void)snprintf(options, sizeof options,
+                   "upperdir=upper,workdir=work,xino=on,index=off,%s,lowerdir", features);
+    for (size_t i = 0; i < w->count; i++) {
+        const size_t used = strlen(options);
+        (void)snprintf(name, sizeof name, "%s%zu", ids >= 0 ? "mapped" : "", i);
+        (void)snprintf(options + used, sizeof options - used, "%c%s", i == 0 ? '=' : ':', name);
+        AUTO_CLOSE int tree = tree_clone(w->sources[i]);
+        if (tree < 0 || (ids >= 0 && !id_map_apply(ids, tree)) || mkdir(name, 0700) != 0 ||
+            move_mount(tree, "", AT_FDCWD, name, MOVE_MOUNT_F_EMPTY_PATH) != 0) {
+            return false;
+        }
+    }
+    return mount("overlay", "app", "overlay", MS_NOSUID | MS_NODEV, options) == 0;
+}
+
+static bool entry_own(struct workdir *w, const FTSENT *e)
+{
+    return lchown(e->fts_path, w->uid, w->gid) == 0;
+}
+
+/* With metacopy, renaming a large file or changing its owner copies no data. The owners must be
+ * changed before Linux 5.19, and on a filesystem without ID-mapped mounts. */
+static bool app_make_as_root(struct workdir *w, int ids)
+{
+    static const char features[] = "redirect_dir=on,metacopy=on";
+    if (ids >= 0 && overlay_mount(w, ids, features)) {
+        return true;
+    }
+    return overlay_mount(w, -1, features)
+               ? tree_walk(w, "app", entry_own)
+               : w->count == 1 && tree_walk(w, w->sources[0], entry_copy);
+}
+
+/* An unprivileged overlay cannot rename a lower directory, so small code is copied instead. */
+static bool app_make_as_user(struct workdir *w)
+{
+    const bool is_small = w->count == 1 && tree_walk(w, w->sources[0], entry_fits);
+    return (!is_small && overlay_mount(w, -1, "userxattr")) ||
+           (w->count == 1 && tree_walk(w, w->sources[0], entry_copy));
+}
+
+/* ---- The storage ---- */
+
+static int tmpfs_open(const struct cell_spec *spec)
+{
+    char size[24], inodes[24];
+    (void)snprintf(size, sizeof size, "%" PRIu64, spec->tmp_bytes);
+    (void)snprintf(inodes, sizeof inodes, "%" PRIu64, cell_tmp_inodes(spec));
+    AUTO_CLOSE int context = fsopen("tmpfs", FSOPEN_CLOEXEC);
+    return context >= 0 && fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) == 0 &&
+                   fsconfig(context, FSCONFIG_SET_STRING, "nr_inodes", inodes, 0) == 0 &&
+                   fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
+               ? fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV)
+               : -1;
+}
+
+static int tmp_open(const struct workdir *w)
+{
+    struct mount_attr attributes = {.attr_set = w->spec->tmp_exec != 0 ? 0 : MOUNT_ATTR_NOEXEC};
+    AUTO_CLOSE int tree = directory_make(w, "tmp", 01777) ? tree_clone("tmp") : -1;
+    return tree >= 0 && mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) == 0
+               ? fd_steal(&tree)
+               : -1;
+}
+
+/* The storage is mounted on "/", where it hides no absolute path. */
+static bool trees_make(struct workdir *w, int *app, int *tmp)
+{
+    const bool is_root = geteuid() == 0, has_tmp = w->spec->writable_root == 0;
+    const struct id_map users = id_map_of_owner(0, w->uid), groups = id_map_of_owner(0, w->gid);
+    AUTO_CLOSE int ids = is_root ? id_map_open(&users, &groups) : -1;
+    AUTO_CLOSE int store = has_tmp ? tmpfs_open(w->spec) : WORKDIR_STORE_FD;
+    if (store < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+        move_mount(store, "", AT_FDCWD, "/", MOVE_MOUNT_F_EMPTY_PATH) != 0 || fchdir(store) != 0 ||
+        !directory_make(w, "app", 0755) || !directory_make(w, "upper", 0755) ||
+        mkdir("work", 0700) != 0 || !(is_root ? app_make_as_root(w, ids) : app_make_as_user(w))) {
+        return false;
+    }
+    *app = tree_clone("app");
+    *tmp = has_tmp && *app >= 0 ? tmp_open(w) : -1;
+    return (has_tmp ? *tmp : *app) >= 0;
+}
+
+int workdir_open(const struct cell_spec *spec, uint32_t uid, uint32_t gid,
+                 struct workdir_trees *out)
+{
+    const struct cell_mount *code = workdir_find(spec);
+    if (code == NULL) {
+        return ENOENT;
+    }
+    struct workdir w = {
+        .spec = spec, .sources = {code->source}, .count = 1, .uid = uid, .gid = gid};
+    for (size_t i = 0; i < spec->layers_count; i++) {
+        if (strcmp(spec->layers[i].target, TARGET) == 0) {
+            w.sources[w.count++] = spec->layers[i].source;
+        }
+    }
+    AUTO_CLOSE int app = -1;
+    AUTO_CLOSE int tmp = -1;
+    AUTO_CLOSE int directory = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    AUTO_CLOSE int mounts = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
+    if (directory < 0 || mounts < 0 || unshare(CLONE_NEWNS) != 0) {
+        return errno;
+    }
+    const mode_t mask = umask(0);
+    const int error = trees_make(&w, &app, &tmp) ? 0 : errno;
+    (void)umask(mask);
+    if (setns(mounts, CLONE_NEWNS) != 0 || fchdir(directory) != 0) {
+        return errno;
+    }
+    if (error == 0) {
+        *out = (struct workdir_trees){fd_steal(&app), fd_steal(&tmp)};
+    }
+    return error;
+}
