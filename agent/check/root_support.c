@@ -1,6 +1,5 @@
 #include "agent/check/root_support.h"
 
-#include "agent/artifact/image_file.h"
 #include "agent/cell/common/id_range.h"
 #include "agent/isolation/walls_check.h"
 #include "common/cleanup.h"
@@ -16,6 +15,13 @@ bool root_support_has_kernel(const char *release)
     return strverscmp(release, "5.19") >= 0;
 }
 
+/* The mount always fails, but only for its source if the kernel has erofs and allows it. */
+static bool may_mount_images(void)
+{
+    (void)mount("/dev/null", "/proc", "erofs", MS_RDONLY | MS_NODEV | MS_NOSUID, NULL);
+    return errno != ENODEV && errno != EPERM && errno != EACCES;
+}
+
 static struct status kernel_check(struct errmsg *msg)
 {
     struct utsname system = {.release = ""};
@@ -26,7 +32,7 @@ static struct status kernel_check(struct errmsg *msg)
     /* An unpacked image has lost its owners. */
     const bool has_loop =
         access("/dev/loop-control", W_OK) == 0 || strverscmp(system.release, "6.12") >= 0;
-    if (!has_loop || !status_is_ok(image_file_able(NULL))) {
+    if (!has_loop || !may_mount_images()) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "the agent cannot mount images; run modprobe -a erofs loop, or make its "
                            "container privileged, and restart the agent");
@@ -67,8 +73,8 @@ static struct status node_check(const struct agent_config *config, struct errmsg
     if (geteuid() != 0) {
         return status_fail(msg, STATUS_UNSUPPORTED, "the agent is not root; run it as root");
     }
-    TRY(kernel_check(msg));
-    return ranges_check(config, msg);
+    TRY(ranges_check(config, msg));
+    return kernel_check(msg);
 }
 
 void root_support_check(const struct agent_config *config, struct errmsg *why)

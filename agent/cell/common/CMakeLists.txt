@@ -5,6 +5,7 @@ find_library(NETTLE_ARCHIVE libnettle.a REQUIRED)
 skep_library(cell_parts
   SOURCES
     cell_oom.c
+    cell_spec_check.c
     cell_usage.c
     cgroup.c
     cgroup_limits.c

@@ -60,6 +60,20 @@ static void growth_that_does_not_fit_gives_its_blocks_back(void **state)
     assert_true(after.f_bavail * after.f_frsize > 16 * MIB);
 }
 
+static void a_small_scratch_disk_has_an_inode_for_each_block(void **state)
+{
+    (void)state;
+    struct volume_fs scratch = disk;
+    struct statvfs made;
+    if (!may_mount) {
+        skip();
+    }
+    scratch.scratch = true;
+    assert_int_equal(volume_fs_make(&scratch, NULL).code, STATUS_OK);
+    assert_int_equal(statvfs(scratch.mount, &made), 0);
+    assert_true(made.f_favail >= made.f_bavail);
+}
+
 /* Each level has no permissions, and the name "0", which removal also gives to what it moves. */
 static bool locked_tree_make(const char *path, unsigned levels)
 {
@@ -97,6 +111,8 @@ int main(void)
                 mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(growth_that_does_not_fit_gives_its_blocks_back, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_small_scratch_disk_has_an_inode_for_each_block, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_rootless_agent_removes_deep_and_locked_trees, setup,
                                         teardown),

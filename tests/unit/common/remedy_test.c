@@ -31,6 +31,7 @@ static void errors_of_several_runtimes_name_their_keys(void **state)
         {"No space left on device: '/dev/shm/a'", "resources.memory", 0},
         {"No space left on device", "volume", REMEDY_HAS_VOLUMES},
         {"sh: 1: /tmp/a: Permission denied", "resources.tmp_exec", REMEDY_TMP_NOEXEC},
+        {"mkdir() failed (30: Read-only file system)", "writable root", REMEDY_ROOT_FELL_BACK},
         {"RuntimeError: can't start new thread", "resources.processes", 0},
         {"OutOfMemoryError: unable to create native thread", "resources.processes", 0},
         {"OutOfMemoryError: CUDA out of memory", "resources.gpu.memory", 0},
