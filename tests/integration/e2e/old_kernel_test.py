@@ -8,7 +8,13 @@ from cluster import BIN, Cluster, run
 
 # A call that runs twice fails with EEXIST, ENOENT, EISCONN or EADDRINUSE, or leaves a descriptor open.
 SIGNALED = """
-import collections, errno, os, signal, socket
+import collections, ctypes, errno, os, signal, socket
+
+def watch(path):
+    libc, delete, only_new = ctypes.CDLL(None, use_errno=True), 0x200, 0x10000000
+    with open(libc.inotify_init(), "rb") as events:
+        if libc.inotify_add_watch(events.fileno(), path.encode(), delete | only_new) != 1:
+            raise OSError(ctypes.get_errno(), "watch")
 
 def once(n):
     path = f"/tmp/{n}"
@@ -25,6 +31,8 @@ def once(n):
         client.connect(f"{path}/s")
     with socket.create_server(("127.0.0.1", 0)) as server:
         socket.create_connection(server.getsockname()).close()
+    if n % 10 == 0:
+        watch(path)
     for name in "bcdes":
         os.unlink(f"{path}/{name}")
     os.rmdir(path)
@@ -63,7 +71,7 @@ class OldKernel(unittest.TestCase):
         self.addCleanup(cluster.remove)
         cluster.start()
         self.assertIn("5.19", cluster.rows("node", "show", "n1")[0]["sentry"])
-        for name, settings in {"plain": {}, "restored": {"snapshot": "memory"}}.items():
+        for name, settings in {"plain": {}, "restored": {"snapshot": "memory"}, "shared": {"volumes": "{/v: {shared: v}}"}}.items():
             cluster.deploy_python(name, SIGNALED, timeout="2m", **settings)
             self.assertEqual(json.loads(cluster.call(name, "1000")), {"errors": {}, "leaked": False, "signaled": True})
         cluster.stop()
