@@ -533,6 +533,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     if (place->gpu != NULL) {
         TRY(gpu_fill(p, &place->gpu->edits, msg));
     }
+    spec->gpu_simulated = s->gpus_count > 0 && spec->gpu == 0;
     TRY(volumes_fill(p, place, msg));
     TRY(env_fill(p, s, place, msg));
     TRY(f->builder != BUILDER_NONE ? builder_fill(p, f, msg) : layers_fill(p, place, msg));

@@ -206,9 +206,9 @@ static void a_program_sees_the_memory_and_processors_of_its_cell(void **state)
                         "//proc/./cpuinfo 100444 'processor\t: 0'\n"
                         "/sys/devices/system/cpu/online 100444 '0'\n"
                         "/proc/sys/kernel/ostype 100444 'Linux'\n"
-                        "/proc/sys/kernel/hostname 100444 'hive'\n"
+                        "/proc/sys/kernel/hostname 100644 'hive'\n"
                         "/proc/kcore: No such file or directory\n"
-                        "writing: Permission denied\nlink: Invalid argument\n"
+                        "writing: Permission denied\nlink: yes\n"
                         "hosts: 127.0.0.1 localhost, ::1 localhost, 127.0.0.1 hive\n");
     harness_close(&h);
 }

@@ -771,13 +771,15 @@ static int do_machine(const char *argument)
 static int do_list_proc(const char *argument)
 {
     (void)argument;
-    DIR *dir = opendir("/proc");
-    for (struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
-        if (e->d_name[0] != '.' && strspn(e->d_name, "0123456789") != strlen(e->d_name)) {
-            printf("proc %s\n", e->d_name);
+    struct dirent **entries = NULL;
+    const int proc = open("/proc", O_PATH);
+    const int count = scandir("/proc", &entries, NULL, alphasort);
+    for (int i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+        if (name[strspn(name, ".0123456789")] != '\0' && openat(proc, name, O_RDONLY) >= 0) {
+            printf("%s ", name);
         }
     }
-    printf("sys: %s\n", access("/sys", F_OK) == 0 ? "there" : strerror(errno));
     return 0;
 }
 

@@ -34,21 +34,21 @@
         }                                                                                          \
     } while (0)
 
-static void proc_is_not_written_though_the_mount_allows(void **state)
+static void proc_is_read_only(void **state)
 {
     (void)state;
     NEEDS_LANDLOCK(2);
     struct harness h;
     harness_open(&h, "write_proc", NULL);
     harness_run(&h);
-    assert_true(harness_log_has(&h, "proc: Permission denied\n"));
+    assert_true(harness_log_has(&h, "proc: Read-only file system\n"));
     assert_true(harness_log_has(&h, "tmp: written\n"));
     assert_true(harness_log_has(&h, "rename: done\n"));
     assert_true(harness_log_has(&h, "null: written\n"));
     harness_close(&h);
 }
 
-/* What it keeps from a path the sentry keeps too; what it is for is shown below, by itself. */
+/* The mounts refuse the same writes. Landlock alone is tested below. */
 static void a_cell_runs_without_landlock_where_it_is_not_needed(void **state)
 {
     (void)state;
@@ -56,19 +56,19 @@ static void a_cell_runs_without_landlock_where_it_is_not_needed(void **state)
     harness_open(&h, "write_proc", NULL);
     h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
     harness_run(&h);
-    assert_true(harness_log_has(&h, "proc: Permission denied\n"));
+    assert_true(harness_log_has(&h, "proc: Read-only file system\n"));
     assert_true(harness_log_has(&h, "tmp: written\n"));
     harness_close(&h);
 }
 
-static void proc_has_processes_only_and_sys_is_not_there(void **state)
+static void proc_opens_only_processes_and_the_cells_own_files(void **state)
 {
     (void)state;
     struct harness h;
     harness_open(&h, "list_proc", NULL);
     harness_run(&h);
-    assert_string_equal((char *)h.log.data,
-                        "proc self\nproc thread-self\nsys: No such file or directory\n");
+    assert_string_equal((char *)h.log.data, "cpuinfo filesystems loadavg meminfo mounts net self "
+                                            "stat swaps sys thread-self uptime version vmstat ");
     harness_close(&h);
 }
 
@@ -423,9 +423,9 @@ int main(void)
 {
 #define RULES(test) cmocka_unit_test_setup_teardown(test, folders_make, folders_remove)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(proc_is_not_written_though_the_mount_allows),
+        cmocka_unit_test(proc_is_read_only),
         cmocka_unit_test(a_cell_runs_without_landlock_where_it_is_not_needed),
-        cmocka_unit_test(proc_has_processes_only_and_sys_is_not_there),
+        cmocka_unit_test(proc_opens_only_processes_and_the_cells_own_files),
         RULES(nothing_is_written_outside_of_tmp),
         RULES(tmp_takes_files_but_no_devices_and_no_programs),
         RULES(signals_end_at_the_rules),

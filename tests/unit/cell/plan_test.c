@@ -97,16 +97,18 @@ static void privileges_fall_in_order_after_the_last_mount(void **state)
         STEP_LOOPBACK,
         STEP_OPEN_TREE,
         STEP_IDENTITY,
+        STEP_OPEN_PROC,
         STEP_NEW_ROOT,
         STEP_PIVOT,
-        STEP_OPEN_PROC,
         STEP_DROP_OLD_ROOT,
         STEP_ATTACH,
+        STEP_HOSTS,
         STEP_PROC,
         STEP_ROOT_READONLY,
         STEP_STDIO,
         STEP_SECUREBITS,
         STEP_BOUNDING,
+        STEP_PROC_FINISH,
         STEP_CAPABILITIES,
         STEP_NO_NEW_PRIVILEGES,
         STEP_PARENT_DEATH,
@@ -228,7 +230,7 @@ static void every_tree_is_attached_once(void **state)
             attached[s->tree]++;
         }
     }
-    assert_int_equal(plan.trees_count, 2 + 2 + 5);
+    assert_int_equal(plan.trees_count, 2 + 2 + 6);
     for (size_t i = 0; i < plan.trees_count; i++) {
         assert_int_equal(opened[i], 1);
         assert_int_equal(attached[i], 1);
