@@ -266,6 +266,12 @@ static void snapshot_came(void *data, const struct digest *revision)
     }
 }
 
+static bool snapshot_identity(void *data, const struct start *s, char out[SNAPSHOT_IDENTITY_BYTES])
+{
+    const struct agent *a = data;
+    return snapshot_maker_identity(a->instances, s, out);
+}
+
 static struct status open_snapshots(struct agent *a, struct errmsg *msg)
 {
     if (a->paths->checkpoint == NULL || a->config->snapshot_memory_max == 0) {
@@ -292,6 +298,7 @@ static struct status open_snapshots(struct agent *a, struct errmsg *msg)
         .gone_data = a,
         .gone = snapshot_gone,
         .came = snapshot_came,
+        .identity = snapshot_identity,
     };
     struct status s = snapshots_open(&a->snapshots, &config, msg);
     if (status_is_ok(s)) {

@@ -14,6 +14,7 @@ skep_library(cell_builder
     launch.c
     layer_stack.c
     plan.c
+    restorer_rights.c
     root_scan.c
     supervisor.c
     system_files.c
@@ -21,7 +22,7 @@ skep_library(cell_builder
     walls.c
     workdir.c
     writable_root.c
-  LINK cell_parts cell_filter cell_sentry skep_runner_protocol)
+  LINK agent_layer cell_parts cell_filter cell_sentry skep_runner_protocol)
 
 # Static where it can be: starting it is part of starting a cell, and the dynamic linker would be half of that.
 skep_program(skep-cell SOURCES main.c common/instance_folder.c common/cell_spec.c LINK cell_builder)

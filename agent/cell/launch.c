@@ -9,6 +9,7 @@
 #include "agent/cell/system_files.h"
 #include "agent/cell/walls.h"
 #include "agent/cell/writable_root.h"
+#include "agent/layer/layer_mount.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -437,8 +438,19 @@ static struct status workdir_make(const struct cell_spec *spec, uint32_t uid,
     return error == 0 ? status_ok() : step_fail(msg, "prepare the writable /app", error);
 }
 
-struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup *cgroup,
-                     struct launched *out, struct errmsg *msg)
+/* A snapshot's memory begins with the top layer of its writable root. */
+static struct status root_open(const struct cell_spec *spec, uint32_t first_id, int memory_fd,
+                               int *root_fd, struct errmsg *msg)
+{
+    AUTO_CLOSE int layer = -1;
+    if (memory_fd >= 0) {
+        TRY(status_prefix(msg, layer_mount(memory_fd, &layer, msg), "step restore"));
+    }
+    return writable_root_open(spec, first_id, layer, root_fd, msg);
+}
+
+struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd,
+                     struct cgroup *cgroup, struct launched *out, struct errmsg *msg)
 {
     CHECK(cgroup->count == 0);
     uint32_t uid = 0;
@@ -460,7 +472,7 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
         s = volume_shared_make(spec, msg);
     }
     if (status_is_ok(s) && spec->writable_root != 0) {
-        s = writable_root_open(spec, uid, -1, &facts.root_fd, msg);
+        s = root_open(spec, uid, memory_fd, &facts.root_fd, msg);
     }
     if (status_is_ok(s) && geteuid() == 0 && workdir_find(spec) != NULL) {
         s = workdir_make(spec, uid, &facts.workdir, msg);

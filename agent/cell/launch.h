@@ -26,9 +26,9 @@ struct launched {
 
 /* channel_fd is the runner's end of the channel: borrowed. On failure nothing runs and *cgroup is
  * empty; on success it is open, without limits yet, and the caller's to close. The plan borrows
- * from spec until launch_go. The message starts with the step's name. */
-NODISCARD struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup *cgroup,
-                               struct launched *out, struct errmsg *msg);
+ * from spec until launch_go. The message starts with the step's name. memory_fd is that of the snapshot to restore, or -1. */
+NODISCARD struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd,
+                               struct cgroup *cgroup, struct launched *out, struct errmsg *msg);
 
 /* Sets the limits of a cell ahead of launch_go, which sets them again: for a blank cell, the limits
  * that its next start is likely to ask for. */

@@ -109,7 +109,7 @@ static struct status blank_make(struct cell *c, struct errmsg *msg)
 {
     struct bytes json = c->packet.text;
     TRY(status_prefix(msg, cell_spec_decode(json, &c->blank, msg), "step specification"));
-    TRY(launch(&c->blank, c->runner_fd, &c->cgroup, &c->launched, msg));
+    TRY(launch(&c->blank, c->runner_fd, -1, &c->cgroup, &c->launched, msg));
     c->was_blank = true;
     TRY(launch_limit(&c->blank, &c->cgroup, msg));
     /* Memory that was written to before the other processes came is copied at the next write: now,
@@ -175,9 +175,6 @@ static struct status secrets_begin(struct cell *c, struct errmsg *msg)
 
 static struct status cell_go(struct cell *c, struct errmsg *msg)
 {
-    if (c->spec.restore != 0 && c->packet.with.fds_count != 3) {
-        return status_fail(msg, STATUS_INVALID, "step restore: the agent sent no snapshot");
-    }
     const struct launch_order order = {
         .spec = &c->spec,
         .blank = c->was_blank ? &c->blank : NULL,
@@ -197,8 +194,12 @@ static struct status cell_go(struct cell *c, struct errmsg *msg)
 static struct status cell_run(struct cell *c, struct errmsg *msg)
 {
     TRY(instance_folder_take_spec(&c->packet, &c->spec, msg));
+    if (c->spec.restore != 0 && c->packet.with.fds_count != 3) {
+        return status_fail(msg, STATUS_INVALID, "step restore: the agent sent no snapshot");
+    }
     if (!c->was_blank) {
-        TRY(launch(&c->spec, c->runner_fd, &c->cgroup, &c->launched, msg));
+        const int memory_fd = c->spec.restore != 0 ? c->packet.with.fds[2] : -1;
+        TRY(launch(&c->spec, c->runner_fd, memory_fd, &c->cgroup, &c->launched, msg));
     }
     /* The agent must see the end of the channel when the runner ends. */
     cleanup_close(&c->runner_fd);

@@ -452,7 +452,9 @@ static void add_credentials(struct builder *b, const struct cell_spec *spec)
         add(b, (struct step){.kind = STEP_USER});
     }
     const bool is_root = cell_has_users(spec) && spec->user == 0;
-    add(b, (struct step){.kind = STEP_CAPABILITIES, .value = is_root ? ROOT_CAPABILITIES : 0});
+    add(b, (struct step){.kind = STEP_CAPABILITIES,
+                         .flags = spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0,
+                         .value = is_root ? ROOT_CAPABILITIES : 0});
 }
 
 static bool has_directories(const struct cell_spec *spec)

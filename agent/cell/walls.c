@@ -7,6 +7,7 @@
 #include "agent/cell/filter/filter.h"
 #include "agent/cell/hosts_file.h"
 #include "agent/cell/layer_stack.h"
+#include "agent/cell/restorer_rights.h"
 #include "agent/cell/sentry/sentry.h"
 #include "agent/cell/system_files.h"
 #include "agent/cell/writable_root.h"
@@ -22,6 +23,7 @@
 #include <linux/keyctl.h>
 #include <linux/openat2.h>
 #include <linux/seccomp.h>
+#include <linux/securebits.h>
 #include <net/if.h>
 #include <poll.h>
 #include <sched.h>
@@ -137,16 +139,18 @@ static int do_IDENTITY(struct builder *b, const struct step *s)
     return errno_of(setresuid(id, id, id));
 }
 
-/* The permitted capabilities stay until the next step. */
+/* The capabilities, also the ambient ones, stay until the next step. */
 static int do_USER(struct builder *b, const struct step *s)
 {
     (void)s;
     const struct plan_user *u = &b->plan.user;
-    if (prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0) != 0 || setgroups(u->groups_count, u->groups) != 0 ||
-        setresgid(u->gid, u->gid, u->gid) != 0) {
+    const int bits = prctl(PR_GET_SECUREBITS, 0, 0, 0, 0);
+    if (bits < 0 || prctl(PR_SET_SECUREBITS, bits | SECBIT_NO_SETUID_FIXUP, 0, 0, 0) != 0 ||
+        setgroups(u->groups_count, u->groups) != 0 || setresgid(u->gid, u->gid, u->gid) != 0 ||
+        setresuid(u->uid, u->uid, u->uid) != 0) {
         return errno;
     }
-    return errno_of(setresuid(u->uid, u->uid, u->uid));
+    return errno_of(prctl(PR_SET_SECUREBITS, bits, 0, 0, 0));
 }
 
 static int do_KEYRING(struct builder *b, const struct step *s)
@@ -502,7 +506,8 @@ static int do_RLIMIT(struct builder *b, const struct step *s)
 static int do_SECUREBITS(struct builder *b, const struct step *s)
 {
     (void)b;
-    return errno_of(prctl(PR_SET_SECUREBITS, s->value, 0, 0, 0));
+    const int error = restorer_rights_reserve();
+    return error != 0 ? error : errno_of(prctl(PR_SET_SECUREBITS, s->value, 0, 0, 0));
 }
 
 static int do_BOUNDING(struct builder *b, const struct step *s)
@@ -519,13 +524,7 @@ static int do_BOUNDING(struct builder *b, const struct step *s)
 static int do_CAPABILITIES(struct builder *b, const struct step *s)
 {
     (void)b;
-    if (prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0) != 0) {
-        return errno;
-    }
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct kept[2] = {
-        {.permitted = (uint32_t)s->value, .effective = (uint32_t)s->value}};
-    return errno_of(syscall(SYS_capset, &header, kept));
+    return restorer_rights_settle((uint32_t)s->value, (s->flags & STEP_RESTORED) != 0);
 }
 
 static int do_NO_NEW_PRIVILEGES(struct builder *b, const struct step *s)

@@ -285,7 +285,7 @@ bool snapshots_still_fits(struct entry *e)
     struct snapshots *t = e->table;
     struct errmsg why = {""};
     if (strcmp(e->key.settings, e->settings) != 0) {
-        snapshots_stale(t, &e->revision, SNAPSHOT_RESTARTED);
+        snapshots_settings_changed(e);
     }
     if (e->state == SNAPSHOT_OFFERED && t->known &&
         snapshot_key_outdated(&e->key, &t->node_key, t->gvisor, &why)) {

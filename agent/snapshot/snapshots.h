@@ -31,6 +31,7 @@ enum {
     SNAPSHOT_RENEW_MS = 24 * 60 * 60 * 1000,
     /* from one check of the node to the next: docs/guides/cold-starts.md promises a minute */
     SNAPSHOT_LOOK_MS = 50 * 1000,
+    SNAPSHOT_IDENTITY_BYTES = sizeof "65535" * (2 + CELL_GROUPS_MAX),
     SNAPSHOT_LOOK_NICE = 10,
     /* how long starts wait for the first one; then they are cold */
     SNAPSHOT_FIRST_LOOK_MS = 2000,
@@ -62,6 +63,9 @@ struct snapshots_config {
     void (*gone)(void *data, const struct digest *revision);
     /* Called with gone_data when a snapshot from another node is offered. May be NULL. */
     void (*came)(void *data, const struct digest *revision);
+    /* Called with gone_data. Returns whether the start gets a writable root on this node, and then
+     * writes its user, group and supplementary groups. May be NULL. */
+    bool (*identity)(void *data, const struct start *s, char out[SNAPSHOT_IDENTITY_BYTES]);
 };
 
 /* Opens the module, and looks at the node for the first time, which blocks unless look_later says
@@ -160,7 +164,7 @@ void snapshots_resumed(struct snapshots *t, const struct digest *revision);
  * a new snapshot is wanted at once. */
 void snapshots_check_rotation(struct snapshots *t, const struct start *s);
 /* Called for each start, before it takes a standby instance or the snapshot. If the function was
- * restarted since, the snapshot is stale, and so is one that is being made. t may be NULL. */
+ * restarted since, or gets another root or user, the snapshot is stale, and so is one that is being made. t may be NULL. */
 void snapshots_check_restart(struct snapshots *t, const struct start *s);
 
 /* ---- Making them ---- */

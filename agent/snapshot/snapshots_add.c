@@ -48,7 +48,7 @@ struct status snapshots_making(struct snapshots *t, const struct start *s, const
         if (e == NULL) {
             return status_of(STATUS_NOMEM);
         }
-        snapshots_settings_of(s, e->settings);
+        snapshots_settings_of(t, s, e->settings);
     }
     (void)snprintf(e->function.text, sizeof e->function.text, "%s", s->spec->name);
     e->making = true;
@@ -148,7 +148,7 @@ struct status snapshots_name(const struct snapshots *t, const struct start *s, s
 {
     struct snapshot_key key;
     TRY(key_of(t, &t->node_key, s, &key, msg));
-    snapshots_settings_of(s, key.settings);
+    snapshots_settings_of(t, s, key.settings);
     return snapshot_key_digest(&key, name, msg);
 }
 

@@ -56,24 +56,43 @@ void snapshots_check_rotation(struct snapshots *t, const struct start *s)
     }
 }
 
-/* Empty without a restart, as in the keys of earlier builds. */
-void snapshots_settings_of(const struct start *s, char out[SNAPSHOT_KEY_PART_BYTES])
+/* Empty without a restart and with a read-only root, as in the keys of earlier builds. */
+void snapshots_settings_of(const struct snapshots *t, const struct start *s,
+                           char out[SNAPSHOT_KEY_PART_BYTES])
 {
     out[0] = '\0';
     if (s->restarted_ms != 0) {
         (void)snprintf(out, SNAPSHOT_KEY_PART_BYTES, "restart %" PRIu64, s->restarted_ms);
     }
+    char identity[SNAPSHOT_IDENTITY_BYTES];
+    if (t->config.identity != NULL && t->config.identity(t->config.gone_data, s, identity)) {
+        const size_t used = strlen(out);
+        (void)snprintf(out + used, SNAPSHOT_KEY_PART_BYTES - used, "%s(writable root, IDs %.204s)",
+                       used > 0 ? " " : "", identity);
+    }
+}
+
+void snapshots_settings_changed(struct entry *e)
+{
+    const bool same_root =
+        strcmp(strchrnul(e->key.settings, '('), strchrnul(e->settings, '(')) == 0;
+    snapshots_stale(e->table, &e->revision,
+                    same_root ? "the function was restarted"
+                              : "the function now has another kind of root or another user");
 }
 
 void snapshots_check_restart(struct snapshots *t, const struct start *s)
 {
     struct entry *e = t == NULL ? NULL : snapshots_find(t, &s->revision);
     char settings[SNAPSHOT_KEY_PART_BYTES];
-    snapshots_settings_of(s, settings);
-    if (e != NULL && strcmp(e->settings, settings) != 0) {
+    if (e == NULL) {
+        return;
+    }
+    snapshots_settings_of(t, s, settings);
+    if (strcmp(e->settings, settings) != 0) {
         memcpy(e->settings, settings, sizeof settings);
         e->tries = 0;
         e->again_ms = 0;
-        snapshots_stale(t, &s->revision, SNAPSHOT_RESTARTED);
+        snapshots_settings_changed(e);
     }
 }

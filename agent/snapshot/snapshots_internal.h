@@ -18,8 +18,6 @@
 #include <uthash.h>
 #include <utlist.h>
 
-#define SNAPSHOT_RESTARTED "the function was restarted"
-
 enum { BLOCK_BYTES = 512 }; /* the unit of st_blocks */
 
 struct entry {
@@ -139,7 +137,10 @@ void snapshots_disk_forget(struct entry *e, const struct digest *name);
 /* Returns a digest of the values of the start's secrets. */
 struct digest snapshots_secrets_digest(const struct start *s);
 /* Writes the part `settings` of the key that the start asks for. */
-void snapshots_settings_of(const struct start *s, char out[SNAPSHOT_KEY_PART_BYTES]);
+void snapshots_settings_of(const struct snapshots *t, const struct start *s,
+                           char out[SNAPSHOT_KEY_PART_BYTES]);
+/* Marks the snapshot as stale, because the settings in its key are no longer the entry's. */
+void snapshots_settings_changed(struct entry *e);
 
 /* ---- snapshots_look.c ---- */
 /* The node is still being looked at, for the first time and not for long: worth waiting for. */

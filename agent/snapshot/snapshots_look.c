@@ -48,6 +48,7 @@ static void known_now(struct snapshots *t)
     for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
         if (e->making) {
             e->node = t->node_key;
+            memcpy(e->node.settings, e->settings, sizeof e->settings);
         }
     }
 }

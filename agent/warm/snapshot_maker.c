@@ -1,6 +1,8 @@
 #include "agent/warm/snapshot_maker.h"
 
 #include "agent/gpu/parked.h"
+#include "agent/instance/image_settings.h"
+#include "agent/instance/instance_root.h"
 #include "agent/snapshot/format/layout.h"
 #include "agent/snapshot/format/refusal.h"
 #include "common/arena.h"
@@ -358,8 +360,25 @@ static uint64_t resident_bytes(int pid)
     return second == NULL ? 0 : strtoull(second, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
+bool snapshot_maker_identity(const struct instance_table *instances, const struct start *s,
+                             char out[SNAPSHOT_IDENTITY_BYTES])
+{
+    if (!instance_root_is_writable(instances, s->spec)) {
+        return false;
+    }
+    struct cell_spec cell = {.user = 0};
+    image_settings_user(s, true, &cell);
+    (void)snprintf(out, SNAPSHOT_IDENTITY_BYTES, "%u %u", cell.user, cell.group);
+    for (size_t i = 0; i < cell.groups_count; i++) {
+        const size_t used = strlen(out);
+        (void)snprintf(out + used, SNAPSHOT_IDENTITY_BYTES - used, " %u", cell.groups[i]);
+    }
+    return true;
+}
+
 /* Writes the arguments VOLUME of skep-checkpoint, and returns their number. */
-static size_t mounts_list(const struct function_spec *spec, char out[MOUNTS_MAX][MOUNT_BYTES])
+static size_t mounts_list(const struct function_spec *spec, bool writable,
+                          char out[MOUNTS_MAX][MOUNT_BYTES])
 {
     size_t count = 0;
     for (size_t i = 0; i < spec->volumes_count && i < VOLUMES_MAX; i++) {
@@ -367,7 +386,7 @@ static size_t mounts_list(const struct function_spec *spec, char out[MOUNTS_MAX]
         (void)snprintf(out[count++], MOUNT_BYTES, "%s%s",
                        volume_is_cache(v) ? SNAPSHOT_CACHE_PREFIX : "", v->path);
     }
-    if (spec->disk_bytes > 0) {
+    if (spec->disk_bytes > 0 && !writable) {
         (void)snprintf(out[count++], MOUNT_BYTES, SCRATCH_PATH);
     }
     if (spec_is_gvisors(spec)) {
@@ -396,8 +415,12 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     char memory_text[] = "4";
     _Static_assert(STATE_FD == 3 && MEMORY_FD == 4, "the texts say so");
     (void)snprintf(pid_text, sizeof pid_text, "%d", pid);
-    /* Its own memory, and the programs and libraries that it maps. */
+    char root[sizeof SNAPSHOT_WRITABLE_PREFIX + SNAPSHOT_IDENTITY_BYTES] = SNAPSHOT_WRITABLE_PREFIX;
+    const bool writable =
+        snapshot_maker_identity(m->config.instances, &m->jobs->start, root + strlen(root));
+    /* Its own memory, the programs and libraries that it maps, and a root on its disk. */
     uint64_t bytes = spec_memory_limit(m->jobs->start.spec) + SNAPSHOT_PROGRAM_BYTES_MAX;
+    bytes += writable ? m->jobs->start.spec->disk_bytes : 0;
     bytes = bytes < m->config.memory_bytes_max ? bytes : m->config.memory_bytes_max;
     m->bytes_max = bytes;
     m->held_bytes = resident_bytes(pid);
@@ -417,8 +440,11 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     args[count++] = state_text;
     args[count++] = memory_text;
     args[count++] = mib_text;
+    if (writable && !gvisor) {
+        args[count++] = root;
+    }
     char mounts[MOUNTS_MAX][MOUNT_BYTES];
-    const size_t mounts_count = mounts_list(m->jobs->start.spec, mounts);
+    const size_t mounts_count = mounts_list(m->jobs->start.spec, writable, mounts);
     for (size_t i = 0; i < mounts_count; i++) {
         args[count++] = mounts[i];
     }

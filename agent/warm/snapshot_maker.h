@@ -55,6 +55,10 @@ void snapshot_maker_close(struct snapshot_maker *m, void (*closed)(void *data), 
  * ready_bytes is that instance's own memory, which can exceed its request; 0 if it is unknown. */
 void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s, uint64_t ready_bytes);
 
+/* Implements snapshots_config.identity. */
+bool snapshot_maker_identity(const struct instance_table *instances, const struct start *s,
+                             char out[SNAPSHOT_IDENTITY_BYTES]);
+
 /* Drops the revision's snapshot if it still waits for its turn or for GPUs. */
 void snapshot_maker_cancel(struct snapshot_maker *m, const struct digest *revision);
 /* Begins the next snapshot that waits, since devices may have become free. */

@@ -1,6 +1,7 @@
 skep_library(snapshot_checkpoint
   SOURCES
     common.c
+    credentials.c
     descriptors.c
     ends.c
     frozen.c
@@ -8,12 +9,14 @@ skep_library(snapshot_checkpoint
     memory.c
     proc.c
     process.c
+    root_files.c
     shares.c
+    system_v.c
     tcp.c
     tmp.c
     tree.c
     volumes.c
     xsave.c
-  LINK snapshot_state)
+  LINK agent_layer snapshot_state)
 
 skep_program(skep-checkpoint SOURCES main.c LINK snapshot_checkpoint)

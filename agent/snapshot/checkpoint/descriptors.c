@@ -42,10 +42,7 @@ static uint64_t number_of(const char *text, const char *key, int base)
 static struct status check_path(const struct descriptors *all, const struct descriptor *d,
                                 const struct stat *file, struct errmsg *msg)
 {
-    char path[SNAPSHOT_PATH_BYTES_MAX + 64];
-    struct stat found;
-    (void)snprintf(path, sizeof path, "/proc/%d/root%s", (int)all->pid, d->link);
-    if (stat(path, &found) != 0 || found.st_ino != file->st_ino || found.st_dev != file->st_dev) {
+    if (!proc_path_leads_to(all->pid, d->link, file->st_dev, file->st_ino)) {
         char what[ERRMSG_BYTES_MAX];
         (void)snprintf(what, sizeof what, "a file that is no longer at its path, %s", d->link);
         return descriptor_refuse(d, what, msg);
@@ -87,11 +84,11 @@ static uint32_t seals_of(const struct descriptor *d)
 }
 
 static struct status unnamed_write(struct descriptors *all, struct descriptor *d,
-                                   const struct stat *file, struct errmsg *msg)
+                                   const struct stat *file, bool in_root, struct errmsg *msg)
 {
     static const char memfd[] = "/memfd:";
     char name[sizeof d->link] = "shared";
-    bool named = strncmp(d->link, memfd, sizeof memfd - 1) == 0;
+    bool named = !in_root && strncmp(d->link, memfd, sizeof memfd - 1) == 0;
     const struct descriptor *first = first_of_file(all, d, file);
     d->row.position = d->position;
     d->row.mode = file->st_mode & 07777;
@@ -107,12 +104,12 @@ static struct status unnamed_write(struct descriptors *all, struct descriptor *d
                        (int)(strlen(d->link) - strlen(memfd) - strlen(" (deleted)")),
                        d->link + strlen(memfd));
     }
-    /* The kernel makes the other two for memory that is shared without a file. */
-    if (named || strncmp(d->link, "/dev/zero", 9) == 0 || strncmp(d->link, "/SYSV", 5) == 0) {
+    /* The others are memory that is shared without a file, and a text such as /proc/meminfo. */
+    if (named || strncmp(d->link, "/dev/zero", 9) == 0 || path_is_below(d->link, "/sys/.skep")) {
         d->row.kind = SNAPSHOT_FD_MEMFD;
         d->row.seals = seals_of(d);
         TRY(snapshot_draft_text(all->draft, name, &d->row.text));
-    } else if (path_is_below(d->link, "/tmp") || path_is_below(d->link, "/dev/shm")) {
+    } else if (in_root || path_is_below(d->link, "/tmp") || path_is_below(d->link, "/dev/shm")) {
         d->row.kind = SNAPSHOT_FD_TMPFILE;
     } else {
         return descriptor_refuse(d, "a deleted file", msg);
@@ -122,16 +119,19 @@ static struct status unnamed_write(struct descriptors *all, struct descriptor *d
 
 static struct status file_write(struct descriptors *all, struct descriptor *d, struct errmsg *msg)
 {
-    char path[64];
     struct stat file;
     char what[ERRMSG_BYTES_MAX];
-    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)d->holder->pid, d->entry);
-    if (stat(path, &file) != 0) {
+    AUTO_CLOSE int fd = proc_open(d->holder->pid, d->entry, O_PATH);
+    if (fd < 0 || fstat(fd, &file) != 0) {
         return status_fail(msg, status_from_errno(errno), "descriptor %u: %s", d->there,
                            strerror(errno));
     }
-    if (S_ISREG(file.st_mode) && file.st_nlink == 0) {
-        return unnamed_write(all, d, &file, msg);
+    const bool in_root = root_files_have(all, fd), writes = (d->flags & O_ACCMODE) != O_RDONLY;
+    /* A deleted file of the image keeps its links there. */
+    const bool hidden =
+        in_root && !writes && !proc_path_leads_to(all->pid, d->link, file.st_dev, file.st_ino);
+    if (S_ISREG(file.st_mode) && (file.st_nlink == 0 || hidden)) {
+        return unnamed_write(all, d, &file, in_root, msg);
     }
     static const char *const devices[] = {"/dev/null", "/dev/zero", "/dev/full", "/dev/random",
                                           "/dev/urandom"};
@@ -143,8 +143,7 @@ static struct status file_write(struct descriptors *all, struct descriptor *d, s
         (void)snprintf(what, sizeof what, "a device or special file, %s", d->link);
         return descriptor_refuse(d, what, msg);
     }
-    bool writes = (d->flags & O_ACCMODE) != O_RDONLY;
-    if (writes && S_ISREG(file.st_mode) && !path_is_below(d->link, "/tmp") &&
+    if (writes && !in_root && S_ISREG(file.st_mode) && !path_is_below(d->link, "/tmp") &&
         !path_is_below(d->link, "/dev/shm") && !volumes_have_scratch(all, d->link)) {
         (void)snprintf(what, sizeof what, "a file open for writing, %s", d->link);
         return descriptor_refuse(d, what, msg);

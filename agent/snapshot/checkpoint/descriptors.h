@@ -5,6 +5,7 @@
  *   ends.c         pipes and pairs of sockets whose both ends are in the cell
  *   tcp.c          TCP listeners and idle connections
  *   tmp.c          what is below /tmp, /dev/shm and /scratch
+ *   root_files.c   the changes of a writable root
  *   volumes.c      files in volumes, layers and images, which stay where they are
  *
  * Process 1 makes all of them again: its own under their numbers, those of its children above all
@@ -50,6 +51,8 @@ struct descriptors {
     uint32_t common_next; /* the next free number for shared descriptors */
     char *const *volumes; /* the program's arguments VOLUME, ended by NULL; or NULL */
     char closed_peers[CLOSED_PEERS_BYTES]; /* becomes header.closed_peers */
+    bool root_is_writable;
+    uint64_t root_mount; /* its ID, if it is writable */
 };
 
 /* Reads the lists of all processes, and adds the rows of children. UNSUPPORTED names a descriptor
@@ -57,6 +60,11 @@ struct descriptors {
 NODISCARD struct status descriptors_open(struct descriptors *all, struct tree *t, struct memory *to,
                                          struct errmsg *msg);
 void descriptors_close(struct descriptors *all);
+
+/* Packs the changes of a writable root into the empty memory, and marks the maps of its files.
+ * first_id is the host's ID for user 0. UNSUPPORTED: the changes exceed a limit. */
+NODISCARD struct status root_files_write(struct descriptors *all, uint32_t first_id,
+                                         struct errmsg *msg);
 
 /* Adds rows for maps of shared memory that other processes map too, or have a descriptor of, and
  * marks them as written. */
@@ -112,6 +120,9 @@ NODISCARD struct status socket_options_write(struct descriptor *d, int fd, int f
 
 /* Moves this program into the cell's network namespace. */
 NODISCARD struct status descriptors_join_network(const struct descriptors *all, struct errmsg *msg);
+
+/* Whether fd (or -1) is a file of a writable root, and not of a mount in it. */
+bool root_files_have(const struct descriptors *all, int fd);
 
 /* Whether the cell has a scratch disk; with a path, whether that lies on it. */
 bool volumes_have_scratch(const struct descriptors *all, const char *path);

@@ -307,17 +307,21 @@ static struct status listener_path_write(struct descriptors *all, struct descrip
 {
     struct stat file;
     char path[SNAPSHOT_PATH_BYTES_MAX];
-    if (strncmp(name->sun_path, "/tmp/", 5) != 0 && strncmp(name->sun_path, "/dev/shm/", 9) != 0) {
-        return descriptor_refuse(d, "a listening Unix socket without a path below /tmp", msg);
+    (void)snprintf(path, sizeof path, "%.*s", (int)sizeof name->sun_path, name->sun_path);
+    AUTO_CLOSE int fd = path[0] == '/' ? proc_open_inside(all->pid, path) : -1;
+    if (strncmp(path, "/tmp/", 5) != 0 && strncmp(path, "/dev/shm/", 9) != 0 &&
+        !root_files_have(all, fd)) {
+        return descriptor_refuse(
+            d,
+            all->root_is_writable ? "a listening Unix socket without an absolute path in the root"
+                                  : "a listening Unix socket without a path below /tmp",
+            msg);
     }
-    (void)snprintf(path, sizeof path, "/proc/%d/root%.*s", (int)all->pid,
-                   (int)sizeof name->sun_path, name->sun_path);
-    if (lstat(path, &file) != 0 || !S_ISSOCK(file.st_mode)) {
+    if (fd < 0 || fstat(fd, &file) != 0 || !S_ISSOCK(file.st_mode)) {
         return descriptor_refuse(d, "a listening Unix socket whose file is gone", msg);
     }
     d->row.kind = SNAPSHOT_FD_LISTENER;
     d->row.other = file.st_mode & 0777;
-    (void)snprintf(path, sizeof path, "%.*s", (int)sizeof name->sun_path, name->sun_path);
     return snapshot_draft_text(all->draft, path, &d->row.text);
 }
 

@@ -1,16 +1,20 @@
-/* skep-checkpoint PID STATE_FD MEMORY_FD [MIB [VOLUME...]]
+/* skep-checkpoint PID STATE_FD MEMORY_FD [MIB [ROOT] [VOLUME...]]
  *
  * Writes what process PID (process 1 of a cell) and its children are to two empty files that the
  * caller has opened, and lets them go on. One line on standard output says why not. MIB: how much
  * the second may hold. VOLUME: the mount point of a volume in the cell; of a cache, with "cache:"
- * before it; of a layer or an image, with "immutable:". */
+ * before it; of a layer or an image, with "immutable:". ROOT: "writable:USER GROUP GROUPS...",
+ * for a cell with a writable root. */
+#include "agent/snapshot/checkpoint/credentials.h"
 #include "agent/snapshot/checkpoint/descriptors.h"
 #include "agent/snapshot/checkpoint/process.h"
+#include "agent/snapshot/checkpoint/system_v.h"
 #include "common/file.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { MIB_DEFAULT = 32 << 10 };
 enum { EXIT_WRITTEN = 0, EXIT_REFUSED = 1, EXIT_USAGE = 2, EXIT_FAILED = 3 };
@@ -53,12 +57,19 @@ static struct status look_at(struct tree_process *p, struct errmsg *msg)
 static struct status write_all(struct tree *t, struct descriptors *d, struct memory *memory,
                                char *const *volumes, struct errmsg *msg)
 {
+    const size_t prefix = strlen(SNAPSHOT_WRITABLE_PREFIX);
+    const bool writable =
+        volumes != NULL && strncmp(*volumes, SNAPSHOT_WRITABLE_PREFIX, prefix) == 0;
+    uint32_t first_id = 0;
+    TRY(writable ? credentials_check(t, *volumes + prefix, &first_id, msg) : status_ok());
+    TRY(system_v_refuse(t->items[0].pid, msg));
     for (size_t i = 0; i < t->count; i++) {
         struct tree_process *p = &t->items[i];
         TRY(tree_has_ended(p) ? status_ok() : tree_blame(p, look_at(p, msg), msg));
     }
     TRY(descriptors_open(d, t, memory, msg));
-    d->volumes = volumes;
+    d->volumes = writable ? volumes + 1 : volumes;
+    TRY(writable ? root_files_write(d, first_id, msg) : status_ok());
     TRY(descriptors_share(d, msg));
     TRY(volumes_map(d, msg));
     for (size_t i = 0; i < t->count; i++) {
@@ -115,7 +126,8 @@ int main(int argc, char **argv)
     long mib = MIB_DEFAULT;
     if (argc < 4 || (argc >= 5 && !number(argv[4], &mib)) || !number(argv[1], &pid) ||
         !number(argv[2], &state_fd) || !number(argv[3], &memory_fd) || pid == 0) {
-        (void)fprintf(stderr, "usage: skep-checkpoint PID STATE_FD MEMORY_FD [MIB [VOLUME...]]\n");
+        (void)fprintf(stderr,
+                      "usage: skep-checkpoint PID STATE_FD MEMORY_FD [MIB [ROOT] [VOLUME...]]\n");
         return EXIT_USAGE;
     }
     struct errmsg msg = {""};

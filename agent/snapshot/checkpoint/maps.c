@@ -114,6 +114,12 @@ uint16_t map_flags(const struct map *m)
                       (m->locked ? SNAPSHOT_MAP_LOCKED : 0));
 }
 
+void map_entry(const struct map *m, char *entry, size_t size)
+{
+    (void)snprintf(entry, size, "map_files/%llx-%llx", (unsigned long long)m->start,
+                   (unsigned long long)m->end);
+}
+
 static bool is_special(const struct map *m)
 {
     return strcmp(m->path, "[vdso]") == 0 || strncmp(m->path, "[vvar", 5) == 0;
@@ -372,8 +378,7 @@ static struct status write_from_file(struct writer *w, struct snapshot_map *row,
  * with one whose name is gone, as semaphores are. What others can reach was written before. */
 static bool is_own_shared(const struct map *m)
 {
-    return strcmp(m->path, "/dev/zero (deleted)") == 0 || strncmp(m->path, "/SYSV", 5) == 0 ||
-           strncmp(m->path, "/memfd:", 7) == 0 ||
+    return strcmp(m->path, "/dev/zero (deleted)") == 0 || strncmp(m->path, "/memfd:", 7) == 0 ||
            ((strncmp(m->path, "/dev/shm/", 9) == 0 || strncmp(m->path, "/tmp/", 5) == 0) &&
             strstr(m->path, " (deleted)") != NULL);
 }
@@ -533,12 +538,8 @@ static struct status write_specials(struct writer *w, const struct maps *m, stru
 /* A process that was restored has skep-restore's own pages in the window: they are not carried. */
 static bool was_restored(const struct maps *m)
 {
-    static const char program[] = "/skep-restore";
     for (size_t i = 0; i < m->count; i++) {
-        const char *path = m->items[i].path;
-        size_t size = strlen(path);
-        if (m->items[i].start == SNAPSHOT_WINDOW_START && size >= sizeof program - 1 &&
-            strcmp(path + size - (sizeof program - 1), program) == 0) {
+        if (m->items[i].start == SNAPSHOT_STATE_AT && m->items[i].inode != 0) {
             return true;
         }
     }

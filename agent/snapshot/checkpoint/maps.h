@@ -29,7 +29,8 @@ struct map {
     bool locked;        /* mlock(2) */
     bool is_written;    /* has a row already */
     bool has_own_pages; /* anonymous or swapped: of a file, pages that were written to */
-    char path[256];     /* cut when longer */
+    bool in_writable_root;
+    char path[256]; /* cut when longer */
 };
 
 struct maps {
@@ -43,6 +44,9 @@ void maps_close(struct maps *m);
 
 /* What was advised for the map, as SNAPSHOT_MAP_DONT_FORK and SNAPSHOT_MAP_LOCKED. */
 uint16_t map_flags(const struct map *m);
+
+/* Writes the name of the map's file below /proc/PID. */
+void map_entry(const struct map *m, char *entry, size_t size);
 
 /* Finds a syscall instruction in the kernel's own code page of the process. */
 NODISCARD struct status maps_find_call(const struct maps *m, const struct frozen *f,

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* Small enough to stay in the processor's cache between reading, looking and writing. */
@@ -46,6 +47,20 @@ static struct status limits_check(const struct memory *m, size_t size, struct er
     return size <= m->left && m->used <= m->most
                ? status_ok()
                : status_fail(msg, STATUS_UNSUPPORTED, SNAPSHOT_TOO_LARGE);
+}
+
+struct status memory_adopt(struct memory *m, struct errmsg *msg)
+{
+    struct stat file;
+    CHECK(m->used == 0);
+    if (fstat(m->fd, &file) != 0) {
+        return file_error(msg, "read", "the memory");
+    }
+    const uint64_t written = (uint64_t)file.st_blocks * S_BLKSIZE;
+    (void)memory_reserve(m, (uint64_t)file.st_size);
+    TRY(limits_check(m, written, msg));
+    m->left -= written;
+    return status_ok();
 }
 
 struct status memory_put(struct memory *m, const void *data, size_t size, uint64_t offset,

@@ -23,6 +23,10 @@ NODISCARD struct status memory_open(struct memory *m, int fd, uint64_t bytes_max
                                     struct errmsg *msg);
 void memory_close(struct memory *m);
 
+/* Counts what the caller has written to the file itself, before anything is reserved. UNSUPPORTED:
+ * over the limit; IO. */
+NODISCARD struct status memory_adopt(struct memory *m, struct errmsg *msg);
+
 /* Reserves `bytes` at the end, rounded up to pages; they are holes until memory_copy or memory_put
  * fills them. Returns their offset. Exceeding a limit becomes an error of the next copy. */
 uint64_t memory_reserve(struct memory *m, uint64_t bytes);

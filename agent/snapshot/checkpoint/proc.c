@@ -5,16 +5,43 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/openat2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
+
+enum { RESOLVE_TRIES_MAX = 64 };
 
 int proc_open(pid_t pid, const char *name, int flags)
 {
     char path[128];
     (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
     return open(path, flags | O_CLOEXEC);
+}
+
+int proc_open_inside(pid_t pid, const char *path)
+{
+    const struct open_how how = {.flags = O_PATH | O_NOFOLLOW | O_CLOEXEC,
+                                 .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
+    AUTO_CLOSE int root = proc_open(pid, "root", O_PATH);
+    /* The kernel gives up on ".." after any rename or mount on the host. */
+    for (int i = 0; root >= 0 && i < RESOLVE_TRIES_MAX; i++) {
+        const int fd = (int)syscall(SYS_openat2, root, path, &how, sizeof how);
+        if (fd >= 0 || errno != EAGAIN) {
+            return fd;
+        }
+    }
+    return -1;
+}
+
+bool proc_path_leads_to(pid_t pid, const char *path, dev_t device, uint64_t inode)
+{
+    struct stat found;
+    AUTO_CLOSE int fd = proc_open_inside(pid, path);
+    return fd >= 0 && fstat(fd, &found) == 0 && found.st_dev == device && found.st_ino == inode;
 }
 
 struct status proc_read(pid_t pid, const char *name, struct buffer *text, struct errmsg *msg)

@@ -11,6 +11,12 @@
 /* Opens /proc/PID/NAME; -1 and errno. */
 int proc_open(pid_t pid, const char *name, int flags);
 
+/* Opens a path of the process's root with O_PATH; -1 and errno. Functions write symbolic links, so
+ * links resolve inside that root, and a link at the end is not followed. */
+int proc_open_inside(pid_t pid, const char *path);
+/* Whether that path leads to this file. */
+bool proc_path_leads_to(pid_t pid, const char *path, dev_t device, uint64_t inode);
+
 /* Reads the whole file and puts a zero behind it, which size does not count. The buffer is emptied
  * first. */
 NODISCARD struct status proc_read(pid_t pid, const char *name, struct buffer *text,

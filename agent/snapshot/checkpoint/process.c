@@ -189,7 +189,7 @@ static struct status kept_by_kernel(struct frozen *f, struct frozen_thread *t,
 
 /* ---- What was restored before ---- */
 
-/* Of such a process the kernel knows the time since, and skep-restore's name: the rest is in its
+/* Of such a process the kernel knows only the time since: the rest is in its
  * first state, which skep-restore has left in its memory. */
 static bool part_before(const struct frozen *f, uint32_t pid, uint64_t *part,
                         struct snapshot_header *h)
@@ -373,18 +373,6 @@ static struct status fields_write(const struct frozen *f, struct snapshot_draft 
     return s;
 }
 
-static void program_before(const struct frozen *f, uint32_t pid,
-                           char program[SNAPSHOT_PATH_BYTES_MAX])
-{
-    struct snapshot_header h;
-    uint64_t part = 0;
-    if (part_before(f, pid, &part, &h)) {
-        uint64_t at = part + h.sections[SNAPSHOT_TEXT].offset + h.program;
-        ssize_t got = pread(f->memory_fd, program, SNAPSHOT_PATH_BYTES_MAX - 1, (off_t)at);
-        program[got > 0 ? got : 0] = '\0';
-    }
-}
-
 /* What a process may ask of the kernel once, and the program that it runs. */
 static struct status choices_write(struct frozen *f, struct snapshot_draft *d, struct errmsg *msg)
 {
@@ -402,7 +390,6 @@ static struct status choices_write(struct frozen *f, struct snapshot_draft *d, s
     d->header.xsave_asked = features & XSAVE_ASKED;
     TRY(usage_write(f, first, d->header.pid, 0, &d->header.user_us, &d->header.system_us, msg));
     TRY(proc_link(f->pid, "exe", program, sizeof program, msg));
-    program_before(f, d->header.pid, program);
     return snapshot_draft_text(d, program, &d->header.program);
 }
 

@@ -3,17 +3,19 @@
  * What nobody else can reach is memory like any other (maps.c). */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
+#include "agent/snapshot/checkpoint/proc.h"
+
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-/* The memory file systems of the cell, its scratch disk, and those of the kernel. */
+/* The memory file systems of the cell, its scratch disk, its writable root, and those of the kernel. */
 static bool is_memory(const struct descriptors *all, const struct map *m)
 {
-    static const char *const places[] = {"/dev/zero (deleted)", "/SYSV", "/memfd:", "/dev/shm/",
-                                         "/tmp/"};
-    bool is = volumes_have_scratch(all, m->path) && strstr(m->path, " (deleted)") == NULL;
+    static const char *const places[] = {"/dev/zero (deleted)", "/memfd:", "/dev/shm/", "/tmp/"};
+    bool is = m->in_writable_root ||
+              (volumes_have_scratch(all, m->path) && strstr(m->path, " (deleted)") == NULL);
     for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
         is |= strncmp(m->path, places[i], strlen(places[i])) == 0;
     }
@@ -66,13 +68,6 @@ static size_t find(const struct descriptors *all, const struct map *m, bool *kno
     return all->count;
 }
 
-/* What to open it by: the map itself, below /proc/PID. */
-static void entry_of(const struct map *m, char entry[DESCRIPTOR_ENTRY_BYTES])
-{
-    (void)snprintf(entry, DESCRIPTOR_ENTRY_BYTES, "map_files/%llx-%llx",
-                   (unsigned long long)m->start, (unsigned long long)m->end);
-}
-
 /* Whether others can open the file by a name. The map may show another one that is gone:
  * sem_open(3) makes a semaphore under a name of its own first. */
 static bool has_name(const struct tree_process *p, const struct map *m)
@@ -80,7 +75,7 @@ static bool has_name(const struct tree_process *p, const struct map *m)
     char entry[DESCRIPTOR_ENTRY_BYTES];
     char path[64];
     struct stat file;
-    entry_of(m, entry);
+    map_entry(m, entry, sizeof entry);
     (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)p->pid, entry);
     return stat(path, &file) == 0 && file.st_nlink > 0;
 }
@@ -92,9 +87,11 @@ static struct status add(struct descriptors *all, const struct tree_process *p, 
     struct descriptor d = {
         .holder = p, .flags = m->may_write ? O_RDWR : O_RDONLY, .inode = m->inode};
     d.row.flags = d.flags;
-    entry_of(m, d.entry);
+    map_entry(m, d.entry, sizeof d.entry);
     (void)snprintf(d.link, sizeof d.link, "%s", m->path);
-    if (named && !tmp_find(all, m->device, m->inode, d.link, sizeof d.link)) {
+    if (m->in_writable_root) {
+        TRY(proc_link(p->pid, d.entry, d.link, sizeof d.link, msg));
+    } else if (named && !tmp_find(all, m->device, m->inode, d.link, sizeof d.link)) {
         return status_fail(msg, STATUS_UNSUPPORTED, "shared memory whose file is elsewhere (%s)",
                            m->path);
     }
@@ -107,7 +104,7 @@ static struct status share_write(struct descriptors *all, struct tree_process *p
     bool known = false;
     bool named = has_name(p, m);
     size_t index = find(all, m, &known);
-    if (!known && !named && !is_mapped_elsewhere(all->tree, p, m)) {
+    if (!known && !named && !m->in_writable_root && !is_mapped_elsewhere(all->tree, p, m)) {
         return status_ok();
     }
     struct snapshot_share row = {

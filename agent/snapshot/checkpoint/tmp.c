@@ -1,6 +1,8 @@
-/* What the process has written below /tmp, /dev/shm and /scratch: a new cell has them empty. */
+/* What the process has written below /tmp, /dev/shm and /scratch: a new cell has them empty. A
+ * writable root includes /tmp and /scratch. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
+#include "agent/snapshot/checkpoint/proc.h"
 #include "common/cleanup.h"
 
 #include <errno.h>
@@ -33,10 +35,22 @@ static bool has_row(const struct descriptors *all, const struct stat *file, cons
            strcmp(first, path) != 0;
 }
 
+/* A restore creates each file as the instance's user. */
+static bool has_other_owner(const struct descriptors *all, const struct stat *file)
+{
+    struct stat process;
+    AUTO_CLOSE int fd = all->root_is_writable ? proc_open(all->pid, ".", O_PATH) : -1;
+    return fd >= 0 && fstat(fd, &process) == 0 &&
+           (file->st_uid != process.st_uid || file->st_gid != process.st_gid);
+}
+
 static struct status entry_write(struct descriptors *all, const FTSENT *e, const char *path,
                                  struct errmsg *msg)
 {
     const struct stat *st = e->fts_statp;
+    if (has_other_owner(all, st)) {
+        return status_fail(msg, STATUS_UNSUPPORTED, "a file of another user or group, %s", path);
+    }
     if (S_ISSOCK(st->st_mode) && is_listener(all, path)) {
         return status_ok();
     }
@@ -75,7 +89,8 @@ static struct status entry_write(struct descriptors *all, const FTSENT *e, const
 }
 
 /* Where the walk through a folder of the cell begins; NULL and errno. *root_size: of what stands in
- * front of the paths that the cell knows. */
+ * front of the paths that the cell knows. The walk follows no link. Each folder is a mount point in a
+ * read-only mount, so the instance cannot have replaced it with a link either. */
 static FTS *folder_open(const struct descriptors *all, const char *folder, int *root_size)
 {
     char path[64];
@@ -104,8 +119,8 @@ static struct status folder_write(struct descriptors *all, const char *folder, s
 
 bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char *path, size_t size)
 {
-    static const char *const folders[] = {"/tmp", "/dev/shm", SNAPSHOT_SCRATCH};
-    const size_t count = volumes_have_scratch(all, NULL) ? 3 : 2;
+    static const char *const folders[] = {"/dev/shm", "/tmp", SNAPSHOT_SCRATCH};
+    const size_t count = all->root_is_writable ? 1 : volumes_have_scratch(all, NULL) ? 3 : 2;
     bool found = false;
     for (size_t i = 0; i < count && !found; i++) {
         int root_size = 0;
@@ -127,6 +142,9 @@ bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char 
 
 struct status tmp_write(struct descriptors *all, struct errmsg *msg)
 {
+    if (all->root_is_writable) {
+        return folder_write(all, "/dev/shm", msg);
+    }
     TRY(folder_write(all, "/tmp", msg));
     TRY(folder_write(all, "/dev/shm", msg));
     return volumes_have_scratch(all, NULL) ? folder_write(all, SNAPSHOT_SCRATCH, msg) : status_ok();

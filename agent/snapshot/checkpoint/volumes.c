@@ -1,7 +1,7 @@
 /* Files that a snapshot refers to, instead of copying them.
  *
  * Of a file in a cache or directory, it has the path, size and time, and is stale if these differ.
- * Of a file in a layer or an image, it has only the path: the revision determines the content, but
+ * Of a file in a layer, an image or a writable root, it has only the path: the revision or the snapshot determines the content, but
  * times, devices and inode numbers can differ between cells and nodes. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
@@ -11,12 +11,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/statvfs.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 /* Smaller maps are copied: each file that is mapped again takes a descriptor during the restore. */
@@ -141,25 +139,29 @@ static struct status share_insert(struct tree_process *p, const struct snapshot_
     return status_ok();
 }
 
-/* Functions write the symbolic links in volumes, and here an absolute link leads to the node. */
-static int open_in_cell(pid_t pid, const char *path)
-{
-    const struct open_how how = {.flags = O_PATH | O_CLOEXEC,
-                                 .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_SYMLINKS};
-    AUTO_CLOSE int root = proc_open(pid, "root", O_PATH);
-    return root < 0 ? -1 : (int)syscall(SYS_openat2, root, path, &how, sizeof how);
-}
-
-/* Leaves out what is mounted into an image: writable directories, and single files of the node. A
- * restore cannot open a program that the function may only execute. */
+/* Leaves out what is mounted into an image: writable directories, and single files of the node. */
 static bool is_immutable(int fd)
 {
     struct statvfs mount;
     struct statx file;
     return fstatvfs(fd, &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0 &&
            statx(fd, "", AT_EMPTY_PATH, STATX_MODE, &file) == 0 &&
-           (file.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0 &&
-           (file.stx_mode & (S_IROTH | S_IXOTH)) != S_IXOTH;
+           (file.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0;
+}
+
+/* Whether a restore finds the map's file at the path that fd was opened by. It cannot open a program
+ * that the function may only execute. */
+static bool is_found_again(const struct descriptors *all, const struct map *m, const char *path,
+                           int fd, const struct stat *file)
+{
+    if (!m->in_writable_root && stays(all, path)) {
+        return file->st_ino == m->inode;
+    }
+    if ((file->st_mode & (S_IROTH | S_IXOTH)) == S_IXOTH) {
+        return false;
+    }
+    return m->in_writable_root ? file->st_ino == m->inode && file->st_dev == m->device
+                               : is_immutable(fd);
 }
 
 static struct status part_write(struct descriptors *all, struct tree_process *p, struct map *m,
@@ -189,17 +191,17 @@ static struct status map_write(struct descriptors *all, struct tree_process *p, 
 {
     const struct map *m = &p->maps.items[index];
     *parts = 1;
-    if (m->inode == 0 || !(stays(all, m->path) || in_immutable_folder(all, m->path))) {
+    if (m->inode == 0 || m->is_written ||
+        !(m->in_writable_root || stays(all, m->path) || in_immutable_folder(all, m->path))) {
         return status_ok();
     }
     char entry[DESCRIPTOR_ENTRY_BYTES], path[SNAPSHOT_PATH_BYTES_MAX];
     struct stat file;
-    (void)snprintf(entry, sizeof entry, "map_files/%llx-%llx", (unsigned long long)m->start,
-                   (unsigned long long)m->end);
+    map_entry(m, entry, sizeof entry);
     TRY(proc_link(p->pid, entry, path, sizeof path, msg));
-    AUTO_CLOSE int fd = open_in_cell(p->pid, path);
+    AUTO_CLOSE int fd = proc_open_inside(p->pid, path);
     if (fd < 0 || fstat(fd, &file) != 0 || !S_ISREG(file.st_mode) ||
-        !(stays(all, path) ? file.st_ino == m->inode : is_immutable(fd))) {
+        !is_found_again(all, m, path, fd, &file)) {
         return status_ok();
     }
     TRY(volumes_expect(all, path, &file, msg));
@@ -216,10 +218,9 @@ static struct status map_write(struct descriptors *all, struct tree_process *p, 
  * the snapshot stale. */
 static struct status cache_expect(struct descriptors *all, const char *path, struct errmsg *msg)
 {
-    char outside[SNAPSHOT_PATH_BYTES_MAX + 64];
     struct statx top;
-    (void)snprintf(outside, sizeof outside, "/proc/%d/root%s", (int)all->tree->items[0].pid, path);
-    if (statx(AT_FDCWD, outside, 0, STATX_BTIME, &top) != 0) {
+    AUTO_CLOSE int fd = proc_open_inside(all->pid, path);
+    if (fd < 0 || statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &top) != 0) {
         return status_fail(msg, STATUS_IO, "the cache at %s: %s", path, strerror(errno));
     }
     struct snapshot_file row = {

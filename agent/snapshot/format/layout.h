@@ -76,6 +76,9 @@ enum snapshot_expected {
 #define SNAPSHOT_CACHE_PREFIX "cache:"
 /* The same for a directory whose content the revision determines: a layer's, or an image's "/". */
 #define SNAPSHOT_IMMUTABLE_PREFIX "immutable:"
+/* Stands before the identity (checkpoint/credentials.h) of an instance with a writable root. Its
+ * memory begins with the root's changes, as a layer (agent/layer/layer_image.h). */
+#define SNAPSHOT_WRITABLE_PREFIX "writable:"
 
 enum snapshot_section_kind {
     SNAPSHOT_MAPS,        /* struct snapshot_map, by address */

@@ -5,6 +5,7 @@ add_executable(skep-restore
   files.c
   main.c
   memory.c
+  program.c
   threads.c
   tree.c)
 target_link_libraries(skep-restore PRIVATE project_warnings)

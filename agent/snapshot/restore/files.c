@@ -1,6 +1,5 @@
 /* Descriptors. Each is made where the kernel puts it and then moved to its number; temporary ones
- * stay above all numbers of the process, so that none is in the way. Opening by path goes through
- * the cell's sentry like any open. */
+ * stay above all numbers of the process, so that none is in the way. */
 #include "agent/snapshot/restore/restore.h"
 #include "agent/snapshot/restore/sys.h"
 
@@ -178,7 +177,8 @@ static uint64_t listen_at(const struct snapshot_descriptor *d, const struct unix
     return fd;
 }
 
-/* A Unix socket under its name. The mode of its file is what umask(2) leaves of all rights. */
+/* A Unix socket under its name. The mode of its file is what umask(2) leaves of all rights. In a
+ * writable root, it replaces the file that the snapshot's layer has, and takes that file's owner. */
 static uint64_t make_listener(const struct restore *r, const struct snapshot_descriptor *d)
 {
     struct unix_address name = {.family = UNIX};
@@ -188,9 +188,16 @@ static uint64_t make_listener(const struct restore *r, const struct snapshot_des
         name.path[size] = path[size];
         size++;
     }
+    struct stat old = {0};
+    if (sys2(__NR_lstat, address_of(path), address_of(&old)) == 0 && S_ISSOCK(old.st_mode)) {
+        (void)must(sys1(__NR_unlink, address_of(path)), path);
+    }
     (void)sys1(__NR_umask, ~d->other & 0777);
     uint64_t fd = listen_at(d, &name, size, path);
     (void)sys1(__NR_umask, 0);
+    if (S_ISSOCK(old.st_mode)) {
+        (void)must(sys3(__NR_lchown, address_of(path), old.st_uid, old.st_gid), path);
+    }
     return fd;
 }
 
@@ -428,6 +435,21 @@ static void close_files(const struct restore *r)
     }
 }
 
+/* A writable root copies a layer's file when it is opened for writing. A map of a descriptor that
+ * was opened before would keep showing the layer's file. */
+static void copy_up(const struct restore *r)
+{
+    const struct snapshot_descriptor *d = restore_rows(r, SNAPSHOT_DESCRIPTORS);
+    for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_DESCRIPTORS); i++) {
+        if (d[i].kind == SNAPSHOT_FD_FILE && (d[i].flags & O_ACCMODE) != O_RDONLY) {
+            long fd = sys2(__NR_open, address_of(text_at(r, d[i].text)), O_WRONLY | O_NONBLOCK);
+            if (fd >= 0) {
+                (void)sys1(__NR_close, (uint64_t)fd);
+            }
+        }
+    }
+}
+
 void restore_place(const struct restore *r)
 {
     (void)must(sys1(__NR_chdir, address_of(text_at(r, r->header->cwd))), "working directory");
@@ -453,6 +475,7 @@ void restore_files(struct restore *r)
     (void)sys1(__NR_umask, 0);
     expect_files(r);
     make_files(r);
+    copy_up(r);
     for (uint32_t i = 0; i < count; i++) {
         make_one(r, &d[i]);
     }

@@ -8,8 +8,9 @@
 
 enum { STACK_BYTES = 16384, SEEK_TO_END = 2 };
 
-/* The stack that the kernel made goes with the other maps. */
-__attribute__((aligned(16), used)) static char stack[STACK_BYTES];
+/* The stack that the kernel made goes with the other maps. With this alignment, older kernels map
+ * no page of the file for the variables (restore_leave_file). */
+__attribute__((aligned(SNAPSHOT_PAGE_BYTES), used)) static char stack[STACK_BYTES];
 
 __attribute__((noreturn, used)) void restore_main(const uint64_t *start);
 
@@ -126,6 +127,7 @@ void restore_steps(struct restore *r)
     } else {
         restore_inherited(r);
     }
+    restore_program(r);
     if (restore_count(r, SNAPSHOT_SHARES) > 0) {
         restore_shares(r);
     }
@@ -148,6 +150,7 @@ void restore_main(const uint64_t *start)
     self.vdso = find_vdso(start);
     self.memory_fd = RESTORE_MEMORY_FD;
     map_state(&self);
+    restore_leave_file();
     (void)sys1(__NR_personality, 0); /* The layout stays, also of children, until an exec. */
     if (self.header->session == self.header->pid) {
         (void)sys1(__NR_setsid, 0); /* Refused where the cell has done so. */

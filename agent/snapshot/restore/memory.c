@@ -165,8 +165,7 @@ static void copy_ahead(const struct restore *r)
     }
 }
 
-/* Where the heap ends, and what /proc/self shows of arguments and environment. */
-static void set_fields(const struct restore *r)
+long restore_fields(const struct restore *r, uint32_t program_fd)
 {
     const struct snapshot_header *h = r->header;
     struct prctl_mm_map fields = {
@@ -183,11 +182,9 @@ static void set_fields(const struct restore *r)
         .env_end = h->env_end,
         .auxv = (void *)(uintptr_t)restore_rows(r, SNAPSHOT_AUXV),
         .auxv_size = restore_count(r, SNAPSHOT_AUXV) * (uint32_t)sizeof(struct snapshot_aux),
-        .exe_fd = UINT32_MAX,
+        .exe_fd = program_fd,
     };
-    (void)restore_must(
-        sys6(__NR_prctl, PR_SET_MM, PR_SET_MM_MAP, address_of(&fields), sizeof fields, 0, 0),
-        RESTORE_EXIT_PROCESS, "PR_SET_MM_MAP");
+    return sys6(__NR_prctl, PR_SET_MM, PR_SET_MM_MAP, address_of(&fields), sizeof fields, 0, 0);
 }
 
 void restore_memory(const struct restore *r)
@@ -202,5 +199,4 @@ void restore_memory(const struct restore *r)
     place_guards(r);
     lock_maps(r);
     place_specials(r);
-    set_fields(r);
 }

@@ -5,6 +5,7 @@
  *   main.c     finds the state (descriptor 4) and the memory (descriptor 5)
  *   memory.c   drops every map but its own, makes the process's, moves the kernel's pages
  *   files.c    makes the descriptors
+ *   program.c  sets /proc/self/exe
  *   threads.c  signals, timers, threads, and the jump into the frozen program
  *   tree.c     children: each is a fork that takes the same way, from memory.c on
  *   common.c   what they share
@@ -84,6 +85,15 @@ static inline long restore_must(long result, enum restore_exit code, const char 
 }
 
 void restore_memory(const struct restore *r);
+/* Sets where the heap ends, and what /proc/self shows of the arguments, the environment and the
+ * program (UINT32_MAX: unchanged). Returns 0 or -errno. */
+long restore_fields(const struct restore *r, uint32_t program_fd);
+/* Replaces the maps of skep-restore's own file with a copy. */
+void restore_leave_file(void);
+/* Calls restore_fields with the process's program, before any other file is mapped. */
+void restore_program(const struct restore *r);
+/* Drops CAP_CHECKPOINT_RESTORE in the calling thread. */
+void restore_drop_capability(void);
 /* Makes the descriptors and the working folder. Closes 4 and 5 and keeps the memory elsewhere,
  * until restore_common_close. */
 void restore_files(struct restore *r);

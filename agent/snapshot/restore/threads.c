@@ -152,6 +152,7 @@ void restore_thread(const struct restore *r, uint32_t thread)
     const struct ucontext *frame = build_frame(r, thread);
     set_fields(&t[thread]);
     set_schedule(&t[thread]);
+    restore_drop_capability();
     await_others(r);
     leave(frame);
 }

@@ -14,6 +14,7 @@ add_dependencies(snapshot_places snapshot_guest skep_runner_python)
 
 skep_test(snapshot_engine_test SOURCES engine_test.c LINK snapshot_places LABELS sandbox)
 skep_test(snapshot_frozen_test SOURCES frozen_test.c LINK snapshot_checkpoint LABELS sandbox)
+skep_test(snapshot_layer_test SOURCES layer_test.c LINK agent_layer LABELS sandbox)
 skep_test(snapshot_clones_test SOURCES clones_test.c LINK snapshot_places LABELS sandbox)
 if(SKEP_SANITIZE)
   target_compile_definitions(snapshot_clones_test PRIVATE CLONES_DEFAULT=200)

@@ -1,5 +1,5 @@
 /* The same in real cells: frozen by root outside, restored under the cell's own filter, as its
- * user, without a capability. */
+ * user. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -241,6 +241,12 @@ static void python_process_servers_survive(void **state)
     python_survives("server.py:answer");
 }
 
+static void each_process_has_its_program_and_no_capability(void **state)
+{
+    (void)state;
+    python_survives("programs.py:answer");
+}
+
 static void async_python_functions_survive(void **state)
 {
     (void)state;
@@ -324,6 +330,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(python_functions_survive),
+        cmocka_unit_test(each_process_has_its_program_and_no_capability),
         cmocka_unit_test(async_python_functions_survive),
         cmocka_unit_test(monotonic_clocks_never_go_back),
         cmocka_unit_test(threads_survive),

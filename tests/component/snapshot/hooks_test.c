@@ -111,9 +111,29 @@ static void a_restart_outdates_the_snapshot_and_one_that_is_being_made(void **st
     assert_true(is_wanted_by_a_start(t));
 }
 
+static void another_root_or_user_needs_another_snapshot(void **state)
+{
+    struct fixture *t = *state;
+    const char *const identities[] = {"0 0", "33 33", NULL};
+    for (size_t i = 0; i < sizeof identities / sizeof identities[0]; i++) {
+        struct digest before, after;
+        struct errmsg msg = {""};
+        assert_true(status_is_ok(snapshots_name(t->n.snapshots, &t->all.start, &before, &msg)));
+        t->all.identity = identities[i];
+        assert_true(status_is_ok(snapshots_name(t->n.snapshots, &t->all.start, &after, &msg)));
+        assert_int_not_equal(digest_compare(&before, &after), 0);
+        snapshots_check_restart(t->n.snapshots, &t->all.start);
+        node_expect(&t->n, -1, "the function now has another kind of root or another user");
+        node_make(&t->n, t->memory_fd);
+        node_expect(&t->n, t->memory_fd, "");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(another_root_or_user_needs_another_snapshot, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(only_failures_in_a_row_quarantine, setup, teardown),
         cmocka_unit_test_setup_teardown(instances_that_started_together_count_once, setup,
                                         teardown),

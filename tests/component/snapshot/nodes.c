@@ -61,6 +61,13 @@ static void ignore(void *data, const struct digest *revision)
     (void)revision;
 }
 
+static bool identity_of(void *data, const struct start *s, char out[SNAPSHOT_IDENTITY_BYTES])
+{
+    const struct nodes *all = data;
+    (void)s;
+    return all->identity != NULL && snprintf(out, SNAPSHOT_IDENTITY_BYTES, "%s", all->identity) > 0;
+}
+
 static void node_begin(struct node *n, unsigned secret)
 {
     struct nodes *all = n->all;
@@ -76,7 +83,9 @@ static void node_begin(struct node *n, unsigned secret)
         .node = "node",
         .runners = all->runners,
         .root = all->root,
+        .gone_data = all,
         .gone = ignore,
+        .identity = identity_of,
         .disk_bytes_max = (uint64_t)64 * KIT_MIB,
         .memory_bytes_max = all->memory_max != 0 ? all->memory_max : (uint64_t)64 * KIT_MIB};
     assert_true(status_is_ok(snapshots_open(&n->snapshots, &config, &msg)));

@@ -20,9 +20,10 @@ struct nodes {
     struct folder folder;
     char runners[PATH_BYTES], root[PATH_BYTES];
     struct function_spec spec;
-    struct start start;  /* of the function that all tests are about */
-    uint64_t memory_max; /* for what is open on one node; 0: 64 MiB */
-    bool runsc;          /* what is made has the state of an image of runsc */
+    struct start start;   /* of the function that all tests are about */
+    uint64_t memory_max;  /* for what is open on one node; 0: 64 MiB */
+    bool runsc;           /* what is made has the state of an image of runsc */
+    const char *identity; /* of instances with a writable root; NULL: the root is read-only */
 };
 
 struct node {

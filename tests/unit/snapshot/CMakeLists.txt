@@ -20,3 +20,4 @@ skep_test(snapshot_state_test
   LINK snapshot_state snapshot_host)
 target_compile_definitions(snapshot_state_test PRIVATE
   SNAPSHOT_GOLDEN="${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/snapshot_state_fuzz/version_4")
+skep_test(snapshot_credentials_test SOURCES credentials_test.c LINK snapshot_checkpoint)

@@ -1,0 +1,102 @@
+#include "agent/snapshot/checkpoint/credentials.h"
+
+#include "agent/snapshot/checkpoint/proc.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Reads the next number of a line. */
+static bool number_next(const char **at, uint64_t *value)
+{
+    const char *start = *at != NULL ? *at + strspn(*at, " \t") : "";
+    if (!isdigit((unsigned char)*start)) {
+        return false;
+    }
+    *value = strtoull(start, NULL, 10);
+    *at = start + strspn(start, "0123456789");
+    return true;
+}
+
+/* The real, effective, saved and filesystem IDs. */
+static bool ids_are(const char *line, uint64_t expected)
+{
+    int count = 0;
+    for (uint64_t id = 0; number_next(&line, &id) && id == expected;) {
+        count++;
+    }
+    return count == 4;
+}
+
+/* Whether each number of `part` plus part_base equals a number of `whole` plus whole_base. */
+static bool is_subset(const char *part, uint32_t part_base, const char *whole, uint32_t whole_base)
+{
+    for (uint64_t id = 0, other = 0; number_next(&part, &id);) {
+        bool found = false;
+        for (const char *at = whole; !found && number_next(&at, &other);) {
+            found = id + part_base == other + whole_base;
+        }
+        if (!found) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static uint64_t set_of(const char *status, const char *key)
+{
+    const char *at = proc_find(status, key);
+    return at != NULL ? strtoull(at, NULL, 16) : UINT64_MAX;
+}
+
+const char *credentials_changed(const char *status, const char *identity, uint32_t first_id)
+{
+    uint64_t user = 0, group = 0;
+    if (!number_next(&identity, &user) || !ids_are(proc_find(status, "Uid"), first_id + user)) {
+        return "user";
+    }
+    const char *groups = proc_find(status, "Groups");
+    if (!number_next(&identity, &group) || !ids_are(proc_find(status, "Gid"), first_id + group) ||
+        !is_subset(groups, 0, identity, first_id) || !is_subset(identity, first_id, groups, 0)) {
+        return "groups";
+    }
+    /* User 0 starts with the bounding set, which lacks the capability to change that set. */
+    const uint64_t held = user == 0 ? set_of(status, "CapBnd") : 0;
+    const bool same = set_of(status, "CapPrm") == held && set_of(status, "CapEff") == held &&
+                      set_of(status, "CapInh") == 0;
+    return same ? NULL : "capabilities";
+}
+
+static struct status threads_check(const struct tree_process *p, const char *identity,
+                                   uint32_t first_id, struct buffer *text, struct errmsg *msg)
+{
+    for (size_t i = 0; i < p->frozen.count; i++) {
+        char name[64];
+        (void)snprintf(name, sizeof name, "task/%d/status", (int)p->frozen.threads[i].tid);
+        TRY(proc_read(p->pid, name, text, msg));
+        const char *what = credentials_changed((const char *)text->data, identity, first_id);
+        if (what != NULL) {
+            return status_fail(msg, STATUS_UNSUPPORTED,
+                               "a thread that has changed its %s; set USER in the image, or make "
+                               "the change in after_restore",
+                               what);
+        }
+    }
+    return status_ok();
+}
+
+struct status credentials_check(const struct tree *t, const char *identity, uint32_t *first_id,
+                                struct errmsg *msg)
+{
+    struct buffer text = {0};
+    struct status s = proc_read(t->items[0].pid, "uid_map", &text, msg);
+    if (status_is_ok(s) && sscanf((const char *)text.data, " 0 %u", first_id) != 1) {
+        s = status_fail(msg, STATUS_IO, "the cell has no user 0");
+    }
+    for (const struct tree_process *p = t->items; p < t->items + t->count && status_is_ok(s); p++) {
+        s = tree_blame(p, threads_check(p, identity, *first_id, &text, msg), msg);
+    }
+    buffer_close(&text);
+    return s;
+}
