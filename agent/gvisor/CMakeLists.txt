@@ -3,8 +3,11 @@ skep_library(gvisor_supervisor
   SOURCES
     bundle.c
     checkpoint.c
+    identity.c
     late_close.c
+    memory_watch.c
     network.c
+    overlays.c
     probe.c
     runsc.c
     sandbox.c

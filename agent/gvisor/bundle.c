@@ -2,6 +2,9 @@
 
 #include "agent/cell/layer_stack.h"
 #include "agent/cell/root_scan.h"
+#include "agent/cell/workdir.h"
+#include "agent/gvisor/identity.h"
+#include "agent/gvisor/launcher.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/json_buffer.h"
@@ -57,11 +60,15 @@ static struct status parent_open(int root_fd, const char *path, int *out, const 
     return status_ok();
 }
 
+/* Does nothing if root_fd is -1: a writable root has its mount points already. */
 static struct status point_make(int root_fd, const char *path, enum entry_kind kind,
                                 const char *link, struct errmsg *msg)
 {
     AUTO_CLOSE int parent = -1;
     const char *name = NULL;
+    if (root_fd < 0) {
+        return status_ok();
+    }
     TRY(parent_open(root_fd, path, &parent, &name, msg));
     int rc = 0;
     if (kind == ENTRY_LINK) {
@@ -78,7 +85,9 @@ static struct status point_make(int root_fd, const char *path, enum entry_kind k
 
 /* jansson's answers, gathered: any that failed for want of memory shows at the end. */
 struct config {
+    const struct overlays *overlays;
     json_t *mounts;
+    json_t *annotations;
     struct buffer *binds;
     bool failed;
 };
@@ -112,11 +121,10 @@ static void tmpfs_add(struct config *c, const char *target, uint64_t bytes, bool
     mount_add(c, "tmpfs", "tmpfs", target, options);
 }
 
-static json_t *texts_of(const char *first, char *const *texts, size_t count)
+/* Takes the list, and returns it with the texts appended. */
+static json_t *texts_append(json_t *list, char *const *texts, size_t count)
 {
-    json_t *list = json_array();
-    bool failed =
-        list == NULL || (first != NULL && json_array_append_new(list, json_string(first)) != 0);
+    bool failed = list == NULL;
     for (size_t i = 0; i < count && !failed; i++) {
         failed = json_array_append_new(list, json_string(texts[i])) != 0;
     }
@@ -133,32 +141,58 @@ static json_t *limit_of(const char *type, uint64_t soft, uint64_t hard)
                      (json_int_t)hard);
 }
 
+static json_t *user_of(const struct cell_spec *spec)
+{
+    json_t *groups = json_array();
+    for (size_t i = 0; cell_has_users(spec) && i < spec->groups_count; i++) {
+        if (json_array_append_new(groups, json_integer(spec->groups[i])) != 0) {
+            json_decref(groups);
+            return NULL;
+        }
+    }
+    return json_pack("{sI sI so}", "uid", (json_int_t)identity_user(spec), "gid",
+                     (json_int_t)identity_group(spec), "additionalGids", groups);
+}
+
+static json_t *capabilities_of(const struct cell_spec *spec)
+{
+    json_t *set = identity_user(spec) != 0
+                      ? json_array()
+                      : json_pack("[sssssss]", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER",
+                                  "CAP_FSETID", "CAP_KILL", "CAP_SETGID", "CAP_SETUID");
+    json_t *all = json_pack("{sO sO s[] sO s[]}", "bounding", set, "effective", set, "inheritable",
+                            "permitted", set, "ambient");
+    json_decref(set);
+    return all;
+}
+
 static json_t *process_of(const struct cell_spec *spec)
 {
     json_t *limits =
         json_pack("[o o o]", limit_of("RLIMIT_CORE", 0, 0),
                   limit_of("RLIMIT_NOFILE", cell_files_soft(spec), cell_files_hard(spec)),
                   limit_of("RLIMIT_FSIZE", cell_file_bytes(spec), cell_file_bytes(spec)));
-    return json_pack(
-        "{s{si si} so so ss sb s{s[] s[] s[] s[] s[]} so}", "user", "uid", BUNDLE_USER, "gid",
-        BUNDLE_USER, "args", texts_of(BUNDLE_LAUNCHER, spec->args, spec->args_count), "env",
-        texts_of(NULL, spec->env, spec->env_count), "cwd",
-        spec->workdir[0] != '\0' ? spec->workdir : "/", "noNewPrivileges", 1, "capabilities",
-        "bounding", "effective", "inheritable", "permitted", "ambient", "rlimits", limits);
+    /* runsc would create the directory as the host's root, even through a link into a volume. */
+    const bool by_launcher = spec->writable_root != 0;
+    const char *workdir = spec->workdir[0] != '\0' ? spec->workdir : "/";
+    json_t *launcher = by_launcher
+                           ? json_pack("[sss]", BUNDLE_LAUNCHER, LAUNCHER_DIRECTORY, workdir)
+                           : json_pack("[s]", BUNDLE_LAUNCHER);
+    return json_pack("{so so so ss sb so so}", "user", user_of(spec), "args",
+                     texts_append(launcher, spec->args, spec->args_count), "env",
+                     texts_append(json_array(), spec->env, spec->env_count), "cwd",
+                     by_launcher ? "/" : workdir, "noNewPrivileges", 1, "capabilities",
+                     capabilities_of(spec), "rlimits", limits);
 }
 
-static const char *hostname_of(const struct cell_spec *spec)
-{
-    return spec->hostname[0] != '\0' ? spec->hostname : "skep";
-}
-
-static json_t *config_of(const struct cell_spec *spec, const char *root, json_t *mounts)
+static json_t *config_of(const struct cell_spec *spec, const char *root, const struct config *c)
 {
     const char *netns = spec->netns[0] != '\0' ? spec->netns : NULL;
-    return json_pack("{ss so s{ss sb} ss sO s{s[{ss} {ss ss*} {ss} {ss} {ss}]}}", "ociVersion",
-                     "1.0.2", "process", process_of(spec), "root", "path", root, "readonly", 1,
-                     "hostname", hostname_of(spec), "mounts", mounts, "linux", "namespaces", "type",
-                     "pid", "type", "network", "path", netns, "type", "ipc", "type", "uts", "type",
+    return json_pack("{ss so s{ss sb} ss sO sO s{s[{ss} {ss ss*} {ss} {ss} {ss}]}}", "ociVersion",
+                     "1.0.2", "process", process_of(spec), "root", "path", root, "readonly",
+                     spec->writable_root == 0, "hostname", identity_hostname(spec), "mounts",
+                     c->mounts, "annotations", c->annotations, "linux", "namespaces", "type", "pid",
+                     "type", "network", "path", netns, "type", "ipc", "type", "uts", "type",
                      "mount");
 }
 
@@ -171,7 +205,7 @@ static struct status config_put(const struct cell_spec *spec, const struct confi
         return status_fail(msg, status_from_errno(errno), "step bundle: %s", strerror(errno));
     }
     (void)snprintf(root, sizeof root, "%s/rootfs", folder);
-    json_t *config = c->failed ? NULL : config_of(spec, root, c->mounts);
+    json_t *config = c->failed ? NULL : config_of(spec, root, c);
     struct status s =
         config == NULL ? status_of(STATUS_NOMEM) : buffer_append_json(out, config, JSON_INDENT(1));
     json_decref(config);
@@ -211,12 +245,34 @@ static struct status volume_put(int root_fd, const struct cell_mount *m, size_t 
     return point_make(root_fd, m->target, ENTRY_DIR, NULL, msg);
 }
 
+/* The annotations tell runsc that nobody else changes these files, so that it caches them. */
+static struct status overlay_put(int root_fd, const char *name, const char *target,
+                                 struct config *c, struct errmsg *msg)
+{
+    char source[PATH_MAX], key[64];
+    if ((mkdir(name, 0700) != 0 && errno != EEXIST) || realpath(name, source) == NULL) {
+        return point_fail(msg, name, errno);
+    }
+    const char *const hints[][2] = {{"source", source}, {"type", "bind"}, {"share", "container"}};
+    for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++) {
+        (void)snprintf(key, sizeof key, "dev.gvisor.spec.mount.%s.%s", name, hints[i][0]);
+        c->failed =
+            c->failed || json_object_set_new(c->annotations, key, json_string(hints[i][1])) != 0;
+    }
+    mount_add(c, "bind", source, target, "bind,rw,nosuid,nodev");
+    return point_make(root_fd, target, ENTRY_DIR, NULL, msg);
+}
+
 static struct status mounts_put(int root_fd, const struct cell_spec *spec, struct config *c,
                                 struct errmsg *msg)
 {
     for (size_t i = 0; i < spec->mounts_count; i++) {
         const struct cell_mount *m = &spec->mounts[i];
         struct stat st;
+        if (c->overlays->app >= 0 && m == workdir_find(spec)) {
+            TRY(overlay_put(root_fd, OVERLAYS_APP, m->target, c, msg));
+            continue;
+        }
         if (m->volume != 0 || layer_stack_is_needed(spec, m)) {
             TRY(volume_put(root_fd, m, i, c, msg));
             continue;
@@ -240,7 +296,15 @@ static struct status ours_put(int root_fd, const struct cell_spec *spec, struct 
         TRY(point_make(root_fd, points[i], ENTRY_MADE_DIR, NULL, msg));
     }
     mount_add(c, "proc", "proc", "/proc", "nosuid,nodev,noexec");
-    tmpfs_add(c, "/tmp", spec->tmp_bytes, spec->tmp_exec != 0);
+    if (spec->writable_root != 0) {
+        /* runsc skips a type that it does not know. Without this entry, it would mount a tmpfs of
+         * unlimited size. */
+        mount_add(c, "part-of-root", "none", "/tmp", "");
+    } else if (c->overlays->tmp >= 0) {
+        TRY(overlay_put(root_fd, OVERLAYS_TMP, "/tmp", c, msg));
+    } else {
+        tmpfs_add(c, "/tmp", spec->tmp_bytes, spec->tmp_exec != 0);
+    }
     tmpfs_add(c, "/dev/shm", cell_shm_bytes(spec), false);
     return status_ok();
 }
@@ -263,7 +327,7 @@ static struct status etc_put(int root_fd, const struct cell_spec *spec, struct e
     if (spec->root[0] != '\0') {
         return status_ok();
     }
-    (void)snprintf(hosts, sizeof hosts, CELL_ETC_HOSTS "127.0.0.1 %s\n", hostname_of(spec));
+    (void)snprintf(hosts, sizeof hosts, CELL_ETC_HOSTS "127.0.0.1 %s\n", identity_hostname(spec));
     TRY(file_put(root_fd, "/etc/passwd", CELL_ETC_PASSWD, msg));
     TRY(file_put(root_fd, "/etc/group", CELL_ETC_GROUP, msg));
     return file_put(root_fd, "/etc/hosts", hosts, msg);
@@ -287,8 +351,10 @@ static struct status secrets_put(int root_fd, const struct cell_spec *spec, stru
 static struct status all_put(int root_fd, const struct cell_spec *spec, struct config *c,
                              struct errmsg *msg)
 {
-    struct root_scan scan;
-    TRY(status_prefix(msg, root_scan(spec, &scan, msg), "step root"));
+    struct root_scan scan = {0};
+    if (spec->writable_root == 0) {
+        TRY(status_prefix(msg, root_scan(spec, &scan, msg), "step root"));
+    }
     struct status s = ours_put(root_fd, spec, c, msg);
     for (size_t i = 0; i < scan.count && status_is_ok(s); i++) {
         s = entry_put(root_fd, &scan.entries[i], c, msg);
@@ -300,8 +366,8 @@ static struct status all_put(int root_fd, const struct cell_spec *spec, struct c
     return mounts_put(root_fd, spec, c, msg);
 }
 
-struct status bundle_make(const struct cell_spec *spec, struct buffer *config, struct buffer *binds,
-                          struct errmsg *msg)
+struct status bundle_make(const struct cell_spec *spec, const struct overlays *overlays,
+                          struct buffer *config, struct buffer *binds, struct errmsg *msg)
 {
     if (mkdir("rootfs", 0755) != 0 && errno != EEXIST) {
         return point_fail(msg, "rootfs", errno);
@@ -310,12 +376,14 @@ struct status bundle_make(const struct cell_spec *spec, struct buffer *config, s
     if (root_fd < 0) {
         return point_fail(msg, "rootfs", errno);
     }
-    struct config c = {.mounts = json_array(), .binds = binds};
-    c.failed = c.mounts == NULL;
-    struct status s = all_put(root_fd, spec, &c, msg);
+    struct config c = {
+        .overlays = overlays, .mounts = json_array(), .annotations = json_object(), .binds = binds};
+    c.failed = c.mounts == NULL || c.annotations == NULL;
+    struct status s = all_put(spec->writable_root != 0 ? -1 : root_fd, spec, &c, msg);
     if (status_is_ok(s)) {
         s = config_put(spec, &c, config, msg);
     }
     json_decref(c.mounts);
+    json_decref(c.annotations);
     return s;
 }

@@ -2,7 +2,7 @@
  * in, and becomes the runner.
  *
  *     in:  0 the runner's channel, 1 the log, 2 the supervisor's ear (sandbox.h)
- *     out: 0 /dev/null, 1 and 2 the log, 3 the channel
+ *     out: 0 /dev/null, 1 and 2 the log, 3 the channel, 4 the ear if it is a socket
  *
  * On 2 it says LAUNCHER_READY before it becomes the runner, and after that only why it could not.
  * Without arguments it has shown that the sandbox works, and exits 0.
@@ -11,14 +11,16 @@
 #include "agent/gvisor/launcher.h"
 
 #include "agent/cell/common/program_search.h"
+#include "common/runner/memory_socket.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-enum { CHANNEL_FD = 3, EAR_FD = 4, EXIT_NOT_RUN = 127 };
+enum { CHANNEL_FD = 3, EAR_FD = MEMORY_SOCKET_FD, EXIT_NOT_RUN = 127 };
 
 extern char **environ;
 
@@ -32,14 +34,23 @@ static int not_run(const char *what)
 
 int main(int argc, char **argv)
 {
+    struct stat ear;
+    const bool keeps_ear = fstat(STDERR_FILENO, &ear) == 0 && S_ISSOCK(ear.st_mode);
     /* The highest first, so that no step overwrites what a later one needs. */
-    if (dup3(STDERR_FILENO, EAR_FD, O_CLOEXEC) < 0 || dup2(STDIN_FILENO, CHANNEL_FD) < 0 ||
-        dup2(STDOUT_FILENO, STDERR_FILENO) < 0) {
+    if (dup3(STDERR_FILENO, EAR_FD, keeps_ear ? 0 : O_CLOEXEC) < 0 ||
+        dup2(STDIN_FILENO, CHANNEL_FD) < 0 || dup2(STDOUT_FILENO, STDERR_FILENO) < 0) {
         return not_run("descriptors");
     }
     int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
     if (null_fd < 0 || dup2(null_fd, STDIN_FILENO) < 0) {
         return not_run("/dev/null");
+    }
+    if (argc > 2 && strcmp(argv[1], LAUNCHER_DIRECTORY) == 0) {
+        if (chdir(argv[2]) != 0) {
+            return not_run(argv[2]);
+        }
+        argc -= 2;
+        argv += 2;
     }
     static char found[PATH_MAX];
     if (argc > 1 && argv[1][0] != '/') {

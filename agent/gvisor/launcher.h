@@ -8,4 +8,7 @@ enum {
     LAUNCHER_FAILED = 2, /* the reason why the runner did not run follows */
 };
 
+/* As the first argument: the next one is the runner's working directory. */
+#define LAUNCHER_DIRECTORY "--directory"
+
 #endif

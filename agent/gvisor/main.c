@@ -12,6 +12,7 @@
 #include "agent/cell/cell_secrets.h"
 #include "agent/cell/common/instance_folder.h"
 #include "agent/gvisor/checkpoint.h"
+#include "agent/gvisor/identity.h"
 #include "agent/gvisor/probe.h"
 #include "agent/gvisor/watch.h"
 #include "common/cleanup.h"
@@ -91,7 +92,7 @@ static struct status secrets_begin(struct instance *i, struct errmsg *msg)
     i->agent.mask = &i->secrets.mask;
     if (i->spec.secret_files != 0) {
         int folder_fd;
-        TRY(sandbox_secrets_folder(&folder_fd, msg));
+        TRY(sandbox_secrets_folder(&i->spec, &folder_fd, msg));
         TRY(cell_secrets_folder(&i->secrets, folder_fd, msg));
     }
     if (i->spec.secrets_follow == 0) {
@@ -112,6 +113,7 @@ static struct status instance_run(struct instance *i, struct instance_folder_pac
     i->image_fd = image_take(&begin->with);
     TRY(instance_folder_signals(&signal_fd, msg));
     TRY(instance_folder_log(folder_fd, &i->spec, &i->log, msg));
+    TRY(identity_restrict(&i->spec, &i->log, msg));
     TRY(status_prefix(msg, secrets_begin(i, msg), "step secrets"));
     if (i->spec.restore != 0 && i->image_fd < 0) {
         return status_fail(msg, STATUS_INVALID, "step restore: the agent sent no snapshot");

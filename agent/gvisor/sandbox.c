@@ -3,8 +3,11 @@
 #include "agent/cell/common/cell_oom.h"
 #include "agent/cell/layer_stack.h"
 #include "agent/cell/volume_tree.h"
+#include "agent/cell/workdir.h"
 #include "agent/gvisor/bundle.h"
+#include "agent/gvisor/identity.h"
 #include "agent/gvisor/late_close.h"
+#include "agent/gvisor/memory_watch.h"
 #include "agent/gvisor/network.h"
 #include "agent/gvisor/runsc.h"
 #include "common/check.h"
@@ -20,6 +23,7 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -50,10 +54,14 @@ static void ends_close(struct ends *e)
     }
 }
 
-static struct status ends_open(struct ends *e, struct errmsg *msg)
+static struct status ends_open(struct ends *e, const struct cell_spec *spec, struct errmsg *msg)
 {
     *e = (struct ends){{-1, -1}, {-1, -1}, {-1, -1}};
-    if (pipe2(e->ear, O_CLOEXEC) != 0 || pipe2(e->log, O_CLOEXEC) != 0 ||
+    const int ear = spec->workstation != 0
+                        ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, e->ear)
+                        : pipe2(e->ear, O_CLOEXEC);
+    /* The log's mode lets every user of the sandbox open /dev/stdout. */
+    if (ear != 0 || pipe2(e->log, O_CLOEXEC) != 0 || fchmod(e->log[1], 0666) != 0 ||
         pipe2(e->go, O_CLOEXEC) != 0 || fcntl(e->ear[0], F_SETFL, O_NONBLOCK) != 0 ||
         fcntl(e->log[0], F_SETFL, O_NONBLOCK) != 0) {
         struct status s = step_fail(msg, "pipes", errno);
@@ -70,11 +78,12 @@ struct command {
     struct buffer spec;
     struct buffer binds;
     struct volume_trees volumes;
+    struct overlays overlays;
     bool writes_directory;
     int oom_score;
     char bundle[PATH_BYTES_MAX + 32];
     char platform[CELL_PLATFORM_BYTES_MAX + 16];
-    const char *args[12];
+    const char *args[13];
     const char *netns; /* NULL: nothing is reached */
 };
 
@@ -84,6 +93,7 @@ static void command_close(struct command *c)
     buffer_close(&c->spec);
     buffer_close(&c->binds);
     volume_trees_close(&c->volumes);
+    overlays_close(&c->overlays);
 }
 
 static struct status files_make(const struct cell_spec *spec, struct command *c, struct errmsg *msg)
@@ -92,10 +102,15 @@ static struct status files_make(const struct cell_spec *spec, struct command *c,
         return step_fail(msg, "bundle", errno);
     }
     TRY(late_close_check(spec, msg));
-    TRY(bundle_make(spec, &c->config, &c->binds, msg));
+    TRY(overlays_open(&c->overlays, spec, msg));
+    TRY(bundle_make(spec, &c->overlays, &c->config, &c->binds, msg));
     c->oom_score = cell_oom_score(spec);
     c->writes_directory = volume_directory_is_written(spec);
-    TRY(volume_trees_open(&c->volumes, spec, BUNDLE_USER, msg));
+    TRY(volume_trees_open(&c->volumes, spec, cell_has_users(spec) ? 0 : CELL_INSIDE_UID, msg));
+    if (c->volumes.unmapped && !identity_is_restricted(spec)) {
+        return status_fail(msg, STATUS_UNAVAILABLE,
+                           "step volume: a mount changed during the start");
+    }
     return status_prefix(msg, cell_spec_encode(spec, &c->spec, msg), "step bundle");
 }
 
@@ -131,6 +146,9 @@ static struct status command_make(const struct cell_spec *spec, struct command *
     c->args[n++] = "--ignore-cgroups";
     if (has_shared_volume(spec)) {
         c->args[n++] = "--dcache=0";
+    }
+    if (spec->writable_root != 0) {
+        c->args[n++] = overlays_flag(spec);
     }
     c->args[n++] = spec->restore != 0 ? "restore" : "run";
     if (spec->restore != 0) {
@@ -214,7 +232,8 @@ static bool stacks_mount(const struct cell_spec *spec)
     for (size_t i = 0; error == 0 && i < spec->mounts_count; i++) {
         char name[32];
         (void)snprintf(name, sizeof name, BUNDLE_VOLUME, i);
-        if (layer_stack_is_needed(spec, &spec->mounts[i])) {
+        if (layer_stack_is_needed(spec, &spec->mounts[i]) &&
+            &spec->mounts[i] != workdir_find(spec)) {
             error = layer_stack_mount(spec, &spec->mounts[i], name);
         }
     }
@@ -238,6 +257,9 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
     }
     if (mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) != 0) {
         child_fail("mount proc");
+    }
+    if (!overlays_attach(&c->overlays, c->cell)) {
+        child_fail("mount the writable overlays");
     }
     if (!binds_make(&c->binds)) {
         child_fail("mount /etc");
@@ -274,7 +296,8 @@ static struct status cgroup_make(const struct cell_spec *spec, struct cgroup *cg
     }
     if (status_is_ok(s)) {
         const struct cgroup_limits limits = {
-            .memory_bytes = spec->memory_bytes + SANDBOX_MEMORY_BYTES,
+            .memory_bytes = spec->memory_bytes + SANDBOX_MEMORY_BYTES +
+                            (spec->workstation != 0 ? (uint64_t)MEMORY_WATCH_MARGIN_BYTES : 0),
             .parent_memory_bytes = spec->node_memory_bytes,
             .exceeds_request = spec->memory_request_bytes != 0,
             .cpu_millis = spec->cpu_millis,
@@ -330,11 +353,12 @@ static struct status start(const struct command *c, struct ends *e, int channel_
     return status_ok();
 }
 
-struct status sandbox_secrets_folder(int *fd, struct errmsg *msg)
+struct status sandbox_secrets_folder(const struct cell_spec *spec, int *fd, struct errmsg *msg)
 {
     char options[96];
-    (void)snprintf(options, sizeof options, "mode=0700,size=%d,uid=%d,gid=%d", CELL_SECRETS_BYTES,
-                   BUNDLE_USER, BUNDLE_USER);
+    (void)snprintf(options, sizeof options, "mode=%s,size=%d,uid=%u,gid=%u",
+                   cell_has_users(spec) ? "0755" : "0700", CELL_SECRETS_BYTES, identity_user(spec),
+                   identity_group(spec));
     bool made =
         (mkdir(BUNDLE_SECRETS, 0700) == 0 || errno == EEXIST) && unshare(CLONE_NEWNS) == 0 &&
         mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0 &&
@@ -351,7 +375,7 @@ struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int im
                             struct cgroup *cgroup, struct sandbox *out, struct errmsg *msg)
 {
     CHECK(cgroup->count == 0);
-    struct command command = {.cell = spec};
+    struct command command = {.cell = spec, .overlays = OVERLAYS_NONE};
     struct ends ends = {{-1, -1}, {-1, -1}, {-1, -1}};
     if (geteuid() != 0) {
         return status_fail(msg, STATUS_DENIED, "step runsc: needs root, and the agent runs as %u",
@@ -359,7 +383,7 @@ struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int im
     }
     struct status s = command_make(spec, &command, msg);
     if (status_is_ok(s)) {
-        s = ends_open(&ends, msg);
+        s = ends_open(&ends, spec, msg);
     }
     if (status_is_ok(s) && spec->cgroup[0] != '\0') {
         s = cgroup_make(spec, cgroup, msg);

@@ -4,7 +4,8 @@
  *
  * runsc is handed three descriptors, all pipes and sockets of ours (it changes the owner of what it
  * is given): 0 the runner's end of the channel, which gVisor imports with its packet borders; 1 the
- * log; 2 the ear, where runsc and the launcher (launcher.h) say what goes wrong.
+ * log; 2 the ear, where runsc and the launcher (launcher.h) say what goes wrong. A workstation's
+ * ear is a socket, which its runner keeps (common/runner/memory_socket.h).
  *
  * The bundle's config.json, what runsc writes down of the sandbox, and the specification hold the
  * function's environment. They lie in SANDBOX_PRIVATE below the instance's folder, a file system in
@@ -39,7 +40,8 @@ struct sandbox {
 
 /* Mounts a file system in memory at BUNDLE_SECRETS, in a mount namespace that the caller enters for
  * good and the sandbox inherits. *fd is the caller's. DENIED, IO. */
-NODISCARD struct status sandbox_secrets_folder(int *fd, struct errmsg *msg);
+NODISCARD struct status sandbox_secrets_folder(const struct cell_spec *spec, int *fd,
+                                               struct errmsg *msg);
 
 /* Makes the bundle (bundle.h) in the working directory and runs it. channel_fd is borrowed, and so
  * is image_fd: of a sandbox that is to be restored (checkpoint.h), -1 for any other. On failure

@@ -1,12 +1,14 @@
 #include "agent/gvisor/watch.h"
 
 #include "agent/cell/common/cell_oom.h"
+#include "agent/cell/common/cell_usage.h"
 #include "agent/cell/common/lease_watch.h"
 #include "agent/cell/common/log_journal.h"
 #include "agent/cell/volume_tree.h"
 #include "agent/gvisor/launcher.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/runner/memory_socket.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -17,6 +19,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -115,6 +118,8 @@ static void ear_take(struct watch *w, char byte)
         }
     } else if (byte == LAUNCHER_READY && w->state == WATCH_STARTING) {
         started(w);
+    } else if (byte == MEMORY_SOCKET_ANSWER) {
+        w->memory.asked = false;
     } else if (byte == LAUNCHER_FAILED && !w->not_run) {
         w->not_run = true;
         w->words_size = 0;
@@ -131,7 +136,8 @@ static bool ear_read(struct watch *w)
     for (ssize_t i = 0; i < size; i++) {
         ear_take(w, chunk[i]);
     }
-    if (size == 0) {
+    w->ear_bytes += size > 0 ? (size_t)size : 0;
+    if (size == 0 || (size > 0 && w->ear_bytes > WATCH_EAR_BYTES_MAX)) {
         (void)close(w->sandbox.ear_fd);
         w->sandbox.ear_fd = -1;
     }
@@ -179,6 +185,46 @@ static void oom_look(struct watch *w, uint64_t now_us)
     }
 }
 
+static void memory_open(struct watch *w)
+{
+    AUTO_CLOSE int cpu_fd = -1;
+    w->memory_fd = -1;
+    w->memory.limit_bytes = w->spec->memory_bytes + SANDBOX_MEMORY_BYTES;
+    if (w->spec->workstation != 0) {
+        cgroup_usage_open(w->cgroup, &w->memory_fd, &cpu_fd);
+    }
+}
+
+static bool memory_is_watched(const struct watch *w)
+{
+    return w->memory_fd >= 0 && w->state == WATCH_RUNNING && !w->kill_sent;
+}
+
+/* The memory of the sandbox's processes is shared memory to the host. */
+static uint64_t memory_used(const struct watch *w)
+{
+    char text[4096] = "";
+    uint64_t anonymous = 0, shared = 0;
+    (void)!pread(w->memory_fd, text, sizeof text - 1, 0);
+    (void)(cell_usage_find(text, "anon", &anonymous) || cell_usage_find(text, "rss", &anonymous));
+    (void)cell_usage_find(text, "shmem", &shared);
+    return anonymous + shared;
+}
+
+static void memory_check(struct watch *w, uint64_t now_us)
+{
+    const enum memory_action action = memory_watch_step(&w->memory, memory_used(w), now_us);
+    if (action == MEMORY_KILL_PROCESS) {
+        char text[CELL_MESSAGE_BYTES_MAX];
+        cell_oom_explain(w->spec, &(struct cgroup_counters){.memory_limit_hits = 1}, text);
+        (void)send(w->sandbox.ear_fd, text, strnlen(text, MEMORY_SOCKET_REASON_BYTES - 1),
+                   MSG_NOSIGNAL);
+    } else if (action == MEMORY_KILL_SANDBOX) {
+        w->out_of_memory = w->stayed_above_limit = true;
+        kill_sandbox(w);
+    }
+}
+
 /* ---- The end ---- */
 
 static void say_memory(struct watch *w)
@@ -192,6 +238,7 @@ static void say_memory(struct watch *w)
     }
     w->out_of_memory = true;
     char text[CELL_MESSAGE_BYTES_MAX];
+    counters.memory_limit_hits += w->stayed_above_limit ? 1 : 0;
     cell_oom_explain(w->spec, &counters, text);
     say(w, "%s", text);
 }
@@ -283,6 +330,9 @@ static int timeout_ms(const struct watch *w, uint64_t now_us)
     if (w->kill_deadline_us != 0 && w->kill_deadline_us < until) {
         until = w->kill_deadline_us;
     }
+    if (memory_is_watched(w) && w->memory.next_us < until) {
+        until = w->memory.next_us;
+    }
     int ms = -1;
     if (until != UINT64_MAX) {
         ms = until > now_us ? (int)((until - now_us + US_PER_MS - 1) / US_PER_MS) : 0;
@@ -307,6 +357,9 @@ static void deadlines_check(struct watch *w, uint64_t now_us)
     }
     if (w->oom_look_until_us != 0 && w->state != WATCH_ENDED) {
         oom_look(w, now_us);
+    }
+    if (memory_is_watched(w) && now_us >= w->memory.next_us) {
+        memory_check(w, now_us);
     }
 }
 
@@ -364,6 +417,7 @@ void watch_run(struct watch *w)
     w->setup_deadline_us = now_us + (uint64_t)WATCH_SETUP_MS_MAX * US_PER_MS;
     w->oom_look_until_us = now_us + 1; /* The watch began after the sandbox did. */
     w->event.pid = (uint32_t)w->sandbox.pid;
+    memory_open(w);
     struct log_journal journal;
     log_journal_open(&journal, w->spec, w->log.log);
     struct lease_watch lease = {.group = volume_directory_is_written(w->spec) ? w->cgroup : NULL};
@@ -389,4 +443,5 @@ void watch_run(struct watch *w)
     cleanup_close(&w->sandbox.pidfd);
     cleanup_close(&w->sandbox.ear_fd);
     cleanup_close(&w->oom_fd);
+    cleanup_close(&w->memory_fd);
 }

@@ -13,13 +13,15 @@
 
 #include "agent/cell/agent_channel.h"
 #include "agent/cell/common/logpump.h"
+#include "agent/gvisor/memory_watch.h"
 #include "agent/gvisor/sandbox.h"
 
 enum {
     /* A start takes a third of a second of processor time; a small share of one stretches it. */
     WATCH_SETUP_MS_MAX = 60 * 1000,
     WATCH_STOP_MS_DEFAULT = 5000,
-    WATCH_WORDS_BYTES_MAX = 4096, /* runsc's last words */
+    WATCH_WORDS_BYTES_MAX = 4096,   /* runsc's last words */
+    WATCH_EAR_BYTES_MAX = 16 << 20, /* in all; a workstation could keep the supervisor busy */
 };
 
 struct watch {
@@ -42,6 +44,10 @@ struct watch {
     uint64_t setup_deadline_us;
     uint64_t kill_deadline_us; /* 0: none */
     uint64_t oom_look_until_us;
+    int memory_fd; /* a workstation's memory.stat, or -1 */
+    struct memory_watch memory;
+    bool stayed_above_limit;
+    size_t ear_bytes;
     char words[WATCH_WORDS_BYTES_MAX + 1];
     size_t words_size;
     struct cell_event event; /* what will be reported */

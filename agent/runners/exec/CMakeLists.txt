@@ -3,6 +3,7 @@ add_executable(skep-exec-runner
   keyboard.c
   launch.c
   main.c
+  memory_guard.c
   memory_kills.c
   process.c
   transfers.c)

@@ -5,6 +5,7 @@
  * One thread and one ppoll, during which alone signals arrive. */
 #include "agent/runners/channel.h"
 #include "agent/runners/exec/deployer.h"
+#include "agent/runners/exec/memory_guard.h"
 #include "agent/runners/exec/process.h"
 #include "agent/runners/exec/transfers.h"
 #include "common/clock.h"
@@ -29,7 +30,7 @@ enum {
     DELIVERED_BYTES_MAX = 16 << 20,
     UNREAD_BYTES_MAX = 64 << 20, /* of processes that have exited */
     BUSY_EVERY_MS = 1000,
-    CHANNELS = 2, /* to the agent, and to the skep of a builder */
+    CHANNELS = 3, /* to the agent, to the skep of a builder, and to skep-gvisor */
     EXIT_USAGE = 2,
 };
 
@@ -45,6 +46,7 @@ struct runner {
     struct channel channel;
     struct deployer deployer;
     struct memory_kills kills;
+    int guard_fd;              /* -1 in a cell */
     struct process *processes; /* oldest first */
     struct call calls[CALLS_MAX];
     uint64_t busy_ms; /* when the agent was last told of a running process */
@@ -357,6 +359,7 @@ static void serve(struct runner *r, const sigset_t *waiting)
         size_t count = 0;
         fds[0] = (struct pollfd){.fd = r->channel.fd, .events = POLLIN};
         fds[1] = (struct pollfd){.fd = r->deployer.channel.fd, .events = POLLIN};
+        fds[2] = (struct pollfd){.fd = r->guard_fd, .events = POLLIN};
         for (struct process *p = r->processes; p != NULL; p = p->next) {
             if (process_is_open(p)) {
                 process_poll(p, &fds[CHANNELS + count * LAUNCH_FDS]);
@@ -364,6 +367,9 @@ static void serve(struct runner *r, const sigset_t *waiting)
             }
         }
         const int ready = ppoll(fds, CHANNELS + count * LAUNCH_FDS, &left, waiting);
+        if (ready > 0 && fds[2].revents != 0) {
+            memory_guard_serve(&r->guard_fd, &r->kills);
+        }
         for (size_t i = 0; i < count && ready > 0; i++) {
             process_serve(polled[i], &fds[CHANNELS + i * LAUNCH_FDS]);
         }
@@ -404,6 +410,7 @@ int main(int argc, char **argv)
         channel_log("skep-runner: %s", msg.text);
         return EXIT_USAGE;
     }
+    r.guard_fd = r.kills.supervised ? -1 : memory_guard_open(&r.kills);
     signals_open(&waiting);
     deployer_init(&r.deployer);
     frame_send(

@@ -14,6 +14,7 @@ skep_test(test_instance_end SOURCES test_instance_end.c LINK agent_edge skep_con
 skep_test(test_instance_fetch SOURCES test_instance_fetch.c LINK agent_edge skep_config)
 skep_test(workstation_spec_test SOURCES workstation_spec_test.c LINK agent_edge)
 skep_test(terminal_limit_test SOURCES terminal_limit_test.c LINK agent_edge)
+skep_test(test_memory_watch SOURCES test_memory_watch.c LINK gvisor_supervisor)
 skep_test(test_start_line SOURCES test_start_line.c LINK agent_core)
 skep_test(test_log_keys SOURCES test_log_keys.c LINK agent_edge)
 skep_test(test_log_ages SOURCES test_log_ages.c LINK agent_instance skep_function_files)

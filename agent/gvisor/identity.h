@@ -1,0 +1,21 @@
+/* The user, the group and the host name of a gVisor sandbox.
+ *
+ * Thread: the supervisor's only one. */
+#ifndef AGENT_GVISOR_IDENTITY_H
+#define AGENT_GVISOR_IDENTITY_H
+
+#include "agent/cell/common/cell.h"
+
+uint32_t identity_user(const struct cell_spec *spec);
+uint32_t identity_group(const struct cell_spec *spec);
+const char *identity_hostname(const struct cell_spec *spec);
+
+/* runsc accesses files as the host's root. In a volume without an ID-mapped mount, an image could
+ * therefore act as any user of the host. With such a volume, this changes the specification to
+ * CELL_INSIDE_UID, and logs that. Fails like volume_trees_open. */
+NODISCARD struct status identity_restrict(struct cell_spec *spec, struct logring *log,
+                                          struct errmsg *msg);
+/* Whether the sandbox may have such a volume. */
+bool identity_is_restricted(const struct cell_spec *spec);
+
+#endif
