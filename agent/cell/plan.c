@@ -125,6 +125,12 @@ enum { DEVICES_COUNT = sizeof devices / sizeof devices[0] };
 static_assert((int)DEVICES_COUNT + (int)CELL_DEVICES_MAX <= (int)PLAN_DEVICES_MAX,
               "each device has its tree");
 
+/* An agent in a chroot may have no /dev/tty. */
+static uint32_t device_flags(size_t i)
+{
+    return strcmp(devices[i], "tty") == 0 ? STEP_OPTIONAL : 0;
+}
+
 struct trees {
     uint32_t entries[PLAN_ENTRIES_MAX];
     uint32_t mounts[CELL_MOUNTS_MAX];
@@ -177,7 +183,8 @@ static void add_sources(struct builder *b, const struct cell_spec *spec,
                                                      : add_mount(b, spec, i);
     }
     for (size_t i = 0; i < DEVICES_COUNT; i++) {
-        trees->devices[i] = add_tree(b, text(b, "/dev/%s", devices[i]), STEP_ALLOW_DEVICE);
+        trees->devices[i] =
+            add_tree(b, text(b, "/dev/%s", devices[i]), STEP_ALLOW_DEVICE | device_flags(i));
     }
     for (size_t i = 0; i < spec->devices_count; i++) {
         trees->own_devices[i] = add_tree(b, spec->devices[i].source, STEP_ALLOW_DEVICE);
@@ -266,7 +273,7 @@ static void add_dev(struct builder *b, const struct cell_spec *spec, const struc
         add(b, (struct step){.kind = STEP_ATTACH,
                              .path = text(b, "/dev/%s", devices[i]),
                              .tree = trees->devices[i],
-                             .flags = STEP_TARGET_FILE});
+                             .flags = STEP_TARGET_FILE | device_flags(i)});
     }
     for (size_t i = 0; i < spec->devices_count; i++) {
         add_attach(b, spec->devices[i].target, trees->own_devices[i], STEP_TARGET_FILE);
