@@ -22,6 +22,8 @@
 #include "agent/cell/sentry/detour.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -130,19 +132,28 @@ static bool comes_here(long number)
     return call_handler((int)number) != NULL || row == NULL || row->class == SYSCALL_REFUSED;
 }
 
-/* Such an open waits for the sentry too (live_files.h). */
-static bool opens_live_file(const struct call *c, long number, const greg_t *registers)
+static bool names_live_file(const struct call *c, greg_t address)
 {
-    const uint64_t address = (uint64_t)registers[number == SYS_open ? REG_RDI : REG_RSI];
-    for (size_t i = 0; (number == SYS_open || number == SYS_openat) && i < MADE_FILES; i++) {
+    for (size_t i = 0; i < MADE_FILES; i++) {
         char live[32];
         char path[sizeof live];
         const size_t size = (size_t)snprintf(live, sizeof live, "/proc/%s", made_name(i)) + 1;
-        if (guest_read(&c->guest, address, path, size) == 0 && memcmp(path, live, size) == 0) {
+        if (guest_read(&c->guest, (uint64_t)address, path, size) == 0 &&
+            memcmp(path, live, size) == 0) {
             return true;
         }
     }
     return false;
+}
+
+/* Such an open waits for the sentry too (live_files.h). Its arguments identify it, because musl and
+ * glibc 2.41 pass the number in a register. openat2 has the size of its structure for a mode. */
+static long live_open_number(const struct call *c, const greg_t *registers)
+{
+    if ((int)registers[REG_RDI] == AT_FDCWD && names_live_file(c, registers[REG_RSI])) {
+        return registers[REG_R10] == sizeof(struct open_how) ? SYS_openat2 : SYS_openat;
+    }
+    return names_live_file(c, registers[REG_RDI]) ? SYS_open : -1;
 }
 
 /* ---- The return ---- */
@@ -168,7 +179,11 @@ static void repair(const struct call *c, uint64_t stack)
         return; /* A call leaves its own address in that register. */
     }
     long number = number_of(c, (uint64_t)registers[REG_RIP]);
-    if (number >= 0 && (comes_here(number) || opens_live_file(c, number, registers))) {
+    if (number < 0 || !comes_here(number)) {
+        const long opening = live_open_number(c, registers);
+        number = number < 0 || number == opening ? opening : -1;
+    }
+    if (number >= 0) {
         registers[REG_RAX] = number;
         registers[REG_RIP] -= CALL_BYTES;
         (void)guest_write(&c->guest, at, registers, sizeof registers);

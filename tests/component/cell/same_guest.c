@@ -160,6 +160,20 @@ static long do_indirect(void)
     return fd < 0 || syscall(SYS_connect, fd, &none, sizeof none) != 0 ? -1 : close(fd);
 }
 
+static long do_indirect_proc(void)
+{
+    int fd = (int)syscall(SYS_openat, AT_FDCWD, "/proc/uptime", O_RDONLY, 0);
+    fd = fd < 0 || close(fd) != 0 ? -1 : (int)syscall(SYS_open, "/proc/uptime", O_RDONLY);
+    return fd < 0 ? -1 : close(fd);
+}
+
+static long do_linger(void)
+{
+    const struct linger reset = {.l_onoff = 1};
+    const int fd = socket(AF_INET, SOCK_STREAM, 0);
+    return setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) != 0 ? -1 : close(fd);
+}
+
 static long do_resources(void)
 {
     struct sysinfo info;
@@ -195,11 +209,14 @@ static void group_signals(void)
         const char *name;
         long (*call)(void);
     } calls[] = {
-        {"stat", do_stat},   {"access", do_access},     {"readlink", do_readlink},
-        {"open", do_open},   {"make", do_make},         {"folders", do_folder},
-        {"links", do_links}, {"change", do_change},     {"statfs", do_statfs},
-        {"bind", do_bind},   {"indirect", do_indirect}, {"resources", do_resources},
-        {"watch", do_watch},
+        {"stat", do_stat},         {"access", do_access},
+        {"readlink", do_readlink}, {"open", do_open},
+        {"make", do_make},         {"folders", do_folder},
+        {"links", do_links},       {"change", do_change},
+        {"statfs", do_statfs},     {"bind", do_bind},
+        {"indirect", do_indirect}, {"resources", do_resources},
+        {"watch", do_watch},       {"indirect proc", do_indirect_proc},
+        {"linger", do_linger},
     };
     static const int numbers[2] = {SIGALRM, SIGUSR1};
     pthread_t other;
