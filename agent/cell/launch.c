@@ -25,6 +25,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -239,6 +240,17 @@ static pid_t process_1_clone(const struct walls *w, void *stack_end, int *pidfd)
     return pid < 0 ? -errno : pid;
 }
 
+/* Each user of a cell can queue signals, and all count against the host's root, up to the limit that
+ * the user namespace is created with. Half stays for the host and for cells with one user. */
+static void signals_reserve(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_SIGPENDING, &limit) == 0) {
+        limit.rlim_cur /= 2;
+        (void)setrlimit(RLIMIT_SIGPENDING, &limit);
+    }
+}
+
 /* The sentry's process, from its control groups on, into which process 1 is born. */
 __attribute__((noreturn)) static void sentry_process(const struct walls *w, struct ends *e,
                                                      const struct cgroup *cgroup, bool has_groups)
@@ -251,6 +263,7 @@ __attribute__((noreturn)) static void sentry_process(const struct walls *w, stru
     cleanup_close(&e->log[0]);
     if (w->has_users) { /* An image's link to /proc/self/fd must not lead there. */
         (void)close(CELL_UPPER_FD);
+        signals_reserve();
     }
     if (!has_groups && read(e->order[1], &go, 1) != 1) {
         _exit(0);

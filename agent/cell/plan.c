@@ -496,6 +496,18 @@ static void add_workstation(struct builder *b, const struct cell_spec *spec)
     add(b, (struct step){.kind = STEP_WORKSTATION});
 }
 
+/* These are all writable mounts but the operator's directories. */
+static void add_own_mounts(struct builder *b, const struct cell_spec *spec)
+{
+    add(b, (struct step){.kind = STEP_OWN_MOUNT, .path = spec->writable_root != 0 ? "/" : "/tmp"});
+    add(b, (struct step){.kind = STEP_OWN_MOUNT, .path = "/dev/shm"});
+    for (const struct cell_mount *m = spec->mounts; m < spec->mounts + spec->mounts_count; m++) {
+        if (m->volume != 0 ? (m->volume & CELL_VOLUME_DIRECTORY) == 0 : m == workdir_find(spec)) {
+            add(b, (struct step){.kind = STEP_OWN_MOUNT, .path = text(b, "%s", m->target)});
+        }
+    }
+}
+
 static void add_program(struct builder *b, const struct cell_spec *spec)
 {
     if (spec->writable_root != 0) {
@@ -524,6 +536,9 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
         add(b, (struct step){.kind = STEP_SNAPSHOT});
     }
     add_proc_finish(b, spec);
+    if (volume_directory_is_written(spec)) {
+        add_own_mounts(b, spec);
+    }
     add_credentials(b, spec);
     add(b, (struct step){.kind = STEP_NO_NEW_PRIVILEGES});
     add(b, (struct step){.kind = STEP_PARENT_DEATH});

@@ -69,6 +69,7 @@ enum {
     X(TMP_EXEC, "allow programs in")                                                               \
     X(TERMINALS, "mount devpts")                                                                   \
     X(WORKSTATION, "the runner's descriptors")                                                     \
+    X(OWN_MOUNT, "allow set-ID bits in")                                                           \
     X(HOSTNAME, "hostname")                                                                        \
     X(WORKDIR, "working directory")                                                                \
     X(SNAPSHOT, "snapshot")                                                                        \
@@ -118,7 +119,7 @@ enum step_flags {
     STEP_ALLOW_WRITE = 128, /* OPEN_TREE, SECRETS: the mount stays writable */
     STEP_INTERFACES = 256,  /* FILTER: as in cell_spec */
     STEP_NO_LINKS = 512,    /* ATTACH: the path must not contain a symbolic link */
-    STEP_NO_SET_ID = 1024,  /* FILTER: with volume_set_id_refuse */
+    STEP_NO_SET_ID = 1024,  /* FILTER: with volume_set_id_filter */
     STEP_TERMINAL = 2048,   /* FILTER: as in cell_spec */
 };
 

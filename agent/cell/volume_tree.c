@@ -1,8 +1,8 @@
 #include "agent/cell/volume_tree.h"
 
 #include "agent/cell/common/id_range.h"
-#include "agent/cell/filter/filter.h"
 #include "agent/cell/id_map.h"
+#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/hash.h"
@@ -121,11 +121,31 @@ bool volume_directory_is_written(const struct cell_spec *spec)
     return at < spec->mounts_count;
 }
 
+/* A process can have only one filter that notifies, so the two become one program. */
+struct sock_fprog volume_set_id_filter(const struct filter *next)
+{
+    static struct sock_filter code[BPF_MAXINSNS];
+    const struct filter *f = filter_of_set_id();
+    const uint32_t size = f->size, more = next != NULL ? next->size : 0;
+    CHECK(size + more <= BPF_MAXINSNS);
+    for (uint32_t i = 0; i < size; i++) {
+        code[i] = f->code[i];
+        const bool returns = code[i].code == (BPF_RET | BPF_K);
+        if (returns && next != NULL && code[i].k == SECCOMP_RET_ALLOW) {
+            code[i] = (struct sock_filter)BPF_STMT(BPF_JMP | BPF_JA, size - i - 1);
+        } else if (returns && next == NULL && code[i].k == SECCOMP_RET_USER_NOTIF) {
+            code[i].k = SECCOMP_RET_ERRNO | EPERM;
+        }
+    }
+    if (next != NULL) {
+        memcpy(code + size, next->code, more * sizeof *code);
+    }
+    return (struct sock_fprog){.len = (unsigned short)(size + more), .filter = code};
+}
+
 int volume_set_id_refuse(void)
 {
-    const struct filter *f = filter_of_set_id();
-    const struct sock_fprog program = {.len = f->size,
-                                       .filter = (struct sock_filter *)(uintptr_t)f->code};
+    const struct sock_fprog program = volume_set_id_filter(NULL);
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program) == 0 ? 0 : errno;
 }
 

@@ -13,6 +13,7 @@
 #define AGENT_CELL_VOLUME_TREE_H
 
 #include "agent/cell/common/cell.h"
+#include "agent/cell/filter/filter.h"
 
 /* A descriptor for each mount of the specification that is a volume, else 0. */
 struct volume_trees {
@@ -33,6 +34,9 @@ bool volume_directory_is_written(const struct cell_spec *spec);
 /* Keeps this process and its descendants from making setuid and setgid files, in any filesystem
  * (filter/filter_set_id.c): 0 or an errno. */
 int volume_set_id_refuse(void);
+/* Returns that filter, followed by a cell's filter, whose sentry then decides about chmod. With NULL,
+ * there is no sentry. The result is valid until the next call. */
+struct sock_fprog volume_set_id_filter(const struct filter *next);
 
 /* Whether the directory's filesystem answers: 0 or an errno, ELOOP for a path with a symbolic
  * link. On success, writes a struct cell_directory to report_fd. */

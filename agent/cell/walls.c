@@ -62,7 +62,8 @@ struct builder {
     int sentry_fd;
     int order_fd;
     int ruleset_fd; /* of Landlock, until it binds */
-    char *program;  /* that SEARCH has found; NULL without that step */
+    struct own_mounts own_mounts;
+    char *program; /* that SEARCH has found; NULL without that step */
 };
 
 /* Every step answers 0 or an errno. */
@@ -369,6 +370,18 @@ static int do_LOOPBACK(struct builder *b, const struct step *s)
     return walls_loopback_up();
 }
 
+/* A mount that another volume hides is left out. */
+static int do_OWN_MOUNT(struct builder *b, const struct step *s)
+{
+    struct statx top;
+    if (b->own_mounts.count < OWN_MOUNTS_MAX && links_refuse(s->path) == 0 &&
+        statx(AT_FDCWD, s->path, AT_SYMLINK_NOFOLLOW, STATX_MNT_ID, &top) == 0 &&
+        (top.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0) {
+        b->own_mounts.ids[b->own_mounts.count++] = top.stx_mnt_id;
+    }
+    return 0;
+}
+
 static int do_HOSTNAME(struct builder *b, const struct step *s)
 {
     hosts_file_finish(&b->hosts, s->text);
@@ -606,10 +619,10 @@ static int do_FILTER(struct builder *b, const struct step *s)
         .has_directories = (s->flags & STEP_DIRECTORIES) != 0,
         .cpu_millis = s->cpu_millis,
         .memory_bytes = s->value,
+        .own_mounts = b->own_mounts,
     };
-    int error = (s->flags & STEP_NO_SET_ID) != 0 ? volume_set_id_refuse() : 0;
-    if (error != 0) {
-        return error;
+    if ((s->flags & STEP_NO_SET_ID) != 0) {
+        program = volume_set_id_filter(f);
     }
     unsigned long flags = SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
     int listener = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
@@ -621,7 +634,7 @@ static int do_FILTER(struct builder *b, const struct step *s)
     if (listener < 0) {
         return errno;
     }
-    error = fd_packet_send(b->sentry_fd, bytes_of(&cell, sizeof cell), &listener, 1);
+    const int error = fd_packet_send(b->sentry_fd, bytes_of(&cell, sizeof cell), &listener, 1);
     (void)close(listener);
     return error; /* sentry_fd ends with the exec, and tells of it. */
 }

@@ -32,6 +32,8 @@ static const char *const allowed[] = {
     "faccessat2",
     "fstatfs",
     "inotify_add_watch",
+    "statx",
+    "fchmodat",
     /* sentry/live_files.c */
     "renameat",
     "unlinkat",

@@ -2,8 +2,8 @@
  * to a user of the host, and other mounts of that filesystem need not be nosuid. So it sets no
  * set-user-ID or set-group-ID bit, and no extended attribute (file capabilities).
  *
- * An error from this filter takes precedence over a notification to the sentry. Under gVisor the
- * filter binds runsc, which makes these calls for the function. */
+ * A cell's sentry decides about chmod, and allows the bits elsewhere (sentry/set_id.c). Under gVisor
+ * the filter binds runsc, which makes these calls for the function. */
 #include "agent/cell/filter/filter_rules.h"
 #include "agent/cell/filter/filter_table.h"
 
@@ -17,8 +17,8 @@ static const struct {
     unsigned mode; /* the argument's index */
     bool opens;    /* the mode counts only if the flags before it create a file */
 } calls[] = {
-    {"chmod", 1, false},   {"fchmod", 1, false}, {"fchmodat", 2, false}, {"mknod", 1, false},
-    {"mknodat", 2, false}, {"creat", 1, false},  {"open", 2, true},      {"openat", 3, true},
+    {"mknod", 1, false}, {"mknodat", 2, false}, {"creat", 1, false},
+    {"open", 2, true},   {"openat", 3, true},
 };
 
 static struct scmp_arg_cmp has(unsigned argument, scmp_datum_t bits)
@@ -29,6 +29,9 @@ static struct scmp_arg_cmp has(unsigned argument, scmp_datum_t bits)
 static struct status bit_rules(struct filter_rules *r, mode_t bit)
 {
     const uint32_t refuse = SCMP_ACT_ERRNO(EPERM);
+    TRY(filter_rule_if(r, SCMP_ACT_NOTIFY, "chmod", has(1, bit)));
+    TRY(filter_rule_if(r, SCMP_ACT_NOTIFY, "fchmod", has(1, bit)));
+    TRY(filter_rule_if(r, SCMP_ACT_NOTIFY, "fchmodat", has(2, bit)));
     for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
         const unsigned mode = calls[i].mode;
         if (calls[i].opens) {

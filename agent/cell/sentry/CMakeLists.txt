@@ -12,6 +12,7 @@ skep_library(cell_sentry
     refusals.c
     restart.c
     sentry.c
+    set_id.c
     table.c
     watches.c
     zeros.c

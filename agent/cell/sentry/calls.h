@@ -11,6 +11,7 @@
 #include "agent/cell/sentry/guest.h"
 #include "agent/cell/sentry/live_files.h"
 #include "agent/cell/sentry/made.h"
+#include "agent/cell/sentry/set_id.h"
 
 #include <linux/seccomp.h>
 #include <stdbool.h>
@@ -49,6 +50,7 @@ struct sentry {
     dev_t memory_device;  /* of memory files (memfd_create(2)); restored cells only */
     struct made made;
     struct live_files live;
+    struct own_mounts own_mounts;
     struct refusal refusals[CELL_REFUSALS_MAX];
     size_t refusals_count;
 };
@@ -75,6 +77,8 @@ handler *call_handler(int number);
 
 /* watches.c */
 handler call_inotify_add_watch;
+/* set_id.c: only with a set-ID bit, in cells that write to a directory */
+handler call_chmod;
 /* linger.c */
 handler call_setsockopt;
 /* restart.c */

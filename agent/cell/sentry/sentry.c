@@ -177,12 +177,14 @@ static bool descriptors_keep(struct sentry *s)
 }
 
 /* The sentry may use the memory and descriptors of the cell's processes. With several users, it may
- * also read their files, for /proc/PID and inotify. Both apply only in the cell's user namespace. */
+ * also read their files, for /proc/PID and inotify, and change their modes (set_id.c). These rights apply only in the cell's user namespace. */
 static bool privileges_drop(bool has_users)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct data[2] = {{0}};
-    const uint32_t kept = 1U << CAP_SYS_PTRACE | (has_users ? 1U << CAP_DAC_READ_SEARCH : 0);
+    const uint32_t kept =
+        1U << CAP_SYS_PTRACE |
+        (has_users ? 1U << CAP_DAC_READ_SEARCH | 1U << CAP_FOWNER | 1U << CAP_FSETID : 0);
     data[0].permitted = kept;
     data[0].effective = kept;
     struct rlimit files = {.rlim_cur = DESCRIPTORS_MAX, .rlim_max = DESCRIPTORS_MAX};
@@ -236,6 +238,7 @@ static void listener_await(struct sentry *s, struct bytes shared)
         _exit(0); /* Process 1 has ended. */
     }
     s->kind = cell.kind;
+    s->own_mounts = cell.own_mounts;
     s->has_directories = cell.has_directories;
     s->interruptible = cell.interruptible;
     s->made.restored = cell.kind == SENTRY_RESTORED;

@@ -23,6 +23,7 @@
 #define AGENT_CELL_SENTRY_SENTRY_H
 
 #include "agent/cell/sentry/made.h"
+#include "agent/cell/sentry/set_id.h"
 #include "common/buffer.h"
 
 #include <stdbool.h>
@@ -35,6 +36,7 @@ struct sentry_cell {
     bool interruptible;   /* before Linux 5.19: a signal also ends a call that was received */
     uint32_t cpu_millis;
     uint64_t memory_bytes;
+    struct own_mounts own_mounts;
 };
 
 /* All descriptors are borrowed; the process never returns. */

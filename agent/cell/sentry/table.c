@@ -5,6 +5,9 @@
 
 static handler *const handlers[] = {
     [SYS_inotify_add_watch] = call_inotify_add_watch,
+    [SYS_chmod] = call_chmod,
+    [SYS_fchmod] = call_chmod,
+    [SYS_fchmodat] = call_chmod,
     [SYS_setsockopt] = call_setsockopt,
     [SYS_rt_sigreturn] = call_rt_sigreturn,
     [SYS_sysinfo] = call_sysinfo,

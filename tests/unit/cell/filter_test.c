@@ -218,6 +218,7 @@ static void mediated_calls_have_a_handler(void **state)
         bool mediated = rows[i].class == SYSCALL_MEDIATED;
         bool restored = is_restored_only(rows[i].number);
         bool served = mediated || restored; /* in restored cells */
+        served |= ask_of(filter_of_set_id(), rows[i].number, 3, S_ISUID, S_ISUID) == TO_SENTRY;
         assert_int_equal(served, call_handler(rows[i].number) != NULL);
         bool partly = rows[i].number == SYS_setsockopt;
         if (mediated && !partly) { /* the tests below */
