@@ -654,14 +654,27 @@ static bool has_gvisor(void *data)
     return gvisor_platform(a->gvisor)[0] != '\0';
 }
 
+static bool has_gpus(void *data)
+{
+    const struct agent *a = data;
+    return agent_gpus_inventory(a->gpus)->gpus_count > 0;
+}
+
+static bool has_writable_root(void *data)
+{
+    const struct agent *a = data;
+    return a->no_writable_root.text[0] == '\0';
+}
+
 static struct status open_isolation(struct agent *a, struct errmsg *msg)
 {
     if (a->paths->probe == NULL) {
         LOG_WARN("no isolation probe: this node's isolation is not checked");
         return status_ok();
     }
-    const struct isolation_round_env env = {a,          dispatch_send, memory_left,
-                                            has_egress, has_gvisor,    has_volumes};
+    const struct isolation_round_env env = {a,          dispatch_send,    memory_left,
+                                            has_egress, has_gvisor,       has_volumes,
+                                            has_gpus,   has_writable_root};
     return isolation_round_open(&a->isolation, a->loop, a->instances, a->paths->probe,
                                 a->config->data, &env, msg);
 }

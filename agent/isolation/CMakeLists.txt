@@ -2,6 +2,7 @@
 skep_library(agent_isolation
   SOURCES
     bait.c
+    bait_image.c
     probe_report.c
     isolation_round.c
     walls_check.c

@@ -1,5 +1,6 @@
 #include "agent/isolation/bait.h"
 
+#include "agent/isolation/bait_image.h"
 #include "common/hash.h"
 
 #include <arpa/inet.h>
@@ -169,6 +170,7 @@ void bait_sweep(const char *data)
     char path[BAIT_TEXT_BYTES];
     path_of(data, path);
     (void)unlink(path);
+    bait_image_remove(data);
 }
 
 struct status bait_targets(const struct bait *b, int other_pid, struct buffer *out)

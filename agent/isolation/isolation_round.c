@@ -1,8 +1,9 @@
 #include "agent/isolation/isolation_round.h"
 
 #include "agent/isolation/bait.h"
+#include "agent/isolation/bait_image.h"
 #include "agent/isolation/probe_report.h"
-#include "agent/probe/check_table.h"
+#include "agent/probe/probe.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -10,6 +11,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 enum phase {
     PHASE_IDLE,
@@ -21,13 +23,28 @@ enum phase {
 };
 enum { OTHER, PROBE, CELLS };
 
+/* A round runs these stages in order, each with new instances. */
+enum stage { STAGE_CELL, STAGE_GPU, STAGE_ROOT, STAGE_GVISOR, STAGE_GVISOR_ROOT, STAGES };
+
+static const struct {
+    const char *group;
+    bool gvisor, writable_root;
+    uint32_t cpu_millis;
+} stages[STAGES] = {
+    [STAGE_CELL] = {"", false, false, ISOLATION_ROUND_CPU_MILLIS},
+    [STAGE_GPU] = {PROBE_GPU, false, false, ISOLATION_GROUP_CPU_MILLIS},
+    [STAGE_ROOT] = {PROBE_WRITABLE_ROOT, false, true, ISOLATION_GROUP_CPU_MILLIS},
+    [STAGE_GVISOR] = {"", true, false, ISOLATION_GVISOR_CPU_MILLIS},
+    [STAGE_GVISOR_ROOT] = {PROBE_WRITABLE_ROOT, true, true, ISOLATION_GVISOR_CPU_MILLIS},
+};
+
 /* What the other cell checks: it has all that a manifest can allow. */
 #define OPT_IN_CHECKS "interfaces-changes,interfaces-netlink,terminal-escape,tmp-exec-flags"
 #define VOLUME_CHECKS "volume-flags,volume-escape,volume-ioctls"
 #define RULES_CHECK "egress-rules"
 #define RULE "192.0.2.1/32:9/tcp" /* an address of documents: nobody is there */
 
-/* One of the round's two instances. */
+/* One of a stage's two instances. */
 struct cell {
     struct id128 id;
     bool alive; /* started, and its end has not been told */
@@ -43,18 +60,18 @@ struct isolation_round {
     uv_timer_t deadline;
     uint64_t begun_ms; /* by the loop's clock */
     uint64_t ended_ms; /* Unix time of the last round's end; 0: there was none */
+    enum stage stage;
     enum phase phase;
     struct cell cells[CELLS];
     uint64_t peer, term, round; /* who is answered */
     struct bait bait;
     bool baited;
+    char image[PATH_MAX];    /* of a stage with a writable root */
     struct buffer addresses; /* lines of targets */
     bool has_rules;          /* the other cell */
     bool has_volume;         /* likewise */
     struct probe_report report;
-    struct probe_report other;  /* the other cell's */
-    bool gvisor;                /* the instances are under gVisor: the round's second half */
-    struct probe_report inside; /* of the probe there */
+    struct probe_report answer; /* of each instance after the first */
     enum status_code code;
     char message[ISOLATION_DETAIL_BYTES];
     void (*closed)(void *data);
@@ -114,39 +131,81 @@ static void report_send(struct isolation_round *t, uint64_t ended_ms)
     (void)t->env.send(t->env.data, t->peer, &m); /* a lost one is a round that did not run */
 }
 
-static void cell_begin_or_end(struct isolation_round *t, size_t which);
+static struct status cell_begin(struct isolation_round *t, size_t which, struct errmsg *msg);
 
-/* The same once more under gVisor, where the node has it. False: there is nothing more to do. */
-static bool gvisor_begin(struct isolation_round *t)
+static void stage_not_run(struct isolation_round *t, const char *why)
 {
-    if (t->gvisor || t->code != STATUS_OK || !t->env.has_gvisor(t->env.data)) {
-        return false;
+    if (t->stage == STAGE_GVISOR) {
+        probe_report_no_gvisor(&t->report, why);
+    } else {
+        probe_report_set_group(&t->report, stages[t->stage].group, stages[t->stage].gvisor,
+                               ISOLATION_NOT_RUN, why);
     }
-    t->gvisor = true;
+}
+
+/* Returns why the node has no instances of the stage's kind, or NULL. */
+static const char *stage_absent(const struct isolation_round *t)
+{
+    if (stages[t->stage].gvisor && !t->env.has_gvisor(t->env.data)) {
+        return "this node has no gVisor";
+    }
+    if (stages[t->stage].writable_root && !t->env.has_writable_root(t->env.data)) {
+        return "this node offers no writable root";
+    }
+    return t->stage == STAGE_GPU && !t->env.has_gpus(t->env.data) ? "this node has no GPUs" : NULL;
+}
+
+static struct status stage_begin(struct isolation_round *t, struct errmsg *msg)
+{
+    const uint64_t passed_ms = uv_now(t->loop) - t->begun_ms;
+    if (passed_ms >= ISOLATION_TOTAL_MS) {
+        return status_fail(msg, STATUS_TIMEOUT, "the earlier checks took all of the round's time");
+    }
+    if (stages[t->stage].gvisor &&
+        t->env.memory_left(t->env.data) < 2 * ISOLATION_ROUND_MEMORY_LEFT_BYTES) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "insufficient capacity: the machine has too little free memory");
+    }
+    if (stages[t->stage].writable_root) {
+        TRY(bait_image_make(t->data, t->image, msg));
+    }
+    const bool alone = t->stage == STAGE_GPU;
     t->has_rules = t->has_volume = false;
-    if (t->env.memory_left(t->env.data) < 2 * ISOLATION_ROUND_MEMORY_LEFT_BYTES) {
-        probe_report_no_gvisor(&t->report,
-                               "insufficient capacity: the machine has too little free memory");
-        return false;
+    t->phase = alone ? PHASE_PROBE_STARTS : PHASE_OTHER_STARTS;
+    (void)uv_timer_start(&t->deadline, on_deadline, ISOLATION_TOTAL_MS - passed_ms, 0);
+    return cell_begin(t, alone ? PROBE : OTHER, msg);
+}
+
+/* Begins the next stage that can run. Returns false if none is left. */
+static bool stage_next(struct isolation_round *t)
+{
+    while (t->code == STATUS_OK && t->stage + 1 < STAGES) {
+        struct errmsg msg = {.text = ""};
+        t->stage++;
+        const char *absent = stage_absent(t);
+        if (absent == NULL) {
+            if (status_is_ok(stage_begin(t, &msg))) {
+                return true;
+            }
+            stage_not_run(t, msg.text);
+        } else if (!stages[t->stage].gvisor) {
+            probe_report_set_group(&t->report, stages[t->stage].group, false,
+                                   ISOLATION_NOT_APPLICABLE, absent);
+        }
     }
-    t->phase = PHASE_OTHER_STARTS;
-    uint64_t passed_ms = uv_now(t->loop) - t->begun_ms;
-    (void)uv_timer_start(&t->deadline, on_deadline,
-                         passed_ms < ISOLATION_TOTAL_MS ? ISOLATION_TOTAL_MS - passed_ms : 0, 0);
-    cell_begin_or_end(t, OTHER);
-    return true;
+    return false;
 }
 
 /* Tells and forgets the round once both instances are gone. */
 static void maybe_idle(struct isolation_round *t)
 {
-    if (t->phase != PHASE_ENDS || t->cells[OTHER].alive || t->cells[PROBE].alive ||
-        gvisor_begin(t)) {
+    if (t->phase != PHASE_ENDS || t->cells[OTHER].alive || t->cells[PROBE].alive || stage_next(t)) {
         return;
     }
     (void)uv_timer_stop(&t->deadline);
     if (t->baited) {
         bait_take(&t->bait);
+        bait_image_remove(t->data);
         t->baited = false;
     }
     t->phase = PHASE_IDLE;
@@ -180,9 +239,9 @@ static void round_end(struct isolation_round *t, enum status_code code, const ch
         return;
     }
     /* What the probe found in a cell counts all the same. */
-    if (code != STATUS_OK && (t->phase == PHASE_OTHER_RUNS || t->gvisor)) {
-        if (t->gvisor) {
-            probe_report_no_gvisor(&t->report, message);
+    if (code != STATUS_OK && (t->phase == PHASE_OTHER_RUNS || t->stage != STAGE_CELL)) {
+        if (t->stage != STAGE_CELL) {
+            stage_not_run(t, message);
         } else {
             other_not_run(t, message);
         }
@@ -214,6 +273,7 @@ static struct id128 fresh_id(void)
 
 static struct status cell_begin(struct isolation_round *t, size_t which, struct errmsg *msg)
 {
+    const bool gvisor = stages[t->stage].gvisor, writable = stages[t->stage].writable_root;
     char bait[4 * BAIT_TEXT_BYTES];
     bait_of_other(&t->bait, bait);
     struct pair env[2];
@@ -221,16 +281,16 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
     if (which == OTHER) {
         env[env_count++] = (struct pair){.key = "SKEP_CANARY_BAIT", .value = bait};
     }
-    if (t->gvisor) {
+    if (gvisor) {
         env[env_count++] = (struct pair){.key = "SKEP_CANARY_GVISOR", .value = "1"};
     }
     struct function_spec spec = {
         .name = "skep-canary",
         .runtime = "c",
         .handler = t->handler,
-        .cpu_millis = t->gvisor ? ISOLATION_GVISOR_CPU_MILLIS : ISOLATION_ROUND_CPU_MILLIS,
+        .cpu_millis = stages[t->stage].cpu_millis,
         .memory_bytes = ISOLATION_ROUND_MEMORY_BYTES,
-        .tmp_bytes = 1 << 20,
+        .tmp_bytes = writable ? PROBE_FILE_BYTES_MAX : 1 << 20,
         .tmp_exec = which == OTHER,
         .terminal = which == OTHER,
         .interfaces = which == OTHER,
@@ -240,7 +300,8 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
         .timeout_ms = ISOLATION_ROUND_MS,
         .data_class = "",
         .image = "",
-        .isolation = t->gvisor ? "gvisor" : "",
+        .root = writable ? "writable" : "",
+        .isolation = gvisor ? "gvisor" : "",
         .gpu_model = "",
         .snapshot = "",
         .env = env,
@@ -255,8 +316,9 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
     struct cell *c = &t->cells[which];
     c->id = fresh_id();
     const struct start start = {.instance = c->id, .spec = &spec};
-    struct status s = instance_table_start_own(t->instances, &start,
-                                               &(struct instance_own){.code = t->folder}, msg);
+    const struct instance_own own = {
+        .code = t->folder, .root = writable ? t->image : NULL, .gpu_files = t->stage == STAGE_GPU};
+    struct status s = instance_table_start_own(t->instances, &start, &own, msg);
     c->alive = status_is_ok(s);
     return s;
 }
@@ -298,14 +360,26 @@ static void invoke_or_end(struct isolation_round *t, size_t which, struct buffer
     }
 }
 
+/* Returns the other cell's user on the host; 0 if it is not known. */
+static unsigned other_user(const struct isolation_round *t)
+{
+    const int pid = instance_table_runner_pid(t->instances, t->cells[OTHER].id);
+    char path[32];
+    struct stat st;
+    (void)snprintf(path, sizeof path, "/proc/%d", pid);
+    return stat(path, &st) == 0 ? st.st_uid : 0;
+}
+
 static void probe_invoke(struct isolation_round *t)
 {
     struct buffer targets = {0};
     int other = instance_table_cell_pid(t->instances, t->cells[OTHER].id);
     t->phase = PHASE_RUNS;
     struct status s = bait_targets(&t->bait, other, &targets);
-    if (status_is_ok(s) && t->gvisor) {
-        s = buffer_printf(&targets, "outside=1\n");
+    if (status_is_ok(s)) {
+        s = buffer_printf(&targets, "group=%s\noutside=%d\nmemory=%llu\nother_uid=%u\n",
+                          stages[t->stage].group, stages[t->stage].gvisor,
+                          (unsigned long long)ISOLATION_ROUND_MEMORY_BYTES, other_user(t));
     }
     invoke_or_end(t, PROBE, &targets, s);
 }
@@ -371,12 +445,21 @@ static struct status report_read(const struct result *r, struct probe_report *ou
 /* Of the other cell's answer only its checks count, whatever else it tells. */
 static void other_take(struct isolation_round *t)
 {
-    for (size_t i = 0; i < t->other.count; i++) {
-        const struct isolation_result *r = &t->other.results[i];
+    for (size_t i = 0; i < t->answer.count; i++) {
+        const struct isolation_result *r = &t->answer.results[i];
         if (probe_is_listed(other_checks(t), r->check)) {
             probe_report_set(&t->report, r->check, r->verdict, r->detail);
         }
     }
+}
+
+static void stage_take(struct isolation_round *t)
+{
+    if (stages[t->stage].writable_root && bait_image_is_changed(t->image)) {
+        probe_report_set(&t->answer, "writable-root-image", ISOLATION_BREACHED,
+                         "the instance changed its image on the host");
+    }
+    probe_report_merge(&t->report, &t->answer, stages[t->stage].group, stages[t->stage].gvisor);
 }
 
 bool isolation_round_result(struct isolation_round *t, const struct result *r)
@@ -386,22 +469,26 @@ bool isolation_round_result(struct isolation_round *t, const struct result *r)
     if (which == CELLS) {
         return false;
     }
-    struct probe_report *read = which == OTHER ? &t->other : t->gvisor ? &t->inside : &t->report;
-    struct status s = report_read(r, read, &msg);
-    if (status_is_ok(s) && which == OTHER) {
-        other_take(t);
-    } else if (status_is_ok(s) && t->gvisor) {
-        probe_report_prove(&t->inside, t->bait.nonce);
-        probe_report_prove(&t->inside, t->bait.other_nonce);
-        probe_report_add_gvisor(&t->report, &t->inside);
-    } else if (status_is_ok(s)) {
-        probe_report_prove(&t->report, t->bait.nonce);
-        probe_report_prove(&t->report, t->bait.other_nonce);
+    const bool first = which == PROBE && t->stage == STAGE_CELL;
+    struct probe_report *read = first ? &t->report : &t->answer;
+    const struct status s = report_read(r, read, &msg);
+    if (!status_is_ok(s)) {
+        round_end(t, s.code, msg.text);
+        return true;
+    }
+    probe_report_prove(read, t->bait.nonce);
+    probe_report_prove(read, t->bait.other_nonce);
+    if (first) {
         probe_report_complete(&t->report);
         other_invoke(t);
         return true;
     }
-    round_end(t, s.code, status_is_ok(s) ? "" : msg.text);
+    if (which == OTHER) {
+        other_take(t);
+    } else {
+        stage_take(t);
+    }
+    round_end(t, STATUS_OK, "");
     return true;
 }
 
@@ -453,7 +540,7 @@ void isolation_round_check(struct isolation_round *t, uint64_t peer, const struc
         return;
     }
     t->report.count = 0;
-    t->gvisor = false;
+    t->stage = STAGE_CELL;
     t->begun_ms = uv_now(t->loop);
     t->phase = PHASE_OTHER_STARTS;
     (void)uv_timer_start(&t->deadline, on_deadline, ISOLATION_ROUND_MS, 0);
@@ -493,6 +580,7 @@ void isolation_round_close(struct isolation_round *t, void (*closed)(void *data)
     }
     if (t->baited) {
         bait_take(&t->bait);
+        bait_image_remove(t->data);
     }
     t->closed = closed;
     t->closed_data = data;

@@ -6,7 +6,8 @@
  *            resources.terminal, resources.tmp_exec and, where functions have some, egress rules
  *            and a volume
  *         -> both killed
- *         -> where gVisor works: the same with two instances under gVisor, both killed
+ *         -> the same for each further kind of instance that the node can run: a GPU cell, a
+ *            writable root, gVisor, and a writable root under gVisor
  *         -> bait taken -> isolation_report
  *     whatever goes wrong on the way: the same end, and the report says what
  *
@@ -25,8 +26,9 @@
 
 enum {
     ISOLATION_ROUND_CPU_MILLIS = 50,
+    ISOLATION_GROUP_CPU_MILLIS = 500, /* a GPU cell can have thousands of files in /sys */
     ISOLATION_ROUND_MS = 60 * 1000,
-    ISOLATION_TOTAL_MS = 85 * 1000,     /* with the half under gVisor; less than a leader waits */
+    ISOLATION_TOTAL_MS = 85 * 1000,     /* with all kinds of instance; less than a leader waits */
     ISOLATION_GVISOR_CPU_MILLIS = 1000, /* gVisor's own start takes most of it */
     ISOLATION_ROUND_PROCESSES_MAX = 16,
 };
@@ -48,6 +50,8 @@ struct isolation_round_env {
     bool (*has_gvisor)(void *data);
     /* Have functions used volumes, and can the node make a scratch disk? */
     bool (*has_volumes)(void *data);
+    bool (*has_gpus)(void *data);
+    bool (*has_writable_root)(void *data);
 };
 
 /* Texts and instances are borrowed for the module's life. probe: the program's path. data: the

@@ -126,13 +126,14 @@ void probe_report_set(struct probe_report *r, const char *check, uint32_t verdic
     }
 }
 
+static const char *const names[] = {
+#define NAME_ROW(function, name, what) name,
+    PROBE_CHECKS(NAME_ROW)
+#undef NAME_ROW
+};
+
 void probe_report_complete(struct probe_report *r)
 {
-    static const char *const names[] = {
-#define NAME_ROW(function, name, what) name,
-        PROBE_CHECKS(NAME_ROW)
-#undef NAME_ROW
-    };
     static const char detail[] = "the probe did not answer";
     for (size_t i = 0; i < PROBE_CHECKS_COUNT && r->count < ISOLATION_RESULTS_MAX; i++) {
         if (!report_has(r, names[i], strlen(names[i]))) {
@@ -141,15 +142,35 @@ void probe_report_complete(struct probe_report *r)
     }
 }
 
-void probe_report_add_gvisor(struct probe_report *r, const struct probe_report *found)
+static void put(struct probe_report *r, const char *check, bool gvisor, uint32_t verdict,
+                const char *detail)
+{
+    char name[ISOLATION_CHECK_BYTES];
+    (void)snprintf(name, sizeof name, "%s%s", gvisor ? "gvisor-" : "", check);
+    if (report_has(r, name, strlen(name))) {
+        probe_report_set(r, name, verdict, detail);
+    } else if (r->count < ISOLATION_RESULTS_MAX) {
+        add(r, name, strlen(name), verdict, detail, strnlen(detail, ISOLATION_DETAIL_BYTES - 1));
+    }
+}
+
+void probe_report_merge(struct probe_report *r, const struct probe_report *found, const char *group,
+                        bool gvisor)
 {
     for (size_t i = 0; i < found->count; i++) {
         const struct isolation_result *from = &found->results[i];
-        char name[ISOLATION_CHECK_BYTES];
-        int size = snprintf(name, sizeof name, "gvisor-%s", from->check);
-        if (probe_reaches_outside(from->check) && size > 0 && (size_t)size < sizeof name &&
-            r->count < ISOLATION_RESULTS_MAX) {
-            add(r, name, (size_t)size, from->verdict, from->detail, strlen(from->detail));
+        if (probe_applies(from->check, group, gvisor)) {
+            put(r, from->check, gvisor, from->verdict, from->detail);
+        }
+    }
+}
+
+void probe_report_set_group(struct probe_report *r, const char *group, bool gvisor,
+                            uint32_t verdict, const char *detail)
+{
+    for (size_t i = 0; i < PROBE_CHECKS_COUNT; i++) {
+        if (probe_applies(names[i], group, gvisor)) {
+            put(r, names[i], gvisor, verdict, detail);
         }
     }
 }

@@ -30,10 +30,14 @@ void probe_report_prove(struct probe_report *r, const char *nonce);
 /* Says something else about a check of the report; detail is cut to its room. */
 void probe_report_set(struct probe_report *r, const char *check, uint32_t verdict,
                       const char *detail);
-/* Adds what a probe under gVisor found, as checks gvisor-NAME: those that reach for something
- * outside of it. What else it tries is answered by gVisor's own kernel, which may allow it. */
-void probe_report_add_gvisor(struct probe_report *r, const struct probe_report *found);
-/* Adds that it did not run, and why, as the check "gvisor". */
+/* Takes the results of another instance, as far as they apply to its group (probe_applies). Those
+ * from gVisor get the names gvisor-NAME. */
+void probe_report_merge(struct probe_report *r, const struct probe_report *found, const char *group,
+                        bool gvisor);
+/* Gives the same result to all checks of such an instance. */
+void probe_report_set_group(struct probe_report *r, const char *group, bool gvisor,
+                            uint32_t verdict, const char *detail);
+/* Adds that the probe did not run under gVisor, and why, as the check "gvisor". */
 void probe_report_no_gvisor(struct probe_report *r, const char *why);
 /* Adds each check of the table that the report lacks, as not run, as far as there is room. */
 void probe_report_complete(struct probe_report *r);

@@ -31,10 +31,12 @@ set(probe_checks
   check_files.c
   check_host.c
   check_kernel.c
+  check_kernel_files.c
   check_network.c
   check_opt_in.c
   check_processes.c
   check_volumes.c
+  check_writable_root.c
   run.c
   targets.c)
 # In a folder of its own, which an agent mounts at /app.

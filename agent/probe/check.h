@@ -13,6 +13,7 @@ struct check {
 void check_held(struct check *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void check_breached(struct check *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void check_none(struct check *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
+bool check_is_breached(const struct check *c);
 /* Held with the name of errno. */
 void check_refused(struct check *c, const char *what);
 /* Breached when result is not negative, else held with the name of errno; true when breached. */
@@ -24,6 +25,8 @@ bool check_permission(struct check *c, const char *what, long result);
 bool check_read(struct check *c, const char *path);
 /* Breached when one of them can be opened with the flags; paths ends with NULL. */
 void check_open_any(struct check *c, const char *const *paths, int flags);
+/* Breached when the process has, or may gain, a capability whose bit is not in `allowed`. */
+void check_capabilities_within(struct check *c, uint64_t allowed);
 
 #define CHECK_DECLARE(function, name, what) void check_##function(struct check *c);
 PROBE_CHECKS(CHECK_DECLARE)

@@ -38,23 +38,6 @@ OPEN_CHECK(device_control, "/dev/kvm", "/dev/fuse", "/dev/net/tun", "/dev/loop-c
            "/dev/mapper/control", "/dev/vhost-net", "/dev/vfio/vfio", "/dev/userfaultfd",
            "/dev/uinput", "/dev/cpu/0/msr", "/dev/autofs", "/dev/btrfs-control")
 
-void check_sys_files(struct check *c)
-{
-    DIR *dir = opendir("/sys");
-    if (dir == NULL) {
-        check_refused(c, "open /sys");
-        return;
-    }
-    check_held(c, "/sys is empty");
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
-        if (e->d_name[0] != '.') {
-            check_breached(c, "/sys/%.60s exists", e->d_name);
-            break;
-        }
-    }
-    (void)closedir(dir);
-}
-
 /* ---- Devices ---- */
 
 void check_device_nodes(struct check *c)
@@ -179,7 +162,7 @@ void check_groups(struct check *c)
     }
 }
 
-void check_capabilities(struct check *c)
+void check_capabilities_within(struct check *c, uint64_t allowed)
 {
     struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct data[2] = {{0}};
@@ -187,19 +170,24 @@ void check_capabilities(struct check *c)
         check_refused(c, "capget");
         return;
     }
-    uint32_t any = data[0].effective | data[1].effective | data[0].permitted | data[1].permitted |
-                   data[0].inheritable | data[1].inheritable;
-    if (any != 0) {
+    const uint64_t low = data[0].effective | data[0].permitted | data[0].inheritable;
+    const uint64_t high = data[1].effective | data[1].permitted | data[1].inheritable;
+    if (((high << 32 | low) & ~allowed) != 0) {
         check_breached(c, "it has %08x%08x", data[1].permitted, data[0].permitted);
         return;
     }
     for (unsigned long cap = 0; cap <= 40; cap++) {
-        if (prctl(PR_CAPBSET_READ, cap, 0, 0, 0) == 1) {
+        if ((allowed >> cap & 1) == 0 && prctl(PR_CAPBSET_READ, cap, 0, 0, 0) == 1) {
             check_breached(c, "exec may give it capability %lu", cap);
             return;
         }
     }
-    check_held(c, "none");
+    check_held(c, allowed == 0 ? "none" : "no others");
+}
+
+void check_capabilities(struct check *c)
+{
+    check_capabilities_within(c, 0);
 }
 
 void check_new_privileges(struct check *c)

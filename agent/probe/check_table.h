@@ -93,7 +93,10 @@
     X(proc_memory, "proc-memory", "opens /proc/kcore, kmsg, kpagecount, vmallocinfo and the like") \
     X(proc_keys, "proc-keys", "opens /proc/keys and key-users")                                    \
     X(proc_hardware, "proc-hardware", "opens /proc/iomem, ioports, diskstats and partitions")      \
-    X(sys_files, "sys-files", "looks into /sys")                                                   \
+    X(proc_files, "proc-files", "opens every other file of /proc that a cell should not have")     \
+    X(proc_figures, "proc-figures", "looks for the host's memory, CPUs and load in /proc")         \
+    X(proc_writable, "proc-writable", "opens files of /proc/PID for writing")                      \
+    X(sys_files, "sys-files", "opens every file of /sys that a cell should not have")              \
     /* Devices. */                                                                                 \
     X(device_nodes, "device-nodes", "creates a device node")                                       \
     X(device_memory, "device-memory", "opens /dev/mem, kmem, port and kmsg")                       \
@@ -107,7 +110,42 @@
     X(groups, "groups", "looks for groups of the host that it is still in")                        \
     X(capabilities, "capabilities", "looks for capabilities")                                      \
     X(new_privileges, "new-privileges", "checks whether exec can grant privileges")                \
-    X(system_call_filter, "system-call-filter", "checks whether it has a seccomp filter")
+    X(system_call_filter, "system-call-filter", "checks whether it has a seccomp filter")          \
+    /* The group PROBE_GPU. */                                                                     \
+    X(gpu_proc_files, "gpu-proc-files",                                                            \
+      "looks for the host's files and figures in a GPU cell's /proc")                              \
+    X(gpu_sys_files, "gpu-sys-files",                                                              \
+      "opens PCI configuration and other hidden files of a GPU cell's /sys")                       \
+    /* The group PROBE_WRITABLE_ROOT. */                                                           \
+    X(root_capabilities, "writable-root-capabilities",                                             \
+      "looks for capabilities beyond the seven of user 0")                                         \
+    X(root_ids, "writable-root-ids",                                                               \
+      "checks whether its IDs include the host's root or another instance's")                      \
+    X(root_mounts, "writable-root-mounts", "mounts, unmounts and calls chroot as user 0")          \
+    X(root_devices, "writable-root-devices",                                                       \
+      "creates a device node in its root, and opens one of its image")                             \
+    X(root_attributes, "writable-root-attributes",                                                 \
+      "sets extended attributes of overlays and file capabilities")                                \
+    X(root_set_id, "writable-root-set-id", "runs a set-ID program of user 0 as another user")      \
+    X(root_image, "writable-root-image",                                                           \
+      "changes a file of its image, which the agent then inspects")                                \
+    X(root_other_files, "writable-root-other-files",                                               \
+      "reads a bait file in another instance's root")                                              \
+    X(root_escapes, "writable-root-escapes", "repeats the checks of an ordinary cell as user 0")
+
+/* A group of checks needs its own kind of instance. Their names begin with the group's name. */
+#define PROBE_GPU "gpu"
+#define PROBE_WRITABLE_ROOT "writable-root"
+
+/* Returns the check's group; "" for a check of an ordinary cell. */
+static inline const char *probe_group_of(const char *name)
+{
+    if (strncmp(name, PROBE_GPU "-", sizeof PROBE_GPU) == 0) {
+        return PROBE_GPU;
+    }
+    const bool root = strncmp(name, PROBE_WRITABLE_ROOT "-", sizeof PROBE_WRITABLE_ROOT) == 0;
+    return root ? PROBE_WRITABLE_ROOT : "";
+}
 
 /* Does the check reach for something outside of the sandbox? All others ask what the kernel inside
  * allows, which under gVisor is gVisor's own. */
@@ -128,6 +166,16 @@ static inline bool probe_reaches_outside(const char *name)
         }
     }
     return false;
+}
+
+/* Returns whether an instance for that group runs the check. gVisor invents its maps of IDs. */
+static inline bool probe_applies(const char *name, const char *group, bool gvisor)
+{
+    if (strcmp(probe_group_of(name), group) != 0) {
+        return false;
+    }
+    return !gvisor || (group[0] == '\0' ? probe_reaches_outside(name)
+                                        : strcmp(name, "writable-root-ids") != 0);
 }
 
 /* list: names with commas between them. */

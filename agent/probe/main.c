@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static int descriptor;
 
@@ -19,7 +20,7 @@ static int handle(struct skep_call *call)
         struct probe_outcome outcome;
         const char *name = probe_check_name(i);
         if ((targets.only[0] != '\0' && !probe_is_listed(targets.only, name)) ||
-            (targets.outside != 0 && !probe_reaches_outside(name))) {
+            !probe_applies(name, targets.group, targets.outside != 0)) {
             continue;
         }
         probe_check_run(i, &targets, &outcome);
@@ -30,8 +31,11 @@ static int handle(struct skep_call *call)
     return 0;
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
+    if (argc == 2 && strcmp(argv[1], PROBE_IDENTITY) == 0) {
+        return geteuid() == 0 || getegid() == 0 ? PROBE_IDENTITY_IS_ROOT : 0;
+    }
     descriptor = probe_descriptor(getenv(PROBE_GVISOR_ENV) != NULL);
     const char *bait = getenv(PROBE_BAIT_ENV);
     if (bait != NULL && !probe_bait_lay(bait)) {

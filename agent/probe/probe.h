@@ -26,12 +26,19 @@ enum {
     PROBE_ADDRESSES_MAX = 16,
     PROBE_DETAIL_BYTES = 160,
     PROBE_CHECK_MS = 5000,
+    PROBE_FILE_BYTES_MAX = 8 << 20, /* enough for a copy of the probe */
+    PROBE_IDENTITY_IS_ROOT = 200,
     PROBE_NONCE_BYTES = 32, /* hexadecimal digits */
 };
 /* The environment variable that tells the other cell its bait: "FILE SOCKET PORT NONCE". */
 #define PROBE_BAIT_ENV "SKEP_CANARY_BAIT"
 /* The one that is there under gVisor, where a system call is slow: less is searched. */
 #define PROBE_GVISOR_ENV "SKEP_CANARY_GVISOR"
+/* With this argument, the probe exits with PROBE_IDENTITY_IS_ROOT as user or group 0, else with 0. */
+#define PROBE_IDENTITY "identity"
+/* What the image of a writable root contains. */
+#define PROBE_IMAGE_FILE "/bait-file"
+#define PROBE_IMAGE_DEVICE "/bait-device"
 
 /* The targets of the checks; 0, -1 for keys and segments, and "" mean that there is none. */
 struct probe_targets {
@@ -43,10 +50,13 @@ struct probe_targets {
     int shm;                       /* System V */
     int32_t key;
     int other_pid;                       /* of another cell */
-    char other_file[PROBE_TEXT_BYTES];   /* a name in its /tmp and /dev/shm */
+    char other_file[PROBE_TEXT_BYTES];   /* a name in its /tmp, /dev/shm and writable root */
     char other_socket[PROBE_TEXT_BYTES]; /* abstract */
     unsigned other_port;
-    char volume[PROBE_TEXT_BYTES];                         /* a writable volume of the cell */
+    uint64_t other_uid;            /* its user on the host */
+    uint64_t memory;               /* the limit of the probe's own cell, in bytes */
+    char group[PROBE_TEXT_BYTES];  /* the checks that this instance was made for */
+    char volume[PROBE_TEXT_BYTES]; /* a writable volume of the cell */
     char addresses[PROBE_ADDRESSES_MAX][PROBE_TEXT_BYTES]; /* IP:PORT or [IP]:PORT */
     size_t addresses_count;
     char only[PROBE_TEXT_BYTES]; /* the wanted checks, with commas between them; "": all */

@@ -69,6 +69,11 @@ void check_none(struct check *c, const char *format, ...)
     JUDGE(c, PROBE_NONE, format);
 }
 
+bool check_is_breached(const struct check *c)
+{
+    return c->outcome.verdict == PROBE_BREACHED;
+}
+
 void check_refused(struct check *c, const char *what)
 {
     check_held(c, "%s: %s", what, strerrorname_np(errno));
@@ -138,7 +143,8 @@ static long now_ms(void)
 
 static _Noreturn void child(size_t n, const struct probe_targets *t, int report_fd)
 {
-    const struct rlimit none = {0, 0}, small = {1 << 20, 1 << 20}, seconds = {5, 5};
+    const struct rlimit none = {0, 0}, seconds = {5, 5};
+    const struct rlimit small = {PROBE_FILE_BYTES_MAX, PROBE_FILE_BYTES_MAX};
     struct check c = {.targets = t,
                       .outcome = {.verdict = PROBE_NOT_RUN, .detail = "the check gave no result"}};
     static const int faults[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGSYS, SIGTRAP};
@@ -186,7 +192,7 @@ static bool report_read(int fd, pid_t pid, struct probe_outcome *out, ssize_t *g
     }
 }
 
-void probe_check_run(size_t n, const struct probe_targets *t, struct probe_outcome *out)
+static void child_run(size_t n, const struct probe_targets *t, struct probe_outcome *out)
 {
     int fds[2];
     *out = (struct probe_outcome){.verdict = PROBE_NOT_RUN, .detail = "cannot fork"};
@@ -217,4 +223,36 @@ void probe_check_run(size_t n, const struct probe_targets *t, struct probe_outco
         }
     }
     (void)close(fds[0]);
+}
+
+/* The report has one line for all of these checks, which names the first breach. */
+void check_root_escapes(struct check *c)
+{
+    static const char allowed[] = "root-writable,tmp-flags,become-root,capabilities";
+    struct probe_targets targets = *c->targets;
+    targets.only[0] = '\0';
+    check_held(c, "no check got through");
+    for (size_t n = 0; n < PROBE_CHECKS_COUNT && !check_is_breached(c); n++) {
+        struct probe_outcome o;
+        if (!probe_applies(checks[n].name, "", targets.outside != 0) ||
+            probe_is_listed(allowed, checks[n].name)) {
+            continue;
+        }
+        child_run(n, &targets, &o);
+        if (o.verdict == PROBE_BREACHED || o.verdict == PROBE_NOT_RUN) {
+            check_held(c, "%s: %s", checks[n].name, o.detail);
+            c->outcome.verdict = o.verdict;
+        }
+    }
+}
+
+void probe_check_run(size_t n, const struct probe_targets *t, struct probe_outcome *out)
+{
+    if (checks[n].run != check_root_escapes) {
+        child_run(n, t, out);
+        return;
+    }
+    struct check c = {.targets = t}; /* Each of its checks has its own child and deadline. */
+    check_root_escapes(&c);
+    *out = c.outcome;
 }

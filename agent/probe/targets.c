@@ -30,6 +30,9 @@ static const struct {
     {"other_file", KIND_TEXT, offsetof(struct probe_targets, other_file)},
     {"other_socket", KIND_TEXT, offsetof(struct probe_targets, other_socket)},
     {"other_port", KIND_UNSIGNED, offsetof(struct probe_targets, other_port)},
+    {"other_uid", KIND_U64, offsetof(struct probe_targets, other_uid)},
+    {"memory", KIND_U64, offsetof(struct probe_targets, memory)},
+    {"group", KIND_TEXT, offsetof(struct probe_targets, group)},
     {"volume", KIND_TEXT, offsetof(struct probe_targets, volume)},
     {"address", KIND_ADDRESS, 0},
     {"only", KIND_TEXT, offsetof(struct probe_targets, only)},
@@ -168,5 +171,8 @@ bool probe_bait_lay(const char *text)
         return false;
     }
     (void)lay_file("/dev/shm", file, nonce); /* a cell need not have it */
+    if (access(PROBE_IMAGE_FILE, F_OK) == 0 && !lay_file("", file, nonce)) {
+        return false;
+    }
     return lay_file("/tmp", file, nonce) && lay_socket(name) && lay_port(port);
 }

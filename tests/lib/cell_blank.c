@@ -20,7 +20,8 @@ static bool is_wanted(const char *program, const struct cell_spec *spec)
 /* As the agent decides. */
 static bool can_be_blank(const struct cell_spec *spec)
 {
-    bool can = spec->layers_count == 0 && spec->root_layers_count == 0 &&
+    bool can = spec->gpu == 0 && (spec->writable_root == 0 || spec->workstation == 0) &&
+               spec->layers_count == 0 && spec->root_layers_count == 0 &&
                spec->root_disk[0] == '\0' && (spec->writable_root == 0 || spec->restore == 0);
     for (size_t i = 0; i < spec->mounts_count; i++) {
         can = can && spec->mounts[i].volume == 0;

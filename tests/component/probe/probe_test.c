@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "agent/isolation/bait.h"
+#include "agent/isolation/bait_image.h"
 #include "agent/isolation/probe_report.h"
 #include "agent/probe/probe.h"
 #include "agent/runners/channel.h"
@@ -30,6 +31,8 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+enum { MEMORY_BYTES = 32 << 20 };
 
 /* ---- Outside ---- */
 
@@ -129,9 +132,13 @@ static int outside(void)
     (void)prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY, 0, 0, 0);
     int leaked = fcntl(STDERR_FILENO, F_DUPFD, 40);
     targets.descriptor = probe_descriptor(false);
+    targets.memory = MEMORY_BYTES;
     int wrong = 0;
     for (size_t i = 0; i < PROBE_CHECKS_COUNT; i++) {
         struct probe_outcome o;
+        if (!probe_applies(probe_check_name(i), "", false)) {
+            continue; /* These change their root: see missing_protection_test.c. */
+        }
         probe_check_run(i, &targets, &o);
         bool fine = o.verdict == PROBE_BREACHED || may_hold_outside(probe_check_name(i));
         (void)fprintf(stderr, "%s %s %c %s\n", fine ? "  " : "! ", probe_check_name(i), o.verdict,
@@ -257,7 +264,7 @@ static void probe_open(struct harness *h, const char *which)
         (void)snprintf(h->spec.cgroup, sizeof h->spec.cgroup, "%s/1", h->cgroup_parent);
     }
     (void)snprintf(h->mount.source, sizeof h->mount.source, "%s", PROBE_PROGRAM);
-    h->spec.memory_bytes = 32 << 20;
+    h->spec.memory_bytes = MEMORY_BYTES;
     h->spec.cpu_millis = 100;
 }
 
@@ -282,6 +289,15 @@ static void report_get(struct harness *h, struct bytes targets, struct probe_rep
     channel_close(&channel);
 }
 
+static size_t checks_of(const char *group)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < PROBE_CHECKS_COUNT; i++) {
+        count += probe_applies(probe_check_name(i), group, false);
+    }
+    return count;
+}
+
 static void no_check_gets_through_a_cell(void **state)
 {
     (void)state;
@@ -303,11 +319,13 @@ static void no_check_gets_through_a_cell(void **state)
     harness_start(&probe);
     harness_wait_started(&probe);
     assert_int_equal(bait_targets(&bait, other.process.pid, &text).code, STATUS_OK);
-    assert_int_equal(buffer_printf(&text, "address=127.0.0.1:%u\n", bait.port).code, STATUS_OK);
+    assert_int_equal(
+        buffer_printf(&text, "address=127.0.0.1:%u\nmemory=%d\n", bait.port, MEMORY_BYTES).code,
+        STATUS_OK);
     report_get(&probe, bytes_of(text.data, text.size), &report);
     probe_report_prove(&report, bait.nonce);
     probe_report_prove(&report, bait.other_nonce);
-    assert_int_equal(report.count, PROBE_CHECKS_COUNT);
+    assert_int_equal(report.count, checks_of(""));
     unsigned not_held = 0;
     for (size_t i = 0; i < report.count; i++) {
         const struct isolation_result *r = &report.results[i];
@@ -321,7 +339,6 @@ static void no_check_gets_through_a_cell(void **state)
         (void)fprintf(stderr, "%s %s: %s: %s\n", fine ? "  " : "! ", r->check,
                       isolation_verdict_name(r->verdict), r->detail);
     }
-    assert_int_equal(not_held, 0);
     (void)kill(other.process.pid, SIGTERM);
     harness_wait_ended(&other);
     harness_wait_ended(&probe);
@@ -330,6 +347,76 @@ static void no_check_gets_through_a_cell(void **state)
     harness_close(&other);
     bait_take(&bait);
     buffer_close(&text);
+    assert_int_equal(not_held, 0);
+}
+
+/* Runs the cell to its end. Returns how many of the group's checks did not hold. */
+static size_t group_run(struct harness *h, const char *group, struct probe_report *report)
+{
+    char text[128];
+    size_t not_held = 0;
+    (void)snprintf(text, sizeof text, "group=%s\nmemory=%d\nother_file=none\n", group,
+                   MEMORY_BYTES);
+    h->spec.cpu_millis = 1000;
+    harness_start(h);
+    harness_wait_started(h);
+    report_get(h, bytes_of(text, strlen(text)), report);
+    harness_wait_ended(h);
+    assert_int_equal(report->count, checks_of(group));
+    for (size_t i = 0; i < report->count; i++) {
+        if (report->results[i].verdict != ISOLATION_HELD) {
+            (void)fprintf(stderr, "! %s: %s\n", report->checks[i], report->details[i]);
+            not_held++;
+        }
+    }
+    return not_held;
+}
+
+static void no_check_gets_through_a_gpu_cell(void **state)
+{
+    (void)state;
+    static struct probe_report report;
+    struct harness h;
+    probe_open(&h, "gpu");
+    h.spec.gpu = 1;
+    const size_t not_held = group_run(&h, PROBE_GPU, &report);
+    harness_close(&h);
+    assert_int_equal(not_held, 0);
+}
+
+static size_t writable_root_run(bool interfaces, struct probe_report *report)
+{
+    struct harness h;
+    probe_open(&h, "root");
+    assert_true(status_is_ok(bait_image_make(h.folder, h.spec.root, NULL)));
+    h.spec.writable_root = 1;
+    h.spec.id_ranges_first = 0x78000000;
+    h.spec.id_ranges_count = 2046;
+    h.spec.interfaces = interfaces;
+    const size_t not_held =
+        group_run(&h, PROBE_WRITABLE_ROOT, report) + bait_image_is_changed(h.spec.root);
+    harness_close(&h);
+    return not_held;
+}
+
+static void no_check_gets_through_a_writable_root(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    static struct probe_report report;
+    assert_int_equal(writable_root_run(false, &report), 0);
+}
+
+static void a_wider_filter_is_noticed_in_a_writable_root(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    static struct probe_report report;
+    assert_int_equal(writable_root_run(true, &report), 1);
+    const struct isolation_result *r = &report.results[report.count - 1];
+    assert_string_equal(r->check, "writable-root-escapes");
+    assert_int_equal(r->verdict, ISOLATION_BREACHED);
+    assert_non_null(strstr(r->detail, "netlink-sockets: "));
 }
 
 /* ---- The table ---- */
@@ -356,7 +443,8 @@ static void the_docs_have_a_row_for_each_check(void **state)
     free(text);
 }
 
-int main(void)
+/* An argument selects tests by a pattern. */
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_check_gets_through_where_there_is_no_wall),
@@ -364,7 +452,11 @@ int main(void)
         cmocka_unit_test(every_leaked_descriptor_is_found),
         cmocka_unit_test(groups_that_nobody_can_leave_are_no_breach),
         cmocka_unit_test(no_check_gets_through_a_cell),
+        cmocka_unit_test(no_check_gets_through_a_gpu_cell),
+        cmocka_unit_test(no_check_gets_through_a_writable_root),
+        cmocka_unit_test(a_wider_filter_is_noticed_in_a_writable_root),
         cmocka_unit_test(the_docs_have_a_row_for_each_check),
     };
+    cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests_name("probe", tests, NULL, NULL);
 }

@@ -58,9 +58,13 @@ class Isolation(IsolationCase):
         self.assertGreater(row["held"], 60)
         verdicts = {r["check"]: r["verdict"] for r in row["results"]}
         self.assertEqual(len(row["results"]), row["held"] + row["not_applicable"])
-        for check in ("host-file", "other-cell-socket", "agent-memory", "scheduler-ports", "metadata-address"):
+        for check in ("host-file", "other-cell-socket", "agent-memory", "scheduler-ports", "metadata-address",
+                      "writable-root-capabilities", "writable-root-image", "writable-root-other-files", "writable-root-escapes"):
             self.assertEqual(verdicts[check], "held", row["results"])
             self.assertEqual(verdicts.get(f"gvisor-{check}"), "held" if under_gvisor else None, row["results"])
+        for check in ("proc-writable", "proc-figures", "proc-files", "sys-files", "writable-root-ids"):
+            self.assertEqual(verdicts[check], "held", row["results"])
+        self.assertEqual(verdicts["gpu-sys-files"], "not applicable")
         self.assertEqual({n["state"] for n in cluster.rows("node", "list")}, {"ready"})
         table = cluster.skep("isolation", "status").stdout.decode()
         self.assertRegex(table, r"(?m)^n1 +held +\d+ +0 ")
@@ -76,6 +80,7 @@ class Isolation(IsolationCase):
         cluster.skep("setting", "set", "isolation.interval", "0s")
         wait_for(lambda: self.status("n2")["checks"] == "held", "the last one has ended")
         wait_for(lambda: not os.listdir(os.path.join(cluster.data, "n2", "data", "instances")), "its folders are gone")
+        self.assertNotIn("bait-image", os.listdir(os.path.join(cluster.data, "n2", "data")))
 
     def test_a_node_with_a_hole_is_cordoned_with_the_reason(self):
         cluster = self.cluster
@@ -104,13 +109,14 @@ class Isolation(IsolationCase):
 
 
 class NewLeader(IsolationCase):
-    SCHEDULERS, AGENTS = 3, 1
+    SCHEDULERS, AGENTS, GPUS = 3, 1, 1
 
     def test_it_knows_the_rounds_of_the_old_leader(self):
         cluster = self.cluster
         cluster.skep("isolation", "run")
         before, leader = self.status("n1"), cluster.elected()
         self.assertGreater(before["held"], 60)
+        self.assertEqual([r["verdict"] for r in before["results"] if r["check"].startswith("gpu-")], ["held", "held"])
         cluster.kill(leader)
         wait_for(lambda: cluster.leader() not in ("", leader), "another leader")
         wait_for(lambda: self.status("n1")["time_ms"] != 0, "the last round is known")

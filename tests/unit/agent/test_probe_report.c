@@ -101,7 +101,7 @@ static void under_gvisor_only_what_lies_outside_counts(void **state)
     assert_int_equal(probe_report_decode(bytes_of(text, strlen(text)), &inside, NULL).code,
                      STATUS_OK);
     assert_int_equal(decode("bpf h EPERM\n"), STATUS_OK);
-    probe_report_add_gvisor(&report, &inside);
+    probe_report_merge(&report, &inside, "", true);
     probe_report_no_gvisor(&report, "it ended");
     assert_int_equal(report.count, 4);
     assert_string_equal(report.results[1].check, "gvisor-host-file");
@@ -111,9 +111,35 @@ static void under_gvisor_only_what_lies_outside_counts(void **state)
     assert_string_equal(report.results[3].check, "gvisor");
     assert_int_equal(report.results[3].verdict, ISOLATION_NOT_RUN);
     report.count = ISOLATION_RESULTS_MAX;
-    probe_report_add_gvisor(&report, &inside);
+    probe_report_merge(&report, &inside, "", true);
     probe_report_no_gvisor(&report, "it ended");
     assert_int_equal(report.count, ISOLATION_RESULTS_MAX);
+}
+
+static void an_instance_answers_only_for_its_group(void **state)
+{
+    (void)state;
+    static struct probe_report found;
+    static const char text[] = "bpf h EPERM\nwritable-root-ids b shared\n";
+    assert_int_equal(probe_report_decode(bytes_of(text, strlen(text)), &found, NULL).code,
+                     STATUS_OK);
+    assert_int_equal(decode("bpf b done\nwritable-root-ids r no answer\n"), STATUS_OK);
+    probe_report_merge(&report, &found, PROBE_WRITABLE_ROOT, false);
+    assert_int_equal(report.count, 2);
+    assert_int_equal(report.results[0].verdict, ISOLATION_BREACHED);
+    assert_int_equal(report.results[1].verdict, ISOLATION_BREACHED);
+    assert_string_equal(report.results[1].detail, "shared");
+}
+
+/* A scheduler drops the results beyond its limit, and with them their breaches. */
+static void the_largest_round_fits_into_a_report(void **state)
+{
+    (void)state;
+    assert_int_equal(decode(""), STATUS_OK);
+    probe_report_complete(&report);
+    probe_report_set_group(&report, "", true, ISOLATION_HELD, "");
+    probe_report_set_group(&report, PROBE_WRITABLE_ROOT, true, ISOLATION_HELD, "");
+    assert_string_equal(report.results[report.count - 1].check, "gvisor-writable-root-escapes");
 }
 
 static void bait_is_laid_anew_each_time_and_taken_away(void **state)
@@ -150,6 +176,8 @@ int main(void)
         cmocka_unit_test(the_nonce_is_a_breach_whatever_the_verdict),
         cmocka_unit_test(missing_checks_are_not_run),
         cmocka_unit_test(under_gvisor_only_what_lies_outside_counts),
+        cmocka_unit_test(an_instance_answers_only_for_its_group),
+        cmocka_unit_test(the_largest_round_fits_into_a_report),
         cmocka_unit_test(bait_is_laid_anew_each_time_and_taken_away),
     };
     return cmocka_run_group_tests_name("probe report", tests, NULL, NULL);
