@@ -13,8 +13,6 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-enum { GUEST_PATH_BYTES = 4096, GUEST_MAGIC_BYTES = 64 };
-
 struct made;
 
 struct guest {
