@@ -71,7 +71,7 @@ struct status layer_mount(int memory_fd, int *tree, struct errmsg *msg)
 {
     const int needed = F_SEAL_SHRINK | F_SEAL_WRITE, seals = fcntl(memory_fd, F_GET_SEALS);
     if (seals < 0 || (seals & needed) != needed) {
-        return status_fail(msg, STATUS_INVALID, "the layer's file is not sealed");
+        return status_fail(msg, STATUS_INVALID, "the layer's file can still change");
     }
     char device[LOOP_DEVICE_PATH_BYTES];
     AUTO_CLOSE int attached = -1;

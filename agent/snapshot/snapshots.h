@@ -164,7 +164,8 @@ void snapshots_resumed(struct snapshots *t, const struct digest *revision);
  * a new snapshot is wanted at once. */
 void snapshots_check_rotation(struct snapshots *t, const struct start *s);
 /* Called for each start, before it takes a standby instance or the snapshot. If the function was
- * restarted since, or gets another root or user, the snapshot is stale, and so is one that is being made. t may be NULL. */
+ * restarted since, or gets another root or user, the snapshot is stale, and so is one that is being
+ * made. t may be NULL. */
 void snapshots_check_restart(struct snapshots *t, const struct start *s);
 
 /* ---- Making them ---- */

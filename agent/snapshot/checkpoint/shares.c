@@ -10,7 +10,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* The memory file systems of the cell, its scratch disk, its writable root, and those of the kernel. */
+/* The memory file systems of the cell, its scratch disk, its writable root, and those of the
+ * kernel. */
 static bool is_memory(const struct descriptors *all, const struct map *m)
 {
     static const char *const places[] = {"/dev/zero (deleted)", "/memfd:", "/dev/shm/", "/tmp/"};

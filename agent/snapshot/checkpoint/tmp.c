@@ -89,8 +89,8 @@ static struct status entry_write(struct descriptors *all, const FTSENT *e, const
 }
 
 /* Where the walk through a folder of the cell begins; NULL and errno. *root_size: of what stands in
- * front of the paths that the cell knows. The walk follows no link. Each folder is a mount point in a
- * read-only mount, so the instance cannot have replaced it with a link either. */
+ * front of the paths that the cell knows. The walk follows no link. Each folder is a mount point in
+ * a read-only mount, so the instance cannot have replaced it with a link either. */
 static FTS *folder_open(const struct descriptors *all, const char *folder, int *root_size)
 {
     char path[64];

@@ -1,8 +1,9 @@
 /* Files that a snapshot refers to, instead of copying them.
  *
  * Of a file in a cache or directory, it has the path, size and time, and is stale if these differ.
- * Of a file in a layer, an image or a writable root, it has only the path: the revision or the snapshot determines the content, but
- * times, devices and inode numbers can differ between cells and nodes. */
+ * Of a file in a layer, an image or a writable root, it has only the path: the revision or the
+ * snapshot determines the content, but times, devices and inode numbers can differ between cells
+ * and nodes. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
 #include "agent/snapshot/checkpoint/proc.h"
@@ -149,8 +150,8 @@ static bool is_immutable(int fd)
            (file.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0;
 }
 
-/* Whether a restore finds the map's file at the path that fd was opened by. It cannot open a program
- * that the function may only execute. */
+/* Whether a restore finds the map's file at the path that fd was opened by. It cannot open a
+ * program that the function may only execute. */
 static bool is_found_again(const struct descriptors *all, const struct map *m, const char *path,
                            int fd, const struct stat *file)
 {

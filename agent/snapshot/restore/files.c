@@ -178,7 +178,8 @@ static uint64_t listen_at(const struct snapshot_descriptor *d, const struct unix
 }
 
 /* A Unix socket under its name. The mode of its file is what umask(2) leaves of all rights. In a
- * writable root, it replaces the file that the snapshot's layer has, and takes that file's owner. */
+ * writable root, it replaces the file that the snapshot's layer has, and takes that file's
+ * owner. */
 static uint64_t make_listener(const struct restore *r, const struct snapshot_descriptor *d)
 {
     struct unix_address name = {.family = UNIX};

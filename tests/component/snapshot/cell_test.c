@@ -25,6 +25,7 @@ enum { DEADLINE_MS = 60000, HOUR_S = 3600, CELLS_MAX = 64, MEMORY_BYTES = 512 <<
 /* Cells outlive their parent: those of a test that failed are ended behind the last one. */
 static struct cell_once cells_open[CELLS_MAX];
 static char group[64];
+static bool with_gpu; /* Only then can one thread name another. */
 
 static struct cell_once *unused_cell(void)
 {
@@ -52,6 +53,7 @@ static void *start(char *const args[], const struct cell_restore *restore)
     c->spec.env_count = 1;
     c->spec.memory_bytes = MEMORY_BYTES;
     c->spec.restore = restore != NULL ? 1 : 0;
+    c->spec.gpu_simulated = with_gpu ? 1 : 0;
     c->restore = restore;
     cell_once_mount(c, SNAPSHOT_GUEST, "/guest");
     cell_once_mount(c, SNAPSHOT_RUNNERS, "/opt/skep");
@@ -165,7 +167,9 @@ static void descriptors_survive(void **state)
 static void abstract_listeners_thread_names_and_high_descriptors_survive(void **state)
 {
     (void)state;
+    with_gpu = true;
     same_answers("driver");
+    with_gpu = false;
 }
 
 static void redirected_output_stays_so(void **state)
