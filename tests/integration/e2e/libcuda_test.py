@@ -5,7 +5,7 @@ import pathlib
 
 import libcuda
 from cluster import run, wait_for
-from gpus import GpuCase
+from gpus import FakeDriver, GpuCase
 
 PROGRAM = """
 import ctypes, pathlib
@@ -47,9 +47,13 @@ class Libcuda(GpuCase):
         self.compare(595, threads=1)
 
     def test_a_snapshot_restores_the_library_and_its_thread_595(self):
-        """The function has no GPU, because simulated GPUs have no snapshots."""
+        """The library names its thread only in a cell with a GPU. It is the fake driver's, because simulated GPUs have no snapshots."""
+        driver = FakeDriver(f"{self.cluster.folder}/driver")
+        self.cluster.environ.update(driver.environ)
+        self.configure("n1", driver.config)
+        self.showing("n1", lambda row: row["gpu_driver"] == "580.95.05", "the driver's GPU")
         library = libcuda.find(595)
-        self.deploy("saved", library, snapshot="memory", resources="{memory: 512Mi}", scaling="{idle: 300ms}")
+        self.deploy("saved", library, snapshot="memory", resources="{gpu: {count: 1}, memory: 512Mi}", scaling="{idle: 300ms}")
         self.cluster.call("saved")
         wait_for(lambda: self.cluster.rows("snapshot", "why", "saved")[0]["start"] == "from memory", "a snapshot")
         wait_for(lambda: not self.cluster.ps("saved"), "the first instance has stopped")
