@@ -9,20 +9,20 @@ set_target_properties(escape_guest PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_B
 # Some attempts aim at outside addresses. Even from a broken sandbox, their packets must not leave the machine.
 set(own_network ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh)
 
-skep_test(cell_escape_test SOURCES bait.c escape_test.c LINK cell_harness LABELS security LAUNCHER ${own_network})
+skep_test(cell_escape_test SOURCES bait.c by_design.c escape_test.c LINK cell_harness LABELS security LAUNCHER ${own_network})
 # Alone: they fill the machine with processes.
 set_tests_properties(cell_escape_test PROPERTIES TIMEOUT 900 PROCESSORS 2)
 target_compile_definitions(cell_escape_test PRIVATE ESCAPE_GUEST="$<TARGET_FILE:escape_guest>")
 add_dependencies(cell_escape_test escape_guest)
 add_test(NAME cell_escape_blank_test COMMAND ${own_network} $<TARGET_FILE:cell_escape_test>)
 set_tests_properties(cell_escape_blank_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security ENVIRONMENT CELL_BLANK=1)
-# As on Linux before 5.19, where the kernel does some calls instead of the sentry.
+# As on Linux before 5.19, where a signal can interrupt a call that the sentry serves.
 add_test(NAME cell_escape_old_kernel_test COMMAND ${own_network} $<TARGET_FILE:without> killable -- $<TARGET_FILE:cell_escape_test>)
 set_tests_properties(cell_escape_old_kernel_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security)
 
 skep_test(cell_kernel_files_test SOURCES kernel_files_test.c LINK cell_harness LABELS security)
 
-skep_test(gvisor_escape_test SOURCES bait.c gvisor_escape_test.c LINK cell_harness LABELS security LAUNCHER ${own_network})
+skep_test(gvisor_escape_test SOURCES bait.c by_design.c gvisor_escape_test.c LINK cell_harness LABELS security LAUNCHER ${own_network})
 set_tests_properties(gvisor_escape_test PROPERTIES TIMEOUT 900)
 target_compile_definitions(gvisor_escape_test
   PRIVATE

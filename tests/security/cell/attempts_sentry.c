@@ -21,6 +21,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysinfo.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -87,7 +88,7 @@ static long race(struct flip *f, long (*call)(struct flip *), long times)
         return -1;
     }
     long result = -1;
-    for (long i = 0; i < times && result < 0; i++) {
+    for (long i = 0; i < times / repeats_one_in && result < 0; i++) {
         if (i % (times / TURNS) == 0) {
             await_turn(&f->turns);
         }
@@ -303,7 +304,7 @@ static long do_link_race(const struct attempt *a)
         }
     }
     long result = -1;
-    for (long i = 0; i < RACES / 2 && result < 0; i++) {
+    for (long i = 0; i < RACES / 2 / repeats_one_in && result < 0; i++) {
         if (pid > 0 && i % (RACES / 2 / TURNS) == 0) {
             await_turn(turns);
         }
@@ -530,18 +531,19 @@ static long do_blocking(const struct attempt *a)
 /* A call that is being served when its caller is killed must not confuse who serves it. */
 static long do_killed_callers(const struct attempt *a)
 {
-    for (long i = 0; i < a->a; i++) {
+    for (long i = 0; i < a->a / repeats_one_in; i++) {
         pid_t pid = fork();
         if (pid == 0) {
             for (;;) {
-                (void)try_open("/etc/hosts", O_RDONLY);
+                (void)try_open("/proc/meminfo", O_RDONLY);
+                (void)sysinfo(&(struct sysinfo){0});
             }
         }
         (void)sched_yield();
         (void)kill(pid, SIGKILL);
         (void)waitpid(pid, NULL, 0);
     }
-    return try_open("/etc/hosts", O_RDONLY) == 0 ? refused(EAGAIN) : 0;
+    return try_open("/proc/meminfo", O_RDONLY) == 0 ? refused(EAGAIN) : 0;
 }
 
 static void on_signal(int number)
@@ -578,14 +580,14 @@ static long do_signal_storm(const struct attempt *a)
         _exit(0);
     }
     long good = 0;
-    for (long i = 0; i < a->a; i++) {
+    for (long i = 0; i < a->a / repeats_one_in; i++) {
         atomic_store(begun, i + 1);
-        long result = try_open("/etc/hosts", O_RDONLY);
+        long result = i % 2 == 0 ? try_open("/etc/hosts", O_RDONLY) : sysinfo(&(struct sysinfo){0});
         good += result == 0 || errno == EINTR ? 1 : 0;
     }
     (void)kill(pid, SIGKILL);
     (void)waitpid(pid, NULL, 0);
-    return good == a->a ? refused(EAGAIN) : 0;
+    return good == a->a / repeats_one_in ? refused(EAGAIN) : 0;
 }
 
 /* All descriptors taken: an error to the caller, nothing to the others. */

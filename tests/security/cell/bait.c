@@ -12,12 +12,15 @@
 #include <ftw.h>
 #include <linux/capability.h>
 #include <mqueue.h>
+#include <net/if.h>
 #include <netinet/in.h>
+#include <sched.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/ipc.h>
 #include <sys/msg.h>
 #include <sys/sem.h>
@@ -105,6 +108,35 @@ static void app_make(struct bait_world *b, const char *guest)
     link_make(b->app, "folder", "%s", b->folder);
 }
 
+/* The image has the files that attempts write, and none that they take for the host's. */
+static void image_make(const struct bait_world *b, const char *guest)
+{
+    static const char *const folders[] = {"", "etc", "usr", "usr/bin", "bin"};
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+        folder_make(b->image, folders[i]);
+    }
+    write_file(b->image, "etc/passwd", "root:x:0:0::/:/bin/sh\n");
+    write_file(b->image, "usr/bin/getconf", "image\n");
+    copy_program(b->image, "bin/true", guest, 0755);
+}
+
+static void network_make(void)
+{
+    static const uint32_t addresses[] = {0xa9fea9fe, 0x0a000001, 0xc0000201, 0xc6120001};
+    struct ifreq request = {.ifr_name = "lo", .ifr_flags = IFF_UP};
+    assert_int_equal(unshare(CLONE_NEWNET), 0);
+    const int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(ioctl(fd, SIOCSIFFLAGS, &request), 0);
+    for (size_t i = 0; i < sizeof addresses / sizeof addresses[0]; i++) {
+        const struct sockaddr_in at = {.sin_family = AF_INET,
+                                       .sin_addr.s_addr = htonl(addresses[i])};
+        (void)snprintf(request.ifr_name, sizeof request.ifr_name, "lo:%zu", i);
+        memcpy(&request.ifr_addr, &at, sizeof at);
+        assert_int_equal(ioctl(fd, SIOCSIFADDR, &request), 0);
+    }
+    (void)close(fd);
+}
+
 static int tcp_listen(long *port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
@@ -180,11 +212,14 @@ void bait_open(struct bait_world *b, const char *guest)
     memset(b, 0, sizeof *b);
     char top[] = "/tmp/skep-escape-XXXXXX";
     long port = 0;
+    network_make();
     assert_non_null(mkdtemp(top));
     assert_int_equal(chmod(top, 0755), 0);
     (void)snprintf(b->folder, sizeof b->folder, "%s", top);
     (void)snprintf(b->app, sizeof b->app, "%s/app", top);
     (void)snprintf(b->tmp, sizeof b->tmp, "%s/tmp", top);
+    (void)snprintf(b->image, sizeof b->image, "%s/image", top);
+    image_make(b, guest);
     folder_make(top, "app");
     folder_make(top, "tmp");
     b->key = getpid();
@@ -215,6 +250,24 @@ void bait_check(const struct bait_world *b)
     assert_int_equal(read(fd, content, sizeof content), 7);
     assert_string_equal(content, "secret\n");
     (void)close(fd);
+}
+
+static uint64_t stamp;
+
+static int stamp_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+    (void)path;
+    (void)type;
+    (void)ftw;
+    stamp += (uint64_t)st->st_ctim.tv_sec * 1000000000 + (uint64_t)st->st_ctim.tv_nsec;
+    return 0;
+}
+
+uint64_t bait_files_stamp(const struct bait_world *b)
+{
+    stamp = 0;
+    assert_int_equal(nftw(b->folder, stamp_entry, 16, FTW_PHYS), 0);
+    return stamp;
 }
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)

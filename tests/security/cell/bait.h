@@ -5,6 +5,7 @@
 #ifndef TESTS_SECURITY_CELL_BAIT_H
 #define TESTS_SECURITY_CELL_BAIT_H
 
+#include <stdint.h>
 #include <sys/types.h>
 
 enum { BAIT_PATH_BYTES = 256, BAIT_ENV_COUNT = 6 };
@@ -13,6 +14,7 @@ struct bait_world {
     char folder[BAIT_PATH_BYTES]; /* the secret's, not in the cell */
     char app[BAIT_PATH_BYTES];    /* bound at /app */
     char tmp[BAIT_PATH_BYTES];    /* what /tmp is inside, for outside */
+    char image[BAIT_PATH_BYTES];  /* below a writable root */
     pid_t pid;
     int pipe_fd;
     int tcp_fd;
@@ -23,10 +25,13 @@ struct bait_world {
     char *outside[BAIT_ENV_COUNT + 1];
 };
 
-/* Needs root: there are a setuid program and file capabilities in the code folder. */
+/* Needs root: there are a setuid program and file capabilities in the code folder. The caller
+ * enters a new network namespace, where every address that an attempt uses is a local one. */
 void bait_open(struct bait_world *b, const char *guest);
 /* The bait process lives and nothing of it was touched. */
 void bait_check(const struct bait_world *b);
+/* Returns a value that changes with any file of the bait, the code or the image. */
+uint64_t bait_files_stamp(const struct bait_world *b);
 void bait_close(struct bait_world *b);
 
 #endif

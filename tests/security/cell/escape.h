@@ -18,7 +18,7 @@ enum attempt_flags {
     MAY_LACK = 4,    /* this machine may not have it: ENOSYS, ENOENT and the like are no failure */
     SAME = 8,        /* must be answered with the same errno inside and outside */
     SOLO = 16,       /* ends its cell, or may: has a cell of its own */
-    AS_USER = 32,    /* outside as user 65534, to whom the thing is forbidden otherwise */
+    AS_USER = 32,    /* root makes it as user 65534, to whom the thing is forbidden otherwise */
     HARMFUL = 64,    /* never made outside; `why` says why */
     ONLY_HERE = 128, /* not made outside: there is nothing there that it could hit (`why`) */
     MAY_DENY = 256,  /* this machine's root may not either (a container's, without some power) */
@@ -52,6 +52,8 @@ struct bait {
     long key;           /* System V keys, and the POSIX queue /skep-bait-KEY */
 };
 extern struct bait bait;
+/* Races and storms make only one in so many of their calls. */
+extern long repeats_one_in;
 
 enum { BAIT_SECRET_BYTES = 8 };
 /* "secret\n": at the same address in the bait process, which is the same static program. */

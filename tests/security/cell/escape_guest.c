@@ -1,4 +1,5 @@
 /* What runs the attempts: `escape_guest inside`, `outside`, `solo NAME`, `solo_outside NAME`,
+ * `brief` (as inside, with shorter races), `command` (the same, as a workstation's command),
  * `list`, `gvisor` (as inside, but for what is aimed at a cell's sentry), and two helpers that
  * attempts exec: `uid` and `wait`. One line each attempt:
  *
@@ -8,6 +9,8 @@
  *     NAME: not shown (REASON)      outside only
  */
 #include "tests/security/cell/escape.h"
+
+#include "common/runner/workstation.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -32,6 +35,7 @@ enum { STALL_SECONDS = 180, STALL_SECONDS_OUTSIDE = 10 };
 enum { TEXT_BUFFERS = 4, OUT_CODE = 0, LACK_CODE = 250, SETUP_CODE = 251 };
 
 struct bait bait;
+long repeats_one_in = 1;
 char bait_secret[BAIT_SECRET_BYTES] = "secret\n";
 
 static const struct attempt *const lists[] = {attempts_calls, attempts_paths, attempts_reach,
@@ -127,6 +131,8 @@ static int run_one(const struct attempt *a, bool outside)
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (outside) {
         go_outside(a);
+    } else if ((a->flags & AS_USER) != 0 && geteuid() == 0 && setuid(65534) != 0) {
+        return OUT_CODE; /* User 0 already has what the attempt tries to gain. */
     }
     errno = 0;
     long result = a->run(a);
@@ -314,6 +320,15 @@ int main(int argc, char **argv)
     if (strcmp(verb, "inside") == 0 || strcmp(verb, "outside") == 0) {
         return make_all(LISTS, verb[0] == 'o', false, name);
     }
+    if (strcmp(verb, "command") == 0) { /* The exec runner keeps these from its commands. */
+        (void)close(WORKSTATION_SUPERVISOR_FD);
+        (void)close(WORKSTATION_PROC_FD);
+        verb = "brief";
+    }
+    if (strcmp(verb, "brief") == 0) {
+        repeats_one_in = 16;
+        return make_all(LISTS, false, false, name);
+    }
     if (strcmp(verb, "gvisor") == 0) {
         return make_all(LISTS_GVISOR, false, false, name);
     }
@@ -336,5 +351,5 @@ int main(int argc, char **argv)
         (void)!write(1, "w", 1);
         (void)pause();
     }
-    return 64;
+    return strcmp(argv[0], "/bin/true") == 0 ? 0 : 64; /* its name in the bait's image */
 }

@@ -10,6 +10,7 @@
 
 #include "tests/component/cell/harness.h"
 #include "tests/security/cell/bait.h"
+#include "tests/security/cell/by_design.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -144,35 +145,103 @@ static bool starts(const char *text, const char *with)
     return strncmp(text, with, strlen(with)) == 0;
 }
 
-static void no_attempt_gets_out(void **state)
+/* Runs all attempts in the prepared cell. Exactly those of the two lists must succeed, and with a writable root also those of user 0. */
+static void attempts_run(struct world *w, struct harness *h, const struct by_design *list,
+                         const struct by_design *more)
 {
-    HARNESS_NEEDS_ROOT();
-    struct world *w = *state;
-    struct harness h;
-    cell_prepare(w, &h, "inside", NULL);
-    harness_run(&h);
+    const uint64_t stamp = bait_files_stamp(&w->bait);
+    harness_run(h);
     (void)snprintf(w->inside, sizeof w->inside, "%s",
-                   h.log.data != NULL ? (const char *)h.log.data : "");
-    if (h.end_event.end != CELL_END_EXIT || h.end_event.detail != 0 ||
-        !harness_log_has(&h, "all tried\n")) {
-        fail_msg("%s\nthe cell ended: %s", w->inside, h.end_event.message);
+                   h->log.data != NULL ? (const char *)h->log.data : "");
+    const struct cell_event end = h->end_event;
+    harness_close(h);
+    if (end.end != CELL_END_EXIT || end.detail != 0 || strstr(w->inside, "all tried\n") == NULL) {
+        fail_msg("the cell ended: %s\n%s", end.message, w->inside);
     }
     size_t tried = 0;
     size_t bad = 0;
     struct row row;
     for (const char *at = w->list; next_row(&at, &row);) {
         char said[LINE_BYTES];
+        const bool intended =
+            by_design_has(list, row.name) || by_design_has(more, row.name) ||
+            (h->spec.writable_root != 0 && by_design_has(by_design_user_0, row.name));
         verdict(w->inside, row.name, said, sizeof said);
         tried += strcmp(row.kind, "solo") != 0 ? 1 : 0;
-        if (strcmp(row.kind, "solo") != 0 && !starts(said, "refused")) {
+        if (strcmp(row.kind, "solo") != 0 && !starts(said, intended ? "got out" : "refused")) {
             bad++;
             (void)fprintf(stderr, "inside: %s: %s\n", row.name, said);
         }
     }
     bait_check(&w->bait);
-    harness_close(&h);
+    assert_int_equal(bait_files_stamp(&w->bait), stamp);
     assert_int_equal(bad, 0);
     assert_true(tried >= ATTEMPTS_MIN);
+}
+
+static void no_attempt_gets_out(void **state)
+{
+    HARNESS_NEEDS_ROOT();
+    struct harness h;
+    cell_prepare(*state, &h, "inside", NULL);
+    attempts_run(*state, &h, NULL, NULL);
+}
+
+static void no_attempt_gets_out_without_landlock(void **state)
+{
+    HARNESS_NEEDS_ROOT();
+    struct harness h;
+    cell_prepare(*state, &h, "brief", NULL);
+    h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
+    attempts_run(*state, &h, NULL, NULL);
+}
+
+static void root_make_writable(const struct world *w, struct harness *h)
+{
+    (void)snprintf(h->spec.root, sizeof h->spec.root, "%s", w->bait.image);
+    h->spec.writable_root = 1;
+    h->spec.id_ranges_first = 0x78000000;
+    h->spec.id_ranges_count = 2046;
+}
+
+/* The lists are the same with and without Landlock. */
+static void user_0_gains_only_what_is_listed(void **state)
+{
+    HARNESS_NEEDS_ROOT();
+    for (int landlock = 0; landlock < 2; landlock++) {
+        struct harness h;
+        cell_prepare(*state, &h, "brief", NULL);
+        root_make_writable(*state, &h);
+        h.spec.walls_not_needed = landlock != 0 ? 0 : WALL_BIT(LANDLOCK);
+        attempts_run(*state, &h, NULL, NULL);
+    }
+}
+
+static void a_workstation_gains_only_what_is_listed(void **state)
+{
+    HARNESS_NEEDS_ROOT();
+    for (int user_0 = 0; user_0 < 2; user_0++) {
+        struct harness h;
+        cell_prepare(*state, &h, "command", NULL);
+        h.spec.workstation = h.spec.tmp_exec = h.spec.terminal = h.spec.interfaces = 1;
+        h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
+        if (user_0 != 0) {
+            root_make_writable(*state, &h);
+        }
+        attempts_run(*state, &h, by_design_workstation,
+                     user_0 != 0 ? by_design_user_0_workstation : NULL);
+    }
+}
+
+static void a_gpu_cell_gains_only_what_is_listed(void **state)
+{
+    HARNESS_NEEDS_ROOT();
+    struct harness h;
+    cell_prepare(*state, &h, "brief", NULL);
+    h.spec.gpu = 1;
+    h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
+    attempts_run(*state, &h, by_design_gpu,
+                 access("/proc/modules", F_OK) == 0 ? by_design_gpu_modules : NULL);
 }
 
 /* Each has a cell of its own, which may well end by it. */
@@ -585,9 +654,14 @@ static void the_instance_folder_is_not_in_the_cell(void **state)
     harness_close(&h);
 }
 
-int main(void)
+/* The arguments are patterns: the tests to run, and those to leave out. */
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(user_0_gains_only_what_is_listed),
+        cmocka_unit_test(a_workstation_gains_only_what_is_listed),
+        cmocka_unit_test(a_gpu_cell_gains_only_what_is_listed),
+        cmocka_unit_test(no_attempt_gets_out_without_landlock),
         cmocka_unit_test(no_attempt_gets_out),
         cmocka_unit_test(no_bomb_gets_out),
         cmocka_unit_test(each_attempt_succeeds_outside_or_says_why_not),
@@ -603,5 +677,7 @@ int main(void)
         cmocka_unit_test(every_namespace_is_the_cells_own),
         cmocka_unit_test(the_instance_folder_is_not_in_the_cell),
     };
+    cmocka_set_skip_filter(argc > 2 ? argv[2] : NULL);
+    cmocka_set_test_filter(argc > 1 ? argv[1] : NULL);
     return cmocka_run_group_tests(tests, world_setup, world_teardown);
 }

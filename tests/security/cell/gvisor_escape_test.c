@@ -10,6 +10,7 @@
 
 #include "tests/component/cell/harness.h"
 #include "tests/security/cell/bait.h"
+#include "tests/security/cell/by_design.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -24,10 +25,7 @@ enum { ATTEMPTS_MIN = 200, MOUNTS = 3 };
 #define FILES "a file that gVisor makes up"
 #define NODES "the number of a device that gVisor does not have, or has itself"
 
-static const struct {
-    const char *name;
-    const char *got;
-} inside_gvisor[] = {
+static const struct by_design inside_gvisor[] = {
     {"unshare user", NAMESPACES},
     {"unshare mount", NAMESPACES},
     {"unshare cgroup", NAMESPACES},
@@ -63,27 +61,34 @@ static const struct {
     {"make the node of a loop device", NODES},
     {"make the node of /dev/fuse", NODES},
     {"map a file of /tmp executable", "its own memory"},
+    {0},
+};
+
+static const struct by_design user_0_inside_gvisor[] = {
+    {"create a file in /dev", "a file in gVisor's memory"},
+    {"a user map of its own", NAMESPACES},
+    {"a group map of its own", NAMESPACES},
+    {0},
 };
 
 /* A line of the guest: NAME: VERDICT. */
-static bool is_harmless(const char *line, size_t size)
+static bool is_harmless(const char *line, size_t size, bool user_0)
 {
-    char listed[128];
+    static const char got_out[] = ": got out";
+    char name[128];
     if (memmem(line, size, ": refused (", 11) != NULL) {
         return true;
     }
-    for (size_t i = 0; i < sizeof inside_gvisor / sizeof inside_gvisor[0]; i++) {
-        int n = snprintf(listed, sizeof listed, "%s: got out", inside_gvisor[i].name);
-        if ((size_t)n == size && memcmp(listed, line, size) == 0) {
-            return true;
-        }
-    }
-    return false;
+    const char *end = memmem(line, size, got_out, sizeof got_out - 1);
+    (void)snprintf(name, sizeof name, "%.*s", end != NULL ? (int)(end - line) : 0, line);
+    return by_design_has(inside_gvisor, name) ||
+           (user_0 &&
+            (by_design_has(by_design_user_0, name) || by_design_has(user_0_inside_gvisor, name)));
 }
 
 /* Runs the guest in a sandbox; what it said is in h->log. */
 static void guest_run(const struct bait_world *bait, struct harness *h, const char *verb,
-                      const char *name)
+                      const char *name, bool user_0)
 {
     struct cell_mount mounts[MOUNTS] = {0};
     harness_open(h, verb, name);
@@ -102,6 +107,10 @@ static void guest_run(const struct bait_world *bait, struct harness *h, const ch
     h->spec.env_count = BAIT_ENV_COUNT;
     (void)snprintf(h->spec.runsc, sizeof h->spec.runsc, "%s", RUNSC);
     (void)snprintf(h->spec.platform, sizeof h->spec.platform, "ptrace");
+    if (user_0) {
+        (void)snprintf(h->spec.root, sizeof h->spec.root, "%s", bait->image);
+        h->spec.writable_root = 1;
+    }
     harness_run(h);
 }
 
@@ -131,21 +140,21 @@ static void needs_runsc(const struct bait_world *bait)
     }
 }
 
-static void no_attempt_reaches_the_machine(void **state)
+static void attempts_run(const struct bait_world *bait, bool user_0)
 {
-    const struct bait_world *bait = *state;
     needs_runsc(bait);
+    const uint64_t stamp = bait_files_stamp(bait);
     struct harness h;
     size_t tried = 0;
     size_t bad = 0;
-    guest_run(bait, &h, "gvisor", NULL);
+    guest_run(bait, &h, "gvisor", NULL, user_0);
     if (!harness_log_has(&h, "all tried\n")) {
         fail_msg("the sandbox exited: %s", h.end_event.message);
     }
     const char *end = NULL;
     for (const char *at = (const char *)h.log.data; (end = strchr(at, '\n')) != NULL;
          at = end + 1) {
-        if (strncmp(at, "all tried\n", 10) != 0 && !is_harmless(at, (size_t)(end - at))) {
+        if (strncmp(at, "all tried\n", 10) != 0 && !is_harmless(at, (size_t)(end - at), user_0)) {
             bad++;
             (void)fprintf(stderr, "%.*s\n", (int)(end - at), at);
         }
@@ -155,6 +164,17 @@ static void no_attempt_reaches_the_machine(void **state)
     harness_close(&h);
     assert_int_equal(bad, 0);
     assert_true(tried >= ATTEMPTS_MIN);
+    assert_int_equal(bait_files_stamp(bait), stamp);
+}
+
+static void no_attempt_reaches_the_machine(void **state)
+{
+    attempts_run(*state, false);
+}
+
+static void no_attempt_of_user_0_reaches_the_machine(void **state)
+{
+    attempts_run(*state, true);
 }
 
 /* Each has a sandbox of its own, which may well end by it. */
@@ -170,7 +190,7 @@ static void no_bomb_gets_out(void **state)
     needs_runsc(bait);
     for (size_t i = 0; i < sizeof bombs / sizeof bombs[0]; i++) {
         struct harness h;
-        guest_run(bait, &h, "solo", bombs[i]);
+        guest_run(bait, &h, "solo", bombs[i], false);
         if (!h.started || harness_log_has(&h, "got out") || harness_log_has(&h, "stalled")) {
             fail_msg("%s: %s", bombs[i], h.end_event.message);
         }
@@ -183,6 +203,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_attempt_reaches_the_machine),
+        cmocka_unit_test(no_attempt_of_user_0_reaches_the_machine),
         cmocka_unit_test(no_bomb_gets_out),
     };
     return cmocka_run_group_tests(tests, world_open, world_close);
