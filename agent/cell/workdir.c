@@ -20,7 +20,14 @@
 
 #define TARGET "/app"
 
-enum { COPY_BYTES_MAX = 64 << 20, COPY_ONE_IN = 4, PAGE_BYTES = 4096 };
+/* Small code is copied, because file calls are slower in an overlay. Without root, an overlay also
+ * cannot rename a lower directory. */
+enum {
+    ROOT_COPY_BYTES_MAX = 1 << 20,
+    COPY_BYTES_MAX = 64 << 20,
+    COPY_ONE_IN = 4,
+    PAGE_BYTES = 4096
+};
 
 struct workdir {
     const struct cell_spec *spec;
@@ -78,7 +85,8 @@ static bool tree_walk(struct workdir *w, const char *top,
 static bool entry_fits(struct workdir *w, const FTSENT *e)
 {
     w->copy_bytes += (uint64_t)e->fts_statp->st_size + PAGE_BYTES;
-    return w->copy_bytes <= COPY_BYTES_MAX && w->copy_bytes <= w->spec->tmp_bytes / COPY_ONE_IN;
+    return w->copy_bytes <= (geteuid() == 0 ? ROOT_COPY_BYTES_MAX : COPY_BYTES_MAX) &&
+           w->copy_bytes <= w->spec->tmp_bytes / COPY_ONE_IN;
 }
 
 static bool content_copy(const FTSENT *e, const char *path)
@@ -135,23 +143,17 @@ static bool entry_own(struct workdir *w, const FTSENT *e)
 
 /* With metacopy, renaming a large file or changing its owner copies no data. The owners must be
  * changed before Linux 5.19, and on a filesystem without ID-mapped mounts. */
-static bool app_make_as_root(struct workdir *w, int ids)
+static bool app_make(struct workdir *w, bool is_small, int ids)
 {
-    static const char features[] = "redirect_dir=on,metacopy=on";
+    const bool is_root = geteuid() == 0;
+    const char *features = is_root ? "redirect_dir=on,metacopy=on" : "userxattr";
     if (ids >= 0 && overlay_mount(w, ids, features)) {
         return true;
     }
-    return overlay_mount(w, -1, features)
-               ? tree_walk(w, "app", entry_own)
-               : w->count == 1 && tree_walk(w, w->sources[0], entry_copy);
-}
-
-/* An unprivileged overlay cannot rename a lower directory, so small code is copied instead. */
-static bool app_make_as_user(struct workdir *w)
-{
-    const bool is_small = w->count == 1 && tree_walk(w, w->sources[0], entry_fits);
-    return (!is_small && overlay_mount(w, -1, "userxattr")) ||
-           (w->count == 1 && tree_walk(w, w->sources[0], entry_copy));
+    if (!is_small && overlay_mount(w, -1, features)) {
+        return !is_root || tree_walk(w, "app", entry_own);
+    }
+    return w->count == 1 && tree_walk(w, w->sources[0], entry_copy);
 }
 
 /* ---- The storage ---- */
@@ -181,14 +183,15 @@ static int tmp_open(const struct workdir *w)
 /* The storage is mounted on "/", where it hides no absolute path. */
 static bool trees_make(struct workdir *w, int *app, int *tmp)
 {
-    const bool is_root = geteuid() == 0, has_tmp = w->spec->writable_root == 0;
+    const bool is_small = w->count == 1 && tree_walk(w, w->sources[0], entry_fits);
+    const bool has_tmp = w->spec->writable_root == 0;
     const struct id_map users = id_map_of_owner(0, w->uid), groups = id_map_of_owner(0, w->gid);
-    AUTO_CLOSE int ids = is_root ? id_map_open(&users, &groups) : -1;
+    AUTO_CLOSE int ids = geteuid() == 0 && !is_small ? id_map_open(&users, &groups) : -1;
     AUTO_CLOSE int store = has_tmp ? tmpfs_open(w->spec) : WORKDIR_STORE_FD;
     if (store < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         move_mount(store, "", AT_FDCWD, "/", MOVE_MOUNT_F_EMPTY_PATH) != 0 || fchdir(store) != 0 ||
         !directory_make(w, "app", 0755) || !directory_make(w, "upper", 0755) ||
-        mkdir("work", 0700) != 0 || !(is_root ? app_make_as_root(w, ids) : app_make_as_user(w))) {
+        mkdir("work", 0700) != 0 || !app_make(w, is_small, ids)) {
         return false;
     }
     *app = tree_clone("app");
