@@ -142,7 +142,9 @@ static struct status points_make(int root_fd, const struct cell_spec *spec, uint
 static bool size_configure(int context, const struct cell_spec *spec)
 {
     char size[24], inodes[24];
-    const uint64_t count = cell_tmp_inodes(spec) > INODES_MIN ? cell_tmp_inodes(spec) : INODES_MIN;
+    const uint64_t count = spec->tmp_inodes != 0 || cell_tmp_inodes(spec) > INODES_MIN
+                               ? cell_tmp_inodes(spec)
+                               : INODES_MIN;
     (void)snprintf(size, sizeof size, "%" PRIu64, spec->tmp_bytes);
     (void)snprintf(inodes, sizeof inodes, "%" PRIu64, count);
     return context >= 0 && fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) == 0 &&
