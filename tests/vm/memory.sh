@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # What vm_memory runs: with cgroup v2 and a capacity near 850Mi, a function that leaks ends neither a larger neighbor with explicit memory nor a daemon.
+# A sandbox loses only the process that leaks.
 #
 #     tests/vm/memory.sh BUILD
 set -euo pipefail
@@ -25,6 +26,10 @@ test "$(skep call neighbor --data 540)" = 540
 error=$(! skep call leak --data 5000 2>&1)
 echo "$error"
 grep -q 'machine ran out of memory' <<<"$error"
+error=$(! skep exec leak -- sh -c 'echo kept >work; tail /dev/zero; echo "$? $(cat work)"; exit 1' </dev/null 2>&1)
+echo "$error"
+grep -q '137 kept' <<<"$error"
+grep -q 'the command ran out of memory' <<<"$error"
 test "$(skep call neighbor --data 0)" = 540
 test "$(skep dev status --data "$PWD/dev")" = "$daemons"
 skep dev stop --data "$PWD/dev"

@@ -26,6 +26,7 @@ skep_test(cell_walls_test SOURCES walls_test.c LINK cell_harness LABELS sandbox)
 skep_test(cell_root_test SOURCES root_test.c LINK cell_harness skep_function_files LABELS sandbox)
 target_compile_definitions(cell_root_test PRIVATE ROOT_GUEST="$<TARGET_FILE:cell_root_guest>")
 add_dependencies(cell_root_test cell_root_guest)
+skep_test(cell_workdir_test SOURCES workdir_test.c LINK cell_builder LABELS sandbox)
 skep_test(cell_blank_test SOURCES blank_test.c LINK cell_harness agent_edge LABELS sandbox)
 
 # The same for cells made ahead.

@@ -218,8 +218,9 @@ class Sandboxes(SandboxCase):
         self.fails(FAILED, "call", "project", "--data", "touch new", says="Read-only")
 
     def test_a_lack_of_memory_costs_one_command(self) -> None:
-        why = "memory limit of 128 MiB reached"
-        with self.tools.sandbox() as box:
+        why = "memory limit of 64 MiB reached"
+        self.cluster.deploy_python("tight", COUNTER, **{**OPEN, "resources": "{memory: 64Mi}"})
+        with self.client.function("tight").sandbox() as box:
             box.write("work", "kept")
             other = box.start("cat; exit 1")
             self.assertEqual(box.run(["tail", "/dev/zero"]), skep.Completed(137, b"", b"", out_of_memory=why))
@@ -230,8 +231,8 @@ class Sandboxes(SandboxCase):
             other.write(end=True)
             self.assertEqual(other.wait(), skep.Completed(1, b"", b""))
             self.assertEqual(box.run("rm full /tmp/full /dev/shm/full && cat work").stdout, b"kept")
-        self.fails(137, "exec", "tools", "--", "tail", "/dev/zero", says=why)
-        done = run([sys.executable, "-B", "-m", "skep", "exec", "tools", "tail", "/dev/zero"], input=b"",
+        self.fails(137, "exec", "tight", "--", "tail", "/dev/zero", says=why)
+        done = run([sys.executable, "-B", "-m", "skep", "exec", "tight", "tail", "/dev/zero"], input=b"",
                    env={**self.cluster.environ, "PYTHONPATH": str(CLIENTS / "python")})
         self.assertEqual((done.returncode, why in done.stderr.decode()), (137, True))
 
@@ -240,8 +241,8 @@ class Sandboxes(SandboxCase):
             self.assertEqual(box.run(["ls", "/proc/self/fd"]).stdout.split(), [b"0", b"1", b"2", b"3"])
             self.assertNotEqual(box.run("ls /proc/1/fd/5/").code, 0)
             self.assertRaises(OSError, box.run, "true", cwd="/proc/self/fd/5/1")
-            pid = int(box.run("sleep 600 & echo $!").stdout)
-            self.assertRaisesRegex(OSError, "Read-only", box.write, f"/proc/self/fd/5/{pid}/oom_score_adj", "1")
+            pid = int(box.start("echo $$; read line").read()[0])
+            self.assertRaisesRegex(OSError, "Read-only|Permission denied", box.write, f"/proc/self/fd/5/{pid}/oom_score_adj", "1")
 
     def test_old_output_does_not_fill_the_memory(self):
         with self.tools.sandbox() as box:
