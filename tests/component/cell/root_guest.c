@@ -120,6 +120,14 @@ static void mounted(void)
     CLAIM(has("/opt/code/f", "code"));
 }
 
+static void gpu(void)
+{
+    CLAIM(put("/proc/self/comm", "cuda") && !put("/opt/code/f", "") && !put("/sys/new", ""));
+    become(33);
+    CLAIM(put("/dev/dri/card0", "x") && access("/sys/devices/system/cpu/online", R_OK) == 0);
+    mounted();
+}
+
 static void fill(void)
 {
     static const char block[1 << 16];
@@ -194,7 +202,7 @@ int main(int argc, char **argv)
         {"drop", drop},     {"user", user},       {"change", change},   {"nothing", nothing},
         {"stay", stay},     {"layered", layered}, {"mounted", mounted}, {"fill", fill},
         {"files", files},   {"disk", disk},       {"store", store},     {"load", load},
-        {"set-id", set_id},
+        {"set-id", set_id}, {"gpu", gpu},
     };
     for (size_t i = 0; argc > 1 && i < sizeof actions / sizeof actions[0]; i++) {
         if (strcmp(argv[1], actions[i].name) == 0) {

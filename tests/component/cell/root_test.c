@@ -168,6 +168,22 @@ static void links_at_mount_points_never_reach_the_host(void **state)
     assert_int_equal(rmdir("bait"), 0);
 }
 
+static void a_gpu_cell_gets_devices_and_package_layers(void **state)
+{
+    (void)state;
+    static struct cell_mount device = {.source = "/dev/null", .target = "/dev/dri/card0"};
+    static struct cell_mount layer = {.target = "/opt/code"};
+    prepare(&cell, "gpu");
+    directory_make("layer", 0755, 0);
+    file_make("layer/f", "code", 0);
+    (void)snprintf(layer.source, sizeof layer.source, "%s/layer", top);
+    source_mount(layer.target, 0);
+    cell.spec.layers = &layer;
+    cell.spec.devices = &device;
+    cell.spec.layers_count = cell.spec.devices_count = cell.spec.gpu = 1;
+    expect_end(CELL_END_EXIT, "");
+}
+
 static void the_upper_directory_is_no_working_directory(void **state)
 {
     (void)state;
@@ -273,6 +289,7 @@ int main(void)
         TEST(a_server_starts_as_its_user),
         TEST(the_most_layers_lie_above_the_image),
         TEST(links_at_mount_points_never_reach_the_host),
+        TEST(a_gpu_cell_gets_devices_and_package_layers),
         TEST(the_upper_directory_is_no_working_directory),
         TEST(a_root_in_memory_is_bounded),
         TEST(a_disk_holds_a_new_root_for_each_cell),

@@ -226,6 +226,37 @@ class Images(ImageCase):
         wait_for(lambda: b"stopped by QUIT" in self.cluster.skep("logs", "site").stdout, "the image's stop signal")
         self.delete("site")
 
+    def test_a_second_user_has_secrets_output_and_files_in_a_volume(self) -> None:
+        cluster = self.cluster
+        self.take("db", write_image(f"{self.work}/db", None, self.programs(*PROGRAMS, "/bin/chown", "/bin/mkdir", "/usr/bin/setpriv")))
+        pathlib.Path(self.work, "password").write_text("swordfish")
+        cluster.skep("secret", "set", "password", "--file", f"{self.work}/password")
+        cluster.deploy_files("db", {}, image="db", root="writable", command="[sh]", secrets="[password]", resources="{disk: 16Mi}",
+                             volumes="{/data: {shared: rows}}")
+        script = """mkdir -m 700 /data/db && chown 999 /data/db && setpriv --reuid 999 --regid 999 --clear-groups sh -ec '
+                    cat /run/secrets/password >/scratch/f; cat /scratch/f >/data/db/f; echo stored >/dev/stdout'"""
+        self.assertEqual(cluster.call("db", script), b"stored\n")
+        self.assertEqual(cluster.call("db", "cat /dev/zero >/full || echo full"), b"full\n")
+        self.delete("db")
+        cluster.skep("volume", "get", "rows", "/db/f", f"{self.work}/copy")
+        self.assertEqual(pathlib.Path(self.work, "copy").read_text(), "swordfish")
+        cluster.skep("volume", "delete", "rows", "--yes")
+
+    def test_a_node_without_writable_roots_falls_back_and_says_so(self) -> None:
+        config = pathlib.Path(self.cluster.data, "n1", "config.yaml")
+
+        def restart(text: str, offered: bool) -> None:
+            self.cluster.kill("n1", signal.SIGTERM)
+            config.write_text(text)
+            self.cluster.restart("n1")
+            wait_for(lambda: (n := self.cluster.rows("node", "show", "n1")[0])["state"] == "ready" and n["writable_root"] == offered, "the report")
+
+        self.addCleanup(restart, config.read_text(), True)
+        restart(config.read_text() + "cells: {id_ranges: {count: 0}}\n", False)
+        self.take("writes", write_image(f"{self.work}/writes", None, self.programs("/bin/sh"), Cmd=["sh", "-c", "echo 1 >/pid"]))
+        failed = self.cluster.deploy_files("writes", {}, check=False, trial=True, image="writes", web="{}")
+        self.assertIn(b"Read-only file system; this node has no writable root", failed.stderr)
+
     def test_an_import_keeps_owners_and_modes_whoever_runs_it(self) -> None:
         lower = {**self.programs("/usr/bin/stat"), "m/again": directory(0o700, 9, 9), "m/closed": directory(0, 3, 4), "m/closed/file": Entry("x", 0, 5, 6)}
         upper = {"m/.wh.again": "", "m/again/file": "", "m/hard": Entry("m/closed/file", 0, 5, 6, tarfile.LNKTYPE), "m/shared": directory(0o3775, 0, 50),
