@@ -416,7 +416,9 @@ static struct status cell_get(struct instance *i, struct cell_process *process, 
                                      .watch_fd =
                                          i->secrets_watch_fd >= 0 ? &i->secrets_watch_fd : NULL};
     if (blank->process.pid != 0) {
-        if (status_is_ok(cell_become(&blank->client, &order, msg))) {
+        /* A snapshot may have arrived since the cell was taken, whose root lacks its layer. */
+        const bool fits = !i->writable_root || !i->restoring;
+        if (fits && status_is_ok(cell_become(&blank->client, &order, msg))) {
             *process = blank->process;
             i->client = blank->client;
             *blank = (struct prewarmed_cell){.uid = 0};

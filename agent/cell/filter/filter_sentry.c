@@ -33,7 +33,6 @@ static const char *const allowed[] = {
     "fstatfs",
     "inotify_add_watch",
     "statx",
-    "fchmodat",
     /* sentry/live_files.c */
     "renameat",
     "unlinkat",

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <linux/audit.h>
 #include <linux/capability.h>
 #include <poll.h>
 #include <sched.h>
@@ -203,12 +204,27 @@ static bool identity_take(const struct sentry_start *start)
     return setresgid(gid, gid, gid) == 0 && setresuid(uid, uid, uid) == 0;
 }
 
-static bool filter_enter(const struct filter *f)
+/* Only the sentry of a cell that writes to a directory changes modes (set_id.c). */
+static bool filter_enter(const struct filter *f, bool changes_modes)
 {
+    static const struct sock_filter allow_chmod[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, AUDIT_ARCH_X86_64, 0, 3),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_fchmodat, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    enum { MORE = sizeof allow_chmod / sizeof allow_chmod[0] };
+    static struct sock_filter code[MORE + BPF_MAXINSNS];
     struct sock_fprog program = {
         .len = f->size,
         .filter = (struct sock_filter *)(uintptr_t)f->code,
     };
+    if (changes_modes) {
+        memcpy(code, allow_chmod, sizeof allow_chmod);
+        memcpy(code + MORE, f->code, f->size * sizeof *code);
+        program = (struct sock_fprog){.len = (unsigned short)(MORE + f->size), .filter = code};
+    }
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program) == 0;
 }
 
@@ -246,7 +262,8 @@ static void listener_await(struct sentry *s, struct bytes shared)
     s->made.memory_bytes = cell.memory_bytes;
     s->made.cpus = made_cpus(cell.cpu_millis);
     step_check(SENTRY_STEP_SERVE, s->kind != SENTRY_RESTORED || memory_device_find(s));
-    step_check(SENTRY_STEP_FILTER, filter_enter(filter_of_sentry(s->kind == SENTRY_RESTORED)));
+    step_check(SENTRY_STEP_FILTER,
+               filter_enter(filter_of_sentry(s->kind == SENTRY_RESTORED), s->own_mounts.count > 0));
     (void)!read(socket_fd, &none, 1);
     (void)close(socket_fd);
     (void)munmap((void *)(uintptr_t)shared.data, shared.size); /* The program's words. */

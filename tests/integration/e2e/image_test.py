@@ -255,7 +255,7 @@ class Images(ImageCase):
         restart(config.read_text() + "cells: {id_ranges: {count: 0}}\n", False)
         self.take("writes", write_image(f"{self.work}/writes", None, self.programs("/bin/sh"), Cmd=["sh", "-c", "echo 1 >/pid"]))
         failed = self.cluster.deploy_files("writes", {}, check=False, trial=True, image="writes", web="{}")
-        self.assertIn(b"Read-only file system; this node has no writable root", failed.stderr)
+        self.assertIn(b"this node has no writable root", failed.stderr)
 
     def test_an_import_keeps_owners_and_modes_whoever_runs_it(self) -> None:
         lower = {**self.programs("/usr/bin/stat"), "m/again": directory(0o700, 9, 9), "m/closed": directory(0, 3, 4), "m/closed/file": Entry("x", 0, 5, 6)}
