@@ -318,7 +318,7 @@ static void make_one(const struct restore *r, const struct snapshot_descriptor *
     case SNAPSHOT_FD_KINDS_COUNT_:
         restore_fail(RESTORE_EXIT_FILES, "kind of a descriptor", d->kind);
     }
-    if (d->position != 0) {
+    if (d->position != 0 || d->kind == SNAPSHOT_FD_MEMFD) { /* Filling has moved its position. */
         (void)must(sys3(__NR_lseek, d->fd, d->position, 0), "lseek");
     }
 }
