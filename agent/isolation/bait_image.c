@@ -4,6 +4,7 @@
 #include "common/file.h"
 #include "common/function/package.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
@@ -38,8 +39,10 @@ bool bait_image_is_changed(const char *path)
     char file[FILE_PATH_BYTES];
     struct stat st;
     (void)snprintf(file, sizeof file, "%s" PROBE_IMAGE_FILE, path);
-    return lstat(file, &st) != 0 || st.st_size != 0 || st.st_mode != (S_IFREG | FILE_MODE) ||
-           st.st_uid != geteuid();
+    if (lstat(file, &st) != 0) { /* A failed or emptied disk is no breach. */
+        return errno == ENOENT && access(path, F_OK) == 0;
+    }
+    return st.st_size != 0 || st.st_mode != (S_IFREG | FILE_MODE) || st.st_uid != geteuid();
 }
 
 void bait_image_remove(const char *data)

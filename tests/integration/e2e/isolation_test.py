@@ -4,6 +4,7 @@ import json
 import os
 import socket
 import signal
+import subprocess
 import unittest
 
 from cluster import BIN, FAILED, ClusterCase, wait_for
@@ -49,11 +50,14 @@ class Isolation(IsolationCase):
         self.assertEqual(off, ["metadata-address", "gvisor-metadata-address"][:1 + under_gvisor])
         self.assertEqual(self.status("n1")["off"], len(off))
         self.assertEqual([name for _, name in socket.if_nameindex()], ["lo"], "run this test by tests/lib/own_network.sh")
+        for address in ["169.254.169.254/32"] + ["fd00:ec2::254/128"] * os.path.exists("/proc/net/if_inet6"):  # Baits in this test's network.
+            subprocess.run(["ip", "address", "replace", address, "dev", "lo"], check=True)
         cluster.skep("setting", "set", "isolation.metadata", "yes")
         self.addCleanup(cluster.skep, "setting", "set", "isolation.metadata", "")
         rows = cluster.rows("isolation", "run")
         self.assertEqual(sorted((r["node"], r["checks"], r["breached"], r["not_run"]) for r in rows),
-                         [("n1", "held", 0, 0), ("n2", "held", 0, 0)], rows)
+                         [("n1", "held", 0, 0), ("n2", "held", 0, 0)],
+                         [r for r in self.status("n1")["results"] if r["verdict"] != "held"])
         row = self.status("n1")
         self.assertGreater(row["held"], 60)
         verdicts = {r["check"]: r["verdict"] for r in row["results"]}
@@ -80,7 +84,7 @@ class Isolation(IsolationCase):
         cluster.skep("setting", "set", "isolation.interval", "0s")
         wait_for(lambda: self.status("n2")["checks"] == "held", "the last one has ended")
         wait_for(lambda: not os.listdir(os.path.join(cluster.data, "n2", "data", "instances")), "its folders are gone")
-        self.assertNotIn("bait-image", os.listdir(os.path.join(cluster.data, "n2", "data")))
+        wait_for(lambda: "bait-image" not in os.listdir(os.path.join(cluster.data, "n2", "data")), "its image is gone")
 
     def test_a_node_with_a_hole_is_cordoned_with_the_reason(self):
         cluster = self.cluster

@@ -162,6 +162,7 @@ static const char *const paths[] = {
     "/tmp/link",
     "/tmp/fifo",
     "/sys",
+    "/proc/meminfo",
     "/nonexistent/x/y/z",
 };
 
@@ -391,8 +392,8 @@ static void round_run(uint64_t seed, volatile uint64_t *count, const sigset_t *e
 
 int main(int argc, char **argv)
 {
-    if (argc < 3 || argc > 4 || access("/sys", F_OK) == 0) {
-        fprintf(stderr, "usage, in a cell, which has no /sys: fuzz_guest SEED SECONDS [ROUNDS]\n");
+    if (argc < 3 || argc > 4 || access("/sys/.skep", F_OK) != 0) {
+        fprintf(stderr, "usage, only in a cell: fuzz_guest SEED SECONDS [ROUNDS]\n");
         return 64;
     }
     uint64_t seed = strtoull(argv[1], NULL, 10);
