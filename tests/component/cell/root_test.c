@@ -111,6 +111,21 @@ static void changes_stay_in_the_instance(void **state)
     assert_int_equal(stat_of("image/etc/motd").st_size, strlen("image"));
 }
 
+static void the_files_with_the_host_name_are_complete_and_writable(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"/etc/hosts", "access rw\n" CELL_ETC_HOSTS "127.0.0.1 hive\n"},
+        {"/etc/hostname", "access rw\nhive\n"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        prepare(&cell, "reach");
+        mounts[0] = cell.mount; /* guest.c */
+        cell.args[cell.spec.args_count++] = strdup(rows[i][0]);
+        expect_end(CELL_END_EXIT, rows[i][1]);
+    }
+}
+
 static void a_server_drops_root(void **state)
 {
     (void)state;
@@ -285,6 +300,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(changes_stay_in_the_instance),
+        TEST(the_files_with_the_host_name_are_complete_and_writable),
         TEST(a_server_drops_root),
         TEST(a_server_starts_as_its_user),
         TEST(the_most_layers_lie_above_the_image),
