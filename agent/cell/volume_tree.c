@@ -126,27 +126,17 @@ struct sock_fprog volume_set_id_filter(const struct filter *next)
 {
     static struct sock_filter code[BPF_MAXINSNS];
     const struct filter *f = filter_of_set_id();
-    const uint32_t size = f->size, more = next != NULL ? next->size : 0;
+    const uint32_t size = f->size, more = next->size;
     CHECK(size + more <= BPF_MAXINSNS);
     for (uint32_t i = 0; i < size; i++) {
         code[i] = f->code[i];
         const bool returns = code[i].code == (BPF_RET | BPF_K);
-        if (returns && next != NULL && code[i].k == SECCOMP_RET_ALLOW) {
+        if (returns && code[i].k == SECCOMP_RET_ALLOW) {
             code[i] = (struct sock_filter)BPF_STMT(BPF_JMP | BPF_JA, size - i - 1);
-        } else if (returns && next == NULL && code[i].k == SECCOMP_RET_USER_NOTIF) {
-            code[i].k = SECCOMP_RET_ERRNO | EPERM;
         }
     }
-    if (next != NULL) {
-        memcpy(code + size, next->code, more * sizeof *code);
-    }
+    memcpy(code + size, next->code, more * sizeof *code);
     return (struct sock_fprog){.len = (unsigned short)(size + more), .filter = code};
-}
-
-int volume_set_id_refuse(void)
-{
-    const struct sock_fprog program = volume_set_id_filter(NULL);
-    return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program) == 0 ? 0 : errno;
 }
 
 /* The instance may have given the top directory to another of its users. The owner is then the one

@@ -29,13 +29,10 @@ void volume_trees_close(struct volume_trees *t);
 /* Without root, only creates the directories of shared volumes. The cell mounts them by path. */
 NODISCARD struct status volume_shared_make(const struct cell_spec *spec, struct errmsg *msg);
 
-/* Whether the sandbox can write to an operator's directory, and so needs volume_set_id_refuse. */
+/* Whether the sandbox can write to an operator's directory, and so needs filter_of_set_id. */
 bool volume_directory_is_written(const struct cell_spec *spec);
-/* Keeps this process and its descendants from making setuid and setgid files, in any filesystem
- * (filter/filter_set_id.c): 0 or an errno. */
-int volume_set_id_refuse(void);
-/* Returns that filter, followed by a cell's filter, whose sentry then decides about chmod. With NULL,
- * there is no sentry. The result is valid until the next call. */
+/* Returns that filter, followed by a cell's filter, whose sentry then decides about chmod. The
+ * result is valid until the next call. */
 struct sock_fprog volume_set_id_filter(const struct filter *next);
 
 /* Whether the directory's filesystem answers: 0 or an errno, ELOOP for a path with a symbolic

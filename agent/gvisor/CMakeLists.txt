@@ -11,6 +11,7 @@ skep_library(gvisor_supervisor
     probe.c
     runsc.c
     sandbox.c
+    set_id_gate.c
     watch.c
   LINK cell_builder cell_folder PkgConfig::jansson)
 skep_program(skep-gvisor SOURCES main.c LINK gvisor_supervisor)
@@ -24,3 +25,11 @@ target_compile_options(skep-gvisor-launcher PRIVATE -O2 -fPIE)
 target_link_options(skep-gvisor-launcher PRIVATE -static-pie)
 set_target_properties(skep-gvisor-launcher PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/runners)
 install(TARGETS skep-gvisor-launcher RUNTIME DESTINATION lib/skep/runners)
+
+add_library(skep-gvisor-statx MODULE statx_preload.c)
+target_compile_definitions(skep-gvisor-statx PRIVATE _GNU_SOURCE)
+target_link_libraries(skep-gvisor-statx PRIVATE project_warnings)
+target_link_options(skep-gvisor-statx PRIVATE -nostdlib)
+set_target_properties(skep-gvisor-statx PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/runners)
+add_dependencies(skep-gvisor-launcher skep-gvisor-statx)
+install(TARGETS skep-gvisor-statx LIBRARY DESTINATION lib/skep/runners)

@@ -16,11 +16,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 enum { CHANNEL_FD = 3, EAR_FD = MEMORY_SOCKET_FD, EXIT_NOT_RUN = 127 };
+
+#define STATX_LIBRARY "/opt/skep/skep-gvisor-statx.so" /* statx_preload.c */
 
 extern char **environ;
 
@@ -30,6 +33,19 @@ static int not_run(const char *what)
     int size = snprintf(text, sizeof text, "%c%.160s: %s", LAUNCHER_FAILED, what, strerror(errno));
     (void)!write(EAR_FD, text, (size_t)size);
     return EXIT_NOT_RUN;
+}
+
+static void statx_repair(void)
+{
+    static char list[PATH_MAX + sizeof ":" STATX_LIBRARY];
+    struct statx st;
+    if (statx(AT_FDCWD, "/", AT_NO_AUTOMOUNT, STATX_TYPE, &st) == 0 || errno != EINVAL) {
+        return;
+    }
+    const char *own = getenv("LD_PRELOAD");
+    (void)snprintf(list, sizeof list, "%s%s" STATX_LIBRARY, own != NULL ? own : "",
+                   own != NULL ? ":" : "");
+    (void)setenv("LD_PRELOAD", list, 1);
 }
 
 int main(int argc, char **argv)
@@ -45,7 +61,11 @@ int main(int argc, char **argv)
     if (null_fd < 0 || dup2(null_fd, STDIN_FILENO) < 0) {
         return not_run("/dev/null");
     }
-    if (argc > 2 && strcmp(argv[1], LAUNCHER_DIRECTORY) == 0) {
+    const bool has_directory = argc > 2 && strcmp(argv[1], LAUNCHER_DIRECTORY) == 0;
+    if (keeps_ear || has_directory) { /* a workstation, or a writable root */
+        statx_repair();
+    }
+    if (has_directory) {
         if (chdir(argv[2]) != 0) {
             return not_run(argv[2]);
         }

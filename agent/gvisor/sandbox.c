@@ -62,8 +62,8 @@ static struct status ends_open(struct ends *e, const struct cell_spec *spec, str
                         : pipe2(e->ear, O_CLOEXEC);
     /* The log's mode lets every user of the sandbox open /dev/stdout. */
     if (ear != 0 || pipe2(e->log, O_CLOEXEC) != 0 || fchmod(e->log[1], 0666) != 0 ||
-        pipe2(e->go, O_CLOEXEC) != 0 || fcntl(e->ear[0], F_SETFL, O_NONBLOCK) != 0 ||
-        fcntl(e->log[0], F_SETFL, O_NONBLOCK) != 0) {
+        socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, e->go) != 0 ||
+        fcntl(e->ear[0], F_SETFL, O_NONBLOCK) != 0 || fcntl(e->log[0], F_SETFL, O_NONBLOCK) != 0) {
         struct status s = step_fail(msg, "pipes", errno);
         ends_close(e);
         return s;
@@ -276,7 +276,7 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
     if (c->netns != NULL && !network_enter(c->netns)) {
         child_fail("network namespace");
     }
-    if (c->writes_directory && volume_set_id_refuse() != 0) {
+    if (c->writes_directory && !set_id_gate_install(e->go[0])) {
         child_fail("seccomp filter");
     }
     oom_score_set(c->oom_score);
@@ -350,6 +350,7 @@ static struct status start(const struct command *c, struct ends *e, int channel_
         .ear_fd = fd_steal(&e->ear[0]),
         .log_fd = fd_steal(&e->log[0]),
     };
+    set_id_gate_init(&out->gate, c->writes_directory ? fd_steal(&e->go[1]) : -1, &c->overlays);
     return status_ok();
 }
 

@@ -17,6 +17,7 @@
 
 #include "agent/cell/common/cell.h"
 #include "agent/cell/common/cgroup.h"
+#include "agent/gvisor/set_id_gate.h"
 
 #include <sys/types.h>
 
@@ -36,6 +37,7 @@ struct sandbox {
     int pidfd;
     int ear_fd; /* non-blocking */
     int log_fd; /* non-blocking: the function's standard output and error */
+    struct set_id_gate gate;
 };
 
 /* Mounts a file system in memory at BUNDLE_SECRETS, in a mount namespace that the caller enters for

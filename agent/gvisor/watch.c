@@ -306,7 +306,17 @@ static void on_end(struct watch *w)
 
 /* ---- The loop ---- */
 
-enum { POLL_SANDBOX, POLL_LOG, POLL_EAR, POLL_OOM, POLL_SIGNAL, POLL_LISTEN, POLL_AGENT, POLLS };
+enum {
+    POLL_SANDBOX,
+    POLL_LOG,
+    POLL_EAR,
+    POLL_OOM,
+    POLL_SIGNAL,
+    POLL_LISTEN,
+    POLL_AGENT,
+    POLL_GATE,
+    POLLS
+};
 
 static void polls_set(const struct watch *w, struct pollfd polls[POLLS])
 {
@@ -315,6 +325,7 @@ static void polls_set(const struct watch *w, struct pollfd polls[POLLS])
     polls[POLL_EAR] = (struct pollfd){.fd = w->sandbox.ear_fd, .events = POLLIN};
     polls[POLL_OOM] = (struct pollfd){.fd = w->oom_fd, .events = w->oom_events};
     polls[POLL_SIGNAL] = (struct pollfd){.fd = w->signal_fd, .events = POLLIN};
+    polls[POLL_GATE] = (struct pollfd){.fd = w->sandbox.gate.fd, .events = POLLIN};
     int listen_fd = w->agent == NULL ? -1 : w->agent->listen_fd;
     int agent_fd = w->agent == NULL ? -1 : w->agent->agent_fd;
     polls[POLL_LISTEN] = (struct pollfd){.fd = listen_fd, .events = POLLIN};
@@ -396,6 +407,9 @@ static void turn(struct watch *w, const struct pollfd polls[POLLS], uint64_t now
     if (polls[POLL_LOG].revents != 0) {
         (void)logpump_move(&w->log);
     }
+    if (polls[POLL_GATE].revents != 0) {
+        set_id_gate_serve(&w->sandbox.gate, polls[POLL_GATE].revents);
+    }
     if (polls[POLL_SIGNAL].revents != 0) {
         on_signal(w, now_us);
     }
@@ -442,6 +456,7 @@ void watch_run(struct watch *w)
     log_journal_close(&journal);
     cleanup_close(&w->sandbox.pidfd);
     cleanup_close(&w->sandbox.ear_fd);
+    cleanup_close(&w->sandbox.gate.fd);
     cleanup_close(&w->oom_fd);
     cleanup_close(&w->memory_fd);
 }

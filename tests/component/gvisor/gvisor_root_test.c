@@ -86,7 +86,7 @@ static void an_entry_point_prepares_files_and_drops_root(void **state)
                     "grep localhost /etc/hosts; grep hive /etc/hosts; chown 33 .;" AS_33
                     "sh -ec 'echo new >/home/file; mkfifo pipe; : >/tmp/a; : >/dev/shm/a;"
                     "test ! -w /etc; echo $((6 * 7)) dropped >/dev/stdout';"
-                    "test $(find /tmp/a -printf %U) = 33");
+                    "test $(stat -c %u /tmp/a) = 33");
     (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/new/work");
     script_run(&h);
     assert_true(harness_log_has(&h, "42 dropped"));
@@ -126,6 +126,7 @@ static void user_0_is_not_the_hosts_root_in_a_volume(void **state)
     (void)state;
     struct harness h;
     script_open(&h, "cd /data; : >a; : >b; : >c; chown 33 b; chown 4321 c; chmod 4755 a || :;"
+                    "chmod 4750 /home/file; chmod 2750 /home; test -u /home/file; test -g /home;"
                     "! cat private");
     volume_add(&h);
     on_host(&h, "chown 4321:4321 outside; umask 077; : >outside/private");

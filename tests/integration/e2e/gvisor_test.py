@@ -136,6 +136,11 @@ class Gvisor(ClusterCase):
         self.assertEqual(answer.returncode, FAILED)
         self.assertIn("memory limit of 64 MiB reached", answer.stderr.decode())
 
+    def test_a_sandbox_keeps_its_files_when_a_command_exceeds_the_memory(self) -> None:
+        self.deploy("box", sandbox="{max: 1}")
+        script = "cp /bin/echo own; python3 -c 'b\"1\" * (1 << 30)'; ./own $?; stat -c %U own"
+        self.assertEqual(self.cluster.skep("exec", "box", "--", "sh", "-c", script).stdout, b"137\ncell\n")
+
     def test_a_call_over_its_time_ends_and_the_next_one_works(self):
         cluster = self.cluster
         self.deploy("slow", timeout="1s")
