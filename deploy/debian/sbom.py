@@ -127,7 +127,7 @@ class Build:
         self.sources = Path(home[1]) if home else self.directory
         self.rules = dict(re.findall(r"^(.+): (\S+)$", self.ninja("targets", "all"), re.M))
         self.programs = [output for output, rule in self.rules.items()
-                         if "EXECUTABLE_LINKER" in rule and not output.startswith(("tests/", "fuzz/")) and (directory / output).exists()]
+                         if re.search("EXECUTABLE|MODULE_LIBRARY", rule) and not output.startswith(("tests/", "fuzz/")) and (directory / output).exists()]
 
     def ninja(self, *tool: str) -> str:
         return run(["ninja", "-n", "-t", *tool], self.directory)
