@@ -14,8 +14,8 @@ struct id_map {
 
 /* An image's owner N is first_id + N. */
 struct id_map id_map_of_image(uint32_t first_id);
-/* For an instance with one user, `id`: it swaps IDs with the volume's owner. Other IDs stay, because
- * nobody can write to a directory whose owner has no mapping. */
+/* For an instance with one user, `id`: it swaps IDs with the volume's owner. Other IDs stay,
+ * because nobody can write to a directory whose owner has no mapping. */
 struct id_map id_map_of_owner(uint32_t owner, uint32_t id);
 /* For an instance whose user N is first_id + N. Its own `user` is the volume's owner, and any other
  * user N is ID_RANGE_STORED + N on the disk. With first_id 0, the instance could name any host ID,

@@ -12,14 +12,15 @@
 #include "agent/cell/common/cell.h"
 
 /* *root_fd is the overlay, attached nowhere (see move_mount), with nosuid and nodev. It has /tmp,
- * /dev, /proc, /sys and a mount point for each mount of the specification. The upper directory stays
- * open as CELL_UPPER_FD until the process ends. With first_id 0, no IDs are mapped. top_tree is
- * -1, or a mount that is attached nowhere and becomes the top layer; the caller closes it. */
+ * /dev, /proc, /sys and a mount point for each mount of the specification. The upper directory
+ * stays open as CELL_UPPER_FD until the process ends. With first_id 0, no IDs are mapped. top_tree
+ * is -1, or a mount that is attached nowhere and becomes the top layer; the caller closes it. */
 NODISCARD struct status writable_root_open(const struct cell_spec *spec, uint32_t first_id,
                                            int top_tree, int *root_fd, struct errmsg *msg);
 
 /* Creates a mount point and its parents, before the instance runs. Links among the parents resolve
- * inside the root. A link or a file of another type at `path` is replaced. Returns 0 or an errno. */
+ * inside the root. A link or a file of another type at `path` is replaced. Returns 0 or an
+ * errno. */
 int writable_root_point(int root_fd, const char *path, bool is_file);
 
 /* Gives an upper directory in memory the size of another specification. */

@@ -2,8 +2,8 @@
  * to a user of the host, and other mounts of that filesystem need not be nosuid. So it sets no
  * set-user-ID or set-group-ID bit, and no extended attribute (file capabilities).
  *
- * A cell's sentry decides about chmod, and allows the bits elsewhere (sentry/set_id.c). Under gVisor
- * the filter binds runsc, which makes these calls for the function. */
+ * A cell's sentry decides about chmod, and allows the bits elsewhere (sentry/set_id.c). Under
+ * gVisor the filter binds runsc, which makes these calls for the function. */
 #include "agent/cell/filter/filter_rules.h"
 #include "agent/cell/filter/filter_table.h"
 

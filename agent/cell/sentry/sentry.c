@@ -178,7 +178,8 @@ static bool descriptors_keep(struct sentry *s)
 }
 
 /* The sentry may use the memory and descriptors of the cell's processes. With several users, it may
- * also read their files, for /proc/PID and inotify, and change their modes (set_id.c). These rights apply only in the cell's user namespace. */
+ * also read their files, for /proc/PID and inotify, and change their modes (set_id.c). These rights
+ * apply only in the cell's user namespace. */
 static bool privileges_drop(bool has_users)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
