@@ -162,7 +162,7 @@ static void descriptors_survive(void **state)
     (void)state;
     same_answers("files");
     same_answers("listeners");
-    python_survives("unread.py:answer");
+    same_python_answers(&cells, "unread.py:answer");
 }
 
 static void abstract_listeners_thread_names_and_high_descriptors_survive(void **state)
