@@ -619,7 +619,7 @@ class DashboardWork(DashboardCase):
         self.cluster.skep("call", "shop/task", "--data", json.dumps(f"fail {MARKUP}"), check=False)
         of_functions = {"#/functions": ["shop/task"], "#/invocations": ["Durable"], "#/failures": [f"fail {MARKUP}"], "#/releases": ["deployed"],
                         "#/schedules": ["Asia/Tokyo"], "#/secrets": ["shop/key"], "#/images": ["tiny"], "#/events": ["shop/task"],
-                        "#/sandboxes": ["Sandboxes"], "#/volumes": ["Volumes"],
+                        "#/sandboxes": ["Sandboxes"], "#/volumes": ["Volumes"], "#/images/tiny": ["root (0:0)", "SIGTERM"],
                         "#/vulnerabilities": ["No scan"], "#/functions/shop/task?tab=settings": ["yearly"],
                         "#/functions/shop/task?tab=deploys": ["current"], "#/functions/shop/task?tab=resources": ["Startup time"]}
         self.token("viewer", "lab")

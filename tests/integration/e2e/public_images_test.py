@@ -105,7 +105,7 @@ class PublicImages(ClusterCase):
         self.import_image("data", DATABASES, Env=[f"{PATH}:/usr/lib/postgresql/15/bin", "PGDATA=/var/lib/postgresql/data"],
                           Volumes={"/data": {}, "/var/lib/postgresql/data": {}})
         cases = (("start-postgres", "pg_isready", "gosu postgres psql -h localhost -Atc 'select current_user'", b"postgres\n"),
-                 ("start-redis", "redis-cli ping", "redis-cli save; stat -c %U /data/dump.rdb", b"OK\nredis\n"))
+                 ("start-redis", "redis-cli ping", "redis-cli save; find /data -type f -printf %u", b"OK\nredis"))
         for name in self.functions("data", command="[cat]", sandbox="{max: 1}"):
             for start, ready, query, answer in cases:
                 command = f"{start} >&2 & until {ready} >&2; do kill -0 $!; sleep 0.5; done; {query}; kill $!; wait"

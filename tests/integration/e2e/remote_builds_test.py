@@ -11,6 +11,7 @@ import tempfile
 
 from builders import BUILD_SECONDS, BuilderCase
 from cluster import DENIED, FAILED, USAGE, wait_for
+from debian_images import directory, layer_of
 from image_test import root_files, tar_of, write_layout
 from mirrors import PRIVATE, PUBLIC
 from projects import BACKEND, BUILD_SYSTEM, publish_repository, write_files, write_library, write_wheel
@@ -56,7 +57,7 @@ class Packages(BuilderCase):
 
     def test_an_image_of_a_registry(self):
         folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
-        write_layout(folder / "layout", [tar_of(root_files({"/etc/only": "here"}))], Env=["GREETING=from "])
+        write_layout(folder / "layout", [tar_of(root_files({"/etc/only": "here"})), layer_of({"data": directory(0o2070, 5, 6)})], Env=["GREETING=from "])
         self.mirrors.add_image("team/app", "v1", folder / "layout")
         write_files(folder, {"app/skep.yaml": f"name: image\nimage: docker://{PUBLIC}/team/app:v1\n"
                                               "command: [/bin/sh, -c, 'echo -n \"$GREETING\"; cat /etc/only']\n"})
@@ -68,6 +69,8 @@ class Packages(BuilderCase):
         self.remote(folder / "app", *tools, "--build-env=DOCKER_AUTH_CONFIG=" + json.dumps({"auths": {PUBLIC: {"auth": login}}}))
         self.assertEqual(self.cluster.call("image"), b"from here")
         self.assertRegex((folder / "app/image.lock").read_text(), r"team/app@sha256:\w{64}\n$")
+        (local,) = self.cluster.rows("image", "import", "default/local", folder / "layout")
+        self.assertIn(local["digest"], self.cluster.rows("function", "show", "image")[0]["image"], "the builder has made the same file")
 
     def test_failures_name_their_cause_and_change_nothing(self):
         folder = self.project("bad", "{python: [absent]}")

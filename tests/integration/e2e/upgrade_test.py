@@ -627,6 +627,7 @@ class FromVersionEight(Files):
         self.skep("cluster", "finalize")
         self.skep("image", "import", "model", "f0")
         self.assertGreater(self.rows("image", "show", "model")[0]["chunks"], fixed["chunks"])
+        self.assertEqual([row["keeps_owners"] for row in (fixed, *self.rows("image", "show", "model"))], [False, True])
         for command in commands:
             self.skep(*command)
         self.end(process)
