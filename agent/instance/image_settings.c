@@ -1,10 +1,11 @@
 #include "agent/instance/image_settings.h"
 
+#include "agent/runners/image_workdir.h"
 #include "agent/runners/runner_args.h"
 #include "common/manifest/root.h"
+#include "common/manifest/sizes.h"
 #include "proto/image_run.h"
 
-#include <dirent.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
@@ -39,6 +40,38 @@ void image_settings_user(const struct start *s, bool writable_root, struct cell_
 static bool runs_as_built(const struct start *s)
 {
     return s->image_run_count > 0 && spec_runs_image_as_built(s->spec);
+}
+
+static bool has_code(const struct start *s)
+{
+    return (s->spec->sizes_omitted & SIZE_CODE) == 0;
+}
+
+/* Whether the function's program can only be its image's. */
+static bool runs_only_image(const struct start *s)
+{
+    const bool is_program =
+        strcmp(s->spec->runtime, "command") == 0 || strcmp(s->spec->runtime, "server") == 0;
+    return runs_as_built(s) || (s->image_run_count > 0 && is_program && !has_code(s));
+}
+
+/* A program may also write into an /app that is empty at first. */
+bool image_settings_keep_app(const struct start *s, bool writable_root)
+{
+    if (!runs_only_image(s)) {
+        return false;
+    }
+    const bool may_write =
+        runs_as_built(s) || fnmatch(RUNNER_APP_FOLDER, s->image_workdir, FNM_LEADING_DIR) == 0;
+    return s->image_run->has_app || (writable_root && may_write && !has_code(s));
+}
+
+/* On a read-only root, the code's mount is the only writable working directory of an exec hold. */
+static const char *program_workdir(const struct start *s, const struct instance_place *place)
+{
+    const bool stays = s->hold == HOLD_EXEC && !place->writable_root && !s->image_run->has_app;
+    return !stays && s->image_workdir[0] == '/' && s->image_workdir[1] != '\0' ? s->image_workdir
+                                                                               : RUNNER_APP_FOLDER;
 }
 
 /* ---- Variables ---- */
@@ -79,7 +112,11 @@ void image_settings_variables(const struct start *s, const struct instance_place
         variable_add(out, "HOME", home[0] != '\0' ? home : s->image_run->home);
         variable_add(out, "PATH", PATH_WITH_SBIN);
     }
-    if (!runs_as_built(s) || s->hold == HOLD_EXEC) {
+    if (!runs_only_image(s)) {
+        return;
+    }
+    variable_add(out, IMAGE_WORKDIR_VARIABLE, runs_as_built(s) ? "" : program_workdir(s, place));
+    if (strcmp(s->spec->runtime, "server") != 0 || s->hold == HOLD_EXEC) {
         return;
     }
     const uint16_t port = image_run_http_port(s->image_run);
@@ -87,36 +124,13 @@ void image_settings_variables(const struct start *s, const struct instance_place
         (void)snprintf(out->port, sizeof out->port, "%u", port);
         variable_add(out, "SKEP_EXPOSED_PORT", out->port);
     }
-    if (s->image_run->stop_signal != 0) {
+    if (s->image_run->stop_signal != 0 && runs_as_built(s)) {
         (void)snprintf(out->signal, sizeof out->signal, "%u", s->image_run->stop_signal);
         variable_add(out, "SKEP_STOP_SIGNAL", out->signal);
     }
 }
 
 /* ---- Directories ---- */
-
-/* Whether the project is more than a manifest with its lock files. */
-static bool has_code(const struct instance_place *place)
-{
-    DIR *dir = place->layers_count > 0 ? NULL : opendir(place->code);
-    if (dir == NULL) {
-        return true;
-    }
-    bool found = false;
-    for (const struct dirent *e; !found && (e = readdir(dir)) != NULL;) {
-        found = fnmatch("@(.|..|.gitignore|.skepignore|skep.yaml|*.lock)", e->d_name,
-                        FNM_EXTMATCH) != 0;
-    }
-    (void)closedir(dir);
-    return found;
-}
-
-/* An entry point may also write into an /app that is empty at first. */
-bool image_settings_keep_app(const struct start *s, const struct instance_place *place)
-{
-    return runs_as_built(s) &&
-           (s->image_run->has_app || (place->writable_root && !has_code(place)));
-}
 
 static void app_mounts_remove(struct cell_mount *mounts, size_t *count)
 {
@@ -159,7 +173,8 @@ struct status image_settings_apply(const struct start *s, const struct instance_
 {
     TRY(image_run_check(s->image_run, s->image_run_count, msg));
     image_settings_user(s, place->writable_root, spec);
-    if (image_settings_keep_app(s, place)) {
+    if (image_settings_keep_app(s, place->writable_root)) {
+        TRY(workdir_fill(spec->workdir, "/", msg));
         app_mounts_remove(spec->mounts, &spec->mounts_count);
         app_mounts_remove(spec->layers, &spec->layers_count);
     }

@@ -1,5 +1,6 @@
 /* Decides which settings of an image apply to an instance. The user needs a writable root. The
- * directories, the port and the stop signal apply where the function runs the image as it was built.
+ * directories and the port apply to the image's entry point, and to a command or server without
+ * code. The stop signal applies to the entry point alone.
  *
  * Thread: any; no state. */
 #ifndef AGENT_INSTANCE_IMAGE_SETTINGS_H
@@ -9,7 +10,7 @@
 
 /* Defaults for the variables that neither the manifest nor the image sets. */
 struct image_variables {
-    struct pair pairs[4];
+    struct pair pairs[5];
     size_t count;
     char port[8], signal[12];
 };
@@ -22,7 +23,7 @@ void image_settings_variables(const struct start *s, const struct instance_place
 void image_settings_user(const struct start *s, bool writable_root, struct cell_spec *spec);
 
 /* Whether /app is the image's directory, so that the function's code is not mounted. */
-bool image_settings_keep_app(const struct start *s, const struct instance_place *place);
+bool image_settings_keep_app(const struct start *s, bool writable_root);
 
 /* Sets the cell's user and working directory, and removes the mounts that would hide the image's
  * /app. Call it after those mounts are added. INVALID. */

@@ -440,7 +440,7 @@ static struct status gpu_fill(struct spec_parts *p, const struct cdi_edits *e, s
 struct program {
     const struct text *words;
     size_t count;
-    const char *workdir; /* NULL: the code's directory */
+    const char *workdir; /* NULL: the cell's */
 };
 
 /* A server without a program is its image's entry point. */
@@ -611,7 +611,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
         .handler = s->spec->handler,
         .command = program.count > 0 ? words : NULL,
         .command_count = program.count,
-        .workdir = program.workdir,
+        .workdir = program.workdir != NULL ? program.workdir : p->spec.workdir,
         .python = python_of(s->spec, place, python),
     };
     struct runner_args args = {0};

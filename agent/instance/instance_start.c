@@ -236,9 +236,8 @@ static struct status place_choose(struct instance *i, const struct start *s, con
                                       .writable_root = i->writable_root};
     /* A snapshot adds a layer to a writable root, and the root of a check is temporary. A read-only
      * pre-warmed cell has covered the image's /app. */
-    const bool root_fits = i->writable_root
-                               ? !i->own && !i->restoring
-                               : !image_settings_keep_app(s, &(struct instance_place){0});
+    const bool root_fits =
+        i->writable_root ? !i->own && !i->restoring : !image_settings_keep_app(s, false);
     if (root_fits && !i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
         s->spec->layers_count == 0 && !spec_has_volumes(s->spec) && s->spec->builder == 0 &&
         !i->gpu_files && !(i->writable_root && workstation_spec_applies(s)) &&

@@ -4,6 +4,7 @@
 #include "common/manifest/sizes.h"
 #include "proto/record.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 
 /* The resources of which the namespace has a quota. The leader applies the quotas again. */
@@ -65,13 +66,24 @@ static void sizes_tell(const struct deployment *d, uint32_t changed)
     }
 }
 
+/* An agent describes a cell before the code has arrived, so the revision must say this. */
+static bool image_is_all(const struct deployment *d)
+{
+    bool all = d->spec.image[0] != '\0' || d->spec.image_source_count > 0;
+    for (size_t i = 0; all && i < d->code->files.count; i++) {
+        all = fnmatch("@(.gitignore|.skepignore|skep.yaml|*.lock)", d->code->files.entries[i].path,
+                      FNM_EXTMATCH | FNM_PATHNAME) == 0;
+    }
+    return all;
+}
+
 /* A default must not make an older cluster refuse the deploy. */
 void deploy_sizes_choose(struct deployment *d)
 {
     const uint32_t omitted = d->manifest.sizes_omitted[d->functions[d->at].place];
     uint32_t changed = 0;
     if (!deployment_cluster_is_older(d, SIZES_VERSION)) {
-        spec_sizes_default(&d->spec, omitted);
+        spec_sizes_default(&d->spec, omitted | (image_is_all(d) ? SIZE_CODE : 0));
         changed = spec_sizes_fix(&d->spec, quotas_ask(d));
     } else if (d->spec.tmp_exec && (omitted & SIZE_TMP_EXEC) != 0 &&
                deployment_cluster_is_older(d, TMP_EXEC_VERSION)) {

@@ -20,7 +20,8 @@ enum size_key {
     SIZE_PROCESSES = 1 << 4,
     SIZE_STARTUP = 1 << 5,
     SIZE_ROOT = 1 << 6, /* common/manifest/root.h */
-    SIZE_ALL = (1 << 7) - 1,
+    SIZE_CODE = 1 << 7, /* The function has an image, and its project has no code. */
+    SIZE_ALL = (1 << 8) - 1,
 };
 
 enum { CPU_LIMIT_NONE = 1024000 }; /* as cpu_limit_millis: the instance has no CPU quota */

@@ -23,6 +23,7 @@
 #include "agent/runners/channel.h"
 #include "agent/runners/command/environment.h"
 #include "agent/runners/command/job.h"
+#include "agent/runners/image_workdir.h"
 
 #include "common/check.h"
 #include "common/mem.h"
@@ -469,6 +470,7 @@ static void runner_close(struct runner *r)
 
 int main(int argc, char **argv)
 {
+    (void)image_workdir_enter();
     if (argc < 3 || strcmp(argv[1], "--") != 0) {
         channel_log("usage: skep-command-runner -- COMMAND...");
         return EXIT_USAGE;

@@ -8,6 +8,7 @@
 #include "agent/runners/exec/memory_guard.h"
 #include "agent/runners/exec/process.h"
 #include "agent/runners/exec/transfers.h"
+#include "agent/runners/image_workdir.h"
 #include "common/clock.h"
 #include "common/mem.h"
 
@@ -399,6 +400,7 @@ static void signals_open(sigset_t *waiting)
 
 int main(int argc, char **argv)
 {
+    (void)image_workdir_enter();
     static struct runner r;
     struct errmsg msg = {0};
     sigset_t waiting;

@@ -1,6 +1,7 @@
 #include "agent/runners/http/backend.h"
 
 #include "agent/runners/command/program.h"
+#include "agent/runners/image_workdir.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 
@@ -117,7 +118,7 @@ struct status backend_start(struct backend *b, const char *directory, char **arg
                           .socket_path = variable_default("SKEP_SOCKET", SOCKET_DEFAULT)};
     b->exposed_port = (uint16_t)variable_take("SKEP_EXPOSED_PORT", UINT16_MAX, 0);
     b->stop_signal = variable_take("SKEP_STOP_SIGNAL", NSIG - 1, SIGTERM);
-    if (chdir(directory) != 0) {
+    if (!image_workdir_enter() && chdir(directory) != 0) {
         return status_fail(msg, STATUS_FAILED, "working directory %.256s: %s", directory,
                            strerror(errno));
     }

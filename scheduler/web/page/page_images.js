@@ -25,8 +25,7 @@ export function imageList() {
 }
 
 // Without a digest in the address, this shows the newest version.
-export function oneImage(name) {
-  const { digest } = route.current().filters;
+export function oneImage({ name, filters: { digest } }) {
   const answer = live.queried("image", { name: digest ? `${name}@sha256:${digest}` : name }, { everyMs: 10000 });
   const heading = parts.heading(name, { back: "Images" });
   const i = answer.data?.items[0];

@@ -225,6 +225,15 @@ class Images(ImageCase):
                          f"1001 {len(SERVER)}/work/new")
         wait_for(lambda: b"stopped by QUIT" in self.cluster.skep("logs", "site").stdout, "the image's stop signal")
         self.delete("site")
+        # Without code, another program also gets the image's directories.
+        look = ["sh", "-c", "echo $PWD /app/*.pl"]
+        for code, wanted in (({}, b"/work/new /app/server.pl\n"), ({"own.pl": ""}, b"/app /app/own.pl\n")):
+            self.cluster.deploy_files("look", code, image="site", command=json.dumps(look))
+            self.assertEqual((self.cluster.call("look"), self.cluster.skep("exec", "look", "--", *look).stdout), (wanted, wanted))
+            self.delete("look")
+        self.cluster.deploy_files("own", {}, image="site", root="writable", server="[perl, /app/server.pl]", web="{login: none}")
+        self.assertEqual(Site(self.cluster, "own").wait_routed().request("GET", "/").body, b"1001 100 44 /home/app /work/new")
+        self.delete("own")
 
     def test_a_second_user_has_secrets_output_and_files_in_a_volume(self) -> None:
         cluster = self.cluster

@@ -36,7 +36,7 @@ static void entry_point_init(void)
                            .image_run = &run,
                            .image_run_count = 1,
                            .image_workdir = "/../srv//./a/../b/"};
-    place = (struct instance_place){.code = "/", .writable_root = true};
+    place = (struct instance_place){.writable_root = true};
 }
 
 static void apply(void)
@@ -115,6 +115,9 @@ static void code_is_mounted_for_a_handler_and_over_an_empty_app(void **state)
     run.has_app = false;
     apply();
     assert_int_equal(cell.mounts_count, 2);
+    function.sizes_omitted |= SIZE_CODE;
+    apply();
+    assert_int_equal(cell.mounts_count, 1);
     run.has_app = true;
     function.runtime = "python";
     apply();
