@@ -240,8 +240,8 @@ static pid_t process_1_clone(const struct walls *w, void *stack_end, int *pidfd)
     return pid < 0 ? -errno : pid;
 }
 
-/* Each user of a cell can queue signals, and all count against the host's root, up to the limit that
- * the user namespace is created with. Half stays for the host and for cells with one user. */
+/* Each user of a cell can queue signals, and all count against the host's root, up to the limit
+ * at the user namespace's creation. Half stays for the host and for cells with one user. */
 static void signals_reserve(void)
 {
     struct rlimit limit;
