@@ -35,7 +35,6 @@ static const char *const allowed[] = {
     "statx",
     /* sentry/live_files.c */
     "renameat",
-    "unlinkat",
     /* waiting, and children that wait */
     "poll",
     "wait4",

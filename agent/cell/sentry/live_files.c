@@ -51,7 +51,8 @@ static int file_renew(const struct live_files *l, struct made *m, size_t file)
     const bool leased = fd >= 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0;
     if (fd < 0 || !(leased || made_write(m, file, fd)) ||
         renameat(l->directory_fd, DRAFT, l->directory_fd, made_name(file)) != 0) {
-        (void)unlinkat(l->directory_fd, DRAFT, 0);
+        /* The sentry may not call unlink. */
+        (void)renameat(l->directory_fd, DRAFT, l->directory_fd, "discarded");
         return -1;
     }
     return leased ? fd_steal(&fd) : -1;
