@@ -576,7 +576,9 @@ static void the_sentry_may_not_do_more_than_it_does(void **state)
         assert_int_equal(ask_of(f, SYS_mmap, 0, 4096, PROT_READ | PROT_WRITE), ALLOWED);
         assert_int_equal(ask_of(f, SYS_mmap, 0, 4096, PROT_READ | PROT_EXEC),
                          SECCOMP_RET_KILL_PROCESS);
-        assert_int_equal(ask_of(f, SYS_memfd_create, 1, MFD_CLOEXEC, 0), ALLOWED);
+        assert_int_equal(ask_of(f, SYS_memfd_create, 1, MFD_CLOEXEC, 0), SECCOMP_RET_KILL_PROCESS);
+        assert_int_equal(ask_of(f, SYS_fcntl, 3, F_SETLEASE, 0), ALLOWED);
+        assert_int_equal(ask_of(f, SYS_fcntl, 3, F_SETOWN, 0), SECCOMP_RET_KILL_PROCESS);
         assert_int_equal(ask_of(f, SYS_memfd_create, 1, MFD_CLOEXEC | MFD_HUGETLB, 0),
                          SECCOMP_RET_KILL_PROCESS);
         assert_int_equal(ask_of(f, SYS_clone, CLONE_NEWUSER | SIGCHLD, 0, 0),
