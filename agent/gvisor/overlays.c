@@ -99,8 +99,8 @@ static bool entry_protect(const char *name)
     return S_ISREG(st.st_mode) || S_ISLNK(st.st_mode) || unlink(path) == 0;
 }
 
-/* Below its own overlay, Debian 12's runsc remounts the root without nodev, and would then open an
- * image's device files on the host. The mounts below the root keep their flags. */
+/* Below its own overlay, Debian 12's runsc remounts the root without nodev. A compromised gVisor
+ * could then have the gofer open an image's device files. Mounts below the root keep nodev. */
 static bool devices_disable(void)
 {
     DIR *top = opendir(OVERLAYS_ROOT);
