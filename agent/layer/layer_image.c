@@ -1,6 +1,7 @@
 #include "agent/layer/layer_image.h"
 
 #include "common/file.h"
+#include "common/formats/erofs_layout.h"
 #include "common/mem.h"
 
 #include <string.h>
@@ -17,16 +18,8 @@ struct header {
     uint8_t uuid[LAYER_UUID_BYTES];
 };
 
-/* The format's sizes, and the offsets of its little-endian fields. */
-#define EROFS_MAGIC UINT32_C(0xe0f5e1e2)
-enum { BLOCK = LAYER_BLOCK_BYTES, BLOCK_BITS = 12 };
-enum { SUPER_AT = 1024, SUPER_BLOCK_BITS = 12, SUPER_ROOT = 14, SUPER_COUNT = 16 };
-enum { SUPER_BLOCKS = 36, SUPER_INODES = 40, SUPER_UUID = 48 };
-enum { INODE_BYTES = 64, INODE_SLOT_BYTES = 32, INODE_LONG = 1, INODE_INLINE = 4 };
-enum { INODE_XATTRS = 2, INODE_MODE = 4, INODE_SIZE = 8, INODE_BLOCK = 16, INODE_NUMBER = 20 };
-enum { INODE_USER = 24, INODE_GROUP = 28, INODE_SECONDS = 32, INODE_NANOS = 40, INODE_LINKS = 44 };
-enum { XATTRS_HEAD_BYTES = 12, XATTR_HEAD_BYTES = 4, XATTR_TRUSTED = 4 };
-enum { NAME_BYTES = 12, NAME_TEXT = 8, NAME_TYPE = 10 };
+enum { BLOCK = LAYER_BLOCK_BYTES };
+enum { INODE_LONG = 1, INODE_INLINE = LAYOUT_INLINE_TAIL << 1 }; /* an inode's first byte */
 
 /* What is computed for an entry. The body is a directory's names or a link's target. */
 struct node {
@@ -191,18 +184,18 @@ static size_t block_encode(const struct encoder *c, struct cursor *at, uint8_t *
     uint32_t entry = 0;
     const char *name;
     while ((name = cursor_next(c, &ahead, &entry)) != NULL &&
-           size + NAME_BYTES + strlen(name) <= BLOCK) {
-        size += NAME_BYTES + strlen(name);
+           size + ENTRY_BYTES + strlen(name) <= BLOCK) {
+        size += ENTRY_BYTES + strlen(name);
         count++;
     }
-    size_t text_at = count * NAME_BYTES;
+    size_t text_at = count * ENTRY_BYTES;
     for (size_t k = 0; k < count && (name = cursor_next(c, at, &entry)) != NULL; k++) {
         const size_t length = strlen(name);
         if (out != NULL) {
-            uint8_t *row = out + k * NAME_BYTES;
-            number_put(row, 8, c->nodes[entry].inode_at / INODE_SLOT_BYTES);
-            number_put(row + NAME_TEXT, 2, text_at);
-            row[NAME_TYPE] = type_of(c->entries[entry].mode);
+            uint8_t *row = out + k * ENTRY_BYTES;
+            number_put(row, 8, c->nodes[entry].inode_at / SHORT_BYTES);
+            number_put(row + ENTRY_NAME, 2, text_at);
+            row[ENTRY_TYPE] = type_of(c->entries[entry].mode);
             memcpy(out + text_at, name, length);
         }
         text_at += length;
@@ -248,13 +241,13 @@ static size_t xattrs_encode(const struct encoder *c, uint32_t i, uint8_t *out)
 /* A body follows its inode if both fit into one block, and otherwise has its own blocks. */
 static void metadata_place(struct encoder *c)
 {
-    uint64_t at = INODE_BYTES; /* Programs skip the inode number 0. */
+    uint64_t at = LONG_BYTES; /* Programs skip the inode number 0. */
     for (uint32_t i = 0; i < c->count; i++) {
         if (c->entries[i].first != 0) {
             continue;
         }
         struct node *n = &c->nodes[i];
-        const size_t inode = INODE_BYTES + xattrs_encode(c, i, NULL);
+        const size_t inode = LONG_BYTES + xattrs_encode(c, i, NULL);
         n->body_bytes = (uint32_t)body_encode(c, i, NULL);
         const bool fits = inode + n->body_bytes < BLOCK;
         if (at % BLOCK + inode + (fits ? n->body_bytes : 0) >= BLOCK) {
@@ -262,7 +255,7 @@ static void metadata_place(struct encoder *c)
         }
         n->inode_at = (uint32_t)at;
         n->body_at = (uint32_t)round_up(at + inode, fits ? 1 : BLOCK);
-        at = round_up((uint64_t)n->body_at + n->body_bytes, fits ? INODE_SLOT_BYTES : BLOCK);
+        at = round_up((uint64_t)n->body_at + n->body_bytes, fits ? SHORT_BYTES : BLOCK);
     }
     c->metadata_bytes = round_up(at, BLOCK);
     c->metadata_at = round_up(c->listing_at + c->count * sizeof *c->entries + c->text_bytes, BLOCK);
@@ -274,7 +267,7 @@ static void inode_encode(const struct encoder *c, uint32_t i)
     const struct layer_entry *e = &c->entries[i];
     const struct node *n = &c->nodes[i];
     uint8_t *out = c->metadata + n->inode_at;
-    const size_t xattrs = xattrs_encode(c, i, out + INODE_BYTES);
+    const size_t xattrs = xattrs_encode(c, i, out + LONG_BYTES);
     const size_t body = body_encode(c, i, c->metadata + n->body_at);
     const bool is_inline = body > 0 && n->body_at % BLOCK != 0;
     const uint64_t data_at = body > 0 && !is_inline ? c->metadata_at + n->body_at : n->content_at;
@@ -284,11 +277,11 @@ static void inode_encode(const struct encoder *c, uint32_t i)
     number_put(out + INODE_SIZE, 8, e->bytes + body);
     number_put(out + INODE_BLOCK, 4, data_at / BLOCK);
     number_put(out + INODE_NUMBER, 4, i + 1);
-    number_put(out + INODE_USER, 4, e->user);
-    number_put(out + INODE_GROUP, 4, e->group);
-    number_put(out + INODE_SECONDS, 8, (uint64_t)e->seconds);
-    number_put(out + INODE_NANOS, 4, e->nanoseconds);
-    number_put(out + INODE_LINKS, 4, n->links);
+    number_put(out + INODE_UID, 4, e->user);
+    number_put(out + LONG_GID, 4, e->group);
+    number_put(out + LONG_SECONDS, 8, (uint64_t)e->seconds);
+    number_put(out + LONG_NANOSECONDS, 4, e->nanoseconds);
+    number_put(out + LONG_LINKS, 4, n->links);
 }
 
 static void head_encode(struct encoder *c, const uint8_t *uuid)
@@ -301,7 +294,7 @@ static void head_encode(struct encoder *c, const uint8_t *uuid)
     uint8_t *super = c->head + SUPER_AT;
     number_put(super, 4, EROFS_MAGIC);
     super[SUPER_BLOCK_BITS] = BLOCK_BITS;
-    number_put(super + SUPER_ROOT, 2, c->nodes[0].inode_at / INODE_SLOT_BYTES);
+    number_put(super + SUPER_ROOT, 2, c->nodes[0].inode_at / SHORT_BYTES);
     number_put(super + SUPER_COUNT, 8, c->count);
     number_put(super + SUPER_BLOCKS, 4, c->bytes / BLOCK);
     number_put(super + SUPER_INODES, 4, c->metadata_at / BLOCK);

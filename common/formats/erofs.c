@@ -1,6 +1,7 @@
 #include "common/formats/erofs.h"
 
 #include "common/file.h"
+#include "common/formats/erofs_layout.h"
 #include "common/mem.h"
 
 #include <endian.h>
@@ -8,26 +9,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
-
-/* The format's sizes, and the offsets of its little-endian fields. */
-#define MAGIC UINT32_C(0xe0f5e1e2)
-enum { BLOCK_BITS = 12 };
-enum {
-    SUPER_AT = 1024,
-    SUPER_BYTES = 128,
-    SUPER_BLOCK_BITS = 12,
-    SUPER_ROOT = 14,
-    SUPER_SECONDS = 24,
-    SUPER_NANOSECONDS = 32,
-    SUPER_INODES = 40,
-    SUPER_FEATURES = 80,
-};
-enum { FEATURE_PADDING = 1 }; /* It only concerns compressed files. */
-enum { INODE_XATTRS = 2, INODE_MODE = 4, INODE_SIZE = 8, INODE_BLOCK = 16, INODE_UID = 24 };
-enum { SHORT_BYTES = EROFS_INODE_BYTES_MIN, SHORT_LINKS = 6, SHORT_SECONDS = 12 };
-enum { LONG_BYTES = 64, LONG_SECONDS = 32, LONG_NANOSECONDS = 40, LONG_LINKS = 44 };
-enum { LAYOUT_BLOCKS = 0, LAYOUT_INLINE_TAIL = 2 };
-enum { ENTRY_BYTES = 12, ENTRY_NAME = 8 };
 
 static uint64_t number(const uint8_t *at, size_t size)
 {
@@ -116,7 +97,7 @@ struct status erofs_open(struct erofs *e, int fd, struct erofs_inode *root, stru
         return file_error(e->msg, "read", "the image");
     }
     TRY(image_read(e, SUPER_AT, super, sizeof super));
-    if (number(super, 4) != MAGIC) {
+    if (number(super, 4) != EROFS_MAGIC) {
         return erofs_corrupt(e, "it has no superblock");
     }
     if (super[SUPER_BLOCK_BITS] != BLOCK_BITS ||
