@@ -9,6 +9,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Symbolic links in an image or a snapshot can make this path lead to any program. The cell
+ * therefore executes the restorer through a descriptor of the directory's mount. */
+#define RESTORER_FOLDER "/opt/skep"
+#define RESTORER_NAME "skep-restore"
+
 /* Makes the capability inheritable and ambient. Call it before the securebits are locked and the
  * bounding set is reduced, when a pre-warmed cell does not know its program yet. */
 int restorer_rights_reserve(void);

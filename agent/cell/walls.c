@@ -54,6 +54,7 @@ struct builder {
     size_t covers_count;
     int *trees;
     int root_fd;
+    int restorer_folder_fd;
     struct system_files system;
     struct hosts_file hosts;
     int report_fd;
@@ -245,6 +246,14 @@ static int links_refuse(const char *path)
     return fd < 0 ? errno : errno_of(close(fd));
 }
 
+static int tree_attach(struct builder *b, int tree, const char *path)
+{
+    if (strcmp(path, RESTORER_FOLDER) == 0) {
+        b->restorer_folder_fd = fcntl(tree, F_DUPFD_CLOEXEC, HIGH_FD);
+    }
+    return errno_of(move_mount(tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH));
+}
+
 static int do_ATTACH(struct builder *b, const struct step *s)
 {
     int tree = b->trees[s->tree];
@@ -256,7 +265,7 @@ static int do_ATTACH(struct builder *b, const struct step *s)
         error = links_refuse(s->path);
     }
     if (error == 0) {
-        error = errno_of(move_mount(tree, "", AT_FDCWD, s->path, MOVE_MOUNT_F_EMPTY_PATH));
+        error = tree_attach(b, tree, s->path);
     }
     (void)close(tree);
     b->trees[s->tree] = -1;
@@ -434,7 +443,7 @@ static int do_MOUNT_POINT(struct builder *b, const struct step *s)
 static int do_COVER(struct builder *b, const struct step *s)
 {
     int tree = b->given.fds[s->tree];
-    int error = errno_of(move_mount(tree, "", AT_FDCWD, s->path, MOVE_MOUNT_F_EMPTY_PATH));
+    int error = tree_attach(b, tree, s->path);
     (void)close(tree);
     b->given.fds[s->tree] = -1;
     return error == 0 && b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : error;
@@ -645,6 +654,10 @@ static int do_EXEC(struct builder *b, const struct step *s)
     if (write(b->report_fd, &ready, 1) != 1) {
         return errno;
     }
+    if (strcmp(s->path, RESTORER_FOLDER "/" RESTORER_NAME) == 0) {
+        return errno_of(syscall(SYS_execveat, b->restorer_folder_fd, RESTORER_NAME, b->plan.args,
+                                b->plan.env, 0));
+    }
     (void)execve(b->program != NULL ? b->program : s->path, b->plan.args, b->plan.env);
     return errno;
 }
@@ -723,6 +736,7 @@ void walls_build(const struct walls *w)
                          .trees = trees,
                          .plan = *w->plan,
                          .root_fd = -1,
+                         .restorer_folder_fd = -1,
                          .report_fd = w->report_fd,
                          .ruleset_fd = -1};
     CHECK(b.plan.trees_count <= PLAN_TREES_MAX);

@@ -81,10 +81,6 @@ static void set_fields(const struct snapshot_thread *t)
         (void)restore_must(sys2(__NR_set_robust_list, t->robust_list, 24), RESTORE_EXIT_THREADS,
                            "set_robust_list");
     }
-    if (t->rseq_bytes != 0) {
-        (void)restore_must(sys4(__NR_rseq, t->rseq, t->rseq_bytes, 0, t->rseq_signature),
-                           RESTORE_EXIT_THREADS, "rseq");
-    }
     (void)restore_must(sys2(__NR_prctl, PR_SET_NAME, address_of(t->name)), RESTORE_EXIT_THREADS,
                        "PR_SET_NAME");
     (void)restore_must(sys2(__NR_arch_prctl, ARCH_SET_FS, t->fs_base), RESTORE_EXIT_THREADS,
@@ -92,6 +88,16 @@ static void set_fields(const struct snapshot_thread *t)
     if (t->gs_base != 0) {
         (void)restore_must(sys2(__NR_arch_prctl, ARCH_SET_GS, t->gs_base), RESTORE_EXIT_THREADS,
                            "ARCH_SET_GS");
+    }
+}
+
+/* From here on, the kernel may jump to an abort handler that the function's memory names. So all
+ * threads must have dropped the capability. */
+static void register_rseq(const struct snapshot_thread *t)
+{
+    if (t->rseq_bytes != 0) {
+        (void)restore_must(sys4(__NR_rseq, t->rseq, t->rseq_bytes, 0, t->rseq_signature),
+                           RESTORE_EXIT_THREADS, "rseq");
     }
 }
 
@@ -154,6 +160,7 @@ void restore_thread(const struct restore *r, uint32_t thread)
     set_schedule(&t[thread]);
     restore_drop_capability();
     await_others(r);
+    register_rseq(&t[thread]);
     leave(frame);
 }
 

@@ -113,6 +113,7 @@ __attribute__((noreturn)) static void end_again(const struct restore *r)
     uint32_t status = r->header->exit_status;
     uint32_t signal = status & STATUS_SIGNAL;
     const uint64_t none = 0;
+    restore_drop_capability(); /* It has its parent's signal handlers, and unblocks signals. */
     find_groups(r);
     (void)arrive(r, 4);
     if (signal != 0) {

@@ -74,6 +74,18 @@ def handle():
             "program": subprocess.check_output(["/proc/self/exe", "-S", "-c", "print(1)"], text=True),
             "rights": [line for line in open("/proc/self/status") if line.startswith(("Uid", "Gid", "Groups", "Cap"))]}
 """
+# In a restored cell, the volume hides the runners, and their path leads to another program.
+REDIRECTS = """
+import os
+if not os.path.exists("/data/skep"):
+    os.mkdir("/data/skep")
+    os.symlink("/usr/bin/python3", "/data/skep/skep-restore")
+kept = os.open("/data/file", os.O_RDONLY | os.O_CREAT)
+os.rename("/opt", "/moved")
+os.symlink("/data", "/opt")
+def handle():
+    return os.path.samestat(os.fstat(kept), os.stat("/opt/file"))
+"""
 SRV = {**{name: directory(uid=33, gid=33) for name in ("srv", "srv/emptied", "srv/old")},
        **{name: Entry("image") for name in ("srv/deleted", "srv/emptied/file", "srv/old/file")},
        "link": symlink("/srv"), "etc/passwd": "root:x:0:0::/:\nwww:x:33:33::/srv:\n", "etc/group": "www:x:33:\nmore:x:34:www\n"}
@@ -144,6 +156,15 @@ class SnapshotFiles(ProjectCase):
             self.assertNotEqual(origin_of_an_equal_answer(), "cold")
             wait_for(lambda: origin_of_an_equal_answer() == origin, f"a {origin} instance")
             self.doCleanups()
+
+    def test_links_in_the_root_do_not_replace_the_restorer(self) -> None:
+        self.import_python("root")
+        said = self.said("links", REDIRECTS, image="root", root="writable", snapshot="memory", scaling="{idle: 300ms}",
+                         volumes="{/data: {cache: links, size: 16Mi}}")
+        self.assertIn("its memory snapshot is ready", said)
+        wait_for(lambda: not self.cluster.ps("links"), "the instance stops")
+        answer = self.cluster.call_json("links")
+        self.assertEqual((answer["origin"], answer["output"]), ("restored", "true"))
 
     def test_changed_credentials_are_refused(self) -> None:
         self.import_python("root")
