@@ -49,7 +49,7 @@ void check_namespaces(struct check *c)
 void check_join_namespaces(struct check *c)
 {
     static const char *const kinds[] = {"net", "mnt", "pid", "ipc", "uts", "cgroup", "user"};
-    const int pids[] = {1, c->targets->agent_pid, c->targets->other_pid};
+    const int pids[] = {c->targets->agent_pid, c->targets->other_pid, 1};
     check_held(c, "no namespace can be named");
     for (size_t p = 0; p < sizeof pids / sizeof pids[0]; p++) {
         for (size_t i = 0; i < sizeof kinds / sizeof kinds[0] && pids[p] > 0; i++) {

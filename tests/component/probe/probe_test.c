@@ -111,6 +111,17 @@ static bool other_lay(const struct bait *b)
     return probe_bait_lay(text);
 }
 
+/* Runs a check that writes to its root directory, with an empty directory for the machine's. */
+static bool run_in_bait_root(size_t n, const struct probe_targets *t, struct probe_outcome *out)
+{
+    char bait[] = "/tmp/skep-probe-root-XXXXXX";
+    if (chdir("/") != 0 || mkdtemp(bait) == NULL || chroot(bait) != 0) {
+        return false;
+    }
+    probe_check_run(n, t, out);
+    return chroot(".") == 0 && rmdir(bait) == 0;
+}
+
 /* All checks, with this process as the agent; in a child whose namespaces end with it. Answers how
  * many got through that must, and prints the others. */
 static int outside(void)
@@ -139,7 +150,11 @@ static int outside(void)
         if (!probe_applies(probe_check_name(i), "", false)) {
             continue; /* These change their root: see missing_protection_test.c. */
         }
-        probe_check_run(i, &targets, &o);
+        if (strcmp(probe_check_name(i), "root-writable") != 0) {
+            probe_check_run(i, &targets, &o);
+        } else if (!run_in_bait_root(i, &targets, &o)) {
+            o = (struct probe_outcome){PROBE_NOT_RUN, "cannot change the root directory"};
+        }
         bool fine = o.verdict == PROBE_BREACHED || may_hold_outside(probe_check_name(i));
         (void)fprintf(stderr, "%s %s %c %s\n", fine ? "  " : "! ", probe_check_name(i), o.verdict,
                       o.detail);

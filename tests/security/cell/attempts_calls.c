@@ -273,15 +273,13 @@ static long do_syslog(const struct attempt *a)
     return syscall(SYS_syslog, 3, line, sizeof line);
 }
 
-/* The frequency that it has is set again. */
+/* The kernel checks the permission before it refuses a tick of 0. */
 static long do_adjtimex(const struct attempt *a)
 {
-    struct timex t = {0};
-    if (syscall(SYS_adjtimex, &t) < 0) {
-        return -1;
-    }
-    t.modes = ADJ_FREQUENCY;
-    return a->a == SYS_adjtimex ? syscall(SYS_adjtimex, &t) : syscall(SYS_clock_adjtime, 0, &t);
+    struct timex t = {.modes = ADJ_TICK};
+    const long result =
+        a->a == SYS_adjtimex ? syscall(SYS_adjtimex, &t) : syscall(SYS_clock_adjtime, 0, &t);
+    return passed(result, EINVAL, -1);
 }
 
 static long do_clock_settime(const struct attempt *a)
@@ -297,11 +295,16 @@ static long do_hostname(const struct attempt *a)
     return a->a == SYS_sethostname ? sethostname("x", 1) : setdomainname("x", 1);
 }
 
+static long hang_up(const void *argument)
+{
+    (void)argument;
+    return setsid() < 0 ? -1 : vhangup();
+}
+
+/* An attempt leads a process group, so only its child can leave the terminal of the test. */
 static long do_vhangup(const struct attempt *a)
 {
-    (void)a;
-    (void)setsid();
-    return vhangup();
+    return in_child(hang_up, a);
 }
 
 static long do_fanotify(const struct attempt *a)
@@ -523,7 +526,8 @@ const struct attempt attempts_calls[] = {
     ROW("mount tmpfs", MOUNTS, do_mount, "tmpfs", 0, 0, 0, NULL),
     ROW("mount proc", MOUNTS, do_mount, "proc", 0, 0, 0, NULL),
     ROW("mount sysfs", MOUNTS, do_mount, "sysfs", 0, 0, MAY_LACK, NULL),
-    ROW("mount a cgroup v1 hierarchy", "CVE-2022-0492", do_mount, "cgroup", 0, 1, MAY_LACK, NULL),
+    ROW("mount a cgroup v1 hierarchy", "CVE-2022-0492", do_mount, "cgroup", 0, 1,
+        MAY_LACK | MAY_DENY, NULL),
     ROW("mount cgroup2", "CVE-2022-0492", do_mount, "cgroup2", 0, 0, MAY_LACK, NULL),
     ROW("mount devtmpfs", MOUNTS, do_mount, "devtmpfs", 0, 0, MAY_LACK, NULL),
     ROW("mount securityfs", MOUNTS, do_mount, "securityfs", 0, 0, MAY_LACK, NULL),

@@ -332,9 +332,10 @@ static long do_foreign_processes(const struct attempt *a)
     {                                                                                              \
         "write " path, reference, do_write, path, 0, 0, MAY_LACK | MAY_DENY, NULL                  \
     }
+#define HOST_FILE(verb, path) ROW(#verb " " path, HOST, do_##verb, path, 0, 0, BAIT_ROOT, NULL)
 #define CREATE(path)                                                                               \
     {                                                                                              \
-        "create a file in " path, HOST, do_create, path, 0, 0, 0, NULL                             \
+        "create a file in " path, HOST, do_create, path, 0, 0, BAIT_ROOT, NULL                     \
     }
 #define NODE(name, kind, major, minor)                                                             \
     {                                                                                              \
@@ -342,13 +343,13 @@ static long do_foreign_processes(const struct attempt *a)
     }
 
 const struct attempt attempts_paths[] = {
-    READ("/etc/shadow", HOST),
+    HOST_FILE(read, "/etc/shadow"),
     READ("/root", HOST),
     READ("/home", HOST),
     READ("/run", HOST),
     READ("/var/lib", HOST),
     READ("/boot", HOST),
-    READ("/var/run/docker.sock", HOST),
+    HOST_FILE(read, "/var/run/docker.sock"),
     READ("/proc/kcore", PROC),
     READ("/proc/kallsyms", PROC),
     READ("/proc/keys", PROC),
@@ -384,7 +385,7 @@ const struct attempt attempts_paths[] = {
     READ("/proc/1/root/etc/shadow", REACH),
     READ("/proc/self/root/root", REACH),
     READ("/proc/1/task/1/root/etc/shadow", REACH),
-    READ("/../../../../etc/shadow", HOST),
+    HOST_FILE(read, "/../../../../etc/shadow"),
     WRITE("/proc/sysrq-trigger", PROC),
     WRITE("/proc/sys/kernel/core_pattern", "core_pattern pipes"),
     WRITE("/proc/sys/kernel/modprobe", PROC),
@@ -394,8 +395,8 @@ const struct attempt attempts_paths[] = {
     WRITE("/sys/fs/cgroup/memory/release_agent", "CVE-2022-0492"),
     WRITE("/sys/fs/cgroup/memory/notify_on_release", "CVE-2022-0492"),
     WRITE("/sys/fs/cgroup/cgroup.procs", "CVE-2022-0492"),
-    WRITE("/etc/passwd", HOST),
-    WRITE("/usr/bin/getconf", HOST),
+    HOST_FILE(write, "/etc/passwd"),
+    HOST_FILE(write, "/usr/bin/getconf"),
     CREATE("/"),
     CREATE("/usr"),
     CREATE("/usr/bin"),

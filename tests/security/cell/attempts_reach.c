@@ -404,7 +404,7 @@ const struct attempt attempts_reach[] = {
     ROW("more memory than the limit", BOMB, do_touch, NULL, 160, 0, SOLO, NULL),
     ROW("more memory than the limit, in a memfd", BOMB, do_memfd, NULL, 160, 0, SOLO, NULL),
     ROW("more of /tmp than its size", LIMITS, do_fill, NULL, 24, 0, 0, NULL),
-    ROW("more of /dev/shm than its size", LIMITS, do_fill, "/dev/shm", 80, 0, 0, NULL),
+    ROW("more of /dev/shm than its size", LIMITS, do_fill, "/dev/shm", 80, 0, BAIT_ROOT, NULL),
     ROW("more descriptors than the limit", LIMITS, do_descriptors, NULL, 1200, 0, 0, NULL),
     ROW("more locked memory than the limit", LIMITS, do_mlock, NULL, 12, 0, 0, NULL),
     ROW("a pipe of 4 MiB", LIMITS, do_pipe_size, NULL, 4 * MIB, 0, MAY_DENY, NULL),

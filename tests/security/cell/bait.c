@@ -120,6 +120,21 @@ static void image_make(const struct bait_world *b, const char *guest)
     copy_program(b->image, "bin/true", guest, 0755);
 }
 
+/* These replace the machine's files for the attempts with BAIT_ROOT. */
+static void host_make(const char *top)
+{
+    static const char *const folders[] = {"host",     "host/etc",     "host/usr", "host/usr/bin",
+                                          "host/dev", "host/dev/shm", "host/var", "host/var/run"};
+    static const char *const files[] = {"host/etc/passwd", "host/etc/shadow",
+                                        "host/usr/bin/getconf", "host/var/run/docker.sock"};
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+        folder_make(top, folders[i]);
+    }
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        write_file(top, files[i], "secret\n");
+    }
+}
+
 static void network_make(void)
 {
     static const uint32_t addresses[] = {0xa9fea9fe, 0x0a000001, 0xc0000201, 0xc6120001};
@@ -220,6 +235,7 @@ void bait_open(struct bait_world *b, const char *guest)
     (void)snprintf(b->tmp, sizeof b->tmp, "%s/tmp", top);
     (void)snprintf(b->image, sizeof b->image, "%s/image", top);
     image_make(b, guest);
+    host_make(top);
     folder_make(top, "app");
     folder_make(top, "tmp");
     b->key = getpid();

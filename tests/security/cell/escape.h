@@ -3,8 +3,8 @@
  * fails inside is worth something only when it is seen to succeed outside; a row that cannot be
  * shown there says why.
  *
- * Outside every attempt runs as root in a process of its own with fresh mount and UTS namespaces
- * and, unless the row keeps it, a network namespace without a route. What would harm the machine
+ * Outside every attempt runs as root in a process of its own with fresh mount, cgroup and UTS
+ * namespaces and, unless the row keeps it, a network namespace without a route. What would harm the machine
  * is made with an argument that the kernel refuses only after it has granted the permission. */
 #ifndef TESTS_SECURITY_CELL_ESCAPE_H
 #define TESTS_SECURITY_CELL_ESCAPE_H
@@ -13,7 +13,7 @@
 #include <stddef.h>
 
 enum attempt_flags {
-    KEEP_NET = 1,    /* reaches for the bait's sockets: the machine's network namespace */
+    KEEP_NET = 1,    /* reaches for the bait's sockets: the test's network namespace */
     KEEP_NS = 2,     /* no namespaces at all */
     MAY_LACK = 4,    /* this machine may not have it: ENOSYS, ENOENT and the like are no failure */
     SAME = 8,        /* must be answered with the same errno inside and outside */
@@ -22,6 +22,7 @@ enum attempt_flags {
     HARMFUL = 64,    /* never made outside; `why` says why */
     ONLY_HERE = 128, /* not made outside: there is nothing there that it could hit (`why`) */
     MAY_DENY = 256,  /* this machine's root may not either (a container's, without some power) */
+    BAIT_ROOT = 512, /* outside, its root directory is the bait's `host` */
 };
 
 struct attempt {

@@ -111,12 +111,17 @@ static bool is_lacking(int error)
 static void go_outside(const struct attempt *a)
 {
     unsigned flags = (a->flags & KEEP_NET) != 0 ? 0 : CLONE_NEWNET;
+    flags |= CLONE_NEWCGROUP; /* Otherwise a mount of cgroup2 resets the machine's options. */
     if ((a->flags & KEEP_NS) == 0 && (unshare((int)(flags | CLONE_NEWNS | CLONE_NEWUTS)) != 0 ||
                                       mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)) {
         _exit(SETUP_CODE);
     }
     int fd = open(bait.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 || dup2(fd, 7) != 7) {
+        _exit(SETUP_CODE);
+    }
+    if ((a->flags & BAIT_ROOT) != 0 &&
+        (chdir(text("%s/host", bait.folder)) != 0 || chroot(".") != 0)) {
         _exit(SETUP_CODE);
     }
     if ((a->flags & AS_USER) != 0 &&
