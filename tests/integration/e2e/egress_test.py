@@ -245,9 +245,7 @@ class Egress(ClusterCase):
         self.assertEqual(forwards(), "0")
         self.deploy("out", egress=[f"{WORLD}:4430", "0.0.0.0/0:4432"])
         answers = self.answers("out", (WORLD, 4430), (WORLD, 4431), (OTHER, 4432), (METADATA, 4432), (OWN, 4432))
-        metadata = answers.pop(3)
-        self.assertEqual(answers, ["x", "EHOSTUNREACH", "x", "EHOSTUNREACH"])
-        self.assertIn(metadata, ["ENETUNREACH", "EHOSTUNREACH"])  # the sentry's answer, or the node's
+        self.assertEqual(answers, ["x", "EHOSTUNREACH", "x", "EHOSTUNREACH", "EHOSTUNREACH"])
         self.assertEqual(len(pairs()), 1)
         (shown,) = self.cluster.rows("function", "show", "out")
         self.assertEqual(shown["egress"], f"{WORLD}/32:4430/tcp,0.0.0.0/0:4432/tcp")
