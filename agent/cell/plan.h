@@ -173,7 +173,8 @@ NODISCARD struct status plan_build(const struct cell_spec *spec, const struct pl
                                    struct plan *out, struct errmsg *msg);
 /* Puts another second part in the place of that of a plan that was built for the specification
  * `blank`: for a cell whose root and walls are the same. The sources of covers[i] (indexes of
- * spec->mounts) are laid over what is mounted there, and then a workstation's /tmp. LIMIT; the plan is of no use then. */
+ * spec->mounts) are laid over what is mounted there, and then a workstation's /tmp. LIMIT;
+ * the plan is of no use then. */
 NODISCARD struct status plan_change(struct plan *p, const struct cell_spec *blank,
                                     const struct cell_spec *spec, const size_t *covers,
                                     size_t covers_count, struct errmsg *msg);
