@@ -87,6 +87,19 @@ static void the_default_prefers_a_capable_node(void **state)
     assert_false(deploy_warns(w));
 }
 
+static void a_burst_waits_for_the_capable_node(void **state)
+{
+    struct world *w = *state;
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.writable_root = true, .processors = 1});
+    w->spec.memory_bytes = 100;
+    w->spec.scale_min = w->spec.scale_max = 4;
+    world_deploy(w, "f", 1);
+    world_run(w, 100);
+    assert_null(strstr(w->text, "a1 start"));
+    expect_start(w, "a2 start i2 f\n");
+}
+
 static void the_default_runs_on_another_node_and_says_so(void **state)
 {
     struct world *w = *state;
@@ -120,6 +133,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_default_prefers_a_capable_node, setup, world_teardown),
         cmocka_unit_test_setup_teardown(the_default_runs_on_another_node_and_says_so, setup,
                                         world_teardown),
+        cmocka_unit_test_setup_teardown(a_burst_waits_for_the_capable_node, setup, world_teardown),
         cmocka_unit_test_setup_teardown(the_key_waits_for_a_capable_node, setup, world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
