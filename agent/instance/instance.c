@@ -304,6 +304,10 @@ bool instance_cgroup_sweep(const char *cgroup, int ms_max)
         return true;
     }
     struct status s = cgroup_remove(&mounts, cgroup, &msg);
+    if (s.code == STATUS_CONFLICT) {
+        /* Process 1 loses its parent-death signal if it changes its user, and can clear it. */
+        cgroup_kill(&mounts, cgroup);
+    }
     /* The kernel is still ending the cell's processes. */
     for (int ms = 0; s.code == STATUS_CONFLICT && ms < ms_max; ms++) {
         (void)usleep(1000);

@@ -10,7 +10,9 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/stat.h>
@@ -414,6 +416,36 @@ bool cgroup_close(struct cgroup *g)
     }
     g->count = 0;
     return gone;
+}
+
+bool cgroup_signal(int group_fd, int signal)
+{
+    int fd = openat(group_fd, "cgroup.procs", O_RDONLY | O_CLOEXEC);
+    FILE *list = fd >= 0 ? fdopen(fd, "r") : NULL;
+    if (list == NULL) {
+        cleanup_close(&fd);
+        return false;
+    }
+    bool all = true;
+    for (char line[32]; fgets(line, sizeof line, list) != NULL;) {
+        const pid_t pid = (pid_t)strtol(line, NULL, 10);
+        all = (pid <= 0 || pid == getpid() || kill(pid, signal) == 0 || errno == ESRCH) && all;
+    }
+    all = all && ferror(list) == 0;
+    (void)fclose(list);
+    return all;
+}
+
+void cgroup_kill(const struct cgroup_mounts *mounts, const char *path)
+{
+    CHECK(path[0] != '\0');
+    for (size_t i = 0; i < CGROUP_CONTROLLERS_COUNT_; i++) {
+        AUTO_CLOSE int top = open(mounts->of[i].path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+        AUTO_CLOSE int group = top < 0 ? -1 : openat(top, path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+        if (group >= 0 && cgroup_signal(group, SIGKILL)) {
+            return;
+        }
+    }
 }
 
 struct status cgroup_remove(const struct cgroup_mounts *mounts, const char *path,

@@ -144,6 +144,11 @@ bool cgroup_close_needs_override(const struct cgroup *g);
 enum { CGROUP_CLOSE_MS_MAX = 2000 };
 bool cgroup_close(struct cgroup *g);
 
+/* Signals each process of the group but the caller. False if one may have been missed. */
+bool cgroup_signal(int group_fd, int signal);
+/* Kills the processes of a group by its path, without waiting. */
+void cgroup_kill(const struct cgroup_mounts *mounts, const char *path);
+
 /* Removes an empty group by its path, for the agent's sweep after a skep-cell that was killed. OK
  * when it is not there; CONFLICT while processes or groups are in it. */
 NODISCARD struct status cgroup_remove(const struct cgroup_mounts *mounts, const char *path,

@@ -1,14 +1,11 @@
 #include "agent/cell/common/lease_watch.h"
 
 #include "agent/cell/common/cell.h"
-#include "common/cleanup.h"
 #include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -24,23 +21,9 @@ static uint64_t suspended_us(void)
     return us > 0 ? (uint64_t)us : 1;
 }
 
-/* False if a process may have been missed. */
 static bool group_signal(const struct cgroup *g, int signal)
 {
-    int fd = g->count > 0 ? openat(g->places[0].fd, "cgroup.procs", O_RDONLY | O_CLOEXEC) : -1;
-    FILE *list = fd >= 0 ? fdopen(fd, "r") : NULL;
-    if (list == NULL) {
-        cleanup_close(&fd);
-        return false;
-    }
-    bool all = true;
-    for (char line[32]; fgets(line, sizeof line, list) != NULL;) {
-        const pid_t pid = (pid_t)strtol(line, NULL, 10);
-        all = (pid <= 0 || pid == getpid() || kill(pid, signal) == 0 || errno == ESRCH) && all;
-    }
-    all = all && ferror(list) == 0;
-    (void)fclose(list);
-    return all;
+    return g->count > 0 && cgroup_signal(g->places[0].fd, signal);
 }
 
 bool lease_watch_step(struct lease_watch *w, uint64_t now_us)

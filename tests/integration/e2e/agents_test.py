@@ -152,6 +152,20 @@ class Agents(ClusterCase):
         self.assertTrue(second)
         self.assertNotIn(first["instance"], [row["instance"] for row in cluster.ps("replaced")])
 
+    def test_a_process_1_without_its_parent_death_signal_is_killed(self) -> None:
+        """A change of user clears that signal too."""
+        cluster = self.cluster
+        source = "import ctypes, time\ndef handle(p):\n    if p: ctypes.CDLL(None).prctl(1, 0); print('cleared', flush=True); time.sleep(300)\n"
+        cluster.deploy_files("orphan", {"main.py": source}, runtime="python", handler="main.py:handle", retries="{max: 0}", scaling="{max: 1}")
+        first = cluster.call_json("orphan")
+        cell = cluster.cell_pid(first["node"], first["instance"])
+        groups = groups_of(cell)
+        self.assertTrue(groups)
+        cluster.skep("spawn", "orphan", "--data", "1")
+        wait_for(lambda: b"cleared" in cluster.skep("logs", "orphan").stdout, "the handler")
+        os.kill(cell, signal.SIGKILL)
+        wait_for(lambda: not any(map(os.path.exists, groups)), "nothing is left", 30)
+
     def test_what_a_killed_cell_leaves_running_keeps_its_place(self):
         """Its control group cannot be removed before, nor its user be another's."""
         cluster = self.cluster
@@ -159,12 +173,13 @@ class Agents(ClusterCase):
         first = cluster.call_json("lasting")
         folder = os.path.join(cluster.data, first["node"], "data", "instances", first["instance"])
         cell = cluster.cell_pid(first["node"], first["instance"])
-        groups = groups_of(cell)
+        groups = set(map(os.path.realpath, groups_of(cell)))
         self.assertTrue(groups)
         with spawn(["/usr/bin/sleep", "1000"]) as sleeper:
             try:
-                for group in groups:
-                    with open(os.path.join(group, "cgroup.procs"), "w", encoding="ascii") as f:
+                for group in groups:  # The agent does not kill in a subgroup, so this is like a process that is slow to die.
+                    os.mkdir(os.path.join(group, "slow"))
+                    with open(os.path.join(group, "slow", "cgroup.procs"), "w", encoding="ascii") as f:
                         f.write(str(sleeper.pid))
                 os.kill(cell, signal.SIGKILL)
                 wait_for(lambda: first["instance"] not in [row["instance"] for row in cluster.ps("lasting")], "its end is told", 30)
@@ -175,6 +190,9 @@ class Agents(ClusterCase):
                 self.assertTrue(os.path.exists(folder))
             finally:
                 sleeper.kill()
+                sleeper.wait()
+                for group in groups:
+                    os.rmdir(os.path.join(group, "slow"))
         wait_for(lambda: not os.path.exists(folder) and not any(map(os.path.exists, groups)), "nothing is left", 30)
 
     def test_drain_moves_work_and_uncordon_ends_it(self):
