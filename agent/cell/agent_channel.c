@@ -48,7 +48,7 @@ static bool peer_is_trusted(int fd)
     struct ucred peer = {0};
     socklen_t size = sizeof peer;
     return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
-           (peer.uid == geteuid() || peer.uid == 0);
+           (peer.uid == getuid() || peer.uid == 0);
 }
 
 void agent_channel_open(struct agent_channel *c, int agent_fd, int channel_fd)

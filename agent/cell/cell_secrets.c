@@ -100,7 +100,7 @@ static struct status files_put_as_cell(const struct cell_secrets *s, const struc
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct before[2];
-    if (geteuid() != 0 || !s->has_folder) {
+    if (getuid() != 0 || !s->has_folder) {
         return files_put(s, set, links_fd, msg);
     }
     if (syscall(SYS_capget, &header, before) != 0) {

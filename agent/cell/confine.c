@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -66,14 +67,20 @@ static bool landlock(int folder_fd, int secrets_fd, const struct cgroup *g)
 }
 
 /* What is left to do needs no capability: the folder and the groups belong to our user, and the
- * cell's user namespace is owned by it, which suffices to signal process 1 (user_namespaces(7)).
+ * owner of the cell's user namespace can signal process 1 (user_namespaces(7)).
  * The exception is a group right below the top of a v1 hierarchy: removing it takes `kept`. */
 struct status confine(int folder_fd, int secrets_fd, const struct cgroup *g, uint64_t kept,
-                      struct errmsg *msg)
+                      uid_t owner, struct errmsg *msg)
 {
     unsigned long cap = 0;
     while (cap < 64 && prctl(PR_CAPBSET_DROP, cap, 0, 0, 0) == 0) {
         cap++;
+    }
+    if (owner != 0) {
+        if (seteuid(owner) != 0) {
+            return status_fail(msg, STATUS_IO, "step skep-cell's own user: %s", strerror(errno));
+        }
+        (void)setfsuid(0);
     }
     if (prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0) != 0 ||
         capabilities_set(kept, 0) != 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||

@@ -18,14 +18,16 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/sched.h>
+#include <linux/securebits.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/mount.h>
-#include <sys/resource.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -240,15 +242,16 @@ static pid_t process_1_clone(const struct walls *w, void *stack_end, int *pidfd)
     return pid < 0 ? -errno : pid;
 }
 
-/* Each user of a cell can queue signals, and all count against the host's root, up to the limit
- * at the user namespace's creation. Half stays for the host and for cells with one user. */
-static void signals_reserve(void)
+/* Makes that user the owner of the next user namespace. The kernel counts the queued signals and
+ * inotify objects of all its users against the owner, so cells must not share one. Capabilities and
+ * file access stay those of root. */
+static bool owner_become(uid_t owner)
 {
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_SIGPENDING, &limit) == 0) {
-        limit.rlim_cur /= 2;
-        (void)setrlimit(RLIMIT_SIGPENDING, &limit);
+    if (prctl(PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP, 0, 0, 0) != 0 || seteuid(owner) != 0) {
+        return false;
     }
+    (void)setfsuid(0);
+    return true;
 }
 
 /* The sentry's process, from its control groups on, into which process 1 is born. */
@@ -263,12 +266,13 @@ __attribute__((noreturn)) static void sentry_process(const struct walls *w, stru
     cleanup_close(&e->log[0]);
     if (w->has_users) { /* An image's link to /proc/self/fd must not lead there. */
         (void)close(CELL_UPPER_FD);
-        signals_reserve();
     }
     if (!has_groups && read(e->order[1], &go, 1) != 1) {
         _exit(0);
     }
-    const pid_t pid = process_1_clone(w, stack + sizeof stack, &pidfd);
+    const pid_t pid = w->owner == 0 || owner_become(w->owner)
+                          ? process_1_clone(w, stack + sizeof stack, &pidfd)
+                          : -errno;
     int memory_fd = -1;
     int cpu_fd = -1;
     cgroup_usage_open(cgroup, &memory_fd, &cpu_fd);
@@ -357,7 +361,7 @@ static struct status process_1_await(const struct ends *e, struct launched *out,
 static struct status start(const struct walls *w, struct ends *e, uint32_t uid, int birthplace,
                            struct cgroup *cgroup, struct launched *out, struct errmsg *msg)
 {
-    struct launched made = {.pidfd = -1, .sentry_pidfd = -1, .plan = *w->plan};
+    struct launched made = {.pidfd = -1, .sentry_pidfd = -1, .owner = w->owner, .plan = *w->plan};
     TRY(sentry_fork(w, e, cgroup, birthplace, &made, msg));
     struct status s = status_ok();
     if (birthplace < 0) {
@@ -499,6 +503,7 @@ struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd
             .drop_groups = geteuid() == 0,
             .has_netns = facts.has_netns,
             .has_users = cell_has_users(spec),
+            .owner = cell_has_users(spec) ? uid : 0,
             .channel_fd = channel_fd,
         };
         s = launch_planned(spec, &w, uid, cgroup, out, msg);

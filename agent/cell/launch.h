@@ -21,6 +21,7 @@ struct launched {
     int order_fd;  /* process 1 waits at the other end; -1: process 1 goes on already */
     pid_t sentry_pid;
     int sentry_pidfd;
+    uid_t owner;      /* of the user namespace; 0: skep-cell's user */
     struct plan plan; /* until launch_go */
 };
 

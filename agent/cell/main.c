@@ -147,7 +147,7 @@ static struct status watch_begin(struct cell *c, struct supervisor *s, struct er
     bool needed = geteuid() == 0 && cgroup_close_needs_override(&c->cgroup);
     c->kept = needed ? 1ULL << CAP_DAC_OVERRIDE : 0;
     int secrets_fd = c->secrets.has_folder ? c->secrets.folder_fd : -1;
-    return confine(c->folder_fd, secrets_fd, &c->cgroup, c->kept, msg);
+    return confine(c->folder_fd, secrets_fd, &c->cgroup, c->kept, s->cell.owner, msg);
 }
 
 /* While process 1 waits to become the program: the sentry has its memory by then, and never has the

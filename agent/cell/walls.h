@@ -31,6 +31,7 @@ struct walls {
     bool drop_groups; /* the parent was privileged: supplementary groups can and must go */
     bool has_netns;   /* the parent is in the cell's network namespace */
     bool has_users;   /* as cell_has_users */
+    uint32_t owner;   /* of the user namespace; 0: skep-cell's user */
     int oom_score;    /* of process 1; the parent sets it */
     int order_fd;     /* packets come there */
     int report_fd;

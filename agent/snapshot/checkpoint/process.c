@@ -325,15 +325,13 @@ static struct status timers_write(struct frozen *f, struct snapshot_draft *d, st
     return status_ok();
 }
 
-static struct status limits_write(const struct frozen *f, struct snapshot_draft *d,
-                                  struct errmsg *msg)
+/* prlimit would need CAP_SYS_RESOURCE, which an agent in a container may lack. */
+static struct status limits_write(struct frozen *f, struct snapshot_draft *d, struct errmsg *msg)
 {
     _Static_assert((int)RLIM_NLIMITS == (int)SNAPSHOT_LIMITS, "one a resource");
     for (int i = 0; i < SNAPSHOT_LIMITS; i++) {
         struct rlimit limit;
-        if (prlimit(f->pid, (__rlimit_resource_t)i, NULL, &limit) != 0) {
-            return status_fail(msg, STATUS_IO, "resource limits: %s", strerror(errno));
-        }
+        TRY(ask(f, &f->threads[0], SYS_getrlimit, (uint64_t)i, &limit, sizeof limit, msg));
         d->header.limits[i] =
             (struct snapshot_limit){.soft = limit.rlim_cur, .hard = limit.rlim_max};
     }

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
+#include <time.h>
 #include <unistd.h>
 
 #define CLAIM(what) claim(what, #what, __LINE__)
@@ -106,7 +107,15 @@ static void nothing(void)
 
 static void stay(void)
 {
+    become(33);
+    CLAIM(put("/dev/stdout", "staying\n"));
     pause();
+}
+
+static void timer(void)
+{
+    timer_t id;
+    CLAIM(timer_create(CLOCK_MONOTONIC, NULL, &id) == 0);
 }
 
 static void layered(void)
@@ -202,7 +211,7 @@ int main(int argc, char **argv)
         {"drop", drop},     {"user", user},       {"change", change},   {"nothing", nothing},
         {"stay", stay},     {"layered", layered}, {"mounted", mounted}, {"fill", fill},
         {"files", files},   {"disk", disk},       {"store", store},     {"load", load},
-        {"set-id", set_id}, {"gpu", gpu},
+        {"set-id", set_id}, {"gpu", gpu},         {"timer", timer},
     };
     for (size_t i = 0; argc > 1 && i < sizeof actions / sizeof actions[0]; i++) {
         if (strcmp(argv[1], actions[i].name) == 0) {

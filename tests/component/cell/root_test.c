@@ -13,7 +13,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 #include <cmocka.h>
 
@@ -280,6 +282,7 @@ static void a_range_belongs_to_one_cell_until_it_ends(void **state)
     prepare_with_one_range(&holder, "stay");
     harness_start(&holder);
     harness_wait_started(&holder);
+    harness_wait_log(&holder, "staying");
     const int locks = id_range_locks_open();
     const uint32_t first = holder.spec.id_ranges_first;
     uint32_t id = 0;
@@ -292,6 +295,20 @@ static void a_range_belongs_to_one_cell_until_it_ends(void **state)
     prepare_with_one_range(&cell, "nothing");
     expect_end(CELL_END_SETUP, ID_RANGES_FULL);
     assert_int_equal(close(locks), 0);
+}
+
+/* A timer holds a queued signal, so root is at its limit here. */
+static void queued_signals_do_not_count_against_root(void **state)
+{
+    (void)state;
+    timer_t timer;
+    struct rlimit old;
+    prepare(&cell, "timer");
+    assert_int_equal(timer_create(CLOCK_MONOTONIC, NULL, &timer), 0);
+    assert_int_equal(getrlimit(RLIMIT_SIGPENDING, &old), 0);
+    assert_int_equal(setrlimit(RLIMIT_SIGPENDING, &(struct rlimit){1, old.rlim_max}), 0);
+    expect_end(CELL_END_EXIT, "");
+    assert_true(setrlimit(RLIMIT_SIGPENDING, &old) == 0 && timer_delete(timer) == 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, top_make, top_remove)
@@ -312,6 +329,7 @@ int main(void)
         TEST(a_volume_keeps_its_owners),
         TEST(set_id_bits_are_refused_only_in_a_directory),
         TEST(a_range_belongs_to_one_cell_until_it_ends),
+        TEST(queued_signals_do_not_count_against_root),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

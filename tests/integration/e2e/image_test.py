@@ -245,6 +245,11 @@ class Images(ImageCase):
         script = """mkdir -m 700 /data/db && chown 999 /data/db && setpriv --reuid 999 --regid 999 --clear-groups sh -ec '
                     cat /run/secrets/password >/scratch/f; cat /scratch/f >/data/db/f; echo stored >/dev/stdout'"""
         self.assertEqual(cluster.call("db", script), b"stored\n")
+        cluster.kill("n1", signal.SIGKILL)
+        cluster.restart("n1")
+        pathlib.Path(self.work, "password").write_text("marlin")
+        cluster.skep("secret", "set", "password", "--file", f"{self.work}/password")
+        wait_for(lambda: cluster.call("db", "cat /scratch/f /run/secrets/password") == b"swordfishmarlin", "the new secret in the adopted instance")
         self.assertEqual(cluster.call("db", "cat /dev/zero >/full || echo full"), b"full\n")
         self.delete("db")
         cluster.skep("volume", "get", "rows", "/db/f", f"{self.work}/copy")
