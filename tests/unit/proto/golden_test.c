@@ -83,6 +83,8 @@ static void message_is(enum message_type type, const char *hex)
         m.node_register.encryption = "";
         m.node_register.encryption_why = "";
         m.node_register.plaintext = "";
+        m.node_register.writable_root = false;
+        m.node_register.writable_root_why = "";
         m.node_register.volumes_count = m.node_register.stopped_calls_count = 0;
     }
     if (type == MESSAGE_HELLO) {
