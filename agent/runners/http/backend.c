@@ -225,6 +225,7 @@ static int port_probe(struct backend *b, uint16_t port)
         AUTO_CLOSE int fd = connect_to(&all[i]);
         if (fd >= 0 && is_connected(fd, &all[i])) {
             b->address = all[i];
+            b->uses_exposed = port != b->port && all[i].any.sa_family != AF_UNIX;
             return fd_steal(&fd);
         }
     }
@@ -236,4 +237,10 @@ int backend_probe(struct backend *b)
 {
     const int fd = port_probe(b, b->port);
     return fd >= 0 || b->exposed_port == 0 ? fd : port_probe(b, b->exposed_port);
+}
+
+bool backend_leave_exposed(struct backend *b)
+{
+    AUTO_CLOSE int fd = port_probe(b, b->port);
+    return fd >= 0;
 }

@@ -30,6 +30,7 @@ struct backend {
     int wait_status;
     uint16_t port;
     uint16_t exposed_port; /* the image's, or 0 */
+    bool uses_exposed;     /* `address` has that port */
     int stop_signal;
     bool stopping;
     const char *socket_path;
@@ -44,6 +45,9 @@ NODISCARD struct status backend_start(struct backend *b, const char *directory, 
 /* Connects to each address that the server may listen on. Returns the first connection, which is
  * non-blocking and the caller's to close, or -1. */
 int backend_probe(struct backend *b);
+
+/* Changes from the exposed port to $PORT or $SKEP_SOCKET if the server listens there by now. */
+bool backend_leave_exposed(struct backend *b);
 
 /* Returns a non-blocking socket that is connected or connecting, or -1 and errno. */
 int backend_connect(const struct backend *b);

@@ -27,6 +27,7 @@ struct relay {
     int fd;             /* -1: no connection */
     bool running;       /* else the connection is idle */
     bool reused;        /* the connection has served an earlier request */
+    bool to_exposed;    /* the connection goes to the image's exposed port */
     bool readable;      /* the last read has not drained the connection */
     bool hung_up;       /* the server has closed the connection */
     bool watches_write; /* EPOLLOUT is set */
@@ -235,6 +236,7 @@ static void connect_anew(struct relays *all, struct relay *r)
     r->written = 0;
     r->since_ms = all->now_ms;
     all->needs_tick = true;
+    r->to_exposed = all->backend->uses_exposed;
     r->fd = backend_connect(all->backend);
     if (r->fd < 0 && errno != EAGAIN) {
         note_refusal(all);
@@ -257,6 +259,23 @@ static bool is_repeatable(const struct buffer *request)
            has_method(request, "OPTIONS ");
 }
 
+/* An exposed port that was ready first may only serve metrics, so $PORT wins once it listens. */
+static void port_review(struct relays *all)
+{
+    if (!all->backend->uses_exposed || !is_old(all, all->probed_ms)) {
+        return;
+    }
+    all->probed_ms = all->now_ms;
+    if (backend_leave_exposed(all->backend)) {
+        channel_log(
+            "skep-runner: the server now listens on $PORT (%u) or $SKEP_SOCKET, so requests "
+            "no longer go to the image's port %u; set env.PORT to use only one port",
+            all->backend->port, all->backend->exposed_port);
+        relays_rest(all);
+        all->keep_alive = KEEP_ALIVE_UNTRIED;
+    }
+}
+
 static void begin(struct relays *all, const struct runner_frame *invoke)
 {
     if (all->running == all->count) {
@@ -270,6 +289,7 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
                     "the input is over 4 MiB, which is the most that a server gets in a request");
         return;
     }
+    port_review(all);
     struct relay *r = &all->all[all->free[all->count - ++all->running]];
     r->running = true;
     r->id = invoke->id;
@@ -285,7 +305,7 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
     http_response_init(&r->response, has_method(&r->input, "HEAD "));
     if (!status_is_ok(copied)) {
         fail(all, r, STATUS_NOMEM, "no memory for the request");
-    } else if (r->fd >= 0 && !r->body.follows &&
+    } else if (r->fd >= 0 && !r->body.follows && r->to_exposed == all->backend->uses_exposed &&
                (is_repeatable(&r->input) || is_dependable(all, r))) {
         r->reused = true;
         input_write(all, r);
@@ -539,6 +559,7 @@ void relays_tick(struct relays *all)
 {
     const bool was_starved = all->starved;
     all->needs_tick = all->starved = false;
+    port_review(all);
     trial_tick(all);
     for (struct relay *r = all->all; r < all->all + all->count; r++) {
         const bool old = is_old(all, r->since_ms);

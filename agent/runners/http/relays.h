@@ -26,7 +26,7 @@ struct relay;
 /* The owner sets the first five fields, and keeps now_ms current. */
 struct relays {
     struct channel *channel;
-    const struct backend *backend;
+    struct backend *backend;
     int epoll_fd; /* an event's data.u32 is the number of a relay, below `count` */
     unsigned count;
     uint64_t now_ms;
@@ -41,6 +41,7 @@ struct relays {
     bool starved;        /* a new connection has long waited for its first answer */
     bool has_yielded;    /* a connection was closed for it; the owner clears this in each turn */
     uint64_t refused_ms; /* since when connections are refused; 0: they are not */
+    uint64_t probed_ms;  /* when $PORT was last tried in place of the exposed port */
     enum keep_alive keep_alive;
     int trial_fd;      /* the idle connection of the trial; -1: none */
     uint64_t trial_ms; /* since when */

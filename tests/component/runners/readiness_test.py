@@ -1,11 +1,13 @@
 """When skep-server-runner sends READY. The test plays the server, and the runner's child only sleeps."""
 
 import errno
+import http.server
 import os
 import signal
 import socket
 import struct
 import tempfile
+import threading
 import unittest
 
 from cluster import wait_for
@@ -72,6 +74,26 @@ class Readiness(WebCase):
         self.is_ready()
         self.accept()
         self.assertEqual(self.request, "")
+
+    def serve(self, port: str, body: bytes) -> None:
+        class Handler(http.server.BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+
+            def do_GET(self) -> None:
+                self.wfile.write(response(200, body))
+
+        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", int(port)), Handler))
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        self.addCleanup(server.shutdown)
+
+    def test_an_exposed_port_serves_only_until_the_given_port_listens(self) -> None:
+        port, exposed, folder = self.own_port(), self.own_port(), self.enterContext(tempfile.TemporaryDirectory())
+        self.serve(exposed, b"metrics")
+        runner = self.start([PROGRAM, APPS, "sleep", "600"], PORT=port, SKEP_EXPOSED_PORT=exposed, SKEP_SOCKET=f"{folder}/s", SKEP_READY="http")
+        self.assertEqual(runner.http("GET", "/").body, b"metrics")
+        self.serve(port, b"app")
+        wait_for(lambda: runner.http("GET", "/").body == b"app", "requests go to $PORT", pause=0.01)
+        runner.wait_log(f"no longer go to the image's port {exposed}")
 
     def test_a_unix_socket_and_ipv6(self) -> None:
         families = [socket.AF_UNIX]
