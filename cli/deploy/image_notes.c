@@ -36,6 +36,17 @@ static void age_tell(const struct deployment *d)
     }
 }
 
+static void user_tell(const struct deployment *d, const struct record *image)
+{
+    const char *error = record_value(image, "user_error");
+    if (error[0] != '\0' && spec_root_wants_writable(&d->spec) &&
+        !spec_root_needs_writable(&d->spec)) {
+        (void)fprintf(stderr, "warning: %s: ", d->spec.name);
+        output_text(stderr, error);
+        (void)fputs(", so the function runs as user 1000\n", stderr);
+    }
+}
+
 static bool port_is_set(const struct function_spec *f, const char *image_env)
 {
     bool set =
@@ -73,8 +84,11 @@ void image_notes_print(const struct deployment *d)
     const struct record *image = deployment_image_find(d, d->spec.image, &a);
     if (image != NULL && !record_is(image, "keeps_owners", "true")) {
         age_tell(d);
-    } else if (image != NULL && as_built) {
-        entrypoint_tell(d, image);
+    } else if (image != NULL) {
+        user_tell(d, image);
+        if (as_built) {
+            entrypoint_tell(d, image);
+        }
     }
     arena_close(&a);
 }

@@ -370,7 +370,7 @@ struct status image_build(const char *source, enum image_use use, struct image_b
 void image_built_warn(const struct image_built *b)
 {
     if (b->has_run && b->config.run.user_error[0] != '\0') {
-        (void)fprintf(stderr, "warning: %s, so the image runs only with a read-only root\n",
+        (void)fprintf(stderr, "warning: %s, so the image runs as user 1000\n",
                       b->config.run.user_error);
     }
     if (b->config.ignored != NULL) {

@@ -543,11 +543,11 @@ static struct status deploy_fill(struct server *s, const struct session *from,
                                "server: [...]",
                                image->spec.name);
         }
-        if (spec_root_wants_writable(&job->spec) && image->spec.run_count > 0 &&
+        if (spec_root_needs_writable(&job->spec) && image->spec.run_count > 0 &&
             image->spec.run->user_error[0] != '\0') {
             return status_fail(
                 msg, STATUS_INVALID,
-                "image %s: %s; correct the image, or set root: read-only to run as user 1000",
+                "image %s: %s; correct the image, or remove root: writable to run as user 1000",
                 image->spec.name, image->spec.run->user_error);
         }
         job->spec.image = arena_text(&job->arena, image->pin, strlen(image->pin));

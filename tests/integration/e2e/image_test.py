@@ -213,8 +213,12 @@ class Images(ImageCase):
                  "etc/passwd": symlink("/lib/accounts"), "lib/accounts": "app:x:1001:100::/home/app:/bin/sh\n", "etc/group": "video:x:44:app\n"}
         config = dict(WorkingDir="/work/new", ExposedPorts={"80/tcp": {}}, Volumes={"/data": {}}, StopSignal="SIGQUIT", Cmd=["perl", "/app/server.pl"])
         self.take("site", write_image(f"{self.work}/ghost", None, files, User="ghost", **config))
-        refused = self.cluster.deploy_files("site", {}, check=False, image="site", web="{}")
+        refused = self.cluster.deploy_files("site", {}, check=False, image="site", web="{}", root="writable")
         self.assertIn(b"""USER names "ghost", which is not in the image's /etc/passwd; correct""", refused.stderr)
+        warned = self.cluster.deploy_files("ghost", {}, image="site", command=json.dumps(["perl", "-e", "print $>"]), sandbox="{max: 1}", isolation="cell")
+        self.assertIn(b"/etc/passwd, so the function runs as user 1000", warned.stderr)
+        self.assertEqual(self.cluster.call("ghost"), b"1000")
+        self.delete("ghost")
         self.take("site", write_image(f"{self.work}/app", None, files, User="app", **config))
         shown = dict(user="app", uid=1001, gid=100, groups="44", home="/home/app", ports="80/tcp", volumes="/data", stop_signal="SIGQUIT")
         (row,) = self.cluster.rows("image", "show", "site")
