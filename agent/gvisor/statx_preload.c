@@ -12,3 +12,10 @@ int statx(int directory, const char *path, int flags, unsigned mask, struct stat
 {
     return (int)syscall(SYS_statx, directory, path, flags & ~AT_NO_AUTOMOUNT, mask, out);
 }
+
+/* Without this option, a program with AddressSanitizer refuses to start if anything is preloaded. */
+const char *sanitizer_options(void) __asm__("__asan_default_options");
+const char *sanitizer_options(void)
+{
+    return "verify_asan_link_order=0";
+}

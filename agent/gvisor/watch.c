@@ -12,7 +12,9 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
+#include <linux/oom.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -211,9 +213,26 @@ static uint64_t memory_used(const struct watch *w)
     return anonymous + shared;
 }
 
+/* Nobody has reserved the margin. If the node runs out of memory, a sandbox that uses it must die
+ * before the instances within their reservation. runsc's first process takes all others with it. */
+static void oom_score_update(const struct watch *w, bool above)
+{
+    char path[48];
+    (void)snprintf(path, sizeof path, "/proc/%d/oom_score_adj", (int)w->sandbox.pid);
+    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)dprintf(fd, "%d", above ? OOM_SCORE_ADJ_MAX : cell_oom_score(w->spec));
+    }
+}
+
 static void memory_check(struct watch *w, uint64_t now_us)
 {
+    const bool was_above = w->memory.above_since_us != 0;
     const enum memory_action action = memory_watch_step(&w->memory, memory_used(w), now_us);
+    const bool above = w->memory.above_since_us != 0;
+    if (above != was_above) {
+        oom_score_update(w, above);
+    }
     if (action == MEMORY_KILL_PROCESS) {
         char text[CELL_MESSAGE_BYTES_MAX];
         cell_oom_explain(w->spec, &(struct cgroup_counters){.memory_limit_hits = 1}, text);

@@ -202,6 +202,46 @@ static void a_snapshot_has_the_files_and_the_user(void **state)
     (void)close(files.memory_fd);
 }
 
+static void the_preloaded_library_keeps_other_programs_working(void **state)
+{
+    (void)state;
+    struct harness h;
+    script_open(&h, "ls -l /home; grep -q libm.so /proc/self/maps;"
+                    "LD_PRELOAD=${LD_PRELOAD#libm.so.6} ASAN_OPTIONS=detect_leaks=0 /sanitized");
+    free(h.env[0]);
+    h.env[0] = strdup("LD_PRELOAD=libm.so.6");
+    h.spec.memory_bytes = 512 << 20;
+    on_host(&h, "echo 'int main(void) {}' | gcc -fsanitize=address -xc - -o image/sanitized");
+    script_run(&h);
+    harness_close(&h);
+}
+
+/* Then lets the script's `read` return. */
+static void oom_score_await(const struct harness *h, int score)
+{
+    char command[128];
+    (void)snprintf(
+        command, sizeof command,
+        "timeout 60 sh -c 'until grep -qsx %d /proc/%u/oom_score_adj; do sleep .1; done'", score,
+        h->start_event.pid);
+    on_host(h, command);
+    assert_int_equal(send(h->channel_fd, "\n", 1, MSG_NOSIGNAL), 1);
+}
+
+static void a_workstation_above_its_limit_is_the_first_that_the_node_kills(void **state)
+{
+    (void)state;
+    struct harness h;
+    script_open(&h, "dd if=/dev/zero bs=140M count=1 | sh -c 'read x <&3'; read x <&3");
+    h.spec.workstation = 1;
+    harness_start(&h);
+    harness_wait_started(&h);
+    oom_score_await(&h, 1000);
+    oom_score_await(&h, 500);
+    expect_success(&h);
+    harness_close(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -212,6 +252,8 @@ int main(void)
         cmocka_unit_test(a_volume_without_id_mapping_selects_user_1000),
         cmocka_unit_test(links_and_devices_of_the_image_do_not_reach_the_host),
         cmocka_unit_test(a_snapshot_has_the_files_and_the_user),
+        cmocka_unit_test(the_preloaded_library_keeps_other_programs_working),
+        cmocka_unit_test(a_workstation_above_its_limit_is_the_first_that_the_node_kills),
     };
     int failed = cmocka_run_group_tests_name("machine", tests, NULL, NULL);
     if (access(NEWER_RUNSC, X_OK) == 0) {
