@@ -116,6 +116,18 @@ static bool sources_put(int sys)
            mkdirat(sys, SOURCES "/directory", 0) == 0 && fchmodat(sys, SOURCES, 0777, 0) == 0;
 }
 
+/* Every unmount waits for an RCU grace period. So the writable mount is attached in the host's root,
+ * which is unmounted anyway, and the cell gets a copy. */
+static int sys_split(struct system_files *f)
+{
+    f->writable_fd = f->sys_fd;
+    if (move_mount(f->writable_fd, "", AT_FDCWD, "/proc", MOVE_MOUNT_F_EMPTY_PATH) != 0) {
+        return errno;
+    }
+    f->sys_fd = open_tree(f->writable_fd, "", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH);
+    return f->sys_fd >= 0 ? 0 : errno;
+}
+
 int system_files_open(struct system_files *f, const struct cell_spec *spec)
 {
     static const char *const sys[] = {"size", "64m", "nr_inodes", "64k", "mode", "0755", NULL};
@@ -130,7 +142,8 @@ int system_files_open(struct system_files *f, const struct cell_spec *spec)
     if (!good || !cpus_put(f) || !sources_put(f->sys_fd)) {
         return errno;
     }
-    return spec->gpu != 0 ? gpu_files_copy(f->sys_fd, SOURCES) : 0;
+    const int error = spec->gpu != 0 ? gpu_files_copy(f->sys_fd, SOURCES) : 0;
+    return error != 0 ? error : sys_split(f);
 }
 
 static bool read_only_set(const char *path)
@@ -148,12 +161,8 @@ static int high_open(int dir, const char *path, int flags, int lowest_fd)
 int system_files_mount_sys(struct system_files *f, int lowest_fd)
 {
     AUTO_CLOSE int sys = f->sys_fd;
+    AUTO_CLOSE int writable = f->writable_fd;
     if (move_mount(sys, "", AT_FDCWD, "/sys", MOVE_MOUNT_F_EMPTY_PATH) != 0) {
-        return errno;
-    }
-    /* Closing this descriptor waits for the kernel's RCU. Closing the files below it does not. */
-    AUTO_CLOSE int writable = open_tree(AT_FDCWD, "/sys", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
-    if (writable < 0) {
         return errno;
     }
     f->sources_fd = high_open(writable, SOURCES, O_PATH, lowest_fd);
@@ -269,8 +278,8 @@ int system_files_finish(const struct system_files *f, uint32_t cpu_millis, bool 
     char own[SYSTEM_FILES_CPU_LIST_BYTES];
     AUTO_CLOSE int fd = f->online_fd;
     AUTO_CLOSE int proc = f->proc_fd;
-    if (listing_bytes(proc) !=
-        f->listing_bytes) { /* A pre-warmed cell may have waited for hours. */
+    /* A pre-warmed cell may have waited for hours. */
+    if (listing_bytes(proc) != f->listing_bytes) {
         AUTO_CLOSE int cover = openat(proc, "fs", O_PATH | O_CLOEXEC);
         const int error = entries_cover(proc, cover);
         if (error != 0) {

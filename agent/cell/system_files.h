@@ -20,13 +20,15 @@ enum { SYSTEM_FILES_CPU_LIST_BYTES = 4096 };
 
 struct system_files {
     int sys_fd, proc_fd;
-    int sources_fd; /* SYSTEM_FILES_SOURCES, on a writable mount that is attached nowhere */
+    int writable_fd; /* a second mount of /sys, until system_files_mount_sys */
+    int sources_fd;  /* SYSTEM_FILES_SOURCES, on a writable mount that is attached nowhere */
     int online_fd;
     int64_t listing_bytes; /* of /proc, when its entries were covered */
     char host_online[SYSTEM_FILES_CPU_LIST_BYTES];
 };
 
-/* Creates both filesystems, as the cell's user, while the host's root is still the root. */
+/* Creates both filesystems, as the cell's user, while the host's root is still the root.
+ * Afterward, the caller no longer sees the host's /proc. */
 int system_files_open(struct system_files *f, const struct cell_spec *spec);
 /* Attaches /sys in the cell's root. The descriptors that stay open are at least lowest_fd. */
 int system_files_mount_sys(struct system_files *f, int lowest_fd);

@@ -20,7 +20,7 @@ set_tests_properties(cell_escape_blank_test PROPERTIES TIMEOUT 900 PROCESSORS 2 
 add_test(NAME cell_escape_old_kernel_test COMMAND ${own_network} $<TARGET_FILE:without> killable -- $<TARGET_FILE:cell_escape_test>)
 set_tests_properties(cell_escape_old_kernel_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security)
 
-skep_test(cell_kernel_files_test SOURCES kernel_files_test.c LINK cell_harness LABELS security)
+skep_test(cell_kernel_files_test SOURCES kernel_files_test.c LINK cell_harness cell_builder LABELS security)
 
 skep_test(gvisor_escape_test SOURCES bait.c by_design.c gvisor_escape_test.c LINK cell_harness LABELS security LAUNCHER ${own_network})
 set_tests_properties(gvisor_escape_test PROPERTIES TIMEOUT 900)

@@ -8,15 +8,19 @@
 
 #include <cmocka.h>
 
+#include "agent/cell/system_files.h"
+#include "common/check.h"
 #include "tests/component/cell/harness.h"
 
 #include <errno.h>
 #include <glob.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define DRIVER "/proc/driver/nvidia"
@@ -171,6 +175,29 @@ static void other_files_of_the_host_stay_unreachable(void **state)
         NULL,
     };
     expect_with_gpus(patterns, "access --");
+}
+
+/* Entries whose covers are removed stand in for those of a newly loaded kernel module. */
+static void an_entry_that_appears_before_the_start_is_covered(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    const pid_t child = fork();
+    if (child == 0) {
+        static const struct cell_spec spec;
+        struct system_files f;
+        CHECK(unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0);
+        CHECK(system_files_open(&f, &spec) == 0 && system_files_mount_sys(&f, 0) == 0 &&
+              system_files_mount_proc(&f, &spec) == 0);
+        CHECK(umount2("/proc/cmdline", UMOUNT_NOFOLLOW) == 0 && umount2("/proc/tty", 0) == 0);
+        CHECK(access("/proc/cmdline", F_OK) == 0 && access("/proc/tty/drivers", F_OK) == 0);
+        f.listing_bytes--;
+        CHECK(system_files_finish(&f, 1000, false) == 0);
+        _exit(access("/proc/cmdline", F_OK) == 0 || access("/proc/tty/drivers", F_OK) == 0);
+    }
+    int status = -1;
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
 }
 
 /* Process 1 copies an image's /etc/hosts itself. */
@@ -353,6 +380,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none),
         cmocka_unit_test(other_files_of_the_host_stay_unreachable),
+        cmocka_unit_test(an_entry_that_appears_before_the_start_is_covered),
         cmocka_unit_test(etc_hosts_is_completed_and_its_link_reveals_no_hidden_file),
         cmocka_unit_test(only_a_process_with_a_gpu_writes_in_proc),
         cmocka_unit_test(each_open_has_current_figures_and_an_open_file_never_changes),
