@@ -302,6 +302,15 @@ static void proc_net_lists_only_the_cells_sockets(void **state)
                   false);
 }
 
+static void df_skips_the_covers(void **state)
+{
+    (void)state;
+    expect_python("import subprocess\n"
+                  "table = subprocess.check_output('df', stderr=subprocess.STDOUT, text=True)\n"
+                  "assert '/tmp' in table and '/proc' not in table, table",
+                  false);
+}
+
 static void dev_tty_needs_a_controlling_terminal(void **state)
 {
     (void)state;
@@ -387,6 +396,7 @@ int main(void)
         cmocka_unit_test(concurrent_readers_get_whole_files),
         cmocka_unit_test(a_signal_does_not_fail_an_open),
         cmocka_unit_test(proc_net_lists_only_the_cells_sockets),
+        cmocka_unit_test(df_skips_the_covers),
         cmocka_unit_test(dev_tty_needs_a_controlling_terminal),
         cmocka_unit_test(a_gpu_cell_has_the_hosts_online_cpus),
         cmocka_unit_test(a_drivers_files_are_mounted_in_missing_and_in_large_directories),
