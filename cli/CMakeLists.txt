@@ -142,6 +142,7 @@ skep_library(skep_cli
     dev/dev_folder.c
     dev/dev_pool.c
     dev/dev_process.c
+    dev/dev_sudo.c
     dev/dev_supervisor.c
     dev/dev_users.c
     dev/dev_volumes.c

@@ -61,7 +61,7 @@ const struct option_field option_fields[] = {
     TEXT("state", 0, state), NUMBER("limit", 0, limit, 1, INT_MAX),
     FLAG("detach", 0, detach), FLAG("each", 0, each), FLAG("follow", 0, follow),
     FLAG("hold", 0, hold), FLAG("no-browser", 0, no_browser), FLAG("no-hold", 0, no_hold),
-    FLAG("stream", 0, stream), FLAG("tty", 0, tty),
+    FLAG("stream", 0, stream), FLAG("sudo", 0, sudo), FLAG("tty", 0, tty),
     FLAG("no-web", 0, no_web), FLAG("now", 0, now), FLAG("plan", 0, plan), FLAG("save", 0, save),
     FLAG("stale", 0, stale), FLAG("time", 0, time), FLAG("times", 0, times),
     FLAG("wait", 'w', wait), FLAG("watch", 0, watch), FLAG("yes", 'y', yes),

@@ -2,13 +2,19 @@
 # From a fresh checkout to the first answer of a function: installs packages, builds, starts a cluster on this machine,
 # deploys an example and calls it. Running it again is safe.
 #
-# Only missing packages need root, and the script uses sudo for them. Everything else belongs to you.
+# The script uses sudo for missing packages and, if you agree, for the cluster's agent. Everything else belongs to you.
+# --sudo and --no-sudo answer the question about the agent. Without a terminal, the answer is no.
 set -euo pipefail
 
-if [ "$#" -ne 0 ]; then
-    echo "usage: deploy/quickstart.sh" >&2
+case "$*" in
+"") answer= ;;
+--sudo) answer=yes ;;
+--no-sudo) answer=no ;;
+*)
+    echo "usage: deploy/quickstart.sh [--sudo | --no-sudo]" >&2
     exit 2
-fi
+    ;;
+esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 root=$PWD
 PATH=$root/build/release/bin:$PATH
@@ -27,6 +33,17 @@ root_has_one() {
         fi
     done
     return 1
+}
+
+wants_sudo() {
+    if [ -z "$answer" ] && [ -t 0 ] && [ -t 2 ] && [ "$(id -u)" -ne 0 ] && command -v sudo >/dev/null; then
+        cat >&2 <<END
+Most container images, network access from functions, and CPU limits need an agent that runs as root.
+It runs from copies in /var/lib/skep-dev, and adds mounts and firewall rules. skep dev stop removes all of these.
+END
+        read -r -p "Run the agent as root, through sudo? [y/N] " answer || answer=no
+    fi
+    [[ ${answer,,} =~ ^(y|yes)$ ]]
 }
 
 if [ "$(id -u)" -ne 0 ]; then
@@ -49,10 +66,18 @@ cmake --preset release
 # Ninja has a target for each directory: all but the tests, which are more than half of the work.
 cmake --build --preset release --target {agent,cli,common,deploy,proto,scheduler,simulations}/all
 
-step "Start a cluster on this machine: skep dev --detach"
+step "Start a cluster on this machine"
 if skep dev status >/dev/null 2>&1; then
     echo "a cluster is already running"
+    [ "$answer" != yes ] || echo "--sudo does not change it; for a new cluster, first run: build/release/bin/skep dev stop"
+elif wants_sudo; then
+    echo "skep dev --detach --sudo"
+    skep dev --detach --sudo || {
+        echo "quickstart: to continue without root, run: deploy/quickstart.sh --no-sudo" >&2
+        exit 1
+    }
 else
+    echo "skep dev --detach"
     skep dev --detach
 fi
 

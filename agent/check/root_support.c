@@ -71,7 +71,8 @@ static struct status ranges_check(const struct agent_config *c, struct errmsg *m
 static struct status node_check(const struct agent_config *config, struct errmsg *msg)
 {
     if (geteuid() != 0) {
-        return status_fail(msg, STATUS_UNSUPPORTED, "the agent is not root; run it as root");
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the agent is not root; run it as root, or use skep dev --sudo");
     }
     TRY(ranges_check(config, msg));
     return kernel_check(msg);

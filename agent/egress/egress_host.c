@@ -579,7 +579,8 @@ static struct status probe_inside(void *arg, struct errmsg *msg)
 struct status egress_host_probe(const struct egress_host *h, struct errmsg *msg)
 {
     if (geteuid() != 0) {
-        return status_fail(msg, STATUS_DENIED, "the agent is not root");
+        return status_fail(msg, STATUS_DENIED,
+                           "the agent is not root; run it as root, or use skep dev --sudo");
     }
     return netns_run(-1, probe_inside, (void *)(uintptr_t)h, msg);
 }

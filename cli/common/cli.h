@@ -38,7 +38,7 @@ struct options {
     char *sort, *since, *until, *user, *object, *action, *to;
     char *apt_url, *apt_key, *pool, *archive, *archive_url, *archive_sha256, *version;
     int uses, cloud_init;
-    int no_browser, no_web, restart;
+    int no_browser, no_web, restart, sudo;
     char *allow_faults;
     char *address, *root, *recovery_file;
     int web, restore, force, quick, prune, no_hosts, no_build_tools;
@@ -283,6 +283,7 @@ int verb_deploy(struct cli *cli);
 int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);
+int verb_dev_agents(struct cli *cli);
 int verb_dev_supervise(struct cli *cli);
 int verb_domain_add(struct cli *cli);
 int verb_domain_remove(struct cli *cli);

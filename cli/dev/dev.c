@@ -7,13 +7,14 @@
  * (cli/dev/dev_process.h), then the folder and the context.
  *
  * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
- * control groups, has those that stand, and is told what is weaker. */
+ * control groups, has those that stand, and is told what is weaker, unless --sudo runs the agents as root (cli/dev/dev_sudo.h). */
 #include "cli/client/health.h"
 #include "cli/common/cli.h"
 #include "cli/dev/dev_config.h"
 #include "cli/dev/dev_context.h"
 #include "cli/dev/dev_pool.h"
 #include "cli/dev/dev_process.h"
+#include "cli/dev/dev_sudo.h"
 #include "cli/dev/dev_supervisor.h"
 #include "cli/dev/dev_web.h"
 
@@ -202,6 +203,15 @@ static void tell_stopped(void)
     }
 }
 
+/* Root's agents stop first: if sudo refuses, the cluster stays whole. */
+static struct status stop_begin(struct dev *d, struct errmsg *msg)
+{
+    if (status_is_ok(dev_state_read(d, NULL))) {
+        TRY(dev_sudo_stop(d, msg));
+    }
+    return dev_supervisor_stop(d, msg);
+}
+
 int verb_dev_stop(struct cli *cli)
 {
     struct dev d = {.count = 0};
@@ -211,7 +221,7 @@ int verb_dev_stop(struct cli *cli)
         s = dev_find_programs(&d, &msg);
     }
     if (status_is_ok(s)) {
-        s = dev_supervisor_stop(&d, &msg);
+        s = stop_begin(&d, &msg);
     }
     if (status_is_ok(s) && !dev_process_stop_all(&d)) {
         return CLI_FAILED;
@@ -292,17 +302,33 @@ static void web_tell(const struct dev *d, const struct cli *cli)
     }
 }
 
+static struct status start_daemons(struct dev *d, struct errmsg *msg)
+{
+    for (size_t i = 0; i < d->count; i++) {
+        if (!d->daemons[i].as_root) {
+            TRY(dev_process_start(d, &d->daemons[i], msg));
+            TRY(dev_state_write(d, msg));
+        }
+    }
+    return status_ok();
+}
+
 static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *msg)
 {
     char web[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(web, sizeof web, "%s/skep-web", d->bin);
     d->web = cli->options.no_web == 0 && access(web, X_OK) == 0;
     TRY(dev_prepare(d, msg));
-    for (size_t i = 0; i < d->count; i++) {
-        TRY(dev_process_start(d, &d->daemons[i], msg));
-        TRY(dev_state_write(d, msg));
-    }
+    TRY(start_daemons(d, msg));
     TRY(dev_context_make(d, cli, msg));
+    if (d->root[0] != '\0') {
+        /* The marker of the shared volumes, which root gets, needs the cluster's ID. */
+        struct dev schedulers = *d;
+        schedulers.count = (size_t)d->schedulers;
+        schedulers.agents = 0;
+        TRY(wait_ready(&schedulers, cli, msg));
+        TRY(dev_sudo_start(d, cli->options.restart != 0, msg));
+    }
     TRY(wait_ready(d, cli, msg));
     dev_volumes_share(d);
     if (d->web) {
@@ -331,7 +357,8 @@ static void undo(const struct dev *d, struct status why)
         }
     }
     dev_process_end(&d->supervisor, SIGTERM);
-    if (dev_process_stop_all(d) && !status_is_ok(dev_remove(d, &msg))) {
+    const bool root_remains = !status_is_ok(dev_sudo_stop(d, &msg));
+    if (dev_process_stop_all(d) && (root_remains || !status_is_ok(dev_remove(d, &msg)))) {
         (void)fprintf(stderr, "skep: cleanup is incomplete: %s\n", msg.text);
     }
 }
@@ -372,16 +399,8 @@ static struct status check_program(const struct dev *d, const char *name, const 
 
 /* Which walls the cells will do without. Only who is not root does without those that are not
  * named: root can put right what keeps one from standing. */
-static struct status check_machine(struct dev *d, struct errmsg *msg)
+static struct status check_layers(struct dev *d, struct errmsg *msg)
 {
-    TRY(check_program(d, "skep-scheduler", "skep-scheduler", msg));
-    if (d->agents == 0 && d->pool == NULL) {
-        return status_ok(); /* No cell will stand here. */
-    }
-    TRY(check_program(d, "skep-agent", "skep-agent", msg));
-    if (d->pool != NULL) {
-        TRY(check_program(d, DEV_PROVIDER, "skep-agent", msg));
-    }
     char agent[CONFIG_PATH_BYTES_MAX + 1], text[DEV_WALLS_TEXT_BYTES];
     bool root = geteuid() == 0;
     struct dev_walls walls;
@@ -403,6 +422,20 @@ static struct status check_machine(struct dev *d, struct errmsg *msg)
     dev_walls_weaker(unnamed, "/sys/fs/cgroup", d->weaker);
     d->walls_not_needed |= unnamed;
     return root ? check_readable(d, msg) : status_ok();
+}
+
+static struct status check_machine(struct dev *d, struct errmsg *msg)
+{
+    TRY(check_program(d, "skep-scheduler", "skep-scheduler", msg));
+    if (d->agents == 0 && d->pool == NULL) {
+        return status_ok(); /* No cell will stand here. */
+    }
+    TRY(check_program(d, "skep-agent", "skep-agent", msg));
+    if (d->pool != NULL) {
+        TRY(check_program(d, DEV_PROVIDER, "skep-agent", msg));
+    }
+    /* With --sudo, root checks the layers. */
+    return d->root[0] != '\0' ? status_ok() : check_layers(d, msg);
 }
 
 static struct status check_numbers(struct dev *d, const struct options *o, struct errmsg *msg)
@@ -506,7 +539,11 @@ static int run_until_signal(struct dev *d, struct cli *cli, const sigset_t *sign
             return CLI_DONE;
         }
     }
-    struct status s = dev_supervisor_stop(d, &msg);
+    struct status s = dev_sudo_stop(d, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    s = dev_supervisor_stop(d, &msg);
     if (!dev_process_stop_all(d)) {
         return CLI_FAILED;
     }
@@ -516,6 +553,33 @@ static int run_until_signal(struct dev *d, struct cli *cli, const sigset_t *sign
     }
     tell_stopped();
     return CLI_DONE;
+}
+
+/* Root's part of --sudo. After a failure, the user's command cleans up. */
+static struct status start_agents(struct dev *d, const struct options *o, struct errmsg *msg)
+{
+    TRY(check_numbers(d, o, msg));
+    TRY(check_walls(d, o->walls_not_needed, msg));
+    TRY(dev_find(d, o->data, msg));
+    TRY(dev_find_programs(d, msg));
+    TRY(check_layers(d, msg));
+    d->schedulers = 0;
+    dev_name_daemons(d);
+    /* No signal may come between the start of an agent and its line in dev.state. */
+    sigset_t signals;
+    (void)sigfillset(&signals);
+    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    TRY(dev_state_write(d, msg));
+    TRY(start_daemons(d, msg));
+    return dev_supervisor_start(d, o->restart != 0, msg);
+}
+
+int verb_dev_agents(struct cli *cli)
+{
+    struct dev d = {.count = 0};
+    struct errmsg msg = {.text = ""};
+    const struct status s = start_agents(&d, &cli->options, &msg);
+    return status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
 }
 
 int verb_dev(struct cli *cli)
@@ -538,6 +602,9 @@ int verb_dev(struct cli *cli)
     if (status_is_ok(s)) {
         s = contexts_load(&cli->contexts, &msg);
     }
+    if (status_is_ok(s) && cli->options.sudo != 0 && geteuid() != 0) {
+        s = dev_sudo_plan(&d, &msg);
+    }
     if (status_is_ok(s)) {
         s = check_machine(&d, &msg);
     }
@@ -556,6 +623,9 @@ int verb_dev(struct cli *cli)
     }
     (void)printf("%d scheduler%s and %d agent%s run; context %s is the current one\n", d.schedulers,
                  d.schedulers == 1 ? "" : "s", d.agents, d.agents == 1 ? "" : "s", d.context);
+    if (d.root[0] != '\0') {
+        (void)printf("agents run as root, from copies in %s\n", d.root);
+    }
     if (d.pool != NULL) {
         (void)printf("pool %s starts agents when work needs them; see skep pool show %s\n", d.pool,
                      d.pool);

@@ -174,6 +174,11 @@ static struct status put_member(const struct dev *d, const struct daemon *k, str
     for (int i = 0; i < d->schedulers; i++) {
         TRY(buffer_printf(out, "  - \"127.0.0.1:%d\"\n", d->daemons[i].port));
     }
+    if (d->root[0] != '\0' && strcmp(k->kind, "agent") == 0) {
+        struct dev root = {.count = 0};
+        memcpy(root.data, d->root, sizeof d->root);
+        return put_identity(&root, k->name, out);
+    }
     return put_identity(d, k->name, out);
 }
 
@@ -236,7 +241,7 @@ struct status dev_web_write(const struct dev *d, const struct daemon *k, struct 
     return s;
 }
 
-static void name_daemons(struct dev *d)
+void dev_name_daemons(struct dev *d)
 {
     for (int i = 0; i < d->schedulers + d->agents; i++) {
         struct daemon *k = &d->daemons[d->count++];
@@ -244,6 +249,7 @@ static void name_daemons(struct dev *d)
         (void)snprintf(k->kind, sizeof k->kind, "%s", scheduler ? "scheduler" : "agent");
         (void)snprintf(k->name, sizeof k->name, "%c%d", scheduler ? 's' : 'n',
                        scheduler ? i + 1 : i - d->schedulers + 1);
+        k->as_root = !scheduler && d->root[0] != '\0';
     }
     if (d->web) {
         d->daemons[d->count++] = (struct daemon){.kind = "web", .name = "w1"};
@@ -283,7 +289,7 @@ struct status dev_prepare(struct dev *d, struct errmsg *msg)
     TRY(dev_check_space(d, msg));
     /* First, and again with the names: should this program be killed, all that it made is known. */
     TRY(dev_state_write(d, msg));
-    name_daemons(d);
+    dev_name_daemons(d);
     TRY(dev_state_write(d, msg));
     dev_path(d, "cluster.key", "", folder);
     TRY(cluster_key_create(folder, msg));

@@ -6,6 +6,8 @@
 
 #include "cli/dev/dev_folder.h"
 
+/* Fills in the kinds and names of the daemons. */
+void dev_name_daemons(struct dev *d);
 /* Makes the authority, and for each daemon and the user a folder with what they need; fills in the
  * daemons. */
 NODISCARD struct status dev_prepare(struct dev *d, struct errmsg *msg);

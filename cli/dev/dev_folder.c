@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <libgen.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -168,9 +169,9 @@ static struct status remove_folder(const char *path, struct errmsg *msg)
 /* What the cluster has in its folder. */
 static struct status remove_content(const struct dev *d, struct errmsg *msg)
 {
-    static const char *const folders[] = {"ca", "user", DEV_SUPERVISOR, DEV_VOLUMES};
+    static const char *const folders[] = {"ca", "user", DEV_SUPERVISOR, DEV_VOLUMES, DEV_STAGE};
     /* The state last: until then `skep dev stop` can be asked again. */
-    static const char *const files[] = {"cluster.key", "dev.state.new", "dev.state"};
+    static const char *const files[] = {"cluster.key", DEV_ROOT_LINK, "dev.state.new", "dev.state"};
     char path[CONFIG_PATH_BYTES_MAX + 1];
     for (size_t i = 0; i < d->count; i++) {
         dev_path(d, d->daemons[i].name, "", path);
@@ -238,7 +239,7 @@ struct status dev_state_write(struct dev *d, struct errmsg *msg)
                : status_fail(msg, STATUS_IO, "%s: %s", path, strerror(errno));
 }
 
-struct status dev_state_read(struct dev *d, struct errmsg *msg)
+static struct status daemons_read(struct dev *d, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     dev_path(d, "dev.state", "", path);
@@ -269,9 +270,51 @@ struct status dev_state_read(struct dev *d, struct errmsg *msg)
     return status_ok();
 }
 
+/* Root removes the link's target, so it must be directly in DEV_ROOTS. */
+static struct status root_find(struct dev *d, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1], target[sizeof d->root] = "";
+    int end = 0;
+    dev_path(d, DEV_ROOT_LINK, "", path);
+    if (readlink(path, target, sizeof target - 1) > 0) {
+        (void)sscanf(target, DEV_ROOTS "/%*16[0-9a-f]%n", &end);
+    }
+    if (target[end] != '\0') {
+        return status_fail(msg, STATUS_INVALID, "%s: not a link to a directory in " DEV_ROOTS,
+                           path);
+    }
+    memcpy(d->root, target, sizeof target);
+    return status_ok();
+}
+
+struct status dev_state_read(struct dev *d, struct errmsg *msg)
+{
+    TRY(daemons_read(d, msg));
+    TRY(root_find(d, msg));
+    if (d->root[0] == '\0') {
+        return status_ok();
+    }
+    /* Root's state has the agents in the same order. Without it, none of them runs. */
+    struct dev root = {.count = 0};
+    memcpy(root.data, d->root, sizeof d->root);
+    (void)!status_is_ok(daemons_read(&root, NULL));
+    const struct daemon *next = root.daemons;
+    for (struct daemon *k = d->daemons; k < d->daemons + d->count; k++) {
+        k->as_root = strcmp(k->kind, "agent") == 0;
+        if (k->as_root) {
+            k->pid = next->pid;
+            k->started = next++->started;
+        }
+    }
+    return status_ok();
+}
+
 bool dev_alive(const struct daemon *k)
 {
     uint64_t started = 0;
+    if (k->as_root && k->pid > 0 && access("/proc/1/stat", R_OK) != 0) {
+        return kill(k->pid, 0) != 0 && errno == EPERM; /* hidepid hides root's processes */
+    }
     return k->pid > 0 && status_is_ok(process_start_time(k->pid, &started)) &&
            started == k->started;
 }

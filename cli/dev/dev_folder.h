@@ -9,6 +9,7 @@
  *     DATA/NAME/               config.yaml, cert.pem, key.pem, ca.crt, log, data/
  *     DATA/supervisor/         pid and log of the process that restarts daemons
  *     DATA/machine.ID/         a machine of the node pool; the local provider owns it
+ *     DATA/root                with --sudo, a link to the agents' directory (cli/dev/dev_sudo.h)
  *
  * Thread: one. */
 #ifndef CLI_DEV_DEV_FOLDER_H
@@ -30,6 +31,9 @@ enum {
 #define DEV_HEADER_FILE "authorization"
 #define DEV_SUPERVISOR "supervisor"
 #define DEV_VOLUMES "shared-volumes"
+#define DEV_ROOTS "/var/lib/skep-dev"
+#define DEV_ROOT_LINK "root"
+#define DEV_STAGE "for-root"
 #define DEV_PROVIDER "skep-provider-local"
 
 struct daemon {
@@ -39,11 +43,13 @@ struct daemon {
     uint64_t started; /* ticks */
     int port;
     int functions_port; /* of skep-web: plain HTTP */
+    bool as_root;       /* it runs in dev.root, whose supervisor restarts it */
 };
 
 struct dev {
     char data[CONFIG_PATH_BYTES_MAX - 256];
     char bin[CONFIG_PATH_BYTES_MAX - 256]; /* the folder of this program and the daemons */
+    char root[64];                         /* DEV_ROOTS/ID with --sudo; otherwise "" */
     struct daemon daemons[DEV_DAEMONS_MAX];
     size_t count;
     struct daemon supervisor;

@@ -213,6 +213,9 @@ bool dev_process_stop_all(const struct dev *d)
     bool all = true;
     for (size_t i = d->count; i > 0; i--) {
         const struct daemon *k = &d->daemons[i - 1];
+        if (k->as_root) {
+            continue; /* See dev_sudo_stop. */
+        }
         if (strcmp(k->kind, "pool") == 0) {
             dev_process_end(k, SIGTERM);
             all = stop_machines(d, k) && all;

@@ -93,7 +93,7 @@ static bool is_exercised(const struct dev *d)
 
 static bool needs_restart(const struct dev *d, const struct daemon *k, bool all, struct watched *w)
 {
-    if (strcmp(k->kind, "pool") == 0 || dev_alive(k)) {
+    if (strcmp(k->kind, "pool") == 0 || k->as_root || dev_alive(k)) {
         return false;
     }
     if (all || has_mark(d, k, "data/" FAULT_KILLED_FILE) ||

@@ -12,6 +12,33 @@
 #include <string.h>
 #include <sys/stat.h>
 
+static struct status marker_write(const struct dev *d, const char *folder,
+                                  const struct records *cluster, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    dev_path(d, folder, "", path);
+    if (mkdir(path, 0755) != 0 && errno != EEXIST) {
+        return file_error(msg, "create", path);
+    }
+    dev_path(d, folder, SHARED_MARKER, path);
+    const char *id = cluster->rows_count > 0 ? record_value(cluster->rows, "cluster_id") : "";
+    return id[0] != '\0' ? file_replace(path, 0644, bytes_of(id, strlen(id)), msg)
+                         : status_fail(msg, STATUS_FAILED, "the cluster has no ID yet");
+}
+
+struct status dev_volumes_stage(const struct dev *d, struct errmsg *msg)
+{
+    struct client *c = NULL;
+    struct arena a = {0};
+    struct records r = {0};
+    TRY(dev_root_connect(d, &c, msg));
+    struct status s = cli_records_ask(c, "cluster", "", &a, &r, msg);
+    s = status_is_ok(s) ? marker_write(d, DEV_STAGE "/" DEV_VOLUMES, &r, msg) : s;
+    arena_close(&a);
+    client_close(c);
+    return s;
+}
+
 static struct status share(const struct dev *d, struct client *c, struct arena *a,
                            struct errmsg *msg)
 {
@@ -27,13 +54,15 @@ static struct status share(const struct dev *d, struct client *c, struct arena *
     if (r.rows_count == 0 || record_number(r.rows, "cluster_version") < SHARED_VOLUMES_VERSION) {
         return status_ok();
     }
-    dev_path(d, DEV_VOLUMES, "", path);
-    if ((mkdir(path, 0755) != 0 && errno != EEXIST) || realpath(path, root) == NULL) {
-        return file_error(msg, "create", path);
+    if (d->root[0] != '\0') {
+        (void)snprintf(path, sizeof path, "%s/" DEV_VOLUMES, d->root);
+    } else {
+        TRY(marker_write(d, DEV_VOLUMES, &r, msg));
+        dev_path(d, DEV_VOLUMES, "", path);
     }
-    dev_path(d, DEV_VOLUMES, SHARED_MARKER, path);
-    const char *id = record_value(r.rows, "cluster_id");
-    TRY(file_replace(path, 0644, bytes_of(id, strlen(id)), msg));
+    if (realpath(path, root) == NULL) {
+        return file_error(msg, "resolve", path);
+    }
     struct pair value = {.key = "value", .value = root};
     const struct message m = {
         .type = MESSAGE_ADMIN,

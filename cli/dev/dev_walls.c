@@ -105,9 +105,11 @@ void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_T
     }
     if (used > 0) {
         used += (size_t)snprintf(
-            out + used, DEV_WALLS_TEXT_BYTES - used, "; for full limits run skep dev as root%s",
-            has_groups(groups) ? ", or as: systemd-run --user --scope -p Delegate=yes skep dev"
-                               : "");
+            out + used, DEV_WALLS_TEXT_BYTES - used,
+            "; for full limits, egress and writable roots run skep dev --sudo%s",
+            has_groups(groups)
+                ? ", or for limits alone: systemd-run --user --scope -p Delegate=yes skep dev"
+                : "");
     }
     if (others != 0) {
         walls_format(others, names);

@@ -14,7 +14,7 @@ WITHOUT = os.environ["SKEP_WITHOUT"]
 USER = 61234  # nobody's
 AS_USER = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
 WEAKER = ("skep: resource limits are weaker here: memory is limited only per process, CPU time is not limited; "
-          "for full limits run skep dev as root")
+          "for full limits, egress and writable roots run skep dev --sudo")
 
 
 def setUpModule():

@@ -90,13 +90,15 @@ static void what_is_weaker_is_one_line(void **state)
     (void)state;
     char text[DEV_WALLS_TEXT_BYTES];
     dev_walls_weaker(WALLS_CGROUP, folder, text);
-    assert_string_equal(text,
-                        "resource limits are weaker here: memory is limited only per process, CPU "
-                        "time is not limited; for full limits run skep dev as root");
+    assert_string_equal(
+        text,
+        "resource limits are weaker here: memory is limited only per process, CPU "
+        "time is not limited; for full limits, egress and writable roots run skep dev --sudo");
     dev_walls_weaker(WALL_BIT(CGROUP_SWAP) | WALL_BIT(LANDLOCK), folder, text);
     assert_string_equal(text,
-                        "resource limits are weaker here: swap is not limited; for full limits run "
-                        "skep dev as root; this machine's kernel lacks isolation layers: landlock");
+                        "resource limits are weaker here: swap is not limited; for full limits, "
+                        "egress and writable roots run skep dev --sudo; this machine's kernel "
+                        "lacks isolation layers: landlock");
     dev_walls_weaker(WALL_BIT(CGROUP_IO), folder, text);
     assert_string_equal(text, "");
 }
@@ -113,7 +115,7 @@ static void systemd_is_named_where_it_hands_groups_over(void **state)
     assert_null(strstr(text, "systemd-run"));
     put(path, "cpu memory pids\n");
     dev_walls_weaker(WALLS_CGROUP | WALL_BIT(LANDLOCK) | WALL_BIT(CGROUP_NAMESPACE), folder, text);
-    assert_non_null(strstr(text, "or as: systemd-run --user --scope -p Delegate=yes skep dev; "));
+    assert_non_null(strstr(text, "alone: systemd-run --user --scope -p Delegate=yes skep dev; "));
     assert_non_null(strstr(text, "cgroup_namespace, landlock"));
 }
 
