@@ -7,7 +7,8 @@
  * (cli/dev/dev_process.h), then the folder and the context.
  *
  * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
- * control groups, has those that stand, and is told what is weaker, unless --sudo runs the agents as root (cli/dev/dev_sudo.h). */
+ * control groups, has those that stand, and is told what is weaker, unless --sudo runs the agents
+ * as root (cli/dev/dev_sudo.h). */
 #include "cli/client/health.h"
 #include "cli/common/cli.h"
 #include "cli/dev/dev_config.h"

@@ -85,7 +85,8 @@ static struct status stage_agent(const struct dev *d, const char *name, struct e
     dev_path(d, name, "", own);
     dev_path(d, name, "log", log);
     dev_path(d, DEV_STAGE, name, to);
-    if (!file_write_path(AT_FDCWD, log, O_CREAT, 0600, bytes_of("", 0)) || rename(own, to) != 0) {
+    TRY(file_replace(log, 0644, bytes_of("", 0), msg)); /* Root would create it unreadable. */
+    if (rename(own, to) != 0) {
         return file_error(msg, "move", own);
     }
     TRY(dev_make_folder(own, msg));

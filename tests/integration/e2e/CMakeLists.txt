@@ -32,7 +32,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 # Runners with a sanitizer need its library, which is in none of the images that the tests make.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes large_layers large_files snapshot_files models onnx_model real_models pypi_projects gvisor_root public_images)
-  list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel)
+  list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel dev_sudo)
   list(APPEND themes stacks readiness model_servers server_calls calling_apps sandboxes workstations builders remote_builds build_credentials guides operate)
 endif()
 list(APPEND themes nested streams large_payloads traces opentelemetry statistics)
@@ -52,7 +52,7 @@ if(NOT SKEP_SANITIZE)
   list(APPEND themes ${storage_themes})
 endif()
 # These install packages from registries, and so keep the machine's network.
-set(with_registries calling_apps ecosystems gvisor_root ml_cell model_servers models onnx_model public_images pypi_projects real_models session_apps torch workstations)
+set(with_registries calling_apps dev_sudo ecosystems gvisor_root ml_cell model_servers models onnx_model public_images pypi_projects real_models session_apps torch workstations)
 foreach(theme ${themes})
   set(network ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh)
   if(theme IN_LIST with_registries)
