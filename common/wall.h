@@ -41,19 +41,19 @@
     X(UTS_NAMESPACE, "uts_namespace", false, "a private host name",                                \
       "creating it and setting the name")                                                          \
     X(CGROUP_NAMESPACE, "cgroup_namespace", true, "hides other cgroups", "creating it")            \
-    X(CAPABILITIES, "capabilities", false, "no capabilities, even in its own namespaces",          \
+    X(CAPABILITIES, "capabilities", false, "none, or seven for user 0 of a writable root",         \
       "dropping all and reading them back")                                                        \
     X(NO_NEW_PRIVS, "no_new_privs", false, "executing a program grants no privileges",             \
       "setting the flag and reading it back")                                                      \
     X(SECCOMP, "seccomp", false, "filters system calls",                                           \
       "installing a filter that refuses a call")                                                   \
-    X(LANDLOCK, "landlock", true, "allows writes only under /tmp and /dev",                        \
+    X(LANDLOCK, "landlock", true, "allows writes only on writable mounts",                         \
       "entering a ruleset that refuses a read")                                                    \
-    X(READ_ONLY_ROOT, "read_only_root", false, "an immutable root file system", "a refused write") \
+    X(READ_ONLY_ROOT, "read_only_root", false, "an immutable root or image", "a refused write")    \
     X(TMPFS_LIMITS, "tmpfs_limits", false, "/tmp and /dev/shm are bounded and noexec",             \
       "filling a one-page tmpfs")                                                                  \
     X(MASKED_PROC, "masked_proc", false, "/proc lists only the cell's processes",                  \
-      "mounting it with subset=pid")                                                               \
+      "mounting it and covering an entry")                                                         \
     X(RLIMITS, "rlimits", false, "per-process resource limits",                                    \
       "setting a limit that refuses a descriptor")                                                 \
     X(CGROUP_MEMORY, "cgroup_memory", true, "limits the whole cell's memory",                      \
