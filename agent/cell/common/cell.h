@@ -44,8 +44,8 @@
  *
  * CELL_SECRETS comes with a memory file (secret_set.h). Where the specification says
  * secrets_follow it is the next packet after CELL_BEGIN; any later one is answered by
- * CELL_EVENT_SECRETS. With secrets_watched the first one also brings an inotify instance, to which
- * the supervisor adds CELL_SECRETS_FOLDER before process 1 runs.
+ * CELL_EVENT_SECRETS. With secrets_watched the first one also brings the watch_fd of
+ * cell_secrets_begin (agent/cell/cell_secrets.h).
  *
  * CELL_MASK asks for the values that the log hides. The answer is CELL_MASK with a memory file
  * (secret_mask_memory). An older skep-cell closes the connection instead.
@@ -188,7 +188,7 @@ struct cell_spec {
     uint32_t workstation;     /* 1: /app is writable, and a lack of memory ends one process */
     uint32_t secret_files;    /* 1: the cell has CELL_SECRETS_FOLDER */
     uint32_t secrets_follow;  /* 1: process 1 begins with the values of the next packet */
-    uint32_t secrets_watched; /* 1: the files are empty, and the agent learns of each lookup */
+    uint32_t secrets_watched; /* 1: the secrets have no values, and the agent learns of their use */
     /* argv of process 1; args[0]: a path inside the cell, or a name on PATH */
     char **args;
     size_t args_count;

@@ -53,7 +53,7 @@ struct cell_order {
     int spec_fd; /* the specification (cell_spec_encode); -1: it is in FOLDER/spec.json */
     const struct cell_restore *restore; /* where the specification says `restore`; else NULL */
     const int *secrets_fd; /* where it says `secrets_follow` (secret_set_memory); else NULL */
-    const int *watch_fd;   /* where it says `secrets_watched` (inotify_init1); else NULL */
+    const int *watch_fd;   /* where it says `secrets_watched` (cell_secrets_begin); else NULL */
 };
 
 /* Writes the specification to a memory file, which the caller closes. INVALID, NOMEM, IO. */
