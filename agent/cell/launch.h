@@ -27,7 +27,8 @@ struct launched {
 
 /* channel_fd is the runner's end of the channel: borrowed. On failure nothing runs and *cgroup is
  * empty; on success it is open, without limits yet, and the caller's to close. The plan borrows
- * from spec until launch_go. The message starts with the step's name. memory_fd is that of the snapshot to restore, or -1. */
+ * from spec until launch_go. The message starts with the step's name. memory_fd is that of the
+ * snapshot to restore, or -1. */
 NODISCARD struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd,
                                struct cgroup *cgroup, struct launched *out, struct errmsg *msg);
 

@@ -116,8 +116,8 @@ static bool sources_put(int sys)
            mkdirat(sys, SOURCES "/directory", 0) == 0 && fchmodat(sys, SOURCES, 0777, 0) == 0;
 }
 
-/* Every unmount waits for an RCU grace period. So the writable mount is attached in the host's root,
- * which is unmounted anyway, and the cell gets a copy. */
+/* Every unmount waits for an RCU grace period. So the writable mount is attached in the host's
+ * root, which is unmounted anyway, and the cell gets a copy. */
 static int sys_split(struct system_files *f)
 {
     f->writable_fd = f->sys_fd;

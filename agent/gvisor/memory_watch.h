@@ -1,9 +1,9 @@
 /* Enforces a workstation's memory limit, so that it loses one process instead of the sandbox.
  *
- * The host's OOM killer can only kill gVisor as a whole, and gVisor has no OOM killer. So the cgroup
- * gets a margin above the limit, and the supervisor measures the usage. Above the limit, it asks
- * the exec runner to kill the largest process (agent/runners/exec/memory_guard.h). The runner is
- * not trusted: a sandbox that stays above the limit is killed.
+ * The host's OOM killer can only kill gVisor as a whole, and gVisor has no OOM killer. So the
+ * cgroup gets a margin above the limit, and the supervisor measures the usage. Above the limit, it
+ * asks the exec runner to kill the largest process (agent/runners/exec/memory_guard.h). The runner
+ * is not trusted: a sandbox that stays above the limit is killed.
  *
  * Thread: any; no I/O. */
 #ifndef AGENT_GVISOR_MEMORY_WATCH_H

@@ -1,7 +1,7 @@
 /* The writable overlays of a gVisor sandbox: its root, and a workstation's /app.
  *
- * They are the same host mounts as a cell's, and runsc's gofer serves them. No IDs are mapped, since
- * the users exist only in gVisor's kernel. Only runsc's mount namespaces have these mounts.
+ * They are the same host mounts as a cell's, and runsc's gofer serves them. No IDs are mapped,
+ * since the users exist only in gVisor's kernel. Only runsc's mount namespaces have these mounts.
  *
  * Thread: the supervisor's only one. */
 #ifndef AGENT_GVISOR_OVERLAYS_H

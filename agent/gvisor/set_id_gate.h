@@ -18,7 +18,8 @@ struct set_id_gate {
     size_t devices_count;
 };
 
-/* Installs the filter in the process that becomes runsc, and sends its listener. False with errno. */
+/* Installs the filter in the process that becomes runsc, and sends its listener. False with
+ * errno. */
 bool set_id_gate_install(int socket_fd);
 
 /* Takes the socket's other end. The caller closes g->fd in the end. */

@@ -1,5 +1,6 @@
-/* A library that the launcher preloads under Debian 12's runsc, whose statx refuses AT_NO_AUTOMOUNT.
- * `ls -l` and `stat` pass that flag. gVisor has no automounts, so the flag has no meaning there.
+/* A library that the launcher preloads under Debian 12's runsc, whose statx refuses
+ * AT_NO_AUTOMOUNT. `ls -l` and `stat` pass that flag. gVisor has no automounts, so the flag has no
+ * meaning there.
  *
  * The library names no libc, so that it loads with any glibc and with musl. */
 #include <fcntl.h>
@@ -13,7 +14,8 @@ int statx(int directory, const char *path, int flags, unsigned mask, struct stat
     return (int)syscall(SYS_statx, directory, path, flags & ~AT_NO_AUTOMOUNT, mask, out);
 }
 
-/* Without this option, a program with AddressSanitizer refuses to start if anything is preloaded. */
+/* Without this option, a program with AddressSanitizer refuses to start if anything is
+ * preloaded. */
 const char *sanitizer_options(void) __asm__("__asan_default_options");
 const char *sanitizer_options(void)
 {

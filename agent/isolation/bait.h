@@ -5,8 +5,9 @@
  *
  *     bait_lay -> (a round) -> bait_take
  *
- * What outlives a killed agent is the image (bait_image.h) and one file, /tmp/skep-bait-HASH with a hash of the data folder; the
- * next round, the next start of that agent and `skep-agent stop-instances` remove them.
+ * What outlives a killed agent is the image (bait_image.h) and one file, /tmp/skep-bait-HASH with a
+ * hash of the data folder; the next round, the next start of that agent and `skep-agent
+ * stop-instances` remove them.
  *
  * Thread: the owner's. */
 #ifndef AGENT_ISOLATION_BAIT_H

@@ -34,7 +34,8 @@ enum {
 #define PROBE_BAIT_ENV "SKEP_CANARY_BAIT"
 /* The one that is there under gVisor, where a system call is slow: less is searched. */
 #define PROBE_GVISOR_ENV "SKEP_CANARY_GVISOR"
-/* With this argument, the probe exits with PROBE_IDENTITY_IS_ROOT as user or group 0, else with 0. */
+/* With this argument, the probe exits with PROBE_IDENTITY_IS_ROOT as user or group 0, else with
+ * 0. */
 #define PROBE_IDENTITY "identity"
 /* What the image of a writable root contains. */
 #define PROBE_IMAGE_FILE "/bait-file"

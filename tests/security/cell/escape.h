@@ -4,8 +4,9 @@
  * shown there says why.
  *
  * Outside every attempt runs as root in a process of its own with fresh mount, cgroup and UTS
- * namespaces and, unless the row keeps it, a network namespace without a route. What would harm the machine
- * is made with an argument that the kernel refuses only after it has granted the permission. */
+ * namespaces and, unless the row keeps it, a network namespace without a route. What would harm the
+ * machine is made with an argument that the kernel refuses only after it has granted the
+ * permission. */
 #ifndef TESTS_SECURITY_CELL_ESCAPE_H
 #define TESTS_SECURITY_CELL_ESCAPE_H
 

@@ -145,7 +145,8 @@ static bool starts(const char *text, const char *with)
     return strncmp(text, with, strlen(with)) == 0;
 }
 
-/* Runs all attempts in the prepared cell. Exactly those of the two lists must succeed, and with a writable root also those of user 0. */
+/* Runs all attempts in the prepared cell. Exactly those of the two lists must succeed, and with a
+ * writable root also those of user 0. */
 static void attempts_run(struct world *w, struct harness *h, const struct by_design *list,
                          const struct by_design *more)
 {
