@@ -400,10 +400,13 @@ static int do_HOSTNAME(struct builder *b, const struct step *s)
     return errno_of(setdomainname("(none)", 6));
 }
 
+/* An image chooses the path, which must not lead to a descriptor of this process. */
 static int do_WORKDIR(struct builder *b, const struct step *s)
 {
     (void)b;
-    return errno_of(chdir(s->path));
+    const struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_MAGICLINKS};
+    const int fd = (int)syscall(SYS_openat2, AT_FDCWD, s->path, &how, sizeof how);
+    return fd < 0 || fchdir(fd) != 0 ? errno : errno_of(close(fd));
 }
 
 static int do_STDIO(struct builder *b, const struct step *s)

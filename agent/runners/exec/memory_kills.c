@@ -5,10 +5,12 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <linux/magic.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 enum { CODE_KILLED = 128 + SIGKILL };
@@ -19,10 +21,17 @@ static bool ask(int fd, void *answer, size_t size)
     return file_write(fd, bytes_of("?", 1)) && file_read(fd, answer, size) == (ssize_t)size;
 }
 
+/* An image's WORKDIR may lead to WORKSTATION_PROC_FD, and commands would inherit it. */
+static bool procfs_leave(void)
+{
+    struct statfs fs;
+    return statfs("/proc/self/cwd", &fs) == 0 && (fs.f_type != PROC_SUPER_MAGIC || chdir("/") == 0);
+}
+
 bool memory_kills_open(struct memory_kills *k)
 {
     k->supervised = true;
-    return prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) == 0 &&
+    return procfs_leave() && prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) == 0 &&
            ask(WORKSTATION_SUPERVISOR_FD, &k->memory, sizeof k->memory);
 }
 

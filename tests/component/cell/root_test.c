@@ -3,6 +3,7 @@
 #include "common/config/config.h"
 #include "common/file.h"
 #include "common/function/package.h"
+#include "common/runner/workstation.h"
 #include "tests/component/cell/harness.h"
 
 #include <setjmp.h>
@@ -212,6 +213,18 @@ static void the_upper_directory_is_no_working_directory(void **state)
     expect_end(CELL_END_SETUP, "working directory /work: No such file");
 }
 
+static void the_private_procfs_is_no_working_directory(void **state)
+{
+    (void)state;
+    char link[32];
+    prepare(&cell, "nothing");
+    cell.spec.workstation = 1;
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", WORKSTATION_PROC_FD);
+    assert_int_equal(symlink(link, "image/work"), 0);
+    (void)snprintf(cell.spec.workdir, sizeof cell.spec.workdir, "/work");
+    expect_end(CELL_END_SETUP, "working directory /work: Too many levels");
+}
+
 static void a_root_in_memory_is_bounded(void **state)
 {
     (void)state;
@@ -324,6 +337,7 @@ int main(void)
         TEST(links_at_mount_points_never_reach_the_host),
         TEST(a_gpu_cell_gets_devices_and_package_layers),
         TEST(the_upper_directory_is_no_working_directory),
+        TEST(the_private_procfs_is_no_working_directory),
         TEST(a_root_in_memory_is_bounded),
         TEST(a_disk_holds_a_new_root_for_each_cell),
         TEST(a_volume_keeps_its_owners),

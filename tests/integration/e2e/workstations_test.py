@@ -93,6 +93,24 @@ class Debian(SandboxCase):
                 box.run("rm full /tmp/full /dev/shm/full", check=True)
 
 
+class Users(SandboxCase):
+    AGENTS = 1
+
+    def test_no_user_of_an_image_reaches_the_private_procfs(self) -> None:
+        libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", "/bin/sh"], text=True))
+        root = f"{self.cluster.folder}/shell.tar"
+        subprocess.run(["tar", "-chf", root, "-C/", *(path[1:] for path in ["/bin/sh", *libraries])], check=True)
+        for user in "0", "33":
+            name = f"user{user}"
+            self.cluster.skep("image", "import", name, write_image(f"{self.cluster.folder}/{name}", root, User=user, WorkingDir="/proc/self/fd/5"))
+            self.cluster.deploy_files(name, {}, command="[sh]", image=name, resources="{memory: 64Mi}", **BOX)
+            with self.subTest(name), self.client.function(name).sandbox() as box:
+                for proc in ".", "/proc/1/fd/5", "/proc":
+                    self.assertNotEqual(box.run(f"echo 1000 >{proc}/$$/oom_score_adj").code, 0, proc)
+                self.assertEqual(box.run("a=a; while :; do a=$a$a; done").out_of_memory, "memory limit of 64 MiB reached")
+                self.assertEqual(box.run("pwd").stdout, b"/\n")
+
+
 class SmallNode(SandboxCase):
     AGENTS = 1
 
