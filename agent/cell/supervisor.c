@@ -216,6 +216,7 @@ static void on_runner(struct supervisor *s)
     cell_oom_explain(s->spec, &counters, reason);
     struct workstation_memory answer = {.limit_bytes = s->spec->memory_bytes,
                                         .kills = counters.oom_kills,
+                                        .runner_score = cell_oom_score_of_runner(s->spec),
                                         .command_score = cell_oom_score_of_commands(s->spec)};
     memcpy(answer.reason, reason, strnlen(reason, sizeof answer.reason - 1));
     if (recv(s->cell.order_fd, &question, 1, MSG_DONTWAIT) != 1 ||

@@ -21,6 +21,7 @@ enum {
 struct workstation_memory {
     uint64_t limit_bytes;
     uint64_t kills;                        /* processes that the kernel has killed so far */
+    int64_t runner_score;                  /* the oom_score_adj for the runner while commands run */
     int64_t command_score;                 /* the oom_score_adj for commands */
     char reason[WORKSTATION_REASON_BYTES]; /* of the last kill */
 };

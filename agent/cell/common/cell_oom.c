@@ -22,8 +22,7 @@ int cell_oom_score(const struct cell_spec *spec)
     return fixed && score > SCORE_FIXED_MAX ? SCORE_FIXED_MAX : score;
 }
 
-/* The gap is no wider than the runner's size needs. If files alone exhaust the node, the runner
- * must still be killed before the instances that have reserved their memory. */
+/* The gap is no wider than the runner's size needs. It applies only while commands run. */
 static int score_gap(const struct cell_spec *spec)
 {
     if (spec->workstation == 0) {

@@ -186,6 +186,7 @@ static struct process *process_start(struct runner *r, uint64_t id, const struct
         respond_error(r, id, EAGAIN, full);
         return NULL;
     }
+    memory_kills_set_alone(&r->kills, false);
     const uint64_t kills = memory_kills_count(&r->kills);
     if (!(r->deployer.active ? deployer_start(&r->deployer, m, &launch)
                              : launch_start(m, -1, &r->kills, &launch))) {
@@ -228,7 +229,8 @@ static void process_request(struct runner *r, uint64_t id, const struct exec_mes
 static void reap(struct runner *r)
 {
     int status = 0;
-    for (pid_t pid = waitpid(-1, &status, WNOHANG); pid > 0; pid = waitpid(-1, &status, WNOHANG)) {
+    pid_t pid;
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
         struct process *p = r->processes;
         while (p != NULL && (p->exited || p->pid != pid)) {
             p = p->next;
@@ -241,6 +243,7 @@ static void reap(struct runner *r)
             memcpy(p->out_of_memory, r->kills.memory.reason, sizeof p->out_of_memory);
         }
     }
+    memory_kills_set_alone(&r->kills, pid < 0);
 }
 
 /* ---- Frames ---- */

@@ -4,6 +4,7 @@
 #include "common/file.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <linux/magic.h>
 #include <signal.h>
@@ -31,7 +32,9 @@ static bool procfs_leave(void)
 bool memory_kills_open(struct memory_kills *k)
 {
     k->supervised = true;
-    return procfs_leave() && prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) == 0 &&
+    /* Only root could open this file once the runner is not dumpable. */
+    k->score_fd = openat(WORKSTATION_PROC_FD, "self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+    return k->score_fd >= 0 && procfs_leave() && prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) == 0 &&
            ask(WORKSTATION_SUPERVISOR_FD, &k->memory, sizeof k->memory);
 }
 
@@ -60,13 +63,25 @@ bool memory_kills_explain(struct memory_kills *k, uint64_t before, uint32_t code
     return true;
 }
 
+void memory_kills_set_alone(struct memory_kills *k, bool alone)
+{
+    if (k->supervised && alone != k->alone) {
+        char score[24];
+        const int size = snprintf(score, sizeof score, "%" PRId64,
+                                  alone ? k->memory.command_score : k->memory.runner_score);
+        (void)!file_write(k->score_fd, bytes_of(score, (size_t)size));
+        k->alone = alone;
+    }
+}
+
 /* The parent can write the score only of a dumpable process. Other commands can open the
  * descriptors of such a process, so the private descriptors are closed first. */
-static void score_await(int parent)
+static void score_await(const struct memory_kills *k, int parent)
 {
     char done = 0;
     (void)close(WORKSTATION_SUPERVISOR_FD);
     (void)close(WORKSTATION_PROC_FD);
+    (void)close(k->score_fd);
     if (prctl(PR_SET_DUMPABLE, 1, 0, 0, 0) != 0 || !ask(parent, &done, 1)) {
         _exit(CODE_KILLED);
     }
@@ -98,7 +113,7 @@ pid_t memory_kills_fork(const struct memory_kills *k)
     AUTO_CLOSE int peer = ends[pid == 0];
     (void)close(ends[pid != 0]);
     if (pid == 0) {
-        score_await(peer);
+        score_await(k, peer);
     }
     /* After a failure, the child ends with the socket, and is reaped like an orphan. */
     return pid <= 0 || score_set(k, pid, peer) ? pid : -1;

@@ -13,6 +13,8 @@
 /* All zeros: the runner has no supervisor to ask. */
 struct memory_kills {
     bool supervised;
+    bool alone;   /* the runner is the only process */
+    int score_fd; /* its own oom_score_adj */
     struct workstation_memory memory;
     uint64_t reported; /* the count at the last kill that a command has reported */
 };
@@ -26,6 +28,9 @@ void memory_kills_note(struct memory_kills *k, const char *reason);
 /* Whether a kill explains the exit code of a command that started at the count `before`. */
 bool memory_kills_explain(struct memory_kills *k, uint64_t before, uint32_t code);
 
+/* A runner that is alone takes the score of a command. Otherwise, when its files fill the node, the
+ * kernel would first kill instances that are within their requests. */
+void memory_kills_set_alone(struct memory_kills *k, bool alone);
 /* As fork(2), but the child runs only once it has the score of a command. k may be NULL. */
 pid_t memory_kills_fork(const struct memory_kills *k);
 

@@ -236,6 +236,16 @@ class Sandboxes(SandboxCase):
                    env={**self.cluster.environ, "PYTHONPATH": str(CLIENTS / "python")})
         self.assertEqual((done.returncode, why in done.stderr.decode()), (137, True))
 
+    def test_the_runner_is_spared_only_while_commands_run(self) -> None:
+        with self.tools.sandbox() as box:
+            for _ in range(2):
+                cat = box.start(["cat", "-", "/proc/self/oom_score_adj"])
+                runner = int(box.read("/proc/self/oom_score_adj"))
+                cat.write(end=True)
+                command = int(cat.wait().stdout)
+                self.assertLess(runner, command)
+                self.assertEqual(int(box.read("/proc/self/oom_score_adj")), command)
+
     def test_the_runner_keeps_its_descriptors_to_itself(self) -> None:
         with self.tools.sandbox() as box:
             self.assertEqual(box.run(["ls", "/proc/self/fd"]).stdout.split(), [b"0", b"1", b"2", b"3"])
