@@ -106,7 +106,7 @@ class Users(SandboxCase):
             self.cluster.deploy_files(name, {}, command="[sh]", image=name, resources="{memory: 64Mi}", **BOX)
             with self.subTest(name), self.client.function(name).sandbox() as box:
                 for proc in ".", "/proc/1/fd/5", "/proc":
-                    self.assertNotEqual(box.run(f"echo 1000 >{proc}/$$/oom_score_adj").code, 0, proc)
+                    self.assertNotEqual(box.run(f"echo 1000 >>{proc}/$$/oom_score_adj").code, 0, proc)
                 self.assertEqual(box.run("a=a; while :; do a=$a$a; done").out_of_memory, "memory limit of 64 MiB reached")
                 self.assertEqual(box.run("pwd").stdout, b"/\n")
 
