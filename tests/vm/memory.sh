@@ -26,6 +26,7 @@ test "$(skep call neighbor --data 540)" = 540
 error=$(! skep call leak --data 5000 2>&1)
 echo "$error"
 grep -q 'machine ran out of memory' <<<"$error"
+# shellcheck disable=SC2016 # The shell in the sandbox expands these.
 error=$(! skep exec leak -- sh -c 'echo kept >work; tail /dev/zero; echo "$? $(cat work)"; exit 1' </dev/null 2>&1)
 echo "$error"
 grep -q '137 kept' <<<"$error"

@@ -14,4 +14,4 @@ def answer(_: object) -> list[object]:
     child.stdout.read(1)  # The child's restore is complete.
     sets = {line for path in glob.glob("/proc/[0-9]*/task/*/status") for line in open(path) if line.startswith("Cap")}
     return [sorted(sets), os.readlink("/proc/self/exe"), os.readlink(f"/proc/{child.pid}/exe"),
-            subprocess.check_output(["/proc/self/exe", "-S", "-c", "print(1)"], text=True)]
+            subprocess.check_output([f"/proc/{os.getpid()}/exe", "-S", "-c", "print(1)"], text=True)]
