@@ -37,7 +37,8 @@
       "creating it and starting a process")                                                        \
     X(NET_NAMESPACE, "net_namespace", false, "private network interfaces",                         \
       "creating it and enabling loopback")                                                         \
-    X(IPC_NAMESPACE, "ipc_namespace", false, "private System V and POSIX queues", "creating it")   \
+    X(IPC_NAMESPACE, "ipc_namespace", false, "private System V memory and semaphores",             \
+      "creating it")                                                                               \
     X(UTS_NAMESPACE, "uts_namespace", false, "a private host name",                                \
       "creating it and setting the name")                                                          \
     X(CGROUP_NAMESPACE, "cgroup_namespace", true, "hides other cgroups", "creating it")            \
