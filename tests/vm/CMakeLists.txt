@@ -10,7 +10,9 @@ add_test(NAME vm_volumes
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/volumes.sh ${CMAKE_BINARY_DIR})
 add_test(NAME vm_memory
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/memory.sh ${CMAKE_BINARY_DIR})
-set_tests_properties(vm_debian vm_systemd vm_volumes vm_memory PROPERTIES
+add_test(NAME vm_root
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/root.sh ${CMAKE_BINARY_DIR})
+set_tests_properties(vm_debian vm_systemd vm_root vm_volumes vm_memory PROPERTIES
   TIMEOUT 900
   RUN_SERIAL ON # two processors are what the machine has, emulated
   SKIP_RETURN_CODE 77
