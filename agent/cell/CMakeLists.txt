@@ -13,6 +13,7 @@ skep_library(cell_builder
     id_map.c
     launch.c
     layer_stack.c
+    mount_staging.c
     plan.c
     restorer_rights.c
     root_scan.c

@@ -3,14 +3,13 @@
 #include "agent/cell/workdir.h"
 
 #include "agent/cell/id_map.h"
+#include "agent/cell/mount_staging.h"
 #include "common/cleanup.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
-#include <inttypes.h>
 #include <limits.h>
-#include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -158,19 +157,6 @@ static bool app_make(struct workdir *w, bool is_small, int ids)
 
 /* ---- The storage ---- */
 
-static int tmpfs_open(const struct cell_spec *spec)
-{
-    char size[24], inodes[24];
-    (void)snprintf(size, sizeof size, "%" PRIu64, spec->tmp_bytes);
-    (void)snprintf(inodes, sizeof inodes, "%" PRIu64, cell_tmp_inodes(spec));
-    AUTO_CLOSE int context = fsopen("tmpfs", FSOPEN_CLOEXEC);
-    return context >= 0 && fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) == 0 &&
-                   fsconfig(context, FSCONFIG_SET_STRING, "nr_inodes", inodes, 0) == 0 &&
-                   fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
-               ? fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV)
-               : -1;
-}
-
 static int tmp_open(const struct workdir *w)
 {
     struct mount_attr attributes = {.attr_set = w->spec->tmp_exec != 0 ? 0 : MOUNT_ATTR_NOEXEC};
@@ -180,18 +166,17 @@ static int tmp_open(const struct workdir *w)
                : -1;
 }
 
-/* The storage is mounted on "/", where it hides no absolute path. */
 static bool trees_make(struct workdir *w, int *app, int *tmp)
 {
     const bool is_small = w->count == 1 && tree_walk(w, w->sources[0], entry_fits);
     const bool has_tmp = w->spec->writable_root == 0;
     const struct id_map users = id_map_of_owner(0, w->uid), groups = id_map_of_owner(0, w->gid);
     AUTO_CLOSE int ids = geteuid() == 0 && !is_small ? id_map_open(&users, &groups) : -1;
-    AUTO_CLOSE int store = has_tmp ? tmpfs_open(w->spec) : WORKDIR_STORE_FD;
-    if (store < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-        move_mount(store, "", AT_FDCWD, "/", MOVE_MOUNT_F_EMPTY_PATH) != 0 || fchdir(store) != 0 ||
-        !directory_make(w, "app", 0755) || !directory_make(w, "upper", 0755) ||
-        mkdir("work", 0700) != 0 || !app_make(w, is_small, ids)) {
+    AUTO_CLOSE int store =
+        has_tmp ? tmpfs_open(w->spec->tmp_bytes, cell_tmp_inodes(w->spec)) : WORKDIR_STORE_FD;
+    if (!mount_staging_attach(store) || !directory_make(w, "app", 0755) ||
+        !directory_make(w, "upper", 0755) || mkdir("work", 0700) != 0 ||
+        !app_make(w, is_small, ids)) {
         return false;
     }
     *app = tree_clone("app");
@@ -215,15 +200,12 @@ int workdir_open(const struct cell_spec *spec, uint32_t uid, uint32_t gid,
     }
     AUTO_CLOSE int app = -1;
     AUTO_CLOSE int tmp = -1;
-    AUTO_CLOSE int directory = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    AUTO_CLOSE int mounts = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
-    if (directory < 0 || mounts < 0 || unshare(CLONE_NEWNS) != 0) {
+    struct mount_staging staging;
+    if (!mount_staging_enter(&staging, 0)) {
         return errno;
     }
-    const mode_t mask = umask(0);
     const int error = trees_make(&w, &app, &tmp) ? 0 : errno;
-    (void)umask(mask);
-    if (setns(mounts, CLONE_NEWNS) != 0 || fchdir(directory) != 0) {
+    if (!mount_staging_leave(&staging)) {
         return errno;
     }
     if (error == 0) {

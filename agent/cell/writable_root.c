@@ -1,6 +1,7 @@
 #include "agent/cell/writable_root.h"
 
 #include "agent/cell/id_map.h"
+#include "agent/cell/mount_staging.h"
 #include "agent/cell/workdir.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -8,10 +9,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <linux/magic.h>
 #include <linux/openat2.h>
-#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -139,38 +138,22 @@ static struct status points_make(int root_fd, const struct cell_spec *spec, uint
 
 /* ---- The overlay ---- */
 
-static bool size_configure(int context, const struct cell_spec *spec)
+static uint64_t inodes_of(const struct cell_spec *spec)
 {
-    char size[24], inodes[24];
-    const uint64_t count = spec->tmp_inodes != 0 || cell_tmp_inodes(spec) > INODES_MIN
-                               ? cell_tmp_inodes(spec)
-                               : INODES_MIN;
-    (void)snprintf(size, sizeof size, "%" PRIu64, spec->tmp_bytes);
-    (void)snprintf(inodes, sizeof inodes, "%" PRIu64, count);
-    return context >= 0 && fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) == 0 &&
-           fsconfig(context, FSCONFIG_SET_STRING, "nr_inodes", inodes, 0) == 0;
+    return cell_tmp_inodes(spec) > INODES_MIN ? cell_tmp_inodes(spec) : INODES_MIN;
 }
 
 struct status writable_root_resize(const struct cell_spec *spec, struct errmsg *msg)
 {
-    AUTO_CLOSE int context = fspick(CELL_UPPER_FD, "", FSPICK_EMPTY_PATH | FSPICK_CLOEXEC);
-    return size_configure(context, spec) &&
-                   fsconfig(context, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0) == 0
+    return tmpfs_resize(CELL_UPPER_FD, spec->tmp_bytes, inodes_of(spec))
                ? status_ok()
                : file_error(msg, STEP, "resize");
 }
 
-/* Makes a new tmpfs the working directory. It lies on "/", where it hides no absolute path. */
 static bool memory_enter(const struct cell_spec *spec)
 {
-    AUTO_CLOSE int context = fsopen("tmpfs", FSOPEN_CLOEXEC);
-    if (!size_configure(context, spec) ||
-        fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
-        return false;
-    }
-    AUTO_CLOSE int tree = fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV);
-    return tree >= 0 && move_mount(tree, "", AT_FDCWD, "/", MOVE_MOUNT_F_EMPTY_PATH) == 0 &&
-           fchdir(tree) == 0;
+    AUTO_CLOSE int tree = tmpfs_open(spec->tmp_bytes, inodes_of(spec));
+    return mount_staging_attach(tree);
 }
 
 /* After a failed restore, the next cell gets the same disk. */
@@ -264,8 +247,7 @@ static struct status root_make(const struct cell_spec *spec, uint32_t first_id, 
     if (first_id != 0 && ids < 0) {
         return file_error(msg, STEP " map", "user IDs");
     }
-    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-        !(spec->root_disk[0] != '\0' ? disk_enter(spec->root_disk) : memory_enter(spec))) {
+    if (!(spec->root_disk[0] != '\0' ? disk_enter(spec->root_disk) : memory_enter(spec))) {
         return file_error(msg, STEP " prepare", "its storage");
     }
     TRY(lowers_attach(&lowers, spec, top_tree, msg));
@@ -285,21 +267,16 @@ static struct status root_make(const struct cell_spec *spec, uint32_t first_id, 
     return status_ok();
 }
 
-/* Before Linux 6.15, an overlay's directories must be attached. A temporary mount namespace keeps
- * them from the host, even if this process is killed. */
 struct status writable_root_open(const struct cell_spec *spec, uint32_t first_id, int top_tree,
                                  int *root_fd, struct errmsg *msg)
 {
     AUTO_CLOSE int root = -1;
-    AUTO_CLOSE int directory = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    AUTO_CLOSE int mounts = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
-    if (directory < 0 || mounts < 0 || unshare(CLONE_NEWNS) != 0) {
+    struct mount_staging staging;
+    if (!mount_staging_enter(&staging, 022)) {
         return file_error(msg, STEP " create", "a mount namespace");
     }
-    const mode_t mask = umask(022);
     const struct status made = root_make(spec, first_id, top_tree, &root, msg);
-    (void)umask(mask);
-    if (setns(mounts, CLONE_NEWNS) != 0 || fchdir(directory) != 0) {
+    if (!mount_staging_leave(&staging)) {
         return file_error(msg, STEP " leave", "its mount namespace");
     }
     TRY(made);
