@@ -40,10 +40,10 @@ rewritten() {
         git -c "include.path=$SKEP_GIT_FOLDER/url.$$" ls-remote --get-url skep </dev/null
 }
 
-# Makes the first URL lead to the second. Git applies the longest insteadOf setting that matches.
+# Prints a setting that makes the first URL lead to the second. Git applies the longest insteadOf setting that matches.
 redirect() {
     quoted=$(printf '%s\n' "$2" | sed 's/["\\]/\\&/g')
-    printf '[url "%s"]\ninsteadOf = "%s"\n' "$quoted" "$1" >>"$SKEP_GIT_FOLDER/repositories" || exit
+    printf '[url "%s"]\ninsteadOf = "%s"\n' "$quoted" "$1"
 }
 
 # Sets target to where $url leads, and makes the URL without the login lead there too. An insteadOf setting may match only one of the two.
@@ -54,7 +54,7 @@ target_keep() {
         target=$server$path
     fi
     if [ "$(rewritten "$server$path")" != "$target" ]; then
-        redirect "$server$path" "$target"
+        redirect "$server$path" "$target" >>"$SKEP_GIT_FOLDER/repositories" || exit
     fi
 }
 
@@ -65,7 +65,7 @@ added_login_store() {
     *://* | *@*:*)
         if has_login "$(rewritten "$1")" && [ -n "${login%%:*}" ]; then
             store
-            redirect "$1" "$server$path"
+            redirect "$1" "$server$path" >>"$added" || exit
         fi
         ;;
     esac
@@ -131,9 +131,13 @@ done
 unset SKEP_GIT_URLS
 [ "$1" != --skep-store ] || exit 0
 if [ -n "$SKEP_GIT_FOLDER" ] && [ -n "$GIT_CONFIG_PARAMETERS" ] && [ -z "$transport" ]; then
+    # Only this command gets these settings, because they also match longer URLs, which need their own logins.
+    added=$SKEP_GIT_FOLDER/added.$$
+    : >"$added"
     for word; do
         added_login_store "$word"
     done
+    [ ! -s "$added" ] || set -- -c "include.path=$added" "$@"
     set +f
     subprocesses_wrap
 fi
