@@ -80,6 +80,7 @@ class Authors(BuilderCase):
         self.remote(self.project("raw", "{}"))
         with Terminal([*self.mac.command, "shell", "raw"], self.mac.environ) as t:
             t.type("stty size\r", "31 97")
+            t.type("", "$ ")  # The shell ignores a Ctrl-D that was typed before its prompt.
             t.type("\x04", "exit")
             self.assertEqual(t.process.wait(COMMAND_SECONDS), 0)
         self.mac.skep("exec", "raw", "none", code=127)
