@@ -208,9 +208,9 @@ static void the_upper_directory_is_no_working_directory(void **state)
     char link[32];
     prepare(&cell, "nothing");
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", CELL_UPPER_FD);
-    assert_int_equal(symlink(link, "image/work"), 0);
-    (void)snprintf(cell.spec.workdir, sizeof cell.spec.workdir, "/work");
-    expect_end(CELL_END_SETUP, "working directory /work: No such file");
+    assert_int_equal(symlink(link, "image/start"), 0);
+    (void)snprintf(cell.spec.workdir, sizeof cell.spec.workdir, "/start");
+    expect_end(CELL_END_SETUP, "working directory /start: No such file");
 }
 
 static void the_private_procfs_is_no_working_directory(void **state)
@@ -220,9 +220,9 @@ static void the_private_procfs_is_no_working_directory(void **state)
     prepare(&cell, "nothing");
     cell.spec.workstation = 1;
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", WORKSTATION_PROC_FD);
-    assert_int_equal(symlink(link, "image/work"), 0);
-    (void)snprintf(cell.spec.workdir, sizeof cell.spec.workdir, "/work");
-    expect_end(CELL_END_SETUP, "working directory /work: Too many levels");
+    assert_int_equal(symlink(link, "image/start"), 0);
+    (void)snprintf(cell.spec.workdir, sizeof cell.spec.workdir, "/start");
+    expect_end(CELL_END_SETUP, "working directory /start: Too many levels");
 }
 
 static void a_root_in_memory_is_bounded(void **state)

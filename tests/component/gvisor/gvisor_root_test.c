@@ -82,12 +82,12 @@ static void an_entry_point_prepares_files_and_drops_root(void **state)
 {
     (void)state;
     struct harness h;
-    script_open(&h, "grep 'CapEff:.00000000000000fb' /proc/self/status; test $PWD = /new/work;"
+    script_open(&h, "grep 'CapEff:.00000000000000fb' /proc/self/status; test $PWD = /new/start;"
                     "grep localhost /etc/hosts; grep hive /etc/hosts; chown 33 .;" AS_33
                     "sh -ec 'echo new >/home/file; mkfifo pipe; : >/tmp/a; : >/dev/shm/a;"
                     "test ! -w /etc; echo $((6 * 7)) dropped >/dev/stdout';"
                     "test $(stat -c %u /tmp/a) = 33");
-    (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/new/work");
+    (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/new/start");
     script_run(&h);
     assert_true(harness_log_has(&h, "42 dropped"));
     on_host(&h, "grep -q old image/home/file; test ! -e image/new");
@@ -157,7 +157,7 @@ static void links_and_devices_of_the_image_do_not_reach_the_host(void **state)
         struct harness h;
         script_open(&h, "grep hive /etc/hosts; test $(head -qc 1 /zero /home/zero | wc -c) = 0");
         h.spec.park = park;
-        (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/work/new");
+        (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/project/new");
         on_host(&h, "mkdir -p image$PWD/outside; for n in etc opt tmp work; do ln -s $PWD/outside "
                     "image/$n; done");
         script_run(&h);

@@ -211,7 +211,7 @@ class Images(ImageCase):
     def test_an_entry_point_runs_with_the_settings_of_its_image(self) -> None:
         files = {**self.programs("/bin/sh", "/usr/bin/perl"), "app/server.pl": Entry(SERVER, 0o400, 1001), "home/app": directory(0o700, 1001),
                  "etc/passwd": symlink("/lib/accounts"), "lib/accounts": "app:x:1001:100::/home/app:/bin/sh\n", "etc/group": "video:x:44:app\n"}
-        config = dict(WorkingDir="/work/new", ExposedPorts={"80/tcp": {}}, Volumes={"/data": {}}, StopSignal="SIGQUIT", Cmd=["perl", "/app/server.pl"])
+        config = dict(WorkingDir="/project/new", ExposedPorts={"80/tcp": {}}, Volumes={"/data": {}}, StopSignal="SIGQUIT", Cmd=["perl", "/app/server.pl"])
         self.take("site", write_image(f"{self.work}/ghost", None, files, User="ghost", **config))
         refused = self.cluster.deploy_files("site", {}, check=False, image="site", web="{}", root="writable")
         self.assertIn(b"""USER names "ghost", which is not in the image's /etc/passwd; correct""", refused.stderr)
@@ -224,19 +224,19 @@ class Images(ImageCase):
         (row,) = self.cluster.rows("image", "show", "site")
         self.assertEqual({key: row[key] for key in shown}, shown)
         self.cluster.deploy_files("site", {"server.pl": "die"}, image="site", web="{login: none}", scaling="{idle: 1s}")
-        self.assertEqual(Site(self.cluster, "site").wait_routed().request("GET", "/").body, b"1001 100 44 /home/app /work/new")
+        self.assertEqual(Site(self.cluster, "site").wait_routed().request("GET", "/").body, b"1001 100 44 /home/app /project/new")
         self.assertEqual(self.cluster.skep("exec", "site", "--", "perl", "-e", 'print "$> ", -s "/app/server.pl", readlink "/proc/self/cwd"').stdout.decode(),
-                         f"1001 {len(SERVER)}/work/new")
+                         f"1001 {len(SERVER)}/project/new")
         wait_for(lambda: b"stopped by QUIT" in self.cluster.skep("logs", "site").stdout, "the image's stop signal")
         self.delete("site")
         # Without code, another program also gets the image's directories.
         look = ["sh", "-c", "echo $PWD /app/*.pl"]
-        for code, wanted in (({}, b"/work/new /app/server.pl\n"), ({"own.pl": ""}, b"/app /app/own.pl\n")):
+        for code, wanted in (({}, b"/project/new /app/server.pl\n"), ({"own.pl": ""}, b"/app /app/own.pl\n")):
             self.cluster.deploy_files("look", code, image="site", command=json.dumps(look))
             self.assertEqual((self.cluster.call("look"), self.cluster.skep("exec", "look", "--", *look).stdout), (wanted, wanted))
             self.delete("look")
         self.cluster.deploy_files("own", {}, image="site", root="writable", server="[perl, /app/server.pl]", web="{login: none}")
-        self.assertEqual(Site(self.cluster, "own").wait_routed().request("GET", "/").body, b"1001 100 44 /home/app /work/new")
+        self.assertEqual(Site(self.cluster, "own").wait_routed().request("GET", "/").body, b"1001 100 44 /home/app /project/new")
         self.delete("own")
 
     def test_a_second_user_has_secrets_output_and_files_in_a_volume(self) -> None:
