@@ -474,8 +474,6 @@ static struct status root_fill(struct cell_spec *spec, const struct instance_pla
                                struct errmsg *msg)
 {
     spec->writable_root = place->writable_root;
-    spec->root_layers = place->root_layers;
-    spec->root_layers_count = place->root_layers_count;
     spec->id_ranges_first = place->id_ranges_first;
     spec->id_ranges_count = place->id_ranges_count;
     return text_fill(spec->root_disk, sizeof spec->root_disk,

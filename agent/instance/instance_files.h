@@ -86,8 +86,6 @@ struct instance_place {
     const struct logring_seal *log_seal; /* NULL: its log is plain */
     bool writable_root;                  /* this and the rest: as in cell_spec */
     const char *root_disk;               /* or NULL */
-    struct cell_mount *root_layers;
-    size_t root_layers_count;
     uint32_t id_ranges_first, id_ranges_count;
 };
 

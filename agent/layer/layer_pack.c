@@ -3,6 +3,7 @@
 #include "agent/layer/layer_image.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/folders.h"
 #include "common/mem.h"
 
 #include <dirent.h>
@@ -174,12 +175,10 @@ static struct status marks_read(struct packer *p, int fd, uint32_t index)
 
 static struct status names_read(struct packer *p, int fd, uint32_t index)
 {
-    AUTO_CLOSE int own = openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *directory = own < 0 ? NULL : fdopendir(own);
+    DIR *directory = folders_list(fd, ".");
     if (directory == NULL) {
         return done(p, false);
     }
-    (void)fd_steal(&own);
     struct status s = status_ok();
     while (status_is_ok(s)) {
         errno = 0;

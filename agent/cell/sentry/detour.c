@@ -1,8 +1,10 @@
 #include "agent/cell/sentry/detour.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <sys/ptrace.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 
 enum {
@@ -116,4 +118,17 @@ struct answer detour_take(struct sentry *s, const struct call *c, detour_steps *
     while (ptrace(PTRACE_DETACH, tid, 0, signal) != 0 && stop_await(tid, &signal) != STOP_NONE) {
     }
     return answer_later();
+}
+
+int detour_open(struct detour *d, const struct call *c, int directory, uint64_t path, int flags)
+{
+    const uint64_t opening[6] = {(uint64_t)directory, path, (uint64_t)(flags | O_PATH | O_CLOEXEC)};
+    const int64_t opened = detour_call(d, SYS_openat, opening);
+    if (opened < 0) {
+        return (int)opened;
+    }
+    const uint64_t closing[6] = {(uint64_t)opened};
+    const int fd = guest_take_fd(&c->guest, (int)opened);
+    (void)detour_call(d, SYS_close, closing);
+    return fd;
 }

@@ -39,4 +39,8 @@ struct answer detour_take(struct sentry *s, const struct call *c, detour_steps *
 /* One of the steps: what the kernel answers, -ESRCH when the thread is gone. */
 int64_t detour_call(struct detour *d, long number, const uint64_t a[6]);
 
+/* Has the thread look up the path at that address, with O_PATH and these flags. Returns the
+ * sentry's descriptor of the file, or a negative errno. */
+int detour_open(struct detour *d, const struct call *c, int directory, uint64_t path, int flags);
+
 #endif

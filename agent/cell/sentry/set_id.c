@@ -18,17 +18,8 @@ static int file_find(struct detour *d, const struct call *c)
     if (c->number == SYS_fchmod) {
         return guest_take_fd(&c->guest, (int)c->a[0]);
     }
-    const bool at = c->number == SYS_fchmodat;
-    const uint64_t opening[6] = {at ? c->a[0] : (uint64_t)AT_FDCWD, c->a[at ? 1 : 0],
-                                 O_PATH | O_CLOEXEC};
-    const int64_t opened = detour_call(d, SYS_openat, opening);
-    if (opened < 0) {
-        return (int)opened;
-    }
-    const uint64_t closing[6] = {(uint64_t)opened};
-    const int fd = guest_take_fd(&c->guest, (int)opened);
-    (void)detour_call(d, SYS_close, closing);
-    return fd;
+    return c->number == SYS_fchmodat ? detour_open(d, c, (int)c->a[0], c->a[1], 0)
+                                     : detour_open(d, c, AT_FDCWD, c->a[0], 0);
 }
 
 static bool is_own(const struct own_mounts *mounts, const struct statx *file)

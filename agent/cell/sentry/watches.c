@@ -22,16 +22,9 @@ static int file_find(struct detour *d, const struct call *c)
     const bool follows = (c->a[2] & IN_DONT_FOLLOW) == 0;
     const uint64_t readable[6] = {(uint64_t)AT_FDCWD, c->a[1], R_OK,
                                   AT_EACCESS | (follows ? 0 : AT_SYMLINK_NOFOLLOW)};
-    const uint64_t opening[6] = {c->a[1], O_PATH | O_CLOEXEC | (follows ? 0 : O_NOFOLLOW)};
-    int64_t result = detour_call(d, SYS_faccessat2, readable);
-    result = result < 0 ? result : detour_call(d, SYS_open, opening);
-    if (result < 0) {
-        return (int)result;
-    }
-    const uint64_t closing[6] = {(uint64_t)result};
-    const int fd = guest_take_fd(&c->guest, (int)result);
-    (void)detour_call(d, SYS_close, closing);
-    return fd;
+    const int64_t result = detour_call(d, SYS_faccessat2, readable);
+    return result < 0 ? (int)result
+                      : detour_open(d, c, AT_FDCWD, c->a[1], follows ? 0 : O_NOFOLLOW);
 }
 
 static int64_t watch_add(struct detour *d, const void *plan)
