@@ -438,7 +438,7 @@ void fake_start(struct fake *f, unsigned n, uint32_t concurrency)
         .tmp_bytes = 1 << 20,
         .processes_max = 32,
         .concurrency = concurrency,
-        .timeout_ms = 30000,
+        .timeout_ms = f->timeout_ms != 0 ? f->timeout_ms : 30000,
         .startup_timeout_ms = 30000,
         .chunks = bytes_of(f->chunks.digests, f->chunks.count * sizeof *f->chunks.digests),
         .package_bytes = f->chunks.bytes,

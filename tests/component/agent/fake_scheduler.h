@@ -57,6 +57,7 @@ struct fake {
     size_t instances_count;
     struct digest revision;
     const char *data_class; /* of instances that are started from now on */
+    uint64_t timeout_ms;    /* likewise; 0: 30 s */
     struct package package;
     struct chunk_list chunks;
     bool chunks_lost; /* the answer to chunk_get is NOT_FOUND */

@@ -108,6 +108,7 @@ static void a_crash_is_answered_with_its_cause(void **state)
 static void a_timeout_kills_what_does_not_give_up(void **state)
 {
     struct fake *f = *state;
+    f->timeout_ms = 1000; /* The handler may run this long, although its caller has left. */
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "hold", 200);
     FAKE_UNTIL(f, fake_result(f, 1) != NULL && fake_state(f, 1) == INSTANCE_ENDED);
