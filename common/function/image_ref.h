@@ -23,6 +23,8 @@ enum {
     IMAGE_ENV_MAX = 64,   /* variables of an image's configuration */
     IMAGE_WORDS_MAX = 64, /* of its entrypoint */
     IMAGE_TEXT_BYTES_MAX = 4096,
+    IMAGE_STACK_MAX = 128,     /* an image, and those that it lies on */
+    IMAGE_STACKS_VERSION = 20, /* of the cluster and the agent */
 };
 
 /* In skep.yaml: the node's own root. */

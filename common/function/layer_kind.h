@@ -11,9 +11,11 @@
 
 #include <stdbool.h>
 
-/* In a namespace, the images whose names begin so were built from `packages`. They are collected
- * once no revision uses them. */
+/* In a namespace, the images whose names begin so were built from `packages`. Those that nothing
+ * uses are evicted when their space is needed. */
 #define LAYER_NAME_PREFIX "packages."
+#define LAYER_STEP_NAME LAYER_NAME_PREFIX "step"   /* of every build step's image */
+#define LAYER_SAVED_NAME LAYER_NAME_PREFIX "saved" /* of every saved sandbox's image */
 #define LAYER_CONDA_FOLDER "/opt/conda"
 #define LAYER_PYTHON_FOLDER "/opt/packages"
 #define LAYER_MODELS_FOLDER "/opt/models" /* in the layout of the Hugging Face cache */

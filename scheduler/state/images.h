@@ -17,7 +17,7 @@
 enum {
     CATALOG_IMAGES_MAX = 1000, /* versions of all shared names; see also image_quota.h */
     CATALOG_IMAGE_REF_BYTES = NAME_BYTES_MAX + 1 + IMAGE_REF_BYTES,
-    SPEC_IMAGES_MAX = 1 + LAYERS_MAX,
+    SPEC_IMAGES_MAX = IMAGE_STACK_MAX + LAYERS_MAX,
 };
 
 struct catalog;
@@ -30,7 +30,9 @@ struct catalog_image {
     uint8_t keys[BUILD_KEYS_MAX * DIGEST_BYTES]; /* spec.build_keys, once they have changed */
     uint64_t index;                              /* of the command that put it last */
     uint64_t time_ms;                            /* Unix, of the same */
-    bool marked;                                 /* scratch of layers_unused */
+    uint64_t used_ms;                            /* Unix, of the last use since then, or 0 */
+    bool marked;                                 /* scratch of image_uses.c */
+    bool hit; /* not replicated: a build has reused it, and the log does not say so yet */
     UT_hash_handle hh;
 };
 
@@ -44,6 +46,7 @@ struct image_table {
 NODISCARD struct status image_spec_check(const struct image_spec *spec, struct errmsg *msg);
 
 bool image_is_owned(const struct image_spec *spec);
+bool image_is_saved(const struct image_spec *spec);
 void image_spec_ref(const struct image_spec *spec, char out[CATALOG_IMAGE_REF_BYTES]);
 bool catalog_image_is_layer(const struct catalog_image *image);
 
@@ -70,7 +73,10 @@ NODISCARD struct status images_resolve_for(const struct image_table *t, const ch
 /* Finds the image that a revision of that function names; NULL when there is none. */
 struct catalog_image *images_find_pinned(const struct image_table *t, const char *function,
                                          const char *pin);
-/* Lists the root image and the layers of a revision, as far as they exist. Returns how many. */
+/* Lists the images that `top` lies on, the lowest first, and then `top`. Returns how many. */
+size_t images_stack(const struct image_table *t, const struct catalog_image *top,
+                    struct catalog_image *out[IMAGE_STACK_MAX]);
+/* Lists the root image, those below it, and the layers of a revision, as far as they exist. Returns how many. */
 size_t images_of_spec(const struct image_table *t, const struct function_spec *spec,
                       struct catalog_image *out[SPEC_IMAGES_MAX]);
 /* NOT_FOUND if an image or a layer of the revision does not exist. */
@@ -79,6 +85,14 @@ NODISCARD struct status images_are_there(const struct image_table *t,
 /* Returns the name of a function whose current revision uses the image, or, with `kept`, any
  * revision; NULL when none does. */
 const char *images_user(const struct catalog *c, const struct catalog_image *image, bool kept);
+
+/* Finds the image that a new one would lie on directly; NULL when there is none. */
+const struct catalog_image *images_parent(const struct image_table *t,
+                                          const struct image_spec *spec);
+void images_remove(struct image_table *t, struct catalog_image *i);
+/* The refusals of images_put. */
+NODISCARD struct status images_put_check(const struct catalog *c, const struct image_spec *spec,
+                                         struct errmsg *msg);
 
 /* Apply the commands. */
 struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg);

@@ -320,6 +320,7 @@ struct state value_state_first(struct arena *a)
     }
     for (size_t i = 0; i < s.images_count; i++) {
         clear_later(s.images[i].spec, PART_image_spec);
+        clear_later(&s.images[i], PART_state_image);
     }
     for (size_t i = 0; i < s.keys_count; i++) {
         clear_later(&s.keys[i], PART_state_key);
