@@ -19,4 +19,4 @@ skep_library(agent_core
     core_requests.c
     core_results.c
     core_streams.c
-  LINK skep_message)
+  LINK skep_manifest skep_message)

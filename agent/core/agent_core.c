@@ -572,7 +572,6 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     m.heartbeat.no_cells = c->no_cells;
     m.heartbeat.has_egress = c->config.egress;
     m.heartbeat.has_images = true;
-    m.heartbeat.has_writable_root = has_writable_root(c);
     m.heartbeat.gvisor = c->gvisor;
     m.heartbeat.gvisor_why = c->gvisor_why;
     m.heartbeat.encryption = c->encryption.method;

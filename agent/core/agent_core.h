@@ -119,6 +119,7 @@ struct agent_core_config {
     char python[8];            /* as in node_register */
     /* Why the node offers no writable root; borrowed. NULL or empty: it offers one. */
     const char *no_writable_root;
+    uint32_t id_ranges; /* each instance with a writable root takes a range */
 };
 
 struct agent_core_stats {

@@ -70,6 +70,7 @@ struct core_instance {
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     uint64_t ready_memory_bytes;         /* as in instance_report */
+    bool has_id_range;                   /* false after an adoption */
     bool crowded_out;                    /* killed within its limit, since the node lacked memory */
     uint64_t timeout_ms;                 /* of an attempt whose invoke names none */
     uint64_t startup_ms;                 /* the time for its start */

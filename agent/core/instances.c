@@ -3,6 +3,8 @@
 #include "agent/core/core_internal.h"
 
 #include "common/check.h"
+#include "common/manifest/root.h"
+#include "common/share.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -203,6 +205,35 @@ static void instance_startup_due(struct agent_core *c, uint64_t now_us, struct c
     core_due(c, i->due_us);
 }
 
+/* Tiny instances could otherwise take the node's whole table, or all of its ID ranges. */
+static struct status share_check(const struct agent_core *c, const struct function_spec *f,
+                                 struct errmsg *msg)
+{
+    const bool takes_range = c->config.id_ranges > 0 && spec_root_wants_writable(f);
+    struct share_use all = {1, 1}, ranges = {1, 1};
+    struct name space, other;
+    qname_namespace(f->name, &space);
+    for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+        qname_namespace(i->function.text, &other);
+        const bool own = strcmp(space.text, other.text) == 0;
+        all.total++;
+        all.own += own;
+        ranges.total += i->has_id_range;
+        ranges.own += own && i->has_id_range;
+    }
+    if (all.own > 1 && !share_fits_within(all, AGENT_INSTANCES_MAX)) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "the namespace %s has its share of the node's %d instances", space.text,
+                           AGENT_INSTANCES_MAX);
+    }
+    if (takes_range && ranges.own > 1 && !share_fits_within(ranges, c->config.id_ranges)) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "the namespace %s has its share of the node's %u cells.id_ranges",
+                           space.text, c->config.id_ranges);
+    }
+    return status_ok();
+}
+
 void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
 {
     struct core_instance *i = core_instance_find(c, s->instance);
@@ -234,6 +265,9 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
     };
     struct errmsg msg = {{0}};
     struct status status = core_gpus_check(c, s, &msg);
+    if (status_is_ok(status) && s->disk_shared) {
+        status = share_check(c, s->spec, &msg);
+    }
     if (status_is_ok(status)) {
         status = instance_new(c, &report, core_cpu_reserved(c), &i, &msg);
     }
@@ -251,6 +285,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
         return;
     }
     c->stats.starts++;
+    i->has_id_range = spec_root_wants_writable(s->spec);
     i->timeout_ms = s->spec->timeout_ms;
     i->stop_grace_ms = s->spec->stop_grace_ms;
     i->idle_ms = s->spec->sandbox_idle_ms;

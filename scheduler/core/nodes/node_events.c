@@ -225,10 +225,7 @@ static void keep_cells(struct node *n, const char *why)
 /* Returns whether the node has gained an ability since it registered. */
 static bool keep_abilities(struct node *n, const struct heartbeat *h)
 {
-    const bool gained = (h->has_egress && !n->egress) ||
-                        (h->has_images && n->no_images[0] != '\0') ||
-                        (h->has_writable_root && !n->writable_root);
-    n->writable_root = n->writable_root || h->has_writable_root;
+    const bool gained = (h->has_egress && !n->egress) || (h->has_images && n->no_images[0] != '\0');
     n->egress = n->egress || h->has_egress;
     if (h->has_images) {
         n->no_images[0] = '\0';

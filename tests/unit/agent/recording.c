@@ -192,6 +192,7 @@ static int setup(void **state, uint64_t term_heard)
     struct recording *r = mem_must(mem_zalloc(1, sizeof *r));
     const struct agent_core_config config = {.boot = 7,
                                              .term_heard = term_heard,
+                                             .id_ranges = 16,
                                              .cpu_millis = RECORDING_CPU,
                                              .memory_bytes = RECORDING_MEMORY,
                                              .held_bytes_max = RECORDING_HELD_BYTES};

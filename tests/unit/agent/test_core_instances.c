@@ -181,6 +181,36 @@ static void the_table_of_instances_has_a_limit(void **state)
     recording_expect(r, "send 1 event i4097 ENDED LIMIT the node already has 4096 instances\n");
 }
 
+/* Starts instances of the function until the agent refuses, and returns their number. */
+static unsigned starts_until_refused(struct recording *r, const char *name, const char *root)
+{
+    const unsigned before = (unsigned)agent_core_stats(r->core).starts;
+    struct function_spec spec = {.name = name, .root = root};
+    struct message m = {
+        .type = MESSAGE_START, .term = 5, .start = {.spec = &spec, .disk_shared = true}};
+    unsigned count = 0;
+    for (; count <= AGENT_INSTANCES_MAX; count++) {
+        recording_clear(r);
+        m.start.instance = instance_n(before + count + 1);
+        agent_core_receive(r->core, r->now_us, 1, &m);
+        if (strstr(r->text, "has its share") != NULL) {
+            break;
+        }
+    }
+    recording_clear(r);
+    return count;
+}
+
+static void a_namespace_leaves_instances_and_id_ranges_to_others(void **state)
+{
+    struct recording *r = *state;
+    assert_int_equal(starts_until_refused(r, "a/f", "writable"), 12);
+    assert_int_equal(starts_until_refused(r, "a/g", "writable"), 0);
+    assert_int_equal(starts_until_refused(r, "a/g", ""), 3072 - 12);
+    assert_int_equal(starts_until_refused(r, "b/f", "writable"), 3);
+    assert_int_equal(starts_until_refused(r, "b/g", ""), 768 - 3);
+}
+
 static void a_stop_of_an_unknown_instance_says_so(void **state)
 {
     struct recording *r = *state;
@@ -499,6 +529,7 @@ int main(void)
         LED(a_start_that_fails_at_once_is_reported),
         LED(start_survives_oom),
         LED(the_table_of_instances_has_a_limit),
+        LED(a_namespace_leaves_instances_and_id_ranges_to_others),
         LED(a_stop_of_an_unknown_instance_says_so),
         LED(a_stop_waits_for_what_runs),
         LED(a_kill_does_not_wait),

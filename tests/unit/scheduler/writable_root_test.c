@@ -120,11 +120,9 @@ static void the_key_waits_for_a_capable_node(void **state)
     expect(w, "");
     user_query(w, 7, "why", "f");
     expect_records(w, "enable writable roots there (" WHY ")");
-    const struct message beat = {.type = MESSAGE_HEARTBEAT,
-                                 .request = 9,
-                                 .heartbeat = {.sequence = 9, .has_writable_root = true}};
-    core_receive(w->core, w->now, AGENT_PEERS + 1, &beat);
-    expect_start(w, "a1 start i1 f\n");
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.writable_root = true});
+    expect_start(w, "a2 start i1 f\n");
 }
 
 int main(void)
