@@ -2,8 +2,8 @@
  * docs/internals/builders.md describes them.
  *
  * The leader creates them in a namespace when a client asks for one (the action builder.prepare).
- * Their instances run only as holds (proto/holds.h), on the node's own root file system, with the
- * node's skep at BUILDER_PROGRAM.
+ * Their instances run only as holds (proto/holds.h). Except for build steps, they have the node's
+ * own root file system, with the node's skep at BUILDER_PROGRAM.
  *
  * Thread: any; constants only. */
 #ifndef PROTO_BUILDERS_H
@@ -20,6 +20,7 @@ enum builder_kind {
     BUILDER_BUILD,          /* the same with a scratch disk, on which it packs layers */
     BUILDER_INSTALL,        /* an ordinary sandbox with egress, in which the package tools run */
     BUILDER_INSTALL_GVISOR, /* the same for authors who must use gVisor */
+    BUILDER_STEP,           /* runs build steps, each in the writable root that its hold chooses */
     BUILDER_KINDS,
 };
 
@@ -28,6 +29,9 @@ enum { BUILDER_VERSION = 19, BUILDER_STEPS_VERSION = 20 }; /* of the cluster, an
 /* A build starts on a small disk, and runs again on a larger one if it must. Each step of the size
  * has its own functions, so that concurrent builds do not resize each other's instances. */
 enum { BUILDER_STEPS = 4 };
+
+/* The name of a BUILDER_STEP ends in so many hexadecimal digits of a digest of its needs. */
+enum { BUILDER_STEP_DIGITS = 12 };
 
 #define BUILDER_ACTION "builder.prepare"
 #define BUILDER_PREFIX "/builder"
@@ -45,8 +49,8 @@ enum { BUILDER_STEPS = 4 };
 
 static inline const char *builder_name(unsigned kind)
 {
-    static const char *const names[BUILDER_KINDS] = {"", "skep.deploy", "skep.build",
-                                                     "skep.install", "skep.install-gvisor"};
+    static const char *const names[BUILDER_KINDS] = {
+        "", "skep.deploy", "skep.build", "skep.install", "skep.install-gvisor", "skep.step-"};
     return names[kind < BUILDER_KINDS ? kind : BUILDER_NONE];
 }
 
@@ -89,7 +93,8 @@ static inline enum builder_kind builder_named(const char *function)
         const size_t size = strlen(builder_name(kind));
         const unsigned step = kind != BUILDER_DEPLOY ? builder_step_named(name) : 0;
         if (strncmp(name, builder_name(kind), size) == 0 &&
-            strcmp(name + size, builder_step_suffix(step)) == 0) {
+            (kind == BUILDER_STEP ? strlen(name + size) == BUILDER_STEP_DIGITS
+                                  : strcmp(name + size, builder_step_suffix(step)) == 0)) {
             return (enum builder_kind)kind;
         }
     }
@@ -106,6 +111,12 @@ static inline bool builder_deploys(unsigned kind)
 static inline bool builder_installs(unsigned kind)
 {
     return kind == BUILDER_INSTALL || kind == BUILDER_INSTALL_GVISOR;
+}
+
+/* These kinds run the node's skep, on the node's root file system. */
+static inline bool builder_runs_skep(unsigned kind)
+{
+    return builder_deploys(kind) || builder_installs(kind);
 }
 
 #endif
