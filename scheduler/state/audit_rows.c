@@ -465,10 +465,18 @@ ROW(command_backup_schedule,
     with(t, "instance_role", m->spec_count > 0 && m->spec->instance_role ? "yes" : ""),
     with_number(t, "every_ms", m->spec_count > 0 ? m->spec->every_ms : 0),
     with_number(t, "keep", m->spec_count > 0 ? m->spec->keep : 0))
-ROW(command_image_put, tell(t, "image.put", m->spec->name),
-    with(t, "digest", digest(t, &m->spec->digest)), with(t, "namespace", m->spec->space))
-ROW(command_image_delete, tell(t, "image.delete", m->name))
-ROW(command_image_gc, tell(t, "image.gc", ""))
+ROW(command_image_put,
+    image_is_saved(m->spec) ? tell(t, "saved.put", m->spec->saved_name)
+                            : tell(t, "image.put", m->spec->name),
+    with(t, "digest", image_is_saved(m->spec) ? "" : digest(t, &m->spec->digest)),
+    with(t, "namespace", m->spec->space), with(t, "user", m->spec->saved_by),
+    with(t, "function", m->spec->saved_from))
+ROW(command_image_delete,
+    tell(t, m->saved_by != NULL && m->saved_by[0] != '\0' ? "saved.delete" : "image.delete", m->name),
+    with(t, "user", m->saved_by))
+ROW(command_image_gc, tell(t, "image.gc", ""), with_number(t, "evict_bytes", m->evict_bytes),
+    with(t, "namespace", m->evict_space))
+ROW(command_image_use, NO_RECORD)
 ROW(command_cluster_version, tell(t, "cluster.finalize", number(t, m->version)))
 ROW(command_audit, NO_RECORD) /* Its entries are the records. */
 ROW(command_namespace_put, tell(t, "namespace.create", m->name), with(t, "owner", m->owner),

@@ -31,6 +31,11 @@ bool image_is_owned(const struct image_spec *spec)
     return spec->space != NULL && spec->space[0] != '\0';
 }
 
+bool image_is_saved(const struct image_spec *spec)
+{
+    return spec->saved_by != NULL && spec->saved_by[0] != '\0';
+}
+
 bool catalog_image_is_layer(const struct catalog_image *image)
 {
     return image_is_owned(&image->spec) && layer_name_is(image->spec.name);

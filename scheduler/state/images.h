@@ -76,7 +76,8 @@ struct catalog_image *images_find_pinned(const struct image_table *t, const char
 /* Lists the images that `top` lies on, the lowest first, and then `top`. Returns how many. */
 size_t images_stack(const struct image_table *t, const struct catalog_image *top,
                     struct catalog_image *out[IMAGE_STACK_MAX]);
-/* Lists the root image, those below it, and the layers of a revision, as far as they exist. Returns how many. */
+/* Lists the root image, those below it, and the layers of a revision, as far as
+ * they exist. Returns how many. */
 size_t images_of_spec(const struct image_table *t, const struct function_spec *spec,
                       struct catalog_image *out[SPEC_IMAGES_MAX]);
 /* NOT_FOUND if an image or a layer of the revision does not exist. */
