@@ -64,6 +64,7 @@ struct agent {
     struct image_store *images;
     struct volume_store *volumes;
     struct instance_table *instances;
+    struct saver *saver;
     struct log_tail log_tail;
     struct self_check *self_check;
     struct isolation_round *isolation; /* NULL: there is no probe */

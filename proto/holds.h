@@ -25,9 +25,12 @@ enum {
     HOLD_TIMEOUT_MS_DEFAULT = 60 * 60 * 1000,
 };
 
-/* Whether it is the spawn of a hold, or a call to one. */
+/* Whether it is the spawn of a hold, a call to one, or its save. */
 static inline bool message_names_hold(const struct message *m)
 {
+    if (m->type == MESSAGE_HOLD_SAVE) {
+        return true;
+    }
     return m->type == MESSAGE_CALL ? !id_is_zero(m->call.hold)
                                    : m->type == MESSAGE_SPAWN && m->spawn.hold != HOLD_NONE;
 }

@@ -87,6 +87,8 @@ enum {
     CELL_GROUPS_MAX = 64,
     CELL_IDS = 65536,       /* users and groups of a cell that has more than one */
     CELL_UPPER_FD = 900,    /* the supervisor's descriptor of a writable root's upper directory */
+    CELL_MERGED_FD = 910,   /* likewise of that root's overlay, without the mounts in it */
+    CELL_WORKDIR_FD = 911,  /* likewise of a workstation's /app */
     CELL_FILES_SOFT = 1024, /* open files; select(2) takes no higher descriptor */
     CELL_FILES_MAX = 65536,
     CELL_SPEC_BYTES_MAX = 256 << 10,

@@ -139,6 +139,7 @@ struct deploy_job {
     struct function_spec spec; /* of a deploy */
     struct image_spec image;   /* of an image */
     bool is_image, is_layer, dry_run, trial;
+    uint64_t save; /* the save job that gets the result instead of the client; 0: none */
     struct core_time began;
     uint64_t renewed_bytes; /* to be counted against the namespace */
     struct {
@@ -236,6 +237,7 @@ struct server {
     struct drills *drills;         /* NULL until an exercise needs it */
     struct own_faults *own_faults; /* own_faults.h */
     struct deploy_job *deploys;
+    struct save_job *saves; /* save_jobs.h */
     struct arena decode; /* reset for each message */
     struct buffer encode;
     struct answer_queue answers; /* see answers.h */

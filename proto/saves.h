@@ -1,0 +1,22 @@
+/* A save turns the files of a hold (holds.h) into an image: a build step or a saved sandbox.
+ *
+ *     owner --hold_save--> leader --save_order--> agent: freeze, pack, thaw
+ *                          leader <--chunk_query, chunk_put, save_report-- agent
+ *     owner <--the pin---- leader: verify, replicate, commit
+ *
+ * The owner repeats its request until it has the result, and each request repeats the order. The
+ * agent keeps the last layer of each instance, so a new leader gets the same files.
+ *
+ * Thread: any; constants only. */
+#ifndef PROTO_SAVES_H
+#define PROTO_SAVES_H
+
+enum {
+    SAVE_VERSION = 20, /* of the cluster, and of the agents */
+    SAVE_ID_BYTES_MAX = 64,
+    SAVE_WAIT_MS_MAX = 20 * 1000,
+    SAVE_ABANDONED_MS = 60 * 1000, /* without a request, a save is canceled */
+    SAVE_STACK_MAX = 32,           /* images in a root; a save merges layers to stay within it */
+};
+
+#endif
