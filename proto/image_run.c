@@ -33,6 +33,7 @@ struct status image_run_check(const struct image_run *run, size_t count, struct 
     const char *field = !user_fits(run)                                ? "user"
                         : !texts_fit(run->ports, run->ports_count)     ? "ports"
                         : !texts_fit(run->volumes, run->volumes_count) ? "volumes"
+                        : !texts_fit(run->shell, run->shell_count)     ? "shell"
                         : run->stop_signal > IMAGE_SIGNAL_MAX          ? "stop_signal"
                                                                        : NULL;
     return field == NULL ? status_ok()
@@ -60,6 +61,9 @@ size_t image_run_text_bytes(const struct image_run *run)
     }
     for (size_t i = 0; i < run->volumes_count; i++) {
         bytes += strlen(run->volumes[i].text);
+    }
+    for (size_t i = 0; i < run->shell_count; i++) {
+        bytes += strlen(run->shell[i].text);
     }
     return bytes;
 }

@@ -333,6 +333,23 @@ static bool keys_take(json_t *object, struct arena *a, struct text **out, size_t
     return good;
 }
 
+/* Leaves out a shell that is malformed or too long. False: out of memory. */
+static bool shell_take(const json_t *list, struct arena *a, struct image_run *run)
+{
+    run->shell = arena_zalloc(a, IMAGE_RUN_LIST_MAX, sizeof *run->shell);
+    for (size_t i = 0; run->shell != NULL && i < json_array_size(list); i++) {
+        const char *word = json_string_value(json_array_get(list, i));
+        if (i == IMAGE_RUN_LIST_MAX || word == NULL || strlen(word) > IMAGE_RUN_TEXT_BYTES_MAX) {
+            return true;
+        }
+        if ((run->shell[i].text = arena_copy(a, word)) == NULL) {
+            return false;
+        }
+    }
+    run->shell_count = json_array_size(list);
+    return run->shell != NULL;
+}
+
 /* Reads SIGQUIT, QUIT, 3 or SIGRTMIN+3. Returns 0 for anything else. */
 static uint32_t signal_parse(const char *text)
 {
@@ -375,9 +392,11 @@ static struct status run_take(const json_t *from, struct arena *a, struct oci_co
     }
     run->user = arena_copy(a, user != NULL ? user : "");
     if (run->user == NULL || !keys_take(ports, a, &run->ports, &run->ports_count) ||
-        !keys_take(volumes, a, &run->volumes, &run->volumes_count)) {
+        !keys_take(volumes, a, &run->volumes, &run->volumes_count) ||
+        !shell_take(json_object_get(from, "Shell"), a, run)) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    run->has_onbuild = json_array_size(json_object_get(from, "OnBuild")) > 0;
     run->stop_signal = stop != NULL ? signal_parse(stop) : 0;
     c->ignored = stop != NULL && stop[0] != '\0' && run->stop_signal == 0 ? "STOPSIGNAL"
                  : !is_whole(volumes, run->volumes_count)                 ? "VOLUME"
@@ -415,6 +434,7 @@ static struct status config_take(const json_t *root, struct arena *a, struct oci
                    IMAGE_ENV_MAX, msg));
     TRY(texts_take("config: Entrypoint", json_object_get(run, "Entrypoint"), a, c.entrypoint,
                    &c.entrypoint_count, IMAGE_WORDS_MAX, msg));
+    c.run.entrypoint_words = (uint32_t)c.entrypoint_count;
     TRY(texts_take("config: Cmd", json_object_get(run, "Cmd"), a, c.entrypoint, &c.entrypoint_count,
                    IMAGE_WORDS_MAX, msg));
     TRY(run_take(run, a, &c, msg));

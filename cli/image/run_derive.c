@@ -142,8 +142,12 @@ static struct status settings_list(const struct oci_config *c, struct buffer *ou
         TRY(setting_add(out, "ENV", c->env[i]));
     }
     for (size_t i = 0; i < c->entrypoint_count; i++) {
-        TRY(setting_add(out, "ENTRYPOINT", c->entrypoint[i]));
+        TRY(setting_add(out, i < c->run.entrypoint_words ? "ENTRYPOINT" : "CMD", c->entrypoint[i]));
     }
+    for (size_t i = 0; i < c->run.shell_count; i++) {
+        TRY(setting_add(out, "SHELL", c->run.shell[i].text));
+    }
+    TRY(c->run.has_onbuild ? setting_add(out, "ONBUILD", "") : status_ok());
     for (size_t i = 0; i < c->run.ports_count; i++) {
         TRY(setting_add(out, "EXPOSE", c->run.ports[i].text));
     }
