@@ -62,6 +62,7 @@ struct step {
     bool gpu;      /* the function's resources.gpu, or else any one GPU */
     bool packages; /* mounts the function's package layers, and adds their variables */
     bool offline;
+    bool force; /* runs even if it is cached */
 
     /* STEP_COPY, and STEP_DIRECTORY, which creates the target if it is missing */
     struct step_source source;

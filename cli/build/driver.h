@@ -1,0 +1,20 @@
+/* Runs a list of steps in the cluster, for the selected function of a deployment.
+ * docs/reference/build-steps.md has the rules.
+ *
+ * Thread: one, blocking. Progress and the steps' output go to standard error. */
+#ifndef CLI_BUILD_DRIVER_H
+#define CLI_BUILD_DRIVER_H
+
+#include "cli/build/steps.h"
+
+/* Takes each layer from the namespace's cache, or builds it. *out can be a later stage's image.
+ * With --plan nothing runs, and *out has a zero digest if a step would. */
+NODISCARD struct status driver_build(struct step_planning *p, const struct step_list *list,
+                                     const struct image_spec **out);
+/* Runs one STEP_RUN on the image, and saves nothing. *output is its standard output. */
+NODISCARD struct status driver_ask(struct step_planning *p, const struct image_spec *image,
+                                   const struct step *step, const char **output, int *code);
+/* Makes the image the function's. */
+void driver_image_use(struct deployment *d, const struct image_spec *image);
+
+#endif
