@@ -16,9 +16,11 @@ struct stage;
 
 /* One file, directory or link of the function's directory, or a given text. */
 struct step_file {
-    const char *path; /* relative to the function's directory; NULL: `content`, with mode 0644 */
+    const char *path; /* relative to the function's directory; NULL: `content` */
     struct bytes content;
     const char *name; /* relative to the destination */
+    uint32_t mode;    /* with the type, as on the author's machine; a builder's copy may differ */
+    const char *link; /* the target of a link, likewise */
 };
 
 /* What a step copies or mounts: paths of a stage, or else files. */

@@ -84,8 +84,9 @@ struct deployment {
     uint64_t application;
     struct buffer omitted; /* rules as in .skepignore */
     /* Without the omitted files, and with them. The second is packed only if a function has no
-     * packages.npm, and may need the directory's node_modules. */
-    struct deployment_code codes[2];
+     * packages.npm, and may need the directory's node_modules. The third has no files, for
+     * functions whose Dockerfile copies them. */
+    struct deployment_code codes[3];
     struct deployment_code *code; /* of the selected function */
     struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
     size_t layers_count;

@@ -38,6 +38,10 @@ struct package_omissions {
     struct bytes rules; /* as in .skepignore, whose own rules come later */
     /* Says which regular files are listed whatever the rules say, by their names. May be NULL. */
     bool (*forced)(const char *name);
+    /* Leaves out more paths, whatever the rules say. May be NULL. */
+    bool (*excludes)(const void *data, const char *path, bool folder);
+    const void *data;
+    bool any_links; /* A link that leaves the directory is listed, with the target ".". */
 };
 
 /* Lists the directory. without may be NULL. INVALID for what cannot be uploaded (outward links,
