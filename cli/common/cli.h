@@ -337,6 +337,7 @@ int verb_run_folder(struct cli *cli);
 int verb_secret_set(struct cli *cli);
 int verb_setting_get(struct cli *cli);
 int verb_setting_list(struct cli *cli);
+int verb_sandbox_url(struct cli *cli);
 int verb_shell(struct cli *cli);
 int verb_snapshot_query(struct cli *cli);
 int verb_spawn(struct cli *cli);

@@ -28,6 +28,7 @@ struct stream_state {
     uint64_t body_us;              /* when its last item was passed on; 0: not yet */
     /* since when its caller may not call (open_work.h); 0: the caller may */
     uint64_t denied_us;
+    uint64_t link_until_ms; /* when the link of a visit to a sandbox expires; 0: it is no visit */
 };
 
 /* Where the items of a running call come from and go to. Valid until the next event. */

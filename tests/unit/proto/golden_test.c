@@ -96,7 +96,7 @@ static void message_is(enum message_type type, const char *hex)
     if (type == MESSAGE_CALL) {
         m.call.caller_count = m.call.trace.size = 0;
         m.call.kind = m.call.stream = 0;
-        m.call.revision = "";
+        m.call.revision = m.call.link = "";
         m.call.instance = (struct id128){0};
         m.call.session = 0;
         m.call.body_follows = m.call.opens_page = false;
