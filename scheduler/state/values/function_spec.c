@@ -61,6 +61,7 @@ ROW_COUNTER(pair)
 ROW_COUNTER(schedule_spec)
 ROW_COUNTER(secret_use)
 ROW_COUNTER(volume_use)
+ROW_COUNTER(step_spec)
 ROW_COUNTER(function_spec)
 
 uint64_t function_spec_bytes(const struct function_spec *spec)
