@@ -44,6 +44,7 @@ skep_library(skep_common
 add_subdirectory(formats)
 add_subdirectory(vuln)
 add_subdirectory(function)
+add_subdirectory(rootfs)
 add_subdirectory(runner)
 add_subdirectory(store)
 add_subdirectory(config)

@@ -41,6 +41,7 @@ enum { INSTANCE_IMAGES = LAYERS_MAX + 1 }; /* the layers of instance_meta, then 
 
 struct instance_image {
     struct instance *instance;
+    struct digest digest; /* only in `stacked` */
     struct image_wait wait;
     bool waiting, held;
     struct fetch_progress fetch; /* at the last report */
@@ -75,6 +76,10 @@ struct instance {
     bool left_behind; /* its code and images may be in a directory that the stores have left */
     bool unreadable;  /* that directory's filesystem refuses reads */
     struct instance_image images[INSTANCE_IMAGES];
+    /* The images below the root, and those of a build step's mounts; in the arena. The file
+     * `stacked` holds their digests for the next agent process. */
+    struct instance_image *stacked;
+    size_t stacked_count;
     bool image_waiting;               /* for any of them */
     struct fetch_progress code_fetch; /* at the last report */
     uint64_t fetch_us;                /* how long it waited for code and images */
@@ -247,6 +252,10 @@ NODISCARD struct status instance_images_get(struct instance *i, const struct sta
 /* Sets the place's layers, which then lie in the instance's arena. NOMEM. */
 NODISCARD struct status instance_images_place(struct instance *i, const struct function_spec *spec,
                                               struct instance_place *place);
+/* Keeps the start's code and images from being evicted for each other. Errors as
+ * disk_budget_expect, and NOMEM. */
+NODISCARD struct status instance_images_expect(const struct instance_table *t,
+                                               const struct start *s, struct errmsg *msg);
 /* An image that has arrived counts in full. */
 struct fetch_progress instance_images_progress(struct instance *i);
 void instance_images_forget(struct instance *i);

@@ -87,6 +87,8 @@ struct instance_place {
     bool writable_root;                  /* this and the rest: as in cell_spec */
     const char *root_disk;               /* or NULL */
     uint32_t id_ranges_first, id_ranges_count;
+    struct cell_mount *root_layers, *step_mounts;
+    size_t root_layers_count, step_mounts_count;
 };
 
 /* Whether its cell has the folder for secrets. */

@@ -1,7 +1,6 @@
 # Images from what others make: OCI layouts, archives, folders. The command line's alone.
 skep_library(skep_image
   SOURCES
-    accounts.c
     beneath.c
     bytecode.c
     image.c
@@ -16,4 +15,4 @@ skep_library(skep_image
     run_derive.c
     unpack.c
     work_folder.c
-  LINK skep_vuln_files skep_store skep_function_files skep_formats skep_proto skep_message skep_common PkgConfig::jansson PkgConfig::openssl)
+  LINK skep_rootfs skep_vuln_files skep_store skep_function_files skep_formats skep_proto skep_message skep_common PkgConfig::jansson PkgConfig::openssl)

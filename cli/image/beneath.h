@@ -4,18 +4,12 @@
 #ifndef CLI_IMAGE_BENEATH_H
 #define CLI_IMAGE_BENEATH_H
 
-#include <stdbool.h>
+#include "common/rootfs/root_path.h"
 
 /* Writes the path without its leading "/" and "./" and trailing "/"; "" for the root itself. False
  * for NULL, for one with a ".." or an empty or "." part inside, with a part over NAME_MAX, deeper
  * than that or over IMAGE_PATH_BYTES_MAX. out has room for IMAGE_PATH_BYTES_MAX + 1. */
 bool beneath_path_clean(const char *path, char *out, unsigned depth_max);
-
-/* Follows the links in a clean path as a process does whose root is that folder: ".." ends there,
- * and absolute links begin there. last: also a link at the very end. What is missing keeps its
- * name. out is a clean path without links and has room for IMAGE_PATH_BYTES_MAX + 1. False with
- * errno: ELOOP, ENAMETOOLONG. */
-bool beneath_resolve(int root, const char *path, bool last, char *out);
 
 /* Opens the folder of a clean path's last part, never through a link; with make, folders that are
  * missing are made. *name is the last part. -1 with errno. */

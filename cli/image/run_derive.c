@@ -1,10 +1,10 @@
 #include "cli/image/run_derive.h"
 
-#include "cli/image/accounts.h"
 #include "cli/image/beneath.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/function/layer_kind.h"
+#include "common/rootfs/accounts.h"
 #include "common/store/digest.h"
 
 #include <dirent.h>
@@ -24,37 +24,12 @@ static int path_open(int root, const char *path, int flags)
 
 /* ---- The user ---- */
 
-/* A missing file is empty. */
-static struct status accounts_read(int root, const char *path, struct buffer *out,
-                                   struct errmsg *msg)
-{
-    AUTO_CLOSE int fd = path_open(root, path, 0);
-    return fd < 0 || file_read_all(fd, ACCOUNTS_FILE_BYTES_MAX, out)
-               ? status_ok()
-               : file_error(msg, "USER: read the image's", path);
-}
-
-static struct status account_find(int root, const char *user, struct account *out,
-                                  struct errmsg *msg)
-{
-    struct buffer passwd = {0}, group = {0};
-    struct status s = accounts_read(root, "/etc/passwd", &passwd, msg);
-    s = status_is_ok(s) ? accounts_read(root, "/etc/group", &group, msg) : s;
-    if (status_is_ok(s)) {
-        s = accounts_resolve(user, bytes_of(passwd.data, passwd.size),
-                             bytes_of(group.data, group.size), out, msg);
-    }
-    buffer_close(&passwd);
-    buffer_close(&group);
-    return s;
-}
-
 static struct status user_fill(int root, struct image_run *run, struct arena *a, struct errmsg *msg)
 {
     struct errmsg why = {.text = ""};
     struct account *account = arena_zalloc(a, 1, sizeof *account);
     run->user = run->user != NULL ? run->user : "";
-    if (account == NULL || account_find(root, run->user, account, &why).code == STATUS_NOMEM) {
+    if (account == NULL || accounts_find(root, run->user, account, &why).code == STATUS_NOMEM) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     run->uid = account->uid;

@@ -8,8 +8,6 @@
 #include "cli/image/oci.h"
 #include "cli/image/unpack.h"
 
-enum { ACCOUNTS_FILE_BYTES_MAX = 4 << 20 }; /* of /etc/passwd, and of /etc/group */
-
 /* Completes config->run in the arena, and creates missing WORKDIR and VOLUME directories for the
  * image's user. An unknown user only sets user_error, since a handler can still use the image.
  *

@@ -1,6 +1,7 @@
 # What agents and runners tell each other.
 skep_library(skep_runner_protocol
   SOURCES
+    copy_stream.c
     exec_message.c
     runner_ask.c
     runner_frames.c

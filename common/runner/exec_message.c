@@ -25,7 +25,9 @@ static const struct field {
     FIELD(NUMBER, offset),     FIELD(NUMBER, mode),        FIELD(NUMBER, out_size),
     FIELD(NUMBER, closed),     FIELD(NUMBER, exited),      FIELD(NUMBER, code),
     FIELD(NUMBER, timed_out),  FIELD(NUMBER, size),        FIELD(TEXT, error),
-    FIELD(TEXT, error_name),   FIELD(TEXT, out_of_memory),
+    FIELD(TEXT, error_name),   FIELD(TEXT, out_of_memory), FIELD(TEXT, user),
+    FIELD(TEXT, from),         FIELD(WORDS, exclude),      FIELD(NUMBER, has_mode),
+    FIELD(NUMBER, single),     FIELD(NUMBER, seconds),
 };
 enum { FIELDS_COUNT = sizeof fields / sizeof fields[0] };
 

@@ -27,12 +27,13 @@ struct exec_words {
 
 /* The texts of a decoded message are never NULL. */
 struct exec_message {
-    const char *op;  /* start, io, read or write */
+    const char *op;  /* start, copy, mkdir, io, read or write */
     const char *key; /* names a process, so that a repeated start starts nothing */
 
     /* start */
     struct exec_words arg, env;
     const char *cwd;
+    const char *user; /* USER[:GROUP]; in copy and mkdir, the owner */
     uint64_t tty, timeout_ms;
     uint64_t drop;     /* drop the oldest output, instead of blocking the process; also in io */
     uint64_t attached; /* the process does not keep its sandbox from becoming idle */
@@ -49,6 +50,13 @@ struct exec_message {
     /* read and write */
     const char *path;
     uint64_t offset, mode;
+
+    /* copy and mkdir, which start a process too; `path` is the destination */
+    const char *from; /* the root of the patterns in `arg`; empty: the input is copy_stream.h */
+    struct exec_words exclude;
+    uint64_t has_mode; /* all files and directories get `mode` */
+    uint64_t single;   /* the input is one file, and `path` may be its new name */
+    uint64_t seconds;  /* only in copy_stream.h */
 
     /* responses */
     uint64_t out_size; /* the data is that much standard output, and then standard error */

@@ -83,6 +83,8 @@ enum {
     CELL_PLATFORM_BYTES_MAX = 16,
     CELL_MOUNTS_MAX = 256,
     CELL_LAYERS_MAX = 64,
+    CELL_ROOT_LAYERS_MAX = 127,
+    CELL_STEP_MOUNTS_MAX = 1024,
     CELL_DEVICES_MAX = 96,
     CELL_GROUPS_MAX = 64,
     CELL_IDS = 65536,       /* users and groups of a cell that has more than one */
@@ -136,12 +138,29 @@ enum cell_volume {
     CELL_VOLUME_ALL = 127,
 };
 
+/* The kinds of a build step's mounts (agent/cell/step_mounts.h), and what their `source` is. */
+enum cell_step_kind {
+    CELL_STEP_NONE,
+    CELL_STEP_LOWER,     /* a layer of the next IMAGE or COPY, from top to bottom */
+    CELL_STEP_IMAGE,     /* a path in those layers */
+    CELL_STEP_COPY,      /* the same, but writable */
+    CELL_STEP_CACHE,     /* a directory whose last component is created if it is missing */
+    CELL_STEP_SECRET,    /* a secret's name; the target may be a variable's name */
+    CELL_STEP_DIRECTORY, /* none */
+    CELL_STEP_FILE,      /* the file with its first content, or none */
+    CELL_STEP_KINDS,
+};
+
 /* A host path bound into the cell, a file or a folder; read-only unless it is a volume. */
 struct cell_mount {
     char source[CELL_STRING_BYTES_MAX];
     char target[CELL_STRING_BYTES_MAX]; /* absolute, inside the cell */
     uint32_t volume;                    /* bits of enum cell_volume */
     uint64_t mount_id;                  /* that a directory must be on; 0: any */
+    struct cell_step {
+        uint16_t kind; /* enum cell_step_kind */
+        uint16_t mode, user, group;
+    } step; /* only in step_mounts */
 };
 
 struct cell_spec {
@@ -151,13 +170,17 @@ struct cell_spec {
      * host's /usr (and /lib, /lib64, /bin links), which is the image `host` of the first form. */
     char root[CELL_STRING_BYTES_MAX];
     /* 1: the root is a writable overlay of `root` (agent/cell/writable_root.h), and /tmp is part of
-     * it. root_disk and root_layers apply only then. */
+     * it. root_disk applies only then. */
     uint32_t writable_root;
     /* The scratch disk's directory, which holds the upper directory. /scratch is then part of the
      * root. Empty: the upper directory is in memory, and has tmp_bytes. */
     char root_disk[CELL_STRING_BYTES_MAX];
     struct cell_mount *root_layers; /* above `root`, from top to bottom; each target is "/" */
     size_t root_layers_count;
+    /* 1: the writable root is a build step's, so its upper directory gets nothing from Skep. */
+    uint32_t build_step;
+    struct cell_mount *step_mounts; /* parents first */
+    size_t step_mounts_count;
     /* If the count is not 0, a native cell has CELL_IDS users and groups. Its supervisor takes one
      * of these consecutive ranges of host IDs (id_range.h), and ignores `uid`. */
     uint32_t id_ranges_first, id_ranges_count;

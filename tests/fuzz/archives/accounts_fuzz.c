@@ -1,6 +1,6 @@
 /* The input is a line with an image's USER, and a text that serves as both of its account files. */
-#include "cli/image/accounts.h"
 #include "common/check.h"
+#include "common/rootfs/accounts.h"
 
 #include <string.h>
 

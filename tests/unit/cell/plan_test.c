@@ -285,7 +285,8 @@ static void a_file_mount_gets_a_file_as_its_place(void **state)
 static void volumes_are_attached_behind_the_old_root_and_written_on_request(void **state)
 {
     (void)state;
-    mounts[2] = (struct cell_mount){"/srv/cache", "/models", CELL_VOLUME | CELL_VOLUME_WRITE, 0};
+    mounts[2] = (struct cell_mount){
+        .source = "/srv/cache", .target = "/models", .volume = CELL_VOLUME | CELL_VOLUME_WRITE};
     mounts[3] = (struct cell_mount){"/srv/share", "/data", CELL_VOLUME | CELL_VOLUME_EXEC, 0};
     spec.mounts_count = 4;
     build();
@@ -303,8 +304,9 @@ static void volumes_are_attached_behind_the_old_root_and_written_on_request(void
 static void devices_are_bound_where_devices_work(void **state)
 {
     (void)state;
-    static struct cell_mount nodes[] = {{"/dev/null", "/dev/nvidia0", 0, 0},
-                                        {"/srv/cap", "/dev/nvidia-caps/nvidia-cap1", 0, 0}};
+    static struct cell_mount nodes[] = {
+        {.source = "/dev/null", .target = "/dev/nvidia0"},
+        {.source = "/srv/cap", .target = "/dev/nvidia-caps/nvidia-cap1"}};
     spec.devices = nodes;
     spec.devices_count = 2;
     build();

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "cli/image/accounts.h"
+#include "common/rootfs/accounts.h"
 
 #include <string.h>
 

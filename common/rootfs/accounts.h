@@ -2,10 +2,12 @@
  * file is trusted, and malformed lines are skipped.
  *
  * Thread: any; no state. */
-#ifndef CLI_IMAGE_ACCOUNTS_H
-#define CLI_IMAGE_ACCOUNTS_H
+#ifndef COMMON_ROOTFS_ACCOUNTS_H
+#define COMMON_ROOTFS_ACCOUNTS_H
 
 #include "proto/image_run.h"
+
+enum { ACCOUNTS_FILE_BYTES_MAX = 4 << 20 }; /* of /etc/passwd, and of /etc/group */
 
 struct account {
     uint32_t uid, gid; /* narrowed by image_id_narrow, as are the groups */
@@ -18,5 +20,8 @@ struct account {
  * With a GROUP, there are no supplementary groups. NOT_FOUND for an unknown name, LIMIT. */
 NODISCARD struct status accounts_resolve(const char *user, struct bytes passwd, struct bytes group,
                                          struct account *out, struct errmsg *msg);
+/* The same with the files of that root, which nobody changes meanwhile. Also IO, NOMEM. */
+NODISCARD struct status accounts_find(int root, const char *user, struct account *out,
+                                      struct errmsg *msg);
 
 #endif

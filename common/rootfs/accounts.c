@@ -1,8 +1,13 @@
-#include "cli/image/accounts.h"
+#include "common/rootfs/accounts.h"
 
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/rootfs/root_path.h"
 #include "common/units.h"
 
+#include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* The columns of both files. */
 enum { NAME = 0, ID = 2, USER_GROUP = 3, GROUP_MEMBERS = 3, USER_HOME = 5, COLUMNS = 6 };
@@ -116,4 +121,34 @@ struct status accounts_resolve(const char *user, struct bytes passwd, struct byt
     }
     *out = a;
     return status_ok();
+}
+
+/* Anything but a regular file counts as empty. */
+static struct status accounts_read(int root, const char *path, struct buffer *out,
+                                   struct errmsg *msg)
+{
+    char real[ROOT_PATH_BYTES_MAX + 1];
+    struct stat st;
+    if (!beneath_resolve(root, path, true, real) ||
+        fstatat(root, real, &st, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISREG(st.st_mode)) {
+        return status_ok();
+    }
+    AUTO_CLOSE int fd = openat(root, real, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    return fd < 0 || file_read_all(fd, ACCOUNTS_FILE_BYTES_MAX, out)
+               ? status_ok()
+               : file_error(msg, "USER: read the image's", path);
+}
+
+struct status accounts_find(int root, const char *user, struct account *out, struct errmsg *msg)
+{
+    struct buffer passwd = {0}, group = {0};
+    struct status s = accounts_read(root, "/etc/passwd", &passwd, msg);
+    s = status_is_ok(s) ? accounts_read(root, "/etc/group", &group, msg) : s;
+    if (status_is_ok(s)) {
+        s = accounts_resolve(user, bytes_of(passwd.data, passwd.size),
+                             bytes_of(group.data, group.size), out, msg);
+    }
+    buffer_close(&passwd);
+    buffer_close(&group);
+    return s;
 }
