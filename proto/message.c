@@ -67,6 +67,7 @@ ROW_COPIER(schedule_spec)
 ROW_COPIER(secret_use)
 ROW_COPIER(secret_value)
 ROW_COPIER(volume_use)
+ROW_COPIER(step_spec)
 #define ROW_COPY_DIGEST(name) to->name = from->name;
 #define ROW_COPY_ID(name) to->name = from->name;
 ROW_COPIER(function_spec)

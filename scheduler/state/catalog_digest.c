@@ -46,6 +46,7 @@ ROW_DIGESTER(pair)
 ROW_DIGESTER(schedule_spec)
 ROW_DIGESTER(secret_use)
 ROW_DIGESTER(volume_use)
+ROW_DIGESTER(step_spec)
 #define ROW_DIGEST_DIGEST(name) h = state_hash(h, &m->name, sizeof m->name);
 ROW_DIGESTER(function_spec)
 ROW_DIGESTER(image_group)
