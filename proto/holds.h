@@ -19,7 +19,8 @@ enum hold_kind {
 enum {
     HOLD_VERSION = 18,     /* of the cluster, and of the agents; resources.terminal came with it */
     HOLD_MAX_DEFAULT = 10, /* sandbox.max */
-    HOLD_EXEC_CALLS = 128, /* that an instance of HOLD_EXEC takes at once */
+    HOLD_OPTIONS_VERSION = 20, /* likewise, for options and renewals */
+    HOLD_EXEC_CALLS = 128,     /* that an instance of HOLD_EXEC takes at once */
     HOLD_EXEC_CALL_MS = 90000, /* the timeout of such a call */
     HOLD_IDLE_MS_DEFAULT = 5 * 60 * 1000,
     HOLD_TIMEOUT_MS_DEFAULT = 60 * 60 * 1000,
@@ -33,6 +34,12 @@ static inline bool message_names_hold(const struct message *m)
     }
     return m->type == MESSAGE_CALL ? !id_is_zero(m->call.hold)
                                    : m->type == MESSAGE_SPAWN && m->spawn.hold != HOLD_NONE;
+}
+
+static inline bool hold_options_are_set(const struct hold_options *o)
+{
+    return (o->image != NULL && o->image[0] != '\0') || (o->saved != NULL && o->saved[0] != '\0') ||
+           (o->subdirectory != NULL && o->subdirectory[0] != '\0') || o->mounts_count > 0;
 }
 
 static inline const char *hold_kind_name(unsigned kind)

@@ -87,6 +87,8 @@ struct agent_env {
     /* The instance may run until that time, and is paused afterwards; 0: without a limit. Called
      * only for attempts with a lease. The limit outlasts this process. */
     struct status (*lease)(void *data, struct id128 instance, uint64_t until_us);
+    /* Records the new timeout of a hold for the next agent process. May be NULL. */
+    void (*renew)(void *data, const struct attempt_report *hold, uint32_t left_ms);
     /* Called when a leader is accepted, and when the leader repeats itself: with its schedulers and
      * revocations. */
     void (*lead)(void *data, uint64_t peer, uint64_t term, const struct lead *l);

@@ -300,5 +300,8 @@ bool instance_table_has(const struct instance_table *t, struct id128 instance);
  * networks. *count: how many. IO; TIMEOUT when a cell does not end. */
 NODISCARD struct status instance_table_kill_all(const char *data, size_t *count,
                                                 struct errmsg *msg);
+/* Stores that the hold times out after left_ms. */
+void instance_table_renew(struct instance_table *t, const struct attempt_report *hold,
+                          uint32_t left_ms);
 
 #endif

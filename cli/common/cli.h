@@ -54,6 +54,7 @@ struct options {
     int attempt, limit, no_wait;
     int locked, rebuild, remote;
     char *build_env;
+    char *saved, *save_as, *subdirectory;
     char *canary, *revision;
     char *certificate, *preview_port;
 };
@@ -337,6 +338,7 @@ int verb_run_folder(struct cli *cli);
 int verb_secret_set(struct cli *cli);
 int verb_setting_get(struct cli *cli);
 int verb_setting_list(struct cli *cli);
+int verb_sandbox_renew(struct cli *cli);
 int verb_sandbox_url(struct cli *cli);
 int verb_shell(struct cli *cli);
 int verb_snapshot_query(struct cli *cli);

@@ -26,17 +26,23 @@ static struct status ask(struct client *c, const struct message *m, uint32_t tim
 
 struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg)
 {
-    if (client_leader_reads(c) < HOLD_VERSION) { /* It would run the function's handler. */
+    const bool has_options = hold_options_are_set(&s->options);
+    /* It would ignore the options, or run the function's handler. */
+    if (client_leader_reads(c) < (has_options ? HOLD_OPTIONS_VERSION : HOLD_VERSION)) {
         return status_fail(msg, STATUS_UNSUPPORTED,
-                           "the cluster is too old for shells: upgrade the schedulers%s first",
+                           "the cluster is too old for %s: upgrade the schedulers%s first",
+                           has_options ? "these options" : "shells",
                            client_has_gateway(c) ? " and skep-web" : "");
     }
     char key[SPAWN_KEY_BYTES_MAX + 1];
     TRY(idempotency_key_make(key, msg));
-    const struct message m = {
-        .type = MESSAGE_SPAWN,
-        .spawn = {
-            .function = s->function, .key = key, .timeout_ms = s->timeout_ms, .hold = HOLD_EXEC}};
+    const struct message m = {.type = MESSAGE_SPAWN,
+                              .spawn = {.function = s->function,
+                                        .key = key,
+                                        .timeout_ms = s->timeout_ms,
+                                        .hold = HOLD_EXEC,
+                                        .options = &s->options,
+                                        .options_count = has_options}};
     struct arena a = {0};
     struct message answer;
     const struct status status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);

@@ -10,6 +10,7 @@
 struct sandbox {
     const char *function; /* borrowed */
     uint32_t timeout_ms;
+    struct hold_options options; /* borrowed; all zeros: none */
     /* Asked every few seconds while there is no instance. True: sandbox_await returns CANCELED.
      * May be NULL. */
     bool (*gives_up)(const struct sandbox *s);

@@ -185,8 +185,9 @@ struct job {
     bool delayed; /* in the tree of those that wait for their time */
     bool busy;    /* an attempt runs, or its end is being committed */
     bool marker;
-    bool large;   /* its input has come in parts */
-    bool uploads; /* an attempt may have an upload */
+    bool has_options; /* it is a hold that needs a dedicated instance */
+    bool large;       /* its input has come in parts */
+    bool uploads;     /* an attempt may have an upload */
     struct job_function *function;
     struct job_tenant *tenant;
     struct job_key *key;
@@ -196,11 +197,13 @@ struct job {
     struct job *list_prev, *list_next; /* in function->lists */
     RB_ENTRY(job) by_end, by_wake;
     /* Of the leader. */
-    uint32_t attempt;   /* the last one sent */
-    bool avoids_canary; /* an attempt has failed on one */
-    bool parked;        /* it is busy only because an earlier attempt may still run */
-    bool is_parent;     /* its attempt counts in job_namespace.parents */
-    bool has_held;      /* a hold whose owner may know its instance */
+    uint32_t attempt;      /* the last one sent */
+    bool avoids_canary;    /* an attempt has failed on one */
+    bool parked;           /* it is busy only because an earlier attempt may still run */
+    bool is_parent;        /* its attempt counts in job_namespace.parents */
+    bool has_held;         /* a hold whose owner may know its instance */
+    uint8_t failed_starts; /* of instances that were dedicated to this hold */
+    bool is_covered;       /* only within hold_starts.c */
     struct attempt *running;
     struct waiter *waiters;
     UT_hash_handle hh;
@@ -269,6 +272,8 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
                           const struct function_spec *spec, struct errmsg *msg);
 struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
                           const struct command_invocation_cancel *k, struct errmsg *msg);
+struct status jobs_renew(struct job_table *t, uint64_t time_ms, const struct command_hold_renew *r,
+                         struct errmsg *msg);
 struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct command_redrive *r,
                            const struct function_spec *spec, struct errmsg *msg);
 struct status jobs_purge(struct job_table *t, const struct command_purge *p, struct errmsg *msg);

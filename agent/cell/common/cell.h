@@ -134,8 +134,9 @@ enum cell_volume {
      * They are created if they are missing. */
     CELL_VOLUME_NAMESPACE = 16,
     CELL_VOLUME_SHARED = 32,
-    CELL_VOLUME_EXISTING = 64, /* a missing shared volume is an error instead */
-    CELL_VOLUME_ALL = 127,
+    CELL_VOLUME_EXISTING = 64,      /* a missing shared volume is an error instead */
+    CELL_VOLUME_SUBDIRECTORY = 128, /* the last part is a directory in the volume, created too */
+    CELL_VOLUME_ALL = 255,
 };
 
 /* The kinds of a build step's mounts (agent/cell/step_mounts.h), and what their `source` is. */

@@ -72,6 +72,8 @@ struct function_state {
     struct function_state *holds[HOLD_KINDS]; /* NULL until such a hold needs an instance */
     struct catalog_revision *derived;         /* what `current` of a state for holds points to */
     struct hold_shares *hold_shares;          /* scaling/hold_shares.h; one block, or NULL */
+    struct id128 next_hold; /* that the next start is dedicated to (hold_starts.h), or zero */
+    bool dedicates;         /* a hold with options may wait, or have an instance that starts */
 
     bool writes_shared;          /* a revision has had a writable shared volume or directory */
     uint64_t lost_work_until_us; /* until then, work on a lost node may resume: in_use.h */

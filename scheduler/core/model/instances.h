@@ -70,6 +70,7 @@ struct instance {
     enum holding holding;
     bool on_own_node;       /* as counted in function_share.on_own_nodes */
     enum balance_tier tier; /* while in_free */
+    struct id128 dedicated; /* the only hold that it may get (hold_starts.h); zero: any other */
     struct leaving leaving;
     struct hold_notice notices[HOLD_CAUSES];
     struct awaited_callee callee;
