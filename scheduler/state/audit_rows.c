@@ -215,6 +215,8 @@ static void tell_hold(struct audit_record *t, const struct catalog *c,
         with(t, "kind", hold_kind_name(m->hold));
         with(t, "in", access_scope_of(t->function.text).text);
         with_revision(t, c, m->function);
+        with(t, "saved", m->options_count > 0 ? m->options->saved : "");
+        with(t, "subdirectory", m->options_count > 0 ? m->options->subdirectory : "");
     }
 }
 
@@ -440,6 +442,7 @@ ROW(command_finish, NO_RECORD)
 ROW(command_part, NO_RECORD)
 ROW(command_expire, NO_RECORD)
 ROW(command_lease_term, NO_RECORD)
+ROW(command_hold_renew, NO_RECORD) /* A program may renew at each request that it serves. */
 ROW(command_clock, NO_RECORD)
 ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires. */
     tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)),
