@@ -33,7 +33,7 @@ struct step_source {
     bool single; /* `files` is one file that was named itself, so the target may be its new name */
 };
 
-enum step_mount_kind { STEP_MOUNT_CACHE, STEP_MOUNT_BIND, STEP_MOUNT_SECRET };
+enum step_mount_kind { STEP_MOUNT_CACHE, STEP_MOUNT_BIND, STEP_MOUNT_SECRET, STEP_MOUNT_TMPFS };
 
 struct step_mount {
     enum step_mount_kind kind;
@@ -43,7 +43,7 @@ struct step_mount {
     bool required;             /* otherwise a missing secret is left out */
     bool writable;             /* of a bind mount; the changes are discarded */
     struct step_source source; /* of a bind mount; without files, an empty directory */
-    uint32_t uid, gid, mode;   /* of a cache's directory; mode 0 means 0755 */
+    uint32_t uid, gid, mode;   /* of a cache or a secret; mode 0 means 0755 or 0400 */
 };
 
 enum step_kind { STEP_RUN, STEP_COPY, STEP_DIRECTORY };

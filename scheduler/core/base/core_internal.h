@@ -178,6 +178,7 @@ struct core {
     uint64_t time_seen_us;
     struct core_clock clock;
     uint64_t jobs_tick_us;
+    uint64_t step_builders_us; /* when idle ones are next deleted */
     uint32_t schedules_pending;
     /* the namespace whose schedules are served first; "": the first namespace */
     char schedules_next[NAME_BYTES_MAX + 1];
