@@ -6,6 +6,8 @@
 
 #include "proto/message.h"
 
+#include <string.h>
+
 enum {
     VOLUMES_MAX = 8, /* of a function, beside its scratch disk */
     VOLUME_PATH_BYTES_MAX = 200,
@@ -42,6 +44,17 @@ static inline const char *volume_directory(const struct volume_use *v)
 static inline bool volume_is_cache(const struct volume_use *v)
 {
     return v->cache != NULL && v->cache[0] != '\0';
+}
+
+static inline bool volume_has_subdirectory(const struct volume_use *v)
+{
+    return v->subdirectory != NULL && v->subdirectory[0] != '\0';
+}
+
+/* Of a revision's volume: whether the name of a subdirectory begins with that of a hold's owner. */
+static inline bool volume_is_per_owner(const struct volume_use *v)
+{
+    return volume_has_subdirectory(v) && strcmp(v->subdirectory, "owner") == 0;
 }
 
 /* Whether its instances have a cache, a directory or a scratch disk. */

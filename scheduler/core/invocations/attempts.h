@@ -60,7 +60,8 @@ struct attempt {
     struct output_upload *output; /* output_queue.h; NULL: it has sent no part */
     uint32_t depth;               /* of a call: its number of ancestors */
     uint64_t attempt_term;
-    uint64_t attempt_ms; /* of one attempt */
+    uint64_t attempt_ms;       /* of one attempt */
+    uint64_t renewed_until_us; /* when a renewed hold times out; otherwise 0 */
     uint8_t *payload;
     size_t payload_size;
     struct stream_state stream;

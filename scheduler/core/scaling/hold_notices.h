@@ -41,5 +41,7 @@ const char *hold_cause_text(enum hold_cause cause);
 /* The earliest of the notices, a drain's deadline and a timeout that is near.
  * The instance may be NULL, and need not be held. */
 struct hold_ending hold_ending_of(const struct core *c, const struct instance *i);
+/* The time until the attempt of a hold times out. */
+int64_t hold_timeout_left_us(const struct core *c, struct core_time now, const struct attempt *a);
 
 #endif
