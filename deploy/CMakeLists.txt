@@ -9,7 +9,7 @@ foreach(unit skep-scheduler skep-agent skep-web skep-drain skep-instances skep-j
     configure_file(\"${CMAKE_CURRENT_SOURCE_DIR}/systemd/${unit}.service.in\" \"\$ENV{DESTDIR}\${unit}\" @ONLY NO_SOURCE_PERMISSIONS)
     list(APPEND CMAKE_INSTALL_MANIFEST_FILES \"\${unit}\")")
 endforeach()
-include(cmake/BundledUv.cmake)
+include(cmake/BundledWheels.cmake)
 install(PROGRAMS systemd/instance-cgroups DESTINATION lib/skep)
 install(FILES systemd/skep-exercise@.timer DESTINATION lib/systemd/system)
 add_subdirectory(exercises)

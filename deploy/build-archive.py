@@ -61,7 +61,7 @@ def problems(file: Path) -> Iterator[str]:
 
 def relink(build: StaticBuild, stage: Path) -> sbom.Found:
     """Returns what went into the programs."""
-    found: sbom.Found = {(build.uv(), sbom.INCLUDED): {sbom.UV}}
+    found = build.wheels("")
     for file in list(sbom.binaries(stage)):
         output = build.output_of(file)
         if file.suffix != ".a" and not all(map(OF_HOSTS.fullmatch, sbom.needed_by(file))):

@@ -11,6 +11,7 @@
 #   deploy/install-deps.sh --s3        also SeaweedFS, an S3 server, to test backups
 #   deploy/install-deps.sh --web       also npm's Express, to test web functions
 #   deploy/install-deps.sh --projects  also uv, Poetry, PDM, pnpm, Yarn, skopeo, a registry, MooseFS and Debian 13's runsc, to test deploys and shared volumes
+#   deploy/install-deps.sh --buildah   also buildah, to compare the images of Dockerfiles
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
@@ -26,7 +27,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--projects] [--opentelemetry] [--packages] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--projects] [--buildah] [--opentelemetry] [--packages] [--list]"
 }
 
 with_build=true
@@ -40,6 +41,7 @@ with_opentelemetry=false
 with_trust=false
 with_web=false
 with_projects=false
+with_buildah=false
 with_packaging=false
 only_list=false
 for option in "$@"; do
@@ -54,6 +56,7 @@ for option in "$@"; do
     --trust) with_trust=true ;;
     --web) with_web=true ;;
     --projects) with_projects=true ;;
+    --buildah) with_buildah=true ;;
     --opentelemetry) with_opentelemetry=true ;;
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
@@ -300,21 +303,21 @@ if $with_build && [ "${#llhttp_packages[@]}" -eq 0 ]; then
     unpack "$cache/skep-llhttp" finish_llhttp node-llhttp
 fi
 
-# Skep brings uv along, which Debian 12 lacks. Without this copy of its wheel, CMake downloads one for each build directory.
-uv_pin=$(dirname "${BASH_SOURCE[0]}")/uv.txt
-download_uv() {
+# Skep brings uv and a Dockerfile parser along, which Debian lacks. Without this copy of their wheels, CMake downloads them for each build directory.
+wheel_pins=$(dirname "${BASH_SOURCE[0]}")/wheels.txt
+download_wheels() {
     local scratch status=0
     can_be_root && scratch=$(mktemp -d) || return
-    need_root "uv in $cache/skep-uv"
-    echo "install-deps: downloading uv into $cache/skep-uv"
-    pip3 download --quiet --requirement "$uv_pin" --dest "$scratch" </dev/null &&
-        "${as_root[@]}" rm -rf "$cache/skep-uv" &&
-        "${as_root[@]}" install -D -m 644 -t "$cache/skep-uv" "$scratch"/*.whl "$uv_pin" || status=$?
+    need_root "the wheels in $cache/skep-wheels"
+    echo "install-deps: downloading uv and the Dockerfile parser into $cache/skep-wheels"
+    pip3 download --ignore-requires-python --quiet --requirement "$wheel_pins" --dest "$scratch" </dev/null &&
+        "${as_root[@]}" rm -rf "$cache/skep-wheels" &&
+        "${as_root[@]}" install -D -m 644 -t "$cache/skep-wheels" "$scratch"/*.whl "$wheel_pins" || status=$?
     rm -rf "$scratch"
     return "$status"
 }
-if $with_build && ! cmp -s "$uv_pin" "$cache/skep-uv/uv.txt"; then
-    download_uv || echo "install-deps: warning: could not download uv into $cache/skep-uv; the build tries again" >&2
+if $with_build && ! cmp -s "$wheel_pins" "$cache/skep-wheels/wheels.txt"; then
+    download_wheels || echo "install-deps: warning: could not download the wheels into $cache/skep-wheels; the build tries again" >&2
 fi
 
 # tests/vm runs Debian's own kernel; installing it would change how this machine boots. linux-image-amd64 has the kernel's version and
@@ -473,6 +476,8 @@ conda_environment() {
 # Debian 12 has neither moto nor uv, and its Poetry and PDM cannot read today's lock files. PDM 2.29 allows hishel 2, but fails with it.
 ! $with_ec2 || conda_environment EC2 "$cache/skep-moto" 'moto>=5' flask flask-cors
 ! $with_projects || conda_environment 'lock file' "$cache/skep-lockers" uv 'poetry>=2' pdm 'hishel<2' python=3.11
+# Debian 12's buildah knows neither heredocs nor COPY --exclude.
+! $with_buildah || conda_environment Dockerfile "$cache/skep-buildah" 'buildah>=1.41'
 
 # ---- NVIDIA's driver library, assembler and headers, which tests use without a GPU ----
 

@@ -102,7 +102,7 @@ struct walk {
     struct package_list list;
     size_t capacity;
     const char *without; /* of the folder itself, or NULL */
-    bool (*forced)(const char *name);
+    struct package_omissions omissions;
     struct stat left_out;
     struct ignore ignored; /* the rules of the current directory and those above it */
 };
@@ -151,9 +151,12 @@ static struct status link_add(const struct walk *w, struct package_entry *e, str
     path_tidy(target);
     if (!package_link_ok(e->path, target) &&
         (!target_resolve(&w->list, e->path, target) || !package_link_ok(e->path, target))) {
-        return package_fail(msg, STATUS_INVALID, e->path,
-                            "a symbolic link that points outside the directory; " IGNORE_FILE
-                            " can exclude it");
+        if (!w->omissions.any_links) {
+            return package_fail(msg, STATUS_INVALID, e->path,
+                                "a symbolic link that points outside the directory; " IGNORE_FILE
+                                " can exclude it");
+        }
+        memcpy(target, ".", sizeof ".");
     }
     e->target = mem_strdup(target);
     return e->target != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -181,7 +184,9 @@ static bool is_left_out(const struct walk *w, const char *path, const struct sta
     bool without = w->without != NULL &&
                    (strcmp(path, w->without) == 0 ||
                     (st->st_dev == w->left_out.st_dev && st->st_ino == w->left_out.st_ino));
-    return without || ignore_has(&w->ignored, path, S_ISDIR(st->st_mode));
+    const struct package_omissions *o = &w->omissions;
+    return without || ignore_has(&w->ignored, path, S_ISDIR(st->st_mode)) ||
+           (o->excludes != NULL && o->excludes(o->data, path, S_ISDIR(st->st_mode)));
 }
 
 /* Takes the folder's descriptor. path holds the folder's own path, of `used` bytes, and has room
@@ -211,7 +216,8 @@ static struct status walk_name(struct walk *w, int folder, const char *name, cha
         return package_fail_errno(msg, path, errno);
     }
     const bool is_rules = S_ISLNK(st.st_mode) && strcmp(name, IGNORE_FILE) == 0;
-    const bool forced = w->forced != NULL && (S_ISREG(st.st_mode) || is_rules) && w->forced(name);
+    const bool forced = w->omissions.forced != NULL && (S_ISREG(st.st_mode) || is_rules) &&
+                        w->omissions.forced(name);
     if (!forced && is_left_out(w, path, &st)) {
         return status_ok();
     }
@@ -285,7 +291,7 @@ struct status package_list_open(struct package_list *out, const char *folder,
                                 const struct package_omissions *without, struct errmsg *msg)
 {
     struct walk w = {.without = without != NULL ? without->file : NULL,
-                     .forced = without != NULL ? without->forced : NULL};
+                     .omissions = without != NULL ? *without : (struct package_omissions){0}};
     w.list.root = realpath(folder, w.list.path) != NULL
                       ? open(w.list.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
                       : -1;

@@ -31,6 +31,8 @@ from pathlib import Path
 COMPILED_IN, SHARED, ON_DEMAND, HEADERS = "compiled-in", "shared", "loaded-on-demand", "headers"
 INCLUDED = "included"
 UV = "lib/skep/uv"  # a copy of its makers' build
+# By the name of each wheel of deploy/wheels.txt: the file that Skep includes, and the wheel's license.
+WHEELS = {"uv": (UV, "LICENSE-MIT"), "e2b_dockerfile_utils": ("lib/skep/e2b_dockerfile_utils.whl", "LICENSE")}
 # Its headers only declare the kernel's interface. A scanner would report every bug of the kernel for it.
 DECLARATIONS_ONLY = {"linux-libc-dev"}
 # The notices only point to these.
@@ -138,11 +140,14 @@ class Build:
     def path(self, text: str) -> Path:
         return Path(os.path.normpath(self.directory / text))
 
-    def uv(self) -> Origin:
-        """deploy/cmake/BundledUv.cmake unpacks the wheel."""
-        for info in self.directory.glob("uv/uv-*.dist-info"):
-            return Origin("uv", info.stem.removeprefix("uv-"), notice=str(info / "licenses/LICENSE-MIT"))
-        sys.exit(f"sbom: {self.directory} has no uv: run deploy/install-deps.sh, and configure again")
+    def wheel(self, name: str) -> Origin:
+        """deploy/cmake/BundledWheels.cmake unpacks the wheel."""
+        for info in self.directory.glob(f"{name}/{name}-*.dist-info"):
+            return Origin(name.replace("_", "-"), info.stem.removeprefix(f"{name}-"), notice=str(info / "licenses" / WHEELS[name][1]))
+        sys.exit(f"sbom: {self.directory} has no {name}: run deploy/install-deps.sh, and configure again")
+
+    def wheels(self, prefix: str) -> Found:
+        return {(self.wheel(name), INCLUDED): {prefix + file} for name, (file, _) in WHEELS.items()}
 
     def output_of(self, file: Path) -> str:
         """Installing may rename a program and change some of its bytes, but keeps its build ID."""
@@ -242,7 +247,7 @@ def component(package: Origin, linkage: str, files: Iterable[str], architecture:
     result: dict[str, object] = {"type": "library", "bom-ref": f"{linkage}:{package.name}", "name": package.name,
                                  "scope": "required" if package.version else "optional"}
     if package.version and not package.source:
-        result.update(type="application", version=package.version, purl=f"pkg:pypi/{package.name}@{package.version}")
+        result.update(type="application" if package.name == "uv" else "library", version=package.version, purl=f"pkg:pypi/{package.name}@{package.version}")
     elif package.version:
         system = platform.freedesktop_os_release()
         result["version"] = package.version
@@ -273,6 +278,8 @@ def notices_write(docs: Path, inside: set[Origin]) -> None:
         shutil.copyfile(each.notice, docs / "licenses" / each.name)
         for bill in () if each.source else Path(each.notice).parents[1].glob("sboms/*.json"):
             shutil.copyfile(bill, docs / "licenses" / bill.name)
+        for notice in () if each.source else Path(each.notice).parent.glob("NOTICE"):
+            shutil.copyfile(notice, docs / "licenses" / f"{each.name}.NOTICE")
     for name in LICENSE_TEXTS:
         shutil.copyfile(f"/usr/share/common-licenses/{name}", docs / "licenses" / name)
 
@@ -285,7 +292,7 @@ def main() -> None:
     for package, found in packages.items():
         root = Path("debian", package)
         if (root / "usr" / UV).exists():
-            found[build.uv(), INCLUDED] = {f"/usr/{UV}"}
+            found.update(build.wheels("/usr/"))
             for name in needed_by(root / "usr" / UV):
                 found.setdefault((library_origin(name, SHARED), SHARED), set()).add(f"/usr/{UV}")
         for file in binaries(root):

@@ -27,6 +27,7 @@ steps='
     grep -q nng "$skep/sbom.cdx.json"
     ls "$skep/licenses" | grep -q nng
     "$skep/lib/skep/uv" --version
+    test -s "$skep/lib/skep/e2b_dockerfile_utils.whl"
     getconf GNU_LIBC_VERSION
     skep dev --detach --data /srv/dev --pool cpu
     cd /srv

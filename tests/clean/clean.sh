@@ -74,7 +74,7 @@ test)
     git clone --quiet --depth 1 "file://$PWD" "$folder/root/skep"
     options=(--network)
     # The clean machine has this machine's settings only for apt, so its pip may reach no index.
-    [ ! -d /var/cache/skep-uv ] || cp -r --parents /var/cache/skep-uv "$folder/root"
+    [ ! -d /var/cache/skep-wheels ] || cp -r --parents /var/cache/skep-wheels "$folder/root"
     answers=
     command='
         apt-get -q update && apt-get -y -q install --no-install-recommends sudo

@@ -89,7 +89,7 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual(self.install("--dev"), "")
             self.assertEqual(self.calls, "")
         self.assertEqual(self.file("promtool").read_text(), "1")
-        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda", "skep-uv"}))
+        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda", "skep-wheels"}))
 
     def test_another_version_replaces_only_its_own_directory(self):
         self.install("--dev")

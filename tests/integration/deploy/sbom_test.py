@@ -41,12 +41,17 @@ class Sbom(unittest.TestCase):
             self.assertEqual(own["version"], run("dpkg-deb", "--field", self.debs[package], "Version").strip())
             self.assertCountEqual(document["dependencies"][0]["dependsOn"], {each["bom-ref"] for each in document["components"]})
             for each in document["components"]:
-                self.assertTrue(each["scope"] == "optional" or (each["version"] and each["purl"].startswith(("pkg:deb/debian/", "pkg:pypi/uv@"))), each)
+                self.assertTrue(each["scope"] == "optional" or (each["version"] and each["purl"].startswith(("pkg:deb/debian/", "pkg:pypi/"))), each)
 
     def test_the_cli_brings_uv_with_its_notice_and_its_own_bill(self):
         version = self.components("skep", "included", "/usr/lib/skep/uv")["uv"]["version"]
         self.assertEqual(run(self.scratch / "skep/usr/lib/skep/uv", "--version").split()[1], version)
         self.assertLessEqual({"uv", "uv.cyclonedx.json"}, set(os.listdir(self.scratch / "skep/usr/share/doc/skep/licenses")))
+
+    def test_the_cli_brings_the_dockerfile_parser_with_its_notices(self):
+        self.assertEqual(list(self.components("skep", "included", "/usr/lib/skep/e2b_dockerfile_utils.whl")), ["e2b-dockerfile-utils"])
+        self.assertTrue((self.scratch / "skep/usr/lib/skep/e2b_dockerfile_utils.whl").is_file())
+        self.assertLessEqual({"e2b-dockerfile-utils", "e2b-dockerfile-utils.NOTICE"}, set(os.listdir(self.scratch / "skep/usr/share/doc/skep/licenses")))
 
     def test_code_that_is_compiled_in_is_named_for_its_programs_only(self):
         scheduler = self.components("skep-scheduler", "compiled-in", "/usr/bin/skep-scheduler")
