@@ -12,6 +12,11 @@ int fsopen(const char *name, unsigned flags)
     return (int)syscall(SYS_fsopen, name, flags);
 }
 
+int fspick(int directory, const char *path, unsigned flags)
+{
+    return (int)syscall(SYS_fspick, directory, path, flags);
+}
+
 int fsconfig(int fd, unsigned command, const char *key, const void *value, int number)
 {
     return (int)syscall(SYS_fsconfig, fd, command, key, value, number);

@@ -158,6 +158,14 @@ def libraries(build: str) -> Uses:
     return found
 
 
+def too_new(build: str) -> Iterator[str]:
+    """The release archive must load with glibc 2.34."""
+    for path in sorted(glob.glob(os.path.join(build, "bin", "skep*"))):
+        for symbol, minor in re.findall(r"UND (\w+)@GLIBC_2\.(\d+)", run(["readelf", "--wide", "--dyn-syms", path])):
+            if 34 < int(minor) <= 36:  # The archive is built with glibc 2.36.
+                yield f"{os.path.basename(path)} needs {symbol} of glibc 2.{minor}; see common/newer_syscalls.c"
+
+
 class Packages:
     """What dpkg knows of this machine."""
 
@@ -238,7 +246,7 @@ def main() -> None:
     status = run(["dpkg-query", "-W", "-f", "${Package}\t${Pre-Depends},${Depends}\t${Provides}\t${Essential}\t${Priority}\n"])
     packages = Packages(status)
     owner = owners(path for _, uses in checks for path in uses)
-    bad: list[str] = []
+    bad = list(too_new(build))
     for lists, uses in checks:
         names = run([os.path.join(ROOT, "deploy/install-deps.sh"), *lists, "--list"]).split()
         # Only of a package that is installed is it known what it brings along.
