@@ -12,6 +12,7 @@
 #include "agent/artifact/disk_probe.h"
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/vault.h"
+#include "agent/cell/common/id_range.h"
 #include "agent/check/check_cell.h"
 #include "agent/check/host_check.h"
 #include "agent/egress/firewall.h"
@@ -420,6 +421,7 @@ static int stop_instances(const char *folder)
     if (status_is_ok(s)) {
         s = volumes_discard(folder, &msg);
     }
+    id_range_locks_remove();
     return status_is_ok(s) ? EXIT_DONE : fail(&msg);
 }
 
