@@ -131,11 +131,37 @@ export interface HoldOptions extends Abortable {
   onNotice?: (notice: Notice | null) => void;
   /** The instance ends after this time; "1h". */
   timeout?: Duration;
-  /** You get your sandbox of this key, if it still lives. */
+  /** You get your sandbox of this key, if it still lives. A `timeout` then extends it. */
   key?: string;
   /** For capacity and for the start; "10m". */
   wait?: Duration;
   priority?: number;
+  /** The instance sees only this subdirectory of the function's volumes. */
+  subdirectory?: string;
+}
+
+export type AttachOptions = Pick<HoldOptions, "wait" | "onNotice" | "signal">;
+
+/** An open sandbox or held handler. */
+export interface SandboxInfo {
+  id: string;
+  state: "waiting" | "running" | "ending";
+  handler: boolean;
+  key: string;
+  saved: string | null;
+  subdirectory: string | null;
+  created: Date;
+  /** What is left of its timeout. */
+  ms: number;
+}
+
+/** A saved sandbox of `function`. */
+export interface Saved {
+  name: string;
+  function: string;
+  /** In bytes. */
+  size: number;
+  created: Date;
 }
 
 /** An invocation that holds an instance. Its methods throw Gone once the instance has ended. */
@@ -147,6 +173,8 @@ export interface Hold {
   readonly existing: boolean;
   /** Asks whether the instance is about to end. This does not keep it from becoming idle. */
   notice(options?: Abortable): Promise<Notice | null>;
+  /** Sets the timeout to that time from now; "1h". This does not keep the instance from becoming idle. */
+  renew(timeout?: Duration, options?: Abortable): Promise<void>;
   /** Ends the instance, with its processes and files. */
   close(options?: Abortable): Promise<void>;
 }
@@ -200,6 +228,8 @@ export interface Sandbox extends Hold {
   read(path: string, options?: Abortable): Promise<Uint8Array>;
   /** Creates or replaces a file, and creates its directories. */
   write(path: string, data: string | Uint8Array, options?: Abortable & { mode?: number }): Promise<void>;
+  /** Saves the files outside volumes, and replaces your earlier save of that name. The sandbox goes on. */
+  save(name: string, options?: Abortable): Promise<void>;
 }
 
 /** The outputs of a map, to be read once. It works while it is read. What is spawned goes on when the reader stops. */
@@ -224,10 +254,16 @@ export interface SkepFunction<In = unknown, Out = unknown> {
   /** One durable invocation an input. */
   map(inputs: Iterable<In | PromiseLike<In>> | AsyncIterable<In>, options?: MapOptions & { errors?: "throw" }): Outputs<Out>;
   map(inputs: Iterable<In | PromiseLike<In>> | AsyncIterable<In>, options: MapOptions): Outputs<Out | SkepError>;
-  /** A new instance of the function for your commands and files. */
-  sandbox(options?: HoldOptions): Promise<Sandbox>;
+  /** A new instance of the function for your commands and files. It starts with the files that you have `saved` under that name. */
+  sandbox(options?: HoldOptions & { saved?: string }): Promise<Sandbox>;
   /** A new instance whose handler keeps its state between your calls. */
   hold(options?: HoldOptions): Promise<Held<In, Out>>;
+  /** Your open sandboxes and held handlers of this function, the oldest first. */
+  sandboxes(options?: Abortable): Promise<SandboxInfo[]>;
+  /** Your saved sandboxes in this function's namespace. */
+  saved(options?: Abortable): Promise<Saved[]>;
+  /** Deletes one of those. Sandboxes that have started from it go on. Gone: there is none of that name. */
+  deleteSaved(name: string, options?: Abortable): Promise<void>;
 }
 
 /** What is not given comes from SKEP_URL, SKEP_TOKEN, SKEP_TOKEN_FILE, SKEP_CA and HTTPS_PROXY, or from web.json. */
@@ -251,11 +287,17 @@ export class Client {
   fn<In = unknown, Out = unknown>(name: string, options?: OutputOptions): SkepFunction<In, Out>;
   /** A durable invocation that anybody has spawned. */
   invocation<Out = unknown>(id: string, options?: OutputOptions): Invocation<Out>;
+  /** Your open sandbox with that ID. It never creates one. Gone: it has ended, or is not yours. */
+  attach(id: string, options?: AttachOptions): Promise<Sandbox>;
+  /** As `attach`, for the instance of SkepFunction.hold. */
+  attachHeld<In = unknown, Out = unknown>(id: string, options?: AttachOptions): Promise<Held<In, Out>>;
   /** Closes the idle connections, which keep no process alive. The client can still be used. */
   close(): void;
 }
 
 /** `new Client().fn(name)`, over connections that the process shares. */
 export function fn<In = unknown, Out = unknown>(name: string, options?: OutputOptions): SkepFunction<In, Out>;
+/** `new Client().attach(id)`, over connections that the process shares. */
+export function attach(id: string, options?: AttachOptions): Promise<Sandbox>;
 /** `new Client().invocation(id)`, over connections that the process shares. */
 export function invocation<Out = unknown>(id: string, options?: OutputOptions): Invocation<Out>;

@@ -1152,6 +1152,14 @@ export class Client {
     return new Invocation(this.#link, id, outputOf(options));
   }
 
+  attach(id, options = {}) {
+    return SkepFunction.attach(this.#link, id, false, options);
+  }
+
+  attachHeld(id, options = {}) {
+    return SkepFunction.attach(this.#link, id, true, options);
+  }
+
   close() {
     pool.closeIdle(this.#link);
   }
@@ -1166,6 +1174,7 @@ function sharedClient() {
 }
 
 export const fn = (name, options) => sharedClient().fn(name, options);
+export const attach = (id, options) => sharedClient().attach(id, options);
 export const invocation = (id, options) => sharedClient().invocation(id, options);
 
 class Invocation {
@@ -1289,7 +1298,47 @@ class SkepFunction {
   }
 
   async hold(options = {}) {
-    const hold = await holdOpen(this.#link, this.#path, true, options);
+    return this.#held(await holdOpen(this.#link, this.#path, true, options));
+  }
+
+  static async attach(link, id, handler, { wait = "10m", onNotice, signal, ...others }) {
+    noOthers(others);
+    const until = now() + milliseconds("wait", wait);
+    for (;;) {
+      const fields = await holdOutcome(link, pathPart("sandbox id", id), signal);
+      if (!fields.sandbox) throw new Gone(`you have no sandbox ${id}`);
+      if ((fields.sandbox === "handler") !== handler) throw new Invalid(`${id} ${handler ? "runs commands; use attach" : "holds a handler; use attachHeld"}`);
+      const instance = fields.instance ?? await holdAwait(link, id, until, signal).catch((error) => (error instanceof Canceled ? null : Promise.reject(error)));
+      if (instance === null) continue; // The next outcome says why it has ended.
+      const of = new SkepFunction(link, fields.function, outputOf({})), hold = holdOf(link, of.#path, { id, instance, existing: true }, onNotice);
+      return handler ? of.#held(hold) : new Sandbox(hold);
+    }
+  }
+
+  async sandboxes(options = {}) {
+    const rows = await ownRows(this.#link, "sandboxes", { name: this.name.replace(/^default\//, "") }, options);
+    return rows.sort((a, b) => a.created_ms - b.created_ms).map((row) => ({
+      id: row.invocation, state: row.state, handler: row.sandbox === "handler", key: row.key, saved: row.saved || null,
+      subdirectory: row.subdirectory || null, created: new Date(row.created_ms), ms: row.left_ms,
+    }));
+  }
+
+  async saved(options = {}) {
+    const rows = await ownRows(this.#link, "saved", { namespace: this.#space() }, options);
+    return rows.map((row) => ({ name: row.name, function: row.function, size: row.bytes, created: new Date(row.saved_ms) }));
+  }
+
+  async deleteSaved(name, { signal, ...others } = {}) {
+    noOthers(others);
+    const body = Buffer.from(JSON.stringify({ name: `${this.#space()}/${name}` }));
+    await this.#link.send({ method: "POST", path: "/actions/saved.delete", lane: "spawn", body, repeatable: false, signal, NotFound: Gone });
+  }
+
+  #space() {
+    return this.name.includes("/") ? this.name.split("/")[0] : "default";
+  }
+
+  #held(hold) {
     return new Held(hold, async (payload, given) => {
       const answer = await hold.send(await this.#request(payload, given, false));
       return decode(answer.body, this.#output, answer.headers["skep-invocation"]);
@@ -1314,11 +1363,29 @@ async function holdAwait(link, id, until, signal) {
   }
 }
 
-async function holdNotice(link, id, { signal, ...others }) {
+async function ownRows(link, query, parameters, { signal, ...others }) {
   noOthers(others);
+  const page = async (more) =>
+    (await link.send({ method: "GET", path: `/queries/${query}`, lane: "spawn", parameters: { ...parameters, ...more }, needs: ["items"], signal })).fields;
+  const all = [await page()], { pages } = all[0];
+  while (all.length < pages) all.push(await page({ page: all.length, pages }));
+  return all.flatMap(({ items }) => items).filter((row) => row.own);
+}
+
+async function holdOutcome(link, id, signal) {
   const request = { method: "GET", path: `/invocations/${id}/sandbox`, lane: "call", parameters: { wait_ms: 0 }, waits: 0, needs: ["state"] };
   const { fields } = await link.send({ ...request, signal, NotFound: Gone });
   if (fields.state !== "queued") throw errorOf(Gone, { message: `the sandbox has ended: ${fields.message}`, invocation: id });
+  return fields;
+}
+
+async function holdClose(link, id, options) {
+  await new Invocation(link, id).cancel({ ...options, reason: "its owner closed it" }).catch((error) => error instanceof Gone || Promise.reject(error));
+}
+
+async function holdNotice(link, id, { signal, ...others }) {
+  noOthers(others);
+  const fields = await holdOutcome(link, id, signal);
   return fields.notice ? { reason: fields.notice, ms: fields.ends_in_ms } : null;
 }
 
@@ -1335,28 +1402,49 @@ function noticeTeller(id, onNotice) {
 }
 
 // Spawns an invocation that holds an instance, and waits for the instance.
-async function holdOpen(link, path, handler, { timeout = "1h", key, wait = "10m", priority, onNotice, signal, ...others }) {
+async function holdOpen(link, path, handler, { timeout, key, wait = "10m", priority, saved, subdirectory, onNotice, signal, ...others }) {
   noOthers(others);
   if (onNotice !== undefined && typeof onNotice !== "function") throw new Invalid("onNotice: not a function");
   const until = now() + milliseconds("wait", wait), parameters = { ...spawnOptions({ timeout, priority }), handler };
+  for (const [name, value] of Object.entries({ saved, subdirectory })) {
+    if (typeof value === "string") parameters[name] = value;
+    else if (value !== undefined) throw new Invalid(`${name}: not a string`);
+  }
   const request = { method: "POST", path: `${path}/sandboxes`, lane: "spawn", parameters, key: keyOf(key), needs: ["invocation"], signal };
   const { fields } = await link.send({ ...request, until: Math.max(until, now() + GRACE_MS) }).catch((error) => {
     const isOld = error instanceof Invalid && error.message.startsWith("no such path");
     throw isOld ? new Invalid("sandboxes need cluster version 18, and cannot be created through the socket of a function") : error;
   });
-  const invocation = new Invocation(link, fields.invocation), { id } = invocation, existing = key !== undefined && Boolean(fields.existing);
-  const close = (options) =>
-    invocation.cancel({ ...options, reason: "its owner closed it" }).then(() => {}, (error) => (error instanceof Gone ? undefined : Promise.reject(error)));
+  const id = pathPart("invocation id", fields.invocation), existing = key !== undefined && Boolean(fields.existing);
   const instance = await holdAwait(link, id, until, signal).catch(async (error) => {
-    if (key === undefined) await close().catch(() => {}); // Otherwise others may wait for it.
+    if (key === undefined) await holdClose(link, id).catch(() => {}); // Otherwise others may wait for it.
     else if (error instanceof Gone && now() < until) return null; // It has ended, and somebody else has used its key.
     throw error;
   });
   if (instance === null) {
     await sleep(SHORT_WAIT_MS, signal);
-    return holdOpen(link, path, handler, { timeout, key, wait: Math.max(1, Math.ceil(until - now())), priority, onNotice, signal });
+    return holdOpen(link, path, handler, { timeout, key, wait: Math.max(1, Math.ceil(until - now())), priority, saved, subdirectory, onNotice, signal });
   }
-  const tell = noticeTeller(id, onNotice);
+  return holdOf(link, path, { id, instance, existing }, onNotice);
+}
+
+// The requests to a hold that has its instance.
+function holdOf(link, path, { id, instance, existing }, onNotice) {
+  const tell = noticeTeller(id, onNotice), close = (options) => holdClose(link, id, options);
+
+  async function renew(timeout, { signal, ...others }) {
+    noOthers(others);
+    const parameters = { timeout_ms: wholeMs("timeout", timeout) };
+    await link.send({ method: "POST", path: `/invocations/${id}/sandbox/renew`, lane: "spawn", parameters, signal, NotFound: Gone });
+  }
+
+  // The key makes each repetition wait for the same save.
+  async function save(name, { signal, ...others }) {
+    noOthers(others);
+    if (typeof name !== "string") throw new Invalid("name: not a string");
+    const request = { method: "POST", path: `${path}/sandboxes/save`, lane: "call", parameters: { sandbox: id, instance, saved: name }, key: keyOf() };
+    for (let done = false; !done; ) ({ done } = (await link.send({ ...request, waits: LONG_WAIT_MS, needs: ["done"], signal, NotFound: Gone })).fields);
+  }
 
   // Unreachable means that the call has not begun, so it is sent again.
   async function send(call) {
@@ -1373,17 +1461,23 @@ async function holdOpen(link, path, handler, { timeout = "1h", key, wait = "10m"
       await sleep(SHORT_WAIT_MS, call.signal);
     }
   }
-  return { id, instance, existing, close, send, notice: (options) => holdNotice(link, id, options) };
+  return { id, instance, existing, close, renew, save, send, notice: (options) => holdNotice(link, id, options) };
 }
 
 class Hold {
   #close;
   #notice;
+  #renew;
 
-  constructor({ id, instance, existing, close, notice }) {
+  constructor({ id, instance, existing, close, renew, notice }) {
     Object.assign(this, { id, instance, existing });
     this.#close = close;
     this.#notice = notice;
+    this.#renew = renew;
+  }
+
+  renew(timeout = "1h", options = {}) {
+    return this.#renew(timeout, options);
   }
 
   notice(options = {}) {
@@ -1438,10 +1532,12 @@ function bytesOf(name, data) {
 const NO_BYTES = Buffer.alloc(0);
 
 class Sandbox extends Hold {
+  #save;
   #ask;
 
   constructor(hold) {
     super(hold);
+    this.#save = hold.save;
     // Every request is safe to repeat.
     this.#ask = async (fields, { data = NO_BYTES, waits = 0, signal }) => {
       const body = execEncode([...fields, ["wait_ms", Math.ceil(waits)]], data);
@@ -1467,6 +1563,10 @@ class Sandbox extends Hold {
   async start(command, { tty = false, drop = false, env, cwd, timeout, signal, ...others } = {}) {
     noOthers(others);
     return Process.start(new Process(this.#ask, command, { env, cwd, timeout }), Boolean(tty), Boolean(drop), signal);
+  }
+
+  save(name, options = {}) {
+    return this.#save(name, options);
   }
 
   async read(path, { signal, ...others } = {}) {

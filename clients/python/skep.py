@@ -49,8 +49,8 @@ if TYPE_CHECKING:
 __version__ = "0.2.0"
 __all__ = [
     "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Held",
-    "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Sandbox", "Stream", "Timeout", "Unknown", "Unreachable", "function",
-    "invocation",
+    "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Sandbox", "SandboxInfo", "Saved", "Stream", "Timeout", "Unknown",
+    "Unreachable", "attach", "function", "invocation",
 ]
 
 Duration = Union[float, str, datetime.timedelta]  # seconds, or a string such as "1h30m"
@@ -1158,6 +1158,20 @@ class Client:
         """A durable invocation that anybody has spawned."""
         return Invocation(self, invocation_id, output)
 
+    def attach(self, sandbox_id: str, *, wait: Duration = "10m") -> Sandbox:
+        """Your open sandbox with that ID. It never creates one. Gone: it has ended, or is not yours."""
+        return _run(Sandbox._attach(self, _BLOCKING, sandbox_id, wait))
+
+    async def aattach(self, sandbox_id: str, *, wait: Duration = "10m") -> Sandbox:
+        return await Sandbox._attach(self, _LOOP, sandbox_id, wait)
+
+    def attach_held(self, sandbox_id: str, *, wait: Duration = "10m") -> Held:
+        """As `attach`, for the instance of Function.hold."""
+        return _run(Held._attach(self, _BLOCKING, sandbox_id, wait))
+
+    async def aattach_held(self, sandbox_id: str, *, wait: Duration = "10m") -> Held:
+        return await Held._attach(self, _LOOP, sandbox_id, wait)
+
     def close(self) -> None:
         """Closes the idle connections. The client can still be used."""
         _close_idle(self._owner)
@@ -1377,6 +1391,11 @@ def invocation(invocation_id: str, *, output: Output = "auto") -> Invocation:
     return _shared_client().invocation(invocation_id, output=output)
 
 
+def attach(sandbox_id: str, *, wait: Duration = "10m") -> Sandbox:
+    """Client().attach(sandbox_id), over connections that the process shares."""
+    return _shared_client().attach(sandbox_id, wait=wait)
+
+
 def _output(output: Output) -> Output:
     if output not in ("auto", "bytes", "text", "json"):
         raise Invalid(f"output: {output!r} is not one of auto, bytes, text, json")
@@ -1594,6 +1613,7 @@ class Function:
     def __init__(self, client: Client, name: str, output: Output = "auto") -> None:
         self._client, self._output, self.name = client, _output(output), name
         space, slash, own = name.rpartition("/")
+        self._space = space or "default"
         self._path = (f"/namespaces/{_path_part('namespace name', space)}" if slash else "") + f"/functions/{_path_part('function name', own)}"
 
     def __repr__(self) -> str:
@@ -1655,22 +1675,70 @@ class Function:
         source: _Inputs | _AsyncInputs = _AsyncInputs(inputs) if isinstance(inputs, AsyncIterable) else _Inputs(inputs)
         return AsyncMap(_Mapper(self, _LOOP, source, _Plan(ordered, errors, window, key, progress, release, options)))
 
-    def sandbox(self, *, timeout: Duration = "1h", key: str | None = None, wait: Duration = "10m", priority: int | None = None) -> Sandbox:
-        """A new instance of the function for your commands and files. It ends when you close it, after `timeout`, or after its sandbox.idle.
+    def sandbox(self, *, timeout: Duration | None = None, key: str | None = None, wait: Duration = "10m", priority: int | None = None,
+                saved: str | None = None, subdirectory: str | None = None) -> Sandbox:
+        """A new instance of the function for your commands and files. It ends when you close it, after `timeout` (1h), or after its sandbox.idle.
 
-        With a key, you get your sandbox of that key if it still lives. `wait` bounds the wait for capacity and for the start.
+        With a key, you get your sandbox of that key if it still lives, and a `timeout` extends it. `wait` bounds the wait for capacity and for the start.
+        A new sandbox starts with the files that you have `saved` under that name, and sees only its `subdirectory` of the function's volumes.
         """
-        return _run(Sandbox(self)._open(_BLOCKING, timeout, key, wait, priority))
+        return _run(Sandbox(self)._open(_BLOCKING, timeout, key, wait, priority, saved=saved, subdirectory=subdirectory))
 
-    async def asandbox(self, *, timeout: Duration = "1h", key: str | None = None, wait: Duration = "10m", priority: int | None = None) -> Sandbox:
-        return await Sandbox(self)._open(_LOOP, timeout, key, wait, priority)
+    async def asandbox(self, *, timeout: Duration | None = None, key: str | None = None, wait: Duration = "10m", priority: int | None = None,
+                       saved: str | None = None, subdirectory: str | None = None) -> Sandbox:
+        return await Sandbox(self)._open(_LOOP, timeout, key, wait, priority, saved=saved, subdirectory=subdirectory)
 
-    def hold(self, *, timeout: Duration = "1h", key: str | None = None, wait: Duration = "10m", priority: int | None = None) -> Held:
+    def hold(self, *, timeout: Duration | None = None, key: str | None = None, wait: Duration = "10m", priority: int | None = None,
+             subdirectory: str | None = None) -> Held:
         """As `sandbox`, but the instance runs the function's handler, which keeps its state between your calls."""
-        return _run(Held(self)._open(_BLOCKING, timeout, key, wait, priority))
+        return _run(Held(self)._open(_BLOCKING, timeout, key, wait, priority, subdirectory=subdirectory))
 
-    async def ahold(self, *, timeout: Duration = "1h", key: str | None = None, wait: Duration = "10m", priority: int | None = None) -> Held:
-        return await Held(self)._open(_LOOP, timeout, key, wait, priority)
+    async def ahold(self, *, timeout: Duration | None = None, key: str | None = None, wait: Duration = "10m", priority: int | None = None,
+                    subdirectory: str | None = None) -> Held:
+        return await Held(self)._open(_LOOP, timeout, key, wait, priority, subdirectory=subdirectory)
+
+    def sandboxes(self) -> list[SandboxInfo]:
+        """Your open sandboxes and held handlers of this function, the oldest first."""
+        return _run(self._sandboxes(_BLOCKING))
+
+    async def asandboxes(self) -> list[SandboxInfo]:
+        return await self._sandboxes(_LOOP)
+
+    def saved(self) -> list[Saved]:
+        """Your saved sandboxes in this function's namespace."""
+        return _run(self._saved(_BLOCKING))
+
+    async def asaved(self) -> list[Saved]:
+        return await self._saved(_LOOP)
+
+    def delete_saved(self, name: str) -> None:
+        """Deletes one of those. Sandboxes that have started from it go on. Gone: there is none of that name."""
+        _run(self._delete_saved(_BLOCKING, name))
+
+    async def adelete_saved(self, name: str) -> None:
+        await self._delete_saved(_LOOP, name)
+
+    async def _own_rows(self, waiter: _Waiter, query: str, parameters: dict[str, Any]) -> list[dict[str, Any]]:
+        async def page(**more: int) -> dict[str, Any]:
+            return (await self._client._request(waiter, _Request("GET", f"/queries/{query}", "spawn", {**parameters, **more}, needs=("items",)))).json
+
+        pages = [first := await page()]
+        for number in range(1, first.get("pages") or 0):
+            pages.append(await page(page=number, pages=first["pages"]))
+        return [row for each in pages for row in each["items"] if row.get("own")]
+
+    async def _sandboxes(self, waiter: _Waiter) -> list[SandboxInfo]:
+        rows = await self._own_rows(waiter, "sandboxes", {"name": self.name.removeprefix("default/")})
+        return sorted(SandboxInfo(row["invocation"], row["state"], row["sandbox"] == "handler", row["key"], row["saved"] or None, row["subdirectory"] or None,
+                                  row["created_ms"] / 1000, row["left_ms"] / 1000) for row in rows)
+
+    async def _saved(self, waiter: _Waiter) -> list[Saved]:
+        rows = await self._own_rows(waiter, "saved", {"namespace": self._space})
+        return sorted(Saved(row["name"], row["function"], row["bytes"], row["saved_ms"] / 1000) for row in rows)
+
+    async def _delete_saved(self, waiter: _Waiter, name: str) -> None:
+        body = json.dumps({"name": f"{self._space}/{name}"}).encode()
+        await self._client._request(waiter, _Request("POST", "/actions/saved.delete", "spawn", body=body, not_found=Gone, repeatable=False))
 
     def _call_request(self, payload: object, timeout: Duration | None, again: bool, trace: Trace | None, revision: str | None) -> _Request:
         request = _Request("POST", self._path + "/call", "call", body=_encode(payload), waits=math.inf, repeatable=again, trace=_trace_headers(trace))
@@ -1709,6 +1777,28 @@ class Notice(NamedTuple):
     seconds: float
 
 
+class SandboxInfo(NamedTuple):
+    """An open sandbox. `state` is waiting, running or ending. `created` is a Unix time, and `seconds` are left of its timeout."""
+
+    id: str
+    state: str
+    handler: bool
+    key: str
+    saved: str | None
+    subdirectory: str | None
+    created: float
+    seconds: float
+
+
+class Saved(NamedTuple):
+    """A saved sandbox of `function`. `size` is in bytes, and `created` is a Unix time."""
+
+    name: str
+    function: str
+    size: int
+    created: float
+
+
 class _Hold:
     """An invocation that holds an instance. `id` is the invocation's, and `existing` says that its key was known.
 
@@ -1733,6 +1823,13 @@ class _Hold:
 
     async def aclose(self) -> None:
         await self._close(_LOOP)
+
+    def renew(self, timeout: Duration = "1h") -> None:
+        """Sets the timeout to that time from now. This does not keep the instance from becoming idle."""
+        _run(self._renew(_BLOCKING, timeout))
+
+    async def arenew(self, timeout: Duration = "1h") -> None:
+        await self._renew(_LOOP, timeout)
 
     def notice(self) -> Notice | None:
         """Asks whether the instance is about to end. This does not keep it from becoming idle. Gone: it has ended."""
@@ -1759,11 +1856,37 @@ class _Hold:
         with contextlib.suppress(Gone):
             await Invocation(self._client, self.id)._cancel(waiter, "its owner closed it")
 
-    async def _notice(self, waiter: _Waiter) -> Notice | None:
-        request = _Request("GET", f"/invocations/{self.id}/sandbox", "call", {"wait_ms": 0}, needs=("state",), not_found=Gone)
-        outcome = (await self._client._request(waiter, request)).json
+    async def _renew(self, waiter: _Waiter, timeout: Duration) -> None:
+        parameters = {"timeout_ms": _milliseconds("timeout", timeout)}
+        await self._client._request(waiter, _Request("POST", f"/invocations/{self.id}/sandbox/renew", "spawn", parameters, not_found=Gone))
+
+    @staticmethod
+    async def _outcome(client: Client, waiter: _Waiter, sandbox_id: str) -> dict[str, Any]:
+        request = _Request("GET", f"/invocations/{sandbox_id}/sandbox", "call", {"wait_ms": 0}, needs=("state",), not_found=Gone)
+        outcome = (await client._request(waiter, request)).json
         if outcome["state"] != "queued":
-            raise _error(Gone, {"message": f"the sandbox has ended: {outcome['message']}", "invocation": self.id})
+            raise _error(Gone, {"message": f"the sandbox has ended: {outcome['message']}", "invocation": sandbox_id})
+        return outcome
+
+    @classmethod
+    async def _attach(cls: type[_H], client: Client, waiter: _Waiter, sandbox_id: str, wait: Duration) -> _H:
+        until = time.monotonic() + _seconds("wait", wait)
+        while True:
+            outcome = await cls._outcome(client, waiter, _path_part("sandbox id", sandbox_id))
+            if not outcome.get("sandbox"):
+                raise Gone(f"you have no sandbox {sandbox_id}")
+            if (outcome["sandbox"] == "handler") != cls._HANDLER:
+                raise Invalid(f"{sandbox_id} " + ("runs commands; use attach" if cls._HANDLER else "holds a handler; use attach_held"))
+            hold = cls(client.function(outcome["function"]))
+            hold.id, hold.instance, hold.existing = sandbox_id, outcome.get("instance", ""), True
+            if not hold.instance:
+                with contextlib.suppress(Canceled):  # The next outcome says why it has ended.
+                    await hold._await(waiter, until)
+            if hold.instance:
+                return hold
+
+    async def _notice(self, waiter: _Waiter) -> Notice | None:
+        outcome = await self._outcome(self._client, waiter, self.id)
         return Notice(outcome["notice"], outcome["ends_in_ms"] / 1000) if outcome.get("notice") else None
 
     def _notice_text(self, notice: Notice | None) -> str:
@@ -1779,11 +1902,11 @@ class _Hold:
             import logging
             logging.getLogger("skep").warning("skep: %s (%s)", self._notice_text(notice), self.id)
 
-    async def _open(self: _H, waiter: _Waiter, timeout: Duration, key: str | None, wait: Duration, priority: int | None) -> _H:
+    async def _open(self: _H, waiter: _Waiter, timeout: Duration | None, key: str | None, wait: Duration, priority: int | None, **chosen: str | None) -> _H:
         until = time.monotonic() + _seconds("wait", wait)
-        options = {"timeout_ms": _milliseconds("timeout", timeout), "handler": str(self._HANDLER).lower()}
+        options = {"timeout_ms": None if timeout is None else _milliseconds("timeout", timeout), "handler": str(self._HANDLER).lower(), "priority": priority}
         while not self.instance:
-            await self._spawn(waiter, options if priority is None else {**options, "priority": priority}, key, until)
+            await self._spawn(waiter, {name: value for name, value in {**options, **chosen}.items() if value is not None}, key, until)
             try:
                 await self._await(waiter, until)
             except Gone:  # It has ended, and somebody else has used its key.
@@ -1934,6 +2057,20 @@ class Sandbox(_Hold):
 
     async def awrite(self, path: str, data: bytes | str, *, mode: int = 0) -> None:
         await self._write(_LOOP, path, _bytes("data", data), mode)
+
+    def save(self, name: str) -> None:
+        """Saves the files outside volumes, and replaces your earlier save of that name. The sandbox goes on."""
+        _run(self._save(_BLOCKING, name))
+
+    async def asave(self, name: str) -> None:
+        await self._save(_LOOP, name)
+
+    async def _save(self, waiter: _Waiter, name: str) -> None:
+        """The key makes each repetition wait for the same save."""
+        request = _Request("POST", self._function._path + "/sandboxes/save", "call", {"sandbox": self.id, "instance": self.instance, "saved": name},
+                           key=_key(None), waits=_LONG_WAIT_S, needs=("done",), not_found=Gone)
+        while not (await self._client._request(waiter, request)).json["done"]:
+            pass
 
     async def _ask(self, waiter: _Waiter, fields: Iterable[tuple[str, object]], data: bytes | memoryview = b"", waits: float = 0.0) -> _ExecResponse:
         """Every request is safe to repeat."""

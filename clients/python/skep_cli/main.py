@@ -143,6 +143,9 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
         add = command(name, run, f"{summary} in a new instance of a function")
         add("--timeout", metavar="TIME", type=_duration, default="12h", help="time limit of the instance")
         add("--tty", action="store_true", help="give the command a terminal in any case")
+        add("--saved", metavar="NAME", help="start with the files of your saved sandbox")
+        add("--save-as", metavar="NAME", help="save the files if the command exits with 0" if name == "exec" else "save the files when the shell exits")
+        add("--subdirectory", metavar="NAME", help="mount only this subdirectory of the volumes")
     add("command", metavar="COMMAND", nargs="*", help="put -- before a command with options")
 
     add = command("get", _get, "print the rows of a query as JSON, such as functions, function NAME, history NAME or why NAME", named=False)

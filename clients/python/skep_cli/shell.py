@@ -139,7 +139,7 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
         variables = {**variables, "TERM": "dumb" if by_line else os.environ.get("TERM", "xterm")}
     if has_terminal and by_line:  # This console has shown the line already.
         words = ["sh", "-c", 'stty -echo 2>/dev/null; exec "$@"', "sh", *words]
-    with api.client().function(api.plain_name(args.name)).sandbox(timeout=args.timeout) as box:
+    with api.client().function(api.plain_name(args.name)).sandbox(timeout=args.timeout, saved=args.saved, subdirectory=args.subdirectory) as box:
         box.on_notice = lambda notice: _announce(box._notice_text(notice))
         process = skep.Process(box, words, variables if has_terminal else None, None, None)
         try:
@@ -153,6 +153,8 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
             code = _follow(process, keyboard)
         if process.out_of_memory:
             console.warn(f"skep: the command ran out of memory ({process.out_of_memory}); raise resources.memory")
+        if args.save_as is not None and (code == 0 or "PS1" in variables):  # A shell exits with the code of its last command.
+            box.save(args.save_as)
         return code
 
 
