@@ -161,7 +161,7 @@ def libraries(build: str) -> Uses:
 def too_new(build: str) -> Iterator[str]:
     """The release archive must load with glibc 2.34."""
     for path in sorted(glob.glob(os.path.join(build, "bin", "skep*"))):
-        for symbol, minor in re.findall(r"UND (\w+)@GLIBC_2\.(\d+)", run(["readelf", "--wide", "--dyn-syms", path])):
+        for symbol, minor in re.findall(r"UND (\w+)@GLIBC_2\.(\d+)", run(["readelf", "--wide", "--dyn-syms", path], codes=(0, 1))):
             if 34 < int(minor) <= 36:  # The archive is built with glibc 2.36.
                 yield f"{os.path.basename(path)} needs {symbol} of glibc 2.{minor}; see common/newer_syscalls.c"
 
