@@ -74,6 +74,7 @@ ROW_COPIER(function_spec)
 ROW_COPIER(image_group)
 ROW_COPIER(image_run)
 ROW_COPIER(image_spec)
+ROW_COPIER(hold_mount)
 ROW_COPIER(start)
 
 struct status function_spec_copy(struct arena *a, const struct function_spec *from,
