@@ -11,12 +11,15 @@ skep_library(cell_builder
     gpu_files.c
     hosts_file.c
     id_map.c
+    image_overlay.c
     launch.c
     layer_stack.c
+    mount_point.c
     mount_staging.c
     plan.c
     restorer_rights.c
     root_scan.c
+    step_mounts.c
     supervisor.c
     system_files.c
     volume_tree.c

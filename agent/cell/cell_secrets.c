@@ -1,6 +1,7 @@
 #include "agent/cell/cell_secrets.h"
 
 #include "agent/cell/common/secret_links.h"
+#include "agent/cell/step_mounts.h"
 #include "common/file.h"
 #include "common/mem.h"
 
@@ -82,7 +83,7 @@ static struct status files_put(const struct cell_secrets *s, const struct secret
     }
     for (size_t i = 0; i < set->count; i++) {
         const struct secret_entry *e = &set->entries[i];
-        if (e->variable[0] != '\0') {
+        if (e->variable[0] != '\0' || s->of_step) {
             continue;
         }
         if (!s->has_folder) {
@@ -135,16 +136,17 @@ static struct status files_watch(const struct cell_secrets *s, int watch_fd, str
 /* ---- Variables ---- */
 
 /* In place of one of that name, which an image or a default has set. */
-static struct status variable_put(struct cell_spec *spec, const struct secret_entry *e)
+static struct status variable_put(struct cell_spec *spec, const char *name,
+                                  const struct secret_entry *e)
 {
-    size_t key = strlen(e->variable) + 1, at = 0;
+    size_t key = strlen(name) + 1, at = 0;
     char **env = mem_realloc(spec->env, (spec->env_count + 1) * sizeof *env);
     spec->env = env != NULL ? env : spec->env;
     char *text = env != NULL ? mem_zalloc(1, key + e->value.size + 1) : NULL;
     if (text == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    (void)snprintf(text, key + 1, "%s=", e->variable);
+    (void)snprintf(text, key + 1, "%s=", name);
     memcpy(text + key, e->value.data, e->value.size);
     while (at < spec->env_count && strncmp(env[at], text, key) != 0) {
         at++;
@@ -170,13 +172,33 @@ static bool variable_has(const struct cell_secrets *s, const struct secret_entry
 
 /* ---- Both ---- */
 
+/* Gives the value to each mount of a build step that names the secret. */
+static struct status step_put(struct cell_spec *spec, const struct secret_entry *e,
+                              struct errmsg *msg)
+{
+    for (size_t i = 0; i < spec->step_mounts_count; i++) {
+        const struct cell_mount *m = &spec->step_mounts[i];
+        if (m->step.kind != CELL_STEP_SECRET || strcmp(m->source, e->name.text) != 0) {
+            continue;
+        }
+        if (m->target[0] != '/') {
+            TRY(variable_put(spec, m->target, e));
+        } else if (!step_mounts_write(i, e->value)) {
+            return file_error(msg, "write", m->target);
+        }
+    }
+    return status_ok();
+}
+
 struct status cell_secrets_begin(struct cell_secrets *s, int fd, int watch_fd,
                                  struct cell_spec *spec, struct errmsg *msg)
 {
+    s->of_step = spec->build_step != 0;
     TRY(secret_set_read(fd, &s->first_text, &s->first, msg));
     for (size_t i = 0; i < s->first.count; i++) {
         const struct secret_entry *e = &s->first.entries[i];
-        TRY(e->variable[0] == '\0' ? status_ok() : variable_put(spec, e));
+        TRY(e->variable[0] == '\0' ? status_ok() : variable_put(spec, e->variable, e));
+        TRY(step_put(spec, e, msg));
     }
     if (spec->secrets_watched != 0 && isfdtype(watch_fd, S_IFSOCK) == 1) {
         return files_put_as_cell(s, &s->first, watch_fd, msg);

@@ -17,7 +17,8 @@
 /* All zeros: a cell without secrets. */
 struct cell_secrets {
     bool has_folder;
-    mode_t mode; /* of the files: whoever can list the folder can read them */
+    bool of_step; /* A build step keeps its first values. */
+    mode_t mode;  /* of the files: whoever can list the folder can read them */
     int folder_fd;
     uid_t uid; /* the cell's user and group, outside */
     gid_t gid;

@@ -74,11 +74,26 @@ static int in_root_open(const char *path, int flags, int lowest_fd)
     return regular_open(AT_FDCWD, path, WRITE_FLAGS | flags, lowest_fd);
 }
 
-int hosts_file_open(struct hosts_file *h, bool writable_root, int sources_fd, int lowest_fd)
+static bool is_step_mount(const struct cell_spec *spec)
 {
+    bool found = false;
+    for (size_t i = 0; i < spec->step_mounts_count; i++) {
+        const struct cell_mount *m = &spec->step_mounts[i];
+        found = found || (m->step.kind == CELL_STEP_FILE && strcmp(m->target, HOSTS_FILE) == 0);
+    }
+    return found;
+}
+
+int hosts_file_open(struct hosts_file *h, const struct cell_spec *spec, int sources_fd,
+                    int lowest_fd)
+{
+    const bool writable_root = spec->writable_root != 0;
+    *h = (struct hosts_file){-1, -1};
+    if (spec->build_step != 0 && !is_step_mount(spec)) {
+        return 0;
+    }
     AUTO_CLOSE int original = regular_open(AT_FDCWD, HOSTS_FILE, O_RDONLY, 0);
     const size_t size = text_read(original);
-    h->name_fd = -1;
     if (writable_root) {
         (void)mkdir("/etc", 0755);
         h->fd = in_root_open(HOSTS_FILE, 0, lowest_fd);

@@ -4,6 +4,7 @@
 #include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/fd_packet.h"
 #include "agent/cell/common/id_range.h"
+#include "agent/cell/image_overlay.h"
 #include "agent/cell/root_scan.h"
 #include "agent/cell/sentry/sentry.h"
 #include "agent/cell/system_files.h"
@@ -264,9 +265,8 @@ __attribute__((noreturn)) static void sentry_process(const struct walls *w, stru
     cleanup_close(&e->order[0]); /* So that the end of skep-cell is seen. */
     cleanup_close(&e->report[0]);
     cleanup_close(&e->log[0]);
-    if (w->has_users) { /* An image's link to /proc/self/fd must not lead there. */
-        (void)close(CELL_UPPER_FD);
-    }
+    /* An image's link to /proc/self/fd must not lead to the supervisor's mounts. */
+    (void)close_range(CELL_UPPER_FD, CELL_WORKDIR_FD, 0);
     if (!has_groups && read(e->order[1], &go, 1) != 1) {
         _exit(0);
     }
@@ -466,8 +466,8 @@ static struct status root_open(const struct cell_spec *spec, uint32_t first_id, 
     return writable_root_open(spec, first_id, layer, root_fd, msg);
 }
 
-struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd,
-                     struct cgroup *cgroup, struct launched *out, struct errmsg *msg)
+static struct status launch_on_root(const struct cell_spec *spec, int channel_fd, int memory_fd,
+                                    struct cgroup *cgroup, struct launched *out, struct errmsg *msg)
 {
     CHECK(cgroup->count == 0);
     uint32_t uid = 0;
@@ -519,6 +519,16 @@ struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd
     return s;
 }
 
+struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd,
+                     struct cgroup *cgroup, struct launched *out, struct errmsg *msg)
+{
+    struct mount_staging before;
+    TRY(image_overlay_enter(spec, &before, msg));
+    const struct status s = launch_on_root(spec, channel_fd, memory_fd, cgroup, out, msg);
+    image_overlay_leave(spec, &before);
+    return s;
+}
+
 /* ---- What the cell is to be ---- */
 
 /* The network namespace that a blank cell was made with may have been given a network since: then
@@ -546,14 +556,13 @@ static const struct cell_mount *mount_at(const struct cell_spec *spec, const cha
 static bool root_fits(const struct cell_spec *blank, const struct cell_spec *spec)
 {
     if (strcmp(blank->root, spec->root) != 0 || blank->writable_root != spec->writable_root ||
-        cell_has_users(blank) != cell_has_users(spec)) {
+        cell_has_users(blank) != cell_has_users(spec) || blank->root_layers_count != 0 ||
+        spec->root_layers_count != 0 || spec->build_step != 0) {
         return false;
     }
-    return spec->writable_root == 0
-               ? blank->mounts_count == spec->mounts_count
-               : spec->restore == 0 && spec->workstation == 0 && spec->root_disk[0] == '\0' &&
-                     blank->root_disk[0] == '\0' && spec->root_layers_count == 0 &&
-                     blank->root_layers_count == 0;
+    return spec->writable_root == 0 ? blank->mounts_count == spec->mounts_count
+                                    : spec->restore == 0 && spec->workstation == 0 &&
+                                          spec->root_disk[0] == '\0' && blank->root_disk[0] == '\0';
 }
 
 /* True when the blank cell has the walls and the root of the other. */

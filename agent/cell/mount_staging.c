@@ -10,16 +10,31 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-bool mount_staging_enter(struct mount_staging *s, mode_t mask)
+static bool enter(struct mount_staging *s, mode_t mask, unsigned long propagation)
 {
     AUTO_CLOSE int directory = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
     AUTO_CLOSE int mounts = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
     if (directory < 0 || mounts < 0 || unshare(CLONE_NEWNS) != 0 ||
-        mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
+        mount(NULL, "/", NULL, MS_REC | propagation, NULL) != 0) {
         return false;
     }
     *s = (struct mount_staging){fd_steal(&directory), fd_steal(&mounts), umask(mask)};
     return true;
+}
+
+bool mount_staging_enter(struct mount_staging *s, mode_t mask)
+{
+    return enter(s, mask, MS_PRIVATE);
+}
+
+bool mount_staging_follow(struct mount_staging *s, mode_t mask)
+{
+    return enter(s, mask, MS_SLAVE);
+}
+
+int mount_staging_clone(const char *path, unsigned flags)
+{
+    return open_tree(AT_FDCWD, path, flags | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
 }
 
 bool mount_staging_leave(const struct mount_staging *s)

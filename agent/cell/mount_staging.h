@@ -19,6 +19,10 @@ struct mount_staging {
 
 /* Enters a new mount namespace with private mounts, and sets the umask. */
 bool mount_staging_enter(struct mount_staging *s, mode_t mask);
+/* The same, but the host's mounts and unmounts still reach the namespace. */
+bool mount_staging_follow(struct mount_staging *s, mode_t mask);
+/* Returns a mount of the path, attached nowhere. The flags are further ones for open_tree. */
+int mount_staging_clone(const char *path, unsigned flags);
 /* Restores the namespace, the working directory and the umask. Only cloned trees remain. */
 bool mount_staging_leave(const struct mount_staging *s);
 /* Attaches a mount on "/", where it hides no absolute path, and makes it the working directory. */

@@ -298,7 +298,7 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
      * into the old root, and /proc/self/fd to the host's directories, so neither is there. */
     add(b, (struct step){.kind = STEP_DROP_OLD_ROOT});
     add_entries(b, facts, trees);
-    if (spec->root[0] == '\0') {
+    if (spec->root[0] == '\0' && !writable) {
         add(b, (struct step){.kind = STEP_DIR, .path = "/etc"});
         add(b, (struct step){.kind = STEP_FILE, .path = "/etc/passwd", .text = CELL_ETC_PASSWD});
         add(b, (struct step){.kind = STEP_FILE, .path = "/etc/group", .text = CELL_ETC_GROUP});

@@ -311,7 +311,7 @@ static int do_SYS(struct builder *b, const struct step *s)
 
 static int do_HOSTS(struct builder *b, const struct step *s)
 {
-    return hosts_file_open(&b->hosts, s->spec->writable_root != 0, b->system.sources_fd, HIGH_FD);
+    return hosts_file_open(&b->hosts, s->spec, b->system.sources_fd, HIGH_FD);
 }
 
 static int do_PROC(struct builder *b, const struct step *s)

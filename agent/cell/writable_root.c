@@ -1,7 +1,9 @@
 #include "agent/cell/writable_root.h"
 
 #include "agent/cell/id_map.h"
-#include "agent/cell/mount_staging.h"
+#include "agent/cell/image_overlay.h"
+#include "agent/cell/mount_point.h"
+#include "agent/cell/step_mounts.h"
 #include "agent/cell/workdir.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -9,15 +11,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <linux/openat2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
-#include <sys/statfs.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #define STEP "step writable root:"
@@ -25,75 +24,25 @@
 
 enum {
     INODES_MIN = 16 << 10,
-    RESOLVE_TRIES_MAX = 64,
     SHARED_MODE = 01777,
 };
 
 /* ---- Mount points ---- */
 
-/* The kernel gives up on ".." if anything on the host was renamed or mounted meanwhile. */
-static int inside_open(int root_fd, const char *path, uint64_t flags, uint64_t resolve)
-{
-    const struct open_how how = {.flags = flags | O_PATH | O_CLOEXEC,
-                                 .resolve = resolve | RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-    int fd, tries = 0;
-    do {
-        fd = (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
-    } while (fd < 0 && errno == EAGAIN && ++tries < RESOLVE_TRIES_MAX);
-    return fd;
-}
-
-/* Makes the last component of the path a file of that type. Its parent exists. */
-static bool entry_make(int root_fd, char *path, mode_t type, uint64_t flags, uint32_t owner)
-{
-    struct stat st;
-    AUTO_CLOSE int found = inside_open(root_fd, path, flags, 0);
-    if (found >= 0 && fstat(found, &st) == 0 && (st.st_mode & S_IFMT) == type) {
-        return true;
-    }
-    if (found < 0 && errno != ENOENT && errno != ENOTDIR && errno != ELOOP) {
-        return false;
-    }
-    char *slash = strrchr(path, '/');
-    const char *name = slash + 1;
-    *slash = '\0';
-    AUTO_CLOSE int parent = inside_open(root_fd, slash == path ? "/" : path, O_DIRECTORY, 0);
-    *slash = '/';
-    return parent >= 0 &&
-           (unlinkat(parent, name, 0) == 0 || errno == ENOENT ||
-            (errno == EISDIR && unlinkat(parent, name, AT_REMOVEDIR) == 0)) &&
-           (type == S_IFDIR ? mkdirat(parent, name, 0755)
-                            : mknodat(parent, name, S_IFREG | 0644, 0)) == 0 &&
-           fchownat(parent, name, owner, owner, AT_SYMLINK_NOFOLLOW) == 0;
-}
-
-static bool point_make(int root_fd, const char *path, bool is_file, uint32_t owner)
-{
-    char part[CELL_STRING_BYTES_MAX];
-    bool good = true;
-    (void)snprintf(part, sizeof part, "%s", path);
-    for (char *at = strchr(part + 1, '/'); good && at != NULL; at = strchr(at + 1, '/')) {
-        *at = '\0';
-        good = entry_make(root_fd, part, S_IFDIR, 0, owner);
-        *at = '/';
-    }
-    return good && entry_make(root_fd, part, is_file ? S_IFREG : S_IFDIR, O_NOFOLLOW, owner);
-}
-
 int writable_root_point(int root_fd, const char *path, bool is_file)
 {
     const mode_t mask = umask(022);
-    const int error = point_make(root_fd, path, is_file, SAME_OWNER) ? 0 : errno;
+    const int error = mount_point_make(root_fd, path, is_file, O_NOFOLLOW, SAME_OWNER) ? 0 : errno;
     (void)umask(mask);
     return error;
 }
 
-static struct status mount_point_make(int root_fd, const struct cell_mount *m, uint32_t owner,
-                                      struct errmsg *msg)
+static struct status target_make(int root_fd, const struct cell_mount *m, uint32_t owner,
+                                 struct errmsg *msg)
 {
     struct stat st;
     if (m->volume != 0) {
-        AUTO_CLOSE int fd = inside_open(root_fd, m->target, 0, RESOLVE_NO_SYMLINKS);
+        AUTO_CLOSE int fd = mount_point_open(root_fd, m->target, 0, RESOLVE_NO_SYMLINKS);
         if (fd < 0 && errno == ELOOP) {
             return status_fail(msg, STATUS_INVALID,
                                "step mount %.160s: is behind a symbolic link in the image",
@@ -101,7 +50,7 @@ static struct status mount_point_make(int root_fd, const struct cell_mount *m, u
         }
     }
     const bool is_file = m->volume == 0 && lstat(m->source, &st) == 0 && !S_ISDIR(st.st_mode);
-    return point_make(root_fd, m->target, is_file, owner)
+    return mount_point_make(root_fd, m->target, is_file, O_NOFOLLOW, owner)
                ? status_ok()
                : file_error(msg, STEP " create", m->target);
 }
@@ -109,6 +58,7 @@ static struct status mount_point_make(int root_fd, const struct cell_mount *m, u
 static struct status points_make(int root_fd, const struct cell_spec *spec, uint32_t owner,
                                  struct errmsg *msg)
 {
+    const bool is_step = spec->build_step != 0;
     const struct {
         const char *path;
         bool skipped, is_file;
@@ -117,21 +67,21 @@ static struct status points_make(int root_fd, const struct cell_spec *spec, uint
         {.path = "/dev"},
         {.path = "/proc"},
         {.path = "/sys"},
-        {.path = "/tmp", .shared = true},
-        {.path = SCRATCH_PATH, .shared = true, .skipped = spec->root_disk[0] == '\0'},
-        {.path = "/etc/hosts", .is_file = true},
+        {.path = "/tmp", .shared = true, .skipped = is_step},
+        {.path = SCRATCH_PATH, .shared = true, .skipped = is_step || spec->root_disk[0] == '\0'},
+        {.path = "/etc/hosts", .is_file = true, .skipped = is_step},
         {.path = CELL_SECRETS_FOLDER, .skipped = spec->secret_files == 0},
     };
     for (size_t i = 0; i < sizeof points / sizeof points[0]; i++) {
         const char *path = points[i].path;
         if (!points[i].skipped &&
-            (!point_make(root_fd, path, points[i].is_file, owner) ||
+            (!mount_point_make(root_fd, path, points[i].is_file, O_NOFOLLOW, owner) ||
              (points[i].shared && fchmodat(root_fd, path + 1, SHARED_MODE, 0) != 0))) {
             return file_error(msg, STEP " create", path);
         }
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
-        TRY(mount_point_make(root_fd, &spec->mounts[i], owner, msg));
+        TRY(target_make(root_fd, &spec->mounts[i], owner, msg));
     }
     return status_ok();
 }
@@ -163,78 +113,41 @@ static bool disk_enter(const char *disk)
     return chdir(disk) == 0 && mkdtemp(name) != NULL && chdir(name) == 0;
 }
 
-/* The lower directories are named 0 (the top), 1 and so on. The instance can read these names. */
-struct lowers {
-    int ids; /* the user namespace that maps them, or -1 */
-    unsigned count;
-    char names[(CELL_LAYERS_MAX + 2) * sizeof ":999"];
-};
-
-/* Only images have owners. The root of a check is a directory, on any filesystem. */
-static bool lower_map(const struct lowers *l, int tree)
+/* Keeps a mount of the path open until the process ends. */
+static bool tree_keep(const char *path, int fd)
 {
-    struct statfs fs;
-    return l->ids < 0 || id_map_apply(l->ids, tree) ||
-           (fstatfs(tree, &fs) == 0 && fs.f_type != EROFS_SUPER_MAGIC_V1);
+    AUTO_CLOSE int tree = mount_staging_clone(path, 0);
+    return tree >= 0 && dup3(tree, fd, O_CLOEXEC) >= 0;
 }
 
-static bool lower_attach(struct lowers *l, int tree)
+/* Mounts the overlay, and creates its mount points in that upper directory. */
+static struct status overlay_make(const struct cell_spec *spec, struct image_overlay *o,
+                                  const char *upper, const struct step_mounts *mounts,
+                                  struct errmsg *msg)
 {
-    char name[16];
-    const size_t used = strlen(l->names);
-    (void)snprintf(name, sizeof name, "%u", l->count++);
-    (void)snprintf(l->names + used, sizeof l->names - used, "%s%s", used > 0 ? ":" : "", name);
-    return tree >= 0 && lower_map(l, tree) && mkdir(name, 0700) == 0 &&
-           move_mount(tree, "", AT_FDCWD, name, MOVE_MOUNT_F_EMPTY_PATH) == 0;
-}
-
-static int tree_clone(const char *path)
-{
-    return open_tree(AT_FDCWD, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
-}
-
-static struct status lowers_attach(struct lowers *l, const struct cell_spec *spec, int top_tree,
-                                   struct errmsg *msg)
-{
-    if (top_tree >= 0 && !lower_attach(l, top_tree)) {
-        return file_error(msg, STEP " mount", "the top layer");
+    AUTO_CLOSE int root = image_overlay_mount(o, upper, spec->restore != 0)
+                              ? open(IMAGE_OVERLAY_POINT, O_PATH | O_CLOEXEC)
+                              : -1;
+    if (root < 0) {
+        return file_error(msg, STEP " mount", "the overlay");
     }
-    for (size_t i = 0; i <= spec->root_layers_count; i++) {
-        const char *source = i < spec->root_layers_count ? spec->root_layers[i].source : spec->root;
-        AUTO_CLOSE int tree = tree_clone(source);
-        if (!lower_attach(l, tree)) {
-            return file_error(msg, STEP " mount", source);
-        }
-    }
-    return status_ok();
+    TRY(mounts != NULL ? step_mounts_points_make(mounts, root, msg) : status_ok());
+    return points_make(root, spec, o->first_id, msg);
 }
 
-/* The upper directory gives "/" its owner and mode. Every user can enter it. */
-static bool upper_make(uint32_t first_id)
+/* The first upper directory takes the mount points, and then becomes a lower one. */
+static struct status step_overlay_make(const struct cell_spec *spec, struct image_overlay *o,
+                                       struct errmsg *msg)
 {
-    struct stat top;
-    if (stat("0", &top) != 0 || mkdir("upper", 0700) != 0 ||
-        chown("upper", top.st_uid - first_id < CELL_IDS ? top.st_uid : first_id,
-              top.st_gid - first_id < CELL_IDS ? top.st_gid : first_id) != 0 ||
-        chmod("upper", (top.st_mode & 07777) | 0755) != 0) {
-        return false;
+    __attribute__((cleanup(step_mounts_close))) struct step_mounts mounts = {
+        .spec = spec, .ids = o->ids, .first_id = o->first_id};
+    TRY(step_mounts_open(&mounts, msg));
+    TRY(overlay_make(spec, o, "points", &mounts, msg));
+    o->top = "points";
+    if (umount2(IMAGE_OVERLAY_POINT, 0) != 0 || !image_overlay_mount(o, "upper", false)) {
+        return file_error(msg, STEP " mount", "the overlay");
     }
-    AUTO_CLOSE int tree = tree_clone("upper");
-    return tree >= 0 && dup3(tree, CELL_UPPER_FD, O_CLOEXEC) >= 0;
-}
-
-/* With `volatile`, fsync costs nothing: the files end with the instance. The index keeps the hard
- * links of a snapshot's layer together, but an upper directory that has one cannot become a layer.
- */
-static bool overlay_mount(const struct cell_spec *spec, const struct lowers *l)
-{
-    char options[128 + sizeof l->names];
-    (void)snprintf(options, sizeof options,
-                   "upperdir=upper,workdir=work,volatile,xino=on,metacopy=off,redirect_dir=on,"
-                   "index=%s,lowerdir=%s",
-                   spec->restore != 0 ? "on" : "off", l->names);
-    return mkdir("work", 0700) == 0 && mkdir("root", 0700) == 0 &&
-           mount("overlay", "root", "overlay", MS_NOSUID | MS_NODEV, options) == 0;
+    return step_mounts_attach(&mounts, IMAGE_OVERLAY_POINT, msg);
 }
 
 /* Runs in a new mount namespace, and changes the working directory. */
@@ -243,28 +156,27 @@ static struct status root_make(const struct cell_spec *spec, uint32_t first_id, 
 {
     const struct id_map map = id_map_of_image(first_id);
     AUTO_CLOSE int ids = first_id != 0 ? id_map_open(&map, &map) : -1;
-    struct lowers lowers = {.ids = ids};
+    struct image_overlay o = {.ids = ids, .first_id = first_id};
     if (first_id != 0 && ids < 0) {
         return file_error(msg, STEP " map", "user IDs");
     }
     if (!(spec->root_disk[0] != '\0' ? disk_enter(spec->root_disk) : memory_enter(spec))) {
         return file_error(msg, STEP " prepare", "its storage");
     }
-    TRY(lowers_attach(&lowers, spec, top_tree, msg));
-    AUTO_CLOSE int root =
-        upper_make(first_id) && overlay_mount(spec, &lowers) ? tree_clone("root") : -1;
-    if (root < 0) {
-        return file_error(msg, STEP " mount", "the overlay");
+    if (top_tree >= 0 && !image_overlay_add_tree(&o, top_tree)) {
+        return file_error(msg, STEP " mount", "the top layer");
     }
-    if (workdir_find(spec) != NULL) {
-        AUTO_CLOSE int store = mkdir("app", 0700) == 0 ? tree_clone("app") : -1;
-        if (store < 0 || dup3(store, WORKDIR_STORE_FD, O_CLOEXEC) < 0) {
-            return file_error(msg, STEP " prepare", "the storage of /app");
-        }
+    TRY(status_prefix(msg, image_overlay_add_root(&o, spec, msg), "step writable root"));
+    TRY(spec->build_step != 0 ? step_overlay_make(spec, &o, msg)
+                              : overlay_make(spec, &o, "upper", NULL, msg));
+    if (workdir_find(spec) != NULL &&
+        (mkdir("app", 0700) != 0 || !tree_keep("app", WORKDIR_STORE_FD))) {
+        return file_error(msg, STEP " prepare", "the storage of /app");
     }
-    TRY(points_make(root, spec, first_id, msg));
-    *root_fd = fd_steal(&root);
-    return status_ok();
+    *root_fd = tree_keep("upper", CELL_UPPER_FD) && tree_keep(IMAGE_OVERLAY_POINT, CELL_MERGED_FD)
+                   ? mount_staging_clone(IMAGE_OVERLAY_POINT, AT_RECURSIVE)
+                   : -1;
+    return *root_fd >= 0 ? status_ok() : file_error(msg, STEP " mount", "the overlay");
 }
 
 struct status writable_root_open(const struct cell_spec *spec, uint32_t first_id, int top_tree,

@@ -14,7 +14,9 @@
 /* *root_fd is the overlay, attached nowhere (see move_mount), with nosuid and nodev. It has /tmp,
  * /dev, /proc, /sys and a mount point for each mount of the specification. The upper directory
  * stays open as CELL_UPPER_FD until the process ends. With first_id 0, no IDs are mapped. top_tree
- * is -1, or a mount that is attached nowhere and becomes the top layer; the caller closes it. */
+ * is -1, or a mount that is attached nowhere and becomes the top layer; the caller closes it.
+ *
+ * A build step's root has /tmp only if its image does, and has the step's mounts attached. */
 NODISCARD struct status writable_root_open(const struct cell_spec *spec, uint32_t first_id,
                                            int top_tree, int *root_fd, struct errmsg *msg);
 

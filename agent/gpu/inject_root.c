@@ -1,14 +1,18 @@
 #include "agent/gpu/inject_root.h"
 
 #include "agent/gpu/inject_internal.h"
+#include "common/cleanup.h"
 #include "common/log.h"
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
+#include <linux/openat2.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 enum { LINKS_MAX = 8, TARGET_BYTES = 256 };
@@ -25,10 +29,39 @@ bool inject_root_shows(const char *path)
            is_within(path, "/bin") || is_within(path, "/sbin");
 }
 
-/* Finds the host's path for a path in the cell. Returns false if the root has no such source. */
-static bool source_of(const struct cell_spec *spec, const char *path, char out[static PATH_MAX])
+/* Finds the path in the first layer that has it, from *layer on, and moves *layer behind that one.
+ * A whiteout, a file or a link hides the layers below. */
+static bool layer_find(const struct cell_spec *spec, const char *path, size_t *layer,
+                       char out[static PATH_MAX])
 {
-    return (spec->root[0] != '\0' || inject_root_shows(path) || strncmp(path, "/etc/", 5) == 0) &&
+    const struct open_how how = {.flags = O_PATH | O_NOFOLLOW | O_CLOEXEC,
+                                 .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_SYMLINKS};
+    while (*layer <= spec->root_layers_count) {
+        const char *top =
+            *layer < spec->root_layers_count ? spec->root_layers[*layer].source : spec->root;
+        AUTO_CLOSE int root = open(top, O_PATH | O_CLOEXEC);
+        AUTO_CLOSE int fd =
+            root >= 0 ? (int)syscall(SYS_openat2, root, path, &how, sizeof how) : -1;
+        struct stat st;
+        ++*layer;
+        if (fd >= 0 || errno != ENOENT) {
+            return fd >= 0 && fstat(fd, &st) == 0 && !S_ISCHR(st.st_mode) &&
+                   snprintf(out, PATH_MAX, "%s%s", top, path) < PATH_MAX;
+        }
+    }
+    return false;
+}
+
+/* Finds the host's next path for a path in the cell. *layer starts at 0. Returns false if the root
+ * has no further source. */
+static bool source_of(const struct cell_spec *spec, const char *path, size_t *layer,
+                      char out[static PATH_MAX])
+{
+    if (spec->root_layers_count > 0) {
+        return layer_find(spec, path, layer, out);
+    }
+    return (*layer)++ == 0 &&
+           (spec->root[0] != '\0' || inject_root_shows(path) || strncmp(path, "/etc/", 5) == 0) &&
            snprintf(out, PATH_MAX, "%s%s", spec->root, path) < PATH_MAX;
 }
 
@@ -87,7 +120,7 @@ static bool walk_step(struct walk *w, const struct cell_spec *spec)
     memmove(w->rest, name + size, strlen(name + size) + 1);
     char source[PATH_MAX];
     struct stat st;
-    if (dots || w->rest[0] == '\0' || !source_of(spec, w->done, source)) {
+    if (dots || w->rest[0] == '\0' || !source_of(spec, w->done, &(size_t){0}, source)) {
         return true;
     }
     if (lstat(source, &st) != 0) {
@@ -126,21 +159,31 @@ static bool is_reserved(const char *path)
            is_within(CELL_SECRETS_FOLDER, path);
 }
 
+static size_t names_count(const char *source)
+{
+    struct stat st;
+    size_t count = 0;
+    DIR *dir = lstat(source, &st) == 0 && S_ISDIR(st.st_mode) ? opendir(source) : NULL;
+    if (dir == NULL) {
+        return 0;
+    }
+    for (const struct dirent *e = readdir(dir); e != NULL && count <= INJECT_ROOT_ENTRIES_MAX;
+         e = readdir(dir)) {
+        count += strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0;
+    }
+    (void)closedir(dir);
+    return count;
+}
+
 /* Counts the entries of the directories above the path that no other mount has rebuilt. */
 static size_t entries_count(const struct cell_spec *spec, struct walk w)
 {
     size_t count = 0;
     for (walk_up(&w); w.done[0] != '\0' && overlap_find(spec, w.done) == NULL; walk_up(&w)) {
         char source[PATH_MAX];
-        DIR *dir = source_of(spec, w.done, source) ? opendir(source) : NULL;
-        if (dir == NULL) {
-            continue;
+        for (size_t layer = 0; source_of(spec, w.done, &layer, source);) {
+            count += names_count(source);
         }
-        for (const struct dirent *e = readdir(dir); e != NULL && count <= INJECT_ROOT_ENTRIES_MAX;
-             e = readdir(dir)) {
-            count += strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0;
-        }
-        (void)closedir(dir);
     }
     return count;
 }

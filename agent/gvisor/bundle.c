@@ -175,9 +175,9 @@ static json_t *process_of(const struct cell_spec *spec)
     /* runsc would create the directory as the host's root, even through a link into a volume. */
     const bool by_launcher = spec->writable_root != 0;
     const char *workdir = spec->workdir[0] != '\0' ? spec->workdir : "/";
-    json_t *launcher = by_launcher
-                           ? json_pack("[sss]", BUNDLE_LAUNCHER, LAUNCHER_DIRECTORY, workdir)
-                           : json_pack("[s]", BUNDLE_LAUNCHER);
+    const char *program = spec->build_step != 0 ? BUNDLE_STEP_LAUNCHER : BUNDLE_LAUNCHER;
+    json_t *launcher = by_launcher ? json_pack("[sss]", program, LAUNCHER_DIRECTORY, workdir)
+                                   : json_pack("[s]", program);
     return json_pack("{so so so ss sb so so}", "user", user_of(spec), "args",
                      texts_append(launcher, spec->args, spec->args_count), "env",
                      texts_append(json_array(), spec->env, spec->env_count), "cwd",
@@ -324,7 +324,7 @@ static struct status file_put(int root_fd, const char *path, const char *text, s
 static struct status etc_put(int root_fd, const struct cell_spec *spec, struct errmsg *msg)
 {
     char hosts[sizeof CELL_ETC_HOSTS + sizeof "127.0.0.1 \n" + NAME_BYTES_MAX];
-    if (spec->root[0] != '\0') {
+    if (spec->root[0] != '\0' || spec->writable_root != 0) {
         return status_ok();
     }
     (void)snprintf(hosts, sizeof hosts, CELL_ETC_HOSTS "127.0.0.1 %s\n", identity_hostname(spec));

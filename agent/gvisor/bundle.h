@@ -13,9 +13,11 @@
 
 #include "agent/cell/common/cell.h"
 #include "agent/gvisor/overlays.h"
+#include "common/runner/step_sandbox.h"
 
 /* Process 1 of the sandbox, which becomes the runner (launcher.c). */
 #define BUNDLE_LAUNCHER "/opt/skep/skep-gvisor-launcher"
+#define BUNDLE_STEP_LAUNCHER STEP_RUNNERS_FOLDER "/skep-gvisor-launcher"
 
 /* Below the working directory: what becomes CELL_SECRETS_FOLDER. */
 #define BUNDLE_SECRETS "secrets"

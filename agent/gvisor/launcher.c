@@ -23,7 +23,7 @@
 
 enum { CHANNEL_FD = 3, EAR_FD = MEMORY_SOCKET_FD, EXIT_NOT_RUN = 127 };
 
-#define STATX_LIBRARY "/opt/skep/skep-gvisor-statx.so" /* statx_preload.c */
+#define STATX_LIBRARY "/skep-gvisor-statx.so" /* statx_preload.c; beside this program */
 
 extern char **environ;
 
@@ -35,16 +35,16 @@ static int not_run(const char *what)
     return EXIT_NOT_RUN;
 }
 
-static void statx_repair(void)
+static void statx_repair(const char *program)
 {
-    static char list[PATH_MAX + sizeof ":" STATX_LIBRARY];
+    static char list[2 * PATH_MAX];
     struct statx st;
     if (statx(AT_FDCWD, "/", AT_NO_AUTOMOUNT, STATX_TYPE, &st) == 0 || errno != EINVAL) {
         return;
     }
     const char *own = getenv("LD_PRELOAD");
-    (void)snprintf(list, sizeof list, "%s%s" STATX_LIBRARY, own != NULL ? own : "",
-                   own != NULL ? ":" : "");
+    (void)snprintf(list, sizeof list, "%s%s%.*s" STATX_LIBRARY, own != NULL ? own : "",
+                   own != NULL ? ":" : "", (int)(basename(program) - program) - 1, program);
     (void)setenv("LD_PRELOAD", list, 1);
 }
 
@@ -63,7 +63,7 @@ int main(int argc, char **argv)
     }
     const bool has_directory = argc > 2 && strcmp(argv[1], LAUNCHER_DIRECTORY) == 0;
     if (keeps_ear || has_directory) { /* a workstation, or a writable root */
-        statx_repair();
+        statx_repair(argv[0]);
     }
     if (has_directory) {
         if (chdir(argv[2]) != 0) {

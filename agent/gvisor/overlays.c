@@ -36,7 +36,7 @@ static int files_write(int root_fd, const struct cell_spec *spec)
     struct hosts_file hosts;
     char path[sizeof spec->workdir + 1];
     const int error =
-        fchdir(root_fd) == 0 && chroot(".") == 0 ? hosts_file_open(&hosts, true, -1, 0) : errno;
+        fchdir(root_fd) == 0 && chroot(".") == 0 ? hosts_file_open(&hosts, spec, -1, 0) : errno;
     if (error != 0) {
         return error;
     }

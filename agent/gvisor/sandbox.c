@@ -1,6 +1,7 @@
 #include "agent/gvisor/sandbox.h"
 
 #include "agent/cell/common/cell_oom.h"
+#include "agent/cell/image_overlay.h"
 #include "agent/cell/layer_stack.h"
 #include "agent/cell/volume_tree.h"
 #include "agent/cell/workdir.h"
@@ -382,6 +383,8 @@ struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int im
         return status_fail(msg, STATUS_DENIED, "step runsc: needs root, and the agent runs as %u",
                            geteuid());
     }
+    struct mount_staging before;
+    TRY(image_overlay_enter(spec, &before, msg));
     struct status s = command_make(spec, &command, msg);
     if (status_is_ok(s)) {
         s = ends_open(&ends, spec, msg);
@@ -397,6 +400,7 @@ struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int im
     }
     ends_close(&ends);
     command_close(&command);
+    image_overlay_leave(spec, &before);
     return s;
 }
 

@@ -30,6 +30,7 @@ skep_library(agent_instance
     instance_turn.c
     instance_usages.c
     instance_volumes.c
+    stack_place.c
     terminal_limit.c
     workstation_spec.c
     log_ages.c

@@ -4,6 +4,7 @@
 #include "agent/runners/runner_args.h"
 #include "common/manifest/root.h"
 #include "common/manifest/sizes.h"
+#include "proto/builders.h"
 #include "proto/image_run.h"
 
 #include <fnmatch.h>
@@ -172,8 +173,11 @@ struct status image_settings_apply(const struct start *s, const struct instance_
                                    struct cell_spec *spec, struct errmsg *msg)
 {
     TRY(image_run_check(s->image_run, s->image_run_count, msg));
-    image_settings_user(s, place->writable_root, spec);
-    if (image_settings_keep_app(s, place->writable_root)) {
+    const bool is_step = s->spec->builder == BUILDER_STEP; /* Each command names its user. */
+    if (!is_step) {
+        image_settings_user(s, place->writable_root, spec);
+    }
+    if (is_step || image_settings_keep_app(s, place->writable_root)) {
         TRY(workdir_fill(spec->workdir, "/", msg));
         app_mounts_remove(spec->mounts, &spec->mounts_count);
         app_mounts_remove(spec->layers, &spec->layers_count);

@@ -253,7 +253,7 @@ NODISCARD struct status instance_images_get(struct instance *i, const struct sta
 NODISCARD struct status instance_images_place(struct instance *i, const struct function_spec *spec,
                                               struct instance_place *place);
 /* Keeps the start's code and images from being evicted for each other. Errors as
- * disk_budget_expect, and NOMEM. */
+ * disk_budget_expect. */
 NODISCARD struct status instance_images_expect(const struct instance_table *t,
                                                const struct start *s, struct errmsg *msg);
 /* An image that has arrived counts in full. */

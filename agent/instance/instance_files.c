@@ -12,6 +12,7 @@
 #include "common/host_programs.h"
 #include "common/manifest/sizes.h"
 #include "common/mem.h"
+#include "common/runner/step_sandbox.h"
 #include "common/runner/workstation.h"
 #include "common/units.h"
 #include "proto/builders.h"
@@ -172,6 +173,9 @@ static struct status image_and_hub_env_fill(struct spec_parts *p, const struct s
         TRY(env_add_missing(p, &cache, 1, msg));
         TRY(env_add_missing(p, &offline, 1, msg));
     }
+    if (p->spec.build_step != 0) { /* Each command brings the image's variables. */
+        return status_ok();
+    }
     TRY(image_env_fill(p, s, msg));
     struct image_variables implied;
     image_settings_variables(s, place, &implied);
@@ -239,11 +243,19 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         {.key = "SKEP_CONCURRENCY", .value = concurrency},
         {.key = "SKEP_MEMORY", .value = memory},
     };
+    const struct pair of_step[] = {
+        {.key = STEP_VARIABLE, .value = "1"},
+        {.key = "SKEP_MEMORY", .value = memory},
+        {.key = "PATH", .value = STEP_OWN_LIST},
+        {.key = "PYTHONPATH", .value = STEP_OWN_LIST},
+        {.key = "LD_LIBRARY_PATH", .value = STEP_OWN_LIST},
+    };
+    const bool is_step = p->spec.build_step != 0;
     if (place->park) {
         TRY(env_add(p, "SKEP_SNAPSHOT", "memory", msg));
     }
     TRY(handler_env_fill(p, f, msg));
-    if (f->stop_grace_ms != 0 && strcmp(f->runtime, "command") == 0) {
+    if (!is_step && f->stop_grace_ms != 0 && strcmp(f->runtime, "command") == 0) {
         char grace[24];
         (void)snprintf(grace, sizeof grace, "%" PRIu64, f->stop_grace_ms);
         TRY(env_add(p, "SKEP_STOP_GRACE_MS", grace, msg));
@@ -278,9 +290,11 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         unit_format(UNIT_FACTOR, f->gpu_share_millis, share);
         TRY(env_add(p, "SKEP_GPU_SHARE", share, msg));
     }
-    TRY(env_add_missing(p, ours, sizeof ours / sizeof ours[0], msg));
+    TRY(is_step ? env_add_missing(p, of_step, sizeof of_step / sizeof of_step[0], msg)
+                : env_add_missing(p, ours, sizeof ours / sizeof ours[0], msg));
     TRY(image_and_hub_env_fill(p, s, place, msg));
-    TRY(env_add_missing(p, defaults, sizeof defaults / sizeof defaults[0], msg));
+    TRY(is_step ? status_ok()
+                : env_add_missing(p, defaults, sizeof defaults / sizeof defaults[0], msg));
     return place->gpu != NULL ? gpu_env_fill(p, place->gpu, msg) : status_ok();
 }
 
@@ -474,11 +488,24 @@ static struct status root_fill(struct cell_spec *spec, const struct instance_pla
                                struct errmsg *msg)
 {
     spec->writable_root = place->writable_root;
+    spec->root_layers = place->root_layers;
+    spec->root_layers_count = place->root_layers_count;
+    spec->step_mounts = place->step_mounts;
+    spec->step_mounts_count = place->step_mounts_count;
     spec->id_ranges_first = place->id_ranges_first;
     spec->id_ranges_count = place->id_ranges_count;
     return text_fill(spec->root_disk, sizeof spec->root_disk,
                      place->root_disk == NULL ? "" : place->root_disk, "the scratch disk's path",
                      msg);
+}
+
+/* Without the code, the runners are the first mount. Packages also need their usual path. */
+static void step_runners_move(struct cell_spec *spec, const struct instance_place *place)
+{
+    if (place->layers_count > 0) {
+        spec->mounts[spec->mounts_count++] = spec->mounts[0];
+    }
+    (void)snprintf(spec->mounts[0].target, sizeof spec->mounts[0].target, STEP_RUNNERS_FOLDER);
 }
 
 static struct status spec_fill(struct spec_parts *p, const struct start *s,
@@ -489,6 +516,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     spec->mounts = p->mounts;
     spec->mounts_count = 2;
     spec->env = p->env;
+    spec->build_step = f->builder == BUILDER_STEP;
     id_format(s->instance, INSTANCE_PREFIX, spec->instance);
     TRY(text_fill(spec->hostname, sizeof spec->hostname, place->node, "the node's name", msg));
     TRY(text_fill(spec->root, sizeof spec->root, place->root == NULL ? "" : place->root,
@@ -534,9 +562,12 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     spec->gpu_simulated = s->gpus_count > 0 && spec->gpu == 0;
     TRY(volumes_fill(p, place, msg));
     TRY(env_fill(p, s, place, msg));
-    TRY(f->builder != BUILDER_NONE ? builder_fill(p, f, msg) : layers_fill(p, place, msg));
+    TRY(builder_runs_skep(f->builder) ? builder_fill(p, f, msg) : layers_fill(p, place, msg));
     TRY(image_settings_apply(s, place, spec, msg));
     TRY(python_env_fill(p, f, place, msg));
+    if (spec->build_step != 0) {
+        step_runners_move(spec, place);
+    }
     if (place->gpu != NULL) {
         inject_root_add(spec, place->gpu->files, place->gpu->files_count);
     }
@@ -581,7 +612,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     p->spec.uid = uid;
     p->spec.walls_not_needed = place->walls_not_needed;
     p->spec.io_bps = place->io_bps;
-    p->spec.secret_files = spec_has_secret_files(s->spec);
+    p->spec.secret_files = p->spec.build_step == 0 && spec_has_secret_files(s->spec);
     p->spec.secrets_follow = place->secrets_follow;
     p->spec.secrets_watched = place->secrets_watched;
     if (place->log_seal != NULL) {
@@ -616,9 +647,10 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     TRY(runner_args_make(&recipe, &args, msg));
     /* runsc has a restorer of its own, and wants to hear what the sandbox ran. */
     bool by_us = place->restore && p->spec.runsc[0] == '\0';
-    const char *own = by_us                  ? RUNNER_FILES_FOLDER "/skep-restore"
-                      : s->hold == HOLD_EXEC ? RUNNER_FILES_FOLDER "/skep-exec-runner"
-                                             : NULL;
+    const char *own = by_us                     ? RUNNER_FILES_FOLDER "/skep-restore"
+                      : p->spec.build_step != 0 ? STEP_RUNNERS_FOLDER "/skep-exec-runner"
+                      : s->hold == HOLD_EXEC    ? RUNNER_FILES_FOLDER "/skep-exec-runner"
+                                                : NULL;
     char *alone[] = {(char *)(uintptr_t)own, (char *)(uintptr_t)WORKSTATION_OPTION};
     const size_t alone_count = p->spec.workstation != 0 && p->spec.runsc[0] == '\0' ? 2 : 1;
     p->spec.args = own != NULL ? alone : args.items;

@@ -1,21 +1,56 @@
-/* The images that an instance runs on: its root image and its layers. Each is fetched and mounted
- * by the image store, and held until the instance is gone. */
+/* The images that an instance runs on: its root image, its layers, and the other images of its
+ * stacks. Each is fetched and mounted by the image store, and held until the instance is gone. */
 #include "agent/instance/instance.h"
 
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "proto/builders.h"
+
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { STACKED_MAX = 2 * IMAGE_STACK_MAX };
+
+/* The slots are those of `images`, and then those of `stacked`. */
+static size_t slots_of(const struct instance *i)
+{
+    return INSTANCE_IMAGES + i->stacked_count;
+}
+
+static struct instance_image *image_in(struct instance *i, size_t slot)
+{
+    return slot < INSTANCE_IMAGES ? &i->images[slot] : &i->stacked[slot - INSTANCE_IMAGES];
+}
+
+/* Lists the start's images besides its root and its layers. NULL after the last one. */
+static const struct image_spec *stacked_in(const struct start *s, size_t k)
+{
+    if (k < s->image_below_count) {
+        return &s->image_below[k];
+    }
+    k -= s->image_below_count;
+    if (k < s->mount_images_count) {
+        return &s->mount_images[k];
+    }
+    k -= s->mount_images_count;
+    return k < s->saved_workdir_count ? &s->saved_workdir[k] : NULL;
+}
 
 /* Zero: the instance has no image in that slot. */
 static const struct digest *digest_in(const struct instance *i, size_t slot)
 {
+    if (slot >= INSTANCE_IMAGES) {
+        return &i->stacked[slot - INSTANCE_IMAGES].digest;
+    }
     return slot < LAYERS_MAX ? &i->meta.layers[slot] : &i->meta.image;
 }
 
 static void waiting_update(struct instance *i)
 {
     i->image_waiting = false;
-    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
-        i->image_waiting = i->image_waiting || i->images[slot].waiting;
+    for (size_t slot = 0; slot < slots_of(i); slot++) {
+        i->image_waiting = i->image_waiting || image_in(i, slot)->waiting;
     }
 }
 
@@ -46,6 +81,10 @@ struct status instance_images_check(const struct start *s, struct errmsg *msg)
     if (s->layers_count != f->layers_count || s->layer_sources_count != f->layers_count) {
         return status_fail(msg, STATUS_INVALID, "layers: the start does not describe each layer");
     }
+    if (s->image_below_count >= IMAGE_STACK_MAX || stacked_in(s, STACKED_MAX) != NULL) {
+        return status_fail(msg, STATUS_INVALID, "the image and the mounts have more than %d layers",
+                           STACKED_MAX);
+    }
     for (size_t k = 0; k < f->layers_count; k++) {
         bool good = layer_kind_find(f->layers[k].key) != LAYER_KINDS;
         for (size_t other = 0; good && other < k; other++) {
@@ -62,12 +101,12 @@ struct status instance_images_check(const struct start *s, struct errmsg *msg)
 static struct status image_get(struct instance *i, size_t slot, struct image_wanted wanted,
                                struct errmsg *msg)
 {
-    struct instance_image *image = &i->images[slot];
+    struct instance_image *image = image_in(i, slot);
     bool here = false;
     wanted.digest = *digest_in(i, slot);
-    wanted.stays_mounted = slot < LAYERS_MAX;
     wanted.function = i->meta.function.text;
     *image = (struct instance_image){.instance = i,
+                                     .digest = wanted.digest,
                                      .wait = {.done = on_image, .data = image, .start = i}};
     TRY(image_store_get(i->table->config.images, &wanted, &image->wait, &here, msg));
     image->waiting = !here;
@@ -76,24 +115,119 @@ static struct status image_get(struct instance *i, size_t slot, struct image_wan
     return status_ok();
 }
 
+static struct image_wanted layer_wanted(const struct image_spec *layer, const struct pair *source)
+{
+    return (struct image_wanted){
+        .lists = image_lists_stored(layer->bytes, layer->lists, layer->content_lists,
+                                    layer->content_chunks),
+        .source = source != NULL && source->key != NULL && source->key[0] != '\0' ? source : NULL,
+        .stays_mounted = true};
+}
+
+/* Returns slots_of if no slot has the image. */
+static size_t slot_find(const struct instance *i, const struct digest *image)
+{
+    size_t slot = 0;
+    while (slot < slots_of(i) && digest_compare(digest_in(i, slot), image) != 0) {
+        slot++;
+    }
+    return slot;
+}
+
+static int stacked_open(const struct instance *i, int flags)
+{
+    char path[INSTANCE_PATH_BYTES_MAX + sizeof "/stacked"];
+    (void)snprintf(path, sizeof path, "%s/stacked", i->folder);
+    return open(path, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
+}
+
+/* Stacks may share images, and each gets one slot. */
+static struct status stacked_get(struct instance *i, const struct start *s, struct errmsg *msg)
+{
+    size_t count = 0;
+    while (stacked_in(s, count) != NULL) {
+        count++;
+    }
+    if (count == 0) {
+        return status_ok();
+    }
+    i->stacked = arena_zalloc(&i->arena, count, sizeof *i->stacked);
+    if (i->stacked == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    AUTO_CLOSE int fd = stacked_open(i, O_WRONLY | O_CREAT | O_TRUNC);
+    for (size_t k = 0; k < count; k++) {
+        const struct image_spec *image = stacked_in(s, k);
+        const struct pair *source =
+            k < s->image_below_sources_count ? &s->image_below_sources[k] : NULL;
+        if (slot_find(i, &image->digest) < slots_of(i)) {
+            continue;
+        }
+        if (fd < 0 || !file_write(fd, bytes_of(&image->digest, sizeof image->digest))) {
+            return file_error(msg, "write the list of images in", i->folder);
+        }
+        i->stacked[i->stacked_count++].digest = image->digest;
+        TRY(image_get(i, slots_of(i) - 1, layer_wanted(image, source), msg));
+    }
+    return status_ok();
+}
+
+/* An instance without the file has no such images. */
+static struct status stacked_load(struct instance *i)
+{
+    struct digest all[STACKED_MAX];
+    AUTO_CLOSE int fd = stacked_open(i, O_RDONLY);
+    const ssize_t size = fd >= 0 ? file_read(fd, all, sizeof all) : 0;
+    const size_t count = size > 0 ? (size_t)size / sizeof all[0] : 0;
+    i->stacked = count > 0 ? arena_zalloc(&i->arena, count, sizeof *i->stacked) : NULL;
+    i->stacked_count = i->stacked != NULL ? count : 0;
+    for (size_t k = 0; k < i->stacked_count; k++) {
+        i->stacked[k].digest = all[k];
+    }
+    return status_of(i->stacked_count == count ? STATUS_OK : STATUS_NOMEM);
+}
+
+/* The code and the images of a start. */
+struct needed {
+    struct digest ids[1 + INSTANCE_IMAGES + STACKED_MAX];
+    size_t count;
+};
+
+static void needed_list(const struct start *s, struct needed *out)
+{
+    struct instance_meta meta;
+    instance_meta_of(s, "", &meta);
+    out->ids[0] = s->revision;
+    out->ids[1] = meta.image;
+    memcpy(&out->ids[2], meta.layers, sizeof meta.layers);
+    out->count = 2 + meta.layers_count;
+    for (size_t k = 0; k < STACKED_MAX && stacked_in(s, k) != NULL; k++) {
+        out->ids[out->count++] = stacked_in(s, k)->digest;
+    }
+}
+
+struct status instance_images_expect(const struct instance_table *t, const struct start *s,
+                                     struct errmsg *msg)
+{
+    struct needed needed;
+    needed_list(s, &needed);
+    return disk_budget_expect(t->config.budget, needed.ids, needed.count, msg);
+}
+
 struct status instance_images_get(struct instance *i, const struct start *s, struct errmsg *msg)
 {
     if (!digest_is_zero(&i->meta.image)) {
         const struct image_wanted root = {
             .lists = image_lists_stored(s->image_bytes, s->image_lists, s->image_content_lists,
                                         s->image_content_chunks),
-            .source = s->image_sources_count > 0 ? &s->image_sources[0] : NULL};
+            .source = s->image_sources_count > 0 ? &s->image_sources[0] : NULL,
+            .stays_mounted = s->image_below_count > 0 || s->spec->builder == BUILDER_STEP};
         TRY(image_get(i, LAYERS_MAX, root, msg));
     }
     for (size_t k = 0; k < s->layers_count; k++) {
-        const struct pair *source = &s->layer_sources[k];
-        const struct image_wanted layer = {
-            .lists = image_lists_stored(s->layers[k].bytes, s->layers[k].lists,
-                                        s->layers[k].content_lists, s->layers[k].content_chunks),
-            .source = source->key != NULL && source->key[0] != '\0' ? source : NULL};
-        TRY(image_get(i, k, layer, msg));
+        TRY(image_get(i, k, layer_wanted(&s->layers[k], &s->layer_sources[k]), msg));
     }
-    return status_ok();
+    return stacked_get(i, s, msg);
 }
 
 static int greater_key_first(const void *a, const void *b)
@@ -127,8 +261,8 @@ struct status instance_images_place(struct instance *i, const struct function_sp
 struct fetch_progress instance_images_progress(struct instance *i)
 {
     struct fetch_progress all = {0};
-    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
-        struct instance_image *image = &i->images[slot];
+    for (size_t slot = 0; slot < slots_of(i); slot++) {
+        struct instance_image *image = image_in(i, slot);
         if (image->waiting) {
             image->fetch = image_store_progress(i->table->config.images, digest_in(i, slot));
         }
@@ -140,8 +274,8 @@ struct fetch_progress instance_images_progress(struct instance *i)
 
 void instance_images_forget(struct instance *i)
 {
-    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
-        struct instance_image *image = &i->images[slot];
+    for (size_t slot = 0; slot < slots_of(i); slot++) {
+        struct instance_image *image = image_in(i, slot);
         if (image->waiting) {
             image_store_forget(i->table->config.images, digest_in(i, slot), &image->wait);
             image->waiting = false;
@@ -152,7 +286,8 @@ void instance_images_forget(struct instance *i)
 
 struct status instance_images_hold(struct instance *i)
 {
-    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
+    TRY(stacked_load(i));
+    for (size_t slot = 0; slot < slots_of(i); slot++) {
         if (digest_is_zero(digest_in(i, slot))) {
             continue;
         }
@@ -162,31 +297,27 @@ struct status instance_images_hold(struct instance *i)
             instance_images_put(i);
             return held;
         }
-        i->images[slot].held = true;
+        image_in(i, slot)->held = true;
     }
     return status_ok();
 }
 
 void instance_images_put(struct instance *i)
 {
-    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
-        if (i->images[slot].held) {
+    for (size_t slot = 0; slot < slots_of(i); slot++) {
+        if (image_in(i, slot)->held) {
             image_store_put(i->table->config.images, digest_in(i, slot));
-            i->images[slot].held = false;
+            image_in(i, slot)->held = false;
         }
     }
 }
 
 /* ---- Scrubbing ---- */
 
-static bool holds(const struct instance *i, const struct digest *image)
+static bool holds(struct instance *i, const struct digest *image)
 {
-    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
-        if (i->images[slot].held && digest_compare(digest_in(i, slot), image) == 0) {
-            return true;
-        }
-    }
-    return false;
+    const size_t slot = slot_find(i, image);
+    return slot < slots_of(i) && image_in(i, slot)->held;
 }
 
 /* A pre-warmed cell keeps the old mount, with its disk space and whatever the kernel has cached. */
@@ -228,10 +359,9 @@ void instance_images_tick(struct instance_table *t)
 
 bool instance_table_is_scrubbing(const struct instance_table *t, const struct start *s)
 {
-    struct instance_meta meta;
-    instance_meta_of(s, "", &meta);
-    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
-        const struct digest *image = slot < LAYERS_MAX ? &meta.layers[slot] : &meta.image;
+    struct needed needed;
+    needed_list(s, &needed);
+    for (const struct digest *image = needed.ids + 1; image < needed.ids + needed.count; image++) {
         if (!digest_is_zero(image) && image_store_is_scrubbing(t->config.images, image)) {
             return true;
         }

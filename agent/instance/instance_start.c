@@ -7,6 +7,7 @@
 #include "agent/instance/instance.h"
 #include "agent/instance/instance_root.h"
 #include "agent/instance/log_class.h"
+#include "agent/instance/stack_place.h"
 #include "agent/instance/workstation_spec.h"
 #include "agent/runners/runner_args.h"
 #include "common/check.h"
@@ -239,8 +240,9 @@ static struct status place_choose(struct instance *i, const struct start *s, con
     const bool root_fits =
         i->writable_root ? !i->own && !i->restoring : !image_settings_keep_app(s, false);
     if (root_fits && !i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
-        s->spec->layers_count == 0 && !spec_has_volumes(s->spec) && s->spec->builder == 0 &&
-        !i->gpu_files && !(i->writable_root && workstation_spec_applies(s)) &&
+        s->spec->layers_count == 0 && s->image_below_count == 0 && !spec_has_volumes(s->spec) &&
+        s->spec->builder == 0 && !i->gpu_files &&
+        !(i->writable_root && workstation_spec_applies(s)) &&
         prewarm_take(t->prewarm, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
         *uid = i->blank.uid;
@@ -319,12 +321,17 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     if (i->own) {
         meta.revision = (struct digest){{0}};
     }
+    struct arena stacks = {0};
     struct status written = instance_volumes_place(i, s->spec, &place);
     written = status_is_ok(written) ? instance_images_place(i, s->spec, &place) : written;
     if (status_is_ok(written)) {
         instance_root_place(i, s->spec, &place);
+        written = stack_place_fill(t->config.images, s, &stacks, &place, msg);
+    }
+    if (status_is_ok(written)) {
         written = instance_files_write(i->folder, s, &place, &meta, &i->spec_fd, msg);
     }
+    arena_close(&stacks);
     mem_wipe(&seal, sizeof seal);
     return written;
 }
@@ -604,7 +611,8 @@ static struct status instance_make(struct instance_table *t, const struct start 
     i->begun_us = instance_now_us();
     i->own = how->own;
     i->root = how->root != NULL ? how->root : i->root;
-    i->root = s->spec->builder != 0 ? "" : i->root; /* skep needs the host's libraries. */
+    /* skep needs the host's libraries, and a step without an image has an empty root. */
+    i->root = s->spec->builder != 0 ? "" : i->root;
     i->park = how->park;
     i->gpu_files = how->gpu_files;
     i->standby = how->standby;
@@ -641,15 +649,11 @@ static struct status instance_make(struct instance_table *t, const struct start 
 static struct status disk_check(const struct instance_table *t, const struct start *s,
                                 const struct instance_how *how, struct errmsg *msg)
 {
-    struct instance_meta meta;
     if (how->standby && disk_budget_is_pressed(t->config.budget, s->spec->name)) {
         return status_fail(msg, STATUS_LIMIT, "other instances need the disk space");
     }
     TRY(instance_images_check(s, msg));
-    instance_meta_of(s, "", &meta);
-    struct digest ids[2 + LAYERS_MAX] = {s->revision, meta.image};
-    memcpy(&ids[2], meta.layers, sizeof meta.layers);
-    return disk_budget_expect(t->config.budget, ids, 2 + meta.layers_count, msg);
+    return instance_images_expect(t, s, msg);
 }
 
 struct status instance_start_as(struct instance_table *t, const struct start *s,

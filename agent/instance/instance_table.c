@@ -356,6 +356,9 @@ void instance_table_leave_behind(struct instance_table *t)
         for (size_t k = 0; k < INSTANCE_IMAGES; k++) {
             i->images[k].held = false;
         }
+        for (size_t k = 0; k < i->stacked_count; k++) {
+            i->stacked[k].held = false;
+        }
     }
     instance_table_end_standbys(t, NULL);
 }
@@ -368,6 +371,9 @@ struct status instance_table_left_behind(const struct instance_table *t, struct 
             TRY(buffer_append(digests, &i->meta.image, sizeof i->meta.image));
             TRY(buffer_append(digests, i->meta.layers,
                               i->meta.layers_count * sizeof i->meta.layers[0]));
+            for (size_t k = 0; k < i->stacked_count; k++) {
+                TRY(buffer_append(digests, &i->stacked[k].digest, sizeof(struct digest)));
+            }
         }
     }
     return status_ok();

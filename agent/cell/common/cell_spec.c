@@ -22,6 +22,7 @@ enum field_kind {
     FIELD_MOUNTS,
     FIELD_LAYERS,
     FIELD_ROOT_LAYERS,
+    FIELD_STEP_MOUNTS,
     FIELD_GROUPS,
     FIELD_DEVICES,
     FIELD_WALLS
@@ -57,7 +58,9 @@ static const struct field fields[] = {
     TEXT_FIELD(root, false),
     NUMBER_FIELD(writable_root, FIELD_U32, false, 1, 1),
     TEXT_FIELD(root_disk, false),
-    LIST_FIELD(root_layers, FIELD_ROOT_LAYERS, false, CELL_LAYERS_MAX),
+    LIST_FIELD(root_layers, FIELD_ROOT_LAYERS, false, CELL_ROOT_LAYERS_MAX),
+    NUMBER_FIELD(build_step, FIELD_U32, false, 1, 1),
+    LIST_FIELD(step_mounts, FIELD_STEP_MOUNTS, false, CELL_STEP_MOUNTS_MAX),
     NUMBER_FIELD(id_ranges_first, FIELD_U32, false, CELL_IDS, UINT32_MAX),
     NUMBER_FIELD(id_ranges_count, FIELD_U32, false, 1, UINT16_MAX),
     NUMBER_FIELD(user, FIELD_U32, false, 1, CELL_IDS - 1),
@@ -151,6 +154,7 @@ void cell_spec_close(struct cell_spec *spec)
     mem_free(spec->mounts);
     mem_free(spec->layers);
     mem_free(spec->root_layers);
+    mem_free(spec->step_mounts);
     mem_free(spec->devices);
     mem_wipe(spec, sizeof *spec);
 }
@@ -202,6 +206,13 @@ static struct status set_mounts(json_t *object, const char *key, const struct ce
         TRY(set_text(mount, "target", mounts[i].target, msg));
         if (mounts[i].volume != 0 &&
             json_object_set_new(mount, "volume", json_integer(mounts[i].volume)) != 0) {
+            return status_of(STATUS_NOMEM);
+        }
+        const struct cell_step *step = &mounts[i].step;
+        if (step->kind != CELL_STEP_NONE &&
+            json_object_set_new(
+                mount, "step",
+                json_pack("[iiii]", step->kind, step->mode, step->user, step->group)) != 0) {
             return status_of(STATUS_NOMEM);
         }
         const json_int_t id = mounts[i].volume != 0 ? (json_int_t)mounts[i].mount_id : 0;
@@ -262,6 +273,8 @@ static struct status field_encode(json_t *object, const struct cell_spec *spec,
                    : set_mounts(object, f->key, spec->layers, spec->layers_count, msg);
     case FIELD_ROOT_LAYERS:
         return set_mounts(object, f->key, spec->root_layers, spec->root_layers_count, msg);
+    case FIELD_STEP_MOUNTS:
+        return set_mounts(object, f->key, spec->step_mounts, spec->step_mounts_count, msg);
     case FIELD_GROUPS:
         return set_groups(object, f->key, spec);
     case FIELD_DEVICES:
@@ -369,6 +382,20 @@ static struct status texts_decode(const struct field *f, const json_t *value, ch
     return status_ok();
 }
 
+static struct status step_decode(const json_t *value, struct cell_step *out, struct errmsg *msg)
+{
+    uint16_t *const numbers[] = {&out->kind, &out->mode, &out->user, &out->group};
+    bool good = json_array_size(value) == sizeof numbers / sizeof numbers[0];
+    for (size_t i = 0; good && i < sizeof numbers / sizeof numbers[0]; i++) {
+        const json_t *number = json_array_get(value, i);
+        *numbers[i] = (uint16_t)json_integer_value(number);
+        good = json_is_integer(number) && *numbers[i] == json_integer_value(number);
+    }
+    return good && out->kind != CELL_STEP_NONE && out->kind < CELL_STEP_KINDS
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "step: not a kind, a mode, a user and a group");
+}
+
 static struct status mount_decode(const char *list, const json_t *value, size_t index,
                                   struct cell_mount *out, struct errmsg *msg)
 {
@@ -389,6 +416,8 @@ static struct status mount_decode(const char *list, const json_t *value, size_t 
             s = (bits & CELL_VOLUME) != 0 && (bits & ~CELL_VOLUME_ALL) == 0
                     ? status_ok()
                     : status_fail(msg, STATUS_INVALID, "volume: not a set of its flags");
+        } else if (strcmp(key, "step") == 0) {
+            s = step_decode(entry, &out->step, msg);
         } else if (strcmp(key, "mount_id") == 0) {
             out->mount_id = (uint64_t)json_integer_value(entry);
             s = json_integer_value(entry) > 0 && json_object_get(value, "volume") != NULL
@@ -475,6 +504,8 @@ static struct status field_decode(const struct field *f, const json_t *value, st
         return mounts_decode(f, value, &out->layers, &out->layers_count, msg);
     case FIELD_ROOT_LAYERS:
         return mounts_decode(f, value, &out->root_layers, &out->root_layers_count, msg);
+    case FIELD_STEP_MOUNTS:
+        return mounts_decode(f, value, &out->step_mounts, &out->step_mounts_count, msg);
     case FIELD_GROUPS:
         return groups_decode(f, value, out, msg);
     case FIELD_DEVICES:

@@ -120,7 +120,7 @@ static struct status devices_check(const struct cell_spec *spec, struct errmsg *
 
 static struct status root_check(const struct cell_spec *spec, struct errmsg *msg)
 {
-    if (spec->writable_root != 0 && spec->root[0] == '\0') {
+    if (spec->writable_root != 0 && spec->root[0] == '\0' && spec->build_step == 0) {
         return status_fail(msg, STATUS_INVALID, "writable_root: needs a root");
     }
     if (spec->root_disk[0] != '\0' && !path_is_plain(spec->root_disk)) {
@@ -128,9 +128,9 @@ static struct status root_check(const struct cell_spec *spec, struct errmsg *msg
                            spec->root_disk);
     }
     for (size_t i = 0; i < spec->root_layers_count; i++) {
-        if (spec->writable_root == 0 || !path_is_plain(spec->root_layers[i].source)) {
+        if (spec->root[0] == '\0' || !path_is_plain(spec->root_layers[i].source)) {
             return status_fail(msg, STATUS_INVALID,
-                               "root_layers[%zu]: needs a writable root and a plain path", i);
+                               "root_layers[%zu]: needs a root and a plain path", i);
         }
     }
     return spec->id_ranges_count == 0 ||
@@ -138,6 +138,23 @@ static struct status root_check(const struct cell_spec *spec, struct errmsg *msg
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "id_ranges_first: the ranges contain reserved IDs");
+}
+
+static struct status step_check(const struct cell_spec *spec, struct errmsg *msg)
+{
+    if (spec->build_step != 0 && spec->writable_root == 0) {
+        return status_fail(msg, STATUS_INVALID, "build_step: needs a writable root");
+    }
+    for (size_t i = 0; i < spec->step_mounts_count; i++) {
+        const struct cell_mount *m = &spec->step_mounts[i];
+        const bool on_host = m->step.kind == CELL_STEP_LOWER || m->step.kind == CELL_STEP_CACHE;
+        if (spec->build_step == 0 || m->step.kind == CELL_STEP_NONE ||
+            (on_host && !path_is_plain(m->source))) {
+            return status_fail(msg, STATUS_INVALID,
+                               "step_mounts[%zu]: needs a build step, a kind and a plain path", i);
+        }
+    }
+    return status_ok();
 }
 
 static bool hostname_is_plain(const char *name)
@@ -195,6 +212,7 @@ struct status cell_spec_check(const struct cell_spec *spec, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID, "netns: not a plain path: %.128s", spec->netns);
     }
     TRY(root_check(spec, msg));
+    TRY(step_check(spec, msg));
     TRY(devices_check(spec, msg));
     TRY(layers_check(spec, msg));
     return mounts_check(spec, msg);

@@ -153,7 +153,6 @@ int landlock_guest_open(int *out)
         {"/", RIGHTS_READ},
         {"/dev", RIGHTS_DEVICES},
         {"/dev/shm", RIGHTS_SCRATCH},
-        {"/tmp", RIGHTS_SCRATCH},
     };
     int abi = landlock_abi();
     if (abi == 0) {
@@ -167,6 +166,10 @@ int landlock_guest_open(int *out)
     int error = allow_programs(ruleset, known);
     for (size_t i = 0; i < sizeof rules / sizeof rules[0] && error == 0; i++) {
         error = allow_path(ruleset, rules[i].path, rules[i].rights & known);
+    }
+    struct stat tmp; /* The root of a build step may lack it. */
+    if (error == 0 && lstat("/tmp", &tmp) == 0 && S_ISDIR(tmp.st_mode)) {
+        error = allow_path(ruleset, "/tmp", RIGHTS_SCRATCH & known);
     }
     if (error == 0) {
         *out = fd_steal(&ruleset);

@@ -1,3 +1,12 @@
+# The library of ignore.c needs others, which a static program cannot link.
+skep_library(agent_runners_steps
+  SOURCES
+    command_setup.c
+    copier.c
+    copy_target.c
+    ../../../common/function/ignore.c
+  LINK skep_rootfs skep_runner_protocol skep_common)
+
 add_executable(skep-exec-runner
   deployer.c
   keyboard.c
@@ -8,7 +17,7 @@ add_executable(skep-exec-runner
   process.c
   transfers.c)
 target_link_libraries(skep-exec-runner
-  PRIVATE project_options project_warnings agent_runners_channel agent_runners_failure)
+  PRIVATE project_options project_warnings agent_runners_channel agent_runners_steps agent_runners_failure)
 set_target_properties(skep-exec-runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})
 
 # Static, since an image need not have our libc. Sanitizers cannot be linked that way.

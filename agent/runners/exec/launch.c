@@ -1,5 +1,7 @@
 #include "agent/runners/exec/launch.h"
 
+#include "agent/runners/exec/command_setup.h"
+#include "agent/runners/exec/copier.h"
 #include "agent/runners/exec/keyboard.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -94,6 +96,20 @@ static bool pipes_open(struct launch *l, int child[LAUNCH_FDS])
     return true;
 }
 
+/* Closes the runner's descriptors as an exec would. Older versions of gVisor lack close_range. */
+static _Noreturn void child_copy(const struct exec_message *m)
+{
+    struct errmsg msg = {0};
+    closefrom(LAUNCH_FDS);
+    (void)umask(022);
+    const int root = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (status_is_ok(copier_run(m, root, STDIN_FILENO, &msg))) {
+        _exit(EXIT_SUCCESS);
+    }
+    (void)dprintf(STDERR_FILENO, "%s\n", msg.text);
+    _exit(EXIT_FAILURE);
+}
+
 /* Returns only after a failure. */
 static void child_exec(const struct exec_message *m, const int fds[LAUNCH_FDS], struct launch *l)
 {
@@ -113,11 +129,13 @@ static void child_exec(const struct exec_message *m, const int fds[LAUNCH_FDS], 
     for (int i = 0; i < LAUNCH_FDS; i++) {
         (void)dup2(fds[m->tty != 0 ? 0 : i], i);
     }
-    for (size_t i = 0; i < m->env.count; i++) {
-        (void)putenv((char *)(uintptr_t)m->env.items[i]);
+    if (copier_serves(m)) {
+        child_copy(m);
     }
-    if (m->cwd[0] != '\0' && chdir(m->cwd) != 0) {
-        (void)fail(l, "cannot change to", m->cwd);
+    struct errmsg msg = {0};
+    if (!status_is_ok(command_setup(m, &msg))) {
+        l->error = errno;
+        (void)snprintf(l->why, sizeof l->why, "%s", msg.text);
         return;
     }
     (void)execvp(m->arg.items[0], (char *const *)(uintptr_t)m->arg.items);
@@ -146,7 +164,8 @@ static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS
         (void)!file_write(ends[1], bytes_of(&failure, sizeof failure));
         _exit(EXIT_NOT_STARTED);
     }
-    const bool forked = l->pid > 0 || fail(l, "cannot start a process for", m->arg.items[0]);
+    const bool forked = l->pid > 0 || fail(l, "cannot start a process for",
+                                           copier_serves(m) ? m->op : m->arg.items[0]);
     (void)close(ends[1]);
     if (!forked || file_read(report, &failure, sizeof failure) != (ssize_t)sizeof failure) {
         return forked;

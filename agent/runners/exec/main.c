@@ -4,6 +4,7 @@
  *
  * One thread and one ppoll, during which alone signals arrive. */
 #include "agent/runners/channel.h"
+#include "agent/runners/exec/copier.h"
 #include "agent/runners/exec/deployer.h"
 #include "agent/runners/exec/memory_guard.h"
 #include "agent/runners/exec/process.h"
@@ -11,6 +12,7 @@
 #include "agent/runners/image_workdir.h"
 #include "common/clock.h"
 #include "common/mem.h"
+#include "common/runner/step_sandbox.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -177,7 +179,8 @@ static bool output_trim(struct runner *r)
 static struct process *process_start(struct runner *r, uint64_t id, const struct exec_message *m)
 {
     struct launch launch;
-    if (m->arg.count == 0 || m->key[0] == '\0' || strlen(m->key) > EXEC_KEY_BYTES_MAX) {
+    if ((m->arg.count == 0 && !copier_serves(m)) || m->key[0] == '\0' ||
+        strlen(m->key) > EXEC_KEY_BYTES_MAX) {
         refuse(r, id, STATUS_INVALID, "a start needs a command, and a key of 1 to 64 bytes");
         return NULL;
     }
@@ -202,7 +205,7 @@ static struct process *process_start(struct runner *r, uint64_t id, const struct
 static void process_request(struct runner *r, uint64_t id, const struct exec_message *m)
 {
     struct process *p = process_find(r, m->key);
-    if (p == NULL && strcmp(m->op, "start") != 0) {
+    if (p == NULL && strcmp(m->op, "io") == 0) {
         respond_error(r, id, ESRCH, "the sandbox does not know that process any more");
         return;
     }
@@ -272,7 +275,8 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
     const struct status s = exec_message_decode(frame->data, &arena, &m, &msg);
     if (!status_is_ok(s)) {
         refuse(r, frame->id, s.code, msg.text);
-    } else if (strcmp(m.op, "start") == 0 || strcmp(m.op, "io") == 0) {
+    } else if (strcmp(m.op, "start") == 0 || strcmp(m.op, "io") == 0 ||
+               (copier_serves(&m) && getenv(STEP_VARIABLE) != NULL)) {
         process_request(r, frame->id, &m);
     } else if (r->deployer.active && !deployer_transfers(&m)) {
         respond_error(r, frame->id, EPERM, DEPLOYER_REFUSAL);

@@ -105,7 +105,8 @@ void harness_start(struct harness *h)
         logring_seal_format(h->seal, h->spec.log_seal);
     }
     struct errmsg msg = {""};
-    struct cell_order order = {.folder = h->folder, .restore = h->restore};
+    struct cell_order order = {
+        .folder = h->folder, .restore = h->restore, .secrets_fd = h->secrets_fd};
     assert_true(status_is_ok(cell_spec_memory(&h->spec, &order.spec_fd, &msg)));
     struct status s =
         cell_blank_or_start(h->program, &order, &h->spec, &h->process, &h->client, &msg);

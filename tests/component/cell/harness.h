@@ -21,6 +21,7 @@ struct harness {
     char *env[2];
     const struct cell_restore *restore; /* borrowed; NULL: none */
     const struct logring_seal *seal;    /* of its log: borrowed; NULL: the log is plain */
+    const int *secrets_fd;              /* as in cell_order */
     struct cell_process process;
     struct cell_client client;
     int channel_fd;

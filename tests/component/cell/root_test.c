@@ -149,9 +149,9 @@ static void a_server_starts_as_its_user(void **state)
 static void the_most_layers_lie_above_the_image(void **state)
 {
     (void)state;
-    static struct cell_mount layers[CELL_LAYERS_MAX];
+    static struct cell_mount layers[CELL_ROOT_LAYERS_MAX];
     prepare(&cell, "layered");
-    for (int i = 0; i < CELL_LAYERS_MAX; i++) {
+    for (int i = 0; i < CELL_ROOT_LAYERS_MAX; i++) {
         (void)snprintf(layers[i].source, sizeof layers[i].source, "%s/%d", top, i);
         directory_make(layers[i].source, 0755, 0);
     }
@@ -160,7 +160,7 @@ static void the_most_layers_lie_above_the_image(void **state)
     directory_make("2/etc", 0755, 0);
     file_make("2/etc/motd", "lower", 0);
     cell.spec.root_layers = layers;
-    cell.spec.root_layers_count = CELL_LAYERS_MAX;
+    cell.spec.root_layers_count = CELL_ROOT_LAYERS_MAX;
     expect_end(CELL_END_EXIT, "");
 }
 

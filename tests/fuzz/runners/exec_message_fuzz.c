@@ -1,11 +1,26 @@
 /* Requests to skep-exec-runner, and its responses. What decodes can be encoded and decoded
- * again. */
+ * again. The input is also read as a stream of files. */
 #include "common/check.h"
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/runner/copy_stream.h"
 #include "common/runner/exec_message.h"
 
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void stream_read(struct bytes stream)
+{
+    uint8_t head[COPY_HEAD_BYTES_MAX];
+    struct copy_entry entry;
+    AUTO_CLOSE int fd = file_in_memory("stream", stream);
+    CHECK(lseek(fd, 0, SEEK_SET) == 0);
+    while (status_is_ok(copy_stream_read(fd, head, &entry, NULL))) {
+        CHECK(strlen(entry.name) + strlen(entry.link) < sizeof head);
+        CHECK(entry.size <= INT64_MAX && entry.seconds >= 0);
+    }
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -23,6 +38,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } else {
         CHECK(msg.text[0] != '\0');
     }
+    stream_read(bytes_of(data, size));
     buffer_close(&again);
     arena_close(&a);
     return 0;

@@ -270,6 +270,22 @@ static void links_in_an_image_are_resolved_within_it(void **state)
     }
 }
 
+static void links_are_found_in_every_layer(void **state)
+{
+    (void)state;
+    static struct cell_mount layer;
+    folder_put(&folder, "layer");
+    link_put(&folder, "lib", "usr/lib");
+    link_put(&folder, "bin", "old");
+    link_put(&folder, "layer/bin", "new");
+    (void)snprintf(layer.source, sizeof layer.source, "%.1000s/layer", folder.path);
+    cell.root_layers = &layer;
+    cell.root_layers_count = 1;
+    assert_string_equal(target_of("/lib/a"), "/usr/lib/a");
+    assert_string_equal(target_of("/bin/a"), "/new/a");
+    cell.root_layers_count = 0;
+}
+
 static void a_file_is_skipped_beyond_the_limit_of_entries(void **state)
 {
     (void)state;
@@ -300,6 +316,7 @@ int main(void)
         TEST(links_stop_at_the_limit_of_mounts),
         TEST(a_file_for_56_mig_instances_loads),
         TEST(links_in_an_image_are_resolved_within_it),
+        TEST(links_are_found_in_every_layer),
         TEST(a_file_is_skipped_beyond_the_limit_of_entries),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

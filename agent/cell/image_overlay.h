@@ -1,0 +1,41 @@
+/* Mounts a stack of images as one overlay. This needs root.
+ *
+ * The functions on struct image_overlay work in the working directory of a temporary mount
+ * namespace (mount_staging.h). Those that return bool set errno.
+ *
+ * Thread: the only one of its process. */
+#ifndef AGENT_CELL_IMAGE_OVERLAY_H
+#define AGENT_CELL_IMAGE_OVERLAY_H
+
+#include "agent/cell/common/cell.h"
+#include "agent/cell/mount_staging.h"
+
+/* The mount point, in the working directory. */
+#define IMAGE_OVERLAY_POINT "root"
+
+/* The lower directories are named 0 (the top), 1 and so on. The instance can read these names. */
+struct image_overlay {
+    int ids;           /* the user namespace that maps the images' owners, or -1 */
+    uint32_t first_id; /* the host's ID of user 0 */
+    unsigned count;
+    char names[(CELL_ROOT_LAYERS_MAX + 2) * sizeof ":999"];
+    const char *top; /* a former upper directory that lies above the images, or NULL */
+};
+
+/* These add lower directories, from top to bottom. The tree is attached nowhere. */
+bool image_overlay_add_tree(struct image_overlay *o, int tree);
+bool image_overlay_add(struct image_overlay *o, const char *path);
+NODISCARD struct status image_overlay_add_root(struct image_overlay *o,
+                                               const struct cell_spec *spec, struct errmsg *msg);
+/* Creates that upper directory, and mounts the overlay, which may have no image. The index keeps
+ * the hard links of lower files together, but an upper directory that has one cannot become a
+ * layer. */
+bool image_overlay_mount(struct image_overlay *o, const char *upper, bool has_index);
+
+/* If the root is a read-only stack, enters a mount namespace in which spec->root shows all of it.
+ * Processes that start before image_overlay_leave inherit that view. Call it after a success. */
+NODISCARD struct status image_overlay_enter(const struct cell_spec *spec,
+                                            struct mount_staging *before, struct errmsg *msg);
+void image_overlay_leave(const struct cell_spec *spec, const struct mount_staging *before);
+
+#endif

@@ -1,0 +1,64 @@
+#include "agent/cell/mount_point.h"
+
+#include "agent/cell/common/cell.h"
+#include "common/cleanup.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { RESOLVE_TRIES_MAX = 64 };
+
+/* The kernel gives up on ".." if anything on the host was renamed or mounted meanwhile. */
+int mount_point_open(int root_fd, const char *path, uint64_t flags, uint64_t resolve)
+{
+    const struct open_how how = {.flags = flags | O_PATH | O_CLOEXEC,
+                                 .resolve = resolve | RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
+    int fd, tries = 0;
+    do {
+        fd = (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
+    } while (fd < 0 && errno == EAGAIN && ++tries < RESOLVE_TRIES_MAX);
+    return fd;
+}
+
+/* Makes the last component of the path a file of that type. Its parent exists. */
+static bool entry_make(int root_fd, char *path, mode_t type, uint64_t flags, uint32_t owner)
+{
+    struct stat st;
+    AUTO_CLOSE int found = mount_point_open(root_fd, path, flags, 0);
+    if (found >= 0 && fstat(found, &st) == 0 && (st.st_mode & S_IFMT) == type) {
+        return true;
+    }
+    if (found < 0 && errno != ENOENT && errno != ENOTDIR && errno != ELOOP) {
+        return false;
+    }
+    char *slash = strrchr(path, '/');
+    const char *name = slash + 1;
+    *slash = '\0';
+    AUTO_CLOSE int parent = mount_point_open(root_fd, slash == path ? "/" : path, O_DIRECTORY, 0);
+    *slash = '/';
+    return parent >= 0 &&
+           (unlinkat(parent, name, 0) == 0 || errno == ENOENT ||
+            (errno == EISDIR && unlinkat(parent, name, AT_REMOVEDIR) == 0)) &&
+           (type == S_IFDIR ? mkdirat(parent, name, 0755)
+                            : mknodat(parent, name, S_IFREG | 0644, 0)) == 0 &&
+           fchownat(parent, name, owner, owner, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+bool mount_point_make(int root_fd, const char *path, bool is_file, uint64_t flags, uint32_t owner)
+{
+    char part[CELL_STRING_BYTES_MAX];
+    bool good = true;
+    (void)snprintf(part, sizeof part, "%s", path);
+    for (char *at = strchr(part + 1, '/'); good && at != NULL; at = strchr(at + 1, '/')) {
+        *at = '\0';
+        good = entry_make(root_fd, part, S_IFDIR, 0, owner);
+        *at = '/';
+    }
+    return good && entry_make(root_fd, part, is_file ? S_IFREG : S_IFDIR, flags, owner);
+}

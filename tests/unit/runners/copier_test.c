@@ -1,0 +1,209 @@
+/* The rules of COPY, and the environment of a step's command. Without root, all files get the
+ * test's own user, and the checks of owners are left out. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "agent/runners/exec/command_setup.h"
+#include "agent/runners/exec/copier.h"
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/runner/copy_stream.h"
+#include "common/runner/step_sandbox.h"
+
+#include <limits.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+#define WORDS(...)                                                                                 \
+    ((struct exec_words){(const char *[]){__VA_ARGS__},                                            \
+                         sizeof((const char *[]){__VA_ARGS__}) / sizeof(char *)})
+#define COPY(...) request((struct exec_message){__VA_ARGS__})
+
+static char top[PATH_MAX];
+static struct buffer stream;
+
+/* Runs the script in the destination's root, and compares the words of its output. */
+static void expect(const char *script, const char *words)
+{
+    char command[2048], output[1024] = "";
+    (void)snprintf(command, sizeof command,
+                   "export LC_ALL=C; mkdir -p to; cd to; (%s) 2>&1 | xargs", script);
+    FILE *f = popen(command, "re");
+    assert_true(f != NULL && fgets(output, sizeof output, f) != NULL && pclose(f) == 0);
+    output[strcspn(output, "\n")] = '\0';
+    assert_string_equal(output, words);
+}
+
+static void owners_expect(const char *script, const char *words)
+{
+    if (geteuid() == 0) {
+        expect(script, words);
+    }
+}
+
+static int top_make(void **state)
+{
+    (void)state;
+    const char *tmp = getenv("TMPDIR");
+    (void)snprintf(top, sizeof top, "%s/skep-copier-XXXXXX", tmp != NULL ? tmp : "/tmp");
+    assert_true(mkdtemp(top) != NULL && chdir(top) == 0);
+    (void)umask(022);
+    expect("mkdir -p usr/bin etc ../from; ln -s /usr/bin bin; echo app:x:7:8::/: >etc/passwd;"
+           "cd ../from; mkdir -p bin app/sub proc; echo one >bin/uv; ln bin/uv bin/uvx;"
+           "touch app/a.md app/.b.md app/sub/c.md app/sub/d proc/p; ln -s /../bin/uv app/link;"
+           "chmod 4711 bin/uv; chmod 700 app/sub; touch -d @1000 bin/uv app/sub",
+           "");
+    owners_expect("chown 5:6 ../from/app/a.md", "");
+    return 0;
+}
+
+static int top_remove(void **state)
+{
+    (void)state;
+    expect("cd ..; rm -r to from", "");
+    return chdir("/") == 0 ? rmdir(top) : -1;
+}
+
+/* Returns the error, or "". Takes the stream. */
+static const char *request(struct exec_message m)
+{
+    static struct errmsg msg;
+    char own[32];
+    (void)snprintf(own, sizeof own, "%u:%u", geteuid(), getegid());
+    m.op = m.op != NULL ? m.op : "copy";
+    m.from = m.arg.count > 0 ? "from" : "";
+    m.user = geteuid() != 0 ? own : m.user != NULL ? m.user : "";
+    AUTO_CLOSE int root = open("to", O_RDONLY | O_CLOEXEC);
+    AUTO_CLOSE int input = file_in_memory("stream", bytes_of(stream.data, stream.size));
+    buffer_close(&stream);
+    assert_int_equal(lseek(input, 0, SEEK_SET), 0);
+    return status_is_ok(copier_run(&m, root, input, &msg)) ? "" : msg.text;
+}
+
+static void entry_add(const char *name, uint32_t mode, const char *content, const char *link)
+{
+    const struct copy_entry e = {name, mode, strlen(content), 2000, link};
+    assert_true(status_is_ok(copy_stream_put(&stream, &e)) &&
+                status_is_ok(buffer_append(&stream, content, e.size)));
+}
+
+static void a_tree_keeps_its_attributes_and_the_links_of_the_destination(void **state)
+{
+    (void)state;
+    assert_string_equal(COPY(.arg = WORDS("/"), .path = "/"), "");
+    expect("ls; readlink bin app/link; stat -c %a:%h:%Y usr/bin/uvx; stat -c %a:%Y app/sub",
+           "app bin etc usr /usr/bin /../bin/uv 4711:2:1000 700:1000");
+    owners_expect("stat -c %u:%g app/a.md", "5:6");
+}
+
+static void one_file_is_renamed_unless_the_destination_is_a_directory(void **state)
+{
+    (void)state;
+    static const char *const paths[] = {"/bin", "/new/", "/other/name", "/etc/passwd"};
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        assert_string_equal(COPY(.arg = WORDS("app/link"), .path = paths[i]), "");
+    }
+    expect("cat usr/bin/link new/link other/name etc/passwd", "one one one one");
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        entry_add("link", S_IFREG | 0644, "two\n", NULL);
+        assert_string_equal(COPY(.single = 1, .path = paths[i]), "");
+    }
+    expect("cat usr/bin/link new/link other/name etc/passwd", "two two two two");
+}
+
+static void wildcards_and_excludes_select_files(void **state)
+{
+    (void)state;
+    assert_string_equal(COPY(.arg = WORDS("/*/*.md", "a?p/sub", "none*"), .path = "/a"), "");
+    assert_string_equal(
+        COPY(.arg = WORDS("app"), .exclude = WORDS("*.md", "**/d", "!a.md"), .path = "/b"), "");
+    expect("find a b | sort", "a a/.b.md a/a.md a/c.md a/d b b/a.md b/link b/sub b/sub/c.md");
+}
+
+static void new_files_and_parents_get_the_given_owner(void **state)
+{
+    (void)state;
+    assert_string_equal(
+        COPY(.arg = WORDS("app"), .path = "/usr/x/y", .user = "app", .has_mode = 1, .mode = 0750),
+        "");
+    assert_string_equal(COPY(.op = "mkdir", .path = "/bin/z", .user = "7"), "");
+    expect("stat -c %a usr/x/y usr/x/y/sub usr/x/y/a.md usr/bin/z", "755 750 750 755");
+    owners_expect("stat -c %u:%g usr usr/x usr/x/y/link usr/bin/z", "0:0 7:8 7:8 7:7");
+    assert_true(geteuid() != 0 ||
+                strstr(COPY(.path = "/", .user = "nobody"), "\"nobody\", which is not") != NULL);
+}
+
+static void a_stream_has_directories_files_and_links(void **state)
+{
+    (void)state;
+    entry_add("dev/null", S_IFREG | 0600, "skipped", NULL);
+    entry_add("d", S_IFDIR | 0711, "", NULL);
+    entry_add("d/f", S_IFREG | 0600, "text\n", NULL);
+    entry_add("d/g", S_IFREG | 0600, "", "d/f");
+    entry_add("../l", S_IFLNK | 0777, "", "d/g");
+    assert_string_equal(COPY(.path = "/"), "");
+    expect("ls; cat l; stat -c %a:%Y d; stat -c %a:%h:%Y d/f",
+           "bin d etc l usr text 711:2000 600:2:2000");
+}
+
+static void a_failure_names_its_path(void **state)
+{
+    (void)state;
+    assert_string_equal(COPY(.arg = WORDS("/none"), .path = "/"),
+                        "cannot copy /none: No such file or directory");
+    assert_string_equal(COPY(.op = "mkdir", .path = "/etc/passwd/a"),
+                        "cannot create /etc/passwd/a: Not a directory");
+    entry_add("usr", S_IFREG, "", NULL);
+    assert_string_equal(COPY(.path = "/"), "cannot write /usr: Is a directory");
+    entry_add("f", S_IFREG, "text", NULL);
+    stream.size--;
+    assert_string_equal(COPY(.path = "/"), "cannot write /f: No data available");
+    entry_add("f", S_IFCHR, "", NULL);
+    assert_string_equal(COPY(.path = "/"), "f is not a file, directory or link");
+}
+
+static void a_command_has_its_lists_within_those_of_the_runner(void **state)
+{
+    (void)state;
+    const pid_t pid = fork();
+    if (pid == 0) {
+        const struct exec_message m = {
+            .env = WORDS("PATH=/own", "A=1"), .cwd = "to", .user = geteuid() == 0 ? "54321:7" : ""};
+        (void)clearenv();
+        (void)setenv("PATH", "/packages:" STEP_OWN_LIST ":/gpu", 1);
+        (void)setenv("PYTHONPATH", STEP_OWN_LIST ":/site", 1);
+        (void)setenv("LD_LIBRARY_PATH", STEP_OWN_LIST, 1);
+        const int out = open("to/out", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+        if (status_is_ok(command_setup(&m, NULL))) {
+            for (char **e = environ; *e != NULL; e++) {
+                (void)dprintf(out, "%s\n", *e);
+            }
+            (void)dprintf(out, "ID=%u:%u\n", getuid(), getgid());
+        }
+        _exit(0);
+    }
+    assert_int_equal(waitpid(pid, NULL, 0), pid);
+    expect("grep -v 'HOME\\|ID' out | sort", "A=1 PATH=/packages:/own:/gpu PYTHONPATH=/site");
+    owners_expect("grep 'HOME\\|ID' out", "HOME=/ ID=54321:7");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, top_make, top_remove)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_tree_keeps_its_attributes_and_the_links_of_the_destination),
+        TEST(one_file_is_renamed_unless_the_destination_is_a_directory),
+        TEST(wildcards_and_excludes_select_files),
+        TEST(new_files_and_parents_get_the_given_owner),
+        TEST(a_stream_has_directories_files_and_links),
+        TEST(a_failure_names_its_path),
+        TEST(a_command_has_its_lists_within_those_of_the_runner),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
