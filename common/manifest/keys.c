@@ -6,6 +6,8 @@
 #include "common/function/image_ref.h"
 #include "common/function/labels.h"
 #include "common/function/zone.h"
+#include "common/manifest/build_keys.h"
+#include "common/manifest/key_rows.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/root.h"
@@ -148,7 +150,7 @@ bool variable_sounds_secret(const char *name)
     return false;
 }
 
-static struct status env_check(const char *key, const char *value, struct errmsg *msg)
+struct status manifest_env_check(const char *key, const char *value, struct errmsg *msg)
 {
     (void)value;
     return variable_check(key, msg);
@@ -327,31 +329,11 @@ static struct status schedules_show(const struct function_spec *spec, struct buf
 #define MIB (UINT64_C(1) << 20)
 #define TIB (UINT64_C(1) << 40)
 
-/* A row starts with one of these. RECORD is the struct that has the field. */
-#define FIELD(path_, kind_, field)                                                                 \
-    .path = (path_), .kind = (kind_), .offset = offsetof(RECORD, field)
-#define NUMBER(path_, field, unit_, min_, max_)                                                    \
-    FIELD(path_, MANIFEST_NUMBER, field), .size = sizeof((RECORD *)NULL)->field,                   \
-                                          .unit = UNIT_##unit_, .range = {min_, max_},             \
-                                          .number_field = #field
-#define TEXT(path_, field) FIELD(path_, MANIFEST_TEXT, field), .text_field = #field
-#define SWITCH(path_, field)                                                                       \
-    FIELD(path_, MANIFEST_SWITCH, field), .text_field = #field, .default_text = "no",              \
-                                          .flags = KEY_FIELD_OPTIONAL, WORDS("yes", "no")
-#define LIST(path_, kind_, field, min_, max_)                                                      \
-    FIELD(path_, MANIFEST_##kind_, field), .size = sizeof *((RECORD *)NULL)->field,                \
-                                           .count_offset = offsetof(RECORD, field##_count),        \
-                                           .range = {min_, max_}
 #define PACKAGES(kind_)                                                                            \
     LIST("packages." #kind_, TEXTS, packages_##kind_, 0, PACKAGES_MAX),                            \
         .flags = KEY_MAY_BE_FILE | KEY_FIELD_OPTIONAL, .bytes_max = PACKAGES_TEXT_BYTES_MAX,       \
         .check = packages_entry_check, .expected = "a file name or a list of packages",            \
         .text_field = "packages_" #kind_
-#define WORDS(...)                                                                                 \
-    .words = (const char *const[])                                                                 \
-    {                                                                                              \
-        __VA_ARGS__, NULL                                                                          \
-    }
 
 static struct status release_step_check(const char *text, struct errmsg *msg)
 {
@@ -394,6 +376,13 @@ static const struct manifest_key secret_keys[] = {
     {TEXT("env", env), .check = variable_check,
      .help = "Environment variable that receives the value instead of a file. Not with "
              "`snapshot: memory` or gVisor."},
+    {0},
+};
+const struct manifest_key manifest_step_secret_keys[] = {
+    {TEXT("name", name), .flags = KEY_REQUIRED, .check = secret_name_check,
+     .help = "Name of the secret."},
+    {TEXT("env", env), .check = variable_check,
+     .help = "Environment variable that receives the value instead of a file."},
     {0},
 };
 #undef RECORD
@@ -451,15 +440,31 @@ const struct manifest_key manifest_keys[] = {
     {TEXT("image", image), .default_text = IMAGE_DEFAULT, .flags = KEY_ZERO_IS_DEFAULT,
      .check = image_check,
      .help = "Root file system: `NAME` or `NAME@sha256:DIGEST` of an imported "
-             "[image](../guides/images.md), or `docker://NAME` in a registry. "
+             "[image](../guides/images.md), `docker://NAME` in a registry, `./Dockerfile`, or "
+             "[`skep:debian`](../guides/builds.md#the-default-base-image). "
              "`default` is the node's own."},
     {LIST("image_source", TEXTS, image_source, 0, 1), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
      .check = registry_reference_check, .text_field = "image_source"},
+    {TEXT("build.from", build_from), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
+     .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = build_keys_from_check,
+     .shown_if = spec_is_built},
+    {LIST("build.args", PAIRS, build_args, 0, 64), .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX,
+     .flags = KEY_SENSITIVE, .check_pair = manifest_env_check,
+     .help = "Values for the `ARG` instructions of the Dockerfile."},
+    {TEXT("build.target", build_target), .flags = KEY_FIELD_OPTIONAL, .bytes_max = 127,
+     .check = ascii_check, .shown_if = spec_has_dockerfile, .default_help = "the last stage",
+     .help = "Stage of the Dockerfile that becomes the image."},
+    {LIST("build.steps", RECORDS, build_steps, 0, MANIFEST_STEPS_MAX), .entry = build_keys_of_step,
+     .flags = KEY_SHORTHAND | KEY_FIELD_OPTIONAL, .expected = "a list, such as [make install]",
+     .number_field = "build_steps", .shown_if = spec_is_built,
+     .help = "[Build steps](../guides/builds.md) that change the image, or else `skep:debian`. A "
+             "text is short for `{run: TEXT}`."},
     {PACKAGES(python),
      .help = "Python [packages](../guides/packages.md), a requirements file, "
              "`pyproject.toml` or a lock file."},
     {PACKAGES(conda), .help = "conda packages, or an environment file. Sets the interpreter."},
-    {PACKAGES(debian), .help = "Debian packages, or a file that lists them. Not with `image`."},
+    {PACKAGES(debian),
+     .help = "Debian packages, or a file that lists them. An `image` must have apt."},
     {PACKAGES(npm), .help = "npm packages, or a `package.json`."},
     {LIST("packages.scripts", TEXTS, packages_scripts, 0, PACKAGES_MAX),
      .flags = KEY_FIELD_OPTIONAL,
@@ -618,7 +623,8 @@ const struct manifest_key manifest_keys[] = {
      .help = "Sandbox type. `gvisor` runs only on nodes that have [gVisor](../operate/gvisor.md)."},
     {TEXT("root", root), WORDS("writable", "read-only"), .flags = KEY_FIELD_OPTIONAL,
      .show_text = root_show,
-     .default_help = "writable for an image's entry point, and for a `sandbox` with an image",
+     .default_help = "writable for an image's entry point, a built image, and a `sandbox` with an "
+                     "image",
      .help = "`writable` lets each instance change its own copy of the image, with the image's "
              "users. It also excludes nodes that cannot mount such a root, which the default "
              "only avoids."},
@@ -627,7 +633,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "`memory` starts instances from a [memory snapshot](../guides/cold-starts.md). Not "
              "with `command` or `data_class: phi`."},
     {LIST("env", PAIRS, env, 0, 64), .stored = {0, 100}, .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX,
-     .flags = KEY_SENSITIVE | KEY_STORED_LOOSE, .check_pair = env_check,
+     .flags = KEY_SENSITIVE | KEY_STORED_LOOSE, .check_pair = manifest_env_check,
      .text_field = "env_names", .show_text = env_show,
      .help = "Environment variables. Names must not start with `SKEP_`."},
     {LIST("secrets", RECORDS, secrets, 0, MANIFEST_SECRETS_MAX), .entry = secret_keys,

@@ -2,6 +2,7 @@
 
 #include "common/formats/yamlkeys.h"
 #include "common/function/zone_file.h"
+#include "common/manifest/build_keys.h"
 #include "common/manifest/check.h"
 #include "common/manifest/defaults.h"
 #include "common/manifest/packages.h"
@@ -434,6 +435,40 @@ static void volumes_resolve(const struct loader *l, struct function_spec *spec)
     }
 }
 
+/* Until the deploy has built the image, the spec has a placeholder for it. */
+static struct status build_resolve(const struct loader *l, struct function_spec *spec)
+{
+    const bool has_steps = spec->build_steps_count > 0;
+    const char *image = spec->image[0] == '\0' && has_steps ? BASE_IMAGE_DEFAULT : spec->image;
+    if (strcmp(image, "Dockerfile") == 0) {
+        return yamldoc_fail(l->doc, "image", STATUS_INVALID, l->msg, "write ./Dockerfile");
+    }
+    if (image[0] == '.' || strncmp(image, BASE_IMAGE_PREFIX, strlen(BASE_IMAGE_PREFIX)) == 0) {
+        spec->image = PACKAGES_REGISTRY_IMAGE;
+    } else if (!has_steps && spec->packages_debian_count == 0) {
+        return status_ok();
+    }
+    spec->build_from = image;
+    return yamldoc_blame(l->doc, "image", build_keys_from_check(image, l->msg), l->msg);
+}
+
+/* The lines stay out of the spec, so that they do not change the revision. */
+static struct status steps_resolve(const struct loader *l, struct function_spec *spec,
+                                   uint32_t **lines)
+{
+    if (spec->build_steps_count == 0) {
+        return status_ok();
+    }
+    *lines = arena_zalloc(l->arena, spec->build_steps_count, sizeof **lines);
+    TRY(status_of(*lines == NULL ? STATUS_NOMEM : STATUS_OK));
+    const struct yamlnode *steps = yamlkeys_value(l->doc->root, "build.steps");
+    for (const struct yamlnode *n = steps->first; n != NULL; n = n->next) {
+        (*lines)[n->index] = (uint32_t)n->line;
+        spec->build_steps[n->index].has_entrypoint = yamlkeys_value(n, "entrypoint") != NULL;
+    }
+    return status_ok();
+}
+
 /* The deploy copies an image of a registry into the namespace, and pins it like a layer. */
 static struct status image_resolve(const struct loader *l, struct function_spec *spec)
 {
@@ -472,6 +507,8 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     TRY(yamlkeys_need_value(l->doc, l->doc->root, "data_class", l->msg));
     TRY(yamlkeys_need_value(l->doc, l->doc->root, "isolation", l->msg));
     TRY(record_load(l, manifest_keys, l->doc->root, spec));
+    TRY(build_resolve(l, spec));
+    TRY(steps_resolve(l, spec, &m->step_lines[place]));
     TRY(image_resolve(l, spec));
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));

@@ -1,6 +1,7 @@
 #include "common/manifest/packages.h"
 
 #include "common/function/image_ref.h"
+#include "common/manifest/build_keys.h"
 #include "common/units.h"
 
 #include <string.h>
@@ -20,7 +21,7 @@ bool packages_are_named(const struct function_spec *s)
 
 bool packages_make_image(const struct function_spec *s)
 {
-    return s->packages_debian_count > 0 || s->image_source_count > 0;
+    return s->packages_debian_count > 0 || s->image_source_count > 0 || spec_is_built(s);
 }
 
 bool registry_reference_is(const char *text)
@@ -166,7 +167,12 @@ struct status packages_built_check(const struct function_spec *s, struct errmsg 
     if (s->image_source_count > 0 && strchr(s->image, '@') == NULL) {
         return status_fail(msg, STATUS_INVALID, "image: was not copied; deploy with skep deploy");
     }
-    const char *key = s->packages_debian_count > 0 && !layer_name_is(s->image) ? "debian" : NULL;
+    if (spec_is_built(s) && strchr(s->image, '@') == NULL) {
+        return status_fail(msg, STATUS_INVALID, "image: was not built; deploy with skep deploy");
+    }
+    const char *key = s->packages_debian_count > 0 && !spec_is_built(s) && !layer_name_is(s->image)
+                          ? "debian"
+                          : NULL;
     for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
         for (size_t i = 0; i < s->layers_count; i++) {
             lacking[kind] = layer_kind_find(s->layers[i].key) == kind ? 0 : lacking[kind];

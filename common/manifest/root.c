@@ -1,5 +1,6 @@
 #include "common/manifest/root.h"
 
+#include "common/manifest/build_keys.h"
 #include "common/manifest/sizes.h"
 
 #include <string.h>
@@ -24,8 +25,8 @@ bool spec_root_wants_writable(const struct function_spec *spec)
     if (is_set(spec->root)) {
         return spec_root_needs_writable(spec);
     }
-    return spec_runs_image_as_built(spec) ||
-           (has_root_or_default(spec) && is_set(spec->image) && spec->sandbox_max > 0);
+    return spec_runs_image_as_built(spec) || (has_root_or_default(spec) && is_set(spec->image) &&
+                                              (spec->sandbox_max > 0 || spec_is_built(spec)));
 }
 
 bool spec_runs_image_as_built(const struct function_spec *spec)

@@ -3,6 +3,7 @@
 #include "common/function/egress_rule.h"
 #include "common/function/layer_kind.h"
 #include "common/function/web_address.h"
+#include "common/manifest/build_keys.h"
 #include "common/manifest/release.h"
 #include "common/manifest/sizes.h"
 #include "common/manifest/volumes.h"
@@ -397,11 +398,7 @@ static struct status new_rules(const struct manifest_checker *c, const struct fu
     if (s->packages_scripts_count > 0 && s->packages_npm_count == 0) {
         return REFUSE(c, "packages.scripts", "needs packages.npm");
     }
-    if (s->packages_debian_count > 0 &&
-        (s->image_source_count > 0 || (!is(s->image, "") && !layer_name_is(s->image)))) {
-        return REFUSE(c, "packages.debian",
-                      "cannot be combined with image: the Debian packages become the image");
-    }
+    TRY(build_keys_rules(c, s));
     if (is(s->root, "writable") && is(s->image, "") && s->packages_debian_count == 0) {
         return REFUSE(c, "root", "writable needs an image; set image or packages.debian");
     }

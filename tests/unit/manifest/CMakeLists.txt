@@ -3,6 +3,7 @@ skep_test(manifest_functions_test SOURCES functions_test.c LINK skep_manifest_lo
 skep_test(manifest_release_test SOURCES release_test.c LINK skep_manifest_load)
 skep_test(manifest_sizes_test SOURCES sizes_test.c LINK skep_manifest_load)
 skep_test(manifest_root_test SOURCES root_test.c LINK skep_manifest_load)
+skep_test(manifest_build_test SOURCES build_test.c LINK skep_manifest_load)
 skep_test(manifest_show_test SOURCES show_test.c LINK skep_manifest_load)
 skep_test(manifest_revisions_test SOURCES revisions_test.c LINK scheduler_world skep_manifest_load)
 target_compile_definitions(manifest_revisions_test PRIVATE PINNED_DIRECTORY="${CMAKE_CURRENT_SOURCE_DIR}/pinned")

@@ -122,7 +122,7 @@ static void rows_print(const struct manifest_key *keys, const char *list)
         printf(" |\n");
         if (k->kind == MANIFEST_RECORDS) {
             char prefix[MANIFEST_KEY_BYTES];
-            (void)snprintf(prefix, sizeof prefix, "%s%s.", k->path,
+            (void)snprintf(prefix, sizeof prefix, "%s%s%s.", list, k->path,
                            (k->flags & KEY_KEYED) != 0 ? ".PATH" : "[]");
             rows_print(k->entry, prefix);
         }

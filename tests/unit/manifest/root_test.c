@@ -36,6 +36,10 @@ static void defaults_apply_only_to_new_revisions(void **state)
         {"image: i, command: [cat]", false, false, false},
         {"image: i, command: [cat], root: writable", true, true, false},
         {"image: i, " SANDBOX, false, true, false},
+        {"image: ./Dockerfile, web: {}", false, true, true},
+        {"command: [cat], build: {steps: [make]}", false, true, false},
+        {"command: [cat], build: {steps: [make]}, root: read-only", false, false, false},
+        {"command: [cat], packages: {debian: [jq]}", false, false, false},
         {SANDBOX, false, false, false},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

@@ -1,0 +1,115 @@
+/* The keys below `build`. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/manifest/build_keys.h"
+#include "common/manifest/load.h"
+#include "common/manifest/packages.h"
+#include "common/manifest/revision.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define STEPS "build:\n  steps:\n"
+
+static struct arena arena;
+static struct manifest_functions loaded;
+static struct errmsg msg;
+
+static bool loads(const char *keys)
+{
+    char text[1024];
+    (void)snprintf(text, sizeof text, "name: f\ncommand: [cat]\n%s\n", keys);
+    return status_is_ok(
+        manifest_parse_all("f", bytes_of(text, strlen(text)), &arena, &loaded, &msg));
+}
+
+static void a_build_starts_from_the_image_or_the_default_base(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"image: i", ""},
+        {"packages: {debian: [jq]}", ""},
+        {"image: skep:trixie", "skep:trixie"},
+        {"image: ./a/Dockerfile\nbuild: {args: {A: b}, target: t}", "./a/Dockerfile"},
+        {"image: i\npackages: {debian: [jq]}", "i"},
+        {"image: docker://i\nbuild: {steps: [make]}", "docker://i"},
+        {"build: {steps: [make]}", "skep:debian"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_true(loads(rows[i][0]));
+        assert_string_equal(loaded.specs->build_from, rows[i][1]);
+        assert_int_equal(status_is_ok(packages_built_check(loaded.specs, NULL)), i == 0);
+    }
+}
+
+static void lines_are_kept_but_do_not_change_the_revision(void **state)
+{
+    (void)state;
+    struct digest first, second;
+    assert_true(loads(STEPS "  - make\n  - entrypoint: []"));
+    assert_true(status_is_ok(manifest_revision(loaded.specs, &first)));
+    assert_true(loads(STEPS "  - run: make\n\n  - entrypoint: []"));
+    assert_true(status_is_ok(manifest_revision(loaded.specs, &second)));
+    assert_memory_equal(&first, &second, sizeof first);
+    assert_int_equal(loaded.step_lines[0][1], 7);
+}
+
+static void an_error_names_its_line_and_key(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"image: skep:alpine", "f:3: image: Skep's base images are"},
+        {"image: ./../Dockerfile", "f:3: image: must be a file inside"},
+        {"image: Dockerfile", "f:3: image: write ./Dockerfile"},
+        {"build: {target: t}", "f:3: build.target: needs image: ./Dockerfile"},
+        {"build: {from: i}", "f:3: build.from: unknown key"},
+        {STEPS "  - {}", "f:5: build.steps[0]: is empty"},
+        {STEPS "  - a\n  - run: a\n    copy: b", "f:7: build.steps[1].copy: cannot be in one step"},
+        {STEPS "  - gpu: yes", "f:5: build.steps[0].gpu: needs run"},
+        {STEPS "  - copy: a", "f:5: build.steps[0]: copy needs the key to"},
+        {STEPS "  - {copy: a/../.., to: /}", "build.steps[0].copy: must be a path inside"},
+        {STEPS "  - {copy: a, to: /, mode: 9}", "build.steps[0].mode: must be an octal"},
+        {STEPS "  - {run: a, cache: [/]}", "build.steps[0].cache[0]: must be an absolute"},
+        {STEPS "  - {run: a, secrets: [x/y]}", "only the secrets of its own namespace"},
+        {STEPS "  - env: {A: \"b\\nRUN c\"}", "f:5: build.steps[0].env.A: must be one line"},
+        {STEPS "  - a\n  - {run: b, before_packages: yes}", "f:6: build.steps[1]: has before_"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if (loads(rows[i][0]) || strstr(msg.text, rows[i][1]) == NULL) {
+            fail_msg("%s gives: %s", rows[i][0], msg.text);
+        }
+    }
+}
+
+static void steps_are_limited(void **state)
+{
+    (void)state;
+    char keys[512] = STEPS;
+    for (size_t count = 1; count <= MANIFEST_STEPS_MAX + 1; count++) {
+        (void)snprintf(keys + strlen(keys), sizeof keys - strlen(keys), "  - a\n");
+        assert_int_equal(loads(keys), count <= MANIFEST_STEPS_MAX);
+    }
+}
+
+static int arena_free(void **state)
+{
+    (void)state;
+    arena_close(&arena);
+    return 0;
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_build_starts_from_the_image_or_the_default_base),
+        cmocka_unit_test(lines_are_kept_but_do_not_change_the_revision),
+        cmocka_unit_test(an_error_names_its_line_and_key),
+        cmocka_unit_test(steps_are_limited),
+    };
+    return cmocka_run_group_tests(tests, NULL, arena_free);
+}
