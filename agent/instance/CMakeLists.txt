@@ -1,6 +1,7 @@
 # Instances, from the order to start one to the report of its end.
 skep_library(agent_instance
   SOURCES
+    apt_settings.c
     attempt_file.c
     cpu_demand.c
     ended_log.c

@@ -3,6 +3,7 @@
 
 #include "agent/cell/common/cell_client.h"
 #include "agent/gpu/inject_root.h"
+#include "agent/instance/apt_settings.h"
 #include "agent/instance/image_settings.h"
 #include "agent/instance/terminal_limit.h"
 #include "agent/instance/workstation_spec.h"
@@ -203,6 +204,14 @@ static struct status handler_env_fill(struct spec_parts *p, const struct functio
     return env_add(p, "SKEP_BATCH", batch, msg);
 }
 
+static struct status apt_env_fill(struct spec_parts *p, struct errmsg *msg)
+{
+    struct apt_settings apt;
+    apt_settings_read("/etc/apt", &apt);
+    TRY(env_add(p, "SKEP_APT_MIRRORS", apt.mirrors, msg));
+    return apt.proxy[0] != '\0' ? env_add(p, "SKEP_APT_PROXY", apt.proxy, msg) : status_ok();
+}
+
 static struct status env_fill(struct spec_parts *p, const struct start *s,
                               const struct instance_place *place, struct errmsg *msg)
 {
@@ -255,6 +264,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         TRY(env_add(p, "SKEP_SNAPSHOT", "memory", msg));
     }
     TRY(handler_env_fill(p, f, msg));
+    TRY(f->builder != BUILDER_NONE && f->egress_count > 0 ? apt_env_fill(p, msg) : status_ok());
     if (!is_step && f->stop_grace_ms != 0 && strcmp(f->runtime, "command") == 0) {
         char grace[24];
         (void)snprintf(grace, sizeof grace, "%" PRIu64, f->stop_grace_ms);

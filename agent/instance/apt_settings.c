@@ -1,0 +1,72 @@
+#include "agent/instance/apt_settings.h"
+
+#include <glob.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#define URL_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:/[]"
+
+/* Cuts the line after its first URL. NULL: it has none, or one with a login or a query. */
+static const char *url_cut(char *line)
+{
+    char *url = strstr(line, "http://");
+    url = url != NULL ? url : strstr(line, "https://");
+    if (url == NULL) {
+        return NULL;
+    }
+    url[strcspn(url, " \t\r\n\"")] = '\0';
+    return url[strspn(url, URL_CHARACTERS)] == '\0' ? url : NULL;
+}
+
+static void mirror_take(char *line, struct apt_settings *out)
+{
+    const char *url = url_cut(line);
+    const size_t used = strlen(out->mirrors);
+    if (url != NULL && (strstr(url, "/debian") != NULL || strstr(url, "/ubuntu") != NULL) &&
+        used + strlen(url) + 1 < sizeof out->mirrors) {
+        (void)snprintf(out->mirrors + used, sizeof out->mirrors - used, "%s ", url);
+    }
+}
+
+static void proxy_take(char *line, struct apt_settings *out)
+{
+    static const char key[] = "Acquire::http::Proxy ";
+    if (strncasecmp(line, key, strlen(key)) == 0) {
+        const char *url = url_cut(line);
+        (void)snprintf(out->proxy, sizeof out->proxy, "%s", url != NULL ? url : "");
+    }
+}
+
+static void files_read(const char *folder, const char *names,
+                       void (*take)(char *line, struct apt_settings *out), struct apt_settings *out)
+{
+    char pattern[PATH_MAX], line[APT_SETTINGS_BYTES];
+    glob_t found = {0};
+    (void)snprintf(pattern, sizeof pattern, "%s/%s", folder, names);
+    (void)glob(pattern, GLOB_BRACE, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        FILE *file = fopen(found.gl_pathv[i], "re");
+        /* A line that is cut could end within a login. */
+        while (file != NULL && fgets(line, sizeof line, file) != NULL &&
+               strlen(line) + 1 < sizeof line) {
+            char *text = line + strspn(line, " \t");
+            if (text[0] != '#') {
+                take(text, out);
+            }
+        }
+        if (file != NULL) {
+            (void)fclose(file);
+        }
+    }
+    globfree(&found);
+}
+
+void apt_settings_read(const char *folder, struct apt_settings *out)
+{
+    *out = (struct apt_settings){.mirrors = ""};
+    files_read(folder, "{mirrors/debian*.list,sources.list.d/{debian,ubuntu}.sources,sources.list}",
+               mirror_take, out);
+    files_read(folder, "{apt.conf.d/*,apt.conf}", proxy_take, out);
+}
