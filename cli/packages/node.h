@@ -21,6 +21,7 @@ struct node_build {
     struct words members; /* the directories of the workspaces */
     struct words locals;  /* dependencies that are files or directories */
     const struct node_tool *tool; /* of build.native */
+    const char *tool_package;     /* NAME@VERSION, which npm fetches; NULL: the tool is on PATH */
 };
 
 /* Fills b->own, b->inputs and b->native. */

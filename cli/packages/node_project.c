@@ -1,6 +1,7 @@
 /* Reads a Node.js project: its package.json, its workspaces, and whose lock file it has. */
 #include "cli/packages/node.h"
 
+#include "cli/common/builder_files.h"
 #include "common/formats/yamldoc.h"
 #include "common/mem.h"
 
@@ -266,6 +267,45 @@ static struct status locals_find(struct build *b, const char *member, const json
 
 /* ---- The project ---- */
 
+/* The npm package of pnpm or Yarn: in the version of `packageManager`, or else in a version that
+ * reads the lock file. */
+static const char *tool_package(struct build *b, const char *named, const char *lock)
+{
+    static const struct {
+        const char *program, *mark, *version;
+    } formats[] = {
+        {"pnpm", "lockfileVersion: 5", "7"},
+        {"pnpm", "lockfileVersion: '6", "8"},
+        {"pnpm", "", "10"},
+        {"yarn", "\n__metadata:\n  version: 6\n", "3"},
+        {"yarn", "\n__metadata:\n  version: 8\n", "4.9"},
+        {"yarn", "\n__metadata:", "4"},
+        {"yarn", "", "1"},
+    };
+    const struct node_build *n = b->own;
+    const char *program = n->tool->program, *at = named != NULL ? strchr(named, '@') : NULL;
+    const char *version = at != NULL && at[1] >= '0' && at[1] <= '9' ? at + 1 : NULL;
+    for (size_t i = 0; version == NULL && i < sizeof formats / sizeof formats[0]; i++) {
+        if (strcmp(formats[i].program, program) == 0 && strstr(lock, formats[i].mark) != NULL) {
+            version = formats[i].version;
+        }
+    }
+    version = version != NULL ? version : "latest";
+    const bool is_new_yarn = strcmp(program, "yarn") == 0 && strtol(version, NULL, 10) > 1;
+    return build_text(b, "%s@%.*s", is_new_yarn ? "@yarnpkg/cli-dist" : program,
+                      (int)strspn(version, "0123456789.-abcdefghijklmnopqrstuvwxyz"), version);
+}
+
+/* The author has chosen the tools of a laptop, but not those of a node. A project that also has
+ * npm's lock file needs no other tool, unless it names one. */
+static bool tool_is_fetched(struct build *b, bool named)
+{
+    const struct node_build *n = b->own;
+    return build_has_tool(b, n->tool->program)
+               ? named && builder_own() != BUILDER_NONE && build_has_tool(b, "npm")
+               : named || !exists(b, n->home, "package-lock.json");
+}
+
 /* `packageManager` decides between several lock files. */
 static struct status tool_find(struct build *b, const json_t *manifest)
 {
@@ -279,15 +319,17 @@ static struct status tool_find(struct build *b, const json_t *manifest)
         return status_ok();
     }
     const char *path = build_text(b, "%s%s", n->home, n->tool->lock_name);
-    if (strcmp(n->tool->program, "yarn") == 0) {
+    if (strcmp(n->tool->program, "yarn") == 0 || strcmp(n->tool->program, "pnpm") == 0) {
         char *lock;
         TRY(build_read(b, path, &lock));
         n->tool = strstr(lock, "\n__metadata:") != NULL ? &yarn_since_2 : n->tool;
+        n->tool_package = tool_is_fetched(b, named != NULL) ? tool_package(b, named, lock) : NULL;
     }
     b->native = (struct native_lock){
         .lock_name = path,
         .tool = n->tool->program,
-        .usable = n->tool->install != NULL && build_has_tool(b, n->tool->program),
+        .usable = n->tool_package != NULL ||
+                  (n->tool->install != NULL && build_has_tool(b, n->tool->program)),
         .advice = n->tool->install != NULL
                       ? build_text(b, "run `npm install --global %s`", n->tool->program)
                       : "run `bun install --production`, and remove packages.npm so that "

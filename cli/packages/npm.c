@@ -2,9 +2,12 @@
  * becomes the layer. */
 #include "cli/packages/node.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define NPM_ADVICE "on Debian: apt install npm"
 
 static struct status npm_inputs(struct build *b)
 {
@@ -92,6 +95,30 @@ static struct status copy_make(struct build *b, const char *copy)
 
 /* ---- Installing ---- */
 
+/* Installs pnpm or Yarn beside the copy. *path is a variable that lets a command find the tool. */
+static struct status tool_fetch(struct build *b, const char **path)
+{
+    const struct node_build *n = b->own;
+    const char *folder = build_text(b, "%s/tool", b->work);
+    struct words command = {0};
+    TRY(build_need_tool(b, "npm", NPM_ADVICE));
+    TRY(mkdir(folder, 0700) == 0 ? status_ok() : build_file_fail(b, folder));
+    TRY(project_has(b, ".npmrc") ? text_copy(b, ".npmrc", folder) : status_ok());
+    (void)fprintf(stderr, "packages.npm: fetching %s\n", n->tool_package);
+    WORDS_ADD(b, &command, "npm", "install", "--prefix", folder, "--ignore-scripts", "--no-audit",
+              "--no-fund", "--no-update-notifier", n->tool_package);
+    TRY(build_run(b, "npm", folder, &command));
+    const char *inherited = getenv("PATH");
+    for (size_t i = 0; i < b->environment.count; i++) {
+        if (strncmp(b->environment.items[i], "PATH=", strlen("PATH=")) == 0) {
+            inherited = b->environment.items[i] + strlen("PATH=");
+        }
+    }
+    *path = build_text(b, "PATH=%s/node_modules/.bin:%s", folder,
+                       inherited != NULL ? inherited : "/usr/bin");
+    return status_ok();
+}
+
 static struct status npm_install(struct build *b)
 {
     const struct node_build *n = b->own;
@@ -102,11 +129,15 @@ static struct status npm_install(struct build *b)
         build_text(b, "%s/%s", copy, native != NULL ? native->lock_name : "package-lock.json");
     struct words command = {0};
     char *text;
-    TRY(build_need_tool(b, tool, "on Debian: apt install npm"));
+    const char *path = NULL;
+    TRY(native != NULL && n->tool_package != NULL ? tool_fetch(b, &path)
+                                                  : build_need_tool(b, tool, NPM_ADVICE));
+    WORDS_ADD(b, &command, path);
     TRY(copy_make(b, copy));
     TRY(b->lock != NULL ? build_write(b, lock, b->lock) : status_ok());
     if (native != NULL && native->relock != NULL) {
         struct words first = {0};
+        WORDS_ADD(b, &first, path);
         words_add_all(b, &first, native->relock);
         TRY(build_run(b, tool, copy, &first));
     }

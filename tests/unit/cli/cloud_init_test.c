@@ -34,6 +34,7 @@ static void the_script_installs_the_build_from_the_signed_repository(void **stat
     (void)state;
     assert_true(script_has(&(struct cloud_init){.token = "t", .allow_faults = "net.cut"},
                            "--allow-faults net.cut' >"));
+    assert_true(script_has(&good, " install npm skopeo perl || true\n"));
     assert_false(script_has(&good, "--allow-faults"));
     assert_true(script_has(&good, "<<'SKEP_END'\n" KEY "SKEP_END\n"));
     assert_true(script_has(
