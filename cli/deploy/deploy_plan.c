@@ -451,6 +451,18 @@ void deploy_plan_warn_of_fit(const struct deployment *d)
     arena_close(&p.answer);
 }
 
+bool deploy_plan_offers_steps(const struct deployment *d, bool later)
+{
+    struct plan p = {.deployment = d, .spec = d->spec};
+    p.spec.image = LAYER_STEP_NAME;
+    p.spec.root = "writable";
+    fit_find(&p);
+    const bool fits = later ? strcmp(p.fits, "never") != 0 : strcmp(p.fits, "node") == 0;
+    arena_close(&p.arena);
+    arena_close(&p.answer);
+    return fits && !deployment_cluster_is_older(d, IMAGE_STACKS_VERSION);
+}
+
 struct status deploy_plan_files_check(const struct deployment *d, const struct function_spec *spec,
                                       uint64_t bytes, struct errmsg *msg)
 {

@@ -14,6 +14,9 @@ int deploy_plan(const struct deployment *d, const struct record *current, json_t
 void deploy_plan_files(const struct package_list *files);
 /* Warns if no node could run an instance of the selected function, or give it a writable root. */
 void deploy_plan_warn_of_fit(const struct deployment *d);
+/* Whether the selected function could run on an image of build steps: on a present node, or with
+ * `later` on a node that may still come. */
+bool deploy_plan_offers_steps(const struct deployment *d, bool later);
 /* The revision that deployment_send would create. NOMEM. */
 NODISCARD struct status deploy_plan_revision(const struct deployment *d,
                                              char out[DIGEST_STRING_BYTES]);

@@ -1,4 +1,4 @@
-/* packages.debian: mmdebstrap makes a root file system, so that maintainer scripts run. */
+/* packages.debian without build steps: mmdebstrap makes a root file system on this machine. */
 #include "cli/packages/build.h"
 #include "cli/packages/lock_names.h"
 
@@ -54,6 +54,10 @@ static struct status debian_inputs(struct build *b)
     }
     build_input(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);
     build_input(b, words_join(b, &b->wanted));
+    /* Wheels assume this library. It is no input, so that lock files without it stay valid. */
+    if (words_have(&b->wanted, "python3")) {
+        words_add(b, &b->wanted, "libstdc++6");
+    }
     build_variant(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);
     return status_ok();
 }

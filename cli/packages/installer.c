@@ -37,12 +37,12 @@ struct status installer_open(struct deployment *d, struct build *b, enum package
     struct name space;
     qname_namespace(d->spec.name, &space);
     if (set == SET_DEBIAN) {
-        return status_fail(b->msg, STATUS_UNSUPPORTED,
-                           "the cluster cannot install Debian packages, and namespace %s has no "
-                           "layer for %s. Deploy once with skep on Linux, as a deployer of the "
-                           "whole namespace, and keep that lock file; or use packages.conda, or "
-                           "image: docker://NAME",
-                           space.text, b->lock_name);
+        return status_fail(
+            b->msg, STATUS_UNSUPPORTED,
+            "namespace %s has no layer for %s. The cluster installs Debian packages if a node for "
+            "the function offers a writable root, and if you delete any such file that mmdebstrap "
+            "wrote. Otherwise deploy once with skep and mmdebstrap on Linux",
+            space.text, b->lock_name);
     }
     if (builder_own() != BUILDER_BUILD) {
         builder_rerun(space.text, BUILDER_BUILD);

@@ -40,6 +40,31 @@ bool package_set_adds_python(const struct function_spec *s, enum package_set set
                                   (runs_python(s) || s->packages_python_count > 0);
 }
 
+static bool origins_equal(const struct function_spec *x, const struct function_spec *y)
+{
+    bool same = strcmp(x->build_from, y->build_from) == 0 &&
+                strcmp(x->build_target, y->build_target) == 0 &&
+                x->build_args_count == y->build_args_count;
+    for (size_t i = 0; i < x->build_args_count && same; i++) {
+        same = strcmp(x->build_args[i].key, y->build_args[i].key) == 0 &&
+               strcmp(x->build_args[i].value, y->build_args[i].value) == 0;
+    }
+    return same;
+}
+
+/* Whether y has each step of x that may install another Python. */
+static bool has_early_steps_of(const struct function_spec *x, const struct function_spec *y)
+{
+    bool has = true;
+    for (size_t i = 0; i < x->build_steps_count && has; i++) {
+        const struct step_spec *s = &x->build_steps[i];
+        has = (!s->before_packages && s->dockerfile[0] == '\0') ||
+              (i < y->build_steps_count && strcmp(s->run, y->build_steps[i].run) == 0 &&
+               strcmp(s->dockerfile, y->build_steps[i].dockerfile) == 0);
+    }
+    return has;
+}
+
 bool package_set_equals(const struct function_spec *x, const struct function_spec *y,
                         enum package_set set)
 {
@@ -51,6 +76,7 @@ bool package_set_equals(const struct function_spec *x, const struct function_spe
     }
     if (set == SET_PIP) {
         return same && strcmp(x->image, y->image) == 0 && strcmp(x->python, y->python) == 0 &&
+               origins_equal(x, y) && has_early_steps_of(x, y) && has_early_steps_of(y, x) &&
                package_set_equals(x, y, SET_IMAGE) && package_set_equals(x, y, SET_DEBIAN) &&
                package_set_equals(x, y, SET_CONDA);
     }
@@ -59,6 +85,7 @@ bool package_set_equals(const struct function_spec *x, const struct function_spe
     }
     /* conda adds pip where the function needs it. */
     return package_set_adds_python(x, set) == package_set_adds_python(y, set) &&
+           (set != SET_DEBIAN || origins_equal(x, y)) &&
            (set != SET_CONDA || (x->packages_python_count > 0) == (y->packages_python_count > 0));
 }
 

@@ -4,6 +4,7 @@
 #include "cli/packages/uv.h"
 
 #include "common/function/layer_kind.h"
+#include "common/manifest/build_keys.h"
 #include "common/mem.h"
 
 #include <stdio.h>
@@ -118,7 +119,8 @@ static const char *base_python(struct build *b)
              strncmp(s->packages_conda[0].text, "python=", strlen("python=")) == 0);
         return is_bare ? LAYER_CONDA_FOLDER "/bin/python3" : "";
     }
-    return s->packages_debian_count > 0 || !python_is_given(s)
+    const bool is_debian = s->packages_debian_count > 0 && !spec_is_built(s);
+    return is_debian || !python_is_given(s)
                ? build_text(b, "/usr/bin/python%s", b->project->python_version)
                : "";
 }

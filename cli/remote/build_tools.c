@@ -39,7 +39,7 @@ static const char INSTALL_SCRIPT[] = HOST_LOCK
     "    fi\n"
     "}\n"
     "set -- $(missing)\n"
-    "[ $# = 0 ] || get \"$@\" libarchive-tools </dev/null >" LOG_FILE " 2>&1 9>&-\n"
+    "[ $# = 0 ] || get \"$@\" libarchive-tools perl </dev/null >" LOG_FILE " 2>&1 9>&-\n"
     "missing\n";
 
 /* A program for another architecture and a partial copy fail the test run. */
