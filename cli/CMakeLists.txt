@@ -34,6 +34,8 @@ skep_library(skep_cli
     syntax.c
     syntax_fields.c
     syntax_rows.c
+    build/build_context.c
+    build/dockerfile.c
     commands/login_gateway.c
     commands/restore_advice.c
     commands/verb_access.c
@@ -60,6 +62,7 @@ skep_library(skep_cli
     commands/verb_host_join.c
     commands/verb_host_leave.c
     commands/verb_image.c
+    commands/verb_init.c
     commands/verb_invocation.c
     commands/verb_isolation.c
     commands/verb_key.c

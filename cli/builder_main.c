@@ -1,5 +1,6 @@
 #include "cli/builder_main.h"
 
+#include "cli/build/build_context.h"
 #include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
@@ -20,6 +21,7 @@ static struct status workspace_make(struct cli *cli, json_t *head, struct errmsg
     }
     cli->without_modules = json_is_true(json_object_get(head, "without_modules"));
     cli->above = json_object_get(head, "above");
+    build_context_originals_set(json_object_get(head, "originals"));
     const bool has_disk = builder_own() == BUILDER_BUILD;
     AUTO_CLOSE int copy =
         has_disk ? open(BUILDER_ARCHIVE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;

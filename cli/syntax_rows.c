@@ -1,6 +1,7 @@
 /* The commands and options of skep. cli/syntax.h explains the columns. */
 #include "cli/syntax.h"
 
+#include "cli/commands/verb_init.h"
 #include "scheduler/core/core.h"
 #include "scheduler/state/pool_joins.h"
 
@@ -126,6 +127,8 @@ static const struct verb_row verbs[] = {
 {"dev", "supervise", "", INTERNAL, "Restart the development cluster's daemons", "--restart",
  .details = "skep dev runs this in the background. A second run replaces the first.",
  .run = verb_dev_supervise, OPTIONS(DEV_DATA, DEV_RESTART)},
+{"init", NULL, "[DIR]", 0, "Write a skep.yaml for a Dockerfile or a Python handler", "./greet",
+ .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)"))},
 {"run", NULL, "DIR [-]", 0, "Deploy and call a function on a private cluster",
  "./greet --data '\"Ada\"' --watch", .run = verb_run_folder,
  .details = "The cluster starts on this machine on demand and has its own contexts file. Logs go "

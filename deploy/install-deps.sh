@@ -158,6 +158,7 @@ packages=("${run_packages[@]}")
 ! $with_bench || packages+=("${bench_packages[@]}")
 ! $with_examples || packages+=("${examples_packages[@]}")
 ! $with_ec2 || packages+=(awscli)
+! $with_buildah || packages+=(netavark)
 ! $with_packaging || packages+=("${packaging_packages[@]}")
 if $only_list; then
     printf '%s\n' "${packages[@]}" | sort -u

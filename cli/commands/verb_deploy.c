@@ -1,5 +1,6 @@
 /* skep deploy: deploys a directory and waits for the first instance or the release, or prints a
  * plan. */
+#include "cli/build/build_context.h"
 #include "cli/common/cli.h"
 #include "cli/deploy/deploy_plan.h"
 #include "cli/deploy/deployment_set.h"
@@ -80,6 +81,16 @@ static int rows_print(const struct deployment *d, json_t *rows)
     return code;
 }
 
+static void files_print(const struct deployment *d)
+{
+    struct package_list context = {0};
+    const bool listed =
+        build_context_replaces_code(&d->spec) &&
+        status_is_ok(build_context_list_all(d, (struct package_omissions){0}, &context, NULL));
+    deploy_plan_files(listed ? &context : &d->code->files);
+    package_list_close(&context);
+}
+
 static int plan(struct deployment *d)
 {
     int code = CLI_DONE;
@@ -89,7 +100,7 @@ static int plan(struct deployment *d)
         code = function_plan(d, plans);
     }
     if (code == CLI_DONE && !d->cli->json) {
-        deploy_plan_files(&d->code->files);
+        files_print(d);
     }
     const int printed = rows_print(d, plans);
     return code == CLI_DONE ? printed : code;

@@ -131,7 +131,8 @@ bool builder_reads_ignored(const char *name)
                                            ".yarnrc",
                                            ".yarnrc.yml",
                                            ".pnpmfile.cjs",
-                                           ".gitignore"};
+                                           ".gitignore",
+                                           "*.dockerignore"};
     size_t i = 0;
     while (i < sizeof patterns / sizeof patterns[0] && fnmatch(patterns[i], name, 0) != 0) {
         i++;

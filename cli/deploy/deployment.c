@@ -1,5 +1,6 @@
 #include "cli/deploy/deployment.h"
 
+#include "cli/build/build_context.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/text_file.h"
 #include "cli/deploy/chunk_upload.h"
@@ -31,6 +32,7 @@
 
 enum { ZONE_EXCEPTIONS_VERSION = 7 }; /* of the cluster: proto/skep.proto */
 enum { DRY_RUN_VERSION = 9 };
+enum code_kind { CODE_USUAL, CODE_WITH_MODULES, CODE_NONE, CODE_KINDS }; /* deployment.codes */
 
 /* ---- The directory ---- */
 
@@ -72,7 +74,8 @@ static const char *entry_name(const struct function_spec *m, int *size)
 {
     const struct text *words = m->command_count > 0 ? m->command : m->server;
     const char *name = m->command_count + m->server_count > 0 ? words[0].text : m->handler;
-    if (name[0] == '/' || (m->handler[0] == '\0' && strncmp(name, "./", 2) != 0)) {
+    if (name[0] == '/' || (m->handler[0] == '\0' && strncmp(name, "./", 2) != 0) ||
+        build_context_replaces_code(m)) {
         return NULL;
     }
     /* FILE.py:FUNCTION */
@@ -203,10 +206,22 @@ static struct status package_json_decode(struct deployment *d, struct package_en
     return status_of(wide && e->content == NULL ? STATUS_NOMEM : STATUS_OK);
 }
 
-static bool needs_modules(const struct deployment *d, const struct function_spec *spec)
+static enum code_kind code_kind_of(const struct deployment *d, const struct function_spec *spec)
 {
-    return d->omitted.size > 0 && spec->packages_npm_count == 0 &&
-           spec->command_count + spec->server_count > 0;
+    if (build_context_replaces_code(spec)) {
+        return CODE_NONE;
+    }
+    const bool needs_modules = d->omitted.size > 0 && spec->packages_npm_count == 0 &&
+                               spec->command_count + spec->server_count > 0;
+    return needs_modules ? CODE_WITH_MODULES : CODE_USUAL;
+}
+
+static bool excludes_all(const void *data, const char *path, bool folder)
+{
+    (void)data;
+    (void)path;
+    (void)folder;
+    return true;
 }
 
 static void code_close(struct deployment_code *code)
@@ -239,21 +254,22 @@ static struct status files_pack(struct deployment *d, struct errmsg *msg)
     return s;
 }
 
-static struct status code_pack(struct deployment *d, bool whole, struct errmsg *msg)
+static struct status code_pack(struct deployment *d, enum code_kind kind, struct errmsg *msg)
 {
-    d->code = &d->codes[whole];
+    d->code = &d->codes[kind];
     code_close(d->code);
     const struct package_omissions without = {
         .file = d->manifest_packed ? NULL : MANIFEST_FILE,
-        .rules = bytes_of(d->omitted.data, whole ? 0 : d->omitted.size)};
+        .rules = bytes_of(d->omitted.data, kind == CODE_WITH_MODULES ? 0 : d->omitted.size),
+        .excludes = kind == CODE_NONE ? excludes_all : NULL};
     TRY(package_list_open(&d->code->files, d->folder, &without, msg));
     if (d->cli->without_modules) {
         builder_modules_require(&d->code->files);
     }
     for (size_t i = 0; i < d->functions_count; i++) {
         const struct function_spec *spec = &d->functions[i].spec;
-        TRY(needs_modules(d, spec) == whole ? entry_is_packed(spec, &d->code->files, msg)
-                                            : status_ok());
+        TRY(code_kind_of(d, spec) == kind ? entry_is_packed(spec, &d->code->files, msg)
+                                          : status_ok());
     }
     if (d->manifest_packed && d->manifest.specs[0].release_steps_count > 0) {
         struct buffer text = {0};
@@ -279,7 +295,7 @@ static void files_digest_fit(struct deployment *d)
 
 void deployment_code_choose(struct deployment *d)
 {
-    d->code = &d->codes[needs_modules(d, &d->spec)];
+    d->code = &d->codes[code_kind_of(d, &d->spec)];
     d->spec.chunks = bytes_of(d->code->chunks.digests, d->code->chunks.count * DIGEST_BYTES);
     d->spec.package_bytes = d->code->chunks.bytes;
     files_digest_fit(d);
@@ -287,12 +303,14 @@ void deployment_code_choose(struct deployment *d)
 
 struct status deployment_pack(struct deployment *d, struct errmsg *msg)
 {
-    bool whole = false;
+    bool used[CODE_KINDS] = {false};
     for (size_t i = 0; i < d->functions_count; i++) {
-        whole = whole || needs_modules(d, &d->functions[i].spec);
+        used[code_kind_of(d, &d->functions[i].spec)] = true;
     }
-    TRY(code_pack(d, false, msg));
-    TRY(whole ? code_pack(d, true, msg) : status_ok());
+    used[CODE_USUAL] = used[CODE_USUAL] || used[CODE_WITH_MODULES];
+    for (enum code_kind kind = CODE_USUAL; kind < CODE_KINDS; kind++) {
+        TRY(used[kind] ? code_pack(d, kind, msg) : status_ok());
+    }
     deployment_code_choose(d);
     return status_ok();
 }
@@ -368,8 +386,9 @@ bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
 void deployment_close(struct deployment *d)
 {
     client_close(d->client);
-    code_close(&d->codes[0]);
-    code_close(&d->codes[1]);
+    for (size_t i = 0; i < CODE_KINDS; i++) {
+        code_close(&d->codes[i]);
+    }
     buffer_close(&d->omitted);
     arena_close(&d->arena);
     *d = (struct deployment){0};

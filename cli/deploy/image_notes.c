@@ -1,5 +1,6 @@
 #include "cli/deploy/image_notes.h"
 
+#include "common/manifest/build_keys.h"
 #include "common/manifest/root.h"
 #include "proto/image_run.h"
 
@@ -60,7 +61,7 @@ static bool port_is_set(const struct function_spec *f, const char *image_env)
 static void entrypoint_tell(const struct deployment *d, const struct record *image)
 {
     const char *ports = record_value(image, "ports");
-    if (record_is(image, "has_app", "true")) {
+    if (record_is(image, "has_app", "true") && !spec_has_dockerfile(&d->spec)) {
         (void)fprintf(stderr, "%s: /app comes from the image, not from this project's files\n",
                       d->spec.name);
     }

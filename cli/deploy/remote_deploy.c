@@ -1,5 +1,6 @@
 #include "cli/deploy/remote_deploy.h"
 
+#include "cli/build/build_context.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
 #include "cli/common/large_files.h"
@@ -64,6 +65,7 @@ struct remote {
     size_t count;
     struct buffer head;
     struct package archive;
+    json_t *originals;         /* build_context.h */
     json_t *files, *variables; /* of the preamble; NULL: they are in the archive, or the words */
     struct name function;      /* empty: the deploy has ended */
 };
@@ -142,7 +144,9 @@ static struct status archive_make(struct remote *r, struct errmsg *msg)
         .rules = bytes_of(d->omitted.data, uses_modules(d) ? 0 : d->omitted.size),
         .forced = builder_reads_ignored};
     struct package_list files;
-    TRY(package_list_open(&files, d->folder, &without, msg));
+    TRY(build_context_list_all(d, without, &files, msg));
+    json_decref(r->originals);
+    r->originals = build_context_originals(&files);
     struct status s = files_withhold(r, &files, msg);
     s = status_is_ok(s) ? package_pack(&r->archive, &files, NULL, msg) : s;
     package_list_close(&files);
@@ -152,7 +156,8 @@ static struct status archive_make(struct remote *r, struct errmsg *msg)
 static struct status head_make(struct remote *r, struct errmsg *msg)
 {
     const char *folder = r->deployment->code->files.path;
-    json_auto_t *head = json_pack("{s:o}", "above", workspace_roots_collect(folder));
+    json_auto_t *head = json_pack("{s:o, s:O}", "above", workspace_roots_collect(folder),
+                                  "originals", r->originals);
     if (head == NULL) {
         return status_fail(msg, STATUS_INVALID, "%.200s: the path is not valid UTF-8", folder);
     }
@@ -284,6 +289,7 @@ int remote_deploy_run(struct deployment *d)
     }
     package_close(&r.archive);
     buffer_close(&r.head);
+    json_decref(r.originals);
     json_decref(r.files);
     json_decref(r.variables);
     return status_is_ok(s) ? code : cli_fail(s, msg.text);

@@ -39,7 +39,8 @@ uint64_t source_stamp(const char *folder, const char *payload_file)
     uint64_t hash = file_hash(file_hash(HASH_FNV1A, manifest), payload_file);
     struct package_list list;
     struct errmsg msg = {.text = ""};
-    if (!status_is_ok(package_list_open(&list, folder, NULL, &msg))) {
+    const struct package_omissions any = {.any_links = true};
+    if (!status_is_ok(package_list_open(&list, folder, &any, &msg))) {
         return hash_fnv1a(hash, msg.text, strlen(msg.text)); /* The run reports it, once. */
     }
     struct stat output = {0}, errors = {0};

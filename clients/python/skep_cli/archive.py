@@ -16,7 +16,7 @@ from typing import Any
 
 import skep
 
-from . import ignore
+from . import ignore, manifest
 
 BYTES_MAX = 256 << 20
 LARGE_BYTES = 8 << 20  # cli/common/large_files.h has the same number.
@@ -27,7 +27,7 @@ HAS_MODES = os.name != "nt"
 # A deploy reads these even if .skepignore leaves them out of the code. cli/common/builder_files.c has the same list.
 READ_IF_IGNORED = (".skepignore", "skep.yaml", "*.lock", "package-lock.json", "npm-shrinkwrap.json", "pnpm-lock.yaml", "pnpm-workspace.yaml", "package.json",
                    "pyproject.toml", "pylock.toml", ".python-version", "requirements*.txt", "environment*.yml", "environment*.yaml", "constraints*.txt",
-                   "uv.toml", "poetry.toml", "pdm.toml", "bun.lockb", ".npmrc", ".yarnrc", ".yarnrc.yml", ".pnpmfile.cjs", ".gitignore")
+                   "uv.toml", "poetry.toml", "pdm.toml", "bun.lockb", ".npmrc", ".yarnrc", ".yarnrc.yml", ".pnpmfile.cjs", ".gitignore", "*.dockerignore")
 # cli/common/workspace_roots.c has the same lists.
 ROOT_PROJECTS = ("pyproject.toml", "package.json", "pnpm-workspace.yaml")
 ROOT_LOCKS = ("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "package-lock.json", "pnpm-lock.yaml", "yarn.lock", "bun.lock", "bun.lockb",
@@ -86,10 +86,13 @@ class Archive:
         self._entries = self._bytes = 0
         if not os.path.isfile(os.path.join(self._root, "skep.yaml")):
             raise skep.Invalid(f"{os.path.join(directory, 'skep.yaml')}: no such file")
+        self._contexts = [ignore.DockerRules(self._root, name) for name in manifest.only_dockerfiles(self._root)]
+        self._originals: dict[str, int | str] = {}  # the permissions and link targets that the archive does not keep
         data = io.BytesIO()
         with tarfile.open(fileobj=data, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8", errors="strict") as self._tar:
             self._walk("", ignore.parse(ignore.ALWAYS))
-        self.data = json.dumps({"without_modules": self._lacks_modules, "above": _roots_above(self._root)}).encode() + b"\n" + data.getvalue()
+        head = {"without_modules": self._lacks_modules, "above": _roots_above(self._root), "originals": self._originals}
+        self.data = json.dumps(head).encode() + b"\n" + data.getvalue()
 
     def pieces(self, variables: list[str], needed: set[str]) -> Iterator[bytes]:
         """The whole input, with those large files that a builder has asked for."""
@@ -128,7 +131,8 @@ class Archive:
             status = _status(os.path.join(self._root, path))
             rule = ignore.decides(rules, path, stat.S_ISDIR(status.st_mode))
             is_file = stat.S_ISREG(status.st_mode) or (stat.S_ISLNK(status.st_mode) and name == ignore.FILE)
-            if rule is None or rule.includes or (is_file and _is_read_by_deploy(name)):
+            is_unused = self._contexts and all(each.excludes(path, stat.S_ISDIR(status.st_mode)) for each in self._contexts)
+            if ((rule is None or rule.includes) and not is_unused) or (is_file and _is_read_by_deploy(name)):
                 is_emptied = name == "node_modules" and not self._with_modules
                 self._lacks_modules = self._lacks_modules or is_emptied
                 self._add(path, os.stat_result((stat.S_IFDIR, *status[1:])) if is_emptied and not is_file else status)
@@ -160,6 +164,10 @@ class Archive:
             entry.type, entry.linkname = tarfile.SYMTYPE, self._target(path)
         else:
             raise skep.Invalid(f"{path}: a device, socket or named pipe cannot be packed; {_ADVICE} it")
+        if HAS_MODES and entry.issym():
+            self._originals[path] = os.fsencode(os.readlink(os.path.join(self._root, path))).decode(errors="replace")
+        elif HAS_MODES and stat.S_IMODE(status.st_mode) != (0o755 if entry.isdir() else entry.mode):
+            self._originals[path] = stat.S_IMODE(status.st_mode)
         self._tar.addfile(entry, io.BytesIO(content))
 
     def _target(self, path: str) -> str:
@@ -172,6 +180,8 @@ class Archive:
             return "/".join(parts) or "."
         real = os.path.realpath(os.path.join(os.path.dirname(link), target))
         if not is_inside(real, self._root):
+            if self._contexts and HAS_MODES:
+                return "."
             raise skep.Invalid(f"{path}: a symbolic link that points outside the directory; {_ADVICE} it")
         return os.path.relpath(real, os.path.dirname(link)).replace(os.sep, "/")
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+import pathlib
+import posixpath
 import re
 from typing import NamedTuple
 
@@ -70,3 +73,28 @@ def decides(rules: list[Rule], path: str, is_directory: bool) -> Rule | None:
         if (is_directory or not rule.only_directories) and rule.pattern.fullmatch(whole[rule.base:] if rule.anchored else whole.rpartition(b"/")[2]):
             return rule
     return None
+
+
+class DockerRules:
+    """The rules of a Dockerfile's .dockerignore, translated as in cli/build/build_context.c."""
+
+    def __init__(self, directory: str, dockerfile: str) -> None:
+        self._rules: list[Rule] = []
+        self._parents: list[Rule] = []  # the directories below which a path may be included again
+        name = next((name for name in (f"{dockerfile}.dockerignore", ".dockerignore") if pathlib.Path(directory, name).is_file()), "")
+        data = pathlib.Path(directory, name).read_bytes() if name else b""
+        text = data.decode(json.detect_encoding(data), "replace")
+        if "\0" in text:
+            raise skep.Invalid(f"{name}: is not a text file in UTF-8 or UTF-16")
+        for line in [*re.split(r"[\r\n]", text), f"!{dockerfile}", f"!{name}"]:
+            if not line.startswith("#"):
+                self._add("!" * line.lstrip().startswith("!"), posixpath.normpath(line.strip().removeprefix("!").lstrip().lstrip("/")))
+
+    def _add(self, sign: str, pattern: str) -> None:
+        path = re.sub(r"/(?=\*\*[^/])", "/**/", f"/{pattern}")
+        self._rules += parse(f"{sign}{path}\n{sign}{path}/**".encode())
+        self._parents += parse("\n".join(path[:slash.end()] for slash in re.finditer("/", path) if sign).encode())
+
+    def excludes(self, path: str, is_directory: bool) -> bool:
+        rule = decides(self._rules, path, is_directory)
+        return rule is not None and not rule.includes and decides(self._parents, path, is_directory) is None

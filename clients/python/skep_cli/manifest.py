@@ -1,4 +1,4 @@
-"""Finds the namespace in skep.yaml, so that the directory goes to no other namespace's builder.
+"""Finds the namespace in skep.yaml, so that the directory goes to no other namespace's builder, and the Dockerfiles.
 
 Python has no YAML parser, and the builder validates the file. So this module follows only the nesting of keys.
 """
@@ -41,11 +41,28 @@ def _scalars(text: str) -> Iterator[tuple[list[str], str]]:
             block.append((column, word))
 
 
-def namespace(directory: str, given: str | None, function: str | None) -> str:
-    """`given` and `function` are the options --in and --function."""
+def _read(directory: str) -> list[tuple[list[str], str]]:
     data = pathlib.Path(directory, "skep.yaml").read_bytes()
     text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig", "replace")
-    scalars = _scalars(re.sub(r"\r\n?", "\n", text) + "\n")
+    return list(_scalars(re.sub(r"\r\n?", "\n", text) + "\n"))
+
+
+def only_dockerfiles(directory: str) -> set[str]:
+    """The Dockerfiles of all functions. Empty if a function also gets the directory as its code, as cli/build/build_context.c decides."""
+    scalars, images = _read(directory), {}
+    for above, word in scalars:
+        function, keys = (above[1], above[2:]) if above[:1] == ["functions"] and above[1:] else ("", above)
+        if keys in (["handler"], ["packages", "npm"]) or (keys == ["packages", "models"] and word.startswith("./")):
+            return set()
+        if keys == ["image"]:
+            images[function] = word
+    used = {images.get(name, images.get("", "")) for name in [word for above, word in scalars if above == ["functions"]] or [""]}
+    return used if all(image.startswith("./") for image in used) else set()
+
+
+def namespace(directory: str, given: str | None, function: str | None) -> str:
+    """`given` and `function` are the options --in and --function."""
+    scalars = _read(directory)
     names = [word.removeprefix("default/") for above, word in scalars if above in (["name"], ["functions"]) and _NAME.fullmatch(word)]
     if given is not None:
         for name in names:

@@ -79,4 +79,6 @@ foreach(part file run workload)
 endforeach()
 target_compile_definitions(cli_exercise_file_test PRIVATE SHIPPED="${CMAKE_SOURCE_DIR}/deploy/exercises")
 add_test(NAME cli_hub_model_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/hub_model_test.py)
-set_tests_properties(cli_hub_model_test PROPERTIES LABELS unit)
+add_test(NAME cli_dockerfile_test
+  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/dockerfile_test.py ${CMAKE_BINARY_DIR}/lib/skep/e2b_dockerfile_utils.whl)
+set_tests_properties(cli_dockerfile_test cli_hub_model_test PROPERTIES LABELS unit)

@@ -1,0 +1,242 @@
+#include "cli/build/build_context.h"
+
+#include "cli/common/builder_files.h"
+#include "cli/common/text_file.h"
+#include "common/json_buffer.h"
+#include "common/manifest/build_keys.h"
+#include "common/manifest/packages.h"
+#include "common/mem.h"
+
+#include <unistd.h>
+
+#define DOCKERIGNORE ".dockerignore"
+#define BLANKS " \t\v\f"
+
+bool build_context_replaces_code(const struct function_spec *spec)
+{
+    bool replaces =
+        spec_has_dockerfile(spec) && spec->handler[0] == '\0' && spec->packages_npm_count == 0;
+    for (size_t i = 0, size; i < spec->packages_models_count && replaces; i++) {
+        replaces = packages_model_folder(spec->packages_models[i].text, &size) == NULL;
+    }
+    return replaces;
+}
+
+/* ---- .dockerignore ---- */
+
+struct context_rules {
+    char file[PATH_MAX]; /* relative to the directory; empty: there is none */
+    struct ignore rules;
+    struct ignore parents; /* the directories below which a path may be included again */
+};
+
+/* Cleans the pattern as a path. Docker's ** may share a name with other characters. */
+static struct status pattern_translate(char *pattern, struct buffer *out)
+{
+    for (const char *part; (part = strsep(&pattern, "/")) != NULL;) {
+        if (strcmp(part, "..") == 0 && out->size > 0) {
+            out->size = (size_t)((uint8_t *)memrchr(out->data, '/', out->size) - out->data);
+        } else if (part[0] != '\0' && strcmp(part, ".") != 0) {
+            const bool is_deep = strncmp(part, "**", 2) == 0 && part[2] != '\0';
+            TRY(buffer_printf(out, "%s/%s", is_deep ? "/**" : "", part));
+        }
+    }
+    return status_ok();
+}
+
+static struct status rule_add(struct ignore *to, const char *sign, struct bytes path,
+                              const char *end)
+{
+    char rule[IGNORE_RULE_BYTES_MAX];
+    const int size = snprintf(rule, sizeof rule, "%s%.*s%s", sign, (int)path.size, path.data, end);
+    return size < (int)sizeof rule ? ignore_parse(to, "", bytes_of(rule, (size_t)size), NULL)
+                                   : status_of(STATUS_LIMIT);
+}
+
+static struct status path_add(struct context_rules *r, bool includes, struct bytes path)
+{
+    for (size_t i = 1; i < path.size && includes; i++) {
+        TRY(path.data[i] == '/' ? rule_add(&r->parents, "", bytes_of(path.data, i), "/")
+                                : status_ok());
+    }
+    TRY(rule_add(&r->rules, includes ? "!" : "", path, ""));
+    return rule_add(&r->rules, includes ? "!" : "", path, "/**");
+}
+
+static struct status line_add(struct context_rules *r, char *line)
+{
+    for (size_t size = strlen(line); size > 0 && strchr(BLANKS, line[size - 1]) != NULL;) {
+        line[--size] = '\0';
+    }
+    line += strspn(line, BLANKS);
+    const bool includes = line[0] == '!';
+    line += includes;
+    struct buffer path = {0};
+    struct status s = pattern_translate(line + strspn(line, BLANKS), &path);
+    if (status_is_ok(s) && path.size > 0) {
+        s = path_add(r, includes, bytes_of(path.data, path.size));
+    }
+    buffer_close(&path);
+    return s;
+}
+
+/* A builder needs the Dockerfile and the rules, even if the rules exclude them. */
+static struct status text_add(struct context_rules *r, const char *dockerfile, struct buffer *text,
+                              struct errmsg *msg)
+{
+    TRY(buffer_printf(text, "\n!%s\n!%s%c", dockerfile, r->file, '\0'));
+    for (char *rest = (char *)text->data, *line; (line = strsep(&rest, "\r\n")) != NULL;) {
+        if (line[0] != '#' && !status_is_ok(line_add(r, line))) {
+            return status_fail(msg, STATUS_INVALID, "%s: the rule %.40s is too long", r->file,
+                               line);
+        }
+    }
+    return status_ok();
+}
+
+static struct status rules_load(struct context_rules *r, const char *folder,
+                                const struct function_spec *spec, struct errmsg *msg)
+{
+    char path[2 * PATH_MAX];
+    bool found = false;
+    for (int i = 0; i < 2 && !found && spec_has_dockerfile(spec); i++) {
+        (void)snprintf(r->file, sizeof r->file, "%s" DOCKERIGNORE,
+                       i == 0 ? spec->build_from + strlen("./") : "");
+        (void)snprintf(path, sizeof path, "%s/%s", folder, r->file);
+        found = access(path, F_OK) == 0;
+    }
+    if (!found) {
+        r->file[0] = '\0';
+        return status_ok();
+    }
+    struct buffer raw = {0}, text = {0};
+    struct status s = input_read(path, IGNORE_BYTES_MAX, &raw, msg);
+    if (status_is_ok(s) && !status_is_ok(text_file_decode(bytes_of(raw.data, raw.size), &text))) {
+        s = status_fail(msg, STATUS_INVALID, "%s: is not a text file in UTF-8 or UTF-16", r->file);
+    }
+    s = status_is_ok(s) ? text_add(r, spec->build_from, &text, msg) : s;
+    buffer_close(&raw);
+    buffer_close(&text);
+    return s;
+}
+
+static void rules_close(struct context_rules *r)
+{
+    ignore_close(&r->rules);
+    ignore_close(&r->parents);
+}
+
+static bool one_excludes(const void *data, const char *path, bool folder)
+{
+    const struct context_rules *r = data;
+    return ignore_has(&r->rules, path, folder) && !ignore_has(&r->parents, path, folder);
+}
+
+struct context_union {
+    struct context_rules *each;
+    size_t count;
+};
+
+static bool all_exclude(const void *data, const char *path, bool folder)
+{
+    const struct context_union *u = data;
+    size_t i = 0;
+    while (i < u->count && one_excludes(&u->each[i], path, folder)) {
+        i++;
+    }
+    return i == u->count;
+}
+
+struct status build_context_list_all(const struct deployment *d, struct package_omissions without,
+                                     struct package_list *out, struct errmsg *msg)
+{
+    const struct context_union u = {mem_must(mem_zalloc(d->functions_count, sizeof *u.each)),
+                                    d->functions_count};
+    struct status s = status_ok();
+    without.excludes = all_exclude;
+    without.data = &u;
+    for (size_t i = 0; i < u.count && status_is_ok(s); i++) {
+        if (build_context_replaces_code(&d->functions[i].spec)) {
+            without.any_links = true;
+            s = rules_load(&u.each[i], d->folder, &d->functions[i].spec, msg);
+        }
+    }
+    s = status_is_ok(s) ? package_list_open(out, d->folder, &without, msg) : s;
+    for (size_t i = 0; i < u.count; i++) {
+        rules_close(&u.each[i]);
+    }
+    mem_free(u.each);
+    return s;
+}
+
+/* ---- Modes and links ---- */
+
+static const json_t *client_originals;
+
+void build_context_originals_set(const json_t *originals)
+{
+    client_originals = originals;
+}
+
+static json_t *link_read(const struct package_list *list, const struct package_entry *e)
+{
+    char target[PATH_MAX] = "";
+    return json_text(readlinkat(list->root, e->path, target, sizeof target - 1) > 0 ? target
+                                                                                    : e->target);
+}
+
+json_t *build_context_originals(const struct package_list *list)
+{
+    json_t *all = mem_must(json_object());
+    for (size_t i = 0; i < list->count; i++) {
+        const struct package_entry *e = &list->entries[i];
+        if (e->mode != (S_IFREG | 0644) && (e->mode & ALLPERMS) != 0755) {
+            json_t *value =
+                S_ISLNK(e->mode) ? link_read(list, e) : json_integer(e->mode & ALLPERMS);
+            (void)mem_must(json_object_set_new(all, e->path, value) == 0 ? all : NULL);
+        }
+    }
+    return all;
+}
+
+static json_t *entry_describe(const struct package_list *list, const struct package_entry *e)
+{
+    json_t *original = json_object_get(client_originals, e->path), *link = NULL;
+    mode_t mode = e->mode;
+    if (S_ISLNK(mode)) {
+        const size_t size = json_string_length(original);
+        link = size > 0 && size < PATH_MAX ? json_incref(original) : mem_must(link_read(list, e));
+    } else if (json_is_integer(original)) {
+        mode = (mode & S_IFMT) | (mode_t)(json_integer_value(original) & ALLPERMS);
+    }
+    return json_pack("{s:s, s:i, s:o*}", "path", e->path, "mode", (int)mode, "link", link);
+}
+
+struct status build_context_describe(const struct deployment *d, json_t *request,
+                                     struct errmsg *msg)
+{
+    struct context_rules r = {.file = ""};
+    struct package_list list = {0};
+    const struct package_omissions without = {.rules = bytes_of(d->omitted.data, d->omitted.size),
+                                              .excludes = one_excludes,
+                                              .data = &r,
+                                              .any_links = true};
+    struct status s = rules_load(&r, d->folder, &d->spec, msg);
+    s = status_is_ok(s) ? package_list_open(&list, d->folder, &without, msg) : s;
+    rules_close(&r);
+    TRY(s);
+    if (d->cli->without_modules) {
+        builder_modules_require(&list);
+    }
+    json_t *files = json_array();
+    bool good = true;
+    for (size_t i = 0; i < list.count && good; i++) {
+        good = json_array_append_new(files, entry_describe(&list, &list.entries[i])) == 0;
+    }
+    package_list_close(&list);
+    json_t *fields = json_pack("{s:o, s:o, s:s}", "files", files, "folder", json_text(d->folder),
+                               "ignore", r.file);
+    return json_object_update_new(request, fields) == 0 && good
+               ? status_ok()
+               : status_fail(msg, STATUS_NOMEM, "out of memory");
+}

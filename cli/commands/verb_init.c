@@ -1,0 +1,115 @@
+#include "cli/commands/verb_init.h"
+
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/manifest/load.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define HANDLER_FILE "handler.py"
+
+static const char *const dockerfiles[] = {"Dockerfile", "Containerfile", "dockerfile",
+                                          "docker/Dockerfile", NULL};
+/* A pyproject.toml beside a requirements file often has only the settings of tools. */
+static const char *const package_files[] = {"uv.lock",          "poetry.lock",    "pdm.lock",
+                                            "requirements.txt", "pyproject.toml", NULL};
+
+static const char *first_file(int folder, const char *const *names)
+{
+    struct stat st;
+    while (*names != NULL && (fstatat(folder, *names, &st, 0) != 0 || !S_ISREG(st.st_mode))) {
+        names++;
+    }
+    return *names;
+}
+
+/* The directory's name, in the characters of a host name. */
+static void name_derive(const char *folder, struct name *out)
+{
+    char path[PATH_MAX];
+    size_t used = 0;
+    const char *at = realpath(folder, path) != NULL ? strrchr(path, '/') : "";
+    for (; *at != '\0' && used < NAME_BYTES_MAX / 2; at++) {
+        if (isalnum((unsigned char)*at)) {
+            out->text[used++] = (char)tolower((unsigned char)*at);
+        } else if (used > 0 && out->text[used - 1] != '-') {
+            out->text[used++] = '-';
+        }
+    }
+    used -= used > 0 && out->text[used - 1] == '-';
+    (void)snprintf(out->text + used, sizeof out->text - used, "%s", used == 0 ? "app" : "");
+}
+
+static struct status file_create(int folder, const char *name, const char *text, struct errmsg *msg)
+{
+    if (!file_write_path(folder, name, O_CREAT | O_EXCL, 0666, bytes_of(text, strlen(text)))) {
+        return errno == EEXIST ? status_fail(msg, STATUS_CONFLICT, "%s already exists", name)
+                               : file_error(msg, "create", name);
+    }
+    (void)printf("created %s\n", name);
+    return status_ok();
+}
+
+static struct status files_create(int folder, const char *name, struct errmsg *msg)
+{
+    char text[512], python[64] = "";
+    const char *dockerfile = first_file(folder, dockerfiles);
+    const char *packages = first_file(folder, package_files);
+    if (dockerfile != NULL) {
+        (void)snprintf(text, sizeof text,
+                       "name: \"%s\"\nimage: ./%s\n"
+                       "web: {} # The image's entry point serves HTTP.\n"
+                       "# network: {egress: [internet]}\n",
+                       name, dockerfile);
+        return file_create(folder, MANIFEST_FILE, text, msg);
+    }
+    if (packages != NULL) {
+        (void)snprintf(python, sizeof python, "  python: %s\n", packages);
+    }
+    (void)snprintf(text, sizeof text,
+                   "name: \"%s\"\nruntime: python\nhandler: " HANDLER_FILE ":handle\n"
+                   "packages:\n%s  isolated: yes\n",
+                   name, python);
+    TRY(file_create(folder, MANIFEST_FILE, text, msg));
+    const struct status s = file_create(folder, HANDLER_FILE,
+                                        "def handle(name):\n    return f\"hello, {name}\"\n", msg);
+    if (s.code == STATUS_CONFLICT) {
+        (void)puts("kept " HANDLER_FILE "; " MANIFEST_FILE " names its function handle");
+        return status_ok();
+    }
+    return s;
+}
+
+static struct status folder_init(const char *path, const char *given, struct errmsg *msg)
+{
+    struct name name;
+    TRY(given != NULL ? qname_parse("--name", given, strlen(given), &name, msg) : status_ok());
+    if (mkdir(path, 0777) != 0 && errno != EEXIST) {
+        return file_error(msg, "create", path);
+    }
+    AUTO_CLOSE int folder = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (folder < 0) {
+        return file_error(msg, "open", path);
+    }
+    if (given == NULL) {
+        name_derive(path, &name);
+    }
+    return files_create(folder, name.text, msg);
+}
+
+int verb_init(struct cli *cli)
+{
+    struct errmsg msg = {.text = ""};
+    const char *path = cli->argc > 0 ? cli->args[0] : ".";
+    const struct status s = folder_init(path, cli->options.name, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    (void)printf("to deploy the function, run: skep deploy %s\n", path);
+    return CLI_DONE;
+}
