@@ -35,9 +35,9 @@ static const char *detail_find(const char *detail, const char *key)
  * that older builds have written. */
 static bool names_function_or_secret(const struct audit_line *r)
 {
-    static const char *const actions[] = {"function", "secret",  "snapshot", "invocation",
-                                          "dead",     "call",    "spawn",    "deploy",
-                                          "logs",     "outcome", "release",  "cache"};
+    static const char *const actions[] = {
+        "function", "secret", "snapshot", "invocation", "dead",  "call",        "spawn",
+        "deploy",   "logs",   "outcome",  "release",    "cache", "saved.delete"};
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
         if (starts_word(r->action, actions[i], "._")) {
             return true;
@@ -91,7 +91,7 @@ struct name audit_filter_namespace(const struct audit_line *r)
     struct name space = {.text = ""};
     const char *exercised =
         starts(r->action, "exercise.") ? detail_find(r->detail, "function=") : NULL;
-    const bool image = starts(r->action, "image.");
+    const bool image = starts(r->action, "image.") || strcmp(r->action, "saved.put") == 0;
     scope_of(r, own);
     const char *scope = own;
     if (exercised != NULL) {
@@ -139,7 +139,7 @@ static bool has_name(const struct audit_line *r, const char *scope, const char *
 /* For a record of the object's namespace, which may leave that namespace out. */
 static bool has_plain_name(const struct audit_line *r, const char *plain)
 {
-    static const char *const keys[] = {"volume=", "cache=", "secret=", "schedule="};
+    static const char *const keys[] = {"volume=", "cache=", "secret=", "schedule=", "saved="};
     bool found = has_name(r, "", plain);
     for (size_t i = 0; i < sizeof keys / sizeof keys[0] && !found; i++) {
         found = detail_has(r->detail, keys[i], plain);

@@ -25,3 +25,8 @@ bool layer_name_is(const char *image_name)
 {
     return strncmp(image_name, LAYER_NAME_PREFIX, strlen(LAYER_NAME_PREFIX)) == 0;
 }
+
+bool layer_pin_is_step(const char *pin)
+{
+    return pin != NULL && strncmp(pin, LAYER_STEP_NAME "@", strlen(LAYER_STEP_NAME "@")) == 0;
+}

@@ -45,5 +45,7 @@ extern const struct layer_place layer_places[LAYER_KINDS];
 /* The kind of a key. LAYER_KINDS: no kind has that name. */
 enum layer_kind layer_kind_find(const char *name);
 bool layer_name_is(const char *image_name);
+/* Whether NAME@sha256:DIGEST, which may be NULL, is the image of a build step. */
+bool layer_pin_is_step(const char *pin);
 
 #endif

@@ -1,4 +1,5 @@
 /* What a function asks for, which nodes it avoids, and how its instances are spread. */
+#include "common/function/layer_kind.h"
 #include "common/manifest/root.h"
 #include "common/manifest/sizes.h"
 #include "proto/need.h"
@@ -136,9 +137,12 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
     a.image = image == NULL ? NULL : tags_hold(t, TAG_IMAGE, image, sizeof *image);
     a.require = list_of_labels(t, spec->require, spec->require_count);
     a.prefer = list_of_labels(t, spec->prefer, spec->prefer_count);
-    if (spec_root_wants_writable(spec)) {
+    /* A stack of images needs the same overlay mounts, even as a read-only root. */
+    const bool stacked = layer_pin_is_step(spec->image);
+    if (stacked || spec_root_wants_writable(spec)) {
         a.writable_root = tags_hold_text(t, TAG_WRITABLE_ROOT, "");
-        list_append(spec_root_needs_writable(spec) ? &a.require : &a.prefer, a.writable_root);
+        list_append(stacked || spec_root_needs_writable(spec) ? &a.require : &a.prefer,
+                    a.writable_root);
     }
     return a;
 }

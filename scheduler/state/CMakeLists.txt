@@ -29,6 +29,7 @@ skep_library(scheduler_state
     values/attempt_records.c
     values/function_spec.c
     image_quota.c
+    image_uses.c
     values/lease_term.c
     images.c
     inventories.c

@@ -9,6 +9,7 @@
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/function_changes.h"
+#include "scheduler/state/image_uses.h"
 #include "scheduler/state/jobs_uploads.h"
 #include "scheduler/state/log_export.h"
 #include "scheduler/state/namespace_limits.h"
@@ -461,7 +462,7 @@ static struct status apply_image_put(struct catalog *c, const struct command *cm
 static struct status apply_image_delete(struct catalog *c, const struct command *cmd,
                                         struct errmsg *msg)
 {
-    return images_delete(c, cmd->command_image_delete.name, msg);
+    return images_delete(c, &cmd->command_image_delete, msg);
 }
 
 static struct status apply_image_gc(struct catalog *c, const struct command *cmd,
@@ -504,6 +505,7 @@ static bool keeps_rights(enum command_type type)
                                                     [COMMAND_EXERCISE] = true,
                                                     [COMMAND_VULN_REPORT] = true,
                                                     [COMMAND_IMAGE_GC] = true,
+                                                    [COMMAND_IMAGE_USE] = true,
                                                     [COMMAND_IMAGE_PUT] = true,
                                                     [COMMAND_IMAGE_DELETE] = true,
                                                     [COMMAND_SECRET_PUT] = true,
@@ -563,6 +565,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_IMAGE_PUT] = apply_image_put,
         [COMMAND_IMAGE_DELETE] = apply_image_delete,
         [COMMAND_IMAGE_GC] = apply_image_gc,
+        [COMMAND_IMAGE_USE] = image_uses_apply,
         [COMMAND_BACKUP_SCHEDULE] = backup_spec_apply,
         [COMMAND_DOMAIN_PUT] = domains_apply_put,
         [COMMAND_DOMAIN_DELETE] = domains_apply_delete,

@@ -160,6 +160,7 @@ uint64_t catalog_digest(const struct catalog *c)
     h = hash_count(h, HASH_COUNT(c->images.images));
     for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
         h = digest_image_spec(h, &i->spec);
+        h = i->used_ms != 0 ? state_hash_word(h, i->used_ms) : h;
         h = state_hash(state_hash(h, &i->index, sizeof i->index), &i->time_ms, sizeof i->time_ms);
     }
     const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};

@@ -6,6 +6,7 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
+#include "scheduler/state/image_uses.h"
 #include "scheduler/state/jobs_uploads.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/releases.h"
@@ -69,6 +70,7 @@ void catalog_revision_deploy(struct catalog *c, struct catalog_function *f,
 {
     struct catalog_revision *displaced = revision_history_displaced(c, f, d, beside);
     if (displaced != NULL) {
+        image_uses_end(c, &displaced->spec);
         revision_free(c, f, displaced);
     }
     catalog_revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);
@@ -256,6 +258,7 @@ struct status catalog_apply_function_delete(struct catalog *c, const struct comm
     jobs_uploads_forget_function(&c->jobs, f->name);
     exercises_forget_function(c, f->name);
     c->routes_index = catalog_current(f)->spec.web ? c->index : c->routes_index;
+    image_uses_end(c, &catalog_current(f)->spec);
     catalog_function_remove(c, f);
     return status_ok();
 }

@@ -3,6 +3,7 @@
 #include "common/store/image_map.h"
 #include "proto/builders.h"
 #include "proto/image_run.h"
+#include "scheduler/state/image_uses.h"
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
@@ -63,19 +64,90 @@ static size_t text_bytes(const struct image_spec *s)
     return bytes;
 }
 
-static struct status count_check(const struct catalog *c, const char *space, struct errmsg *msg)
+/* What a namespace has after a put, and what must go for that. */
+struct put_plan {
+    struct stored_use bytes;
+    struct share_use count;
+    struct catalog_image *evicted; /* linked by evict_next */
+};
+
+/* The count has a limit that namespaces share, so the others' caches must also yield. */
+static void plan_evict(struct put_plan *p, struct catalog_image **list, const char *space, bool own)
 {
-    struct share_use use = {.own = 1, .total = 1};
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
-        use.own += strcmp(i->spec.space, space) == 0;
-        use.total += i->spec.space[0] != '\0';
+    while (*list != NULL) {
+        struct catalog_image *i = *list;
+        const bool wanted = image_is_saved(&i->spec) || !share_fits(p->count, OWNED_IMAGES_MAX) ||
+                            (own && p->bytes.used > p->bytes.bound);
+        if (!wanted || (strcmp(i->spec.space, space) == 0) != own) {
+            list = &i->evict_next;
+            continue;
+        }
+        *list = i->evict_next;
+        LL_PREPEND2(p->evicted, i, evict_next);
+        p->bytes.used -= own ? i->spec.bytes : 0;
+        p->count.own -= own;
+        p->count.total--;
     }
-    return share_fits(use, OWNED_IMAGES_MAX)
+}
+
+static struct put_plan put_plan(const struct catalog *c, const struct image_spec *spec)
+{
+    struct put_plan p = {.bytes = image_quota_use(c, spec->space), .count = {.own = 1, .total = 1}};
+    p.bytes.used += spec->bytes;
+    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+        p.count.own += strcmp(i->spec.space, spec->space) == 0;
+        p.count.total += i->spec.space[0] != '\0';
+    }
+    if (catalog_cluster_version(c) >= IMAGE_STACKS_VERSION &&
+        (image_is_saved(spec) || p.bytes.used > p.bytes.bound ||
+         !share_fits(p.count, OWNED_IMAGES_MAX))) {
+        struct catalog_image *list = image_uses_evictable(c, spec, c->time_ms);
+        plan_evict(&p, &list, spec->space, true);
+        plan_evict(&p, &list, spec->space, false);
+    }
+    return p;
+}
+
+void image_quota_evict(struct catalog *c, const struct image_spec *spec)
+{
+    struct catalog_image *i = image_is_owned(spec) ? put_plan(c, spec).evicted : NULL;
+    for (struct catalog_image *next; i != NULL; i = next) {
+        next = i->evict_next;
+        images_remove(c, i);
+    }
+}
+
+/* Mere invokers save sandboxes, and must block neither deploys nor each other. So saved sandboxes
+ * get half of the namespace's limits, and their owners share that half. After put_plan. */
+static struct status saved_check(const struct catalog *c, const struct image_spec *spec,
+                                 const struct put_plan *p, struct errmsg *msg)
+{
+    struct share_use bytes = {spec->bytes, spec->bytes}, count = {1, 1};
+    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+        if (image_is_saved(&i->spec) && i->needed_ms != IMAGE_NEEDED_NEVER &&
+            strcmp(i->spec.space, spec->space) == 0) {
+            const bool own = strcmp(i->spec.saved_by, spec->saved_by) == 0;
+            bytes.own += own ? i->spec.bytes : 0;
+            bytes.total += i->spec.bytes;
+            count.own += own;
+            count.total++;
+        }
+    }
+    if (!share_fits_within(bytes, p->bytes.bound / 2)) {
+        return status_fail(
+            msg, STATUS_LIMIT,
+            "your saved sandboxes in namespace %s would have %" PRIu64
+            " bytes, and your limit is %" PRIu64 "; see skep saved list and skep "
+            "saved delete, or ask an operator to raise the setting " NAMESPACE_SETTINGS "%s.images",
+            spec->space, bytes.own, share_bound_within(bytes, p->bytes.bound / 2), spec->space);
+    }
+    return share_fits_within(count, OWNED_IMAGES_MAX / 2)
                ? status_ok()
-               : status_fail(msg, STATUS_LIMIT,
-                             "namespace %s has %" PRIu64 " images and layers, which is its limit; "
-                             "see skep image list and skep image delete",
-                             space, use.own - 1);
+               : status_fail(
+                     msg, STATUS_LIMIT,
+                     "your saved sandboxes in namespace %s have %" PRIu64
+                     " layers, which is your limit; see skep saved list and skep saved delete",
+                     spec->space, count.own - 1);
 }
 
 struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
@@ -100,7 +172,8 @@ struct status image_quota_check(const struct catalog *c, const struct image_spec
     if (images_find(&c->images, ref) != NULL) {
         return status_ok();
     }
-    const struct stored_use use = image_quota_use(c, spec->space);
+    const struct put_plan plan = put_plan(c, spec);
+    const struct stored_use use = plan.bytes;
     if (is_closed_by_default(c, spec->space) && catalog_cluster_version(c) >= BUILDER_VERSION &&
         own_quota(c, spec->space) == NULL && !spec->built) {
         return status_fail(
@@ -119,16 +192,22 @@ struct status image_quota_check(const struct catalog *c, const struct image_spec
                            "%s.images",
                            spec->space, spec->space);
     }
-    if (use.used + spec->bytes > use.bound) {
+    TRY(image_is_saved(spec) ? saved_check(c, spec, &plan, msg) : status_ok());
+    if (use.used > use.bound) {
         char quota[UNIT_STRING_BYTES];
         unit_format(UNIT_BYTES, use.bound, quota);
         return status_fail(msg, STATUS_LIMIT,
                            "namespace %s would have %" PRIu64 " %s, and its quota is %s; see skep "
                            "image list and skep image delete, or ask an operator to raise the "
                            "setting " NAMESPACE_SETTINGS "%s.images",
-                           spec->space, use.used + spec->bytes, use.noun, quota, spec->space);
+                           spec->space, use.used, use.noun, quota, spec->space);
     }
-    return count_check(c, spec->space, msg);
+    return share_fits(plan.count, OWNED_IMAGES_MAX)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "namespace %s has %" PRIu64 " images and layers, which is its limit; "
+                             "see skep image list and skep image delete",
+                             spec->space, plan.count.own - 1);
 }
 
 bool images_must_be_built(const struct catalog *c)
@@ -146,33 +225,4 @@ const struct catalog_image *image_not_built(const struct catalog *c,
         }
     }
     return NULL;
-}
-
-/* Mark and sweep: asking for each layer's users would take layers times revisions. */
-size_t layers_unused(struct catalog *c, uint64_t before_ms,
-                     void (*fn)(struct image_table *t, struct catalog_image *layer))
-{
-    struct catalog_image *i, *next;
-    size_t count = 0;
-    for (i = c->images.images; i != NULL; i = i->hh.next) {
-        i->marked = false;
-    }
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
-            struct catalog_image *used[SPEC_IMAGES_MAX];
-            for (size_t k = images_of_spec(&c->images, &r->spec, used); k > 0; k--) {
-                used[k - 1]->marked = true;
-            }
-        }
-    }
-    HASH_ITER(hh, c->images.images, i, next) {
-        if (i->marked || !catalog_image_is_layer(i) || i->time_ms >= before_ms) {
-            continue;
-        }
-        count++;
-        if (fn != NULL) {
-            fn(&c->images, i);
-        }
-    }
-    return count;
 }

@@ -1,4 +1,4 @@
-/* What the images of a namespace may take, and which layers are no longer needed.
+/* What the images of a namespace may take.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_IMAGE_QUOTA_H
@@ -14,16 +14,19 @@
 enum {
     OWNED_IMAGES_MAX = 2000,               /* versions in all namespaces, by share_fits */
     OWNED_IMAGE_TEXT_BYTES_MAX = 32 << 10, /* of the env, workdir and entrypoint of each */
-    /* A layer is uploaded before the revision that uses it. */
+    /* A layer is uploaded before the revision that uses it, so it is not evicted for this long
+     * after a put or a cache hit. */
     LAYER_GRACE_MS = 10 * 60 * 1000,
 };
 
 /* The bytes of the namespace's images and layers, and its quota. */
 struct stored_use image_quota_use(const struct catalog *c, const char *space);
 /* Whether the image's namespace exists and may hold it. NOT_FOUND, LIMIT. A shared image, and a
- * version that the namespace has already, always fit. */
+ * version that the namespace has already, always fit. Evictable layers count as free. */
 NODISCARD struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
                                           struct errmsg *msg);
+/* Evicts the layers whose space a new version needs, which image_quota_check has accepted. */
+void image_quota_evict(struct catalog *c, const struct image_spec *spec);
 
 /* Whether the setting images.builder is `required`. */
 bool images_must_be_built(const struct catalog *c);
@@ -34,10 +37,5 @@ const struct catalog_image *image_not_built(const struct catalog *c,
 #define IMAGE_NOT_BUILT_TEXT                                                                       \
     "the cluster runs only images and layers that it has built (setting images.builder); deploy "  \
     "with --remote"
-
-/* Calls fn, which may remove the image, for each layer that no kept revision uses and that was put
- * before that Unix time. fn may be NULL. Returns how many there are. */
-size_t layers_unused(struct catalog *c, uint64_t before_ms,
-                     void (*fn)(struct image_table *t, struct catalog_image *layer));
 
 #endif

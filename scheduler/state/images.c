@@ -1,10 +1,12 @@
 #include "scheduler/state/images.h"
 
 #include "common/check.h"
+#include "proto/builders.h"
 #include "proto/image_run.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/image_forms.h"
 #include "scheduler/state/image_quota.h"
+#include "scheduler/state/image_uses.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -41,6 +43,24 @@ bool catalog_image_is_layer(const struct catalog_image *image)
     return image_is_owned(&image->spec) && layer_name_is(image->spec.name);
 }
 
+bool catalog_image_is_step(const struct catalog_image *image)
+{
+    return image_is_owned(&image->spec) && strcmp(image->spec.name, LAYER_STEP_NAME) == 0;
+}
+
+uint64_t catalog_image_used_ms(const struct catalog_image *image)
+{
+    return image->used_ms > image->time_ms ? image->used_ms : image->time_ms;
+}
+
+bool image_has_owner(const struct catalog *c, const struct catalog_image *image)
+{
+    const struct access_token *k = access_token_find(&c->access, image->spec.saved_by);
+    const struct access_user *u = access_user_find(&c->access, image->spec.saved_by);
+    return (k == NULL || image->time_ms >= k->since_ms) &&
+           (u == NULL || catalog_image_used_ms(image) >= u->since_ms);
+}
+
 void image_spec_ref(const struct image_spec *spec, char out[CATALOG_IMAGE_REF_BYTES])
 {
     const int head = image_is_owned(spec)
@@ -69,6 +89,32 @@ static struct status forms_check(const struct image_spec *s, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "lists: of a form that the image does not have");
 }
 
+static struct status kind_check(const struct image_spec *s, struct errmsg *msg)
+{
+    struct name name;
+    const bool named = s->saved_name != NULL && s->saved_name[0] != '\0';
+    if (s->below_count >= IMAGE_STACK_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "below: an image can have at most %d layers",
+                           IMAGE_STACK_MAX);
+    }
+    if (!image_is_saved(s)) {
+        const bool step = image_is_owned(s) && strcmp(s->name, LAYER_STEP_NAME) == 0;
+        const bool from = s->saved_from != NULL && s->saved_from[0] != '\0';
+        return named || from || (!step && (s->below_count > 0 || s->with_secrets))
+                   ? status_fail(msg, STATUS_INVALID,
+                                 "image %s has fields of a build step or a saved sandbox", s->name)
+                   : status_ok();
+    }
+    if (!image_is_owned(s) || strcmp(s->name, LAYER_SAVED_NAME) != 0 || s->build_keys.size > 0) {
+        return status_fail(msg, STATUS_INVALID,
+                           "saved_by: needs a namespace, the name " LAYER_SAVED_NAME
+                           ", and no build key");
+    }
+    return named ? name_parse("the name of the saved sandbox", s->saved_name, strlen(s->saved_name),
+                              &name, msg)
+                 : status_ok();
+}
+
 struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
 {
     struct image_ref ref;
@@ -81,6 +127,7 @@ struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID, "name: holds a digest");
     }
     TRY(forms_check(s, msg));
+    TRY(kind_check(s, msg));
     const size_t keys_max = image_is_owned(s) && layer_name_is(s->name) ? BUILD_KEYS_MAX : 0;
     if (s->build_keys.size % DIGEST_BYTES != 0 || s->build_keys.size > keys_max * DIGEST_BYTES) {
         return status_fail(msg, STATUS_INVALID, "build_keys: is not at most %zu digests", keys_max);
@@ -99,6 +146,12 @@ static void image_remove(struct image_table *t, struct catalog_image *i)
     mem_free(i);
 }
 
+void images_remove(struct catalog *c, struct catalog_image *i)
+{
+    c->images.removed_index = c->index;
+    image_remove(&c->images, i);
+}
+
 void images_close(struct image_table *t)
 {
     while (t->images != NULL) {
@@ -107,7 +160,7 @@ void images_close(struct image_table *t)
     *t = (struct image_table){0};
 }
 
-const struct catalog_image *images_find(const struct image_table *t, const char *ref)
+struct catalog_image *images_find(const struct image_table *t, const char *ref)
 {
     struct catalog_image *i;
     HASH_FIND_STR(t->images, ref, i);
@@ -127,7 +180,7 @@ static bool is_newest(const struct catalog_image *image)
 
 bool image_matches(const struct catalog_image *i, const struct image_ref *ref)
 {
-    return strcmp(i->spec.name, ref->name.text) == 0 &&
+    return !image_is_saved(&i->spec) && strcmp(i->spec.name, ref->name.text) == 0 &&
            strcmp(i->spec.space, ref->space.text) == 0 &&
            (!ref->pinned || digest_compare(&i->spec.digest, &ref->digest) == 0);
 }
@@ -229,22 +282,86 @@ struct status images_resolve_for(const struct image_table *t, const char *functi
     return status_ok();
 }
 
-struct catalog_image *images_find_pinned(const struct image_table *t, const char *function,
-                                         const char *pin)
+static struct catalog_image *pin_find(const struct image_table *t, const char *space,
+                                      const char *pin)
 {
     char ref[CATALOG_IMAGE_REF_BYTES];
-    struct name space;
-    struct catalog_image *i;
     if (pin == NULL || pin[0] == '\0' || strchr(pin, '/') != NULL) {
         return NULL;
     }
+    (void)snprintf(ref, sizeof ref, "%s/%s", space, pin);
+    struct catalog_image *own = images_find(t, ref);
+    return own != NULL ? own : images_find(t, pin);
+}
+
+struct catalog_image *images_find_pinned(const struct image_table *t, const char *function,
+                                         const char *pin)
+{
+    struct name space;
+    if (pin == NULL || pin[0] == '\0') {
+        return NULL;
+    }
     qname_namespace(function, &space);
-    (void)snprintf(ref, sizeof ref, "%s/%s", space.text, pin);
-    HASH_FIND_STR(t->images, ref, i);
-    if (i == NULL) {
-        HASH_FIND_STR(t->images, pin, i);
+    return pin_find(t, space.text, pin);
+}
+
+struct catalog_image *images_parent(const struct image_table *t, const struct image_spec *spec)
+{
+    return spec->below_count == 0
+               ? NULL
+               : pin_find(t, spec->space, spec->below[spec->below_count - 1].text);
+}
+
+size_t images_stack(const struct image_table *t, const struct catalog_image *top,
+                    struct catalog_image *out[IMAGE_STACK_MAX])
+{
+    size_t count = 0;
+    for (size_t k = 0; k < top->spec.below_count; k++) {
+        out[count] = pin_find(t, top->spec.space, top->spec.below[k].text);
+        count += out[count] != NULL;
+    }
+    out[count] = images_find(t, top->ref);
+    return count + 1;
+}
+
+/* An image has the same position in every stack. */
+bool image_needs(const struct image_table *t, const struct catalog_image *top,
+                 const struct catalog_image *image)
+{
+    const size_t at = image->spec.below_count;
+    return top == image ||
+           (at < top->spec.below_count && strcmp(top->spec.below[at].text, image->pin) == 0 &&
+            pin_find(t, top->spec.space, image->pin) == image);
+}
+
+struct catalog_image *images_find_saved(const struct image_table *t, const struct image_spec *key)
+{
+    const bool named = image_is_saved(key) && key->saved_name != NULL && key->saved_name[0] != '\0';
+    struct catalog_image *i = named ? t->images : NULL;
+    while (i != NULL && (strcmp(i->spec.saved_name, key->saved_name) != 0 ||
+                         strcmp(i->spec.saved_by, key->saved_by) != 0 ||
+                         strcmp(i->spec.space, key->space) != 0)) {
+        i = i->hh.next;
     }
     return i;
+}
+
+struct status images_unknown_saved(const struct image_spec *key, struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_NOT_FOUND,
+                       "no saved sandbox of %.80s is named %s in namespace %s; see skep saved list",
+                       key->saved_by, key->saved_name, key->space);
+}
+
+struct status images_saved_name_parse(const char *text, struct name *space, struct name *name,
+                                      struct errmsg *msg)
+{
+    const char *slash = strchr(text, '/'), *plain = slash != NULL ? slash + 1 : text;
+    *space = (struct name){.text = NAMESPACE_DEFAULT};
+    if (slash != NULL) {
+        TRY(name_parse("the namespace", text, (size_t)(slash - text), space, msg));
+    }
+    return name_parse("the name of the saved sandbox", plain, strlen(plain), name, msg);
 }
 
 /* The layers, then the root image; NULL behind the last. */
@@ -261,18 +378,21 @@ size_t images_of_spec(const struct image_table *t, const struct function_spec *s
                       struct catalog_image *out[SPEC_IMAGES_MAX])
 {
     size_t count = 0;
-    for (size_t at = 0; at < SPEC_IMAGES_MAX && pin_at(spec, at) != NULL; at++) {
-        out[count] = images_find_pinned(t, spec->name, pin_at(spec, at));
+    for (size_t at = 0; at < LAYERS_MAX && at < spec->layers_count; at++) {
+        out[count] = images_find_pinned(t, spec->name, spec->layers[at].value);
         count += out[count] != NULL;
     }
-    return count;
+    const struct catalog_image *root = images_find_pinned(t, spec->name, spec->image);
+    return root == NULL ? count : count + images_stack(t, root, out + count);
 }
 
 struct status images_are_there(const struct image_table *t, const struct function_spec *spec,
                                struct errmsg *msg)
 {
     for (size_t at = 0; pin_at(spec, at) != NULL; at++) {
-        if (images_find_pinned(t, spec->name, pin_at(spec, at)) == NULL) {
+        const struct catalog_image *i = images_find_pinned(t, spec->name, pin_at(spec, at));
+        if (i == NULL || image_is_saved(&i->spec) ||
+            (at < spec->layers_count && (i->spec.below_count > 0 || i->spec.with_secrets))) {
             return status_fail(msg, STATUS_NOT_FOUND, "there is no image %.150s", pin_at(spec, at));
         }
     }
@@ -282,6 +402,11 @@ struct status images_are_there(const struct image_table *t, const struct functio
 bool image_is_in_spec(const struct image_table *t, const struct function_spec *spec,
                       const struct catalog_image *image)
 {
+    const struct catalog_image *root =
+        layer_pin_is_step(spec->image) ? images_find_pinned(t, spec->name, spec->image) : NULL;
+    if (root != NULL && image_needs(t, root, image)) {
+        return true;
+    }
     for (size_t at = 0; pin_at(spec, at) != NULL; at++) {
         if (strcmp(pin_at(spec, at), image->pin) == 0 &&
             images_find_pinned(t, spec->name, image->pin) == image) {
@@ -298,7 +423,8 @@ const char *images_user(const struct catalog *c, const struct catalog_image *ima
         DL_FOREACH(f->revisions, r) {
             bool counts =
                 kept || digest_compare(&r->id, &f->current) == 0 || r == catalog_canary(f);
-            if (counts && image_is_in_spec(&c->images, &r->spec, image)) {
+            if (counts && r->spec.builder != BUILDER_STEP &&
+                image_is_in_spec(&c->images, &r->spec, image)) {
                 return f->name;
             }
         }
@@ -371,9 +497,10 @@ static void keys_move(struct image_table *t, struct catalog_image *to, struct by
     }
 }
 
-static struct status image_add(struct image_table *t, const struct image_spec *spec, uint64_t index,
-                               uint64_t time_ms, struct errmsg *msg)
+static struct status image_add(struct image_table *t, const struct state_image *from,
+                               struct errmsg *msg)
 {
+    const struct image_spec *spec = from->spec;
     char ref[CATALOG_IMAGE_REF_BYTES] = "";
     TRY(image_spec_check(spec, msg));
     image_spec_ref(spec, ref);
@@ -393,63 +520,172 @@ static struct status image_add(struct image_table *t, const struct image_spec *s
         (void)mem_must(status_is_ok(copied) ? i : NULL);
     }
     HASH_ADD_STR(t->images, ref, i);
-    i->index = index;
-    i->time_ms = time_ms;
+    i->index = from->index;
+    i->time_ms = from->time_ms;
+    i->used_ms = from->used_ms;
     return status_ok();
 }
 
-struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg)
+static struct status parent_check(const struct image_table *t, const struct image_spec *s,
+                                  struct errmsg *msg)
 {
+    const struct catalog_image *parent = images_parent(t, s);
+    if (parent == NULL ||
+        (image_is_saved(&parent->spec) &&
+         (!image_is_saved(s) || strcmp(s->saved_by, parent->spec.saved_by) != 0))) {
+        return status_fail(msg, STATUS_NOT_FOUND, "below: there is no image %.150s",
+                           s->below[s->below_count - 1].text);
+    }
+    return texts_equal(s->below, s->below_count - 1, parent->spec.below, parent->spec.below_count)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "below: differs from the layers of %s",
+                             parent->pin);
+}
+
+struct status images_put_check(const struct catalog *c, const struct image_spec *spec,
+                               struct errmsg *msg)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
     TRY(image_spec_check(spec, msg));
     if (image_spec_omits_fixed(spec) && catalog_cluster_version(c) < LAYER_STACKS_VERSION) {
         const struct image_lists fixed = image_spec_fixed(spec);
         TRY(image_lists_check(&fixed, msg));
     }
-    TRY(image_quota_check(c, spec, msg));
-    TRY(image_add(&c->images, spec, c->index, c->time_ms, msg));
-    char ref[CATALOG_IMAGE_REF_BYTES];
-    struct catalog_image *i;
+    TRY(spec->below_count > 0 ? parent_check(&c->images, spec, msg) : status_ok());
     image_spec_ref(spec, ref);
-    HASH_FIND_STR(c->images.images, ref, i);
-    keys_move(&c->images, i, spec->build_keys);
+    const struct catalog_image *known = images_find(&c->images, ref);
+    if (known != NULL &&
+        (strcmp(known->spec.saved_by, image_is_saved(spec) ? spec->saved_by : "") != 0 ||
+         !texts_equal(known->spec.below, known->spec.below_count, spec->below,
+                      spec->below_count))) {
+        return status_fail(msg, STATUS_EXISTS, "%s exists with another owner or other layers", ref);
+    }
+    return image_quota_check(c, spec, msg);
+}
+
+struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    TRY(images_put_check(c, spec, msg));
+    image_spec_ref(spec, ref);
+    if (images_find(&c->images, ref) == NULL) {
+        image_quota_evict(c, spec);
+    } else if (image_is_saved(spec)) {
+        return status_ok(); /* A repeated request must not undo a later save. */
+    }
+    struct catalog_image *replaced = images_find_saved(&c->images, spec);
+    const struct catalog_image *parent = images_parent(&c->images, spec);
+    struct image_spec stored = *spec;
+    stored.with_secrets = spec->with_secrets || (parent != NULL && parent->spec.with_secrets);
+    const struct state_image record = {.spec = &stored, .index = c->index, .time_ms = c->time_ms};
+    TRY(image_add(&c->images, &record, msg));
+    keys_move(&c->images, images_find(&c->images, ref), spec->build_keys);
+    if (replaced != NULL) {
+        replaced->spec.saved_name = "";
+    }
     return status_ok();
 }
 
-struct status images_delete(struct catalog *c, const char *name, struct errmsg *msg)
+static struct status saved_delete(struct catalog *c, const struct command_image_delete *m,
+                                  struct errmsg *msg)
+{
+    struct name space, name;
+    TRY(images_saved_name_parse(m->name, &space, &name, msg));
+    const struct image_spec key = {
+        .space = space.text, .saved_by = m->saved_by, .saved_name = name.text};
+    struct catalog_image *i = images_find_saved(&c->images, &key);
+    if (i == NULL) {
+        return images_unknown_saved(&key, msg);
+    }
+    i->spec.saved_name = "";
+    (void)image_uses_evict(c, "", 0);
+    return status_ok();
+}
+
+static struct status unused_check(const struct catalog *c, const struct catalog_image *image,
+                                  struct errmsg *msg)
+{
+    const char *user = images_user(c, image, false);
+    if (user != NULL) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "function %s uses image %s; first deploy the function with another "
+                           "image, or delete it",
+                           user, image->ref);
+    }
+    const struct job *hold = image_uses_hold(c, image);
+    if (hold != NULL) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "a sandbox or build step uses image %s; wait for it, or cancel it: skep "
+                           "cancel --function %s",
+                           image->ref, hold->function->name);
+    }
+    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+        if (i->spec.saved_name[0] != '\0' && image_needs(&c->images, i, image)) {
+            return status_fail(
+                msg, STATUS_CONFLICT,
+                "a saved sandbox of function %s uses image %s; see skep saved list --in %s",
+                i->spec.saved_from, image->ref, i->spec.space);
+        }
+    }
+    return status_ok();
+}
+
+void images_remove_orphans(struct catalog *c)
+{
+    struct catalog_image *i, *next, *stack[IMAGE_STACK_MAX];
+    HASH_ITER(hh, c->images.images, i, next) {
+        if (images_stack(&c->images, i, stack) <= i->spec.below_count) {
+            images_remove(c, i);
+        }
+    }
+}
+
+struct status images_delete(struct catalog *c, const struct command_image_delete *m,
+                            struct errmsg *msg)
 {
     struct image_ref ref;
     const struct catalog_image *any;
-    TRY(catalog_cluster_version(c) < LAYERS_VERSION ? plain_name_check(name, msg) : status_ok());
-    TRY(images_resolve(&c->images, name, &any, msg));
-    TRY(image_ref_parse(name, &ref, msg));
+    if (m->saved_by != NULL && m->saved_by[0] != '\0') {
+        return saved_delete(c, m, msg);
+    }
+    TRY(catalog_cluster_version(c) < LAYERS_VERSION ? plain_name_check(m->name, msg) : status_ok());
+    TRY(images_resolve(&c->images, m->name, &any, msg));
+    TRY(image_ref_parse(m->name, &ref, msg));
     struct catalog_image *i, *next;
+    image_uses_mark(c, NULL);
     for (i = c->images.images; i != NULL; i = i->hh.next) {
-        const char *user = image_matches(i, &ref) ? images_user(c, i, false) : NULL;
-        if (user != NULL) {
-            return status_fail(msg, STATUS_CONFLICT,
-                               "function %s uses image %s; first deploy the function with another "
-                               "image, or delete it",
-                               user, i->ref);
+        if (image_matches(i, &ref) && i->needed_ms == IMAGE_NEEDED_NOW) {
+            TRY(unused_check(c, i, msg));
         }
     }
     HASH_ITER(hh, c->images.images, i, next) {
         if (image_matches(i, &ref)) {
-            image_remove(&c->images, i);
+            images_remove(c, i);
         }
     }
+    images_remove_orphans(c);
     return status_ok();
+}
+
+static void unused_remove(struct catalog *c)
+{
+    struct catalog_image *i, *next;
+    image_uses_mark(c, NULL);
+    HASH_ITER(hh, c->images.images, i, next) {
+        if (i->needed_ms != IMAGE_NEEDED_NOW && (catalog_image_is_layer(i) || !is_newest(i))) {
+            images_remove(c, i);
+        }
+    }
 }
 
 struct status images_collect(struct catalog *c, const struct command_image_gc *gc)
 {
-    struct catalog_image *i, *next;
-    const uint64_t old_ms = c->time_ms > LAYER_GRACE_MS ? c->time_ms - LAYER_GRACE_MS : 0;
-    (void)layers_unused(c, gc->chunks_only ? old_ms : UINT64_MAX, image_remove);
-    HASH_ITER(hh, c->images.images, i, next) {
-        if (!gc->chunks_only && !catalog_image_is_layer(i) && !is_newest(i) &&
-            images_user(c, i, true) == NULL) {
-            image_remove(&c->images, i);
-        }
+    if (gc->chunks_only) {
+        const bool caches = catalog_cluster_version(c) >= IMAGE_STACKS_VERSION;
+        (void)image_uses_evict(c, gc->evict_space != NULL ? gc->evict_space : "",
+                               caches ? gc->evict_bytes : UINT64_MAX);
+    } else {
+        unused_remove(c);
     }
     c->images.collect_index = c->index;
     c->images.collect_before_ms = c->time_ms > gc->grace_ms ? c->time_ms - gc->grace_ms : 0;
@@ -475,8 +711,8 @@ struct status images_export(const struct image_table *t, struct arena *a, struct
         return status_of(STATUS_NOMEM);
     }
     for (struct catalog_image *i = t->images; i != NULL; i = i->hh.next) {
-        out->images[out->images_count++] =
-            (struct state_image){.spec = &i->spec, .index = i->index, .time_ms = i->time_ms};
+        out->images[out->images_count++] = (struct state_image){
+            .spec = &i->spec, .index = i->index, .time_ms = i->time_ms, .used_ms = i->used_ms};
     }
     return status_ok();
 }
@@ -484,8 +720,7 @@ struct status images_export(const struct image_table *t, struct arena *a, struct
 struct status images_import(struct image_table *t, const struct state *s, struct errmsg *msg)
 {
     for (size_t i = 0; i < s->images_count; i++) {
-        const struct state_image *k = &s->images[i];
-        TRY(image_add(t, k->spec, k->index, k->time_ms, msg));
+        TRY(image_add(t, &s->images[i], msg));
     }
     t->collect_index = s->collect_index;
     t->collect_before_ms = s->collect_before_ms;

@@ -3,6 +3,9 @@
  * deploy. An image is shared by all namespaces, or belongs to one. A revision names its images
  * without a namespace: its own namespace comes first, then the shared images.
  *
+ * Build steps and saved sandboxes are images that lie on others. A saved sandbox is found only by
+ * its pin, or by its namespace, owner and name: no text that a user gives as an image resolves to it.
+ *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_IMAGES_H
 #define SCHEDULER_STATE_IMAGES_H
@@ -30,8 +33,10 @@ struct catalog_image {
     uint8_t keys[BUILD_KEYS_MAX * DIGEST_BYTES]; /* spec.build_keys, once they have changed */
     uint64_t index;                              /* of the command that put it last */
     uint64_t time_ms;                            /* Unix, of the same */
-    uint64_t used_ms;                            /* Unix, of the last use since then, or 0 */
-    bool marked;                                 /* scratch of image_uses.c */
+    /* Unix, or 0. Of a layer: its last use. Of a saved sandbox: its restore from a backup. */
+    uint64_t used_ms;
+    uint64_t needed_ms; /* scratch of image_uses.h, like the next */
+    struct catalog_image *evict_next;
     bool hit; /* not replicated: a build has reused it, and the log does not say so yet */
     UT_hash_handle hh;
 };
@@ -40,6 +45,7 @@ struct image_table {
     struct catalog_image *images; /* of each name, the newest is the last */
     /* The last gc: chunks without a name may be deleted if nobody has asked for them since then. */
     uint64_t collect_index, collect_before_ms; /* Unix */
+    uint64_t removed_index; /* of the last command that removed an image; not in snapshots */
 };
 
 /* Whether this cluster can hold the image. INVALID, LIMIT; the message names the field. */
@@ -49,10 +55,17 @@ bool image_is_owned(const struct image_spec *spec);
 bool image_is_saved(const struct image_spec *spec);
 void image_spec_ref(const struct image_spec *spec, char out[CATALOG_IMAGE_REF_BYTES]);
 bool catalog_image_is_layer(const struct catalog_image *image);
+bool catalog_image_is_step(const struct catalog_image *image);
+uint64_t catalog_image_used_ms(const struct catalog_image *image);
+/* False for a saved sandbox whose owner's name has since gone to another user or token. */
+bool image_has_owner(const struct catalog *c, const struct catalog_image *image);
+/* Whether `top` is that image, or lies on it. */
+bool image_needs(const struct image_table *t, const struct catalog_image *top,
+                 const struct catalog_image *image);
 
 void images_close(struct image_table *t);
 /* Finds an image by its ref; NULL when there is none. */
-const struct catalog_image *images_find(const struct image_table *t, const char *ref);
+struct catalog_image *images_find(const struct image_table *t, const char *ref);
 /* Finds an image by NAME, its newest version, or by NAME@sha256:DIGEST. Only a text that begins
  * with NAMESPACE/ finds an image of that namespace. INVALID, NOT_FOUND; the message names it. */
 NODISCARD struct status images_resolve(const struct image_table *t, const char *text,
@@ -87,17 +100,25 @@ NODISCARD struct status images_are_there(const struct image_table *t,
  * revision; NULL when none does. */
 const char *images_user(const struct catalog *c, const struct catalog_image *image, bool kept);
 
-/* Finds the image that a new one would lie on directly; NULL when there is none. */
-const struct catalog_image *images_parent(const struct image_table *t,
-                                          const struct image_spec *spec);
-void images_remove(struct image_table *t, struct catalog_image *i);
+/* Finds the image that this one lies on directly; NULL when there is none. */
+struct catalog_image *images_parent(const struct image_table *t, const struct image_spec *spec);
+/* Finds a saved sandbox by the key's space, saved_by and saved_name; NULL when there is none. */
+struct catalog_image *images_find_saved(const struct image_table *t, const struct image_spec *key);
+NODISCARD struct status images_unknown_saved(const struct image_spec *key, struct errmsg *msg);
+/* Reads [NAMESPACE/]NAME. INVALID, LIMIT. */
+NODISCARD struct status images_saved_name_parse(const char *text, struct name *space,
+                                                struct name *name, struct errmsg *msg);
+/* Removes the images that lie on a missing one. */
+void images_remove_orphans(struct catalog *c);
+void images_remove(struct catalog *c, struct catalog_image *i);
 /* The refusals of images_put. */
 NODISCARD struct status images_put_check(const struct catalog *c, const struct image_spec *spec,
                                          struct errmsg *msg);
 
 /* Apply the commands. */
 struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg);
-struct status images_delete(struct catalog *c, const char *name, struct errmsg *msg);
+struct status images_delete(struct catalog *c, const struct command_image_delete *m,
+                            struct errmsg *msg);
 struct status images_collect(struct catalog *c, const struct command_image_gc *gc);
 void images_namespace_end(struct catalog *c, const char *space);
 
@@ -109,7 +130,7 @@ NODISCARD struct status images_import(struct image_table *t, const struct state 
 
 /* Whether the reference names that version, alone or with all versions of its name. */
 bool image_matches(const struct catalog_image *i, const struct image_ref *ref);
-/* Whether it is the root image or a layer of the revision. */
+/* Whether it is the root image, an image below that, or a layer of the revision. */
 bool image_is_in_spec(const struct image_table *t, const struct function_spec *spec,
                       const struct catalog_image *image);
 

@@ -2,6 +2,8 @@
 
 #include "common/share.h"
 #include "common/store/digest.h"
+#include "proto/builders.h"
+#include "scheduler/state/image_uses.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
 #include "scheduler/state/vulns.h"
@@ -265,8 +267,13 @@ struct status inventories_apply_node(struct catalog *c, const struct command *cm
 static void version_follow(struct catalog *c, struct subject_key key, const struct digest *version,
                            struct bytes text)
 {
-    if (text.size > 0) {
-        (void)subject_put(c, &key, version, text, NULL);
+    /* The inventories of unused layers must not keep out those of what runs. */
+    const bool evicts = catalog_cluster_version(c) >= IMAGE_STACKS_VERSION;
+    for (uint64_t bytes = 1 << 20;
+         text.size > 0 && subject_put(c, &key, version, text, NULL).code == STATUS_LIMIT &&
+         evicts && key.space.text[0] != '\0' && image_uses_evict(c, key.space.text, bytes);
+         bytes *= 2) {
+        inventories_sweep(c);
     }
     if (c->vulns != NULL) {
         subject_trim(c, subject_find(&c->vulns->inventories, &key));
@@ -281,8 +288,11 @@ void inventories_follow(struct catalog *c, const struct command *cmd)
         version_follow(c, key_of_function(d->spec->name), &d->revision, d->inventory);
     } else if (cmd->type == COMMAND_IMAGE_PUT) {
         const struct image_spec *spec = cmd->command_image_put.spec;
+        if (c->images.removed_index == c->index) {
+            inventories_sweep(c);
+        }
         version_follow(c, key_of(SUBJECT_IMAGE, spec->space, spec->name), &spec->digest,
-                       cmd->command_image_put.inventory);
+                       image_is_saved(spec) ? none : cmd->command_image_put.inventory);
     } else if (cmd->type == COMMAND_FUNCTION_DELETE) {
         version_follow(c, key_of_function(cmd->command_function_delete.name), NULL, none);
     } else if (cmd->type == COMMAND_NODE_REMOVE) {
@@ -344,15 +354,18 @@ struct image_mark {
     UT_hash_handle by_image, by_name;
 };
 
+/* The inventory of a build step covers the images below it, whose packages it may have upgraded. */
 static void images_mark_used(const struct catalog *c, struct image_mark *marks,
                              const struct function_spec *spec)
 {
     struct catalog_image *images[SPEC_IMAGES_MAX];
+    const struct catalog_image *root = images_find_pinned(&c->images, spec->name, spec->image);
     for (size_t left = images_of_spec(&c->images, spec, images); left > 0; left--) {
         struct image_mark *m;
         HASH_FIND(by_image, marks, &images[left - 1], sizeof(void *), m);
         CHECK(m != NULL);
-        m->used = true;
+        m->used =
+            m->used || root == NULL || m->image == root || !image_needs(&c->images, root, m->image);
     }
 }
 
@@ -370,7 +383,7 @@ static void images_add(const struct catalog *c, struct scan_targets *out)
     }
     for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
         for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
-            if (is_target(c, f, r)) {
+            if (is_target(c, f, r) && r->spec.builder != BUILDER_STEP) {
                 images_mark_used(c, marks, &r->spec);
             }
         }

@@ -48,6 +48,7 @@ static const struct pair arguments[] = {
     {.key = "domain.remove", .value = ""},
     {.key = "image.delete", .value = ""},
     {.key = "image.gc", .value = ""},
+    {.key = "saved.delete", .value = "owner"},
     {.key = "node.cordon", .value = "reason"},
     {.key = "node.uncordon", .value = "reason"},
     {.key = "node.drain", .value = "reason deadline_ms now=true"},

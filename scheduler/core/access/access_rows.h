@@ -114,6 +114,7 @@
     A("domains", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_domains))                               \
     A("images", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_images))                                 \
     A("image", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_image))                                   \
+    A("saved", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_saved))                                   \
     A("pythons", SOME, SOMEWHERE, NONE, QUERY(ask_pythons))                                        \
     A("nodes", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_nodes))                                      \
     A("node", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_node))                                        \
@@ -185,6 +186,7 @@
     A("domain.remove", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_domain_remove))              \
     A("image.delete", IMAGE_CHANGE, IMAGE, APPLIED, COMMAND(make_image_delete))                    \
     A("image.gc", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_gc))                          \
+    A("saved.delete", INVOCATION_SPAWN, SOMEWHERE, APPLIED, COMMAND(make_saved_delete))            \
     A("node.cordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_cordon))                     \
     A("node.uncordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_uncordon))                 \
     A("node.drain", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_drain))                       \

@@ -442,6 +442,19 @@ static void demand_image(const struct asker *k, const struct message *m, struct 
     }
 }
 
+/* A build step may have written its secrets into its image. */
+static void demand_root(const struct core *c, const struct function_spec *spec, struct request *r)
+{
+    const struct catalog_image *root;
+    if (spec->image != NULL &&
+        status_is_ok(
+            images_resolve_for(&c->catalog.images, spec->name, spec->image, &root, NULL)) &&
+        root->spec.with_secrets) {
+        const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
+        demand(r, MAY(SECRET_WRITE), &space);
+    }
+}
+
 void demands_fill(const struct core *c, const struct peer *p, const struct asker *k,
                   const struct message *m, struct request *r)
 {
@@ -474,6 +487,7 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
     case OBJECT_SPEC:
         demand_named(r, rights, m->deploy.spec->name);
         demand_revision(k, r, m->deploy.spec, NULL);
+        demand_root(c, m->deploy.spec, r);
         break;
     case OBJECT_IMAGE:
         demand_image(k, m, r);

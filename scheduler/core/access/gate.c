@@ -92,6 +92,21 @@ bool gate_reads_code(const struct core *c, const struct access_scope *scope)
     return (within & (MAY(FUNCTION_READ) | MAY(FUNCTION_DEPLOY))) != 0;
 }
 
+bool gate_deploys_within(const struct core *c, const char *space)
+{
+    struct access_scope scope;
+    (void)snprintf(scope.text, sizeof scope.text, "%s", space);
+    if (gate_may(c, MAY(FUNCTION_DEPLOY), &scope)) {
+        return true;
+    }
+    const struct asker k = asker_of(c, c->gate.asker);
+    const struct access_scope *within =
+        k.token != NULL ? &k.token->scope
+                        : access_scope_giving(k.user, &scope, MAY(FUNCTION_DEPLOY), k.now_ms);
+    return within != NULL && access_scope_holds(&scope, within) &&
+           gate_may(c, MAY(FUNCTION_DEPLOY), within);
+}
+
 bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_scope *space)
 {
     const struct peer *p = peer_find(c, peer);

@@ -2,6 +2,7 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/image_quota.h"
+#include "scheduler/state/image_uses.h"
 #include "scheduler/state/sso.h"
 
 #include <inttypes.h>
@@ -13,6 +14,9 @@ enum {
     REFUSAL_SHOWN_US = 600 * 1000000,
     LAYERS_LOOK_US = 60 * 1000000,
     RECOUNT_US = 10 * 1000000,
+    HIT_PRECISION_MS = 60 * 1000,
+    HITS_MAX = 256,         /* in one command */
+    CACHE_PERCENT_MAX = 70, /* Unused layers are evicted from a store that is fuller. */
     IMPORT_MS_MAX = 24 * 3600 * 1000,
     /* A namespace's further chunks are counted as if they all differed. */
     CHUNKS_COMPARED_MAX = 1 << 18,
@@ -32,6 +36,7 @@ struct uploads {
     uint64_t store_bytes, store_bytes_max;
     uint64_t collect_us; /* no collection is proposed before */
     uint64_t layers_us;  /* when to look for unused layers */
+    bool evicting, has_hits;
     /* The first and the latest of a run of uploads for images or a restore, in monotonic time. */
     uint64_t import_first_ms, import_last_ms;
     struct uploader *uploaders;
@@ -197,7 +202,8 @@ static bool namespace_find(const struct core *c, const struct peer *p, const cha
     if (!named && gate_may(c, MAY(IMAGE_CHANGE) | MAY(BACKUP_RESTORE), &access_cluster)) {
         return false;
     }
-    if (!named || !gate_may(c, MAY(FUNCTION_DEPLOY), &scope)) {
+    /* The leader itself names the function of an agent's upload. */
+    if (!named || (p->who.role != ROLE_AGENT && !gate_may(c, MAY(FUNCTION_DEPLOY), &scope))) {
         scope = deploy_scope(c, p);
     }
     *out = access_scope_namespace(&scope);
@@ -287,15 +293,124 @@ void uploads_collect(struct core *c, struct core_time now)
     core_submit(c, now, &cmd, on_collected, NULL);
 }
 
+static void on_evicted(void *data, struct status s, const char *message, uint64_t index)
+{
+    struct core *c = data;
+    (void)s;
+    (void)message;
+    (void)index;
+    if (c->uploads != NULL) {
+        c->uploads->evicting = false;
+    }
+}
+
+static uint64_t evictable_bytes(const struct catalog_image *list, const char *space)
+{
+    uint64_t bytes = 0;
+    for (; list != NULL; list = list->evict_next) {
+        bytes += space[0] == '\0' || strcmp(list->spec.space, space) == 0 ? list->spec.bytes : 0;
+    }
+    return bytes;
+}
+
+bool uploads_evict(struct core *c, struct core_time now, const char *space, uint64_t bytes)
+{
+    if (c->uploads == NULL || uploads_await_restore(c) ||
+        core_cluster_version(c) < IMAGE_STACKS_VERSION) {
+        return false;
+    }
+    if (!c->uploads->evicting && image_uses_evictable(&c->catalog, NULL, now.unix_ms) != NULL) {
+        const struct command cmd = {.type = COMMAND_IMAGE_GC,
+                                    .by = "scheduler",
+                                    .command_image_gc = {.grace_ms = grace_ms(c->uploads, now),
+                                                         .chunks_only = true,
+                                                         .evict_bytes = bytes,
+                                                         .evict_space = space}};
+        c->uploads->evicting = true;
+        core_submit(c, now, &cmd, on_evicted, c);
+    }
+    return c->uploads->evicting;
+}
+
+static uint64_t excess(uint64_t used, uint64_t bound)
+{
+    return used > bound ? used - bound : 0;
+}
+
+/* An upload that cannot fit anyway evicts nothing. Layers may share chunks, so an eviction may free
+ * less than their size; the upload then asks again. */
+bool uploads_make_space(struct core *c, struct core_time now, const char *space, uint64_t bytes)
+{
+    const struct uploads *all = c->uploads;
+    const struct stored_use use = uploads_use(c, now, space);
+    const uint64_t of_store = excess(all->store_bytes + bytes, all->store_bytes_max);
+    const uint64_t of_share = space[0] != '\0' ? excess(use.used + bytes, use.bound) : 0;
+    const uint64_t lacking = of_share > of_store ? of_share : of_store;
+    const struct catalog_image *list = image_uses_evictable(&c->catalog, NULL, now.unix_ms);
+    if (lacking == 0 || evictable_bytes(list, "") < lacking) {
+        return all->evicting;
+    }
+    const bool own_first = of_share > of_store && evictable_bytes(list, space) > 0;
+    return uploads_evict(c, now, own_first ? space : "", lacking);
+}
+
+void uploads_note_hit(const struct core *c, struct core_time now, const struct catalog_image *layer)
+{
+    if (c->uploads != NULL && core_cluster_version(c) >= IMAGE_STACKS_VERSION &&
+        now.unix_ms > catalog_image_used_ms(layer) + HIT_PRECISION_MS) {
+        images_find(&c->catalog.images, layer->ref)->hit = c->uploads->has_hits = true;
+    }
+}
+
+static void hits_record(struct core *c, struct core_time now)
+{
+    struct text refs[HITS_MAX];
+    size_t count = 0;
+    struct catalog_image *i = c->catalog.images.images;
+    for (; i != NULL && count < HITS_MAX; i = i->hh.next) {
+        refs[count].text = i->ref;
+        count += i->hit;
+        i->hit = false;
+    }
+    c->uploads->has_hits = i != NULL;
+    const struct command cmd = {.type = COMMAND_IMAGE_USE,
+                                .by = "scheduler",
+                                .command_image_use = {.images = refs, .images_count = count}};
+    core_submit(c, now, &cmd, on_collected, NULL);
+}
+
+/* A put is checked by the time of the last command, which stands still in an idle cluster. */
+static bool awaits_command(const struct core *c, const struct catalog_image *list)
+{
+    while (list != NULL && list->needed_ms + LAYER_GRACE_MS < c->catalog.time_ms) {
+        list = list->evict_next;
+    }
+    return list != NULL;
+}
+
 void uploads_tick(struct core *c, struct core_time now)
 {
-    if (c->uploads == NULL || now.mono_us < c->uploads->layers_us) {
+    struct uploads *all = c->uploads;
+    if (all != NULL && all->has_hits) {
+        hits_record(c, now);
+    }
+    if (all == NULL || now.mono_us < all->layers_us) {
         return;
     }
-    c->uploads->layers_us = now.mono_us + LAYERS_LOOK_US;
-    if (c->catalog.images.images != NULL && now.unix_ms > LAYER_GRACE_MS &&
-        layers_unused(&c->catalog, now.unix_ms - LAYER_GRACE_MS, NULL) > 0) {
+    all->layers_us = now.mono_us + LAYERS_LOOK_US;
+    const struct catalog_image *list = c->catalog.images.images == NULL
+                                           ? NULL
+                                           : image_uses_evictable(&c->catalog, NULL, now.unix_ms);
+    const uint64_t over = excess(all->store_bytes, all->store_bytes_max / 100 * CACHE_PERCENT_MAX);
+    if (list == NULL) {
+        return;
+    }
+    if (core_cluster_version(c) < IMAGE_STACKS_VERSION) {
         uploads_collect(c, now);
+    } else if (over > 0 || image_is_saved(&list->spec)) {
+        (void)uploads_evict(c, now, "", over);
+    } else if (awaits_command(c, list)) {
+        hits_record(c, now);
     }
 }
 

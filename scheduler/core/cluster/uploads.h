@@ -61,9 +61,17 @@ void uploads_full(const struct core *c, struct core_time now,
 void uploads_forget(struct core *c, const char *space);
 void uploads_close(struct core *c);
 
-/* On the leader: proposes the removal of unused layers and old chunks, at most every 10 minutes. */
+/* On the leader: proposes the removal of old chunks, at most every 10 minutes. */
 void uploads_collect(struct core *c, struct core_time now);
-/* On the leader: proposes a collection when layers are unused. */
+/* On the leader: proposes the eviction of unused layers, if that can make space for a refused
+ * upload of the namespace. Returns whether an eviction is in progress. */
+bool uploads_make_space(struct core *c, struct core_time now, const char *space, uint64_t bytes);
+/* The same for so many bytes, of a namespace or (if empty) of any. */
+bool uploads_evict(struct core *c, struct core_time now, const char *space, uint64_t bytes);
+/* Notes that a build reuses the layer. The next tick writes that to the log. */
+void uploads_note_hit(const struct core *c, struct core_time now,
+                      const struct catalog_image *layer);
+/* On the leader: records cache hits, and evicts unused layers from a store that is filling up. */
 void uploads_tick(struct core *c, struct core_time now);
 
 #endif

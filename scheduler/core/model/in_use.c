@@ -1,5 +1,6 @@
 #include "scheduler/core/model/in_use.h"
 
+#include "proto/builders.h"
 #include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
@@ -120,7 +121,9 @@ static bool names_secret(const struct catalog *c, const struct function_spec *sp
 static bool names_image(const struct catalog *c, const struct function_spec *spec,
                         const void *image)
 {
-    return image_is_in_spec(&c->images, spec, image);
+    const bool idle = spec->builder == BUILDER_STEP &&
+                      jobs_holds_queued(jobs_function_find(&c->jobs, spec->name)) == 0;
+    return !idle && image_is_in_spec(&c->images, spec, image);
 }
 
 bool spec_mounts_cache(const struct function_spec *spec, const char *name)

@@ -4,7 +4,8 @@
  * Only the leader knows what runs, so it checks a deletion before it proposes the command. The
  * replicas check the current revision and the canary again, because a deploy may be committed in
  * between. The removal of unused images and code keeps what any stored revision names, and the
- * history keeps the revisions that are in use.
+ * history keeps the revisions that are in use. Holds and saved sandboxes also use images, which
+ * the replicas know: scheduler/state/image_uses.h.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_CORE_MODEL_IN_USE_H

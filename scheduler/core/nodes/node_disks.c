@@ -15,6 +15,7 @@
 enum { SEARCH_US_PER_FUNCTION = 20, SEARCH_AHEAD_US_MAX = 200 * 1000 };
 
 struct sought {
+    const struct image_table *images;
     const struct stored_item *item;
     char hex[DIGEST_STRING_BYTES];
 };
@@ -23,6 +24,34 @@ static bool pin_has(const char *pin, const char *hex)
 {
     const char *colon = pin == NULL ? NULL : strrchr(pin, ':');
     return colon != NULL && strcmp(colon + 1, hex) == 0;
+}
+
+static bool stack_has(const struct catalog_image *top, const char *hex)
+{
+    bool found = pin_has(top->pin, hex);
+    for (size_t k = 0; k < top->spec.below_count && !found; k++) {
+        found = pin_has(top->spec.below[k].text, hex);
+    }
+    return found;
+}
+
+/* No revision names a saved sandbox or a cached step, but the next hold on that node may need it,
+ * and its base. The agent evicts them when it needs the space. */
+static bool holds_may_use(const struct sought *s)
+{
+    struct name space;
+    qname_namespace(s->item->function, &space);
+    const bool owned = s->item->kind == STORED_IMAGE && s->item->function[0] != '\0';
+    for (const struct catalog_image *i = owned ? s->images->images : NULL; i != NULL;
+         i = i->hh.next) {
+        if ((digest_compare(&i->spec.digest, &s->item->id) == 0 ||
+             (i->spec.below_count == 1 && pin_has(i->spec.below[0].text, s->hex))) &&
+            (catalog_image_is_step(i) || image_is_saved(&i->spec)) &&
+            strcmp(i->spec.space, space.text) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool revision_names(const struct catalog_revision *r, const struct sought *s)
@@ -36,7 +65,10 @@ static bool revision_names(const struct catalog_revision *r, const struct sought
         for (size_t k = 0; k < spec->layers_count && !named; k++) {
             named = pin_has(spec->layers[k].value, s->hex);
         }
-        return named || pin_has(spec->image, s->hex);
+        const struct catalog_image *top =
+            layer_pin_is_step(spec->image) ? images_find_pinned(s->images, spec->name, spec->image)
+                                           : NULL;
+        return named || pin_has(spec->image, s->hex) || (top != NULL && stack_has(top, s->hex));
     }
     for (size_t k = 0; k < spec->volumes_count && !named; k++) {
         struct name cache;
@@ -60,10 +92,11 @@ static bool function_names(const struct catalog_function *f, const struct sought
 static const char *correction_of(struct core *c, struct core_time now,
                                  const struct stored_item *item)
 {
-    struct sought s = {.item = item};
+    struct sought s = {.images = &c->catalog.images, .item = item};
     digest_format(&item->id, s.hex);
     if (item->kind == STORED_SNAPSHOT || item->kind >= STORED_KINDS ||
-        function_names(catalog_function_find(&c->catalog, item->function), &s)) {
+        function_names(catalog_function_find(&c->catalog, item->function), &s) ||
+        holds_may_use(&s)) {
         return NULL;
     }
     if (item->kind == STORED_CODE && item->function[0] != '\0') {

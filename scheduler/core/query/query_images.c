@@ -1,9 +1,14 @@
 /* skep image list and skep image show. */
+#include "common/hex.h"
+#include "proto/codec.h"
 #include "proto/image_run.h"
+#include "scheduler/core/access/image_rights.h"
+#include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/in_use.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/image_forms.h"
 #include "scheduler/state/image_quota.h"
+#include "scheduler/state/image_uses.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -17,6 +22,9 @@ static bool is_seen(const struct core *c, const struct catalog_image *i)
     if (!image_is_owned(&i->spec)) {
         return true;
     }
+    if (image_is_saved(&i->spec)) {
+        return false;
+    }
     (void)snprintf(space.text, sizeof space.text, "%s", i->spec.space);
     if (gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &space) && gate_reads_code(c, &space)) {
         return true;
@@ -26,11 +34,14 @@ static bool is_seen(const struct core *c, const struct catalog_image *i)
     return user != NULL && gate_sees(c, user) && gate_reads_code(c, &function);
 }
 
-static void image_row(const struct core *c, struct table *t, const struct catalog_image *i)
+/* maybe_used: false spares the search for its users. */
+static void image_row(const struct core *c, struct table *t, const struct catalog_image *i,
+                      bool maybe_used)
 {
-    const struct in_use_by by = in_use_image(c, t->now, i);
-    const char *user =
-        by.revision != NULL ? by.revision->spec.name : images_user(&c->catalog, i, true);
+    const struct in_use_by by = maybe_used ? in_use_image(c, t->now, i) : (struct in_use_by){0};
+    const char *user = by.revision != NULL ? by.revision->spec.name
+                       : maybe_used        ? images_user(&c->catalog, i, true)
+                                           : NULL;
     char hex[DIGEST_STRING_BYTES];
     digest_format(&i->spec.digest, hex);
     char name[CATALOG_IMAGE_REF_BYTES];
@@ -48,6 +59,11 @@ static void image_row(const struct core *c, struct table *t, const struct catalo
     put_number(t, "index", i->index);
     put(t, "built_in_cluster", VALUE_TEXT, i->spec.built ? "yes" : "no");
     put_bool(t, "in_use", by.how != IN_USE_NO);
+    put(t, "kind", VALUE_TEXT,
+        catalog_image_is_step(i)    ? "step"
+        : catalog_image_is_layer(i) ? "layer"
+                                    : "image");
+    put_number(t, "depth", i->spec.below_count + 1);
     const struct digests *lost = c->member_health.lost_revisions;
     if (lost != NULL && digests_find(lost, &i->spec.digest) != NULL) {
         put_bool(t, "incomplete", true);
@@ -59,9 +75,13 @@ struct status ask_images(const struct core *c, const struct query *q, struct tab
 {
     (void)q;
     (void)msg;
+    image_uses_mark(&c->catalog, NULL);
     for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
         if (is_seen(c, i)) {
-            image_row(c, t, i);
+            image_row(c, t, i, i->needed_ms == IMAGE_NEEDED_NOW);
+            if (catalog_image_is_layer(i) && i->needed_ms != IMAGE_NEEDED_NOW) {
+                put_number(t, "unused_since_ms", i->needed_ms);
+            }
         }
     }
     return status_ok();
@@ -79,6 +99,36 @@ static void put_texts(struct table *t, const char *key, const struct text *texts
     (void)mem_must(status_is_ok(ended) ? t : NULL);
     put(t, key, VALUE_TEXT, (const char *)all.data);
     buffer_close(&all);
+}
+
+/* The exact configuration, which a build inherits, as a command_image_put in hexadecimal. Whoever
+ * knew the chunk lists could put the same files under another name. */
+static struct status put_spec(struct table *t, struct image_spec spec)
+{
+    struct buffer encoded = {0};
+    spec.lists = spec.content_lists = spec.build_keys = bytes_of(NULL, 0);
+    const struct command cmd = {.type = COMMAND_IMAGE_PUT, .command_image_put.spec = &spec};
+    char *hex = status_is_ok(command_encode(&cmd, &encoded))
+                    ? arena_alloc(&t->arena, 2 * encoded.size + 1)
+                    : NULL;
+    if (hex != NULL) {
+        hex_format(bytes_of(encoded.data, encoded.size), hex);
+        put(t, "spec", VALUE_TEXT, hex);
+    }
+    buffer_close(&encoded);
+    return status_of(hex == NULL ? STATUS_NOMEM : STATUS_OK);
+}
+
+static void put_stack(const struct core *c, struct table *t, const struct catalog_image *top)
+{
+    struct catalog_image *stack[IMAGE_STACK_MAX];
+    uint64_t bytes = 0;
+    for (size_t k = images_stack(&c->catalog.images, top, stack); k > 0; k--) {
+        bytes += stack[k - 1]->spec.bytes;
+    }
+    put_texts(t, "below", top->spec.below, top->spec.below_count);
+    put_number(t, "total_bytes", bytes);
+    put_bool(t, "built_with_secrets", top->spec.with_secrets);
 }
 
 static void put_user(struct table *t, const struct image_run *run)
@@ -127,20 +177,34 @@ static struct status image_named(const struct core *c, const char *text,
     TRY(digest_parse(mark + strlen(BUILD_KEY_MARK), &key, msg));
     (void)snprintf(name, sizeof name, "%.*s", (int)(mark - text), text);
     *out = images_find_built(&c->catalog.images, name, &key);
-    const bool usable = *out != NULL && ((*out)->spec.built || !images_must_be_built(&c->catalog));
+    const bool usable =
+        *out != NULL &&
+        (catalog_image_is_step(*out) ? status_is_ok(image_rights_check(c, *out, NULL))
+                                     : (*out)->spec.built || !images_must_be_built(&c->catalog));
     return usable ? status_ok() : images_unknown(text, msg);
 }
 
-/* name: [NAMESPACE/]NAME[@sha256:DIGEST], or a layer with BUILD_KEY_MARK. */
+/* name: [NAMESPACE/]NAME[@sha256:DIGEST], or a layer with BUILD_KEY_MARK. after: "spec" adds that column. */
 struct status ask_image(const struct core *c, const struct query *q, struct table *t,
                         struct errmsg *msg)
 {
     const struct catalog_image *i;
     TRY(image_named(c, q->name, &i, msg));
-    if (!is_seen(c, i)) {
+    /* The deployer of one function builds on the namespace's images, but cannot browse layers. */
+    const bool by_key = strstr(q->name, BUILD_KEY_MARK) != NULL;
+    const bool deploys = image_is_owned(&i->spec) && gate_deploys_within(c, i->spec.space);
+    const bool is_base = by_key ? catalog_image_is_step(i)
+                                : !catalog_image_is_layer(i) || strchr(q->name, '@') != NULL;
+    if (!(deploys && is_base) && !is_seen(c, i)) {
         return images_unknown(q->name, msg);
     }
-    image_row(c, t, i);
+    if (by_key && deploys) {
+        uploads_note_hit(c, t->now, i);
+    }
+    image_row(c, t, i, true);
+    if (catalog_image_is_step(i)) {
+        put_stack(c, t, i);
+    }
     const struct image_lists stored = image_spec_stored(&i->spec);
     put_number(t, "chunks", image_lists_chunks(&stored));
     put_texts(t, "env", i->spec.env, i->spec.env_count);
@@ -150,5 +214,6 @@ struct status ask_image(const struct core *c, const struct query *q, struct tabl
     if (i->spec.run_count > 0) {
         put_run(t, i->spec.run);
     }
-    return status_ok();
+    return query_has(q->after) && strcmp(q->after, "spec") == 0 ? put_spec(t, i->spec)
+                                                                : status_ok();
 }

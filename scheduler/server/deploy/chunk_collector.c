@@ -55,9 +55,10 @@ void chunk_collector_request(struct server *s)
 
 void chunk_collector_applied(struct server *s, const struct command *cmd, struct status outcome)
 {
-    const bool deletes = cmd->type == COMMAND_FUNCTION_DELETE ||
-                         cmd->type == COMMAND_IMAGE_DELETE || cmd->type == COMMAND_NAMESPACE_END ||
-                         cmd->type == COMMAND_IMAGE_GC;
+    const bool deletes =
+        cmd->type == COMMAND_FUNCTION_DELETE || cmd->type == COMMAND_IMAGE_DELETE ||
+        cmd->type == COMMAND_NAMESPACE_END || cmd->type == COMMAND_IMAGE_GC ||
+        core_catalog(s->core)->images.removed_index == core_catalog(s->core)->index;
     /* A replayed deletion must not remove the chunks of an upload that the restart interrupted. */
     const bool is_new = core_is_leader(s->core) ||
                         (s->start_log_known && core_catalog(s->core)->index > s->start_log_last);

@@ -177,6 +177,8 @@ static void refusal_take(struct server *s, struct deploy_job *job, size_t at, co
                    "no quorum of schedulers has space for the %s; scheduler %.63s: %.300s",
                    job->is_image ? "image" : "code", s->outbound[at].name, why);
     if (job->peers[at].refusals++ == 0) {
+        (void)uploads_evict(s->core, server_now(s), "",
+                            job->is_image ? job->image.bytes : job->spec.package_bytes);
         chunk_collector_request(s);
     }
     for (size_t i = 0; i < count; i++) {
@@ -758,6 +760,12 @@ void deploys_receive(struct server *s, struct session *from, const struct messag
 
 void image_put_receive(struct server *s, struct session *from, const struct message *m)
 {
+    const char *name = m->image_put.spec->name;
+    if (strcmp(name, LAYER_STEP_NAME) == 0 || strcmp(name, LAYER_SAVED_NAME) == 0) {
+        session_reply(s, from, m->request, STATUS_INVALID,
+                      "name: is reserved for build steps and saved sandboxes; choose another name");
+        return;
+    }
     job_receive(s, from, m);
 }
 

@@ -104,9 +104,10 @@ static struct status admit(struct server *s, struct open_upload *u, const struct
         chunk_collector_request(s);
         uploads_collect(s->core, server_now(s));
     }
-    return u->id != 0 && now_us < u->wait_until_us && space_may_come(s, u)
-               ? status_of(STATUS_UNAVAILABLE)
-               : taken;
+    const bool may_come = space_may_come(s, u) ||
+                          uploads_make_space(s->core, server_now(s), u->space.text, upload->bytes);
+    return u->id != 0 && now_us < u->wait_until_us && may_come ? status_of(STATUS_UNAVAILABLE)
+                                                               : taken;
 }
 
 static void reserved_set(struct server *s, struct open_upload *u, uint64_t bytes)

@@ -308,9 +308,30 @@ static struct status machines_add(struct merge *m, struct errmsg *msg)
     return status_ok();
 }
 
-static struct status records_add(struct merge *m, struct errmsg *msg)
+/* A user who has joined this cluster gets the saved sandboxes that the name owned in the backup,
+ * except under a name that is taken here. */
+static struct status images_add(struct merge *m, struct errmsg *msg)
 {
     TRY(unless_limit(images_import(&m->next.images, &m->backup, msg)));
+    for (const struct catalog_image *old = m->saved.images.images; old != NULL;
+         old = old->hh.next) {
+        struct catalog_image *i = images_find(&m->next.images, old->ref);
+        if (i == NULL || !image_is_saved(&i->spec)) {
+            continue;
+        }
+        const struct catalog_image *own = images_find_saved(&m->cluster->images, &i->spec);
+        if (!image_has_owner(&m->saved, old) || (own != NULL && strcmp(own->ref, i->ref) != 0)) {
+            i->spec.saved_name = "";
+        }
+        i->used_ms = m->out.time_ms;
+    }
+    images_remove_orphans(&m->next);
+    return status_ok();
+}
+
+static struct status records_add(struct merge *m, struct errmsg *msg)
+{
+    TRY(images_add(m, msg));
     for (size_t i = 0; i < m->backup.domains_count; i++) {
         domains_put_if_free(&m->next, &m->backup.domains[i]);
     }

@@ -74,6 +74,8 @@ static void a_name_in_a_namespace_selects_each_record_of_the_object(void **state
         {"volume.mount", "shop/*", "in=shop/f access=write command=delete volume=x"},
         {"image.put", "x", "digest=ab namespace=shop"},
         {"image.delete", "shop/x@sha256:ab", ""},
+        {"saved.delete", "shop/x", "user=ivy"},
+        {"saved.put", "x", "namespace=shop user=ivy function=shop/f"},
         {"function.rollback", "shop/f", "revision=ab image=x"},
         {"schedule.run", "shop/f", "in=shop/f schedule=x"},
         {"api_token.create", "x", "role=invoker in=shop"}};
