@@ -34,8 +34,14 @@ skep_library(skep_cli
     syntax.c
     syntax_fields.c
     syntax_rows.c
+    build/base_image.c
     build/build_context.c
     build/dockerfile.c
+    build/driver.c
+    build/step_files.c
+    build/step_images.c
+    build/step_layer.c
+    build/step_sandbox.c
     commands/login_gateway.c
     commands/restore_advice.c
     commands/verb_access.c
@@ -139,6 +145,7 @@ skep_library(skep_cli
     deploy/source_stamp.c
     deploy/start_report.c
     deploy/start_wait.c
+    deploy/step_outcomes.c
     dev/dev.c
     dev/dev_config.c
     dev/dev_context.c
@@ -204,6 +211,7 @@ skep_library(skep_cli
     host/host_trial.c
     host/membership.c
     host/recovery_file.c
+    packages/base_pull.c
     packages/build.c
     packages/conda.c
     packages/conda_channels.c

@@ -14,6 +14,7 @@
 #include "cli/deploy/release_plan.h"
 #include "cli/deploy/release_wait.h"
 #include "cli/deploy/remote_deploy.h"
+#include "cli/deploy/step_outcomes.h"
 #include "common/manifest/root.h"
 #include "common/manifest/web.h"
 
@@ -129,8 +130,9 @@ static void commit_tell(struct deployment *d, bool deployed, json_t *rows)
         function_url_ask(d->cli, d->client, d->spec.name, url);
     }
     (void)json_array_append_new(
-        rows, json_pack("{s:s, s:s, s:I, s:s*}", "name", d->spec.name, "revision", d->revision,
-                        "index", (json_int_t)d->index, "url", d->spec.web ? url : NULL));
+        rows, json_pack("{s:s, s:s, s:I, s:s*, s:o*}", "name", d->spec.name, "revision",
+                        d->revision, "index", (json_int_t)d->index, "url", d->spec.web ? url : NULL,
+                        "steps", step_outcomes_json(d)));
     if (!deployed) {
         return;
     }

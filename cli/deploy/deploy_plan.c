@@ -5,6 +5,7 @@
 
 #include "cli/common/builder_files.h"
 #include "cli/deploy/release_plan.h"
+#include "cli/deploy/step_outcomes.h"
 #include "common/function/image_ref.h"
 #include "common/hex.h"
 #include "common/manifest/packages.h"
@@ -135,6 +136,9 @@ static struct status changes_find(struct plan *p)
     }
     TRY(manifest_diff(before, after, &p->arena, &p->changes));
     for (struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        if (step_outcomes_are_pending(p->deployment) && strcmp(c->path, "image") == 0) {
+            c->after = "(not built yet)";
+        }
         for (size_t i = 0; i < p->deployment->layers_count && c->after != NULL; i++) {
             const struct deployment_layer *layer = &p->deployment->layers[i];
             c->after = digest_is_zero(&layer->digest) && strcmp(c->after, layer->pin) == 0
@@ -159,6 +163,10 @@ static struct status changes_find(struct plan *p)
 static struct status revision_find(struct plan *p)
 {
     struct digest revision;
+    if (step_outcomes_are_pending(p->deployment)) {
+        (void)snprintf(p->revision, sizeof p->revision, "unknown");
+        return status_ok();
+    }
     if (p->spec.image[0] != '\0' && !packages_make_image(&p->spec)) {
         image_resolve(p);
     }
@@ -367,6 +375,7 @@ static json_t *plan_json(const struct plan *p, json_t *missing_secrets)
         files_json(&p->deployment->code->files), "missing_secrets", missing_secrets, "fits",
         p->fits);
     (void)json_object_set_new(plan, "layers", layers_json(p->deployment));
+    (void)json_object_set_new(plan, "steps", step_outcomes_json(p->deployment));
     (void)json_object_set_new(plan, "denied", json_string(p->denied.text));
     return plan;
 }
@@ -515,6 +524,7 @@ int deploy_plan(const struct deployment *d, const struct record *current, json_t
     } else {
         text_print(&p);
         layers_print(d);
+        step_outcomes_print(d);
         release_plan_tell(d, current, p.revision, NULL);
     }
     json_decref(missing_secrets);

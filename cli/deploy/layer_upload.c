@@ -168,3 +168,9 @@ bool layer_upload_all(struct deployment *d, bool again, int *code)
     }
     return ok;
 }
+
+bool layer_upload_one(const struct deployment *d, const struct deployment_layer *layer, int *code)
+{
+    struct layer_upload u = {.deployment = d, .renewed_ms = clock_now_ms(clock_real())};
+    return stack_send(&u, layer, code);
+}

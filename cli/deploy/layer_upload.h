@@ -9,5 +9,7 @@
 /* again: the leader has refused the deploy, so earlier uploads of this command do not count. On
  * failure it has printed the reason and set *code. */
 bool layer_upload_all(struct deployment *d, bool again, int *code);
+/* The same for a layer that is not among the function's, such as the base of a build. */
+bool layer_upload_one(const struct deployment *d, const struct deployment_layer *layer, int *code);
 
 #endif

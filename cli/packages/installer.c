@@ -108,11 +108,15 @@ static const char *order_make(const struct deployment *d, struct build *b, enum 
     const size_t place = d->functions[d->at].place;
     json_auto_t *order = json_pack(
         "{s:i, s:i, s:s, s:s?, s:s?, s:s?, s:b, s:b, s:O?}", "function", (int)place, "set",
-        (int)set, "lock_name", lock_name_of(b, &d->manifest, place, set), "lock", b->lock, "python",
-        p->python_version, "conda_lock", set == SET_PIP ? p->conda_lock : NULL, "conda_gpu",
-        p->conda_gpu, "locked", p->locked, "above", d->cli->above);
-    const bool whole = json_object_set_new(order, "stacks", json_boolean(p->stacks)) == 0 &&
-                       json_object_set_new(order, "parts", installer_parts_encode(b)) == 0;
+        (int)set, "lock_name",
+        set == SET_IMAGE ? b->lock_name : lock_name_of(b, &d->manifest, place, set), "lock",
+        b->lock, "python", p->python_version, "conda_lock", set == SET_PIP ? p->conda_lock : NULL,
+        "conda_gpu", p->conda_gpu, "locked", p->locked, "above", d->cli->above);
+    const bool whole =
+        json_object_set_new(order, "image",
+                            json_string(set == SET_IMAGE ? b->named.items[0] : "")) == 0 &&
+        json_object_set_new(order, "stacks", json_boolean(p->stacks)) == 0 &&
+        json_object_set_new(order, "parts", installer_parts_encode(b)) == 0;
     return whole ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
 }
 

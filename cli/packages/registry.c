@@ -72,13 +72,21 @@ static struct status registry_lock_check(struct build *b)
                              b->lock_name, reference);
 }
 
+struct status registry_lock_make(struct build *b)
+{
+    const char *pinned = "";
+    TRY(reference_pin(b, b->named.items[0], &pinned));
+    b->lock = build_text(b, "%s\n", pinned);
+    return status_ok();
+}
+
 static struct status registry_install(struct build *b)
 {
     const char *reference = b->named.items[0];
-    const char *pinned = b->lock != NULL ? build_lines(b, b->lock).items[0] : "";
     struct words command = {0};
     TRY(build_need_tool(b, "skopeo", ADVICE));
-    TRY(b->lock == NULL ? reference_pin(b, reference, &pinned) : status_ok());
+    TRY(b->lock == NULL ? registry_lock_make(b) : status_ok());
+    const char *pinned = build_lines(b, b->lock).items[0];
     b->lock = build_text(b, "%s\n", pinned);
     WORDS_ADD(b, &command, "skopeo", "--override-os=linux", "--override-arch=amd64", "copy",
               "--retry-times=2", pinned, build_text(b, "dir:%s", b->tree),

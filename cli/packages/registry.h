@@ -10,4 +10,8 @@
 NODISCARD struct status registry_image_build(const char *reference, struct image_built *out,
                                              struct errmsg *msg);
 
+struct build;
+/* Sets b->lock. It runs no tool for a reference with a digest. */
+NODISCARD struct status registry_lock_make(struct build *b);
+
 #endif

@@ -54,22 +54,36 @@ static bool gives_up(const struct sandbox *s)
     return interrupted != 0 || clock_now_ms(clock_real()) >= h->until_ms;
 }
 
-static struct status function_prepare(struct builder_hold *h, struct errmsg *msg)
+struct status builder_hold_ask(struct client *c, const struct message *m, struct name *detail,
+                               struct errmsg *msg)
 {
-    const struct message m = {.type = MESSAGE_ADMIN,
-                              .admin = {.action = BUILDER_ACTION, .name = h->function.text}};
     struct arena a = {0};
     struct status s = status_of(STATUS_UNKNOWN);
     for (int tries = 0; s.code == STATUS_UNKNOWN && tries < PREPARE_TRIES_MAX; tries++) {
         const char *text, *leader;
         struct message answer;
-        s = client_ask(h->client, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+        s = client_ask(c, m, CLIENT_REQUEST_MS, &a, &answer, msg);
         if (status_is_ok(s)) {
             s = client_answer_status(&answer, &text, &leader);
             s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
         }
+        if (status_is_ok(s) && detail != NULL && answer.type == MESSAGE_REPLY) {
+            const struct bytes name = answer.reply.detail;
+            s = qname_parse("the reply", (const char *)name.data, name.size, detail, msg);
+        }
     }
     arena_close(&a);
+    return s;
+}
+
+static struct status function_prepare(struct builder_hold *h, struct function_spec *needs,
+                                      struct errmsg *msg)
+{
+    const struct message action = {.type = MESSAGE_ADMIN,
+                                   .admin = {.action = BUILDER_ACTION, .name = h->function.text}};
+    const struct message deploy = {.type = MESSAGE_DEPLOY, .deploy.spec = needs};
+    const struct status s =
+        builder_hold_ask(h->client, needs != NULL ? &deploy : &action, NULL, msg);
     return client_leader_reads(h->client) >= BUILDER_VERSION || s.code == STATUS_UNAVAILABLE ||
                    s.code == STATUS_DENIED
                ? s
@@ -94,18 +108,41 @@ static struct status hold_create(struct builder_hold *h, struct errmsg *msg)
     return s;
 }
 
+/* The leader may delete an idle builder of steps just before the hold. */
+static struct status instance_get(struct builder_hold *h, struct function_spec *needs,
+                                  struct errmsg *msg)
+{
+    for (int tries = 1;; tries++) {
+        TRY(function_prepare(h, needs, msg));
+        struct status s = hold_create(h, msg);
+        s = status_is_ok(s) ? sandbox_await(&h->sandbox, h->client, msg) : s;
+        if (s.code != STATUS_NOT_FOUND || needs == NULL || tries == PREPARE_TRIES_MAX) {
+            return s;
+        }
+    }
+}
+
 struct status builder_hold_open(struct builder_hold *h, struct client *c, const char *function,
                                 uint64_t wait_ms, struct errmsg *msg)
 {
-    *h = (struct builder_hold){
-        .sandbox = {.function = h->function.text, .timeout_ms = TIMEOUT_MS, .gives_up = gives_up},
-        .client = c,
-        .until_ms = clock_now_ms(clock_real()) + wait_ms};
+    const struct builder_order order = {.function = function, .wait_ms = wait_ms};
+    return builder_hold_order(h, c, &order, msg);
+}
+
+struct status builder_hold_order(struct builder_hold *h, struct client *c,
+                                 const struct builder_order *order, struct errmsg *msg)
+{
+    const char *function = order->function;
+    *h = (struct builder_hold){.sandbox = {.function = h->function.text,
+                                           .timeout_ms = TIMEOUT_MS,
+                                           .options = order->options,
+                                           .gives_up = gives_up},
+                               .client = c,
+                               .until_ms = clock_now_ms(clock_real()) + order->wait_ms};
     (void)snprintf(h->function.text, sizeof h->function.text, "%s", function);
     signals_catch();
-    struct status s = function_prepare(h, msg);
-    s = status_is_ok(s) ? hold_create(h, msg) : s;
-    s = status_is_ok(s) ? sandbox_await(&h->sandbox, c, msg) : s;
+    struct status s = instance_get(h, order->needs, msg);
+    h->until_ms = UINT64_MAX; /* A save asks gives_up too. */
     if (interrupted != 0) {
         s = status_fail(msg, STATUS_CANCELED, "interrupted");
     } else if (s.code == STATUS_CANCELED) {

@@ -27,6 +27,20 @@ NODISCARD struct status builder_hold_open(struct builder_hold *h, struct client 
                                           const char *function, uint64_t wait_ms,
                                           struct errmsg *msg);
 
+struct builder_order {
+    const char *function;
+    uint64_t wait_ms;
+    struct function_spec *needs; /* of a build step (common/manifest/step_needs.h); or NULL */
+    struct hold_options options; /* borrowed while the hold is open */
+};
+
+/* As builder_hold_open. */
+NODISCARD struct status builder_hold_order(struct builder_hold *h, struct client *c,
+                                           const struct builder_order *order, struct errmsg *msg);
+/* Sends a request that is safe to repeat. `detail`, which may be NULL, gets that of the reply. */
+NODISCARD struct status builder_hold_ask(struct client *c, const struct message *m,
+                                         struct name *detail, struct errmsg *msg);
+
 struct builder_command {
     struct exec_words arg, env;
     struct bytes head;  /* the start of its standard input */

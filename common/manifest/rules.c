@@ -399,7 +399,8 @@ static struct status new_rules(const struct manifest_checker *c, const struct fu
         return REFUSE(c, "packages.scripts", "needs packages.npm");
     }
     TRY(build_keys_rules(c, s));
-    if (is(s->root, "writable") && is(s->image, "") && s->packages_debian_count == 0) {
+    if (is(s->root, "writable") && s->builder == 0 && is(s->image, "") &&
+        s->packages_debian_count == 0) {
         return REFUSE(c, "root", "writable needs an image; set image or packages.debian");
     }
     return egress_rules(c, s);

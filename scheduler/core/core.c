@@ -15,6 +15,7 @@
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/cluster/quotes.h"
+#include "scheduler/core/cluster/step_builders.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/handlers.h"
 #include "scheduler/core/invocations/attempts.h"
@@ -557,6 +558,7 @@ void core_tick(struct core *c, struct core_time now)
     gateways_tick(c, now);
     gateway_routes_tick(c, now);
     uploads_tick(c, now);
+    step_builders_tick(c, now);
 }
 
 /* ---- Statistics and lookups ---- */

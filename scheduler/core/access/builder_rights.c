@@ -51,10 +51,16 @@ static bool is_installer(const char *function, const struct name *space)
     return builder_installs(builder_named(function)) && is_in(function, space);
 }
 
-static bool holds_installer(const struct core *c, struct id128 invocation, const struct name *space)
+static bool may_hold(const char *function, const struct name *space)
+{
+    return is_installer(function, space) ||
+           (builder_named(function) == BUILDER_STEP && is_in(function, space));
+}
+
+static bool is_build_hold(const struct core *c, struct id128 invocation, const struct name *space)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    return j != NULL && is_installer(j->function->name, space);
+    return j != NULL && may_hold(j->function->name, space);
 }
 
 static bool query_is_needed(const char *what)
@@ -75,7 +81,7 @@ static bool action_is_needed(const struct core *c, const struct admin *a, const 
     struct id128 id;
     if (strcmp(a->action, "invocation.cancel") == 0) {
         return status_is_ok(id_parse(a->name, INVOCATION_PREFIX, &id, NULL)) &&
-               holds_installer(c, id, space);
+               is_build_hold(c, id, space);
     }
     return strcmp(a->action, BUILDER_ACTION) == 0 && is_installer(a->name, space);
 }
@@ -100,11 +106,14 @@ static bool is_needed(const struct core *c, const struct message *m, const struc
     case MESSAGE_ADMIN:
         return action_is_needed(c, &m->admin, space);
     case MESSAGE_SPAWN:
-        return m->spawn.hold == HOLD_EXEC && is_installer(m->spawn.function, space);
+        return m->spawn.hold == HOLD_EXEC && may_hold(m->spawn.function, space);
     case MESSAGE_OUTCOME_QUERY:
-        return holds_installer(c, m->outcome_query.invocation, space);
+        return is_build_hold(c, m->outcome_query.invocation, space);
     case MESSAGE_CALL:
-        return !id_is_zero(m->call.hold) && is_installer(m->call.function, space);
+        return !id_is_zero(m->call.hold) && may_hold(m->call.function, space);
+    case MESSAGE_HOLD_SAVE:
+        return builder_named(m->hold_save.function) == BUILDER_STEP &&
+               is_in(m->hold_save.function, space);
     default:
         return false;
     }

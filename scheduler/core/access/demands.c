@@ -81,6 +81,36 @@ static void demand_builder(const struct asker *k, const char *name, struct reque
     r->object = name;
 }
 
+/* A step's layer can become part of whatever its owner deploys, and may contain its secrets. */
+static void demand_step(const struct function_spec *builder, struct request *r)
+{
+    const struct access_scope owner = access_scope_of(builder->builds_for);
+    const struct access_scope space = access_scope_namespace(&owner);
+    const bool shared = builder_named(builder->builds_for) != BUILDER_NONE;
+    demand(r, MAY(FUNCTION_DEPLOY), shared ? &space : &owner);
+    if (builder->secrets_count > 0) {
+        demand(r, MAY(SECRET_WRITE), &space);
+    }
+    r->object = builder->name;
+}
+
+/* Returns whether the name is a builder's. A builder of steps may just have been deleted. */
+static bool demand_builder_hold(const struct core *c, const struct asker *k, const char *name,
+                                struct request *r)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, name);
+    const struct function_spec *spec = f != NULL ? &catalog_current(f)->spec : NULL;
+    if (spec != NULL ? spec->builder == BUILDER_NONE : builder_named(name) != BUILDER_STEP) {
+        return false;
+    }
+    if (spec != NULL && spec->builder == BUILDER_STEP) {
+        demand_step(spec, r);
+    } else {
+        demand_builder(k, name, r);
+    }
+    return true;
+}
+
 static void demand_cache(struct request *r, const char *name)
 {
     const struct access_scope named = access_scope_of(name);
@@ -468,8 +498,7 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         demand(r, rights, NULL);
         break;
     case OBJECT_NAMED:
-        if (message_names_hold(m) && builder_of_function(c, name_in(m)) != BUILDER_NONE) {
-            demand_builder(k, name_in(m), r);
+        if (message_names_hold(m) && demand_builder_hold(c, k, name_in(m), r)) {
             break;
         }
         if (m->type == MESSAGE_QUERY && m->query.name[0] == '\0') {
@@ -485,6 +514,10 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         demand_scope(r, m->query.name);
         break;
     case OBJECT_SPEC:
+        if (m->deploy.spec->builder == BUILDER_STEP) {
+            demand_step(m->deploy.spec, r);
+            break;
+        }
         demand_named(r, rights, m->deploy.spec->name);
         demand_revision(k, r, m->deploy.spec, NULL);
         demand_root(c, m->deploy.spec, r);

@@ -1,5 +1,6 @@
 #include "scheduler/core/nodes/node_disks.h"
 
+#include "common/manifest/step_needs.h"
 #include "proto/stored_kind.h"
 #include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
@@ -70,6 +71,7 @@ static bool revision_names(const struct catalog_revision *r, const struct sought
                                            : NULL;
         return named || pin_has(spec->image, s->hex) || (top != NULL && stack_has(top, s->hex));
     }
+    named = step_needs_cache_is_of(s->item->cache, spec->name);
     for (size_t k = 0; k < spec->volumes_count && !named; k++) {
         struct name cache;
         named = volume_is_cache(&spec->volumes[k]) &&

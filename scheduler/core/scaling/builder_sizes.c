@@ -6,6 +6,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/scaling/quotas.h"
+#include "scheduler/state/isolation_policy.h"
 
 #include <string.h>
 
@@ -72,31 +73,54 @@ static bool can_grow(const struct core *c, const struct name *space,
 struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time now,
                                           const struct function_spec *builder)
 {
-    const bool gvisor = builder->builder == BUILDER_INSTALL_GVISOR;
+    const bool gvisor = builder->builder == BUILDER_INSTALL_GVISOR || isolation_is_gvisor(builder);
     const struct node *best = NULL;
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         if (may_build(c, n, builder) && n->mode == NODE_MODE_NORMAL &&
+            (builder->builder != BUILDER_STEP || n->writable_root) &&
             (!gvisor || n->gvisor[0] != '\0') && is_better(n, best)) {
             best = n;
         }
     }
     /* Without a node, these are for the node that a pool will add. */
-    struct builder_sizes s = {1000, 2 * GIB, 8 * GIB, true, core_settled(c, now), false};
+    struct builder_sizes s = {1000, 2 * GIB, 8 * GIB, true, core_settled(c, now), false, 4 * GIB};
     if (best != NULL) {
         s.cpu_millis = (uint32_t)halved_to_fit(1000, 125, best->cpu_millis / 2);
         s.memory_bytes = halved_to_fit(4 * GIB, 256 * MIB, best->memory_bytes / 4);
         s.disk_bytes = halved_to_fit(32 * GIB, 64 * MIB, best->volumes.disk_bytes / 4);
         s.egress = best->egress;
+        s.memory_limit_bytes = best->memory_bytes < 8 * GIB ? best->memory_bytes / 2 : 4 * GIB;
     }
     struct name space;
     qname_namespace(builder->name, &space);
     const struct quota q = quota_read(&c->catalog, space.text);
     s.cpu_millis = (uint32_t)halved_to_fit(s.cpu_millis, 125, (uint64_t)q.limits[QUOTA_CPU] / 2);
     s.memory_bytes = halved_to_fit(s.memory_bytes, 256 * MIB, (uint64_t)q.limits[QUOTA_MEMORY] / 4);
+    if (q.limits[QUOTA_MEMORY] != QUOTA_NONE) {
+        s.memory_limit_bytes = s.memory_bytes;
+    }
     s.cpu_millis = (uint32_t)setting_or(c, BUILDER_SETTINGS "cpu", UNIT_CPU, s.cpu_millis);
     s.memory_bytes = setting_or(c, BUILDER_SETTINGS "memory", UNIT_BYTES, s.memory_bytes);
     s.disk_bytes = setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, s.disk_bytes);
     s.grows =
         setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, 0) == 0 && can_grow(c, &space, builder);
     return s;
+}
+
+struct status builder_root_check(const struct core *c, struct core_time now,
+                                 const struct function_spec *builder, struct errmsg *msg)
+{
+    const struct node *unable = NULL;
+    bool may_come = c->pools != NULL || !core_settled(c, now);
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        may_come = may_come || (n->writable_root && (!node_ready(n) || may_build(c, n, builder)));
+        unable = may_build(c, n, builder) ? n : unable;
+    }
+    return may_come || unable == NULL
+               ? status_ok()
+               : status_fail(msg, STATUS_UNSUPPORTED,
+                             "no node has the writable root that build steps need (%s: %.120s). "
+                             "Run an agent as root on Linux 5.19 or later, such as with skep dev "
+                             "--sudo; or build the image elsewhere, and use skep image import",
+                             unable->name, unable->writable_root_why);
 }

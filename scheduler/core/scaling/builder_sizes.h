@@ -11,10 +11,16 @@ struct builder_sizes {
     bool egress;                       /* false: the nodes cannot give an instance a network */
     bool settled;                      /* false: this leader has not heard from all nodes yet */
     bool grows;                        /* false: each step has the disk of the last */
+    uint64_t memory_limit_bytes;       /* of a function without resources.memory on that node */
 };
 
 /* builder: has its name, its kind, and at most one label that the nodes must have. */
 struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time now,
                                           const struct function_spec *builder);
+
+/* UNSUPPORTED, with the remedy, if none of the builder's nodes has a writable root, and no other
+ * node may come. */
+NODISCARD struct status builder_root_check(const struct core *c, struct core_time now,
+                                           const struct function_spec *builder, struct errmsg *msg);
 
 #endif

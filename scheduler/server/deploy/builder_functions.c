@@ -1,12 +1,15 @@
 /* The action builder.prepare: deploys a namespace's builder (proto/builders.h), unless it matches
  * the settings already. A builder is an ordinary function whose code is an empty archive. */
+#include "scheduler/server/deploy/builder_functions.h"
 #include "common/manifest/load.h"
 #include "common/manifest/revision.h"
 #include "common/manifest/sizes.h"
+#include "common/manifest/step_needs.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
 #include "proto/builders.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/scaling/builder_sizes.h"
 #include "scheduler/core/scaling/instance_sizes.h"
@@ -20,6 +23,8 @@
 #include <string.h>
 
 #define DEPLOY_MEMORY_BYTES_MAX (UINT64_C(1) << 30)
+#define COPY_MEMORY_BYTES (UINT64_C(256) << 20)
+enum { COPY_CPU_MILLIS = 125, STEP_PROCESSES = 4096, STEP_IDLE_MS = 60 * 1000 };
 
 /* /tmp holds the directory and its archive. The command only answers calls by mistake. */
 static const char manifest[] =
@@ -36,6 +41,9 @@ static const uint8_t empty_archive[1024];
 struct builder_template {
     struct function_spec spec;
     struct digest chunk;
+    const struct function_spec *needs; /* of a BUILDER_STEP; otherwise NULL */
+    struct volume_use cache;
+    struct name cache_name;
     struct pair label;
     struct setting_egress egress;
     struct text rules[MANIFEST_EGRESS_MAX];
@@ -98,6 +106,79 @@ static struct status installer_fill(const struct catalog *c, const struct builde
     return status_ok();
 }
 
+/* Without a setting, a step may use more CPU and memory than it reserves. usual_bytes is its default memory limit. */
+static void step_sizes_fill(const struct core *c, uint64_t usual_bytes, struct builder_template *t)
+{
+    const struct catalog *k = core_catalog(c);
+    struct function_spec *f = &t->spec;
+    uint32_t omitted = SIZE_STARTUP;
+    if (t->needs->disk_bytes == 0) {
+        f->disk_bytes = 0;
+        f->memory_bytes = COPY_MEMORY_BYTES;
+    } else if (catalog_setting_find(k, BUILDER_SETTINGS "disk", "")[0] == '\0' &&
+               t->needs->disk_bytes > f->disk_bytes) {
+        f->disk_bytes = t->needs->disk_bytes;
+    }
+    if (catalog_setting_find(k, BUILDER_SETTINGS "cpu", "")[0] == '\0') {
+        f->cpu_millis = f->disk_bytes > 0 ? f->cpu_millis / 2 : COPY_CPU_MILLIS;
+        omitted |= SIZE_CPU;
+    }
+    if (catalog_setting_find(k, BUILDER_SETTINGS "memory", "")[0] == '\0') {
+        const bool raised = t->needs->memory_limit_bytes > usual_bytes;
+        f->memory_limit_bytes = raised ? t->needs->memory_limit_bytes : 0;
+        omitted |= raised ? 0U : SIZE_MEMORY;
+    }
+    f->tmp_bytes = COPY_MEMORY_BYTES / 2;
+    f->processes_max = STEP_PROCESSES;
+    spec_sizes_default(f, omitted);
+    instance_sizes_apply_quotas(c, f);
+}
+
+/* A step gets the largest disk at once, because a repeated command may cost many minutes. */
+static struct status step_fill(const struct server *s, struct builder_template *t,
+                               struct errmsg *msg)
+{
+    const struct function_spec *needs = t->needs;
+    struct function_spec *f = &t->spec;
+    if (needs->gpu_count > 0) { /* The nodes of builder.nodes may have none. */
+        f->require = needs->require;
+        f->require_count = needs->require_count;
+    }
+    f->isolation = needs->isolation;
+    TRY(builder_root_check(s->core, server_now(s), f, msg));
+    const struct builder_sizes sizes = builder_sizes_choose(s->core, server_now(s), f);
+    t->settled = sizes.settled;
+    env_fill(core_catalog(s->core), t);
+    TRY(installer_fill(core_catalog(s->core), &sizes, t, msg));
+    f->isolation = needs->isolation;
+    f->egress_count = needs->egress_count > 0 ? f->egress_count : 0;
+    f->root = "writable";
+    f->sandbox_idle_ms = STEP_IDLE_MS;
+    f->builds_for = needs->builds_for;
+    f->data_class = needs->data_class;
+    f->secrets = needs->secrets;
+    f->secrets_count = needs->secrets_count;
+    f->layers = needs->layers;
+    f->layers_count = needs->layers_count;
+    f->gpu_count = needs->gpu_count;
+    f->gpu_model = needs->gpu_model;
+    f->gpu_memory_bytes = needs->gpu_memory_bytes;
+    f->gpu_share_millis = needs->gpu_share_millis;
+    f->disk_bytes = sizes.disk_bytes;
+    if (needs->volumes_count > 0) {
+        t->cache_name = step_needs_cache(needs->builds_for, needs->volumes->cache);
+        t->cache = (struct volume_use){.path = "/cache",
+                                       .cache = t->cache_name.text,
+                                       .directory = "",
+                                       .bytes = sizes.disk_bytes / 2,
+                                       .exec = true};
+        f->volumes = &t->cache;
+        f->volumes_count = 1;
+    }
+    step_sizes_fill(s->core, sizes.memory_limit_bytes, t);
+    return status_ok();
+}
+
 /* t borrows from the name and from the state. */
 static struct status template_fill(const struct server *s, const char *name,
                                    struct builder_template *t, struct errmsg *msg)
@@ -112,6 +193,9 @@ static struct status template_fill(const struct server *s, const char *name,
     f->chunks = bytes_of(&t->chunk, sizeof t->chunk);
     f->package_bytes = code.size;
     placement_fill(c, t);
+    if (t->needs != NULL) {
+        return step_fill(s, t, msg);
+    }
     const struct builder_sizes sizes = builder_sizes_choose(s->core, server_now(s), f);
     t->settled = sizes.settled;
     const unsigned step = sizes.grows ? builder_step_named(name) : BUILDER_STEPS - 1;
@@ -133,21 +217,28 @@ static struct status template_fill(const struct server *s, const char *name,
     return status_ok();
 }
 
-static struct status name_check(const struct server *s, const char *name, struct errmsg *msg)
+static struct status name_check(const struct server *s, const char *name,
+                                const struct function_spec *needs, struct errmsg *msg)
 {
     const struct catalog_function *f = catalog_function_find(core_catalog(s->core), name);
     struct name parsed;
     TRY(qname_parse("the builder's name", name, strlen(name), &parsed, msg));
-    if (builder_named(name) == BUILDER_NONE) {
+    TRY(needs != NULL ? step_needs_name(needs, &parsed, msg) : status_ok());
+    if (needs != NULL ? strcmp(name, parsed.text) != 0 : !builder_runs_skep(builder_named(name))) {
         return status_fail(msg, STATUS_INVALID, "%s is not a builder, such as NAMESPACE/%s", name,
                            builder_name(BUILDER_DEPLOY));
     }
-    const unsigned version = builder_step_named(name) > 0 ? BUILDER_STEPS_VERSION : BUILDER_VERSION;
+    const unsigned version =
+        needs != NULL || builder_step_named(name) > 0 ? BUILDER_STEPS_VERSION : BUILDER_VERSION;
     if (core_cluster_version(s->core) < version) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "a deploy in the cluster needs cluster version %u; see skep cluster "
                            "finalize",
                            version);
+    }
+    if (f != NULL && needs != NULL &&
+        strcmp(catalog_current(f)->spec.builds_for, needs->builds_for) != 0) {
+        return status_fail(msg, STATUS_CONFLICT, "the name %s is taken", name);
     }
     return f == NULL || catalog_current(f)->spec.builder != BUILDER_NONE
                ? status_ok()
@@ -174,18 +265,43 @@ static struct status prepare(struct server *s, const struct session *from,
                                  bytes_of(empty_archive, sizeof empty_archive), msg);
 }
 
-void builder_functions_prepare(struct server *s, struct session *from, const struct message *m)
+static void builder_deploy(struct server *s, struct session *from, uint64_t request,
+                           const char *name, const struct function_spec *needs)
 {
     struct errmsg msg = {.text = ""};
-    struct builder_template t = {.arena = {0}};
+    struct builder_template t = {.needs = needs};
     bool current = false;
-    struct status status = name_check(s, m->admin.name, &msg);
-    status = status_is_ok(status) ? template_fill(s, m->admin.name, &t, &msg) : status;
+    struct status status = name_check(s, name, needs, &msg);
+    status = status_is_ok(status) ? template_fill(s, name, &t, &msg) : status;
     status = status_is_ok(status) ? prepare(s, from, &t, &current, &msg) : status;
     if (!status_is_ok(status) || current) {
-        session_reply(s, from, m->request, status.code, status_is_ok(status) ? "" : msg.text);
+        session_reply(s, from, request, status.code, status_is_ok(status) ? "" : msg.text);
     } else {
-        deploys_begin_builder(s, from, m->request, &t.spec);
+        deploys_begin_builder(s, from, request, &t.spec);
     }
     arena_close(&t.arena);
+}
+
+void builder_functions_prepare(struct server *s, struct session *from, const struct message *m)
+{
+    builder_deploy(s, from, m->request, m->admin.name, NULL);
+}
+
+void builder_functions_prepare_step(struct server *s, struct session *from, const struct message *m)
+{
+    const struct function_spec *needs = m->deploy.spec;
+    if (!core_is_leader(s->core)) {
+        session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    } else if (!m->deploy.dry_run) {
+        builder_deploy(s, from, m->request, needs->name, needs);
+    } else {
+        struct name space;
+        qname_namespace(needs->builds_for, &space);
+        const struct name shared = step_needs_shared_owner(needs->builds_for);
+        const char *owner = gate_deploys_namespace(s->core, from->handle, space.text)
+                                ? shared.text
+                                : needs->builds_for;
+        session_reply_detail(s, from->handle, m->request, status_ok(), "", 0,
+                             bytes_of(owner, strlen(owner)));
+    }
 }

@@ -23,6 +23,7 @@
 #include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/core/scaling/trial_starts.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/builder_functions.h"
 #include "scheduler/server/deploy/chunk_service.h"
 #include "scheduler/server/deploy/egress_notices.h"
 #include "scheduler/server/deploy/image_chunks.h"
@@ -742,11 +743,16 @@ static bool poses_as_builder(const struct server *s, const struct function_spec 
     const bool is_older = catalog_function_find(core_catalog(s->core), spec->name) != NULL &&
                           builder_of_function(s->core, spec->name) == BUILDER_NONE;
     return spec->builder != BUILDER_NONE ||
+           (spec->builds_for != NULL && spec->builds_for[0] != '\0') ||
            (builder_named(spec->name) != BUILDER_NONE && !is_older);
 }
 
 void deploys_receive(struct server *s, struct session *from, const struct message *m)
 {
+    if (m->deploy.spec->builder == BUILDER_STEP) {
+        builder_functions_prepare_step(s, from, m);
+        return;
+    }
     if (poses_as_builder(s, m->deploy.spec)) {
         session_reply(s, from, m->request, STATUS_INVALID,
                       "name: is reserved for deploys in the cluster; choose another name");

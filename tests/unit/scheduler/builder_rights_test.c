@@ -8,8 +8,12 @@
 #include "proto/builders.h"
 #include "proto/holds.h"
 #include "scheduler/core/access/builder_rights.h"
+#include "scheduler/core/cluster/step_builders.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/builder_sizes.h"
 #include "tests/unit/scheduler/durable_kit.h"
+
+#define STEP "skep.step-0123456789ab"
 
 enum { AGENT = 101 };
 
@@ -93,6 +97,8 @@ static void a_builder_sends_only_what_a_deploy_in_its_namespace_needs(void **sta
         {.type = MESSAGE_DEPLOY, .deploy.spec = &own},
         {.type = MESSAGE_IMAGE_PUT, .image_put.spec = &layer},
         {.type = MESSAGE_QUERY, .query.what = "function"},
+        {.type = MESSAGE_SPAWN, .spawn = {.function = STEP, .hold = HOLD_EXEC}},
+        {.type = MESSAGE_HOLD_SAVE, .hold_save.function = STEP},
         {.type = MESSAGE_SPAWN, .spawn = {.function = "skep.install", .hold = HOLD_EXEC}},
     };
     const struct message denied[] = {
@@ -105,6 +111,8 @@ static void a_builder_sends_only_what_a_deploy_in_its_namespace_needs(void **sta
         {.type = MESSAGE_ADMIN, .admin = {.action = "token.create", .name = "skep.install"}},
         {.type = MESSAGE_ADMIN, .admin = {.action = BUILDER_ACTION, .name = "skep.build"}},
         {.type = MESSAGE_SECRET_PUT},
+        {.type = MESSAGE_HOLD_SAVE, .hold_save.function = "shop/" STEP},
+        {.type = MESSAGE_HOLD_SAVE, .hold_save.function = "cart"},
     };
     for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++) {
         assert_int_equal(builder_request_check(w->core, instance_n(w, 1), &allowed[i], NULL).code,
@@ -130,12 +138,43 @@ static void disks_grow_only_once_all_nodes_can_ask_for_more(void **state)
     assert_false(builder_sizes_choose(w->core, w->now, &builder).grows);
 }
 
+static void steps_are_refused_where_no_node_has_a_writable_root(void **state)
+{
+    struct world *w = held(state, BUILDER_BUILD);
+    const struct function_spec builder = {.name = STEP, .builder = BUILDER_STEP};
+    struct errmsg msg;
+    node_find(w->core, "a1")->writable_root = false;
+    assert_int_equal(builder_root_check(w->core, w->now, &builder, &msg).code, STATUS_UNSUPPORTED);
+    assert_non_null(strstr(msg.text, "Run an agent as root"));
+    node_find(w->core, "a1")->writable_root = true;
+    assert_int_equal(builder_root_check(w->core, w->now, &builder, &msg).code, STATUS_OK);
+}
+
+static void only_an_idle_builder_of_steps_is_deleted(void **state)
+{
+    static const char busy[] = "skep.step-000000000000";
+    struct world *w = held(state, BUILDER_BUILD);
+    world_deploy(w, "skep.build-m", 1);
+    w->spec.builder = BUILDER_STEP;
+    world_deploy(w, STEP, 1);
+    world_deploy(w, busy, 1);
+    user_spawn(w, 1, 9, &(struct spawn){.function = busy, .hold = HOLD_EXEC});
+    world_run(w, STEP_BUILDERS_PERIOD_MS - 100);
+    assert_int_equal(builder_of_function(w->core, STEP), BUILDER_STEP);
+    world_run(w, STEP_BUILDERS_PERIOD_MS + 200);
+    assert_int_equal(builder_of_function(w->core, STEP), BUILDER_NONE);
+    assert_int_equal(builder_of_function(w->core, busy), BUILDER_STEP);
+    assert_int_equal(builder_of_function(w->core, "skep.build-m"), BUILDER_BUILD);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_builder_acts_only_while_its_owner_calls),
+        TEST(steps_are_refused_where_no_node_has_a_writable_root),
+        TEST(only_an_idle_builder_of_steps_is_deleted),
         TEST(an_installer_acts_for_nobody),
         TEST(disks_grow_only_once_all_nodes_can_ask_for_more),
         TEST(a_builder_sends_only_what_a_deploy_in_its_namespace_needs),

@@ -1,0 +1,255 @@
+#include "cli/build/step_sandbox.h"
+
+#include "cli/common/builder_files.h"
+#include "cli/deploy/deployment.h"
+#include "cli/image/meter.h"
+#include "common/clock.h"
+#include "common/manifest/step_needs.h"
+#include "common/mem.h"
+
+#include <string.h>
+
+enum {
+    TRIES_MAX = 3,
+    WAIT_MS = 1000,          /* until a signal is noticed */
+    INPUT_BYTES = 512 << 10, /* Proxies allow bodies of 1 MiB by default. */
+    OUTPUT_BYTES_MAX = 32 << 20,
+    ANSWER_BYTES = 512,
+    INSTANCE_WAIT_MS = 30 * 60 * 1000,
+    /* Builders that wait for sandboxes can fill a cluster, so each gives its capacity back. */
+    BUILDER_WAIT_MS = 60 * 1000,
+};
+
+struct step_sandbox {
+    struct step_planning *planning;
+    struct step_layer *layer;
+    struct step_result *result;
+    struct builder_hold hold;
+    bool line_open;     /* the output does not end in a newline */
+    const char *advice; /* for an error in the output; or NULL */
+};
+
+static bool is_secret(const struct step_layer *l, const char *name, size_t size)
+{
+    bool found = false;
+    for (const struct hold_mount *m = l->mounts; m < l->mounts + l->mounts_count && !found; m++) {
+        found = m->kind == HOLD_MOUNT_SECRET && strncmp(m->target, name, size) == 0 &&
+                m->target[size] == '\0';
+    }
+    return found;
+}
+
+/* A secret takes precedence over the step's own variables, and those over --build-env. */
+static struct exec_words env_make(const struct step_sandbox *b, struct exec_words own)
+{
+    const struct exec_words given = b->planning->deployment->variables;
+    const char **all =
+        mem_must(arena_zalloc(b->planning->arena, own.count + given.count + 1, sizeof *all));
+    size_t count = 0;
+    for (size_t i = 0; i < own.count + given.count; i++) {
+        const char *pair = i < own.count ? own.items[i] : given.items[i - own.count];
+        const size_t size = strcspn(pair, "=");
+        bool hidden = is_secret(b->layer, pair, size);
+        for (size_t k = 0; i >= own.count && k < own.count; k++) {
+            hidden = hidden || strncmp(own.items[k], pair, size + 1) == 0;
+        }
+        all[count] = pair;
+        count += !hidden;
+    }
+    return (struct exec_words){all, count};
+}
+
+static struct exec_message request_make(const struct step_sandbox *b, const struct step *s)
+{
+    struct exec_message m = {.user = s->user, .attached = 1, .output = 1, .wait_ms = WAIT_MS};
+    if (s->kind == STEP_RUN) {
+        m.op = "start";
+        m.arg = s->arg;
+        m.env = env_make(b, s->env);
+        m.cwd = s->workdir != NULL && s->workdir[0] != '\0' ? s->workdir : "/";
+        return m;
+    }
+    m.op = s->kind == STEP_COPY ? "copy" : "mkdir";
+    m.path = s->target;
+    m.has_mode = s->has_mode;
+    m.mode = s->mode;
+    m.single = s->source.single;
+    if (s->source.stage != NULL) {
+        m.from = STEP_SOURCE_FOLDER;
+        m.arg = s->source.paths;
+        m.exclude = s->source.excludes;
+    }
+    return m;
+}
+
+static void output_show(struct step_sandbox *b, const uint8_t *text, size_t size)
+{
+    static const char disk[] =
+        "; for a larger disk, raise resources.disk or the setting builder.disk",
+                      network[] = "; the setting builder.egress says which hosts a step can reach";
+    static const struct pair signs[] = {{.key = "o space left on device", .value = disk},
+                                        {.key = "Temporary failure", .value = network},
+                                        {.key = "Could not resolve", .value = network},
+                                        {.key = "etwork is unreachable", .value = network}};
+    (void)fwrite(text, 1, size, stderr);
+    b->line_open = text[size - 1] != '\n';
+    for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
+        if (memmem(text, size, signs[i].key, strlen(signs[i].key)) != NULL) {
+            b->advice = signs[i].value;
+        }
+    }
+}
+
+static struct status output_take(struct step_sandbox *b, struct sandbox_exchange *x)
+{
+    const struct exec_message *r = &x->response;
+    const size_t kept = b->result->asks ? r->out_size : 0;
+    if (r->error[0] != '\0') {
+        return status_fail(b->planning->msg, STATUS_FAILED, "%s", r->error);
+    }
+    if (b->result->output.size + kept > OUTPUT_BYTES_MAX) {
+        return status_fail(b->planning->msg, STATUS_LIMIT, "printed more than %d MiB",
+                           OUTPUT_BYTES_MAX >> 20);
+    }
+    if (r->data.size > kept) {
+        output_show(b, r->data.data + kept, r->data.size - kept);
+    }
+    x->request.out = r->out + r->out_size;
+    x->request.err = r->err + r->data.size - r->out_size;
+    return buffer_append(&b->result->output, r->data.data, kept);
+}
+
+/* input: NULL if the process has none. */
+static struct status process_follow(struct step_sandbox *b, struct sandbox_exchange *x,
+                                    struct step_stream *input)
+{
+    struct exec_message *m = &x->request;
+    const struct exec_message *r = &x->response;
+    const struct step_files *files = &b->layer->files;
+    do {
+        m->data = bytes_of(NULL, 0);
+        m->eof = 1;
+        if (input != NULL && r->closed == 0) {
+            TRY(step_files_read(files, input, INPUT_BYTES, b->planning->msg));
+            const size_t size = input->pending.size;
+            m->data = bytes_of(input->pending.data, size < INPUT_BYTES ? size : INPUT_BYTES);
+            m->eof = size <= INPUT_BYTES && input->file == files->source->files_count;
+        }
+        TRY(sandbox_ask(&b->hold.sandbox, b->hold.client, x, b->planning->msg));
+        TRY(output_take(b, x));
+        if (input != NULL && r->in - m->in <= m->data.size) {
+            buffer_consume(&input->pending, r->in - m->in);
+            meter_add(r->in - m->in);
+            m->in = r->in;
+        }
+        m->op = "io";
+        m->arg = m->env = m->exclude = (struct exec_words){0};
+    } while (r->exited == 0 && !builder_hold_interrupted());
+    return status_of(builder_hold_interrupted() ? STATUS_CANCELED : STATUS_OK);
+}
+
+static struct status exit_check(const struct step_sandbox *b, const struct exec_message *r)
+{
+    b->result->code = (int)(r->code & 0xff);
+    if (r->code != 0 && r->out_of_memory[0] != '\0') {
+        return status_fail(b->planning->msg, STATUS_FAILED,
+                           "ran out of memory; raise the limit of resources.memory, or the setting "
+                           "builder.memory");
+    }
+    return r->code == 0 || b->result->asks
+               ? status_ok()
+               : status_fail(b->planning->msg, STATUS_FAILED, "failed with exit code %d%s",
+                             b->result->code, b->advice != NULL ? b->advice : "");
+}
+
+static struct status step_run(struct step_sandbox *b, size_t at)
+{
+    const struct step *step = &b->layer->steps[at];
+    const bool sends = step->kind == STEP_COPY && step->source.stage == NULL;
+    struct sandbox_exchange x = {.request = request_make(b, step),
+                                 .patience_ms = CLIENT_REQUEST_MS};
+    struct step_stream input = {0};
+    char key[24];
+    (void)snprintf(key, sizeof key, "%zu", at);
+    x.request.key = key;
+    b->result->step = at;
+    if (sends) {
+        meter_begin(step->where, "sending files", b->layer->files.bytes);
+    }
+    struct status s = process_follow(b, &x, sends ? &input : NULL);
+    meter_end();
+    (void)fputs(b->line_open ? "\n" : "", stderr);
+    b->line_open = false;
+    s = status_is_ok(s) ? exit_check(b, &x.response) : s;
+    buffer_close(&input.pending);
+    arena_close(&x.arena);
+    return s;
+}
+
+static struct status sandbox_open(struct step_sandbox *b)
+{
+    struct step_layer *l = b->layer;
+    struct name function;
+    struct function_spec needs = l->needs;
+    const bool in_builder = builder_own() != BUILDER_NONE;
+    const struct builder_order order = {
+        .function = function.text,
+        .wait_ms = in_builder ? BUILDER_WAIT_MS + clock_now_us(clock_real()) % BUILDER_WAIT_MS
+                              : INSTANCE_WAIT_MS,
+        .needs = &needs,
+        .options = {.image = l->parent, .mounts = l->mounts, .mounts_count = l->mounts_count}};
+    TRY(step_needs_name(&needs, &function, b->planning->msg));
+    needs.name = function.text;
+    const struct status s =
+        builder_hold_order(&b->hold, b->planning->deployment->client, &order, b->planning->msg);
+    if (s.code == STATUS_TIMEOUT && in_builder) {
+        builder_rerun(NULL, builder_own());
+    }
+    return s;
+}
+
+static struct status answer_save(const struct step_sandbox *b)
+{
+    const struct step_result *r = b->result;
+    char text[sizeof STEP_ANSWER + ANSWER_BYTES] = STEP_ANSWER;
+    if (r->save.key == NULL || r->code != 0 || r->output.size == 0 ||
+        r->output.size > ANSWER_BYTES) {
+        return status_ok();
+    }
+    memcpy(text + strlen(text), r->output.data, r->output.size);
+    struct image_spec config = {.env = &(struct text){.text = text}, .env_count = 1};
+    struct sandbox_save save = {.key = r->save.key, .config = &config};
+    return sandbox_save_run(&b->hold.sandbox, b->hold.client, &save, b->planning->msg);
+}
+
+static struct status layer_make(struct step_sandbox *b)
+{
+    b->result->output.size = 0;
+    for (size_t i = 0; i < b->layer->count; i++) {
+        TRY(step_run(b, i));
+    }
+    return b->result->asks ? answer_save(b)
+                           : sandbox_save_run(&b->hold.sandbox, b->hold.client, &b->result->save,
+                                              b->planning->msg);
+}
+
+struct status step_sandbox_run(struct step_planning *p, struct step_layer *l,
+                               struct step_result *result)
+{
+    builder_hold_close(&p->deployment->installer); /* A small cluster needs its capacity. */
+    for (int tries = 1;; tries++) {
+        struct step_sandbox b = {.planning = p, .layer = l, .result = result};
+        TRY(sandbox_open(&b));
+        const struct status s = layer_make(&b);
+        builder_hold_close(&b.hold);
+        if (builder_hold_interrupted()) {
+            return status_fail(p->msg, STATUS_CANCELED, "interrupted");
+        }
+        if ((s.code != STATUS_NOT_FOUND && s.code != STATUS_UNAVAILABLE) || tries == TRIES_MAX) {
+            return s.code == STATUS_NOT_FOUND ? status_of(STATUS_FAILED) : s;
+        }
+        (void)fputs("skep: repeating the step: ", stderr);
+        output_text(stderr, p->msg->text);
+        (void)fputc('\n', stderr);
+    }
+}

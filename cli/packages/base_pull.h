@@ -1,0 +1,15 @@
+/* Gets the base image of a build from a registry. Each reference without a digest has its own lock
+ * file, such as image.python-3.12.lock.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_PACKAGES_BASE_PULL_H
+#define CLI_PACKAGES_BASE_PULL_H
+
+#include "cli/deploy/deployment.h"
+
+/* Takes the image from this machine's cache or the namespace if it can. The reference may lack
+ * docker://. With --plan nothing is pulled, and the digest may stay zero. */
+NODISCARD struct status base_pull_run(struct deployment *d, const char *reference,
+                                      struct deployment_layer *out, struct errmsg *msg);
+
+#endif

@@ -1,0 +1,192 @@
+"""The step driver: the cache, failures, secrets, rights, remote deploys, and builds that lose their leader or their sandbox."""
+
+import concurrent.futures
+import hashlib
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+
+from builders import BUILD_SECONDS, BuilderCase
+from cluster import DENIED, FAILED, wait_for
+from debian_images import Entry, directory, layer_of, symlink, write_image
+from laptop import Laptop
+from mirrors import PUBLIC
+from projects import write_files
+from remote_builds_test import SKOPEO, write_layout
+
+STAMP = "RUN head -c 8 /dev/urandom | od -x > /stamp\n"
+WAITS = f"RUN echo started-$((6 * 7)); wget -O /index http://{PUBLIC}/simple/base/\n"
+
+
+def busybox_files() -> dict[str, Entry]:
+    libraries = re.findall(r"/\S+", subprocess.run(["ldd", "/bin/busybox"], capture_output=True, text=True).stdout)
+    return {**{f"bin/{name}": symlink("busybox") for name in subprocess.check_output(["/bin/busybox", "--list"], text=True).split()},
+            **{path[1:]: Entry(pathlib.Path(path).read_bytes(), 0o755) for path in ("/bin/busybox", *libraries)}, "tmp": directory(0o1777)}
+
+
+class StepCase(BuilderCase):
+    @classmethod
+    def prepare(cls) -> None:
+        super().prepare()
+        cls.cluster.skep("image", "import", "tiny-1", write_image(f"{cls.cluster.folder}/tiny", None, busybox_files()))
+
+    def app(self, name: str, steps: str, more: str = "", **files: str) -> pathlib.Path:
+        """The function runs the shell commands that it is called with."""
+        folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
+        manifest = f"name: {name}\nimage: ./Dockerfile\ncommand: [sh]\nresources: {{cpu: 50m, memory: 128Mi}}\n{more}"
+        write_files(folder, {"skep.yaml": manifest, "Dockerfile": f"FROM tiny:1\n{steps}", **files})
+        return folder
+
+    def build(self, folder: pathlib.Path, *args: str, laptop: Laptop | None = None) -> list[int]:
+        """Returns the lines that ran."""
+        done = (laptop or self.cluster).skep("deploy", folder, "-o", "json", *args, timeout=BUILD_SECONDS)
+        self.said, answer = done.stderr.decode(), json.loads(done.stdout)
+        rows = answer if isinstance(answer, list) else [answer]
+        self.revision = rows[0]["revision"]
+        return [int(re.findall(r"\d+", step["source"])[-1]) for row in rows for step in row["steps"] if not step["cached"]]
+
+    def shell(self, function: str, script: str) -> str:
+        return self.cluster.call(function, script).decode().strip()
+
+    def holds(self) -> list[str]:
+        return [row["sandbox"] for row in self.cluster.ps() if row.get("sandbox") and "skep.step-" in row["function"]]
+
+    def waiting(self, folder: pathlib.Path, *args: str) -> subprocess.Popen:
+        """Returns once WAITS has shown its output. The step ends when the mirror's gate is set."""
+        self.mirrors.gate.clear()
+        self.addCleanup(self.mirrors.gate.set)
+        process = self.enterContext(self.cluster.start_skep("deploy", folder, *args, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE))
+        self.addCleanup(process.kill)
+        self.assertIn(b"started-42\n", process.stderr)
+        return process
+
+
+class Steps(StepCase):
+    GPUS = 1
+
+    def test_only_the_steps_after_a_change_run(self) -> None:
+        folder = self.app("edit", f"COPY first /\n{STAMP}COPY second /\nCOPY last /\n", first="1", second="2", last="3")
+        self.assertEqual((self.build(folder, "--plan"), self.revision), ([2, 3, 4, 5], "unknown"))
+        self.assertEqual(self.build(folder), [2, 3, 4, 5])
+        revision, stamp = self.revision, self.shell("edit", "cat /stamp")
+        os.utime(folder / "first", (1, 1))
+        for args in [], ["--plan"], ["--remote"]:
+            self.assertEqual((self.build(folder, *args), self.revision), ([], revision))
+        (folder / "last").write_text("4")
+        self.assertEqual(self.build(folder), [5])
+        with open(folder / "Dockerfile", "a") as f:
+            f.write("ENV LATE=5\n")
+        self.assertEqual(self.build(folder), [])
+        self.assertEqual(self.shell("edit", "cat /last; echo $LATE; cat /stamp"), f"45\n{stamp}")
+        self.assertEqual(self.build(folder, "--rebuild"), [2, 3, 4, 5])
+        self.assertEqual(self.build(folder), [])
+        self.assertNotEqual(self.shell("edit", "cat /stamp"), stamp)
+
+    def test_a_failed_step_names_its_line_and_changes_nothing(self) -> None:
+        self.build(self.app("fails", "RUN echo old > /age\n"))
+        self.fails(FAILED, "deploy", self.app("fails", "RUN echo new > /age\nRUN printf last-$((6 * 7)); exit 3\n"),
+                   says=r"last-42\nskep: .*Dockerfile:3: RUN printf .*: failed with exit code 3\n$")
+        self.fails(FAILED, "deploy", self.app("fails", "RUN cat /dev/zero > /full\n"), says="Dockerfile:2: .*builder.disk")
+        self.assertEqual(self.shell("fails", "cat /age"), "old")
+        self.assertEqual(self.build(self.app("fails", "RUN echo new > /age\n")), [])
+
+    def test_an_interrupted_build_keeps_its_finished_steps(self) -> None:
+        for args in [], ["--remote"]:
+            folder = self.app("stops", f"RUN echo {args}\n{WAITS}")
+            process = self.waiting(folder, *args)
+            process.send_signal(signal.SIGINT)
+            self.assertRegex(process.stderr.read(), b"Dockerfile:3: .*interrupted")
+            wait_for(lambda: not self.holds(), "the step has ended")
+            self.assertEqual(self.build(folder, "--plan"), [3])
+
+    def test_secrets_and_variables_reach_only_the_step(self) -> None:
+        self.cluster.skep("namespace", "create", "vault")
+        folder = self.app("vault/app", "RUN --mount=type=secret,id=token,required --mount=type=secret,id=token,env=TOKEN --mount=type=secret,id=absent "
+                                       "echo $(cat /run/secrets/token) $TOKEN $GIVEN $PIP_INDEX_URL | tr a-z A-Z > /seen\n")
+        self.assertRegex(self.cluster.skep("deploy", folder, check=False).stderr, b"Dockerfile:2: .*no secret vault/token")
+        self.cluster.skep("secret", "set", "vault/token", "--file", "-", input=b"hush")
+        self.assertEqual(self.build(folder, "--build-env", "GIVEN=quiet"), [2])
+        self.assertEqual(self.shell("vault/app", "cat /seen /run/secrets/*; echo $TOKEN$GIVEN$PIP_INDEX_URL"), f"HUSH HUSH QUIET HTTP://{PUBLIC}/SIMPLE")
+        self.cluster.skep("secret", "set", "vault/token", "--file", "-", input=b"other")
+        self.assertEqual(self.build(folder, "--build-env", "GIVEN=other"), [])
+        self.refused(DENIED, folder, says="Dockerfile:2", laptop=self.laptop().log_in(self.web, self.token("narrow", "developer", "vault/app")))
+        wait_for(lambda: self.cluster.skep("secret", "delete", "vault/token", "--yes", check=False).returncode == 0, "the idle builder is deleted")
+
+    def test_steps_serve_only_those_who_trust_their_author(self) -> None:
+        for space in "one", "two":
+            self.cluster.skep("namespace", "create", space)
+        narrow = self.laptop().log_in(self.web, self.token("single", "developer", "one/a"))
+        folder = self.app("one/a", STAMP)
+        self.assertEqual([self.build(folder, laptop=narrow), self.build(folder, laptop=narrow), self.build(folder)], [[2], [], [2]])
+        self.assertEqual([self.build(self.app(name, STAMP)) for name in ("one/b", "two/a")], [[], [2]])
+
+    def test_a_cache_directory_belongs_to_one_function(self) -> None:
+        self.cluster.skep("setting", "set", "builder.nodes", "node=a1")
+        self.addCleanup(self.cluster.skep, "setting", "unset", "builder.nodes")
+        for name, word, seen in ("keeps", "a", "a"), ("other", "b", "b"), ("keeps", "c", "ac"):
+            self.build(self.app(name, f"RUN --mount=type=cache,target=/usr/cache printf {word} >> /usr/cache/all; cp /usr/cache/all /seen\n"))
+            self.assertEqual(self.shell(name, "cat /seen; test ! -e /usr/cache"), seen)
+
+    def test_a_step_has_a_gpu_and_the_packages(self) -> None:
+        more = "packages: {python: [top]}\nbuild: {steps: [{run: 'echo $SKEP_GPUS > /gpu; ls /opt/packages > /seen', gpu: yes}]}\n"
+        self.build(self.app("rich", "", more))
+        self.assertRegex(self.shell("rich", "cat /gpu /seen"), r"(?s)^GPU-.*top-1.0")
+
+    def test_the_functions_of_an_application_share_their_steps(self) -> None:
+        folder = self.app("", STAMP)
+        (folder / "skep.yaml").write_text("image: ./Dockerfile\ncommand: [sh]\nfunctions: {left: {}, right: {}}\n")
+        self.assertEqual(self.build(folder, "--rebuild"), [2])
+        self.assertEqual(self.shell("left", "cat /stamp"), self.shell("right", "cat /stamp"))
+
+    def test_concurrent_builds_keep_their_own_files(self) -> None:
+        names = [f"many{i}" for i in range(4)]
+        folders = [self.app(name, "RUN --mount=source=own,target=/own cp /own /seen\n", own=name) for name in names]
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(self.build, folders))
+        self.assertEqual([self.shell(name, "cat /seen") for name in names], names)
+
+    def test_a_remote_build_pulls_its_base_and_asks_for_large_files_once(self) -> None:
+        layout = pathlib.Path(self.cluster.folder, "layout")
+        write_layout(layout, [layer_of(busybox_files())], Env=["PATH=/bin", "FROM_BASE=a b"])
+        self.mirrors.add_image("team/base", "v1", layout)
+        folder = self.app("pulled", "", Dockerfile=f"FROM {PUBLIC}/team/base:v1\nCOPY large /\nCOPY last /\n", last="1")
+        large = os.urandom(33 << 20)
+        (folder / "large").write_bytes(large)
+        for tool in SKOPEO, self.mirrors.ca:
+            shutil.copy(tool, folder)
+        self.build(folder, "--build-env=PATH=/usr/bin:/scratch/source", "--build-env=SSL_CERT_FILE=/scratch/source/cert.pem", laptop=self.mac)
+        self.assertEqual(self.shell("pulled", "echo $FROM_BASE $(sha256sum /large)"), f"a b {hashlib.sha256(large).hexdigest()} /large")
+        self.assertRegex((folder / f"image.{PUBLIC}_team_base-v1.lock").read_text(), r"team/base@sha256:\w{64}\n$")
+        self.mirrors.requests.clear()
+        (folder / "last").write_text("2")
+        self.assertEqual((self.build(folder, "--locked", laptop=self.mac), self.mirrors.requests), ([3], []))
+        self.assertNotIn("sending large", self.said)
+
+
+class Faults(StepCase):
+    SCHEDULERS, AGENTS, GVISOR = 3, 1, True
+
+    def test_a_build_outlasts_its_leader_and_its_sandbox(self) -> None:
+        for args in [], ["--remote"]:
+            process = self.waiting(self.app("lasts", f"RUN echo {args}\n{WAITS}{STAMP}"), *args)
+            self.cluster.skep("cancel", *self.holds())
+            self.assertIn(b"started-42\n", process.stderr)
+            self.cluster.transfer(self.cluster.followers()[0])
+            self.mirrors.gate.set()
+            rest = process.stderr.read()
+            self.assertEqual((process.wait(), b"Dockerfile:2" in rest), (0, False), rest)
+            self.assertIn("base-1.0", self.shell("lasts", "cat /index"))
+
+    def test_steps_obey_the_required_isolation_and_count_as_built(self) -> None:
+        for key, value in ("images.builder", "required"), ("tenant.default.isolation", "gvisor"):
+            self.cluster.skep("setting", "set", key, value)
+            self.addCleanup(self.cluster.skep, "setting", "unset", key)
+        steps = "RUN dmesg > /kernel\nCOPY last /\n"
+        self.fails(DENIED, "deploy", self.app("strict", steps, last="!"), says="Dockerfile:2: .*gvisor is required")
+        self.build(self.app("strict", steps, "isolation: gvisor\n", last="!"))
+        self.assertRegex(self.shell("strict", "cat /kernel /last"), "(?s)gVisor.*!$")
