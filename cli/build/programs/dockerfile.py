@@ -491,12 +491,13 @@ class Plan:
         self.needed.setdefault(source, where)
 
     def stage(self, source: int | str) -> Stage:
+        row: Json
         if source not in self.done:
             if isinstance(source, int):
                 stage, row = self.apply(source)
             else:
                 stage = Stage(self, self.request["images"].get(source, {}), {})
-                row = {"where": self.needed.get(source, "")} | ({} if source == "scratch" else {"image": source})
+                row = {"where": self.needed[source] if source else self.where(1)} | ({} if source == "scratch" else {"image": source})
             stage.index, self.done[source] = len(self.stages), stage
             self.stages.append(row)
         return self.done[source]
@@ -526,7 +527,7 @@ class Plan:
         if needs := {source: where for source, where in self.needed.items() if isinstance(source, str) and source not in ("scratch", *self.request["images"])}:
             return {"needs": needs}
         result = self.stage(block)
-        result.steps += result.volumes
+        result.steps += [step | {"user": result.config.get("User", "")} for step in result.volumes]
         notes = [f"build.args: {name} has no ARG {arg}" for arg in self.given if arg not in self.declared and not self.is_fragment]
         return {"stages": self.stages, "config": result.config, "notes": notes}
 

@@ -148,6 +148,12 @@ class Dockerfiles(ClusterCase):
         self.deploy(self.project("target", text, "command: [./made]\nbuild: {target: wanted}\n"))
         self.assertEqual(int(self.cluster.call("target")), len(TOKEN))
 
+    def test_a_heredoc_chooses_its_interpreter_and_a_volume_is_writable(self) -> None:
+        """buildah cannot run such a heredoc in a chroot, and creates a volume's directory only in a container."""
+        text = 'FROM server\nVOLUME /data\nRUN <<-EOF\n\t#!/usr/bin/awk -f\n\tBEGIN { print 6 * 7 >"/home/app/n" }\n\tEOF\n'
+        self.deploy(self.project("awk", text, "command: [sh, -c, 'cp /home/app/n /data/ && cat /data/n']\n"))
+        self.assertEqual(int(self.cluster.call("awk")), 42)
+
     def test_an_unsupported_line_is_refused_before_the_first_step(self) -> None:
         said = self.fails(USAGE, "deploy", self.project("refused", "FROM base\nRUN echo first\nRUN --mount=type=ssh true\n"), says="Dockerfile:3: .*type=ssh")
         self.assertNotIn("first", said)

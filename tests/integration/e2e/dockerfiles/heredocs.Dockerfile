@@ -5,10 +5,6 @@ RUN <<EOF
 mkdir /out
 echo "hello $NAME" >/out/script
 EOF
-RUN <<EOF
-#!/usr/bin/awk -f
-BEGIN { print 6 * 7 >"/out/interpreted" }
-EOF
 RUN cat <<EOF >/out/input
 for $NAME
 EOF

@@ -12,6 +12,7 @@ USER app
 COPY README.md /still-of-root
 WORKDIR /home/app/work
 RUN id -u >identity && id -g >>identity && id -G | tr ' ' '\n' | sort -u >>identity && echo "$HOME" >>identity && ! touch /etc/denied
+WORKDIR /tmp
 USER 4321:50
 RUN id -u >/tmp/unnamed
 USER web

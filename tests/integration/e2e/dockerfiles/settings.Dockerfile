@@ -7,6 +7,7 @@ RUN echo $MARK >/shell
 ENV PORT=9000 GREETING="$GREETING again"
 EXPOSE $PORT 53/udp
 VOLUME ["/data", "/var"]
+RUN mkdir /data
 STOPSIGNAL SIGQUIT
 HEALTHCHECK --interval=5s --retries=2 CMD ["true"]
 CMD ["-p", "9000"]
