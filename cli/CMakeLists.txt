@@ -15,6 +15,7 @@ skep_library(skep_client
     client/gateway_failure.c
     client/health.c
     client/https.c
+    client/port_forward.c
   LINK agent_runners_channel scheduler_backup skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv PkgConfig::jansson)
 
 file(GLOB programs CONFIGURE_DEPENDS */programs/*.py */programs/*.sh)
@@ -83,6 +84,7 @@ skep_library(skep_cli
     commands/verb_result.c
     commands/verb_retention.c
     commands/verb_run.c
+    commands/verb_sandbox_url.c
     commands/verb_secret.c
     commands/verb_snapshot.c
     commands/verb_spawn.c

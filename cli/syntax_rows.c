@@ -406,6 +406,14 @@ static const struct verb_row verbs[] = {
 {"exec", NULL, "NAME COMMAND...", TAKES_CONTEXT | QUALIFIED,
  "Run a command in a new instance of a function", "greet -- ls -l /app", .run = verb_exec,
  .details = SHELL_DETAILS " Put -- before a command with options.", OPTIONS(SHELL_OPTIONS)},
+{"sandbox", "url", "ID PORT", TAKES_CONTEXT | OF_IDS,
+ "Print a link to a port of your sandbox or shell",
+ "v-01MAMNY8 5173 --for 8h", .run = verb_sandbox_url,
+ .details = "Anyone with the link can use the port until the link expires or the sandbox ends. "
+            "Without the setting sandboxes.domain, forwards a local port until Ctrl-C.",
+ OPTIONS(OPT("for", "TIME", "How long the link is valid (default 1h, at most 24h)"),
+         OPT("forward", "N", "Always forward this port on 127.0.0.1; 0 takes a free port",
+             .field = "preview-port"))},
 
 {"alert", "list", "", LISTS, "List active alerts, most severe first", "--watch",
  .section = "Monitoring", .details = "Each alert names a command that fixes or explains it.",
@@ -617,7 +625,8 @@ static const struct verb_row verbs[] = {
  .details = "Says on stderr if the value is a default or inherited.", .run = verb_setting_get},
 {"setting", "set", "KEY VALUE", ASKS, "Change a setting; an empty value removes it",
  "audit.keep 2160h", ACTION("setting.set", "set"),
- OPTIONS(OPT("force", NULL, "For namespace.NAME.nodes: take the items that other namespaces list",
+ OPTIONS(OPT("force", NULL, "For namespace.NAME.nodes: take the items that other namespaces list; "
+             "for a domain: let sandboxes share a site with other hosts",
              .send = SEND_IF_GIVEN, .flag_value = "yes"))},
 {"backup", "create", "FILE", ASKS | NEEDS_CERTIFICATE,
  "Back up the cluster to a file", "prod.skepbackup",

@@ -164,7 +164,7 @@ static size_t on_body(char *piece, size_t size, size_t count, void *data)
     return status_is_ok(buffer_append(&p->received, piece, size * count)) ? size * count : 0;
 }
 
-static void connection_configure(const struct https *h, CURL *c)
+void https_connection_configure(void *c, const char *ca)
 {
     (void)curl_lib.easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
     (void)curl_lib.easy_setopt(c, CURLOPT_PROTOCOLS_STR, "https");
@@ -178,8 +178,8 @@ static void connection_configure(const struct https *h, CURL *c)
     (void)curl_lib.easy_setopt(c, CURLOPT_UPLOAD_BUFFERSIZE, (long)BUFFER_BYTES);
     /* With a directory beside the file of CAs, libcurl reads that file for each connection. */
     (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, NULL);
-    if (h->ca[0] != '\0') {
-        (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, h->ca);
+    if (ca[0] != '\0') {
+        (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, ca);
     }
 }
 
@@ -188,7 +188,7 @@ void https_post_start(struct https *h, struct https_post *p, const char *path)
     struct buffer url = {0};
     CURL *c = p->easy = mem_must(curl_lib.easy_init());
     (void)mem_must(status_is_ok(buffer_printf(&url, "%s%s%c", h->url, path, 0)) ? &url : NULL);
-    connection_configure(h, c);
+    https_connection_configure(c, h->ca);
     (void)curl_lib.easy_setopt(c, CURLOPT_URL, (const char *)url.data);
     (void)curl_lib.easy_setopt(c, CURLOPT_USERAGENT, "skep");
     (void)curl_lib.easy_setopt(c, CURLOPT_HTTPHEADER, h->headers);

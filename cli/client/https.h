@@ -55,6 +55,9 @@ void https_on_moved(struct https *h, void (*moved)(void *data), void *data);
 /* No post may be under way. The memory goes when the loop has run. */
 void https_close(struct https *h);
 
+/* Gives another easy handle of libcurl the same rules for its connection. */
+void https_connection_configure(void *c, const char *ca);
+
 /* path: behind the target's URL. */
 void https_post_start(struct https *h, struct https_post *p, const char *path);
 /* A header of the response, borrowed until the next call; "": there is none. */

@@ -1,6 +1,7 @@
 /* skep dashboard: becomes skep-web, which serves the page on loopback by the context's certificate
  * (scheduler/web/dashboard.h). What is wrong with the context is told here first, as every verb
  * tells it. */
+#include "cli/commands/local_web.h"
 #include "cli/common/cli.h"
 #include "cli/dev/dev_folder.h"
 
@@ -22,11 +23,13 @@ static bool cluster_answers(struct cli *cli, int *code)
 
 int verb_dashboard(struct cli *cli)
 {
-    const struct options *o = &cli->options;
     int code = CLI_DONE;
-    if (!cluster_answers(cli, &code)) {
-        return code;
-    }
+    return cluster_answers(cli, &code) ? local_web_exec(cli, "dashboard", cli->options.port) : code;
+}
+
+int local_web_exec(const struct cli *cli, const char *command, int local_port)
+{
+    const struct options *o = &cli->options;
     struct dev d = {.count = 0};
     struct errmsg msg = {.text = ""};
     char program[CONFIG_PATH_BYTES_MAX + 1], contexts[CONFIG_PATH_BYTES_MAX + 1], port[32];
@@ -36,8 +39,8 @@ int verb_dashboard(struct cli *cli)
         return cli_fail(s, msg.text);
     }
     (void)snprintf(program, sizeof program, "%s/skep-web", d.bin);
-    (void)snprintf(port, sizeof port, "--port=%d", o->port);
-    const char *argv[9] = {program, "dashboard", "--contexts", contexts, port};
+    (void)snprintf(port, sizeof port, "--port=%d", local_port);
+    const char *argv[9] = {program, command, "--contexts", contexts, port};
     size_t count = 5;
     if (o->context != NULL) {
         argv[count++] = "--context";

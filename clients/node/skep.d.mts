@@ -226,6 +226,11 @@ export interface Sandbox extends Hold {
   /** The command blocks once 4 MiB of its output are unread, unless `drop` lets the oldest output go. */
   start(command: string | string[], options?: CommandOptions & { tty?: boolean; drop?: boolean }): Promise<Process>;
   read(path: string, options?: Abortable): Promise<Uint8Array>;
+  /**
+   * A link to an HTTP server in the sandbox. Anyone who has it can use that port until it expires or the sandbox ends.
+   * With `forward`, or if the cluster has no domain for sandboxes, it leads to a local port that this process serves until `close`.
+   */
+  url(port: number, options?: Abortable & { path?: string; expires?: Duration; forward?: boolean }): Promise<string>;
   /** Creates or replaces a file, and creates its directories. */
   write(path: string, data: string | Uint8Array, options?: Abortable & { mode?: number }): Promise<void>;
   /** Saves the files outside volumes, and replaces your earlier save of that name. The sandbox goes on. */

@@ -643,6 +643,16 @@ class Connection {
     });
   }
 
+  // Returns the socket, on which skep-web now takes visits to sandboxes.
+  upgrade(request) {
+    const { url, address: { parts } } = this.link, headers = { host: parts.host, connection: "upgrade", upgrade: "websocket" };
+    return this.#step(ANSWER_MS, request, (resolve, reject) => {
+      const asked = http.request({ path: `${bare(parts.pathname)}/api/v1/forward`, headers, createConnection: () => this.#socket });
+      asked.on("response", () => reject(new Invalid(`${url} forwards no port; a proxy in front of it must pass WebSockets`)));
+      asked.on("error", reject).on("upgrade", (_, socket) => resolve(socket)).end();
+    });
+  }
+
   exchange(request, path, headers) {
     const { method, body = Buffer.alloc(0), waits = 0 } = request;
     this.idleSince = undefined;
@@ -900,6 +910,16 @@ class Link {
         throw direct;
       });
       this.proxy = undefined;
+    }
+  }
+
+  async forward() {
+    const connection = new Connection(this), request = { until: Infinity, grace: GRACE_MS };
+    try {
+      await this.#reach(connection, request);
+      return await connection.upgrade(request);
+    } catch (error) {
+      throw error instanceof SkepError ? error : new Unreachable(`${this.url}: ${error.message || error.code}`);
     }
   }
 
@@ -1461,7 +1481,7 @@ function holdOf(link, path, { id, instance, existing }, onNotice) {
       await sleep(SHORT_WAIT_MS, call.signal);
     }
   }
-  return { id, instance, existing, close, renew, save, send, notice: (options) => holdNotice(link, id, options) };
+  return { id, instance, existing, close, link, renew, save, send, notice: (options) => holdNotice(link, id, options) };
 }
 
 class Hold {
@@ -1531,13 +1551,28 @@ function bytesOf(name, data) {
 
 const NO_BYTES = Buffer.alloc(0);
 
+// Joins each connection to a local port with one to skep-web, which checks the link of each request.
+async function forwarderOpen(link) {
+  (await link.forward()).destroy();
+  const open = new Set();
+  const server = net.createServer({ noDelay: true }, (local) => {
+    open.add(local.on("error", () => {}).on("close", () => open.delete(local)));
+    link.forward().then((remote) => Promise.all([pipeline(local, remote), pipeline(remote, local)])).catch(() => local.destroy());
+  });
+  await new Promise((resolve, reject) => server.on("error", reject).listen(0, "127.0.0.1", resolve));
+  return { port: server.address().port, close: () => (server.close(), open.forEach((local) => local.destroy())) };
+}
+
 class Sandbox extends Hold {
+  #link;
+  #forwarder; // a promise
   #save;
   #ask;
 
   constructor(hold) {
     super(hold);
     this.#save = hold.save;
+    this.#link = hold.link;
     // Every request is safe to repeat.
     this.#ask = async (fields, { data = NO_BYTES, waits = 0, signal }) => {
       const body = execEncode([...fields, ["wait_ms", Math.ceil(waits)]], data);
@@ -1567,6 +1602,29 @@ class Sandbox extends Hold {
 
   save(name, options = {}) {
     return this.#save(name, options);
+  }
+
+  async url(port, { path = "/", expires = "1h", forward = false, signal, ...others } = {}) {
+    noOthers(others);
+    if (typeof path !== "string" || !path.startsWith("/")) throw new Invalid("path: it must begin with /");
+    const body = Buffer.from(JSON.stringify({ name: this.id, args: { port: String(port), for: `${milliseconds("expires", expires)}ms` } }));
+    const request = { method: "POST", path: "/actions/sandbox.url", lane: "call", body, needs: ["message", "detail"], NotFound: Gone, signal };
+    const { fields } = await this.#link.send(request);
+    let origin = fields.message.split("/?")[0];
+    if (forward || !origin) {
+      this.#forwarder ??= forwarderOpen(this.#link).catch((error) => {
+        this.#forwarder = undefined;
+        throw error;
+      });
+      origin = `http://127.0.0.1:${(await this.#forwarder).port}`;
+    }
+    return origin + path.replace(/^[^#]*/, (target) => `${target}${target.includes("?") ? "&" : "?"}skep-link=${fields.detail}`);
+  }
+
+  close(options) {
+    this.#forwarder?.then((forwarder) => forwarder.close(), () => {});
+    this.#forwarder = undefined;
+    return super.close(options);
   }
 
   async read(path, { signal, ...others } = {}) {

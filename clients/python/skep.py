@@ -75,6 +75,7 @@ _KIND_END = 5
 _KIND_MORE = 0x80  # the next frame continues the value
 _EXEC_HEAD_BYTES_MAX = 1 << 20
 _EXEC_DATA_BYTES = 512 << 10  # of a file or of input, in one request; proxies allow 1 MiB by default
+_FORWARDED_MAX = 256  # connections to a forwarded port; more wait
 _EXEC_TRIES_MAX = 5  # after a crash; one more try learns why the sandbox has ended
 # What an answer may have.
 _HEAD_BYTES_MAX = 64 << 10
@@ -2023,8 +2024,76 @@ def _bytes(name: str, data: bytes | str) -> bytes:
     return data.encode() if isinstance(data, str) else bytes(data)
 
 
+class _Forwarder:
+    """Joins each connection to a local port with one to skep-web, which checks the link of each request. Each has a thread."""
+
+    def __init__(self, client: Client) -> None:
+        self.client, self.places = client, threading.Semaphore(_FORWARDED_MAX)
+        self.listener = socket.create_server(("127.0.0.1", 0), backlog=socket.SOMAXCONN)
+        self.port = self.listener.getsockname()[1]
+        threading.Thread(target=self.accept, name="skep-forward", daemon=True).start()
+
+    def close(self) -> None:
+        with self.listener, contextlib.suppress(OSError):
+            self.listener.shutdown(socket.SHUT_RDWR)  # On Linux, closing alone does not end an accept.
+
+    @staticmethod
+    async def connect(client: Client, waiter: _Waiter) -> socket.socket:
+        with contextlib.ExitStack() as undo:
+            try:
+                connection = await client._reach(waiter, _Deadline(math.inf, _GRACE_S))
+                undo.enter_context(connection.sock)
+                await connection.send(f"GET {client._base}/forward HTTP/1.1\r\n{client._headers}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n".encode())
+                head = await connection.line(b"\r\n\r\n")
+            except (OSError, ValueError) as error:
+                raise Unreachable(f"{client.url}: {error}") from None
+            if not head.startswith("HTTP/1.1 101"):
+                raise Invalid(f"{client.url} forwards no port; a proxy in front of it must pass WebSockets")
+            undo.pop_all()
+        return connection.sock
+
+    def accept(self) -> None:
+        while self.listener.fileno() >= 0:
+            self.places.acquire()
+            try:
+                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), name="skep-forward", daemon=True).start()
+            except (OSError, RuntimeError):
+                self.places.release()
+                time.sleep(_SHORT_WAIT_S)
+
+    def serve(self, local: socket.socket) -> None:
+        with local, contextlib.suppress(OSError, Error), _run(self.connect(self.client, _BLOCKING)) as remote:
+            local.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            local.setblocking(False)
+            unsent = {local: b"", remote: b""}
+            while self.step(unsent):
+                pass
+        self.places.release()
+
+    @staticmethod
+    def step(unsent: dict[socket.socket, bytes]) -> bool:
+        """Moves bytes in both directions, or waits until it can. False: one side has closed."""
+        waits, moved = dict.fromkeys(unsent, 0), False
+        for source, sink in itertools.permutations(unsent):
+            try:
+                unsent[sink] = unsent[sink] or source.recv(1 << 16)
+                if not unsent[sink]:
+                    return False
+                unsent[sink], moved = unsent[sink][sink.send(unsent[sink]):], True
+            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                waits[sink if unsent[sink] else source] |= selectors.EVENT_WRITE if unsent[sink] else selectors.EVENT_READ
+        if not moved:
+            with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+                for sock in filter(waits.get, waits):
+                    selector.register(sock, waits[sock])
+                selector.select()
+        return True
+
+
 class Sandbox(_Hold):
     """The instance of Function.sandbox. Its methods raise Gone once it has ended, and OSError for a program or file that cannot be used."""
+
+    _forwarder: _Forwarder | None = None
 
     def run(self, command: Command, *, stdin: bytes | str = b"", env: Mapping[str, str] | None = None, cwd: str | None = None,
             timeout: Duration | None = None, check: bool = False) -> Completed:
@@ -2071,6 +2140,37 @@ class Sandbox(_Hold):
                            key=_key(None), waits=_LONG_WAIT_S, needs=("done",), not_found=Gone)
         while not (await self._client._request(waiter, request)).json["done"]:
             pass
+
+    def url(self, port: int, path: str = "/", *, expires: Duration = "1h", forward: bool = False) -> str:
+        """A link to an HTTP server in the sandbox. Anyone who has it can use that port until it expires or the sandbox ends.
+
+        With `forward`, or if the cluster has no domain for sandboxes, it leads to a local port that this process serves.
+        """
+        return _run(self._url(_BLOCKING, port, path, expires, forward))
+
+    async def aurl(self, port: int, path: str = "/", *, expires: Duration = "1h", forward: bool = False) -> str:
+        return await self._url(_LOOP, port, path, expires, forward)
+
+    async def _url(self, waiter: _Waiter, port: int, path: str, expires: Duration, forward: bool) -> str:
+        if not isinstance(path, str) or not path.startswith("/"):
+            raise Invalid("path: it must begin with /")
+        body = json.dumps({"name": self.id, "args": {"port": str(port), "for": f"{_milliseconds('expires', expires)}ms"}}).encode()
+        request = _Request("POST", "/actions/sandbox.url", "call", body=body, needs=("message", "detail"), not_found=Gone)
+        answer = (await self._client._request(waiter, request)).json
+        origin = answer["message"].partition("/?")[0]
+        if forward or not origin:
+            if self._forwarder is None:
+                (await _Forwarder.connect(self._client, waiter)).close()
+                self._forwarder = self._forwarder or _Forwarder(self._client)
+            origin = f"http://127.0.0.1:{self._forwarder.port}"
+        target, mark, fragment = path.partition("#")
+        return f"{origin}{target}{'&' if '?' in target else '?'}skep-link={answer['detail']}{mark}{fragment}"
+
+    async def _close(self, waiter: _Waiter) -> None:
+        forwarder, self._forwarder = self._forwarder, None
+        if forwarder:
+            forwarder.close()
+        await super()._close(waiter)
 
     async def _ask(self, waiter: _Waiter, fields: Iterable[tuple[str, object]], data: bytes | memoryview = b"", waits: float = 0.0) -> _ExecResponse:
         """Every request is safe to repeat."""

@@ -36,7 +36,8 @@ struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_c
                     .address = s->address,
                     .headers = x->headers,
                     .version = s->protocol->version,
-                    .secure = s->secure,
+                    .secure = s->secure && !s->forwarded,
+                    .forwarded = s->forwarded,
                     .length = -1,
                     .body_bytes_max = s->shared->config.limits.body_bytes_max},
         .session = s,
@@ -245,6 +246,15 @@ void http_respond(struct http_request *r, const struct http_answer *answer)
         answer_write(x, answer, false);
     }
     http_body_drop(r);
+}
+
+void http_forward_begin(struct http_request *r)
+{
+    static const struct http_header upgrade = {"upgrade", "websocket"};
+    struct http_exchange *x = exchange_of(r);
+    CHECK(r->version == 1 && !r->old);
+    x->tunnel = x->session->forwarded = true;
+    http_respond(r, &(struct http_answer){.status = 101, .headers = &upgrade, .headers_count = 1});
 }
 
 static void ended_note(struct http_exchange *x)

@@ -465,7 +465,8 @@ static void h1_answer(struct http_exchange *x, const struct http_head *head, str
 {
     struct http_session *s = x->session;
     struct h1 *h = s->state;
-    h->last |= s->stopping || s->shared->stopping || (!x->whole && !x->discard) || x->tunnel;
+    h->last |= s->stopping || s->shared->stopping || (!x->whole && !x->discard) ||
+               (x->tunnel && x->streamed);
     s->unframed = !x->ended && h->old && !x->sized;
     char line[] = "HTTP/1.1 000 ";
     line[9] = (char)('0' + head->status / 100);

@@ -87,6 +87,7 @@ struct http_request {
     unsigned version;      /* 1 or 2 */
     bool old;              /* HTTP/1.0 */
     bool secure;           /* it came over TLS */
+    bool forwarded;        /* it came after http_forward_begin */
     int64_t length;        /* of the body, as announced; -1: not known before its end */
     struct bytes body;     /* whole, from on_request until the answer or http_body_drop */
     size_t body_bytes_max; /* on_head may lower it for this request */
@@ -104,6 +105,10 @@ struct http_request {
 
 /* The value of the first header of that name (in lower case), or NULL. */
 const char *http_header_find(const struct http_request *r, const char *name);
+
+/* Answers a WebSocket handshake without a body with 101, and goes on to read HTTP/1.1 from the
+ * connection, which proxies now pass unchanged. Those requests are forwarded, and not secure. */
+void http_forward_begin(struct http_request *r);
 
 /* Has on_request come, with the whole body? */
 bool http_body_is_whole(const struct http_request *r);

@@ -134,7 +134,7 @@ struct http_session {
     const struct http_protocol *protocol; /* NULL before open and after close */
     void *state;                          /* the protocol's */
     const char *address;
-    bool secure;
+    bool secure, forwarded;
     struct http_exchange *exchanges;
     struct buffer out;    /* for the wire; the connection takes it */
     size_t unsent;        /* the connection says: taken, and not with the kernel yet */

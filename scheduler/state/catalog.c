@@ -1,6 +1,7 @@
 #include "scheduler/state/catalog_internal.h"
 
 #include "proto/codec.h"
+#include "proto/sandbox_link.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
@@ -231,7 +232,8 @@ static struct status setting_store(struct catalog *c, unsigned max, const char *
     }
     if (strcmp(key, RETENTION_SETTING) == 0) {
         c->jobs.retention_ms = setting_duration_ms(value);
-    } else if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0) {
+    } else if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0 ||
+               strcmp(key, SANDBOXES_DOMAIN_SETTING) == 0) {
         c->routes_index = c->index;
     }
     return status_ok();
@@ -315,6 +317,8 @@ static struct status apply_setting(struct catalog *c, const struct command *cmd,
     }
     if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0) {
         domains_follow_setting(c, cmd, before);
+    } else if (strcmp(key, SANDBOXES_DOMAIN_SETTING) == 0) {
+        domains_follow_sandboxes(c, cmd, before);
     }
     log_export_follow_setting(c, key, before);
     exercises_follow_setting(c, cmd->by);

@@ -230,6 +230,17 @@ struct status domains_apply_delete(struct catalog *c, const struct command *cmd,
     return status_ok();
 }
 
+void domains_follow_sandboxes(struct catalog *c, const struct command *cmd, const char *before)
+{
+    const char *now = cmd->command_setting.value;
+    const bool moved = now[0] != '\0' && strcmp(before, now) != 0;
+    for (const struct access_namespace *n = c->access.namespaces; n != NULL && moved;
+         n = n->hh.next) {
+        access_private_host_changed(c, access_actor(cmd), n->name, "moved the URLs of sandboxes to",
+                                    now);
+    }
+}
+
 /* A name below functions.domain is a default host, whichever namespace has it as a domain. */
 void domains_follow_setting(struct catalog *c, const struct command *cmd, const char *before)
 {

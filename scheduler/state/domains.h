@@ -57,5 +57,7 @@ NODISCARD struct status domains_import(struct catalog *c, const struct state *s,
 void domains_put_if_free(struct catalog *c, const struct state_domain *r);
 /* Goes on with catalog_digest, without the keys. */
 uint64_t domains_digest(const struct catalog *c, uint64_t h);
+/* Tells private namespaces of a new sandboxes.domain, whose hosts get their links. */
+void domains_follow_sandboxes(struct catalog *c, const struct command *cmd, const char *before);
 
 #endif

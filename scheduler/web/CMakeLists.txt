@@ -36,6 +36,7 @@ skep_program(skep-web
     route_follower.c
     router.c
     routes.c
+    sandbox_visits.c
     serve_domains.c
     serve_events.c
     serve_frames.c

@@ -5,6 +5,7 @@
 #include "common/hex.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
+#include "proto/sandbox_link.h"
 #include "scheduler/web/exchange.h"
 #include "scheduler/web/web.h"
 
@@ -67,6 +68,13 @@ static struct status on_listening(void *data, uint16_t port, uint16_t local_port
     struct dashboard *d = data;
     if (d->options->preview != NULL) {
         return preview_tell(d->options->preview, port, msg);
+    }
+    const char *link = d->options->link;
+    if (link != NULL) {
+        (void)printf("http://%.*s.localhost:%u/?" SANDBOX_LINK_NAME "=%s\n",
+                     (int)sandbox_link_label_size(link), link, port, link);
+        return fflush(stdout) == 0 ? status_ok()
+                                   : status_fail(msg, STATUS_IO, "the address cannot be printed");
     }
     char address[sizeof "http://127.0.0.1:65535/#token=" + TOKEN_STRING_BYTES];
     (void)snprintf(address, sizeof address, "http://127.0.0.1:%u/#token=%s", port, d->token);

@@ -18,6 +18,7 @@ struct dashboard_options {
     uint16_t port;                   /* 0: a free one */
     const struct web_route *preview; /* not NULL: serves that function instead of the page */
     bool browser;                    /* one is opened, where there is a display */
+    const char *link; /* not NULL: prints the URL of this link to a sandbox, and not the token */
 };
 
 NODISCARD struct status dashboard_run(const struct dashboard_options *o, struct errmsg *msg);

@@ -2,9 +2,11 @@
 
 #include "common/manifest/web.h"
 #include "common/mem.h"
+#include "proto/sandbox_link.h"
 #include "scheduler/web/exchange.h"
 #include "scheduler/web/function_login.h"
 #include "scheduler/web/page_login.h"
+#include "scheduler/web/sandbox_visits.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -179,7 +181,8 @@ bool endpoints_serves_host(const struct endpoints *e, const char *host)
 {
     char plain[WEB_HOST_BYTES_MAX + 1], label[WEB_LABEL_BYTES_MAX + 1];
     return host[strspn(host, "abcdefghijklmnopqrstuvwxyz0123456789.-")] == '\0' &&
-           web_host_of(host, plain) && strcmp(host, plain) == 0 && !is_api_name(e, host) &&
+           web_host_of(host, plain) && strcmp(host, plain) == 0 &&
+           sandbox_link_label_size(host) == 0 && !is_api_name(e, host) &&
            (is_default_host(e, host) ? label_take(e, host, label)
                                      : route_follower_knows(&e->follower, host));
 }
@@ -369,6 +372,11 @@ bool endpoints_take(struct endpoints *e, struct http_request *r)
     }
     if (e->preview) {
         preview_serve(e, r, host);
+        return true;
+    }
+    const char *of_sandboxes =
+        route_follower_is_ready(&e->follower) ? e->follower.sandboxes_domain : NULL;
+    if (sandbox_visits_take(e->front, r, of_sandboxes, is_proxy(e->config, r->address))) {
         return true;
     }
     const bool api = is_api_name(e, host);

@@ -4,6 +4,7 @@
  * A host is the API's or a function's, never both, so a function's page never shares an origin with
  * the dashboard. In this order:
  *
+ *     a port of a sandbox                               sandbox_visits.h
  *     an IP address, localhost, `name`, http.hosts      the API
  *     without http.hosts, a name of http.certificate    the API; wildcards do not count
  *     a name below functions.domain                     default hosts

@@ -1,6 +1,7 @@
 #include "scheduler/web/function_headers.h"
 #include "common/pki/token_form.h"
 #include "common/runner/upload.h"
+#include "proto/sandbox_link.h"
 #include "scheduler/web/page_login.h"
 
 #include <stdio.h>
@@ -11,6 +12,7 @@
 
 enum {
     OPTIONS_BYTES = 256,
+    LOCAL_BYTES = sizeof "http://localhost:65535",
     ADDED_BYTES_MAX = 320, /* the fixed texts of a head, and its content-length */
 };
 
@@ -127,6 +129,54 @@ static void cookies_put(struct buffer *out, const char *list, const char *except
     text_put(out, any ? "\r\n" : "");
 }
 
+const char *function_query_link(const char *query)
+{
+    if (strncmp(query, SANDBOX_LINK_NAME "=", strlen(SANDBOX_LINK_NAME "=")) == 0) {
+        return query;
+    }
+    const char *at = strstr(query, "&" SANDBOX_LINK_NAME "=");
+    return at != NULL ? at + 1 : NULL;
+}
+
+struct status function_query_write_without_link(const char *query, struct buffer *out)
+{
+    for (char separator = '?'; *query != '\0';) {
+        const size_t size = strcspn(query, "&");
+        if (!pair_is_named(query, SANDBOX_LINK_NAME)) {
+            TRY(buffer_printf(out, "%c%.*s", separator, (int)size, query));
+            separator = '&';
+        }
+        query += size + (query[size] == '&');
+    }
+    return status_ok();
+}
+
+/* Returns the path of a URL that has this authority; NULL: it has another. */
+static const char *path_at(const char *url, const char *authority)
+{
+    const char *at = url + strcspn(url, ":/?");
+    const size_t size = strlen(authority);
+    return strncmp(at, "://", 3) == 0 && strncasecmp(at + 3, authority, size) == 0 &&
+                   (at[3 + size] == '/' || at[3 + size] == '\0')
+               ? at + 3 + size
+               : NULL;
+}
+
+/* For Origin and Referer of a visit. */
+static void source_put(struct buffer *out, const struct http_header *h, const char *host,
+                       const char *local)
+{
+    const char *path = path_at(h->value, host);
+    if (strstr(h->value, SANDBOX_LINK_NAME "=") != NULL) {
+        return;
+    }
+    text_put(out, h->name);
+    text_put(out, path != NULL ? ": http://" : ": ");
+    text_put(out, path != NULL ? local : "");
+    text_put(out, path != NULL ? path : h->value);
+    text_put(out, "\r\n");
+}
+
 static bool request_header_passes(const struct http_header *h,
                                   const struct function_header_rules *rules)
 {
@@ -192,14 +242,22 @@ static size_t request_bytes_max(const struct http_request *r)
 struct status function_request_write(const struct http_request *r,
                                      const struct function_header_rules *rules, struct buffer *out)
 {
-    TRY(buffer_reserve(out, request_bytes_max(r)));
+    static const char *const sources[] = {"origin", "referer", NULL};
+    const bool visits = rules->sandbox_port != 0;
+    char local[LOCAL_BYTES] = "";
+    TRY(buffer_reserve(out, request_bytes_max(r) + (r->headers_count + 1) * LOCAL_BYTES));
     text_put(out, r->method);
     text_put(out, " ");
     text_put(out, r->path);
-    text_put(out, r->query[0] != '\0' ? "?" : "");
-    text_put(out, r->query);
+    if (visits) {
+        (void)snprintf(local, sizeof local, "localhost:%u", rules->sandbox_port);
+        TRY(function_query_write_without_link(r->query, out));
+    } else {
+        text_put(out, r->query[0] != '\0' ? "?" : "");
+        text_put(out, r->query);
+    }
     text_put(out, " HTTP/1.1\r\n");
-    header_put(out, "host", r->host);
+    header_put(out, "host", visits ? local : r->host);
     const struct http_header *end = r->headers + r->headers_count;
     char options[OPTIONS_BYTES];
     options_join(r->headers, r->headers_count, options);
@@ -212,6 +270,8 @@ struct status function_request_write(const struct http_request *r,
         }
         if (strcmp(h->name, "cookie") == 0) {
             cookies_put(out, h->value, rules->own_cookie);
+        } else if (visits && name_is_among(h->name, sources)) {
+            source_put(out, h, r->host, local);
         } else {
             header_put(out, h->name, h->value);
         }
@@ -255,6 +315,15 @@ static bool sets_cookie(const char *value, const char *name)
     return cookie_is_own(value + strspn(value, "=" BLANKS), name);
 }
 
+/* A server of a sandbox builds its redirects from the local name. */
+static const char *location_of(const char *url, uint16_t port)
+{
+    char local[LOCAL_BYTES];
+    (void)snprintf(local, sizeof local, "localhost:%u", port);
+    const char *path = path_at(url, local);
+    return path == NULL ? url : path[0] == '\0' ? "/" : path + strspn(path, "/") - 1;
+}
+
 struct status function_response_headers(const struct http_response *response,
                                         const struct function_header_rules *rules,
                                         struct buffer *text, struct http_header *out, size_t *count)
@@ -265,17 +334,24 @@ struct status function_response_headers(const struct http_response *response,
     text->size = 0;
     TRY(buffer_reserve(text, response->text.size));
     size_t kept = 0;
+    /* These reach beyond the origin, or would send its link to another server. */
+    static const char *const far_reaching[] = {"alt-svc", "clear-site-data", "nel", "report-to",
+                                               NULL};
+    const bool visits = rules->sandbox_port != 0;
     static const char *const validators[] = {"etag", "last-modified", NULL};
     const bool undated =
         has_image_date(response->headers, response->headers_count, "last-modified");
     for (const struct http_header *h = response->headers; h < end; h++) {
-        if (undated && name_is_among(h->name, validators)) {
+        if ((undated && name_is_among(h->name, validators)) ||
+            (visits && name_is_among(h->name, far_reaching))) {
             continue;
         }
         if (strcmp(h->name, "set-cookie") == 0) {
             if (!sets_cookie(h->value, rules->own_cookie)) {
                 out[kept++] = (struct http_header){h->name, cookie_confine(text, h->value)};
             }
+        } else if (visits && strcmp(h->name, "location") == 0) {
+            out[kept++] = (struct http_header){h->name, location_of(h->value, rules->sandbox_port)};
         } else if ((response->status == 101 && strcmp(h->name, "upgrade") == 0) ||
                    !(is_local(h->name) || strcmp(h->name, "date") == 0 ||
                      http_list_has(options, h->name))) {

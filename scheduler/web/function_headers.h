@@ -13,7 +13,15 @@ struct function_header_rules {
     bool drop_authorization; /* the header is meant for Skep; one with a Skep token never passes */
     /* A cookie that the function neither gets nor sets, besides those of page_login.h; or NULL. */
     const char *own_cookie;
+    /* Not 0: the request is a visit to this port of a sandbox. Development servers accept only
+     * their local name, so localhost:PORT takes the place of the port's own origin. */
+    uint16_t sandbox_port;
 };
+
+/* Finds the first parameter that carries a link to a sandbox; NULL: there is none. */
+const char *function_query_link(const char *query);
+/* Appends '?' and the other parameters, if there are any. NOMEM. */
+NODISCARD struct status function_query_write_without_link(const char *query, struct buffer *out);
 
 /* Is it the handshake of a WebSocket? */
 bool function_request_upgrades(const struct http_request *r);

@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "common/runner/http_head.h"
 #include "common/share.h"
+#include "proto/sandbox_link.h"
 #include "scheduler/web/body_holders.h"
 #include "scheduler/web/call_stream.h"
 #include "scheduler/web/exchange.h"
@@ -152,8 +153,31 @@ static const char *public_text(enum status_code code)
     }
 }
 
+/* A visitor learns neither why a sandbox has ended, nor whether its namespace exists. */
+static struct verdict visit_verdict(struct verdict v)
+{
+    switch (v.code) {
+    case STATUS_DENIED:
+    case STATUS_NOT_FOUND:
+        return (struct verdict){.code = STATUS_DENIED, .text = SANDBOX_LINK_REFUSAL};
+    case STATUS_UNAVAILABLE:
+        v.text = "the sandbox cannot be reached; try again";
+        return v;
+    case STATUS_CRASHED:
+    case STATUS_UNKNOWN:
+        v.text = "the connection to the sandbox's server ended without a response";
+        return v;
+    default:
+        return v;
+    }
+}
+
 static void call_fail(struct proxied *p, const struct message *m, struct verdict v)
 {
+    if (p->target.link != NULL) {
+        fail(p, (struct problem){.verdict = visit_verdict(v)}, v.text);
+        return;
+    }
     char text[2 * ERRMSG_BYTES_MAX];
     const char *error = v.text, *plain = p->target.anonymous ? public_text(v.code) : NULL;
     if (v.code == STATUS_TIMEOUT && m->type == MESSAGE_CALL_REPLY && m->call_reply.unserved) {
@@ -491,6 +515,8 @@ static void call_start(struct proxied *p)
                                      .kind = ITEM_KIND_HTTP,
                                      .trace = request_trace(r, &trace),
                                      .instance = p->affinity.instance,
+                                     .hold = p->target.hold,
+                                     .link = p->target.link,
                                      .session = p->affinity.session,
                                      .stream = STREAM_ALL}};
         function_affinity_releases(r, tokens, &m.call);
@@ -589,13 +615,13 @@ static struct proxied *proxied_new(const struct function_target *t)
 {
     struct proxied *p =
         mem_zalloc(1, sizeof *p + text_bytes(t->credential) + text_bytes(t->function) +
-                          text_bytes(t->headers.own_cookie));
+                          text_bytes(t->headers.own_cookie) + text_bytes(t->link));
     if (p == NULL) {
         return NULL;
     }
     p->target = *t;
     const char **texts[] = {&p->target.credential, &p->target.function,
-                            &p->target.headers.own_cookie};
+                            &p->target.headers.own_cookie, &p->target.link};
     char *at = p->texts; /* The credential comes first, where proxied_free wipes it. */
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         size_t bytes = text_bytes(*texts[i]);
@@ -645,7 +671,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     DL_APPEND(f->proxy.all, p);
     r->data = p;
     r->handler = &handler;
-    r->body_bytes_max = PAYLOAD_BYTES_MAX;
+    r->body_bytes_max = target->link != NULL ? SANDBOX_BODY_BYTES_MAX : PAYLOAD_BYTES_MAX;
     function_upload_allow(r, f->upstream, p->target.idle_ms);
     /* Anonymous clients count apart, so that they cannot stop the namespace's own users. */
     r->body_holder = function_namespace_hash(target->function) + target->anonymous;

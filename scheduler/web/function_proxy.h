@@ -54,8 +54,10 @@ struct function_target {
     /* A valid token that may not call the function gets 404. The function may then be "": no
      * function exists, and the request gets the same answers as if one did. */
     bool concealed;
-    bool by_cookie; /* the credential is from the cookie of a login (page_login.h) */
-    bool affinity;  /* web.affinity */
+    bool by_cookie;   /* the credential is from the cookie of a login (page_login.h) */
+    bool affinity;    /* web.affinity */
+    const char *link; /* not NULL: the request is a visit to the sandbox `hold` */
+    struct id128 hold;
     struct function_header_rules headers;
     uint64_t idle_ms; /* without a byte in either direction, once the response has begun; 0: 60 s */
     /* Comes exactly once, possibly from inside function_proxy_serve. May be NULL. */

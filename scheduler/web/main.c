@@ -7,6 +7,7 @@
 #include "common/join/join_data.h"
 #include "common/manifest/web.h"
 #include "common/service_ready.h"
+#include "proto/sandbox_link.h"
 #include "scheduler/web/dashboard.h"
 #include "scheduler/web/web.h"
 
@@ -104,13 +105,14 @@ static int main_run(const struct options *o)
     return exit_code(s, &msg);
 }
 
-static int main_dashboard(const struct options *o)
+static int main_dashboard(const struct options *o, const char *link)
 {
     if (o->contexts == NULL || o->port < 0 || o->port > UINT16_MAX) {
         return usage("dashboard needs --contexts, and a port from 0 to 65535");
     }
     const struct dashboard_options options = {.contexts = o->contexts,
                                               .context = o->context,
+                                              .link = link,
                                               .port = (uint16_t)o->port,
                                               .browser = o->no_browser == 0};
     struct errmsg msg = {.text = ""};
@@ -214,11 +216,13 @@ static int dispatch(poptContext context, const struct options *o)
     if (poptPeekArg(context) != NULL) {
         return usage("too many arguments");
     }
-    return verb == NULL                     ? main_run(o)
-           : strcmp(verb, "join") == 0      ? main_join(o)
-           : strcmp(verb, "dashboard") == 0 ? main_dashboard(o)
-           : strcmp(verb, "preview") == 0   ? main_preview(o)
-                                            : usage("unknown command");
+    const char *link = getenv(SANDBOX_LINK_VARIABLE);
+    return verb == NULL                                   ? main_run(o)
+           : strcmp(verb, "join") == 0                    ? main_join(o)
+           : strcmp(verb, "dashboard") == 0               ? main_dashboard(o, NULL)
+           : strcmp(verb, "forward") == 0 && link != NULL ? main_dashboard(o, link)
+           : strcmp(verb, "preview") == 0                 ? main_preview(o)
+                                                          : usage("unknown command");
 }
 
 int main(int argc, const char **argv)

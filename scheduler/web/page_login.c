@@ -8,9 +8,7 @@
 
 enum { AGE_DIGITS_MAX = 5 };
 
-/* Returns the value of the first cookie of that name, up to the end of its header; "" if there is
- * none. name has its '='. */
-static const char *cookie_find(const struct http_request *r, const char *name)
+const char *page_cookie_find(const struct http_request *r, const char *name)
 {
     for (size_t i = 0; i < r->headers_count; i++) {
         const char *at = strcmp(r->headers[i].name, "cookie") == 0 ? r->headers[i].value : "";
@@ -41,7 +39,7 @@ bool page_credential_find(const struct http_request *r, const char *host,
                           char out[PAGE_CREDENTIAL_BYTES])
 {
     char secret[LOGIN_HEX_BYTES], proof[LOGIN_HEX_BYTES];
-    const char *value = cookie_find(r, PAGE_COOKIE_PREFIX "=");
+    const char *value = page_cookie_find(r, PAGE_COOKIE_PREFIX "=");
     if (!hex_take(value, secret) || value[LOGIN_HEX_DIGITS] != '.' ||
         !login_is_hex(value + LOGIN_HEX_BYTES)) {
         return false;
@@ -57,7 +55,7 @@ struct status page_login_begin(const struct http_request *r, const char *host,
                                const char *dashboard, struct page_redirect *out, struct errmsg *msg)
 {
     char secret[LOGIN_HEX_BYTES], proof[LOGIN_HEX_BYTES];
-    if (!hex_take(cookie_find(r, PENDING_COOKIE "="), secret)) {
+    if (!hex_take(page_cookie_find(r, PENDING_COOKIE "="), secret)) {
         TRY(login_secret_draw(secret, msg));
     }
     login_digest(secret, proof);
@@ -88,7 +86,7 @@ struct status page_login_finish(const struct http_request *r, struct page_redire
     if (digits == 0 || digits > AGE_DIGITS_MAX || to[0] != '/') {
         return status_fail(msg, STATUS_INVALID, "this is not the address of a login");
     }
-    if (!hex_take(cookie_find(r, PENDING_COOKIE "="), secret)) {
+    if (!hex_take(page_cookie_find(r, PENDING_COOKIE "="), secret)) {
         return status_fail(msg, STATUS_INVALID,
                            "this browser has not begun the login, or does not accept cookies; open "
                            "the function's address again");

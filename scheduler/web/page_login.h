@@ -35,6 +35,10 @@ struct page_redirect {
     char location[PAGE_TARGET_BYTES_MAX + 1024];
 };
 
+/* Returns the value of the first cookie of that name, up to the end of its header; "" if there is
+ * none. name has its '='. */
+const char *page_cookie_find(const struct http_request *r, const char *name);
+
 /* Hosts are in lower case, without a port. */
 void page_credential_format(const char *proof, const char *ticket, const char *host,
                             char out[PAGE_CREDENTIAL_BYTES]);

@@ -187,6 +187,8 @@ static void on_page(struct upstream_request *r, const struct message *m)
         f->arriving = (struct route_table){.hosts = NULL};
         (void)snprintf(f->functions_domain, sizeof f->functions_domain, "%s",
                        m->web_list.functions_domain);
+        (void)snprintf(f->sandboxes_domain, sizeof f->sandboxes_domain, "%s",
+                       m->web_list.sandboxes_domain);
         (void)snprintf(f->login_url, sizeof f->login_url, "%s", m->web_list.login_url);
     }
     const bool is_first = l->index == 0;

@@ -31,6 +31,7 @@ struct route_follower {
     struct followed_domain *domains;
     uint64_t domain_pass;
     char functions_domain[WEB_HOST_BYTES_MAX + 1]; /* the cluster's setting; may be empty */
+    char sandboxes_domain[WEB_HOST_BYTES_MAX + 1]; /* likewise */
     char login_url[SSO_TEXT_BYTES]; /* the dashboard's address; empty: browsers cannot log in */
 };
 

@@ -4,6 +4,7 @@
 #include "common/units.h"
 #include "scheduler/web/body_holders.h"
 #include "scheduler/web/endpoints.h"
+#include "scheduler/web/sandbox_visits.h"
 #include "scheduler/web/serve.h"
 
 #include <openssl/crypto.h>
@@ -333,7 +334,8 @@ static void token_doubt(struct exchange *x)
 static void on_head(void *data, struct http_request *r)
 {
     struct front *f = data;
-    if (f->endpoints != NULL && endpoints_take(f->endpoints, r)) {
+    if (f->endpoints != NULL ? endpoints_take(f->endpoints, r)
+                             : sandbox_visits_take(f, r, "", false)) {
         return;
     }
     /* A browser would also upgrade the plain HTTP of skep dashboard on localhost. */
@@ -341,6 +343,9 @@ static void on_head(void *data, struct http_request *r)
     if (f->own_token != NULL && !host_is_loopback(r->host)) {
         problem_respond(r, &(struct problem){.verdict = {.code = STATUS_DENIED,
                                                          .text = "Host: not a loopback name"}});
+        return;
+    }
+    if (sandbox_visits_forward(r)) {
         return;
     }
     struct place p = {0};

@@ -10,6 +10,8 @@
 #include "proto/holds.h"
 #include "proto/resend.h"
 #include "proto/routed.h"
+#include "proto/sandbox_link.h"
+#include "proto/saves.h"
 #include "proto/token_refusal.h"
 #include "proto/version.h"
 
@@ -271,8 +273,11 @@ static void request_begin(struct upstream *u, struct upstream_request *r, const 
             r->version_min > VERSION_CALL_REVISION ? r->version_min : VERSION_CALL_REVISION;
     }
     if (message_names_hold(m)) {
-        r->version_min = HOLD_VERSION; /* An older leader would run the function's handler. */
+        /* An older leader would run the function's handler, or close the connection. */
+        r->version_min = m->type == MESSAGE_HOLD_SAVE ? SAVE_VERSION : HOLD_VERSION;
     }
+    r->visits = m->type == MESSAGE_CALL && m->call.link != NULL && m->call.link[0] != '\0';
+    r->version_min = r->visits ? SANDBOX_LINK_VERSION : r->version_min;
     r->asks = m->type == MESSAGE_CALL && m->call.routing != ROUTING_NONE;
     r->repeatable =
         r->asks || only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
@@ -507,6 +512,10 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
     if (v.code == STATUS_UNKNOWN && m->type == MESSAGE_REPLY && r->type == MESSAGE_CALL) {
         leader_tell(r); /* The leader has dropped an item, and the call would wait for credit. */
     } else if ((v.code == STATUS_UNKNOWN || v.code == STATUS_CRASHED) && call_retry(r)) {
+        return;
+    }
+    if (v.code == STATUS_UNAVAILABLE && r->visits && !r->streams) {
+        request_wait(r);
         return;
     }
     if (v.code == STATUS_NOT_LEADER && r->streams) {

@@ -57,6 +57,7 @@ struct upstream_request {
     struct upstream_scheduler *to; /* NULL: it waits */
     bool repeatable;
     bool asks;    /* for a slot, which runs nothing */
+    bool visits;  /* a sandbox, whose node a new leader may not know yet */
     bool maybe;   /* it may have been done */
     bool streams; /* an item of the call has come */
     unsigned hops;

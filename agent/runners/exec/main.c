@@ -9,6 +9,7 @@
 #include "agent/runners/exec/memory_guard.h"
 #include "agent/runners/exec/process.h"
 #include "agent/runners/exec/transfers.h"
+#include "agent/runners/exec/visits.h"
 #include "agent/runners/image_workdir.h"
 #include "common/clock.h"
 #include "common/mem.h"
@@ -33,7 +34,7 @@ enum {
     DELIVERED_BYTES_MAX = 16 << 20,
     UNREAD_BYTES_MAX = 64 << 20, /* of processes that have exited */
     BUSY_EVERY_MS = 1000,
-    CHANNELS = 3, /* to the agent, to the skep of a builder, and to skep-gvisor */
+    CHANNELS = 4, /* to the agent, to the skep of a builder, to skep-gvisor, and to servers */
     EXIT_USAGE = 2,
 };
 
@@ -49,6 +50,7 @@ struct runner {
     struct channel channel;
     struct deployer deployer;
     struct memory_kills kills;
+    struct visits visits;
     int guard_fd;              /* -1 in a cell */
     struct process *processes; /* oldest first */
     struct call calls[CALLS_MAX];
@@ -312,6 +314,8 @@ static void receive(struct runner *r)
         }
         if (event == CHANNEL_END || frame.type == RUNNER_STOP) {
             r->stopping = true;
+        } else if (visits_take(&r->visits, &frame, now_ms())) {
+            continue;
         } else if (frame.type == RUNNER_INVOKE) {
             on_invoke(r, &frame);
         } else if (frame.type == RUNNER_CANCEL) {
@@ -333,7 +337,7 @@ static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
  * UINT64_MAX: only after an event. */
 static uint64_t look(struct runner *r, uint64_t at_ms)
 {
-    uint64_t next_ms = UINT64_MAX;
+    uint64_t next_ms = visits_tick(&r->visits, at_ms);
     bool busy = false;
     const size_t output_max = output_trim(r) ? PROCESS_OUTPUT_BYTES_MAX : PROCESS_OUTPUT_BYTES_MIN;
     for (struct process *p = r->processes; p != NULL; p = p->next) {
@@ -368,6 +372,7 @@ static void serve(struct runner *r, const sigset_t *waiting)
         fds[0] = (struct pollfd){.fd = r->channel.fd, .events = POLLIN};
         fds[1] = (struct pollfd){.fd = r->deployer.channel.fd, .events = POLLIN};
         fds[2] = (struct pollfd){.fd = r->guard_fd, .events = POLLIN};
+        fds[3] = (struct pollfd){.fd = r->visits.relays.epoll_fd, .events = POLLIN};
         for (struct process *p = r->processes; p != NULL; p = p->next) {
             if (process_is_open(p)) {
                 process_poll(p, &fds[CHANNELS + count * LAUNCH_FDS]);
@@ -383,6 +388,9 @@ static void serve(struct runner *r, const sigset_t *waiting)
         }
         if (ready > 0 && fds[1].revents != 0) {
             deployer_serve(&r->deployer, &r->channel);
+        }
+        if (ready > 0 && fds[3].revents != 0) {
+            visits_serve(&r->visits, now_ms());
         }
         if (ready > 0 && fds[0].revents != 0) {
             receive(r);
@@ -420,10 +428,16 @@ int main(int argc, char **argv)
         return EXIT_USAGE;
     }
     r.guard_fd = r.kills.supervised ? -1 : memory_guard_open(&r.kills);
+    if (!visits_open(&r.visits, &r.channel, CALLS_MAX)) {
+        channel_log("skep-runner: epoll: %s", strerror(errno));
+        return EXIT_USAGE;
+    }
     signals_open(&waiting);
     deployer_init(&r.deployer);
-    frame_send(
-        &r, &(struct runner_frame){.type = RUNNER_READY, .id = RUNNER_VERSION, .arg = CALLS_MAX});
+    frame_send(&r, &(struct runner_frame){.type = RUNNER_READY,
+                                          .status = RUNNER_HAS_ITEMS | RUNNER_HAS_UPLOADS,
+                                          .id = RUNNER_VERSION,
+                                          .arg = CALLS_MAX});
     serve(&r, &waiting);
     while (r.processes != NULL) {
         struct process *p = r.processes;
@@ -433,6 +447,7 @@ int main(int argc, char **argv)
         }
         process_free(p);
     }
+    visits_close(&r.visits);
     deployer_close(&r.deployer);
     channel_close(&r.channel);
     return 0;

@@ -3,16 +3,16 @@ skep_library(agent_runners_api
   SOURCES api_calls.c api_request.c api_response.c
   LINK skep_http_session skep_runner_protocol skep_common -ljansson)
 
+skep_library(agent_runners_relays
+  SOURCES backend.c plain_call.c relays.c request_body.c
+  LINK agent_runners agent_runners_channel agent_runners_failure skep_http_response)
+
 add_executable(skep-server-runner
   api_socket.c
-  backend.c
   main.c
-  plain_call.c
-  readiness.c
-  relays.c
-  request_body.c)
+  readiness.c)
 target_link_libraries(skep-server-runner
-  PRIVATE project_options project_warnings agent_runners agent_runners_api agent_runners_channel agent_runners_failure skep_http_response)
+  PRIVATE project_options project_warnings agent_runners agent_runners_api agent_runners_relays)
 set_target_properties(skep-server-runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})
 
 # Static, since an image need not have our libc. Sanitizers cannot be linked that way.

@@ -197,6 +197,27 @@ int backend_connect(const struct backend *b)
     return connect_to(&b->address);
 }
 
+static struct backend_address loopback_address(uint16_t port, bool v6)
+{
+    const struct backend_address both[] = {
+        {.v4 = {.sin_family = AF_INET,
+                .sin_port = htons(port),
+                .sin_addr = {htonl(INADDR_LOOPBACK)}},
+         .size = sizeof(struct sockaddr_in)},
+        {.v6 = {.sin6_family = AF_INET6,
+                .sin6_port = htons(port),
+                .sin6_addr = IN6ADDR_LOOPBACK_INIT},
+         .size = sizeof(struct sockaddr_in6)},
+    };
+    return both[v6];
+}
+
+int backend_connect_port(uint16_t port, bool v6)
+{
+    const struct backend_address a = loopback_address(port, v6);
+    return connect_to(&a);
+}
+
 /* A socket whose own port happens to be the one that it connects to reaches itself. */
 static bool is_connected(int fd, const struct backend_address *to)
 {
@@ -211,14 +232,8 @@ static int port_probe(struct backend *b, uint16_t port)
 {
     struct backend_address all[] = {
         {.local = {.sun_family = AF_UNIX}, .size = sizeof(struct sockaddr_un)},
-        {.v4 = {.sin_family = AF_INET,
-                .sin_port = htons(port),
-                .sin_addr = {htonl(INADDR_LOOPBACK)}},
-         .size = sizeof(struct sockaddr_in)},
-        {.v6 = {.sin6_family = AF_INET6,
-                .sin6_port = htons(port),
-                .sin6_addr = IN6ADDR_LOOPBACK_INIT},
-         .size = sizeof(struct sockaddr_in6)},
+        loopback_address(port, false),
+        loopback_address(port, true),
     };
     (void)snprintf(all[0].local.sun_path, sizeof all[0].local.sun_path, "%s", b->socket_path);
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {

@@ -52,6 +52,9 @@ bool backend_leave_exposed(struct backend *b);
 /* Returns a non-blocking socket that is connected or connecting, or -1 and errno. */
 int backend_connect(const struct backend *b);
 
+/* The same for any port on loopback. */
+int backend_connect_port(uint16_t port, bool v6);
+
 /* Reaps the server and orphans that have exited. */
 void backend_reap(struct backend *b);
 /* Whether the server has exited or begun to. The kernel closes a process's connections before it

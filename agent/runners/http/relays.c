@@ -5,6 +5,7 @@
 #include "common/cleanup.h"
 #include "common/http/response.h"
 #include "common/mem.h"
+#include "common/runner/visit_port.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -19,6 +20,8 @@ enum {
      * So this bounds both how long a connection idles and how long a new one waits beside it. */
     IDLE_MS_MAX = 100,
     REFUSED_MS_MAX = 5000,
+    PORT_OPENING_MAX = 4,  /* below the backlog of Python's http.server */
+    PORT_REFUSALS_MAX = 4, /* by IPv4 and IPv6 in turn */
     BUFFER_KEPT_BYTES_MAX = 16 << 10,
     EVENTS = EPOLLIN | EPOLLRDHUP | EPOLLET,
 };
@@ -32,6 +35,9 @@ struct relay {
     bool hung_up;       /* the server has closed the connection */
     bool watches_write; /* EPOLLOUT is set */
     uint64_t since_ms;  /* when the connection was made or became idle */
+    uint16_t port;      /* with by_port */
+    bool v6;
+    unsigned refusals;
 
     uint64_t id;
     bool is_http, takes_items;
@@ -152,7 +158,7 @@ static void trial_tick(struct relays *all)
  * once may have had no event of its own. */
 static bool is_dependable(struct relays *all, const struct relay *r)
 {
-    if (all->keep_alive != KEEP_ALIVE_KEPT || is_old(all, r->since_ms)) {
+    if (all->by_port || all->keep_alive != KEEP_ALIVE_KEPT || is_old(all, r->since_ms)) {
         return false;
     }
     if (!is_open_and_silent(r->fd)) {
@@ -170,8 +176,10 @@ static bool watch(struct relays *all, struct relay *r, int operation)
     return epoll_ctl(all->epoll_fd, operation, r->fd, &event) == 0;
 }
 
-static void note_refusal(struct relays *all)
+static void note_refusal(struct relays *all, struct relay *r)
 {
+    r->refusals++;
+    r->v6 = !r->v6;
     all->refused_ms = all->refused_ms != 0 ? all->refused_ms : all->now_ms;
     all->unreachable = all->now_ms - all->refused_ms > REFUSED_MS_MAX;
 }
@@ -214,7 +222,7 @@ static void input_write(struct relays *all, struct relay *r)
                 r->watches_write = true;
                 (void)watch(all, r, EPOLL_CTL_MOD);
             } else if (errno == ECONNREFUSED) {
-                note_refusal(all);
+                note_refusal(all, r);
                 disconnect(r);
             }
             return;
@@ -229,17 +237,39 @@ static void input_write(struct relays *all, struct relay *r)
     }
 }
 
+/* A burst of connections overflows a small backlog, and gVisor then stalls some for minutes. So
+ * only a few new ones await their first answer, in the order of their requests. */
+static bool waits_to_connect(const struct relays *all, const struct relay *r)
+{
+    unsigned ahead = 0;
+    for (const struct relay *k = all->all; k < all->all + all->count && ahead < PORT_OPENING_MAX;
+         k++) {
+        ahead += k->running && k->port == r->port && !k->answered && !k->reused &&
+                 (k->fd < 0 ? k->id < r->id : !is_old(all, k->since_ms));
+    }
+    return ahead == PORT_OPENING_MAX;
+}
+
 /* Without a connection afterwards, the next tick tries again: the backlog may be full. */
 static void connect_anew(struct relays *all, struct relay *r)
 {
+    if (all->by_port && r->refusals >= PORT_REFUSALS_MAX) {
+        char text[64];
+        (void)snprintf(text, sizeof text, "nothing listens on port %u in the sandbox", r->port);
+        fail(all, r, STATUS_FAILED, text);
+        return;
+    }
     disconnect(r);
     r->written = 0;
     r->since_ms = all->now_ms;
     all->needs_tick = true;
+    if (all->by_port && waits_to_connect(all, r)) {
+        return;
+    }
     r->to_exposed = all->backend->uses_exposed;
-    r->fd = backend_connect(all->backend);
+    r->fd = all->by_port ? backend_connect_port(r->port, r->v6) : backend_connect(all->backend);
     if (r->fd < 0 && errno != EAGAIN) {
-        note_refusal(all);
+        note_refusal(all, r);
     } else if (r->fd >= 0 && !watch(all, r, EPOLL_CTL_ADD)) {
         disconnect(r);
     } else if (r->fd >= 0) {
@@ -298,6 +328,12 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
     r->answered = r->input_ended = false;
     r->sent = r->received = (struct item_flow){0};
     r->written = 0;
+    r->refusals = 0;
+    if (all->by_port && r->port != visit_port_of(invoke->data)) {
+        disconnect(r);
+        r->port = visit_port_of(invoke->data);
+        r->v6 = false;
+    }
     request_body_init(&r->body, invoke);
     const struct status copied =
         r->is_http ? buffer_append(&r->input, invoke->data.data, invoke->data.size)
@@ -430,7 +466,7 @@ static void on_end(struct relays *all, struct relay *r, int error)
         if (r->reused) {
             connect_anew(all, r);
         } else {
-            note_refusal(all);
+            note_refusal(all, r);
             disconnect(r);
         }
         return;
@@ -438,7 +474,7 @@ static void on_end(struct relays *all, struct relay *r, int error)
     r->hung_up = true;
     /* A response without a length ends with its connection, which a crash also closes. */
     if (error == 0 && status_is_ok(http_response_finish(&r->response, NULL)) &&
-        !backend_is_exiting(all->backend)) {
+        (all->by_port || !backend_is_exiting(all->backend))) {
         finish(all, r);
     } else {
         fail(all, r, STATUS_CRASHED,
@@ -504,6 +540,19 @@ static void output_read(struct relays *all, struct relay *r)
 
 /* ---- Events ---- */
 
+static void waiting_connect(struct relays *all, uint16_t port)
+{
+    struct relay *first = NULL;
+    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+        if (r->running && r->fd < 0 && r->port == port && (first == NULL || r->id < first->id)) {
+            first = r;
+        }
+    }
+    if (first != NULL) {
+        connect_anew(all, first);
+    }
+}
+
 void relays_on_event(struct relays *all, unsigned number, uint32_t events)
 {
     struct relay *r = &all->all[number];
@@ -520,7 +569,11 @@ void relays_on_event(struct relays *all, unsigned number, uint32_t events)
     if ((events & EPOLLOUT) != 0 && (r->written < r->input.size || r->body.pending.size > 0)) {
         input_write(all, r);
     }
+    const bool awaited = !r->answered;
     output_read(all, r);
+    if (all->by_port && awaited && r->answered) {
+        waiting_connect(all, r->port);
+    }
 }
 
 static struct relay *find(const struct relays *all, uint64_t id)

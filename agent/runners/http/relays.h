@@ -23,12 +23,13 @@ enum keep_alive { KEEP_ALIVE_UNTRIED, KEEP_ALIVE_ON_TRIAL, KEEP_ALIVE_KEPT, KEEP
 
 struct relay;
 
-/* The owner sets the first five fields, and keeps now_ms current. */
+/* The owner sets the first six fields, and keeps now_ms current. */
 struct relays {
     struct channel *channel;
     struct backend *backend;
     int epoll_fd; /* an event's data.u32 is the number of a relay, below `count` */
     unsigned count;
+    bool by_port; /* each request names its port (visit_port.h), and `backend` is all zeros */
     uint64_t now_ms;
 
     unsigned running;

@@ -479,8 +479,10 @@ void audit_note_request(struct core *c, const struct access_scope *scope,
     char detail[TEXT_BYTES];
     const struct audit_entry whole = entry_in(scope, e, detail);
     const struct schedule_spec *schedule = schedule_of(c, m);
-    if (schedule != NULL) {
-        const size_t used = strlen(detail);
+    const size_t used = strlen(detail);
+    if (e->detail != NULL) {
+        (void)snprintf(detail + used, sizeof detail - used, " %s", e->detail);
+    } else if (schedule != NULL) {
         (void)snprintf(detail + used, sizeof detail - used, " schedule=%s", schedule->name);
     }
     if (recorded(c)) {

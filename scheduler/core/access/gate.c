@@ -10,6 +10,7 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/public_calls.h"
+#include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/upgrade.h"
@@ -522,6 +523,9 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     struct peer *p = peer_find(c, peer);
     if (p == NULL) {
         return false;
+    }
+    if (m->type == MESSAGE_CALL && call_is_visit(&m->call)) {
+        return sandbox_links_admit(c, p, m);
     }
     if (peer_is_public(p)) {
         return public_calls_admit(c, p, m);

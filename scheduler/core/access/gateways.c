@@ -3,6 +3,7 @@
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "proto/routed.h"
+#include "proto/sandbox_link.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/base/core_internal.h"
@@ -120,6 +121,7 @@ static struct status page_fill(const struct core *c, bool domains, const char *a
     }
     out->more = at < count;
     out->functions_domain = catalog_setting_find(&c->catalog, FUNCTIONS_DOMAIN_SETTING, "");
+    out->sandboxes_domain = catalog_setting_find(&c->catalog, SANDBOXES_DOMAIN_SETTING, "");
     const struct sso_options *sso = sso_options_find(&c->catalog.access);
     out->login_url = sso != NULL ? sso_option_get(sso, SSO_URL) : "";
     return status_ok();
@@ -393,6 +395,9 @@ const char *gateway_domain(const struct core *c, const struct gateway *g)
 
 const struct gateway *gateways_reserving(const struct core *c, const char *host)
 {
+    if (web_host_is_within(host, catalog_setting_find(&c->catalog, SANDBOXES_DOMAIN_SETTING, ""))) {
+        return c->gateways;
+    }
     for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
         const char *domain = gateway_domain(c, g);
         bool reserves = web_host_is_within(host, domain) && strcmp(host, domain) != 0;

@@ -18,6 +18,8 @@ void hold_rights_record(const struct core *c, const struct peer *p, struct opene
                          .serial = p->who.serial,
                          .not_before_s = (uint64_t)p->who.not_before_s,
                          .not_after_s = (uint64_t)p->who.not_after_s};
+    o->link_key.high = c->env.random(c->env.data);
+    o->link_key.low = c->env.random(c->env.data);
     s->opener = o;
     s->opener_count = core_cluster_version(c) >= OPENER_VERSION;
 }

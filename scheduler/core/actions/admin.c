@@ -5,6 +5,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/revision_rights.h"
+#include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/actions/bulk.h"
 #include "scheduler/core/actions/reservation_changes.h"
 #include "scheduler/core/base/core_internal.h"
@@ -226,6 +227,9 @@ struct status make_setting_set(const struct action *a, struct command *out)
     TRY(setting_check(a->admin->name, value, a->msg));
     if (strcmp(a->admin->name, BUILT_IMAGES_SETTING) == 0 && strcmp(value, "required") == 0) {
         TRY(functions_are_built(a->core, a->msg));
+    }
+    if (strcmp(arg_find(a->admin, "force"), "yes") != 0) {
+        TRY(sandbox_links_check_setting(a->core, a->admin->name, value, a->msg));
     }
     TRY(setting_check_date(a->admin->name, value, a->now.unix_ms, a->msg));
     value =

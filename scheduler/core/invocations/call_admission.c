@@ -7,6 +7,7 @@
 #include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/invocations/affinity.h"
@@ -103,6 +104,10 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
         a->session = m->call.session;
     }
     a->hold = m->call.hold;
+    struct sandbox_link link;
+    if (how->held != NULL && sandbox_link_parse(m->call.link, &link)) {
+        a->stream.link_until_ms = link.until_ms;
+    }
     a->stream.body_follows = m->call.body_follows;
     a->release = how->release;
     a->arrived_us = now.mono_us;
@@ -190,6 +195,16 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     calls_receive_child(c, now, peer, m, (struct release_tag){0});
 }
 
+/* Visits count apart, so that visitors cannot lock a sandbox's owner out. */
+static uint32_t held_queued(const struct instance *i, bool visits)
+{
+    uint32_t count = 0;
+    for (const struct attempt *a = i->named; a != NULL; a = a->next) {
+        count += (a->stream.link_until_ms != 0) == visits;
+    }
+    return count;
+}
+
 /* Runs or queues the call. */
 static void receive_admitted(struct core *c, struct core_time now, uint64_t peer,
                              const struct message *m, struct function_state *f,
@@ -204,8 +219,12 @@ static void receive_admitted(struct core *c, struct core_time now, uint64_t peer
         at_once = core_settled(c, now) ? at_once : NULL;
     }
     /* Each instance has a queue of its own, so that its sessions cannot fill the function's. */
-    const uint32_t queued = own != NULL ? own->named_count : f->queued;
-    if ((own != NULL || at_once == NULL) && queued >= f->current->spec.queue_max) {
+    const bool visits = how->held != NULL && call_is_visit(&m->call);
+    const uint32_t queued = how->held != NULL ? held_queued(how->held, visits)
+                            : own != NULL     ? own->named_count
+                                              : f->queued;
+    if ((own != NULL || at_once == NULL) &&
+        queued >= (visits ? VISITS_QUEUED_MAX : f->current->spec.queue_max)) {
         char text[REASON_BYTES_MAX];
         (void)snprintf(
             text, sizeof text, "%u calls of %s are queued, %s; try again", queued, f->name,

@@ -6,6 +6,7 @@
 #include "common/runner/upload.h"
 #include "common/trace_context.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/invocations/affinity.h"
@@ -281,17 +282,40 @@ static bool takes_named_call(const struct instance *i)
                     : instance_has_slot(i) && !attempts_are_at_max(i->function);
 }
 
+/* Commands overtake the visits to a sandbox, which leave them some slots. */
+static struct attempt *named_next(const struct instance *i)
+{
+    struct attempt *a = i->named;
+    while (a != NULL && a->stream.link_until_ms != 0 &&
+           i->connections + VISITS_SLOTS_KEPT >= i->connections_max) {
+        a = a->next;
+    }
+    return a;
+}
+
+/* A download or an upload may last as long as its link. */
+static void visit_deadline_lift(struct core *c, struct core_time now, struct attempt *a)
+{
+    a->attempt_ms = CORE_TIMEOUT_MS_MAX;
+    a->due_us = now.mono_us + a->attempt_ms * 1000;
+    wheel_remove(&a->deadline);
+    wheel_add(&c->wheel, &a->deadline, a->due_us);
+}
+
 void calls_run_named(struct core *c, struct core_time now, struct instance *i)
 {
     const struct function_state *f = i->function;
     if (i->spent ? !instance_takes_held_calls(i) : !affinity_serves(now, i)) {
         calls_unname(c, now, i);
     }
-    for (struct attempt *a = i->named; a != NULL && takes_named_call(i); a = i->named) {
+    for (struct attempt *a = named_next(i); a != NULL && takes_named_call(i); a = named_next(i)) {
         if (!node_ready(i->node) || calls_are_congested(c, a->peer, f) ||
             (c->env.room != NULL &&
              !c->env.room(c->env.data, i->node->peer, a->payload_size, false))) {
             return;
+        }
+        if (a->stream.link_until_ms != 0) {
+            visit_deadline_lift(c, now, a);
         }
         leave_queue(a);
         calls_run_on(c, now, a, i);

@@ -4,6 +4,7 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/hold_rights.h"
+#include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
@@ -70,13 +71,14 @@ static struct status hold_has_ended(const struct core *c, const struct job *j, s
 struct status holds_call_find(const struct core *c, const struct peer *p, const struct call *m,
                               struct instance **out, struct errmsg *msg)
 {
-    if (id_is_zero(m->instance) || is_set(m->revision) || m->routing != ROUTING_NONE) {
+    const bool visits = call_is_visit(m); /* The gate has verified its link. */
+    if ((id_is_zero(m->instance) && !visits) || is_set(m->revision) || m->routing != ROUTING_NONE) {
         return status_fail(msg, STATUS_INVALID,
                            "a call to a sandbox must name its instance, and no revision");
     }
     const struct job *j = jobs_find(&c->catalog.jobs, m->hold);
     if (j == NULL || j->function->hold == HOLD_NONE || p->who.role != ROLE_USER || p->of_page ||
-        strcmp(j->function->name, m->function) != 0 || !invocation_is_own(c, p, j)) {
+        strcmp(j->function->name, m->function) != 0 || !(visits || invocation_is_own(c, p, j))) {
         char id[ID_STRING_BYTES];
         id_format(m->hold, INVOCATION_PREFIX, id);
         return status_fail(msg, STATUS_NOT_FOUND, "you have no sandbox %s of %.80s", id,
@@ -89,7 +91,13 @@ struct status holds_call_find(const struct core *c, const struct peer *p, const 
         return status_prefix(msg, status_of(STATUS_NOT_FOUND), "the sandbox has ended");
     }
     struct instance *i = hold_instance(j);
-    if (i != NULL && id_compare(i->id, m->instance) != 0) {
+    if (j->function->hold == HOLD_EXEC && m->kind == ITEM_KIND_HTTP && !visits) {
+        return status_fail(msg, STATUS_INVALID, "an HTTP request to a sandbox needs a link");
+    }
+    if (i != NULL && visits && node_ready(i->node) && i->node->reads < SANDBOX_LINK_VERSION) {
+        return status_fail(msg, STATUS_UNSUPPORTED, "the sandbox's agent is too old for URLs");
+    }
+    if (i != NULL && !visits && id_compare(i->id, m->instance) != 0) {
         return status_fail(msg, STATUS_NOT_FOUND, "the sandbox has ended: its instance was lost");
     }
     if (i == NULL || !instance_takes_held_calls(i) || !node_ready(i->node)) {

@@ -2,6 +2,7 @@
 
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/hold_rights.h"
+#include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
@@ -18,7 +19,9 @@ static bool must_end(struct core *c, const struct peer *p, const char *function,
                      struct stream_state *s, struct errmsg *why)
 {
     const uint64_t now_us = c->gate.now.mono_us;
-    if (s->mode == STREAM_OFF || status_is_ok(gate_check_stream(c, p, function, why))) {
+    if (s->mode == STREAM_OFF ||
+        status_is_ok(s->link_until_ms != 0 ? sandbox_links_check_time(c, s->link_until_ms, why)
+                                           : gate_check_stream(c, p, function, why))) {
         s->denied_us = 0;
         return false;
     }
@@ -26,7 +29,8 @@ static bool must_end(struct core *c, const struct peer *p, const char *function,
     if (!c->gate.secret_is_new && now_us - s->denied_us < OPEN_WORK_GRACE_MS * UINT64_C(1000)) {
         return false;
     }
-    audit_count(c, p->by, "call", function, STATUS_DENIED);
+    audit_count(c, p->by, s->link_until_ms != 0 ? "sandbox.visit" : "call", function,
+                STATUS_DENIED);
     (void)status_prefix(why, status_of(STATUS_DENIED), "the stream was ended");
     return true;
 }

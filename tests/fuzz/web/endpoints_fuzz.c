@@ -17,6 +17,7 @@
 #include "common/function/package.h"
 #include "common/http/session.h"
 #include "proto/public_caller.h"
+#include "proto/sandbox_link.h"
 #include "proto/version.h"
 #include "scheduler/web/endpoints.h"
 #include "scheduler/web/exchange.h"
@@ -357,7 +358,13 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     static const struct http_handler handler = {.on_request = on_proxied, .on_gone = on_gone};
     struct function_header_rules *rules = &world.rules[target->headers.drop_authorization];
     (void)f;
-    target_check(r, target);
+    if (target->link != NULL) {
+        struct sandbox_link link;
+        CHECK(sandbox_link_parse(target->link, &link) && link.port == target->headers.sandbox_port);
+        CHECK(strncasecmp(r->host, target->link, sandbox_link_label_size(target->link) + 1) == 0);
+    } else {
+        target_check(r, target);
+    }
     *rules = target->headers;
     r->data = rules;
     r->handler = &handler;
@@ -439,6 +446,7 @@ static void lists_send(struct route_follower *f)
                                    .routes = served,
                                    .routes_count = ROUTES,
                                    .functions_domain = "",
+                                   .sandboxes_domain = "boxes.test",
                                    .login_url = has(SINGLE_SIGN_ON) ? "https://sso.apps.test" : ""};
     f->route_list.request.answered(&f->route_list.request, &m);
 }

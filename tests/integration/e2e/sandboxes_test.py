@@ -19,6 +19,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import COMMAND_SECONDS, DENIED, FAILED, Cluster, ClusterCase, run, spawn, wait_for
+from visits import echoes, serve, tunnel, visit
 from web import Api
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[3] / "clients"
@@ -264,6 +265,27 @@ class Sandboxes(SandboxCase):
             done = box.run("sleep 600 & echo $!; wait", timeout=2)
             self.assertEqual((done.code, done.timed_out), (137, True))
             wait_for(lambda: box.run(["test", "-e", f"/proc/{int(done.stdout)}"]).code, "the child has ended")
+
+    def test_a_link_opens_one_port_and_never_reaches_the_server(self) -> None:
+        with self.tools.sandbox() as box:
+            serve(box)
+            url, body = box.url(8000, "/a?b=c"), os.urandom(300000)
+            origin, link = url.partition("/a?")[0], url.rpartition("=")[2]
+            answer = visit(url, body, Origin=origin, Referer=url, Cookie=f"skep-link={link}; own=1", Authorization=f"Bearer {self.web['token']}")
+            self.assertNotIn(b"skep", answer.body)
+            self.assertEqual([answer.json[key] for key in ("path", "host", "origin", "cookie", "md5")],
+                             ["/a?b=c", "localhost:8000", "http://localhost:8000", "own=1", hashlib.md5(body).hexdigest()])
+            self.assertEqual([answer.headers.get_all(name) for name in ("set-cookie", "location", "clear-site-data")], [["own=1"], ["/next"], None])
+            self.assertEqual(visit(url, Sec_Fetch_Mode="navigate").headers["location"], f"{origin}/a?b=c")
+            self.assertEqual([visit(f"{origin}/", Cookie=f"skep-link={link}", Sec_Fetch_Site=site).status for site in ("same-origin", "same-site")], [200, 403])
+            for wrong in (f"{origin}/", url.replace("8000-", "8001-"), url.replace("8000-", "8001-", 1), url.replace(link, link.replace(".", ".1", 1))):
+                self.assertEqual(visit(wrong).status, 403, wrong)
+            self.assertIn(b"nothing listens on port 8001", visit(box.url(8001)).body)
+            self.assertRaisesRegex(skep.Invalid, "65535", box.url, 65536)
+            self.assertRaisesRegex(skep.Invalid, "24h", box.url, 8000, expires="25h")
+            with tunnel(box.url(8000, forward=True)) as sock:
+                self.assertTrue(echoes(sock))
+        self.assertEqual(visit(url).status, 403)
 
     def test_asyncio(self):
         async def main():

@@ -1,0 +1,245 @@
+#include "scheduler/core/access/sandbox_links.h"
+
+#include "common/function/web_address.h"
+#include "common/runner/item_kind.h"
+#include "common/runner/visit_port.h"
+#include "common/store/hmac.h"
+#include "common/units.h"
+#include "proto/holds.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/demands.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/gateways.h"
+#include "scheduler/core/base/clock.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/state/domains.h"
+#include "scheduler/state/settings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { HTTPS_PORT = 443, URL_BYTES = 512, OBJECT_BYTES = NAME_BYTES_MAX + 1 + ID_STRING_BYTES };
+
+/* False: the hold is too old to have a key. */
+static bool link_sign(const struct core *c, const struct job *j, struct sandbox_link *l)
+{
+    struct arena a = {0};
+    struct state_job content;
+    char key[ID_STRING_BYTES], text[SANDBOX_LINK_BYTES];
+    jobs_content(&c->catalog.jobs, j, &a, &content);
+    const struct id128 secret =
+        content.opener_count > 0 ? content.opener->link_key : (struct id128){0};
+    arena_close(&a);
+    id_format(secret, INVOCATION_PREFIX, key);
+    memset(l->signature, 0, sizeof l->signature);
+    sandbox_link_format(l, text);
+    const struct digest mac = hmac_of(key, text);
+    memcpy(l->signature, mac.v, sizeof l->signature);
+    return !id_is_zero(secret);
+}
+
+static const char *object_of(const struct sandbox_link *l, char out[OBJECT_BYTES])
+{
+    char id[ID_STRING_BYTES];
+    id_format(l->hold, INVOCATION_PREFIX, id);
+    (void)snprintf(out, OBJECT_BYTES, "%s %s", l->function.text, id);
+    return out;
+}
+
+/* ---- Visits ---- */
+
+struct status sandbox_links_check_time(const struct core *c, uint64_t until_ms, struct errmsg *msg)
+{
+    return core_rights_ms(c, c->gate.now) < until_ms
+               ? status_ok()
+               : status_fail(msg, STATUS_DENIED, "the link has expired");
+}
+
+static bool link_opens(const struct core *c, const struct job *j, const struct sandbox_link *l,
+                       const struct call *m)
+{
+    struct sandbox_link expected = *l;
+    return link_sign(c, j, &expected) &&
+           hmac_equal(expected.signature, l->signature, sizeof l->signature) &&
+           status_is_ok(sandbox_links_check_time(c, l->until_ms, NULL)) &&
+           j->state == INVOCATION_QUEUED && id_compare(m->hold, l->hold) == 0 &&
+           strcmp(m->function, l->function.text) == 0 && visit_port_of(m->payload) == l->port &&
+           m->payload.size <= (size_t)2 * SANDBOX_BODY_BYTES_MAX && m->kind == ITEM_KIND_HTTP &&
+           m->stream == STREAM_ALL && m->caller_count == 0 && id_is_zero(m->claims);
+}
+
+bool sandbox_links_admit(struct core *c, const struct peer *p, const struct message *m)
+{
+    if (!c->leader) {
+        send_not_leader(c, p->handle, m);
+        return false;
+    }
+    struct sandbox_link l = {0};
+    char object[OBJECT_BYTES];
+    const struct job *j =
+        sandbox_link_parse(m->call.link, &l) ? jobs_find(&c->catalog.jobs, l.hold) : NULL;
+    const bool known = j != NULL && j->function->hold == HOLD_EXEC &&
+                       strcmp(j->function->name, l.function.text) == 0;
+    const bool opens = known && link_opens(c, j, &l, &m->call);
+    const struct access_scope scope = access_scope_of(l.function.text);
+    audit_count_in(c, known ? &scope : NULL,
+                   &(struct audit_entry){.who = p->by,
+                                         .action = "sandbox.visit",
+                                         .object = known ? object_of(&l, object) : "",
+                                         .code = opens ? STATUS_OK : STATUS_DENIED});
+    if (!opens) {
+        c->stats.access_denied[PERMISSION_FUNCTION_CALL]++;
+        gate_refuse(c, p->handle, m, STATUS_DENIED, SANDBOX_LINK_REFUSAL);
+    }
+    return opens;
+}
+
+/* ---- New links ---- */
+
+/* An empty argument leaves *out as it is. */
+static struct status amount_take(const struct admin *a, const char *key, enum unit unit,
+                                 uint64_t *out, struct errmsg *msg)
+{
+    const char *text = arg_find(a, key);
+    return text[0] == '\0' || status_is_ok(unit_parse(unit, text, strlen(text), out, msg))
+               ? status_ok()
+               : status_prefix(msg, status_of(STATUS_INVALID), "%s", key);
+}
+
+static struct status link_make(struct core *c, const struct peer *p, const struct admin *a,
+                               struct sandbox_link *l, struct errmsg *msg)
+{
+    uint64_t port = 0, for_ms = SANDBOX_LINK_MS_DEFAULT;
+    TRY(id_parse(a->name, INVOCATION_PREFIX, &l->hold, msg));
+    TRY(amount_take(a, "port", UNIT_COUNT, &port, msg));
+    TRY(amount_take(a, "for", UNIT_DURATION, &for_ms, msg));
+    if (port == 0 || port > UINT16_MAX) {
+        return status_fail(msg, STATUS_INVALID, "port: give a number from 1 to 65535");
+    }
+    if (for_ms == 0 || for_ms > SANDBOX_LINK_MS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "a link lasts from 1ms to 24h");
+    }
+    const struct job *j = jobs_find(&c->catalog.jobs, l->hold);
+    if (j == NULL || j->function->hold == HOLD_NONE || !invocation_is_own(c, p, j)) {
+        return status_fail(msg, STATUS_NOT_FOUND, "you have no sandbox %s", a->name);
+    }
+    if (j->state != INVOCATION_QUEUED) {
+        return status_fail(msg, STATUS_NOT_FOUND, "the sandbox has ended");
+    }
+    if (j->function->hold != HOLD_EXEC || invocation_is_own_builder(c, p, j)) {
+        return status_fail(msg, STATUS_INVALID, "a held handler or a builder has no URL");
+    }
+    l->port = (uint16_t)port;
+    l->until_ms = core_wall_ms(c, c->gate.now) + for_ms;
+    (void)snprintf(l->function.text, sizeof l->function.text, "%s", j->function->name);
+    return link_sign(c, j, l)
+               ? status_ok()
+               : status_fail(msg, STATUS_UNSUPPORTED,
+                             "a URL needs a sandbox that was created at cluster version 20");
+}
+
+/* Leaves `out` empty without a domain. Each name below localhost is a site of its own, so a
+ * development cluster needs none. */
+static struct status url_format(const struct core *c, const char *link, char out[URL_BYTES],
+                                struct errmsg *msg)
+{
+    const char *domain = catalog_setting_find(&c->catalog, SANDBOXES_DOMAIN_SETTING, "");
+    const struct gateway *g = c->gateways;
+    if (g == NULL) {
+        return domain[0] == '\0' ? status_ok()
+                                 : status_fail(msg, STATUS_UNAVAILABLE,
+                                               "no skep-web is connected to the leader; try again");
+    }
+    const bool local = domain[0] == '\0';
+    char port[16] = "";
+    if (local || g->said.port != HTTPS_PORT) {
+        (void)snprintf(port, sizeof port, ":%u", local ? g->said.local_port : g->said.port);
+    }
+    if (!local ||
+        (g->said.local_port != 0 && web_host_is_within(gateway_domain(c, g), "localhost"))) {
+        (void)snprintf(out, URL_BYTES, "%s://%.*s.%s%s/?" SANDBOX_LINK_NAME "=%s",
+                       local ? "http" : "https", (int)sandbox_link_label_size(link), link,
+                       local ? "localhost" : domain, port, link);
+    }
+    return status_ok();
+}
+
+void sandbox_links_create(struct core *c, struct core_time now, uint64_t peer,
+                          const struct message *m)
+{
+    const struct peer *p = peer_find(c, peer);
+    struct sandbox_link l = {0};
+    struct errmsg msg = {.text = ""};
+    char link[SANDBOX_LINK_BYTES], url[URL_BYTES] = "", object[OBJECT_BYTES], detail[64];
+    if (p == NULL) {
+        return;
+    }
+    c->gate.now = now;
+    struct status s = link_make(c, p, &m->admin, &l, &msg);
+    sandbox_link_format(&l, link);
+    s = status_is_ok(s) ? url_format(c, link, url, &msg) : s;
+    if (!status_is_ok(s)) {
+        send_reply(c, peer, m->request, s.code, msg.text);
+        return;
+    }
+    const struct access_scope scope = access_scope_of(l.function.text);
+    (void)snprintf(detail, sizeof detail, "port=%u until_ms=%" PRIu64, l.port, l.until_ms);
+    audit_note_request(c, &scope,
+                       &(struct audit_entry){.who = p->by,
+                                             .action = m->admin.action,
+                                             .object = object_of(&l, object),
+                                             .detail = detail},
+                       m);
+    const struct message reply = {
+        .type = MESSAGE_REPLY,
+        .request = m->request,
+        .reply = {.message = url, .leader = "", .detail = bytes_of(link, strlen(link))}};
+    c->env.send(c->env.data, peer, &reply);
+}
+
+/* ---- The domain ---- */
+
+/* The last two labels. Without the public suffix list, this errs towards the same site. */
+static const char *site_of(const char *host)
+{
+    const char *last = strrchr(host, '.');
+    const char *before = last != NULL ? memrchr(host, '.', (size_t)(last - host)) : NULL;
+    return before != NULL ? before + 1 : host;
+}
+
+static struct status site_check(const char *domain, const char *host, struct errmsg *msg)
+{
+    return domain[0] == '\0' || strcmp(site_of(domain), site_of(host)) != 0
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "pages of sandboxes could set and use the cookies of other hosts "
+                             "below %.100s; give " SANDBOXES_DOMAIN_SETTING
+                             " a separately registered domain, or use --force",
+                             site_of(host));
+}
+
+struct status sandbox_links_check_setting(const struct core *c, const char *key, const char *value,
+                                          struct errmsg *msg)
+{
+    const struct catalog *k = &c->catalog;
+    if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0) {
+        return site_check(catalog_setting_find(k, SANDBOXES_DOMAIN_SETTING, ""), value, msg);
+    }
+    if (strcmp(key, SANDBOXES_DOMAIN_SETTING) != 0) {
+        return status_ok();
+    }
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        TRY(site_check(value, g->said.domain, msg));
+        for (size_t i = 0; i < g->said.hosts_count; i++) {
+            TRY(site_check(value, g->said.hosts[i].text, msg));
+        }
+    }
+    for (const struct domain *d = k->domains; d != NULL; d = d->hh.next) {
+        const char *host = d->record.host;
+        const bool is_own_certificate = host[0] == '*' && strcmp(host + 2, value) == 0;
+        TRY(is_own_certificate ? status_ok() : site_check(value, host, msg));
+    }
+    return site_check(value, catalog_setting_find(k, FUNCTIONS_DOMAIN_SETTING, ""), msg);
+}
