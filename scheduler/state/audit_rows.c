@@ -475,7 +475,8 @@ ROW(command_image_put,
     with(t, "namespace", m->spec->space), with(t, "user", m->spec->saved_by),
     with(t, "function", m->spec->saved_from))
 ROW(command_image_delete,
-    tell(t, m->saved_by != NULL && m->saved_by[0] != '\0' ? "saved.delete" : "image.delete", m->name),
+    tell(t, m->saved_by != NULL && m->saved_by[0] != '\0' ? "saved.delete" : "image.delete",
+         m->name),
     with(t, "user", m->saved_by))
 ROW(command_image_gc, tell(t, "image.gc", ""), with_number(t, "evict_bytes", m->evict_bytes),
     with(t, "namespace", m->evict_space))

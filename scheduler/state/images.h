@@ -4,7 +4,7 @@
  * without a namespace: its own namespace comes first, then the shared images.
  *
  * Build steps and saved sandboxes are images that lie on others. A saved sandbox is found only by
- * its pin, or by its namespace, owner and name: no text that a user gives as an image resolves to it.
+ * its pin, or by its namespace, owner and name: no image name resolves to it.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_IMAGES_H
