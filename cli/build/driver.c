@@ -280,10 +280,13 @@ static struct status layer_run(const struct driver *r, struct step_layer *l,
 
 /* In a builder, does not return if the deploy must run again first. A forced step must not run
  * before the deploy moves to a builder with a disk, where it would run once more. */
-static void builder_prepare(const struct step_layer *l, bool forced)
+static void builder_prepare(const struct driver *r, const struct step_layer *l, bool forced)
 {
-    if ((l->files.source != NULL && step_files_request(l->files.folder, l->files.source)) ||
-        (forced && builder_own() == BUILDER_DEPLOY)) {
+    bool reruns = forced && builder_own() == BUILDER_DEPLOY;
+    for (size_t i = 0; i < l->count + l->following; i++) {
+        reruns = step_files_request(&r->deployment->code->files, &l->steps[i].source) || reruns;
+    }
+    if (reruns) {
         builder_rerun(NULL, BUILDER_BUILD);
     }
 }
@@ -309,7 +312,7 @@ static struct status layer_build(struct driver *r, struct step_layer *l,
         *image = &step_image_planned;
         return status_ok();
     }
-    builder_prepare(l, forced);
+    builder_prepare(r, l, forced);
     layer_tell(r, l, key, false);
     const uint64_t since_us = clock_now_us(clock_real());
     struct step_result result = {.save = {.key = &key, .config = l->config}};
@@ -345,7 +348,8 @@ static struct status stage_build(struct driver *r, const struct stage *stage,
         l->steps = stage->steps + at;
         l->count = step_layer_span(l->steps, stage->steps_count - at);
         at += l->count;
-        l->config = at == stage->steps_count ? config : NULL;
+        l->following = stage->steps_count - at;
+        l->config = l->following == 0 ? config : NULL;
         TRY(layer_build(r, l, out));
     }
     struct built_stage *built = list_new(r, 1, sizeof *built);

@@ -12,6 +12,7 @@
 struct step_layer {
     const struct step *steps; /* any number of STEP_DIRECTORY, and then at most one other */
     size_t count;             /* 0: only the configuration changes, and `steps` is a label */
+    size_t following;         /* further steps of the stage */
     const char *parent;       /* a pin, or empty */
     struct hold_mount mounts[HOLD_MOUNTS_MAX];
     size_t mounts_count;

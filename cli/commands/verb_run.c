@@ -461,6 +461,9 @@ static int watch(const struct run *r)
     uint64_t ran = source_stamp(r->folder, r->cli->options.file), before = ran;
     int code = run_once(r);
     for (;;) {
+        if (builder_hold_interrupted()) { /* A build step has caught the signal. */
+            return code;
+        }
         uint64_t since_ms = now_ms();
         uint64_t found = source_stamp(r->folder, r->cli->options.file);
         uint64_t took_ms = (now_ms() - since_ms) * LOOK_SHARE;

@@ -129,6 +129,8 @@ static struct status files_withhold(struct remote *r, struct package_list *list,
         }
         TRY(large_file_digest(list, e, hex, msg));
         json_t *file = json_pack("{s:I, s:s}", "bytes", (json_int_t)e->size, "sha256", hex);
+        const json_t *before = json_object_get(r->files, e->path);
+        (void)json_object_set(file, "sent", json_object_get(before, "sent"));
         TRY(status_of(json_object_set_new(r->files, e->path, file) == 0 ? STATUS_OK
                                                                         : STATUS_NOMEM));
         e->content = (const uint8_t *)"";
@@ -196,6 +198,7 @@ static void result_take(struct remote *r, json_t *result)
     const char *path, *next = json_string_value(json_object_get(result, "rerun_in"));
     json_t *text;
     json_object_foreach(json_object_get(result, "files"), path, text) {
+        package_close(&r->archive); /* A further run needs the new lock file. */
         if (!lock_write(r->deployment->code->files.root, path, json_string_value(text))) {
             (void)fputs("warning: cannot write ", stderr);
             output_text(stderr, path);

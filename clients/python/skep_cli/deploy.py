@@ -19,7 +19,7 @@ from . import api, archive, console, manifest
 TEXT_OPTIONS = {"in": "namespace to use if the manifest names none", "function": "deploy only this function of the manifest",
                 "check-index": "fail unless the function has this index; 0: unless it is new"}
 FLAGS = {"plan": "print what would change and list the files, without deploying", "locked": "fail if a lock file of packages is missing or out of date",
-         "rebuild": "install the packages again, even if their layers exist", "hold": "make a canary release that waits for skep release promote",
+         "rebuild": "install packages and run build steps without the cache", "hold": "make a canary release that waits for skep release promote",
          "no-trial": "start no instance only to see whether the revision starts", "no-wait": "return after the commit, without waiting for instances",
          "at-once": "like --no-trial with --no-wait; also ignore the key release",
          "remote": "accepted as by skep deploy; this command always builds in the cluster"}
@@ -155,7 +155,7 @@ def run(args: argparse.Namespace) -> int:
         if "rerun_in" not in result or code == 130:
             return code
         builder = result["rerun_in"]
-        if result.get("needs_modules") or result.get("needs_one_archive"):
+        if result.get("needs_modules") or result.get("needs_one_archive") or result.get("files"):
             with_modules, withholds = with_modules or "needs_modules" in result, withholds and "needs_one_archive" not in result
             source = archive.Archive(args.directory, with_modules, withholds)
         for path in sorted(source.files.keys() & set(result.get("needs_files", ())) - needed):

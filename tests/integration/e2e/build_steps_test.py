@@ -14,10 +14,11 @@ import tempfile
 from builders import BUILD_SECONDS, BuilderCase
 from cluster import DENIED, FAILED, wait_for
 from debian_images import Entry, directory, layer_of, symlink, write_image
+from image_test import write_layout
 from laptop import Laptop
 from mirrors import PUBLIC
 from projects import write_files
-from remote_builds_test import SKOPEO, write_layout
+from remote_builds_test import SKOPEO
 
 STAMP = "RUN head -c 8 /dev/urandom | od -x > /stamp\n"
 WAITS = f"RUN echo started-$((6 * 7)); wget -O /index http://{PUBLIC}/simple/base/\n"
