@@ -1,4 +1,4 @@
-foreach(test gvisor_test gvisor_root_test step_root_test)
+foreach(test gvisor_test gvisor_root_test gvisor_step_test)
   skep_test(${test} SOURCES ${test}.c LINK cell_harness LABELS component sandbox)
   target_compile_definitions(${test}
     PRIVATE

@@ -287,7 +287,8 @@ static void volumes_are_attached_behind_the_old_root_and_written_on_request(void
     (void)state;
     mounts[2] = (struct cell_mount){
         .source = "/srv/cache", .target = "/models", .volume = CELL_VOLUME | CELL_VOLUME_WRITE};
-    mounts[3] = (struct cell_mount){"/srv/share", "/data", CELL_VOLUME | CELL_VOLUME_EXEC, 0};
+    mounts[3] = (struct cell_mount){
+        .source = "/srv/share", .target = "/data", .volume = CELL_VOLUME | CELL_VOLUME_EXEC};
     spec.mounts_count = 4;
     build();
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/cache")->flags, STEP_ALLOW_WRITE);
