@@ -1,7 +1,7 @@
 # What an agent mounts at /opt/skep: this folder, and nothing else in it.
 set(SKEP_RUNNERS_FOLDER ${CMAKE_BINARY_DIR}/runners)
 
-foreach(folder core disk cell gvisor runners snapshot gpu egress artifact layer volume instance isolation warm link exchange probe check)
+foreach(folder core disk cell gvisor runners snapshot gpu egress artifact layer volume instance save isolation warm link exchange probe check)
   add_subdirectory(${folder})
 endforeach()
 
@@ -24,7 +24,7 @@ skep_library(agent_edge
     repair.c
     sweeper.c
   LINK agent_core agent_link agent_exchange agent_warm agent_isolation agent_instance agent_artifact agent_snapshot agent_gpu agent_egress
-    agent_check agent_machine agent_volume skep_vuln_files skep_injector skep_config skep_net skep_pki skep_proto PkgConfig::libuv)
+    agent_check agent_machine agent_save agent_volume skep_vuln_files skep_injector skep_config skep_net skep_pki skep_proto PkgConfig::libuv)
 
 skep_program(skep-agent
   SOURCES main.c

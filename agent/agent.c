@@ -3,6 +3,7 @@
 
 #include "agent/cell/common/walls_probe.h"
 #include "agent/precedence.h"
+#include "agent/save/saver.h"
 #include "common/check.h"
 #include "common/host_programs.h"
 #include "common/log.h"
@@ -486,6 +487,15 @@ static void tick_packages(struct agent *a)
                        uplink_reads(a->uplink, leader) >= VULNS_VERSION ? leader : 0);
 }
 
+static struct status open_saver(struct agent *a, struct errmsg *msg)
+{
+    (void)msg;
+    const struct saver_config config = {a->loop, a->instances, a->images, a, dispatch_send};
+    return saver_open(&a->saver, &config);
+}
+
+CLOSE_WHERE_PRESENT(saver, saver, saver_close)
+
 static struct status open_sweeper(struct agent *a, struct errmsg *msg)
 {
     (void)msg;
@@ -837,6 +847,7 @@ static const struct part {
     {"instances", open_instances, close_instances, NULL, tick_instances},
     {"encryption", encryption_open, close_plaintext, free_vault, encryption_tick},
     {"logs", open_logs, close_logs, NULL, NULL},
+    {"saver", open_saver, close_saver, NULL, NULL},
     {"sweeper", open_sweeper, close_sweeper, NULL, tick_sweeper},
     {"inventory", open_packages, close_packages, NULL, tick_packages},
     {"self check", open_self_check, close_self_check, free_self_check, tick_self_check},

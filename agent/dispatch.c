@@ -7,6 +7,7 @@
  * After each event of the core the timer is set to the core's next deadline. */
 #include "agent/agent_internal.h"
 
+#include "agent/save/saver.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -73,7 +74,7 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
     if (m->type == MESSAGE_BUILDER_MESSAGE && queued > OUTPUTS_QUEUED_BYTES_MAX) {
         return false;
     }
-    if ((m->type == MESSAGE_ITEMS || message_caller(m) != NULL) &&
+    if ((m->type == MESSAGE_ITEMS || m->type == MESSAGE_CHUNK_PUT || message_caller(m) != NULL) &&
         queued > OUTPUTS_QUEUED_BYTES_MAX / 2) {
         return false; /* Results go first, until the core holds them back for items. */
     }
@@ -634,6 +635,14 @@ static void inventory_held_take(struct agent *a, uint64_t peer, const struct mes
     }
 }
 
+static void save_order_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (a->saver != NULL && is_leaders(a, peer, m)) {
+        on_busy(a, m->save_order.instance);
+        saver_order(a->saver, peer, &m->save_order);
+    }
+}
+
 static void drill_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     own_faults_take(a, peer, m, is_leaders(a, peer, m));
@@ -661,12 +670,16 @@ static const struct route {
     {MESSAGE_LEAD, lead_take},
     {MESSAGE_REVOCATION, revocation_take},
     {MESSAGE_START, start_take},
+    {MESSAGE_SAVE_ORDER, save_order_take},
     {MESSAGE_REPLY, reply_take},
 };
 
 static void on_message(void *data, uint64_t peer, const struct message *m)
 {
     struct agent *a = data;
+    if (a->saver != NULL && saver_answer(a->saver, peer, m)) {
+        return;
+    }
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
         if (routes[i].type == m->type) {
             routes[i].take(a, peer, m);

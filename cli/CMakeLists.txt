@@ -277,6 +277,7 @@ skep_library(skep_cli
     shell/builder_hold.c
     shell/forwarder.c
     shell/sandbox.c
+    shell/sandbox_save.c
     shell/verb_shell.c
     volume/verb_volume.c
     volume/verb_volume_check.c

@@ -13,7 +13,7 @@ static inline bool message_only_reads(enum message_type type)
     return type == MESSAGE_QUERY || type == MESSAGE_METRICS_QUERY || type == MESSAGE_LOGS ||
            type == MESSAGE_CHUNK_QUERY || type == MESSAGE_CHUNK_PUT ||
            type == MESSAGE_PAYLOAD_PUT || type == MESSAGE_AUDIT_GET ||
-           type == MESSAGE_OUTCOME_QUERY || type == MESSAGE_PART_PUT;
+           type == MESSAGE_OUTCOME_QUERY || type == MESSAGE_PART_PUT || type == MESSAGE_HOLD_SAVE;
 }
 
 #endif

@@ -11,6 +11,7 @@ skep_library(agent_artifact
     disk_probe.c
     ephemeral_fs.c
     erofs_unpack.c
+    image_draft.c
     image_fetch.c
     image_file.c
     image_sharing.c

@@ -26,7 +26,7 @@ struct image *image_store_find(const struct image_store *s, const struct digest 
     return i;
 }
 
-static struct image *image_new(struct image_store *s, const struct digest *id, uint64_t bytes)
+struct image *image_store_add(struct image_store *s, const struct digest *id, uint64_t bytes)
 {
     struct image *i = mem_zalloc(1, sizeof *i);
     if (i == NULL) {
@@ -434,7 +434,7 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
     }
     TRY(image_store_admit(s, i, w, msg));
     if (i == NULL) {
-        i = image_new(s, &w->digest, w->lists.bytes);
+        i = image_store_add(s, &w->digest, w->lists.bytes);
     }
     if (i == NULL || !status_is_ok(wanted_keep(i, w))) {
         return status_fail(msg, STATUS_NOMEM, "image: out of memory");
@@ -539,7 +539,7 @@ static struct status name_take(struct image_store *s, const char *name, struct e
     if (lstat(path, &st) != 0 || image_store_find(s, &id) != NULL) {
         return status_ok();
     }
-    struct image *i = image_new(s, &id, (uint64_t)st.st_size);
+    struct image *i = image_store_add(s, &id, (uint64_t)st.st_size);
     if (i == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }

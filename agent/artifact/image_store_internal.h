@@ -88,6 +88,8 @@ struct image_store {
 /* ---- image_store.c ---- */
 
 struct image *image_store_find(const struct image_store *s, const struct digest *id);
+/* Adds a KEPT image with an incomplete file. NULL: out of memory. */
+struct image *image_store_add(struct image_store *s, const struct digest *id, uint64_t bytes);
 /* Queues a task on the thread pool. Errors: NOMEM. */
 struct status image_store_work_start(struct image *i, enum work_kind kind, uint64_t until);
 /* Makes the image KEPT, and provides it again if a start waits or the file is damaged. */

@@ -105,7 +105,7 @@ static bool entry_copy(struct workdir *w, const FTSENT *e)
     char path[PATH_MAX], target[PATH_MAX] = "";
     (void)snprintf(path, sizeof path, "app/%s", e->fts_path + strlen(w->sources[0]));
     if (e->fts_info == FTS_D) {
-        return directory_make(w, path, 0755);
+        return directory_make(w, path, (e->fts_statp->st_mode & 01777) | S_IRWXU);
     }
     const bool made = e->fts_info == FTS_F ? content_copy(e, path)
                                            : readlink(e->fts_path, target, sizeof target - 1) > 0 &&
@@ -177,6 +177,11 @@ static bool trees_make(struct workdir *w, int *app, int *tmp)
     if (!mount_staging_attach(store) || !directory_make(w, "app", 0755) ||
         !directory_make(w, "upper", 0755) || mkdir("work", 0700) != 0 ||
         !app_make(w, is_small, ids)) {
+        return false;
+    }
+    /* Without root, this runs inside the cell, where the agent finds /app itself. */
+    AUTO_CLOSE int kept = geteuid() == 0 ? tree_clone("app") : -1;
+    if (geteuid() == 0 && (kept < 0 || dup3(kept, CELL_WORKDIR_FD, O_CLOEXEC) < 0)) {
         return false;
     }
     *app = tree_clone("app");

@@ -173,9 +173,13 @@ static struct status root_make(const struct cell_spec *spec, uint32_t first_id, 
         (mkdir("app", 0700) != 0 || !tree_keep("app", WORKDIR_STORE_FD))) {
         return file_error(msg, STEP " prepare", "the storage of /app");
     }
-    *root_fd = tree_keep("upper", CELL_UPPER_FD) && tree_keep(IMAGE_OVERLAY_POINT, CELL_MERGED_FD)
-                   ? mount_staging_clone(IMAGE_OVERLAY_POINT, AT_RECURSIVE)
-                   : -1;
+    /* The agent reads files there, and must not follow the instance's links. */
+    struct mount_attr no_links = {.attr_set = MOUNT_ATTR_NOSYMFOLLOW};
+    *root_fd =
+        tree_keep("upper", CELL_UPPER_FD) && tree_keep(IMAGE_OVERLAY_POINT, CELL_MERGED_FD) &&
+                mount_setattr(CELL_MERGED_FD, "", AT_EMPTY_PATH, &no_links, sizeof no_links) == 0
+            ? mount_staging_clone(IMAGE_OVERLAY_POINT, AT_RECURSIVE)
+            : -1;
     return *root_fd >= 0 ? status_ok() : file_error(msg, STEP " mount", "the overlay");
 }
 

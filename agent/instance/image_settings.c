@@ -177,9 +177,14 @@ struct status image_settings_apply(const struct start *s, const struct instance_
     if (!is_step) {
         image_settings_user(s, place->writable_root, spec);
     }
-    if (is_step || image_settings_keep_app(s, place->writable_root)) {
-        TRY(workdir_fill(spec->workdir, "/", msg));
+    const bool keeps_app = is_step || (s->saved_workdir_count == 0 &&
+                                       image_settings_keep_app(s, place->writable_root));
+    const bool root_has_app = keeps_app || (s->image_run_count > 0 && s->image_run->saved_app);
+    TRY(keeps_app ? workdir_fill(spec->workdir, "/", msg) : status_ok());
+    if (root_has_app) {
         app_mounts_remove(spec->mounts, &spec->mounts_count);
+    }
+    if (root_has_app || s->saved_workdir_count > 0) {
         app_mounts_remove(spec->layers, &spec->layers_count);
     }
     return runs_as_built(s) ? workdir_fill(spec->workdir, s->image_workdir, msg) : status_ok();

@@ -177,6 +177,14 @@ struct status stack_place_fill(const struct image_store *images, const struct st
                                struct errmsg *msg)
 {
     struct placing p = {.images = images, .start = s, .place = place, .msg = msg};
+    if (s->saved_workdir_count > 0) {
+        char *path = arena_alloc(arena, IMAGE_STORE_PATH_BYTES);
+        if (path == NULL) {
+            return status_of(STATUS_NOMEM);
+        }
+        image_store_root(images, &s->saved_workdir->digest, path);
+        place->code = path;
+    }
     TRY(s->image_below_count > 0 ? root_place(&p, arena) : status_ok());
     return s->spec->builder == BUILDER_STEP ? step_place(&p, arena) : status_ok();
 }

@@ -4,4 +4,5 @@ skep_library(agent_layer
     layer_image.c
     layer_mount.c
     layer_pack.c
+    layer_view.c
   LINK agent_loop_device skep_common)

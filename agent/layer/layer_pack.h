@@ -12,6 +12,7 @@
 
 #include "common/status.h"
 
+#include <stdatomic.h>
 #include <stdint.h>
 
 enum { LAYER_DEPTH_MAX = 256 };
@@ -21,9 +22,20 @@ struct layer_packing {
     int image;          /* an empty file */
     uint32_t first_id;  /* the host's ID for user and group 0; IDs outside its range become 0 */
     uint64_t bytes_max; /* of the files' contents, with their holes */
+
+    /* The rest is optional. */
+    const int *lowers; /* the roots of all lower layers, the top one first, without mapped IDs */
+    size_t lowers_count;
+    size_t merged;  /* so many of those become part of the layer, which then replaces them */
+    const int *app; /* an ordinary directory that becomes /app */
+    /* `upper` is an ordinary directory. The layer gets its files, directories and symbolic links,
+     * which needs no root. */
+    bool plain;
+    uint64_t *needed_bytes; /* gets the size with the metadata, which must also fit bytes_max */
+    const atomic_bool *cancel;
 };
 
-/* LIMIT: over bytes_max. UNSUPPORTED: too many files or levels. IO, NOMEM. After a failure, the
+/* LIMIT: over bytes_max. UNSUPPORTED: too many files or levels. CANCELED, IO, NOMEM. After a failure, the
  * caller discards the image. */
 NODISCARD struct status layer_pack(const struct layer_packing *how, struct errmsg *msg);
 

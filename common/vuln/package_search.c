@@ -18,7 +18,6 @@ enum { IMAGE_DEPTH_MAX = 64, NODE_DEPTH_MAX = 6 };
 static const char *const of_distribution[] = {"usr/lib/python3/dist-packages", "usr/share/nodejs"};
 
 struct search {
-    int root;
     const atomic_bool *cancel; /* may be NULL */
     bool is_node_modules;      /* the root holds what npm installed, as a layer does */
     struct package_inventory found;
@@ -59,7 +58,7 @@ void package_search_file(int root, const char *path, struct package_inventory *t
     }
 }
 
-static void installed_read(struct search *s)
+static void installed_read(struct search *s, int parent, const char *name)
 {
     enum package_file kind = package_file_of(s->path);
     if (kind == PACKAGE_FILE_NONE && s->is_node_modules) {
@@ -68,7 +67,7 @@ static void installed_read(struct search *s)
         kind = package_file_of(below);
     }
     if (kind != PACKAGE_FILE_NONE && kind < PACKAGE_FILE_REQUIREMENTS) {
-        packages_read(s->root, s->path, kind, &s->found);
+        packages_read(parent, name, kind, &s->found);
     }
 }
 
@@ -87,14 +86,14 @@ static bool is_canceled(const struct search *s)
     return s->cancel != NULL && atomic_load(s->cancel);
 }
 
-/* Searches s->path, which is a file or a directory, and leaves it unchanged. */
-static void tree_search(struct search *s, unsigned depth)
+/* Searches s->path, which is a file or a directory, and leaves it unchanged. It is opened as `name` in `parent`, since a running instance could put a link into the path. */
+static void tree_search(struct search *s, int parent, const char *name, unsigned depth)
 {
     const size_t size = strlen(s->path);
-    DIR *dir = folders_list(s->root, size == 0 ? "." : s->path);
+    DIR *dir = folders_list(parent, name);
     if (dir == NULL) {
         s->found.unreadable = s->found.unreadable || errno == EACCES || errno == EMFILE;
-        installed_read(s);
+        installed_read(s, parent, name);
         return;
     }
     for (const struct dirent *d; !is_canceled(s) && (d = readdir(dir)) != NULL;
@@ -106,10 +105,10 @@ static void tree_search(struct search *s, unsigned depth)
             continue;
         }
         if (d->d_type == DT_REG) {
-            installed_read(s);
+            installed_read(s, dirfd(dir), d->d_name);
         } else if ((d->d_type == DT_DIR || d->d_type == DT_UNKNOWN) && depth > 0 &&
                    !is_of_distribution(s->path)) {
-            tree_search(s, depth - 1);
+            tree_search(s, dirfd(dir), d->d_name, depth - 1);
         }
     }
     (void)closedir(dir);
@@ -117,10 +116,17 @@ static void tree_search(struct search *s, unsigned depth)
 
 struct status package_search_image(int root, struct buffer *out)
 {
-    struct search s = {.root = root,
-                       .is_node_modules = faccessat(root, ".package-lock.json", F_OK, 0) == 0};
-    tree_search(&s, IMAGE_DEPTH_MAX);
+    struct search s = {.is_node_modules = faccessat(root, ".package-lock.json", F_OK, 0) == 0};
+    tree_search(&s, root, ".", IMAGE_DEPTH_MAX);
     return package_inventory_finish(&s.found, out);
+}
+
+struct status package_search_root(int root, const atomic_bool *cancel, struct buffer *out)
+{
+    struct search s = {.cancel = cancel};
+    tree_search(&s, root, ".", IMAGE_DEPTH_MAX);
+    TRY(package_inventory_finish(&s.found, out));
+    return status_of(is_canceled(&s) ? STATUS_CANCELED : STATUS_OK);
 }
 
 struct status package_search_node(int root, const atomic_bool *cancel, struct buffer *out)
@@ -129,10 +135,10 @@ struct status package_search_node(int root, const atomic_bool *cancel, struct bu
                                          "var/lib/dpkg/status",  "var/lib/rpm/rpmdb.sqlite",
                                          "lib/apk/db/installed", "usr/lib/node_modules",
                                          "usr/local/lib"};
-    struct search s = {.root = root, .cancel = cancel};
+    struct search s = {.cancel = cancel};
     for (size_t i = 0; i < sizeof places / sizeof places[0] && !is_canceled(&s); i++) {
         (void)snprintf(s.path, sizeof s.path, "%s", places[i]);
-        tree_search(&s, NODE_DEPTH_MAX);
+        tree_search(&s, root, places[i], NODE_DEPTH_MAX);
     }
     TRY(package_inventory_finish(&s.found, out));
     return status_of(is_canceled(&s) ? STATUS_CANCELED : STATUS_OK);

@@ -18,5 +18,8 @@ NODISCARD struct status package_search_image(int root, struct buffer *out);
  * after another thread sets *cancel; the text is incomplete then. */
 NODISCARD struct status package_search_node(int root, const atomic_bool *cancel,
                                             struct buffer *out);
+/* Searches all of an instance's root, with the same cancellation. */
+NODISCARD struct status package_search_root(int root, const atomic_bool *cancel,
+                                            struct buffer *out);
 
 #endif

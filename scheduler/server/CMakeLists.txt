@@ -65,6 +65,7 @@ skep_library(scheduler_server
     deploy/image_proof.c
     deploy/open_uploads.c
     deploy/proof_queue.c
+    deploy/save_jobs.c
     members/ca_key.c
     members/domain_check.c
     members/joins.c

@@ -9,6 +9,7 @@
 #include "scheduler/server/archive/backups.h"
 #include "scheduler/server/archive/surveys.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/save_jobs.h"
 #include "scheduler/server/drills.h"
 #include "scheduler/server/member_reports.h"
 #include "scheduler/server/members/seals.h"
@@ -176,6 +177,11 @@ static void on_forward(struct server *s, struct session *from, const struct mess
     }
 }
 
+static void on_upload(struct server *s, struct session *from, const struct message *m)
+{
+    (from->who.role == ROLE_AGENT ? save_jobs_from_agent : chunks_receive)(s, from, m);
+}
+
 static void route(struct server *s, struct session *from, const struct message *m)
 {
     static server_handler *const receivers[MESSAGE_TYPE_COUNT_] = {
@@ -194,13 +200,15 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_WEB_REPORT] = to_core,
         [MESSAGE_PERMITS_GET] = to_core,
         [MESSAGE_CALL_RECORDS] = to_core,
-        [MESSAGE_CHUNK_QUERY] = chunks_receive,
+        [MESSAGE_CHUNK_QUERY] = on_upload,
         [MESSAGE_CHUNK_MISSING] = deploys_receive_missing,
-        [MESSAGE_CHUNK_PUT] = chunks_receive,
+        [MESSAGE_CHUNK_PUT] = on_upload,
         [MESSAGE_CHUNK_GET] = chunks_receive,
         [MESSAGE_CHUNK_DATA] = chunks_receive,
         [MESSAGE_DEPLOY] = deploys_receive,
         [MESSAGE_IMAGE_PUT] = image_put_receive,
+        [MESSAGE_HOLD_SAVE] = save_jobs_request,
+        [MESSAGE_SAVE_REPORT] = save_jobs_from_agent,
         [MESSAGE_SECRET_PUT] = on_secret_put,
         [MESSAGE_NODE_INVENTORY] = to_core,
         [MESSAGE_VULN_REPORT] = to_core,

@@ -18,6 +18,7 @@
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queue.h"
 #include "scheduler/server/deploy/open_uploads.h"
+#include "scheduler/server/deploy/save_jobs.h"
 #include "scheduler/server/drills.h"
 #include "scheduler/server/member_removals.h"
 #include "scheduler/server/member_reports.h"
@@ -70,6 +71,7 @@ static void on_maintenance(uv_timer_t *timer)
     ca_key_tick(s);
     seals_tick(s);
     deploys_tick(s, now.mono_us);
+    save_jobs_tick(s);
     backups_tick(s, now.mono_us);
     audit_files_tick(s);
     surveys_tick(s);
@@ -197,6 +199,7 @@ static void server_free(struct server *s)
     seals_close(s);
     log_reserve_close(&s->log_reserve);
     chunk_pull_close(s);
+    save_jobs_close(s);
     open_uploads_close(s);
     fixed_chunks_close(&s->fixed_chunks);
     chunk_store_close(s->chunks);

@@ -8,10 +8,11 @@
 /* "": the message names none. */
 static const char *function_of(const struct message *m)
 {
-    const char *name = m->type == MESSAGE_CALL       ? m->call.function
-                       : m->type == MESSAGE_SPAWN    ? m->spawn.function
-                       : m->type == MESSAGE_PART_PUT ? m->part_put.function
-                                                     : NULL;
+    const char *name = m->type == MESSAGE_CALL        ? m->call.function
+                       : m->type == MESSAGE_SPAWN     ? m->spawn.function
+                       : m->type == MESSAGE_PART_PUT  ? m->part_put.function
+                       : m->type == MESSAGE_HOLD_SAVE ? m->hold_save.function
+                                                      : NULL;
     return name != NULL ? name : "";
 }
 

@@ -195,7 +195,7 @@ void serve_message(struct exchange *x)
     void (*send)(struct exchange *) = serve_has_frames(x->http) ? serve_frames : message_send;
     x->message_type = row->type;
     if (row->type == MESSAGE_CALL || row->type == MESSAGE_SPAWN || row->type == MESSAGE_LOGS ||
-        row->type == MESSAGE_OUTCOME_QUERY) {
+        row->type == MESSAGE_OUTCOME_QUERY || row->type == MESSAGE_HOLD_SAVE) {
         send(x); /* They could hold a turn for hours, so only open_requests.h bounds them. */
     } else {
         exchange_in_turn(x, send);

@@ -71,7 +71,10 @@ struct status root_files_write(struct descriptors *all, uint32_t first_id, struc
     }
     AUTO_CLOSE int upper = -1;
     TRY(upper_open(all->pid, &upper, msg));
-    const struct layer_packing how = {upper, all->memory->fd, first_id, all->memory->left};
+    const struct layer_packing how = {.upper = upper,
+                                      .image = all->memory->fd,
+                                      .first_id = first_id,
+                                      .bytes_max = all->memory->left};
     const struct status s = layer_pack(&how, msg);
     if (s.code == STATUS_LIMIT) {
         return status_fail(msg, STATUS_UNSUPPORTED,

@@ -57,6 +57,7 @@
 /* Beside query and admin, which have the tables below. */
 #define USER_MESSAGES(A)                                                                           \
     A(CALL, "call", FUNCTION_CALL, NAMED, COUNTED)                                                 \
+    A(HOLD_SAVE, "hold_save", FUNCTION_CALL, NAMED, APPLIED)                                       \
     A(CALL_CANCEL, "call_cancel", ANYBODY, CLUSTER, NONE)                                          \
     A(CREDIT, "credit", ANYBODY, CLUSTER, NONE)                                                    \
     A(ITEMS, "items", ANYBODY, CLUSTER, NONE)                                                      \

@@ -157,6 +157,8 @@ static const char *name_in(const struct message *m)
         return m->call.function;
     case MESSAGE_SPAWN:
         return m->spawn.function;
+    case MESSAGE_HOLD_SAVE:
+        return m->hold_save.function;
     case MESSAGE_PART_PUT:
         return m->part_put.function;
     case MESSAGE_QUERY:
@@ -226,7 +228,10 @@ static void demand_hold(const struct core *c, const struct asker *k, const struc
                         struct request *r)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, name_in(m));
-    const struct instance *i = m->type == MESSAGE_CALL ? instance_find(c, m->call.instance) : NULL;
+    const struct instance *i = m->type == MESSAGE_CALL ? instance_find(c, m->call.instance)
+                               : m->type == MESSAGE_HOLD_SAVE
+                                   ? instance_find(c, m->hold_save.instance)
+                                   : NULL;
     if (f == NULL) {
         return;
     }

@@ -472,6 +472,7 @@ static bool followers_answer(const struct message *m)
     return m->type != MESSAGE_CALL && m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT &&
            m->type != MESSAGE_OUTCOME_QUERY && m->type != MESSAGE_LOGS &&
            m->type != MESSAGE_DEPLOY && m->type != MESSAGE_AUDIT_GET &&
+           m->type != MESSAGE_HOLD_SAVE &&
            (m->type != MESSAGE_BACKUP_GET || m->backup_get.stale || m->backup_get.offset != 0);
 }
 

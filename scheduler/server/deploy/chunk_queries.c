@@ -131,7 +131,7 @@ void chunk_queries_answer(struct server *s, struct session *from, uint64_t reque
     if (l->count > 0) {
         memcpy(l->digests, query->digests.data, query->digests.size);
     }
-    if (from->who.role == ROLE_USER) {
+    if (from->who.role != ROLE_SCHEDULER) {
         user_start(l, from, query->function);
     } else {
         find_start(l, true);

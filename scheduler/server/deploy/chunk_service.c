@@ -48,7 +48,7 @@ static struct status put_admit(struct server *s, const struct session *from,
                                const struct chunk_put *put, bool *stores, struct errmsg *msg)
 {
     *stores = true;
-    if (from->who.role != ROLE_USER) {
+    if (from->who.role == ROLE_SCHEDULER) {
         return status_ok();
     }
     if (!chunk_encryption_decide(s) && !core_is_leader(s->core)) {

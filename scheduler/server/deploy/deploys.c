@@ -29,6 +29,7 @@
 #include "scheduler/server/deploy/image_chunks.h"
 #include "scheduler/server/deploy/image_proof.h"
 #include "scheduler/server/deploy/open_uploads.h"
+#include "scheduler/server/deploy/save_jobs.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/releases.h"
@@ -64,6 +65,7 @@ static void job_fail(struct server *s, struct deploy_job *job, enum status_code 
 {
     session_reply_detail(s, job->client, job->request, status_of(code), text, 0,
                          refusal_detail(job));
+    save_jobs_committed(job, status_of(code), text);
     if (!job->incomplete && !job->dry_run) {
         open_uploads_job_ended(s, job, false);
         chunk_collector_request(s);
@@ -278,6 +280,7 @@ static void on_deployed(void *data, struct status status, const char *message, u
     }
     session_reply_detail(s, job->client, job->request, status, message, index,
                          bytes_of(&job->revision, sizeof job->revision));
+    save_jobs_committed(job, status, message);
     open_uploads_job_ended(s, job, status_is_ok(status));
     if (!status_is_ok(status)) {
         chunk_collector_request(s);
@@ -427,7 +430,6 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
     job->id = ++s->request_last;
     job->client = from->handle;
     job->request = request;
-    session_who(from, job->by);
     const char *serial, *address;
     audit_origin(s->core, from->handle, &serial, &address);
     (void)snprintf(job->serial, sizeof job->serial, "%s", serial);
@@ -694,6 +696,17 @@ static struct status job_admit(const struct server *s, const struct message *m,
                              job->space.text[0] == '\0' ? "" : " in namespace ", job->space.text);
 }
 
+/* Frees a job that has not started. NULL is fine. */
+static void job_discard(struct deploy_job *job)
+{
+    if (job != NULL) {
+        image_proof_free(job->check.proof);
+        digests_close(&job->digests);
+        arena_close(&job->arena);
+        mem_free(job);
+    }
+}
+
 static void job_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
@@ -712,6 +725,7 @@ static void job_receive(struct server *s, struct session *from, const struct mes
                                 job->is_image ? m->image_put.inventory : m->deploy.inventory, &msg);
     }
     if (status_is_ok(status)) {
+        session_who(from, job->by);
         job_start(s, from, m->request, job);
         return;
     }
@@ -722,12 +736,36 @@ static void job_receive(struct server *s, struct session *from, const struct mes
     session_reply_detail(s, from->handle, m->request, status,
                          status.code == STATUS_NOMEM ? "out of memory" : msg.text, 0,
                          refusal_detail(job));
-    if (job != NULL) {
-        image_proof_free(job->check.proof);
-        digests_close(&job->digests);
-        arena_close(&job->arena);
-        mem_free(job);
+    job_discard(job);
+}
+
+static struct status save_fill(struct server *s, struct deploy_job *job,
+                               const struct save_commit *commit, struct errmsg *msg)
+{
+    const struct image_put *put = &commit->put;
+    job->is_image = job->is_layer = true;
+    job->save = commit->save;
+    (void)snprintf(job->by, sizeof job->by, "%s", commit->by);
+    TRY(job_admit(s, &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = *put}, job, msg));
+    TRY(images_put_check(core_catalog(s->core), put->spec, msg));
+    TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
+    TRY(image_spec_copy(&job->arena, put->spec, &job->image));
+    TRY(image_proof_new(&job->image, &job->check.proof));
+    return inventory_fill(s, job, put->inventory, msg);
+}
+
+struct status deploys_begin_save(struct server *s, struct session *agent,
+                                 const struct save_commit *commit, struct errmsg *msg)
+{
+    struct deploy_job *job = mem_zalloc(1, sizeof *job);
+    const struct status filled =
+        job != NULL ? save_fill(s, job, commit, msg) : status_of(STATUS_NOMEM);
+    if (status_is_ok(filled)) {
+        job_start(s, agent, 0, job);
+    } else {
+        job_discard(job);
     }
+    return filled;
 }
 
 void deploys_begin_builder(struct server *s, struct session *from, uint64_t request,

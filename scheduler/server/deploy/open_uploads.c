@@ -274,6 +274,16 @@ void open_uploads_job_ended(struct server *s, const struct deploy_job *job, bool
     }
 }
 
+void open_uploads_end(struct server *s, uint64_t peer, uint64_t id, bool committed)
+{
+    const struct session *from = id != 0 ? session_find(s, peer) : NULL;
+    struct open_upload *u = from != NULL ? upload_find(s, from, id) : NULL;
+    if (u != NULL) {
+        u->uncommitted = u->uncommitted && !committed;
+        upload_end(s, u);
+    }
+}
+
 void open_uploads_oldest(const struct server *s, struct core_time *oldest)
 {
     for (const struct open_upload *u = s->open_uploads; u != NULL; u = u->next) {

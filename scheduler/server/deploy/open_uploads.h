@@ -31,6 +31,8 @@ NODISCARD struct status open_uploads_put(struct server *s, const struct session 
                                          struct errmsg *msg);
 /* Notes the end of a deploy or an image_put that had all its chunks. */
 void open_uploads_job_ended(struct server *s, const struct deploy_job *job, bool committed);
+/* Ends the upload of that session, if it is open. */
+void open_uploads_end(struct server *s, uint64_t peer, uint64_t id, bool committed);
 /* Lowers *oldest to the start of the oldest upload, by each of the two clocks. */
 void open_uploads_oldest(const struct server *s, struct core_time *oldest);
 void open_uploads_tick(struct server *s, uint64_t now_us);

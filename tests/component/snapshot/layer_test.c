@@ -14,6 +14,7 @@
 
 #include <fcntl.h>
 #include <sched.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -51,7 +52,9 @@ static enum status_code pack(uint32_t first_id, uint64_t bytes_max, int *image)
     AUTO_CLOSE int upper = open("upper", O_RDONLY | O_CLOEXEC);
     cleanup_close(image);
     *image = memfd_create("layer", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    return layer_pack(&(struct layer_packing){upper, *image, first_id, bytes_max}, &msg).code;
+    const struct layer_packing how = {
+        .upper = upper, .image = *image, .first_id = first_id, .bytes_max = bytes_max};
+    return layer_pack(&how, &msg).code;
 }
 
 static void mount_at(int image, const char *path)
@@ -93,6 +96,72 @@ static void the_stacked_layer_shows_what_the_overlay_showed(void **state)
     struct stat file;
     assert_int_equal(fstat(image, &file), 0);
     assert_in_range(file.st_blocks * S_BLKSIZE, 2 * MIB, 8 * MIB);
+}
+
+/* Each generation changes a tree with few names at random, and becomes the layer of its number. */
+#define GENERATIONS                                                                                \
+    "mkdir -p 0/{a,b,c}/{a,b,c}/{a,b} before; lowers=0; names=(a b c)\n"                           \
+    "for d in 0/* 0/*/* 0/*/*/*; do echo $d > $d/f; done\n"                                        \
+    "pick() { p=.; for ((d = RANDOM %% 3; d >= 0; d--)); do p+=/${names[RANDOM %% 3]}; done; }\n"  \
+    "RANDOM=%u; for n in 1 2 3 4 5; do mkdir $n w$n\n"                                             \
+    "  mount -t overlay o before -o lowerdir=$lowers,upperdir=$n,workdir=w$n,"                     \
+    "index=off,metacopy=off,redirect_dir=on; cd before\n"                                          \
+    "  for i in {1..6}; do pick; from=$p; pick; case $((RANDOM %% 6)) in\n"                        \
+    "    0) rm -rf $p/f $from;; 1) mkdir -p $p && echo $n$i >> $p/f;; 2) echo $n > $p;;\n"         \
+    "    *) mv -T $from ${from}x && { mv -T $p $from; mv -T ${from}x $p; };;\n"                    \
+    "  esac 2>&- || true; done\n"                                                                  \
+    "  cd ..; lowers=$n:$lowers; ((n == 5)) || umount before; done"
+
+static void merged_layers_show_what_their_stack_showed(void **state)
+{
+    for (unsigned seed = 1; seed <= 6; seed++) {
+        char text[sizeof GENERATIONS + 16];
+        struct errmsg msg = {""};
+        int layers[6];
+        assert_int_equal(setup(state), 0);
+        (void)snprintf(text, sizeof text, GENERATIONS, seed);
+        shell(text);
+        for (int k = 0; k < 6; k++) {
+            layers[k] = open((char[]){(char)('5' - k), '\0'}, O_RDONLY | O_CLOEXEC);
+        }
+        AUTO_CLOSE int image = memfd_create("layer", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+        const struct layer_packing how = {.upper = layers[0],
+                                          .image = image,
+                                          .bytes_max = MIB,
+                                          .lowers = layers + 1,
+                                          .lowers_count = 5,
+                                          .merged = 2 + seed % 3};
+        assert_int_equal(layer_pack(&how, &msg).code, STATUS_OK);
+        mount_at(image, "layer");
+        (void)snprintf(text, sizeof text, "redirect_dir=follow,lowerdir=layer:%s",
+                       &"2:1:0"[2 * (seed % 3)]);
+        assert_int_equal(mount("overlay", "upper", "overlay", 0, text), 0);
+        shell("diff -r before upper");
+        for (int k = 0; k < 6; k++) {
+            cleanup_close(&layers[k]);
+        }
+    }
+}
+
+static void a_working_directory_replaces_app_without_its_mounts(void **state)
+{
+    (void)state;
+    struct errmsg msg = {""};
+    uint64_t needed = 0;
+    shell("mkdir -p {upper,lower}/app/hidden work/volume after; seq 400000 > work/file\n"
+          "mount -t tmpfs t work/volume; touch work/volume/data");
+    AUTO_CLOSE int upper = open("upper", O_RDONLY | O_CLOEXEC);
+    AUTO_CLOSE int app = open("work", O_RDONLY | O_CLOEXEC);
+    AUTO_CLOSE int image = memfd_create("layer", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    struct layer_packing how = {
+        .upper = upper, .image = image, .bytes_max = MIB, .app = &app, .needed_bytes = &needed};
+    assert_int_equal(layer_pack(&how, &msg).code, STATUS_LIMIT);
+    how.bytes_max = needed;
+    assert_int_equal(layer_pack(&how, &msg).code, STATUS_OK);
+    assert_in_range(lseek(image, 0, SEEK_END), MIB, needed);
+    mount_at(image, "layer");
+    assert_int_equal(mount("overlay", "after", "overlay", 0, "lowerdir=layer:lower"), 0);
+    shell("test $(ls after/app) = file; cmp work/file after/app/file");
 }
 
 static void owners_are_those_inside_the_cell(void **state)
@@ -198,6 +267,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(the_stacked_layer_shows_what_the_overlay_showed, setup),
+        cmocka_unit_test(merged_layers_show_what_their_stack_showed),
+        cmocka_unit_test_setup(a_working_directory_replaces_app_without_its_mounts, setup),
         cmocka_unit_test_setup(owners_are_those_inside_the_cell, setup),
         cmocka_unit_test_setup(only_mounts_of_the_same_file_share_a_device, setup),
         cmocka_unit_test_setup(a_forged_or_unsealed_layer_is_not_mounted, setup),

@@ -186,6 +186,8 @@ static inline const struct access_row *any_fill(struct any *r, size_t n, const c
         m->call.function = name;
     } else if (m->type == MESSAGE_SPAWN) {
         m->spawn = (struct spawn){.function = name, .key = ""};
+    } else if (m->type == MESSAGE_HOLD_SAVE) {
+        m->hold_save.function = name;
     } else if (m->type == MESSAGE_PART_PUT) {
         m->part_put = (struct part_put){.function = name, .upload = "a"};
     } else if (m->type == MESSAGE_DEPLOY) {

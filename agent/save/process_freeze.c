@@ -1,0 +1,117 @@
+#include "agent/save/process_freeze.h"
+
+#include "common/cleanup.h"
+#include "common/clock.h"
+#include "common/file.h"
+#include "common/folders.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ptrace.h>
+#include <unistd.h>
+
+enum { STOP_MS_MAX = 5000, STOP_POLL_US = 200, PROCESSES_MAX = 1 << 20, PATH_BYTES = 64 };
+
+struct freeze {
+    struct buffer pids; /* parents come before their children */
+    uint64_t until_ms;  /* the end of all waiting for system calls */
+    void (*fn)(void *data);
+    void *data;
+};
+
+static bool is_late(const struct freeze *f)
+{
+    return clock_now_ms(clock_real()) >= f->until_ms;
+}
+
+/* Returns the next thread of /proc/PID/task. Returns 0 at the end, and then starts over. */
+static pid_t thread_next(DIR *tasks)
+{
+    for (const struct dirent *e; (e = readdir(tasks)) != NULL;) {
+        if (e->d_name[0] != '.') {
+            return (pid_t)strtol(e->d_name, NULL, 10);
+        }
+    }
+    rewinddir(tasks);
+    return 0;
+}
+
+/* waitpid would consume a signal that the thread is about to receive. */
+static bool has_stopped(DIR *tasks, pid_t thread)
+{
+    char path[PATH_BYTES], text[128] = "";
+    (void)snprintf(path, sizeof path, "%d/stat", (int)thread);
+    const char *end = file_read_path(dirfd(tasks), path, 0, text, sizeof text - 3) > 0
+                          ? strrchr(text, ')')
+                          : NULL;
+    return end == NULL || strchr("tTZX", end[2]) != NULL;
+}
+
+/* Returns whether a thread was still running, and so may have started another. */
+static bool threads_stop(const struct freeze *f, DIR *tasks)
+{
+    bool found = false;
+    for (pid_t thread; (thread = thread_next(tasks)) != 0;) {
+        if (ptrace(PTRACE_SEIZE, thread, NULL, NULL) == 0) {
+            found = true;
+            (void)ptrace(PTRACE_INTERRUPT, thread, NULL, NULL);
+            while (!has_stopped(tasks, thread) && !is_late(f)) {
+                (void)usleep(STOP_POLL_US);
+            }
+        }
+    }
+    return found;
+}
+
+static void children_add(struct freeze *f, DIR *tasks, pid_t thread)
+{
+    char path[PATH_BYTES];
+    struct buffer text = {0};
+    (void)snprintf(path, sizeof path, "%d/children", (int)thread);
+    AUTO_CLOSE int fd = openat(dirfd(tasks), path, O_RDONLY | O_CLOEXEC);
+    bool good = fd >= 0 && file_read_all(fd, PROCESSES_MAX, &text) &&
+                status_is_ok(buffer_append(&text, "", 1));
+    for (char *at = (char *)text.data; good;) {
+        const pid_t child = (pid_t)strtol(at, &at, 10);
+        good = child > 0 && status_is_ok(buffer_append(&f->pids, &child, sizeof child));
+    }
+    buffer_close(&text);
+}
+
+/* The kernel resumes all tracees when this thread ends. */
+static void *freeze_run(void *data)
+{
+    struct freeze *f = data;
+    for (size_t i = 0; i < f->pids.size / sizeof(pid_t) && i < PROCESSES_MAX; i++) {
+        char path[PATH_BYTES];
+        (void)snprintf(path, sizeof path, "/proc/%d/task", (int)((pid_t *)(void *)f->pids.data)[i]);
+        DIR *tasks = folders_list(AT_FDCWD, path);
+        if (tasks == NULL) {
+            continue;
+        }
+        while (i > 0 && threads_stop(f, tasks) && !is_late(f)) {
+        }
+        for (pid_t thread; (thread = thread_next(tasks)) != 0;) {
+            children_add(f, tasks, thread);
+        }
+        (void)closedir(tasks);
+    }
+    f->fn(f->data);
+    return NULL;
+}
+
+struct status process_freeze_during(pid_t parent, void (*fn)(void *data), void *data)
+{
+    struct freeze f = {
+        .until_ms = clock_now_ms(clock_real()) + STOP_MS_MAX, .fn = fn, .data = data};
+    pthread_t thread;
+    TRY(buffer_append(&f.pids, &parent, sizeof parent));
+    const bool ran =
+        pthread_create(&thread, NULL, freeze_run, &f) == 0 && pthread_join(thread, NULL) == 0;
+    buffer_close(&f.pids);
+    return status_of(ran ? STATUS_OK : STATUS_NOMEM);
+}
