@@ -96,8 +96,11 @@ static struct status env_start(void *data, const struct start *s, struct errmsg 
     if (repair_fault(a) != NULL) {
         return status_fail(msg, STATUS_UNAVAILABLE, "%s", repair_fault(a));
     }
-    snapshots_check_restart(a->snapshots, s);
-    bool waited = a->standbys != NULL && s->hold != HOLD_EXEC && standbys_take(a->standbys, s);
+    if (!s->dedicated) { /* Its settings are not those of the revision's snapshot. */
+        snapshots_check_restart(a->snapshots, s);
+    }
+    bool waited = a->standbys != NULL && !s->dedicated && s->hold != HOLD_EXEC &&
+                  standbys_take(a->standbys, s);
     struct status status = waited ? status_ok() : instance_table_start(a->instances, s, msg);
     if (!status_is_ok(status)) {
         LOG_WARN("instance cannot start", LOG_STR("function", s->spec->name),
@@ -105,7 +108,7 @@ static struct status env_start(void *data, const struct start *s, struct errmsg 
         if (repair_check(a)) {
             return status_fail(msg, STATUS_UNAVAILABLE, "%s", repair_fault(a));
         }
-    } else if (s->gpus_count == 0) { /* Snapshots with device memory stay on their node. */
+    } else if (s->gpus_count == 0 && !s->dedicated) { /* GPU snapshots stay on their node. */
         snapshot_exchange_consider(a->exchange, s);
     }
     return status;
@@ -127,6 +130,12 @@ static struct status env_lease(void *data, struct id128 instance, uint64_t until
 {
     struct agent *a = data;
     return instance_table_lease(a->instances, instance, until_us);
+}
+
+static void env_renew(void *data, const struct attempt_report *hold, uint32_t left_ms)
+{
+    struct agent *a = data;
+    instance_table_renew(a->instances, hold, left_ms);
 }
 
 static void env_cancel(void *data, struct id128 instance, struct id128 invocation, uint32_t attempt)
@@ -757,6 +766,7 @@ struct agent_env dispatch_core(struct agent *a)
         .invoke = env_invoke,
         .cancel = env_cancel,
         .lease = env_lease,
+        .renew = env_renew,
         .answer = env_answer,
         .stream = env_stream,
         .lead = env_lead,

@@ -161,7 +161,7 @@ static bool owners_map(const struct cell_spec *spec, const struct cell_mount *m,
 {
     struct stat top, first;
     struct id_map users, groups;
-    if (fstat(tree, &top) != 0) {
+    if (fstat(source, &top) != 0) { /* A subdirectory of another user gives no further rights. */
         return false;
     }
     if (cell_has_users(spec)) {
@@ -204,12 +204,44 @@ static void child_enter(int *fd, const char *name, mode_t mode, bool create)
     errno = error;
 }
 
-/* *out is -1 with errno set if the source cannot be opened. The mode of a namespace's directory
+/* Opens what the sandbox gets of the volume, or returns -1 with errno set. A new subdirectory has
+ * the owner and mode of the volume. An operator's read-only directory gets none. */
+static int part_open(const struct cell_mount *m, int volume)
+{
+    const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
+                                 .resolve =
+                                     RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
+    const char *name = basename(m->source);
+    struct stat top;
+    if (volume < 0 || fstat(volume, &top) != 0) {
+        return -1;
+    }
+    if ((m->volume & CELL_VOLUME_SUBDIRECTORY) == 0) {
+        return fcntl(volume, F_DUPFD_CLOEXEC, 0);
+    }
+    const bool creates = (m->volume & (CELL_VOLUME_WRITE | CELL_VOLUME_NAMESPACE)) != 0;
+    const bool made = creates && mkdirat(volume, name, 0700) == 0;
+    const int fd = made || !creates || errno == EEXIST
+                       ? (int)syscall(SYS_openat2, volume, name, &how, sizeof how)
+                       : -1;
+    if (fd >= 0 && made) {
+        (void)fchmod(fd, top.st_mode & 07777);
+        (void)!fchown(fd, top.st_uid != 0 ? top.st_uid : NOBODY,
+                      top.st_gid != 0 ? top.st_gid : NOBODY);
+    }
+    return fd;
+}
+
+/* Opens the whole volume. *out is -1 with errno set if that fails. The mode of a namespace's directory
  * keeps the host's users out. */
 static struct status mount_source_open(const struct cell_mount *m, int *out, struct errmsg *msg)
 {
     char root[sizeof m->source], *parts[2] = {NULL, NULL};
     memcpy(root, m->source, sizeof root);
+    char *last = strrchr(root, '/');
+    if ((m->volume & CELL_VOLUME_SUBDIRECTORY) != 0 && last != NULL) {
+        *last = '\0';
+    }
     const size_t count = (size_t)((m->volume & CELL_VOLUME_NAMESPACE) != 0) +
                          ((m->volume & CELL_VOLUME_SHARED) != 0);
     for (size_t i = count; i-- > 0 && (parts[i] = strrchr(root, '/')) != NULL;) {
@@ -235,9 +267,9 @@ static struct status tree_open(const struct cell_spec *spec, size_t index, uint3
     attributes.attr_set |= (m->volume & CELL_VOLUME_EXEC) == 0 ? MOUNT_ATTR_NOEXEC : 0;
     AUTO_CLOSE int source = -1;
     TRY(mount_source_open(m, &source, msg));
+    AUTO_CLOSE int part = part_open(m, source);
     AUTO_CLOSE int tree =
-        source < 0 ? -1
-                   : open_tree(source, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+        part < 0 ? -1 : open_tree(part, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
     const bool made =
         tree >= 0 && mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) == 0;
     const bool mapped = made && owners_map(spec, m, source, tree, uid);
@@ -266,11 +298,12 @@ struct status volume_shared_make(const struct cell_spec *spec, struct errmsg *ms
 {
     for (const struct cell_mount *m = spec->mounts; m < spec->mounts + spec->mounts_count; m++) {
         AUTO_CLOSE int source = -1;
-        if ((m->volume & CELL_VOLUME_NAMESPACE) == 0) {
+        if ((m->volume & (CELL_VOLUME_NAMESPACE | CELL_VOLUME_SUBDIRECTORY)) == 0) {
             continue;
         }
         TRY(mount_source_open(m, &source, msg));
-        if (source < 0) {
+        AUTO_CLOSE int part = part_open(m, source);
+        if (part < 0) {
             return status_fail(msg, status_from_errno(errno), "step volume %.200s: %s", m->target,
                                strerror(errno));
         }

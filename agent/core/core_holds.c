@@ -76,6 +76,22 @@ void core_hold_end(struct agent_core *c, struct core_attempt *a, enum status_cod
     core_instance_kill(c, i, STATUS_OK, a->verdict_text);
 }
 
+void core_hold_renew(struct agent_core *c, uint64_t now_us, struct id128 hold, uint32_t left_ms)
+{
+    struct core_attempt *a;
+    HASH_FIND(hh_durable, c->durable, &hold, sizeof hold, a);
+    if (a == NULL || !core_attempt_is_hold(a) || a->instance->killed) {
+        return;
+    }
+    a->due_us = after_ms(now_us, left_ms);
+    core_due(c, a->due_us);
+    if (c->env.renew != NULL) {
+        const struct attempt_report r = {
+            .invocation = hold, .attempt = (uint32_t)a->key.attempt, .instance = a->instance->id};
+        c->env.renew(c->env.data, &r, left_ms);
+    }
+}
+
 uint64_t core_holds_tick(struct agent_core *c, uint64_t now_us)
 {
     uint64_t next_us = NEVER_US;

@@ -46,6 +46,7 @@ static struct core_attempt *leased_find(const struct agent_core *c, const struct
 /* A paused handler cannot give up, and must never continue, so its instance is killed. */
 void core_leases_renew(struct agent_core *c, uint64_t now_us, const struct lease_renewal *m)
 {
+    core_hold_renew(c, now_us, m->hold, m->hold_left_ms);
     for (const struct attempt_report *r = m->attempts; r < m->attempts + m->attempts_count; r++) {
         struct core_attempt *a = leased_find(c, r);
         if (a != NULL && r->lease_us > a->lease_us) {

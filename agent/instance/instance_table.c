@@ -330,6 +330,18 @@ void instance_table_cancel(struct instance_table *t, struct id128 instance, stru
     }
 }
 
+void instance_table_renew(struct instance_table *t, const struct attempt_report *hold,
+                          uint32_t left_ms)
+{
+    const struct instance *i = instance_find(t, hold->instance);
+    const uint64_t token = i == NULL || i->phase != PHASE_RUNNING
+                               ? 0
+                               : attempt_file_token(&i->attempts, hold->invocation, hold->attempt);
+    if (token != 0) {
+        attempt_file_find(&i->attempts, token)->due_unix_ms = clock_unix_ms(clock_real()) + left_ms;
+    }
+}
+
 /* ---- Looking ---- */
 
 void instance_table_prewarmed(const struct instance_table *t, struct prewarm_counts *out)

@@ -67,6 +67,11 @@ static void describe(const struct instance *i, const struct volume_use *use, siz
     } else {
         volume_store_path(store, i->meta.volumes.all[(*held)++], out->source, sizeof out->source);
     }
+    if (volume_has_subdirectory(use)) {
+        const size_t size = strlen(out->source);
+        out->volume |= CELL_VOLUME_SUBDIRECTORY;
+        (void)snprintf(out->source + size, sizeof out->source - size, "/%s", use->subdirectory);
+    }
 }
 
 /* The scratch disk holds programs if /tmp does: both are the instance's temporary space. */

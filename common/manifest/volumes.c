@@ -101,6 +101,14 @@ static bool has_models(const struct function_spec *s)
     return found;
 }
 
+/* Whether both mounts reach the same directory or shared volume. */
+static bool are_same(const struct volume_use *a, const struct volume_use *b)
+{
+    return volume_is_shared(a) && volume_is_shared(b)
+               ? is(a->shared, b->shared) || is(a->shared, SHARED_ALL) || is(b->shared, SHARED_ALL)
+               : !is(a->directory, "") && is(b->directory, a->directory);
+}
+
 static struct status entry_rules(const struct function_spec *s, size_t at, struct errmsg *msg)
 {
     const struct volume_use *v = &s->volumes[at];
@@ -120,6 +128,9 @@ static struct status entry_rules(const struct function_spec *s, size_t at, struc
             cache ? "a cache needs a size, such as size: 10Gi"
                   : "size belongs with cache; a directory or shared volume has no size limit");
     }
+    if (is(v->shared, SHARED_ALL) && volume_has_subdirectory(v)) {
+        return status_fail(msg, STATUS_INVALID, "subdirectory needs one volume, not shared: '*'");
+    }
     if (cache && v->write) {
         return status_fail(msg, STATUS_INVALID,
                            "write belongs with directory; a cache is always writable");
@@ -133,6 +144,10 @@ static struct status entry_rules(const struct function_spec *s, size_t at, struc
     for (const struct volume_use *other = s->volumes; other < v; other++) {
         if (overlap(v->path, other->path)) {
             return status_fail(msg, STATUS_INVALID, "overlaps the volume at %s", other->path);
+        }
+        if (volume_has_subdirectory(v) != volume_has_subdirectory(other) && are_same(v, other)) {
+            return status_fail(msg, STATUS_INVALID,
+                               "the volume is also at %s, so both need subdirectory", other->path);
         }
         if (cache && is(other->cache, v->cache)) {
             return status_fail(msg, STATUS_INVALID, "the cache %s is also at %s", v->cache,
@@ -165,14 +180,17 @@ struct status volumes_show(const struct function_spec *spec, struct buffer *out)
         char size[UNIT_STRING_BYTES];
         unit_format(UNIT_BYTES, v->bytes, size);
         const char *access = v->write ? "writable" : "read-only";
-        TRY(buffer_printf(out, "%s%s (%s %s, %s%s)", i == 0 ? "" : "; ", v->path,
+        TRY(buffer_printf(out, "%s%s (%s %s, %s%s%s)", i == 0 ? "" : "; ", v->path,
                           cache                 ? "cache"
                           : volume_is_shared(v) ? "shared"
                                                 : "directory",
                           cache                 ? v->cache
                           : volume_is_shared(v) ? v->shared
                                                 : v->directory,
-                          cache ? size : access, v->exec ? ", exec" : ""));
+                          cache ? size : access, v->exec ? ", exec" : "",
+                          volume_is_per_owner(v)       ? ", subdirectory: owner"
+                          : volume_has_subdirectory(v) ? ", subdirectory: required"
+                                                       : ""));
     }
     return status_ok();
 }

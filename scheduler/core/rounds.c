@@ -18,6 +18,7 @@
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/hold_starts.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_moves.h"
 #include "scheduler/core/scaling/rollout.h"
@@ -63,6 +64,7 @@ static void functions_serve(struct core *c, struct core_time now)
             calls_fail_queue(c, now, f, STATUS_INVALID,
                              "its revision has scaling.concurrency 0; deploy it again");
         }
+        hold_starts_trim(c, now, f);
         waves_cancel(c, now, f);
         scale_changes_trim(c, now, f);
         scale_buffer_round(c, now, f);

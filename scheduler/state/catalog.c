@@ -400,9 +400,32 @@ static const struct function_spec *spec_of(const struct catalog *c, const char *
     return f == NULL ? NULL : &catalog_current(f)->spec;
 }
 
+/* An image may have been deleted since the leader resolved it. */
+static bool hold_images_exist(const struct catalog *c, const char *function,
+                              const struct hold_options *o)
+{
+    bool exist = (o->image[0] == '\0' && o->saved[0] == '\0') ||
+                 images_find_pinned(&c->images, function, o->image) != NULL;
+    for (size_t k = 0; k < o->mounts_count && exist; k++) {
+        const char *pin = o->mounts[k].image;
+        exist = pin[0] == '\0' || images_find_pinned(&c->images, function, pin) != NULL;
+    }
+    return exist;
+}
+
+static struct status apply_hold_renew(struct catalog *c, const struct command *cmd,
+                                      struct errmsg *msg)
+{
+    return jobs_renew(&c->jobs, c->time_ms, &cmd->command_hold_renew, msg);
+}
+
 static struct status apply_spawn(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     const struct command_spawn *s = &cmd->command_spawn;
+    if (s->options_count > 0 && jobs_spawned_before(&c->jobs, s) == NULL &&
+        !hold_images_exist(c, s->function, s->options)) {
+        return status_fail(msg, STATUS_NOT_FOUND, "its image or saved sandbox does not exist");
+    }
     return jobs_spawn(&c->jobs, c->index, c->time_ms, s, spec_of(c, s->function), msg);
 }
 
@@ -491,6 +514,7 @@ static bool keeps_rights(enum command_type type)
     static const bool keeps[COMMAND_TYPE_COUNT_] = {[COMMAND_SPAWN] = true,
                                                     [COMMAND_FINISH] = true,
                                                     [COMMAND_INVOCATION_CANCEL] = true,
+                                                    [COMMAND_HOLD_RENEW] = true,
                                                     [COMMAND_REDRIVE] = true,
                                                     [COMMAND_PURGE] = true,
                                                     [COMMAND_EXPIRE] = true,
@@ -558,6 +582,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_PART] = apply_part,
         [COMMAND_FINISH] = apply_finish,
         [COMMAND_INVOCATION_CANCEL] = apply_cancel,
+        [COMMAND_HOLD_RENEW] = apply_hold_renew,
         [COMMAND_REDRIVE] = apply_redrive,
         [COMMAND_PURGE] = apply_purge,
         [COMMAND_RELEASE] = apply_release,

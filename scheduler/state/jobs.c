@@ -546,6 +546,7 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     jobs_payload_ref(t, j->function->space, &s->output_ref, s->output_bytes, false);
     jobs_parts_ref(t, j->function->space, s->payload_parts, true);
     jobs_parts_ref(t, j->function->space, s->output_parts, false);
+    j->has_options = s->options_count > 0;
     j->large = s->payload_parts.size > 0;
     if (s->lineage_count > 0) {
         job_family_join(t, j, s->lineage);

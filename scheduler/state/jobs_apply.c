@@ -196,6 +196,9 @@ static bool key_is_released(struct job_table *t, const struct spawning *w, const
            !revive(t, w, j, spec);
 }
 
+static struct status hold_reopen(struct job_table *t, const struct spawning *w, struct job *j,
+                                 struct errmsg *msg);
+
 static struct status spawn(struct job_table *t, const struct spawning *w,
                            const struct function_spec *spec, struct errmsg *msg)
 {
@@ -211,6 +214,9 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
         return status_fail(msg, STATUS_CONFLICT,
                            "key %.80s was used for another kind of invocation of %s", s->key,
                            s->function);
+    }
+    if (before != NULL && s->hold != HOLD_NONE) {
+        TRY(hold_reopen(t, w, before, msg));
     }
     if (before != NULL) {
         return job_tag_fits(t, &before->key->tag, &input) ? status_of(STATUS_EXISTS)
@@ -242,6 +248,8 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
         .hold = s->hold,
         .opener = s->opener,
         .opener_count = s->opener_count,
+        .options = s->options,
+        .options_count = s->options_count,
         .index = w->index,
         .created_ms = time_ms,
         .patience_ms = s->deadline_at_ms > from_ms ? s->deadline_at_ms - from_ms : 1,
@@ -557,6 +565,78 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
                                                        : f->output_bytes;
     end(&c, time_ms, INVOCATION_DONE, STATUS_OK, "");
     return status_ok();
+}
+
+/* ---- The renewal of a hold ---- */
+
+/* The longest timeout that the retention limit leaves. */
+static uint64_t life_left_ms(const struct job_table *t, const struct state_job *s, uint64_t time_ms)
+{
+    const uint64_t gone = gone_ms(t, s);
+    return gone > time_ms + last_ms(t) ? gone - time_ms - last_ms(t) : 0;
+}
+
+static void hold_renew(struct job_table *t, struct job *j, uint64_t time_ms, uint64_t timeout_ms)
+{
+    struct change c = change_begin(t, j);
+    struct state_job *s = &c.content;
+    s->renewed_ms = time_ms;
+    s->timeout_ms = (uint32_t)timeout_ms;
+    s->deadline_at_ms = time_ms + earlier(timeout_ms + s->ttl_ms, life_left_ms(t, s, time_ms));
+    change_end(&c, INVOCATION_QUEUED, s->deadline_at_ms);
+    job_file(t, j, time_ms, true);
+}
+
+static const char *subdirectory_of(const struct hold_options *o, size_t count)
+{
+    return count > 0 && o->subdirectory != NULL ? o->subdirectory : "";
+}
+
+/* A repeated key never shortens a hold, since older clients always send their default timeout. */
+static struct status hold_reopen(struct job_table *t, const struct spawning *w, struct job *j,
+                                 struct errmsg *msg)
+{
+    const struct command_spawn *s = w->command;
+    struct arena a = {0};
+    struct state_job open;
+    jobs_content(t, j, &a, &open);
+    const bool same = strcmp(subdirectory_of(s->options, s->options_count),
+                             subdirectory_of(open.options, open.options_count)) == 0;
+    const uint64_t timeout_ms = earlier(s->timeout_ms, life_left_ms(t, &open, w->time_ms));
+    const uint64_t since_ms = open.renewed_ms != 0 ? open.renewed_ms : open.created_ms;
+    if (same && s->extends && w->time_ms + timeout_ms > since_ms + open.timeout_ms) {
+        hold_renew(t, j, w->time_ms, timeout_ms);
+    }
+    arena_close(&a);
+    return same ? status_ok()
+                : status_fail(msg, STATUS_CONFLICT,
+                              "the sandbox with the key %.80s has another subdirectory", s->key);
+}
+
+struct status jobs_renew(struct job_table *t, uint64_t time_ms, const struct command_hold_renew *r,
+                         struct errmsg *msg)
+{
+    struct job *j;
+    TRY(find(t, r->invocation, &j, msg));
+    if (j->function->hold == HOLD_NONE) {
+        return status_fail(msg, STATUS_INVALID, "the invocation is not a sandbox");
+    }
+    struct arena a = {0};
+    struct state_job open;
+    struct status s = status_ok();
+    jobs_content(t, j, &a, &open);
+    if (j->state != INVOCATION_QUEUED) {
+        s = status_fail(msg, STATUS_NOT_FOUND, "the sandbox has ended: %.300s", open.message);
+    } else if (r->timeout_ms > life_left_ms(t, &open, time_ms)) {
+        s = status_fail(msg, STATUS_INVALID,
+                        "retention.payloads ends the sandbox in %" PRIu64
+                        " s; save it, and start a new one",
+                        life_left_ms(t, &open, time_ms) / 1000);
+    } else {
+        hold_renew(t, j, time_ms, r->timeout_ms);
+    }
+    arena_close(&a);
+    return s;
 }
 
 /* ---- What people do ---- */

@@ -48,11 +48,15 @@ const struct route routes[] = {
     ROUTE("POST", FUNCTION "/sandboxes", "createSandbox",
           "Spawn an invocation that holds a new instance", serve_sandbox,
           .params = PARAM_BIT(HANDLER) | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) |
-                    PARAM_BIT(KEY), ONE(SPAWNED), .status = 202, .headers = "Location"),
+                    PARAM_BIT(SAVED) | PARAM_BIT(SUBDIRECTORY) | PARAM_BIT(KEY),
+          ONE(SPAWNED), .status = 202, .headers = "Location"),
     ROUTE("GET", ROUTE_ROOT "/sandboxes", "listSandboxes", "List open sandboxes and shells",
           serve_sorted, .what = "sandboxes", .params = PAGED | OF_FUNCTIONS, LIST(SANDBOX)),
     ROUTE("GET", INVOCATION "/sandbox", "getSandbox", "Wait until a sandbox has its instance",
           serve_sandbox_wait, .params = PARAM_BIT(WAIT_MS), ONE(OUTCOME)),
+    ROUTE("POST", INVOCATION "/sandbox/renew", "renewSandbox", "Set a sandbox's timeout, from now",
+          serve_sandbox_renew, .what = "sandbox.renew", .params = PARAM_BIT(TIMEOUT_MS),
+          ONE(CHANGE)),
     ROUTE("POST", FUNCTION "/sandboxes/call", "callSandbox", "Call the instance of your sandbox",
           serve_sandbox_call,
           .params = PARAMS_OF_TRACE | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(SANDBOX) |

@@ -64,6 +64,7 @@ bool serve_stream(struct exchange *x, struct message *call);
 /* serve_outcomes.c */
 void serve_result(struct exchange *x);
 void serve_sandbox_wait(struct exchange *x);
+void serve_sandbox_renew(struct exchange *x);
 void serve_outcomes(struct exchange *x);
 void serve_releases(struct exchange *x);
 

@@ -1,5 +1,6 @@
 /* Outcomes of durable invocations: of one, and of the first of many that end; and the release of
  * many. */
+#include "proto/holds.h"
 #include "proto/part_list.h"
 #include "scheduler/web/serve.h"
 
@@ -52,6 +53,9 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     json_out_number(o, "run_us", r->run_us);
     json_out_text(o, "node", r->node);
     json_out_text(o, "held", r->held);
+    if (r->hold != HOLD_NONE) {
+        json_out_text(o, "sandbox", hold_kind_name(r->hold));
+    }
     if (!id_is_zero(r->instance)) {
         json_out_id(o, "instance", r->instance, INSTANCE_PREFIX);
     }

@@ -488,6 +488,16 @@ void serve_scale(struct exchange *x)
     serve_action_with(x, args, count);
 }
 
+void serve_sandbox_renew(struct exchange *x)
+{
+    char timeout[24] = "";
+    if ((x->params.given & PARAM_BIT(TIMEOUT_MS)) != 0) {
+        (void)snprintf(timeout, sizeof timeout, "%" PRIu64 "ms",
+                       x->params.numbers[PARAM_TIMEOUT_MS]);
+    }
+    serve_action_with(x, &(struct pair){.key = "timeout", .value = timeout}, 1);
+}
+
 void serve_scale_reset(struct exchange *x)
 {
     serve_action_with(x, &(struct pair){.key = "reset", .value = "true"}, 1);

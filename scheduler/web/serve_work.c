@@ -184,10 +184,15 @@ void serve_sandbox(struct exchange *x)
     struct message m = {
         .type = MESSAGE_SPAWN,
         .spawn.hold = params_number(&x->params, PARAM_HANDLER, 0) != 0 ? HOLD_HANDLER : HOLD_EXEC};
+    struct hold_options options = {.saved = params_text(&x->params, PARAM_SAVED),
+                                   .subdirectory = params_text(&x->params, PARAM_SUBDIRECTORY)};
+    m.spawn.options = &options;
+    m.spawn.options_count = hold_options_are_set(&options);
     const struct status s =
-        leader != 0 && leader < HOLD_VERSION
+        leader != 0 && leader < (m.spawn.options_count > 0 ? HOLD_OPTIONS_VERSION : HOLD_VERSION)
             ? status_fail(&msg, STATUS_UNSUPPORTED,
-                          "the leader is too old for sandboxes: upgrade the schedulers first")
+                          "the leader is too old for %s: upgrade the schedulers first",
+                          leader < HOLD_VERSION ? "sandboxes" : "these options")
             : spawn_fill(x, &x->params, &m.spawn, &msg);
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);

@@ -62,11 +62,13 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
                   "deadline_ms ended_ms expires_ms children_count? ends_in_ms?"},
     [SHAPE_SANDBOX] = {.name = "Sandbox", .states = "waiting running ending",
-        TEXTS = "invocation function tenant sandbox state instance node notice?",
-        NUMBERS = "created_ms memory_bytes ends_in_ms?"},
+        TEXTS = "invocation function tenant sandbox state instance node key saved subdirectory "
+                "notice?",
+        NUMBERS = "created_ms memory_bytes left_ms ends_in_ms?",
+        BOOLS = "own"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
-                "output_base64? instance? notice?",
+                "output_base64? sandbox? instance? notice?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
                   "expires_ms run_us output_bytes output_parts? ends_in_ms?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},

@@ -278,6 +278,9 @@ static void request_begin(struct upstream *u, struct upstream_request *r, const 
     }
     r->visits = m->type == MESSAGE_CALL && m->call.link != NULL && m->call.link[0] != '\0';
     r->version_min = r->visits ? SANDBOX_LINK_VERSION : r->version_min;
+    if (m->type == MESSAGE_SPAWN && m->spawn.options_count > 0) {
+        r->version_min = HOLD_OPTIONS_VERSION; /* An older leader would mount the whole volume. */
+    }
     r->asks = m->type == MESSAGE_CALL && m->call.routing != ROUTING_NONE;
     r->repeatable =
         r->asks || only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');

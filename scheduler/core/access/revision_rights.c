@@ -2,6 +2,7 @@
 
 #include "common/manifest/web.h"
 #include "proto/nested.h"
+#include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/revision_notes.h"
@@ -35,7 +36,10 @@ static bool uses_volume(const struct function_spec *spec, const struct volume_us
     for (size_t i = 0; i < spec->volumes_count; i++) {
         const struct volume_use *v = &spec->volumes[i];
         if (strcmp(v->cache, wanted->cache) == 0 && strcmp(v->directory, wanted->directory) == 0 &&
-            strcmp(v->shared, wanted->shared) == 0 && (v->write || !wanted->write)) {
+            strcmp(v->shared, wanted->shared) == 0 && (v->write || !wanted->write) &&
+            (!volume_has_subdirectory(v) ||
+             (volume_has_subdirectory(wanted) &&
+              volume_is_per_owner(v) == volume_is_per_owner(wanted)))) {
             return true;
         }
     }

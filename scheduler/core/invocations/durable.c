@@ -13,6 +13,7 @@
 #include "scheduler/core/invocations/evictions.h"
 #include "scheduler/core/invocations/finishing.h"
 #include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/hold_requests.h"
 #include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/limit_turns.h"
 #include "scheduler/core/invocations/nested_cancels.h"
@@ -26,6 +27,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/hold_quotas.h"
+#include "scheduler/core/scaling/hold_starts.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -241,7 +243,10 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
             *invocation = j->id;
             const struct job_function *base = j->function->base;
             if (base != NULL && base->state != NULL && base->state->current != NULL) {
-                (void)function_holds_get(c, c->applying, base->state, j->function->hold);
+                struct function_state *f =
+                    function_holds_get(c, c->applying, base->state, j->function->hold);
+                f->dedicates = f->dedicates || j->has_options;
+                hold_requests_renewed(c, c->applying, j);
             }
             nested_cancels_job(c, j);
             if (j->function->queued == 1 && j->function->state != NULL) {
@@ -255,6 +260,10 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
             }
         }
         return j;
+    case COMMAND_HOLD_RENEW:
+        hold_requests_renewed(c, c->applying,
+                              jobs_find(&c->catalog.jobs, cmd->command_hold_renew.invocation));
+        return NULL;
     case COMMAND_FINISH:
         return jobs_find(&c->catalog.jobs, cmd->command_finish.invocation);
     case COMMAND_REDRIVE:
@@ -378,6 +387,9 @@ static struct instance *instance_for(const struct core *c, const struct places *
 {
     const struct function_state *f = p->function;
     struct instance *i = place_of(p, j);
+    if (j->has_options || !id_is_zero(i->dedicated)) {
+        return j->has_options ? NULL : hold_starts_find_plain(f);
+    }
     const bool is_root =
         f->release_group != NULL && !release_tag_decides(f, release_tag_of_job(c, j));
     if (is_root && avoids_canary(c, f, j) && i->side == f->canary && !release_split_overflows(f)) {
@@ -394,7 +406,8 @@ static struct job *pick(struct core *c, struct core_time now, const struct place
     const struct job_filter filter = {has_place, p};
     struct job_function *f = p->function->jobs;
     const bool held = f->awaited != NULL && durable_is_paused(c, f);
-    struct job *passed[PASSED_MAX], *j = NULL;
+    struct job *passed[PASSED_MAX];
+    struct job *j = p->function->dedicates ? hold_starts_take(c, now, p->function, i) : NULL;
     size_t count = 0;
     while (j == NULL && count < PASSED_MAX &&
            (j = held ? awaited_pick(c, now, p)

@@ -9,10 +9,12 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/finishing.h"
+#include "scheduler/core/invocations/hold_requests.h"
 #include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/hold_starts.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/state/isolation_policy.h"
 
@@ -20,6 +22,7 @@
 #include <string.h>
 
 enum { REPORT_US = 15000000 }; /* for a new leader to hear of a node, whose agent may restart */
+enum { FAILED_STARTS_MAX = 3 };
 
 static bool is_set(const char *text)
 {
@@ -133,6 +136,7 @@ void holds_node_synced(struct core *c, struct core_time now, struct node *n)
 {
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         struct job *j = i->spent ? hold_of(i) : NULL;
+        hold_requests_renewed(c, now, j); /* The agent may have missed a renewal. */
         if (j != NULL && !i->confirmed) {
             i->confirmed = j->has_held = true; /* The registration lists its attempt. */
             audit_note_held(c, j, &i->side->id);
@@ -155,19 +159,43 @@ static bool waiting_end(struct core *c, struct core_time now, struct job *j, enu
     return proposed;
 }
 
+static void start_failure_end(struct core *c, struct core_time now, struct job *j,
+                              enum status_code code, const char *message)
+{
+    char text[REASON_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "its instance could not start: %s", message);
+    (void)waiting_end(c, now, j, code == STATUS_OK ? STATUS_CRASHED : code, text);
+}
+
 void holds_start_failed(struct core *c, struct core_time now, struct function_state *f,
                         enum status_code code, const char *message)
 {
     struct job *j = f->jobs->lists[JOB_LIST_QUEUED];
-    while (j != NULL && j->lane == NULL) {
+    while (j != NULL && (j->lane == NULL || j->has_options)) {
         j = j->list_next;
     }
-    if (j == NULL) {
-        return;
+    if (j != NULL) {
+        start_failure_end(c, now, j, code, message);
     }
-    char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "its instance could not start: %s", message);
-    (void)waiting_end(c, now, j, code == STATUS_OK ? STATUS_CRASHED : code, text);
+}
+
+void holds_dedicated_failed(struct core *c, struct core_time now, struct id128 hold,
+                            enum status_code code, const char *message)
+{
+    struct job *j = hold_starts_find_waiting(c, hold);
+    if (j != NULL &&
+        (++j->failed_starts >= FAILED_STARTS_MAX || j->failed_starts >= HASH_COUNT(c->nodes))) {
+        start_failure_end(c, now, j, code, message);
+    }
+}
+
+void holds_dedicated_yield(struct core *c, struct core_time now, struct id128 hold)
+{
+    struct job *j = hold_starts_find_waiting(c, hold);
+    if (j != NULL) {
+        jobs_take(&c->catalog.jobs, j);
+        jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), false);
+    }
 }
 
 static bool is_lost(const struct core *c, const struct job *j)

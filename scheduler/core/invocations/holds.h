@@ -31,9 +31,15 @@ void holds_reported(struct core *c, struct instance *i, const struct instance_re
 /* Called once the attempts of the node's registration are adopted. Kills the held instances whose
  * hold has ended or runs elsewhere. */
 void holds_node_synced(struct core *c, struct core_time now, struct node *n);
-/* Ends the hold of f that has waited longest, because its instance could not start. */
+/* Ends the oldest waiting hold of f without options, because its instance could not start. */
 void holds_start_failed(struct core *c, struct core_time now, struct function_state *f,
                         enum status_code code, const char *message);
+/* The instance that was dedicated to the hold could not start. The hold tries up to three nodes,
+ * and then ends. */
+void holds_dedicated_failed(struct core *c, struct core_time now, struct id128 hold,
+                            enum status_code code, const char *message);
+/* Lets the owner's other holds pass that hold, which may be zero. */
+void holds_dedicated_yield(struct core *c, struct core_time now, struct id128 hold);
 
 /* False for a hold that may have had an instance, since it must not get another, and for a hold
  * whose right has ended. */

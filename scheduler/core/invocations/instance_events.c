@@ -13,6 +13,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/start_phases.h"
 #include "scheduler/core/scaling/crash_loops.h"
+#include "scheduler/core/scaling/hold_starts.h"
 #include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
@@ -67,11 +68,17 @@ struct failed_start {
     enum status_code code;  /* for the calls that wait */
     enum status_code cause; /* tells whether the revision is to blame */
     const char *message;
+    struct id128 dedicated;
 };
 
 static void start_fail(struct core *c, struct core_time now, const struct failed_start *s)
 {
     struct function_state *f = s->function;
+    if (!id_is_zero(s->dedicated)) { /* Its options may be the cause, so other holds go on. */
+        c->stats.starts_failed++;
+        holds_dedicated_failed(c, now, s->dedicated, s->code, s->message);
+        return;
+    }
     if (s->side == f->side) {
         trial_failed(c, now, f, s->node->name, s->cause, s->message);
         f->trial.failed_instance = s->instance;
@@ -98,7 +105,7 @@ void instance_start_give_up(struct core *c, struct core_time now, struct instanc
     if (awaited) {
         start_fail(c, now,
                    &(struct failed_start){i->function, i->side, i->node, i->id, STATUS_TIMEOUT,
-                                          STATUS_UNAVAILABLE, message});
+                                          STATUS_UNAVAILABLE, message, i->dedicated});
     }
 }
 
@@ -124,7 +131,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     dispatch_fail_instance(c, now, i, lost, message);
     calls_unname(c, now, i);
     struct revision_state *live = instance_is_live(i) ? i->side : NULL;
-    const struct failed_start failure = {f, live, n, i->id, code, code, message};
+    const struct failed_start failure = {f, live, n, i->id, code, code, message, i->dedicated};
     bool began = !starting || !start_is_refused(code);
     if (began || i->gpu_millis % 1000 != 0) { /* Others may have used a shared device before. */
         node_gpus_doubt(c, now, i);
@@ -140,6 +147,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     instance_remove(c, i);
     if (awaited && start_is_refused(code)) {
         start_refused(c, now, live, node, message);
+        holds_dedicated_yield(c, now, failure.dedicated);
     } else if (awaited) {
         start_fail(c, now, &failure);
     }
@@ -193,6 +201,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         i->ready_us = now.mono_us;
         if (instance_is_live(i)) {
             node_image_add(c, n, &i->side->revision->spec);
+            hold_starts_ready(c, i);
             start_allowed(i->side);
             i->function->replacing = false;
         }

@@ -3,6 +3,7 @@
 #include "scheduler/core/invocations/outcomes.h"
 
 #include "common/share.h"
+#include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/dispatch.h"
@@ -144,6 +145,8 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
                                     .node = s.node,
                                     .held = held,
                                     .blocked = blocked}};
+    const struct peer *asker = s.hold != HOLD_NONE ? peer_find(c, to->peer) : NULL;
+    m.outcome.hold = asker != NULL && invocation_is_own(c, asker, j) ? s.hold : HOLD_NONE;
     char obstacle[REASON_BYTES_MAX];
     if (hold_instance(j) != NULL) {
         const struct hold_ending ending = hold_ending_of(c, hold_instance(j));

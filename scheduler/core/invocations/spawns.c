@@ -12,6 +12,7 @@
 #include "scheduler/core/access/hold_rights.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/hold_requests.h"
 #include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/nested_gate.h"
 #include "scheduler/core/invocations/open_work.h"
@@ -220,6 +221,45 @@ struct status core_spawn_check(struct core *c, struct core_time now, uint64_t pe
     return s;
 }
 
+static void spawn_submit(struct core *c, struct core_time now, uint64_t peer,
+                         const struct message *m, const struct command *checked)
+{
+    struct spawning *w = mem_zalloc(1, sizeof *w);
+    if (w == NULL) {
+        spawn_answer(c, peer, m->request, STATUS_LIMIT, "the scheduler is out of memory",
+                     (struct id128){0}, false);
+        return;
+    }
+    *w = (struct spawning){c, peer, m->request};
+    struct command cmd = *checked;
+    cmd.command_spawn.invocation = core_new_id(c, now);
+    core_submit_work(c, now, &cmd, cmd.command_spawn.tenant, spawn_done, w);
+}
+
+static void hold_submit(struct core *c, struct core_time now, uint64_t peer,
+                        const struct message *m, const struct command *checked)
+{
+    const struct peer *p = peer_find(c, peer);
+    struct command cmd = *checked;
+    struct command_spawn *spawn = &cmd.command_spawn;
+    struct arena a = {0};
+    struct errmsg msg = {.text = ""};
+    struct opener opener;
+    struct status s = holds_spawn_check(c, spawn, &msg);
+    s = status_is_ok(s) ? hold_requests_fill(c, p, &m->spawn, &a, spawn, &msg) : s;
+    if (status_is_ok(s)) {
+        audit_origin(c, peer, &spawn->serial, &spawn->address);
+        hold_rights_record(c, p, &opener, spawn);
+        /* A cancel that comes first in the log frees the key for this spawn. */
+        open_work_check_hold(c, now, jobs_spawned_before(&c->catalog.jobs, spawn));
+        spawn_submit(c, now, peer, m, &cmd);
+    } else { /* Without a time to retry: sandboxes may live for hours. */
+        c->stats.spawns_limit += s.code == STATUS_LIMIT;
+        gate_refuse(c, peer, m, s.code, msg.text);
+    }
+    arena_close(&a);
+}
+
 void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     const struct id128 none = {0};
@@ -245,28 +285,5 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
         spawn_answer(c, peer, m->request, s.code, msg.text, none, false);
         return;
     }
-    s = m->spawn.hold != HOLD_NONE ? holds_spawn_check(c, &cmd.command_spawn, &msg) : s;
-    if (!status_is_ok(s)) { /* Without a time to retry: sandboxes may live for hours. */
-        c->stats.spawns_limit += s.code == STATUS_LIMIT;
-        gate_refuse(c, peer, m, s.code, msg.text);
-        return;
-    }
-    struct spawning *w = mem_zalloc(1, sizeof *w);
-    if (w == NULL) {
-        spawn_answer(c, peer, m->request, STATUS_LIMIT, "the scheduler is out of memory", none,
-                     false);
-        return;
-    }
-    *w = (struct spawning){c, peer, m->request};
-    if (m->spawn.hold != HOLD_NONE) {
-        audit_origin(c, peer, &cmd.command_spawn.serial, &cmd.command_spawn.address);
-    }
-    cmd.command_spawn.invocation = core_new_id(c, now);
-    struct opener opener;
-    if (m->spawn.hold != HOLD_NONE) {
-        hold_rights_record(c, p, &opener, &cmd.command_spawn);
-        /* A cancel that comes first in the log frees the key for this spawn. */
-        open_work_check_hold(c, now, jobs_spawned_before(&c->catalog.jobs, &cmd.command_spawn));
-    }
-    core_submit_work(c, now, &cmd, cmd.command_spawn.tenant, spawn_done, w);
+    (m->spawn.hold != HOLD_NONE ? hold_submit : spawn_submit)(c, now, peer, m, &cmd);
 }

@@ -4,6 +4,7 @@
 #include "common/manifest/sizes.h"
 #include "common/manifest/web.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/hold_options.h"
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/core/model/reserved_nodes.h"
 
@@ -130,16 +131,33 @@ struct function_spec function_next_sized(const struct function_state *f)
 
 void function_group_ask(struct core *c, const struct function_state *f)
 {
-    const struct catalog_revision *r = f->next->revision;
-    struct digest image;
-    uint32_t version = r == NULL ? 0 : node_images_version(c, &r->spec);
-    if (r != NULL && (f->hold != HOLD_NONE || r->spec.terminal) && version < HOLD_VERSION) {
-        version = HOLD_VERSION;
-    }
-    fleet_group_need_version(f->group, version);
     fleet_group_reach(f->group, reserved_nodes_reach(&c->catalog, f->name));
-    const struct function_spec sized =
-        r == NULL ? (struct function_spec){0} : function_next_sized(f);
-    fleet_group_ask(c->fleet, f->group, r == NULL ? NULL : &sized, &f->next->id,
-                    r != NULL && node_image_of(&r->spec, &image) ? &image : NULL);
+    if (f->next->revision == NULL) {
+        fleet_group_ask(c->fleet, f->group, NULL, &f->next->id, NULL);
+        return;
+    }
+    struct arena a = {0};
+    struct function_spec spec = function_next_sized(f);
+    const struct hold_choice choice = hold_choice_of(c, f->next_hold, &a);
+    hold_choice_apply(&choice, &a, &spec);
+    const struct catalog_image *root =
+        images_find_pinned(&c->catalog.images, spec.name, spec.image);
+    if (root != NULL && root->spec.below_count > 0) {
+        spec.root = "writable"; /* Only the nodes that offer it can mount a stack. */
+    }
+    const uint32_t for_images = node_images_version(c, &spec);
+    const uint32_t for_holds = choice.owner != NULL                    ? HOLD_OPTIONS_VERSION
+                               : f->hold != HOLD_NONE || spec.terminal ? HOLD_VERSION
+                                                                       : 0;
+    fleet_group_need_version(f->group, for_images > for_holds ? for_images : for_holds);
+    /* As the only layer, a hold's image is what placement prefers nodes by. */
+    struct pair layer = {.key = "", .value = choice.options.image};
+    if (layer.value != NULL && layer.value[0] != '\0') {
+        spec.layers = &layer;
+        spec.layers_count = 1;
+    }
+    struct digest image;
+    fleet_group_ask(c->fleet, f->group, &spec, &f->next->id,
+                    node_image_of(&spec, &image) ? &image : NULL);
+    arena_close(&a);
 }

@@ -79,9 +79,12 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
      * tick stops it once nobody needs it. */
     bool needed =
         known && !current && r->state == INSTANCE_READY && rollout_adopt(c, f, &r->revision);
-    bool wanted = current || needed || (known && r->inflight > 0);
-    const char *refused =
-        !wanted || !alive || r->concurrency == 0 ? "its revision is not current" : no_room(c, n, r);
+    /* A held instance that is not ready may have the options of a hold that is not known here. */
+    const bool unknown_hold = r->hold != HOLD_NONE && r->state == INSTANCE_STARTING;
+    bool wanted = (current && !unknown_hold) || needed || (known && r->inflight > 0);
+    const char *refused = unknown_hold ? "the leader does not know its sandbox"
+                          : !wanted || !alive || r->concurrency == 0 ? "its revision is not current"
+                                                                     : no_room(c, n, r);
     if (refused != NULL) {
         bool holds = alive ? !wanted : r->state == INSTANCE_STOPPING;
         if (known && holds && no_room(c, n, r) == NULL) {

@@ -1,5 +1,6 @@
 /* The query `sandboxes`: the holds that have not ended (docs/internals/holds.md). */
 #include "proto/holds.h"
+#include "scheduler/core/access/demands.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
@@ -11,6 +12,24 @@ void put_hold_ending(const struct core *c, struct table *t, const struct instanc
         put(t, "notice", VALUE_TEXT, ending.reason);
         put_number(t, "ends_in_ms", ending.in_ms);
     }
+}
+
+/* The names that an owner has chosen may be those of customers, so others do not see them. */
+static void choices_put(const struct core *c, struct table *t, const struct job *j)
+{
+    const bool own = c->gate.asker != NULL && invocation_is_own(c, c->gate.asker, j);
+    struct arena a = {0};
+    struct state_job content;
+    jobs_content(&c->catalog.jobs, j, &a, &content);
+    put_bool(t, "own", own);
+    put(t, "key", VALUE_TEXT, own ? content.key : "");
+    put(t, "saved", VALUE_TEXT, own && j->has_options ? content.options->saved : "");
+    put(t, "subdirectory", VALUE_TEXT, own && j->has_options ? content.options->subdirectory : "");
+    put_number(t, "left_ms",
+               j->running == NULL
+                   ? content.timeout_ms
+                   : (uint64_t)hold_timeout_left_us(c, c->gate.now, j->running) / 1000);
+    arena_close(&a);
 }
 
 static void sandbox_row(const struct core *c, struct table *t, const struct job *j)
@@ -26,6 +45,7 @@ static void sandbox_row(const struct core *c, struct table *t, const struct job 
     put_id_or_none(t, "instance", i != NULL ? i->id : (struct id128){0}, INSTANCE_PREFIX);
     put(t, "node", VALUE_TEXT, i != NULL ? i->node->name : "");
     put_number(t, "memory_bytes", i != NULL ? i->usage.memory_bytes : 0);
+    choices_put(c, t, j);
     put_hold_ending(c, t, i);
 }
 

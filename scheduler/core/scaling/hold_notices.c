@@ -92,9 +92,10 @@ static void keep_earlier(struct hold_ending *e, const char *reason, int64_t in_u
 }
 
 /* A new leader does not know when the attempt began, so it counts from the spawn. */
-static int64_t timeout_left_us(const struct core *c, struct core_time now, const struct attempt *a)
+int64_t hold_timeout_left_us(const struct core *c, struct core_time now, const struct attempt *a)
 {
-    return a->attempt_term < c->term
+    return a->renewed_until_us != 0 ? until(now.mono_us, a->renewed_until_us)
+           : a->attempt_term < c->term
                ? until(core_wall_ms(c, now), a->job->created_ms + a->attempt_ms) * 1000
                : until(now.mono_us, a->sent_us + a->attempt_ms * 1000);
 }
@@ -116,8 +117,8 @@ struct hold_ending hold_ending_of(const struct core *c, const struct instance *i
     }
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
         if (a->job != NULL && a->attempt_ms >= ANNOUNCED_TIMEOUT_MS_MIN &&
-            timeout_left_us(c, now, a) <= GRACE_US) {
-            keep_earlier(&e, "it reaches its timeout", timeout_left_us(c, now, a));
+            hold_timeout_left_us(c, now, a) <= GRACE_US) {
+            keep_earlier(&e, "it reaches its timeout", hold_timeout_left_us(c, now, a));
         }
     }
     return e;

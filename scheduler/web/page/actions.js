@@ -43,6 +43,14 @@ export const endSandbox = (s) => action("End", s.invocation, lacksFor("invocatio
   send: ({ reason }) => send("invocation.cancel", s.invocation, { reason }, `Ended ${s.invocation}.`),
 });
 
+export const renewSandbox = (s) => action("Renew", s.invocation, lacksFor("invocation.change", s) && "invocation.change", {
+  title: "Renew this sandbox?",
+  facts: [...invocationFacts(s), ["Owner", s.tenant], ["Time left", format.span(s.left_ms)]],
+  effect: "The new timeout counts from now. The sandbox still ends when it is idle.",
+  fields: [{ name: "timeout", label: "Timeout", choices: [["1h", "1 hour"], ["10m", "10 minutes"], ["8h", "8 hours"], ["24h", "24 hours"]] }],
+  send: ({ timeout }) => send("sandbox.renew", s.invocation, { timeout }, `Renewed ${s.invocation}.`),
+});
+
 const changer = (name) => lacks("invocation.change", name) && "invocation.change";
 
 export const redrive = (v) => v.state === "dead" && action("Redrive", v.invocation, changer(v.function), {

@@ -16,7 +16,7 @@ function state(s) {
 }
 
 export function sandboxList() {
-  const answer = live.asked(route.api("sandboxes"), { all: "skep ps" });
+  const answer = live.asked(route.api("sandboxes"), { all: "skep sandbox list" });
   const heading = parts.heading("Sandboxes", { below: "Each sandbox, shell or remote deploy holds an instance for its owner." });
   if (!answer.data) return [heading, parts.missing(answer, "function.read")];
   const all = answer.data.items.filter((s) => route.shows(s.function) && parts.matches(s.function, s.tenant));
@@ -31,7 +31,8 @@ export function sandboxList() {
       { title: "Instance", class: "wide whole", cell: (s) => s.instance && [parts.instanceLink(s.instance), " on ", parts.nodeLink(s.node)] },
       { title: "Memory", class: "number wide", cell: (s) => (s.memory_bytes > 0 ? format.bytes(s.memory_bytes) : format.NOTHING) },
       { title: "Created", class: "number wide", cell: (s) => parts.ago(s.created_ms) },
-      { title: "Action", class: "number", cell: (s) => button(actions.endSandbox(s)) },
+      { title: "Time left", class: "number wide", cell: (s) => format.span(s.left_ms) },
+      { title: "Action", class: "number", cell: (s) => [h("span.wide", button(actions.renewSandbox(s)), " "), button(actions.endSandbox(s))] },
     ], all.reverse(), (s) => s.invocation, "No open sandbox matches."),
   ];
 }

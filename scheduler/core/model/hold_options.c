@@ -1,0 +1,75 @@
+#include "scheduler/core/model/hold_options.h"
+
+#include "proto/volumes.h"
+#include "scheduler/core/base/core_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+struct hold_choice hold_choice_of(const struct core *c, struct id128 hold, struct arena *a)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, hold);
+    if (j == NULL || !j->has_options) {
+        return (struct hold_choice){.owner = NULL};
+    }
+    struct state_job content;
+    jobs_content(&c->catalog.jobs, j, a, &content);
+    const struct hold_options *o = content.options;
+    const struct catalog_image *saved =
+        o->saved[0] == '\0' ? NULL
+                            : images_find_pinned(&c->catalog.images, content.function, o->image);
+    return (struct hold_choice){*o, content.tenant,
+                                saved != NULL && saved->spec.run_count == 0 ? saved : NULL};
+}
+
+bool hold_subdirectory_applies(const struct function_spec *spec, const struct volume_use *v)
+{
+    for (size_t k = 0; k < spec->volumes_count; k++) {
+        if (volume_has_subdirectory(&spec->volumes[k])) {
+            return volume_has_subdirectory(v);
+        }
+    }
+    return v->write || volume_is_cache(v);
+}
+
+/* No name contains a plus sign, so no owner can choose the directory of another. */
+static const char *subdirectory_of(const struct hold_choice *h, const struct volume_use *v,
+                                   struct arena *a)
+{
+    const char *chosen = h->options.subdirectory;
+    if (!volume_is_per_owner(v)) {
+        return chosen;
+    }
+    char name[2 * NAME_BYTES_MAX + 2];
+    (void)snprintf(name, sizeof name, "%s%s%s", h->owner, chosen[0] != '\0' ? "+" : "", chosen);
+    return mem_must(arena_text(a, name, strlen(name)));
+}
+
+static void volumes_apply(const struct hold_choice *h, struct arena *a, struct function_spec *spec)
+{
+    struct volume_use *kept = mem_must(arena_zalloc(a, spec->volumes_count, sizeof *kept));
+    size_t count = 0;
+    for (const struct volume_use *v = spec->volumes; v < spec->volumes + spec->volumes_count; v++) {
+        kept[count] = *v;
+        kept[count].subdirectory =
+            h->owner != NULL && hold_subdirectory_applies(spec, v) ? subdirectory_of(h, v, a) : "";
+        count += volume_has_subdirectory(&kept[count]) || !volume_has_subdirectory(v);
+    }
+    spec->volumes = kept;
+    spec->volumes_count = count;
+}
+
+void hold_choice_apply(const struct hold_choice *h, struct arena *a, struct function_spec *spec)
+{
+    if (spec->volumes_count > 0) {
+        volumes_apply(h, a, spec);
+    }
+    if (h->owner == NULL) {
+        return;
+    }
+    spec->snapshot = ""; /* It would carry one hold's files to other instances. */
+    if (h->options.image[0] != '\0' && h->workdir == NULL) {
+        spec->image = h->options.image;
+        spec->root = "writable";
+    }
+}
