@@ -40,6 +40,7 @@ struct relay {
     unsigned refusals;
 
     uint64_t id;
+    uint64_t number; /* rises with each request */
     bool is_http, takes_items;
     bool answered;       /* the server has sent a byte */
     bool input_ended;    /* of a tunnel: shut down after the last byte */
@@ -245,7 +246,7 @@ static bool waits_to_connect(const struct relays *all, const struct relay *r)
     for (const struct relay *k = all->all; k < all->all + all->count && ahead < PORT_OPENING_MAX;
          k++) {
         ahead += k->running && k->port == r->port && !k->answered && !k->reused &&
-                 (k->fd < 0 ? k->id < r->id : !is_old(all, k->since_ms));
+                 (k->fd < 0 ? k->number < r->number : !is_old(all, k->since_ms));
     }
     return ahead == PORT_OPENING_MAX;
 }
@@ -323,6 +324,7 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
     struct relay *r = &all->all[all->free[all->count - ++all->running]];
     r->running = true;
     r->id = invoke->id;
+    r->number = ++all->requests;
     r->is_http = (invoke->flags & RUNNER_FLAG_HTTP) != 0;
     r->takes_items = (invoke->flags & RUNNER_FLAG_ITEMS) != 0;
     r->answered = r->input_ended = false;
@@ -544,7 +546,8 @@ static void waiting_connect(struct relays *all, uint16_t port)
 {
     struct relay *first = NULL;
     for (struct relay *r = all->all; r < all->all + all->count; r++) {
-        if (r->running && r->fd < 0 && r->port == port && (first == NULL || r->id < first->id)) {
+        if (r->running && r->fd < 0 && r->port == port &&
+            (first == NULL || r->number < first->number)) {
             first = r;
         }
     }

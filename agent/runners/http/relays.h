@@ -37,6 +37,7 @@ struct relays {
     bool channel_lost; /* a frame could not be sent */
     bool unreachable;  /* the server has refused connections for seconds */
 
+    uint64_t requests; /* so far */
     struct relay *all;
     unsigned *free;      /* a stack, so that few connections serve a low load */
     bool starved;        /* a new connection has long waited for its first answer */

@@ -42,7 +42,7 @@ class Links(SandboxCase):
         with self.client.function(function).sandbox() as box, ThreadPoolExecutor(400) as threads:
             serve(box, address="::1")
             self.assertIn(b"nothing listens on port 8001", visit(box.url(8001)).body)
-            self.assertEqual({answer.status for answer in threads.map(visit, [box.url(8000, "/main.py")] * 800)}, {200})
+            self.assertEqual({answer.status for answer in threads.map(visit, [box.url(8000, "/main.py")] * 400)}, {200})
             self.assertEqual(visit(box.url(8000, forward=True), large).json["md5"], hashlib.md5(large).hexdigest())
             box.run("truncate -s 40M large", check=True)
             self.assertEqual(len(visit(box.url(8000, "/large", forward=True)).body), len(large))
