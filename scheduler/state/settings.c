@@ -14,7 +14,6 @@
 #include "common/utf8.h"
 #include "proto/builders.h"
 #include "proto/routed.h"
-#include "proto/sandbox_link.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/values/node_selectors.h"
@@ -330,7 +329,7 @@ static const struct {
     {RECLAIM_SETTING, reclaim_check, UNIT_DURATION, "never"},
     {REPLACE_SETTING, date_check, UNIT_COUNT, ""},
     {RETENTION_SETTING, retention_check, UNIT_DURATION, "168h"},
-    {SANDBOXES_DOMAIN_SETTING, web_parent_check, UNIT_COUNT, ""},
+    {"sandboxes.domain", web_parent_check, UNIT_COUNT, ""},
     {"schedulers.dead_after", duration_check, UNIT_DURATION, "0s"},
     {SCHEDULERS_EXPECTED_SETTING, count_check, UNIT_COUNT, "auto"},
     {STOP_TIMEOUT_SETTING, stop_timeout_check, UNIT_DURATION, STOP_TIMEOUT_DEFAULT},
