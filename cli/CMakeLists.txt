@@ -37,8 +37,11 @@ skep_library(skep_cli
     syntax_rows.c
     build/base_image.c
     build/build_context.c
+    build/debian_step.c
     build/dockerfile.c
     build/driver.c
+    build/function_build.c
+    build/manifest_steps.c
     build/step_files.c
     build/step_images.c
     build/step_layer.c

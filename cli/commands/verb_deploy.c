@@ -1,6 +1,7 @@
 /* skep deploy: deploys a directory and waits for the first instance or the release, or prints a
  * plan. */
 #include "cli/build/build_context.h"
+#include "cli/build/function_build.h"
 #include "cli/common/cli.h"
 #include "cli/deploy/deploy_plan.h"
 #include "cli/deploy/deployment_set.h"
@@ -250,7 +251,7 @@ static int deploy_here(struct deployment *d)
     if (!deployment_each(d, release_plan_take, &code) || !deployment_connect(d, &code)) {
         return code;
     }
-    const bool built = deployment_each(d, packages_build, &code);
+    const bool built = deployment_each(d, function_build, &code);
     builder_hold_close(&d->installer);
     if (!built) {
         return code;

@@ -4,6 +4,7 @@
  * Only the code of the directory may answer. So a function has a single revision in this cluster,
  * and a run with other code deletes the function first: no older instance takes the call, and there
  * is nothing to roll back to. That run waits for the calls of the runs before it. */
+#include "cli/build/function_build.h"
 #include "cli/common/cli.h"
 #include "cli/deploy/deploy_plan.h"
 #include "cli/deploy/deployment_set.h"
@@ -445,7 +446,7 @@ static int run_once(const struct run *r)
             code = secrets_check(r, &d);
             code = code == CLI_DONE ? image_check(r, &d) : code;
         }
-        if (code == CLI_DONE && deployment_each(&d, packages_build, &code)) {
+        if (code == CLI_DONE && deployment_each(&d, function_build, &code)) {
             code = r->serving != NULL ? deploy_and_serve(r, &d) : deploy_and_call(r, &d);
         }
     }

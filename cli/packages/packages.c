@@ -10,6 +10,7 @@
 #include "cli/packages/lock_names.h"
 #include "cli/packages/python.h"
 #include "common/function/image_ref.h"
+#include "common/manifest/build_keys.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/rules.h"
 #include "common/mem.h"
@@ -144,6 +145,12 @@ static bool scripts_equal(const struct function_spec *x, const struct function_s
     return same;
 }
 
+static bool has_steps(const struct function_spec *spec)
+{
+    return spec_is_built(spec) ||
+           strncmp(spec->image, LAYER_STEP_NAME, strlen(LAYER_STEP_NAME)) == 0;
+}
+
 /* Takes the layers of an earlier function with the same packages. False: there is none. */
 static bool layers_share(struct deployment *d)
 {
@@ -151,7 +158,8 @@ static bool layers_share(struct deployment *d)
     struct name space, other;
     qname_namespace(own->name, &space);
     for (const struct deployment_function *f = d->functions; f < d->functions + d->at; f++) {
-        bool same = scripts_equal(&specs[f->place], own) &&
+        bool same = !has_steps(own) && !has_steps(&f->spec) &&
+                    scripts_equal(&specs[f->place], own) &&
                     specs[f->place].packages_isolated == own->packages_isolated;
         qname_namespace(f->spec.name, &other);
         for (size_t i = 0; i < f->layers_count; i++) {
@@ -186,6 +194,7 @@ static bool conda_serves_gpu(const struct deployment *d)
 struct sets {
     struct build builds[PACKAGE_SETS]; /* without an ecosystem: the function has no such set */
     struct deployment_layer layers[PACKAGE_SETS];
+    const struct packages_hooks *hooks;
 };
 
 static struct status set_get(struct deployment *d, struct sets *all, enum package_set set)
@@ -243,12 +252,17 @@ static struct status sets_get(struct deployment *d, struct project *p, struct se
 {
     bool from_conda = false;
     TRY(python_choose(d, p, &from_conda, msg));
-    if (d->spec.image[0] != '\0' && d->spec.image_source_count == 0) {
+    if (d->spec.image[0] != '\0' && d->spec.image_source_count == 0 && !spec_is_built(&d->spec)) {
         image_python_find(d, &(struct build){.project = p}, &(struct deployment_layer){0});
     }
     for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
         size_t count;
         (void)package_set_list(&d->spec, set, &count);
+        if (set == SET_DEBIAN) {
+            bool has_root = false;
+            TRY(all->hooks->before(all->hooks->data, p, &has_root, msg));
+            count = has_root ? 0 : count;
+        }
         count += set == SET_FILES && file_layers_are_used(d);
         if (count == 0 && (set != SET_PIP || p->conda_pip.count == 0) &&
             (set != SET_CONDA || !from_conda)) {
@@ -265,10 +279,11 @@ static struct status sets_get(struct deployment *d, struct project *p, struct se
     return status_ok();
 }
 
-static struct status all_build(struct deployment *d, struct project *p, struct errmsg *msg)
+static struct status all_build(struct deployment *d, struct project *p,
+                               const struct packages_hooks *hooks, struct errmsg *msg)
 {
     _Static_assert(PACKAGE_SETS - 1 <= DEPLOYMENT_LAYERS_MAX, "a function has one root image");
-    struct sets all = {.builds = {{0}}};
+    struct sets all = {.hooks = hooks};
     d->spec.layers = mem_must(arena_zalloc(&d->arena, LAYERS_MAX, sizeof *d->spec.layers));
     if (layers_share(d)) {
         return status_ok();
@@ -284,7 +299,8 @@ static struct status all_build(struct deployment *d, struct project *p, struct e
     for (size_t i = 0; i < p->installed.count; i++) {
         TRY(deployment_modules_omit(d, p->installed.items[i], strlen(p->installed.items[i])));
     }
-    return changed ? deployment_pack(d, msg) : status_ok();
+    TRY(changed ? deployment_pack(d, msg) : status_ok());
+    return hooks->after(hooks->data);
 }
 
 /* The client has read its own variables by now. In a builder, a variable such as LD_PRELOAD would
@@ -314,7 +330,7 @@ static void rerun_if_disk_is_short(struct deployment *d, const struct errmsg *wh
     }
 }
 
-bool packages_build(struct deployment *d, int *code)
+bool packages_build(struct deployment *d, const struct packages_hooks *hooks, int *code)
 {
     variables_set(d);
     struct errmsg msg = {.text = ""};
@@ -346,7 +362,7 @@ bool packages_build(struct deployment *d, int *code)
         s = status_fail(&msg, STATUS_IO, "%s: %s", d->folder, strerror(errno));
     } else {
         p.stacks = !deployment_cluster_is_older(d, LAYER_STACKS_VERSION);
-        s = all_build(d, &p, &msg);
+        s = all_build(d, &p, hooks, &msg);
     }
     arena_close(&p.arena);
     if (!status_is_ok(s)) {

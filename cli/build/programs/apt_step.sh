@@ -28,8 +28,9 @@ for url in "${DEBIAN_MIRROR:-}" "${DEBIAN_SECURITY_MIRROR:-}"; do
 done >"$work/auth.conf"
 [ ! -s "$work/auth.conf" ] || echo "Dir::Etc::netrc \"$work/auth.conf\";" >"$work/apt.conf"
 
-if [ -n "${SKEP_APT_PROXY:-}" ] && [ -z "${http_proxy:-}" ] && (export http_proxy="$SKEP_APT_PROXY" && apt -q -o Acquire::http::Timeout=20 update >&2); then
-    export http_proxy="$SKEP_APT_PROXY"
+proxy=${SKEP_APT_PROXY:-}
+if [ -n "$proxy" ] && [ -z "${http_proxy:-}" ] && apt -q -o "Acquire::http::Proxy=$proxy" -o Acquire::http::Timeout=20 update >&2; then
+    export http_proxy="$proxy"
 else
     apt -q update >&2
 fi

@@ -11,7 +11,8 @@ exec 3>&1 >&2
 [ "$(df -Pm "$2" | awk 'NR == 2 { print $4 }')" -ge 600 ] || exit 28
 mkdir "$work"
 cd "$work"
-export TMPDIR="$work"
+export TMPDIR="$work" APT_CONFIG="$work/no-parts.conf"
+echo 'Dir::Etc::parts "/dev/null";' >"$APT_CONFIG" # A cell has no /etc/apt.
 
 # The node's first mirror whose URL has that last part.
 node_mirror() {
@@ -33,7 +34,7 @@ tools_fetch() (
     mkdir -p tools/etc/apt/apt.conf.d tools/etc/apt/preferences.d tools/var/lib/apt/lists/partial tools/var/cache/apt
     echo "deb [signed-by=/usr/share/keyrings/$ID-archive-keyring.gpg] $mirror $VERSION_CODENAME $components" >tools/etc/apt/sources.list
     echo "Dir \"$work/tools\"; Dir::State::status \"/dev/null\";" | cat apt.conf - >tools/apt.conf
-    export APT_CONFIG="$work/tools/apt.conf"
+    APT_CONFIG=$work/tools/apt.conf
     apt-get -qq update && apt-get -qq download mmdebstrap debian-archive-keyring || exit 1
     rm -r tools/var
     for package in ./*.deb; do dpkg-deb -x "$package" tools; done
