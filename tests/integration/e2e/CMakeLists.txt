@@ -32,7 +32,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 # Runners with a sanitizer need its library, which is in none of the images that the tests make.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes build_steps dockerfiles)
-  list(APPEND themes large_layers large_files snapshot_files models onnx_model real_models pypi_projects gvisor_root public_images)
+  list(APPEND themes base_image large_layers large_files snapshot_files models onnx_model real_models pypi_projects gvisor_root public_images)
   list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel dev_sudo)
   list(APPEND themes stacks readiness model_servers server_calls calling_apps sandboxes sandbox_urls vite_example workstations builders remote_builds build_credentials guides operate)
 endif()
@@ -53,7 +53,7 @@ if(NOT SKEP_SANITIZE)
   list(APPEND themes ${storage_themes})
 endif()
 # These install packages from registries, and so keep the machine's network.
-set(with_registries calling_apps dev_sudo ecosystems gvisor_root ml_cell model_servers models onnx_model public_images pypi_projects real_models session_apps torch vite_example workstations)
+set(with_registries base_image calling_apps dev_sudo ecosystems gvisor_root ml_cell model_servers models onnx_model public_images pypi_projects real_models session_apps torch vite_example workstations)
 foreach(theme ${themes})
   set(network ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh)
   if(theme IN_LIST with_registries)
@@ -68,7 +68,7 @@ foreach(theme ${themes})
     ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin;SKEP_VERSIONS=${CMAKE_BINARY_DIR}/versions;SKEP_EXAMPLES=${CMAKE_BINARY_DIR}/examples;SKEP_FAKE_NVML=${CMAKE_BINARY_DIR}/tests/libfake_nvml.so;SKEP_FAKE_CUDA=${CMAKE_BINARY_DIR}/tests/libfake_cuda.so;SKEP_WITHOUT=$<TARGET_FILE:without>")
 endforeach()
 if(NOT SKEP_SANITIZE)
-  set_tests_properties(e2e_real_models e2e_pypi_projects PROPERTIES TIMEOUT 5400)
+  set_tests_properties(e2e_base_image e2e_real_models e2e_pypi_projects PROPERTIES TIMEOUT 5400)
 endif()
 # A scheduler with a damaged segment does not start: libraft forgets a little then.
 set_property(TEST e2e_disaster APPEND PROPERTY

@@ -190,6 +190,7 @@ class Credentials(LockedCase):
         recorder = '#!/bin/sh\necho "$@" >"$0.words"\nfor word; do case $word in --aptopt=*) cat "${word#*=}" ;; esac; done >"$0.options"\nexit 1\n'
         proxy = f'Acquire::http::Proxy "http://ann:{PASSWORD}@{self.host}";\n'
         folder = pathlib.Path(self.project("apt", "{debian: [jq]}", {"mmdebstrap": recorder, "proxy.conf": proxy + 'Dir::Etc::parts "/dev/null";\n'}))
+        (folder / "debian.lock").write_text("# Written by skep deploy.\n")
         (folder / "mmdebstrap").chmod(0o755)
         self.fails(FAILED, "deploy", folder, f"--build-env=PATH={folder}:/usr/bin", f"--build-env=APT_CONFIG={folder}/proxy.conf", says="mmdebstrap failed")
         self.assertIn(proxy, (folder / "mmdebstrap.options").read_text())

@@ -11,6 +11,7 @@ import unittest
 from cluster import FAILED, wait_for
 from projects import ProjectCase, write_files, write_wheel
 
+OLD_LOCK = {"debian.lock": "# Written by skep deploy.\n"}  # An outdated lock file of mmdebstrap keeps a project with that tool.
 ENVIRONMENT = """
 name: any
 channels: [conda-forge]
@@ -107,12 +108,12 @@ functions: {one: {command: [python3, -V]}, two: {runtime: python, handler: "main
         self.assertEqual(lock.read_text(), without_record)
 
     def test_debian_packages_are_configured(self):
-        folder = self.project("debian", "{debian: [python3-numpy, jq], python: [top]}", imports="import numpy, ssl, top")
+        folder = self.project("debian", "{debian: [python3-numpy, jq], python: [top]}", OLD_LOCK, imports="import numpy, ssl, top")
         self.deploy(folder)
         self.assertEqual(self.value("debian", "[numpy.linalg.det(numpy.eye(2)), output('jq', '-n', '1+1'), output('top'), compiled]"),
                          [1, "2", "1.0", []])
         self.deploy(folder, "--locked", "--rebuild")
-        self.fails(FAILED, "deploy", self.project("unknown", "{debian: [no-such-package]}"), timeout=120,
+        self.fails(FAILED, "deploy", self.project("unknown", "{debian: [no-such-package]}", OLD_LOCK), timeout=120,
                    says="(?s)Unable to locate package no-such-package.*packages.debian: mmdebstrap failed")
 
     def test_debian_is_resolved_again_only_if_a_version_is_gone(self):

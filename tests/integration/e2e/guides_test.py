@@ -19,6 +19,7 @@ CLONE_NEWNET = 0x40000000
 GUIDES = {path.stem: path for path in sorted((ROOT / "docs/guides").glob("*.md"))}
 
 NOT_TYPED = {
+    "builds": "needs a package registry; e2e_base_image types it",
     "dashboard": "needs a browser",
     "deploy-from-any-machine": "needs a package registry",
     "model-servers": "needs a package registry; e2e_model_servers runs its manifest and its client",

@@ -76,7 +76,7 @@ class Packages(BuilderCase):
         folder = self.project("bad", "{python: [absent]}")
         self.refused(FAILED, folder, says=r"(?s)absent was not found.*packages.python: on node n1: uv failed.*builder.egress")
         self.refused(FAILED, folder, "--locked", says="requirements.lock is missing")
-        self.refused(USAGE, self.project("bad", "{debian: [jq]}"), says="cannot install Debian packages.*packages.conda")
+        self.refused(USAGE, self.project("bad", "{debian: [jq]}", {"debian.lock": "jq=0\n"}), says="no layer for debian.lock.*delete any such file")
         self.refused(USAGE, self.project("bad", "{}", more="timeuot: 1s\n"), says=r"skep.yaml:6: timeuot: unknown key; did you mean timeout\?")
         self.refused(USAGE, self.project("skep.deploy", "{}"), says="is reserved")
         (folder / "out").symlink_to("..")
