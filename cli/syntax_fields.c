@@ -30,6 +30,7 @@ const struct option_field option_fields[] = {
     TEXT("to", 0, to), TEXT("token-file", 0, token_file), TEXT("ttl", 0, ttl),
     TEXT("until", 0, until), TEXT("url", 0, url), TEXT("user", 0, user), TEXT("valid", 0, valid),
     TEXT("walls-not-needed", 0, walls_not_needed), TEXT("traceparent", 0, traceparent),
+    TEXT("saved", 0, saved), TEXT("save-as", 0, save_as), TEXT("subdirectory", 0, subdirectory),
     TEXT("allow-faults", 0, allow_faults), FLAG("restart", 0, restart),
     TEXT("apt-key", 0, apt_key), TEXT("apt-url", 0, apt_url), TEXT("pool", 0, pool),
     TEXT("archive", 0, archive), TEXT("archive-url", 0, archive_url),

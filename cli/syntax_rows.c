@@ -44,10 +44,14 @@ static const struct verb_option common[] = {
     OPT("file", "FILE", "Read the payload from a file; - is stdin")
 #define TRACEPARENT OPT("traceparent", "VALUE", "W3C trace context (default: $TRACEPARENT)")
 #define SHELL_OPTIONS OPT("tty", NULL, "Use a terminal, even if stdin, stdout or stderr is none"), \
+    OPT("saved", "NAME", "Start with the files of your saved sandbox"),                            \
+    OPT("save-as", "NAME", "Save the files when the shell exits, or the command succeeds"),        \
+    OPT("subdirectory", "NAME", "Mount only this subdirectory of the volumes"),                    \
     OPT("timeout", "TIME", "End the instance after this time (default 12h)")
 #define SHELL_DETAILS                                                                              \
     "The instance has the function's image, secrets, volumes and GPUs, and serves nobody else. "   \
-    "It ends with the command, whose exit code becomes that of skep."
+    "It ends with the command, whose exit code becomes that of skep. With the ID of your open "    \
+    "sandbox as NAME, the command runs there, and the sandbox stays open."
 #define DEV_RESTART                                                                                \
     OPT("restart", NULL, "Restart daemons that exit (default: from the first exercise on)")
 #define DEV_DATA OPT("data", "DIR", "Data directory (default ~/.local/state/skep/dev)")
@@ -401,11 +405,19 @@ static const struct verb_row verbs[] = {
 {"tenant", "list", "", LISTS, "List tenants with their queues and limits", "--sort -queued",
  LIST("tenants", "no tenants", "tenant", "queued", "running", "running_max", "queued_max",
       "rate=rate_milli", "weight")},
-{"shell", NULL, "NAME", TAKES_CONTEXT | QUALIFIED, "Open a shell in a new instance of a function",
+{"shell", NULL, "NAME", TAKES_CONTEXT | QUALIFIED | NAME_OR_ID,
+ "Open a shell in a new instance of a function",
  "greet", .run = verb_shell, .details = SHELL_DETAILS, OPTIONS(SHELL_OPTIONS)},
-{"exec", NULL, "NAME COMMAND...", TAKES_CONTEXT | QUALIFIED,
+{"exec", NULL, "NAME COMMAND...", TAKES_CONTEXT | QUALIFIED | NAME_OR_ID,
  "Run a command in a new instance of a function", "greet -- ls -l /app", .run = verb_exec,
  .details = SHELL_DETAILS " Put -- before a command with options.", OPTIONS(SHELL_OPTIONS)},
+{"sandbox", "list", "[NAME]", LISTS | QUALIFIED, "List open sandboxes and shells", "tools",
+ .details = "NAME selects a function.",
+ LIST("sandboxes", "no sandboxes", "invocation", "function", "owner=tenant", "state", "node",
+      "created=created_ms", "left=left_ms", "?saved", "?subdirectory", "?notice")},
+{"sandbox", "renew", "ID", ASKS | OF_IDS, "Set a new timeout for a sandbox",
+ "v-01MAMNY8 --timeout 2h", ACTION("sandbox.renew", "renewed"), .run = verb_sandbox_renew,
+ OPTIONS(OPT("timeout", "TIME", "End the sandbox this long from now (default 1h)"))},
 {"sandbox", "url", "ID PORT", TAKES_CONTEXT | OF_IDS,
  "Print a link to a port of your sandbox or shell",
  "v-01MAMNY8 5173 --for 8h", .run = verb_sandbox_url,

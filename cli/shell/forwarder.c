@@ -45,6 +45,19 @@ static void event_send(int event)
     errno = saved;
 }
 
+void forwarder_end(const struct forwarder *f, struct client *c)
+{
+    struct errmsg ignored = {.text = ""};
+    struct sandbox_exchange x = {
+        .request = {.op = "io", .key = f->key, .signal = SIGHUP, .signals = UINT32_MAX, .drop = 1}};
+    if (f->visits) {
+        (void)!status_is_ok(sandbox_ask(f->sandbox, c, &x, &ignored));
+    } else {
+        sandbox_end(f->sandbox, c);
+    }
+    arena_close(&x.arena);
+}
+
 void forwarder_size(struct exec_message *m)
 {
     struct winsize size;
@@ -91,7 +104,7 @@ static void event_take(struct forwarder *f, struct backlog *b, int event)
         b->due = true;
     } else {
         terminal_restore(f);
-        sandbox_end(f->sandbox, f->client);
+        forwarder_end(f, f->client);
         _exit(128 + event);
     }
 }
@@ -125,7 +138,7 @@ static void backlog_send(struct forwarder *f, struct backlog *b)
         if (++b->failures > FAILURES_MIN && asked_ms - b->answered_ms > PATIENCE_MS) {
             terminal_restore(f);
             const int code = cli_fail(status_of(STATUS_UNAVAILABLE), msg.text);
-            sandbox_end(f->sandbox, f->client);
+            forwarder_end(f, f->client);
             _exit(code);
         }
         client_pause(f->client, WAIT_MS);

@@ -20,6 +20,7 @@ struct forwarder {
     struct client *client; /* that no other thread uses */
     const char *key;       /* of the command */
     bool tty;              /* the command has a terminal */
+    bool visits;           /* the sandbox was open before, and outlives the command */
 
     /* Private. */
     pthread_t thread;
@@ -36,6 +37,8 @@ NODISCARD struct status forwarder_start(struct forwarder *f, struct errmsg *msg)
 void forwarder_attach(void);
 /* Waits for the thread, which restores the terminal. */
 void forwarder_stop(struct forwarder *f);
+/* Ends the sandbox, or with `visits` only the command. Any thread may call it. */
+void forwarder_end(const struct forwarder *f, struct client *c);
 /* Sets the request's size to that of the local terminal, if there is one. */
 void forwarder_size(struct exec_message *m);
 

@@ -104,6 +104,25 @@ struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *
     return status;
 }
 
+struct status sandbox_attach(struct sandbox *s, struct client *c, struct name *function,
+                             struct errmsg *msg)
+{
+    const struct message m = {.type = MESSAGE_OUTCOME_QUERY, .outcome_query.invocation = s->hold};
+    struct arena a = {0};
+    struct message answer;
+    struct status status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    if (status_is_ok(status) && answer.outcome.hold != HOLD_EXEC) {
+        status = status_fail(msg, STATUS_NOT_FOUND,
+                             "the invocation is not a sandbox of yours that runs commands");
+    } else if (status_is_ok(status)) {
+        (void)snprintf(function->text, sizeof function->text, "%s", answer.outcome.function);
+        s->function = function->text;
+        status = hold_await(s, c, msg);
+    }
+    arena_close(&a);
+    return status.code == STATUS_NOT_LEADER ? status_of(STATUS_FAILED) : status;
+}
+
 /* If the instance has ended, a later try gets NOT_FOUND with the reason. */
 static bool may_pass(enum status_code code)
 {

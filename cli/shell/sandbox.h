@@ -22,6 +22,10 @@ struct sandbox {
 NODISCARD struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg);
 /* Waits for the instance, and sets s->instance. Standard error gets the reason of a long wait. */
 NODISCARD struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *msg);
+/* Waits for your sandbox s->hold, and sets s->instance, and s->function to `function`. It never
+ * creates one. NOT_FOUND; FAILED: it has ended. */
+NODISCARD struct status sandbox_attach(struct sandbox *s, struct client *c, struct name *function,
+                                       struct errmsg *msg);
 
 struct sandbox_exchange {
     struct exec_message request, response;

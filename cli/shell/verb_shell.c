@@ -1,6 +1,10 @@
-/* skep shell and skep exec: one command in a new instance of a function, which ends with it. */
+/* skep shell and skep exec: one command in a new instance of a function, which ends with it, or in an open sandbox. Also skep sandbox renew. */
 #include "cli/common/cli.h"
+#include "cli/common/durable.h"
+#include "cli/common/id_lookup.h"
 #include "cli/shell/forwarder.h"
+#include "cli/shell/sandbox_save.h"
+#include "common/short_id.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -15,8 +19,6 @@ enum {
     EXIT_NOT_RUNNABLE = 126, /* as in a shell */
     EXIT_NOT_FOUND = 127,
 };
-
-#define COMMAND_KEY "command"
 
 /* Another program may have made the descriptor non-blocking. */
 static bool stream_write(int fd, struct bytes rest)
@@ -57,7 +59,7 @@ static struct status command_run(const struct sandbox *s, struct client *c,
     }
     forwarder_attach();
     x->request =
-        (struct exec_message){.op = "io", .key = COMMAND_KEY, .output = 1, .wait_ms = WAIT_MS};
+        (struct exec_message){.op = "io", .key = x->request.key, .output = 1, .wait_ms = WAIT_MS};
     while (output_write(x)) {
         if (r->exited != 0) {
             *code = (int)(r->code & 0xff);
@@ -81,29 +83,78 @@ static struct status command_run(const struct sandbox *s, struct client *c,
     return status_fail(msg, STATUS_IO, "cannot write the output: %s", strerror(errno));
 }
 
-static int sandbox_use(struct sandbox *s, struct client *c, struct forwarder *f,
-                       const struct exec_message *start)
+/* After a failure the sandbox stays open, so that its files are not lost. */
+static int files_save(const struct sandbox *s, struct client *c, const char *name)
+{
+    struct errmsg msg = {.text = ""};
+    char id[ID_STRING_BYTES];
+    const struct status status = sandbox_save_run(s, c, &(struct sandbox_save){.name = name}, &msg);
+    const int code = status_is_ok(status) ? CLI_DONE : cli_fail(status, msg.text);
+    if (code != CLI_DONE && status.code != STATUS_NOT_FOUND) {
+        id_format(s->hold, INVOCATION_PREFIX, id);
+        (void)fprintf(
+            stderr, "skep: the sandbox stays open until it is idle; try skep sandbox save %s %s\n",
+            id, name);
+    }
+    return code;
+}
+
+static int sandbox_use(const struct cli *cli, struct sandbox *s, struct client *c,
+                       struct forwarder *f, const struct exec_message *start)
 {
     struct errmsg msg = {.text = ""};
     struct sandbox_exchange x = {.request = *start, .patience_ms = CLIENT_REQUEST_MS};
     int code = -1;
     struct status status = forwarder_start(f, &msg);
     if (status_is_ok(status)) {
-        status = sandbox_await(s, c, &msg);
+        status = f->visits ? status : sandbox_await(s, c, &msg);
         status = status_is_ok(status) ? command_run(s, c, &x, &code, &msg) : status;
         forwarder_stop(f);
     }
+    const bool exited = x.response.exited != 0;
     arena_close(&x.arena);
     const int failure = status_is_ok(status) ? CLI_DONE : cli_fail(status, msg.text);
-    sandbox_end(s, c);
+    const bool is_shell = cli->argc == 1; /* It exits with the code of its last command. */
+    if (cli->options.save_as != NULL && status_is_ok(status) && (code == 0 || is_shell)) {
+        const int unsaved = files_save(s, c, cli->options.save_as);
+        if (unsaved != CLI_DONE) {
+            return unsaved;
+        }
+    }
+    if (!f->visits || !exited) { /* What the command has left running in an open sandbox stays. */
+        forwarder_end(f, c);
+    }
     return code >= 0 ? code : failure;
+}
+
+static struct status options_check(const struct cli *cli, bool visits, uint32_t *timeout_ms,
+                                   struct errmsg *msg)
+{
+    const struct options *o = &cli->options;
+    const struct pair names[] = {{"--saved", o->saved, 0},
+                                 {"--save-as", o->save_as, 0},
+                                 {"--subdirectory", o->subdirectory, 0}};
+    for (const struct pair *p = names; p < names + sizeof names / sizeof names[0]; p++) {
+        struct name name;
+        TRY(p->value == NULL ? status_ok()
+                             : name_parse(p->key, p->value, strlen(p->value), &name, msg));
+    }
+    if (visits && (o->saved != NULL || o->subdirectory != NULL || o->timeout != NULL)) {
+        return status_fail(
+            msg, STATUS_INVALID,
+            "--saved, --subdirectory and --timeout need a function's name, not an open sandbox");
+    }
+    return timeout_of(o->timeout, timeout_ms, msg);
 }
 
 static int command_verb(struct cli *cli, struct exec_words words, const char *prompt)
 {
     struct errmsg msg = {.text = ""};
     uint32_t timeout_ms = 0;
-    struct status status = timeout_of(cli->options.timeout, &timeout_ms, &msg);
+    char key[SPAWN_KEY_BYTES_MAX + 1];
+    const bool visits = short_id_is_no_name(cli->args[0]);
+    struct status status = options_check(cli, visits, &timeout_ms, &msg);
+    status = status_is_ok(status) ? idempotency_key_make(key, &msg) : status;
     if (!status_is_ok(status)) {
         return cli_usage("%s", msg.text);
     }
@@ -113,7 +164,7 @@ static int command_verb(struct cli *cli, struct exec_words words, const char *pr
     (void)snprintf(term, sizeof term, "TERM=%s", getenv("TERM") != NULL ? getenv("TERM") : "xterm");
     const char *const env[] = {term, prompt};
     struct exec_message start = {.op = "start",
-                                 .key = COMMAND_KEY,
+                                 .key = key,
                                  .arg = words,
                                  .env = {env, !tty             ? 0
                                               : prompt != NULL ? 2
@@ -123,19 +174,42 @@ static int command_verb(struct cli *cli, struct exec_words words, const char *pr
                                  .output = 1};
     forwarder_size(&start);
     int code = CLI_DONE;
-    struct sandbox s = {.function = cli->args[0],
-                        .timeout_ms = timeout_ms != 0 ? timeout_ms : TIMEOUT_MS_DEFAULT};
+    struct sandbox s = {
+        .function = cli->args[0],
+        .options = {.saved = cli->options.saved, .subdirectory = cli->options.subdirectory},
+        .timeout_ms = timeout_ms != 0 ? timeout_ms : TIMEOUT_MS_DEFAULT};
     struct client *c = cli_connect(cli, &code);
-    struct forwarder f = {.sandbox = &s, .key = COMMAND_KEY, .tty = tty};
+    struct forwarder f = {.sandbox = &s, .key = key, .tty = tty, .visits = visits};
+    struct name function;
     if (c != NULL && cli_leader_find(c, CLIENT_REQUEST_MS, &code) &&
+        (!visits || invocation_find(cli, c, cli->args[0], &s.hold, &code)) &&
         (f.client = cli_connect(cli, &code)) != NULL) {
-        status = forwarder_catch(&msg);
-        status = status_is_ok(status) ? sandbox_create(&s, c, &msg) : status;
-        code = status_is_ok(status) ? sandbox_use(&s, c, &f, &start) : cli_fail(status, msg.text);
+        status = visits ? sandbox_attach(&s, c, &function, &msg) : status;
+        status = status_is_ok(status) ? forwarder_catch(&msg) : status;
+        status = status_is_ok(status) && !visits ? sandbox_create(&s, c, &msg) : status;
+        code =
+            status_is_ok(status) ? sandbox_use(cli, &s, c, &f, &start) : cli_fail(status, msg.text);
     }
     client_close(f.client);
     client_close(c);
     return code;
+}
+
+int verb_sandbox_renew(struct cli *cli)
+{
+    int code = CLI_DONE;
+    struct id128 id;
+    char text[ID_STRING_BYTES];
+    struct client *c = cli_connect(cli, &code);
+    const bool found = c != NULL && invocation_find(cli, c, cli->args[0], &id, &code);
+    client_close(c);
+    if (!found) {
+        return code;
+    }
+    id_format(id, INVOCATION_PREFIX, text);
+    struct pair timeout = {.key = "timeout",
+                           .value = cli->options.timeout != NULL ? cli->options.timeout : ""};
+    return cli_admin(cli, cli->request->action, text, &timeout, 1, cli->request->done);
 }
 
 int verb_exec(struct cli *cli)

@@ -1344,7 +1344,7 @@ class SkepFunction {
   }
 
   async saved(options = {}) {
-    const rows = await ownRows(this.#link, "saved", { namespace: this.#space() }, options);
+    const rows = await ownRows(this.#link, "saved", { space: this.#space() }, options);
     return rows.map((row) => ({ name: row.name, function: row.function, size: row.bytes, created: new Date(row.saved_ms) }));
   }
 

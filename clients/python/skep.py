@@ -1734,7 +1734,7 @@ class Function:
                                   row["created_ms"] / 1000, row["left_ms"] / 1000) for row in rows)
 
     async def _saved(self, waiter: _Waiter) -> list[Saved]:
-        rows = await self._own_rows(waiter, "saved", {"namespace": self._space})
+        rows = await self._own_rows(waiter, "saved", {"space": self._space})
         return sorted(Saved(row["name"], row["function"], row["bytes"], row["saved_ms"] / 1000) for row in rows)
 
     async def _delete_saved(self, waiter: _Waiter, name: str) -> None:
