@@ -14,6 +14,7 @@ skep_library(agent_edge
     agent.c
     agent_metrics.c
     dispatch.c
+    dispatch_adoption.c
     encryption.c
     heartbeat.c
     learnt.c

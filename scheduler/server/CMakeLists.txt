@@ -58,6 +58,7 @@ skep_library(scheduler_server
     deploy/chunk_service.c
     deploy/chunk_sweep.c
     deploy/chunk_tasks.c
+    deploy/deploy_copies.c
     deploy/deploys.c
     deploy/egress_notices.c
     deploy/fixed_chunks.c
