@@ -281,6 +281,7 @@ skep_library(skep_cli
     shell/forwarder.c
     shell/sandbox.c
     shell/sandbox_save.c
+    shell/verb_sandbox_save.c
     shell/verb_shell.c
     volume/verb_volume.c
     volume/verb_volume_check.c

@@ -2,6 +2,7 @@
 #include "cli/syntax.h"
 
 #include "cli/commands/verb_init.h"
+#include "cli/shell/sandbox_save.h"
 #include "scheduler/core/core.h"
 #include "scheduler/state/pool_joins.h"
 
@@ -418,6 +419,10 @@ static const struct verb_row verbs[] = {
 {"sandbox", "renew", "ID", ASKS | OF_IDS, "Set a new timeout for a sandbox",
  "v-01MAMNY8 --timeout 2h", ACTION("sandbox.renew", "renewed"), .run = verb_sandbox_renew,
  OPTIONS(OPT("timeout", "TIME", "End the sandbox this long from now (default 1h)"))},
+{"sandbox", "save", "ID NAME", TAKES_CONTEXT | OF_IDS,
+ "Save the files of your sandbox or shell under a name",
+ "v-01MAMNY8 draft", .run = verb_sandbox_save,
+ .details = "The sandbox continues. Volumes and secrets are not saved."},
 {"sandbox", "url", "ID PORT", TAKES_CONTEXT | OF_IDS,
  "Print a link to a port of your sandbox or shell",
  "v-01MAMNY8 5173 --for 8h", .run = verb_sandbox_url,

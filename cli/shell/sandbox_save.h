@@ -20,4 +20,7 @@ struct sandbox_save {
 NODISCARD struct status sandbox_save_run(const struct sandbox *s, struct client *c,
                                          struct sandbox_save *save, struct errmsg *msg);
 
+struct cli;
+int verb_sandbox_save(struct cli *cli);
+
 #endif

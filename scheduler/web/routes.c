@@ -62,6 +62,9 @@ const struct route routes[] = {
           .params = PARAMS_OF_TRACE | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(SANDBOX) |
                     PARAM_BIT(INSTANCE), .body = ROUTE_BYTES, .answer = ROUTE_OUTPUT,
           .headers = CALL_HEADERS " Skep-Notice? Skep-Ends-In-Ms?"),
+    ROUTE("POST", FUNCTION "/sandboxes/save", "saveSandbox", "Save the files of your sandbox",
+          serve_sandbox_save, ONE(SAVE_STATE),
+          .params = PARAM_BIT(SANDBOX) | PARAM_BIT(INSTANCE) | PARAM_BIT(SAVED) | PARAM_BIT(KEY)),
     ROUTE("POST", ROUTE_ROOT "/outcomes", "getOutcomes", "Wait for the first of several outcomes",
           serve_outcomes, .params = PARAM_BIT(TAKES_PARTS), BODY(OUTCOMES), ONE(OUTCOMES_ANSWER)),
     ROUTE("POST", ROUTE_ROOT "/releases", "releaseMany", "Release up to 256 outputs",

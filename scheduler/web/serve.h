@@ -55,6 +55,7 @@ void serve_call(struct exchange *x);
 void serve_spawn(struct exchange *x);
 void serve_sandbox(struct exchange *x);
 void serve_sandbox_call(struct exchange *x);
+void serve_sandbox_save(struct exchange *x);
 void serve_schedule_run(struct exchange *x);
 void serve_spawns(struct exchange *x);
 

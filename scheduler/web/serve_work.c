@@ -5,6 +5,7 @@
 #include "common/dates.h"
 #include "common/hex.h"
 #include "proto/holds.h"
+#include "proto/saves.h"
 #include "scheduler/web/request_trace.h"
 
 #include <inttypes.h>
@@ -89,6 +90,33 @@ void serve_sandbox_call(struct exchange *x)
     s = status_is_ok(s) ? id_param(x, PARAM_INSTANCE, INSTANCE_PREFIX, &instance, &msg) : s;
     if (status_is_ok(s)) {
         call_ask(x, hold, instance);
+    } else {
+        exchange_fail(x, s, msg.text);
+    }
+}
+
+static void on_save(struct upstream_request *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    if (exchange_expect(x, m, MESSAGE_REPLY)) {
+        json_out_begin(&x->json, NULL, '{');
+        json_out_bool(&x->json, "done", m->reply.detail.size > 0);
+        json_out_end(&x->json, '}');
+        exchange_json(x, NULL, 0);
+    }
+}
+
+void serve_sandbox_save(struct exchange *x)
+{
+    struct errmsg msg = {.text = ""};
+    struct hold_save save = {.function = x->name.text,
+                             .id = params_text(&x->params, PARAM_KEY),
+                             .name = params_text(&x->params, PARAM_SAVED),
+                             .wait_ms = SAVE_WAIT_MS_MAX};
+    struct status s = id_param(x, PARAM_SANDBOX, INVOCATION_PREFIX, &save.hold, &msg);
+    s = status_is_ok(s) ? id_param(x, PARAM_INSTANCE, INSTANCE_PREFIX, &save.instance, &msg) : s;
+    if (status_is_ok(s)) {
+        exchange_ask(x, &(struct message){.type = MESSAGE_HOLD_SAVE, .hold_save = save}, on_save);
     } else {
         exchange_fail(x, s, msg.text);
     }

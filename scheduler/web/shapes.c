@@ -72,6 +72,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
                   "expires_ms run_us output_bytes output_parts? ends_in_ms?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},
+    [SHAPE_SAVE_STATE] = {.name = "SaveState", BOOLS = "done"},
     [SHAPE_SPAWNED] = {.name = "Spawned", TEXTS = "invocation", BOOLS = "existing"},
     [SHAPE_SPAWN_ITEM] = {.name = "SpawnItem",
         TEXTS = "payload? payload_base64?", .params = PARAMS_OF_SPAWN},

@@ -10,7 +10,9 @@
 #include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/hold_options.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_images.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/values/function_spec.h"
@@ -43,7 +45,7 @@ static struct status request_check(const struct hold_save *m, const struct funct
 {
     struct name name;
     if (m->id[0] == '\0' || strlen(m->id) > SAVE_ID_BYTES_MAX) {
-        return status_fail(msg, STATUS_INVALID, "the key of a save must have 1 to %d bytes",
+        return status_fail(msg, STATUS_INVALID, "a save needs an idempotency key of 1 to %d bytes",
                            SAVE_ID_BYTES_MAX);
     }
     if (spec->builder == BUILDER_NONE && m->build_key.size == 0 && m->config_count == 0) {
@@ -59,18 +61,6 @@ static struct status request_check(const struct hold_save *m, const struct funct
     }
     return m->config_count > 0 ? image_run_check(m->config->run, m->config->run_count, msg)
                                : status_ok();
-}
-
-/* The top image of the hold's root, or NULL. A saved working directory is no root. */
-static const struct catalog_image *root_find(const struct core *c,
-                                             const struct hold_options *options,
-                                             const struct function_spec *spec)
-{
-    const struct catalog_image *chosen =
-        images_find_pinned(&c->catalog.images, spec->name, options->image);
-    return chosen != NULL && (!image_is_saved(&chosen->spec) || chosen->spec.run_count > 0)
-               ? chosen
-               : images_find_pinned(&c->catalog.images, spec->name, spec->image);
 }
 
 static bool step_sees_secrets(const struct core *c, const struct hold_options *options,
@@ -107,11 +97,11 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
                                 const struct function_spec *spec, struct save_plan *p)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, m->hold);
-    struct state_job content;
-    jobs_content(&c->catalog.jobs, j, &p->arena, &content);
-    const struct hold_options options =
-        content.options_count > 0 ? *content.options : (struct hold_options){.image = ""};
-    const struct catalog_image *top = root_find(c, &options, spec);
+    const struct hold_choice choice = hold_choice_of(c, m->hold, &p->arena);
+    struct function_spec chosen = *spec;
+    hold_choice_apply(&choice, &p->arena, &chosen);
+    const struct catalog_image *top =
+        images_find_pinned(&c->catalog.images, spec->name, chosen.image);
     const struct image_spec none = {.workdir = ""};
     const struct image_spec *config = m->config_count > 0 ? m->config
                                       : top != NULL       ? &top->spec
@@ -125,24 +115,25 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
     const char *target = is_step ? spec->builds_for : "";
     TRY(digest_of((struct bytes[]){bytes_of(target, strlen(target)), m->build_key}, 2, &key));
     TRY(stack_fill(c, top, p));
-    const struct image_spec image = {
-        .name = is_step ? LAYER_STEP_NAME : LAYER_SAVED_NAME,
-        .space = space.text,
-        .built = true,
-        .below = p->image.below,
-        .below_count = p->image.below_count,
-        .with_secrets = p->image.with_secrets || (is_step && step_sees_secrets(c, &options, spec)),
-        .build_keys = bytes_of(&key, m->build_key.size),
-        .saved_by = is_step ? "" : j->tenant->name,
-        .saved_name = m->name,
-        .saved_from = is_step ? "" : spec->name,
-        .env = config->env,
-        .env_count = config->env_count,
-        .workdir = config->workdir,
-        .entrypoint = config->entrypoint,
-        .entrypoint_count = config->entrypoint_count,
-        .run = config->run_count > 0 ? config->run : &unknown,
-        .run_count = 1};
+    const struct image_spec image = {.name = is_step ? LAYER_STEP_NAME : LAYER_SAVED_NAME,
+                                     .space = space.text,
+                                     .built = true,
+                                     .below = p->image.below,
+                                     .below_count = p->image.below_count,
+                                     .with_secrets =
+                                         p->image.with_secrets ||
+                                         (is_step && step_sees_secrets(c, &choice.options, spec)),
+                                     .build_keys = bytes_of(&key, m->build_key.size),
+                                     .saved_by = is_step ? "" : j->tenant->name,
+                                     .saved_name = m->name,
+                                     .saved_from = is_step ? "" : spec->name,
+                                     .env = config->env,
+                                     .env_count = config->env_count,
+                                     .workdir = config->workdir,
+                                     .entrypoint = config->entrypoint,
+                                     .entrypoint_count = config->entrypoint_count,
+                                     .run = config->run_count > 0 ? config->run : &unknown,
+                                     .run_count = 1};
     return image_spec_copy(&p->arena, &image, &p->image);
 }
 
@@ -218,4 +209,12 @@ struct image_spec save_plan_image(const struct save_plan *p, const struct image_
         run->saved_app = false;
     }
     return image;
+}
+
+void save_plan_committed(struct core *c, const struct save_plan *p, uint64_t agent, const char *pin)
+{
+    struct node *n = node_of_peer(c, agent);
+    if (n != NULL && c->leader) {
+        node_image_add(c, n, &(struct function_spec){.name = p->function.text, .image = pin});
+    }
 }

@@ -33,5 +33,8 @@ bool save_plan_agent(const struct core *c, const struct save_plan *p, uint64_t *
 /* Combines the plan with the agent's image. The result borrows from both, and from *run. */
 struct image_spec save_plan_image(const struct save_plan *p, const struct image_spec *packed,
                                   struct image_run *run);
+/* Notes that the agent's node has the image, so that placement prefers that node for it. */
+void save_plan_committed(struct core *c, const struct save_plan *p, uint64_t agent,
+                         const char *pin);
 
 #endif

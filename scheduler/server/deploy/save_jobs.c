@@ -231,6 +231,7 @@ void save_jobs_committed(const struct deploy_job *put, struct status status, con
     if (job != NULL && status_is_ok(status)) {
         image_spec_ref(&put->image, ref);
         job_end(put->server, job, status, ref + strlen(put->image.space) + 1);
+        save_plan_committed(put->server->core, &job->plan, job->agent, job->text.text);
     } else if (job != NULL) {
         job_fail(put->server, job, put->incomplete ? STATUS_UNAVAILABLE : status.code, text);
     }

@@ -43,7 +43,7 @@ class Saves(SandboxCase):
     def files_return(self, name: str, **keys: str) -> None:
         cluster, has_image = self.cluster, "image" in keys
         listing = LISTING.format("/app /srv" if has_image else "/app")
-        cluster.skep("secret", "set", name, input="a secret value")
+        cluster.skep("secret", "set", name, input=b"a secret value")
         deploy_project(cluster, name, {"large": bytes(2 << 20)}, secrets=f"[{name}]", volumes="{/cache: {cache: c, size: 16Mi}}", **{**BOX, **keys})
         function = self.client.function(name)
         with function.sandbox() as box:

@@ -335,6 +335,13 @@ class WebTest(WebCase):
             self.assertEqual(self.api.ask("POST", f"/api/v1{call}", b"x").body, b"x")
             self.api.ok("DELETE", f"/invocations/{sandbox}")
             self.refused(404, "NOT_FOUND", "the sandbox has ended", "POST", call)
+            sandbox = self.api.ok("POST", f"{path}/sandboxes")["invocation"]
+            instance = wait_for(lambda: self.api.ok("GET", f"/invocations/{sandbox}/sandbox?wait_ms=5000").get("instance"), "its instance")
+            save = f"{path}/sandboxes/save?sandbox={sandbox}&instance={instance}&saved=draft"
+            self.refused(400, "INVALID", "idempotency key", "POST", save)
+            wait_for(lambda: self.api.ok("POST", save, Idempotency_Key="1")["done"], "the save")
+            self.cluster.skep("saved", "delete", "draft", "--yes")
+            self.api.ok("DELETE", f"/invocations/{sandbox}")
         self.cluster.skep("function", "delete", "held", "--yes")
 
     def a_cache_is_listed_and_deleted(self):
@@ -602,7 +609,7 @@ class WebTest(WebCase):
                                domain="a.test", invocation=NO_ID, instance="i" + NO_ID[1:])
             if path.endswith("/parts"):
                 path += "?upload=u&number=1" if method == "PUT" else "?upload=u"
-            elif path.endswith("/sandboxes/call"):
+            elif path.endswith(("/sandboxes/call", "/sandboxes/save")):
                 path += f"?sandbox={NO_ID}&instance=i{NO_ID[1:]}"
             for token in ("", "skep_x", NOBODY):
                 answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]) if method in ("POST", "PUT") else None, token)
