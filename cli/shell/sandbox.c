@@ -112,8 +112,10 @@ struct status sandbox_attach(struct sandbox *s, struct client *c, struct name *f
     struct message answer;
     struct status status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
     if (status_is_ok(status) && answer.outcome.hold != HOLD_EXEC) {
-        status = status_fail(msg, STATUS_NOT_FOUND,
-                             "the invocation is not a sandbox of yours that runs commands");
+        status = status_fail(
+            msg, STATUS_NOT_FOUND,
+            "the invocation is not a sandbox of yours that runs commands; %s created it",
+            answer.outcome.tenant);
     } else if (status_is_ok(status)) {
         (void)snprintf(function->text, sizeof function->text, "%s", answer.outcome.function);
         s->function = function->text;

@@ -292,7 +292,7 @@ export class Client {
   fn<In = unknown, Out = unknown>(name: string, options?: OutputOptions): SkepFunction<In, Out>;
   /** A durable invocation that anybody has spawned. */
   invocation<Out = unknown>(id: string, options?: OutputOptions): Invocation<Out>;
-  /** Your open sandbox with that ID. It never creates one. Gone: it has ended, or is not yours. */
+  /** Your open sandbox with that ID. It never creates one. Gone: it has ended. Denied: it is not yours. */
   attach(id: string, options?: AttachOptions): Promise<Sandbox>;
   /** As `attach`, for the instance of SkepFunction.hold. */
   attachHeld<In = unknown, Out = unknown>(id: string, options?: AttachOptions): Promise<Held<In, Out>>;

@@ -1326,7 +1326,7 @@ class SkepFunction {
     const until = now() + milliseconds("wait", wait);
     for (;;) {
       const fields = await holdOutcome(link, pathPart("sandbox id", id), signal);
-      if (!fields.sandbox) throw new Gone(`you have no sandbox ${id}`);
+      if (!fields.sandbox) throw new Denied(`${id} is not a sandbox of yours; ${fields.tenant} created it`);
       if ((fields.sandbox === "handler") !== handler) throw new Invalid(`${id} ${handler ? "runs commands; use attach" : "holds a handler; use attachHeld"}`);
       const instance = fields.instance ?? await holdAwait(link, id, until, signal).catch((error) => (error instanceof Canceled ? null : Promise.reject(error)));
       if (instance === null) continue; // The next outcome says why it has ended.

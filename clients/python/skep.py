@@ -1160,7 +1160,7 @@ class Client:
         return Invocation(self, invocation_id, output)
 
     def attach(self, sandbox_id: str, *, wait: Duration = "10m") -> Sandbox:
-        """Your open sandbox with that ID. It never creates one. Gone: it has ended, or is not yours."""
+        """Your open sandbox with that ID. It never creates one. Gone: it has ended. Denied: it is not yours."""
         return _run(Sandbox._attach(self, _BLOCKING, sandbox_id, wait))
 
     async def aattach(self, sandbox_id: str, *, wait: Duration = "10m") -> Sandbox:
@@ -1875,7 +1875,7 @@ class _Hold:
         while True:
             outcome = await cls._outcome(client, waiter, _path_part("sandbox id", sandbox_id))
             if not outcome.get("sandbox"):
-                raise Gone(f"you have no sandbox {sandbox_id}")
+                raise Denied(f"{sandbox_id} is not a sandbox of yours; {outcome['tenant']} created it")
             if (outcome["sandbox"] == "handler") != cls._HANDLER:
                 raise Invalid(f"{sandbox_id} " + ("runs commands; use attach" if cls._HANDLER else "holds a handler; use attach_held"))
             hold = cls(client.function(outcome["function"]))
