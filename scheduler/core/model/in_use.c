@@ -5,6 +5,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/state/image_uses.h"
 #include "scheduler/state/revision_history.h"
 
 #include <string.h>
@@ -199,9 +200,11 @@ struct status in_use_image_check(const struct core *c, struct core_time now, con
     if (!status_is_ok(image_ref_parse(name, &ref, NULL))) {
         return status_ok(); /* The command reports the invalid name. */
     }
+    image_uses_mark(&c->catalog, NULL);
     for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
-        TRY(image_matches(i, &ref) ? unused_check(in_use_image(c, now, i), "image", i->ref, msg)
-                                   : status_ok());
+        TRY(i->needed_ms == IMAGE_NEEDED_NOW && image_matches(i, &ref)
+                ? unused_check(in_use_image(c, now, i), "image", i->ref, msg)
+                : status_ok());
     }
     return status_ok();
 }

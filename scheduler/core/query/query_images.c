@@ -1,5 +1,6 @@
 /* skep image list and skep image show. */
 #include "common/hex.h"
+#include "proto/builders.h"
 #include "proto/codec.h"
 #include "proto/image_run.h"
 #include "scheduler/core/access/image_rights.h"
@@ -14,9 +15,52 @@
 #include <stdio.h>
 #include <string.h>
 
+struct image_users {
+    const struct catalog_image *image;
+    struct in_use_by by;
+    const char *first; /* the first function with a stored revision that uses it, or NULL */
+    UT_hash_handle hh;
+};
+
+static void users_add(const struct core *c, struct core_time now, const struct catalog_function *f,
+                      struct image_users *table)
+{
+    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        struct catalog_image *used[SPEC_IMAGES_MAX];
+        size_t left = r->spec.builder == BUILDER_STEP
+                          ? 0
+                          : images_of_spec(&c->catalog.images, &r->spec, used);
+        const struct in_use_by by = {left > 0 ? in_use_revision(c, now, f, r) : IN_USE_NO, r};
+        for (; left > 0; left--) {
+            struct image_users *u;
+            HASH_FIND_PTR(table, &used[left - 1], u);
+            CHECK(u != NULL);
+            u->by = by.how > u->by.how ? by : u->by;
+            u->first = u->first != NULL ? u->first : f->name;
+        }
+    }
+}
+
+/* One entry for each image, in order, from one pass over the revisions. The caller frees them. */
+static struct image_users *users_list(const struct core *c, struct core_time now)
+{
+    struct image_users *all =
+        mem_must(mem_zalloc(HASH_COUNT(c->catalog.images.images), sizeof *all));
+    struct image_users *table = NULL, *u = all;
+    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next, u++) {
+        u->image = i;
+        HASH_ADD_PTR(table, image, u);
+    }
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        users_add(c, now, f, table);
+    }
+    HASH_CLEAR(hh, table);
+    return all;
+}
+
 /* A reader of a function also sees the images that it uses. Outsiders see no image of a
  * private namespace. */
-static bool is_seen(const struct core *c, const struct catalog_image *i)
+static bool is_seen(const struct core *c, const struct catalog_image *i, const char *user)
 {
     struct access_scope space;
     if (!image_is_owned(&i->spec)) {
@@ -29,19 +73,14 @@ static bool is_seen(const struct core *c, const struct catalog_image *i)
     if (gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &space) && gate_reads_code(c, &space)) {
         return true;
     }
-    const char *user = images_user(&c->catalog, i, true);
     const struct access_scope function = access_scope_of(user == NULL ? "" : user);
     return user != NULL && gate_sees(c, user) && gate_reads_code(c, &function);
 }
 
-/* maybe_used: false spares the search for its users. */
-static void image_row(const struct core *c, struct table *t, const struct catalog_image *i,
-                      bool maybe_used)
+static void image_row(const struct core *c, struct table *t, const struct image_users *u)
 {
-    const struct in_use_by by = maybe_used ? in_use_image(c, t->now, i) : (struct in_use_by){0};
-    const char *user = by.revision != NULL ? by.revision->spec.name
-                       : maybe_used        ? images_user(&c->catalog, i, true)
-                                           : NULL;
+    const struct catalog_image *i = u->image;
+    const char *user = u->by.revision != NULL ? u->by.revision->spec.name : u->first;
     char hex[DIGEST_STRING_BYTES];
     digest_format(&i->spec.digest, hex);
     char name[CATALOG_IMAGE_REF_BYTES];
@@ -58,7 +97,7 @@ static void image_row(const struct core *c, struct table *t, const struct catalo
     put_number(t, "created_ms", i->time_ms);
     put_number(t, "index", i->index);
     put(t, "built_in_cluster", VALUE_TEXT, i->spec.built ? "yes" : "no");
-    put_bool(t, "in_use", by.how != IN_USE_NO);
+    put_bool(t, "in_use", u->by.how != IN_USE_NO);
     put(t, "kind", VALUE_TEXT,
         catalog_image_is_step(i)    ? "step"
         : catalog_image_is_layer(i) ? "layer"
@@ -75,15 +114,18 @@ struct status ask_images(const struct core *c, const struct query *q, struct tab
 {
     (void)q;
     (void)msg;
+    struct image_users *all = users_list(c, t->now);
     image_uses_mark(&c->catalog, NULL);
-    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
-        if (is_seen(c, i)) {
-            image_row(c, t, i, i->needed_ms == IMAGE_NEEDED_NOW);
+    for (size_t k = 0; k < HASH_COUNT(c->catalog.images.images); k++) {
+        const struct catalog_image *i = all[k].image;
+        if (is_seen(c, i, all[k].first)) {
+            image_row(c, t, &all[k]);
             if (catalog_image_is_layer(i) && i->needed_ms != IMAGE_NEEDED_NOW) {
                 put_number(t, "unused_since_ms", i->needed_ms);
             }
         }
     }
+    mem_free(all);
     return status_ok();
 }
 
@@ -184,7 +226,8 @@ static struct status image_named(const struct core *c, const char *text,
     return usable ? status_ok() : images_unknown(text, msg);
 }
 
-/* name: [NAMESPACE/]NAME[@sha256:DIGEST], or a layer with BUILD_KEY_MARK. after: "spec" adds that column. */
+/* name: [NAMESPACE/]NAME[@sha256:DIGEST], or a layer with BUILD_KEY_MARK.
+ * after: "spec" adds that column. */
 struct status ask_image(const struct core *c, const struct query *q, struct table *t,
                         struct errmsg *msg)
 {
@@ -195,13 +238,15 @@ struct status ask_image(const struct core *c, const struct query *q, struct tabl
     const bool deploys = image_is_owned(&i->spec) && gate_deploys_within(c, i->spec.space);
     const bool is_base = by_key ? catalog_image_is_step(i)
                                 : !catalog_image_is_layer(i) || strchr(q->name, '@') != NULL;
-    if (!(deploys && is_base) && !is_seen(c, i)) {
+    const struct image_users users = {
+        .image = i, .by = in_use_image(c, t->now, i), .first = images_user(&c->catalog, i, true)};
+    if (!(deploys && is_base) && !is_seen(c, i, users.first)) {
         return images_unknown(q->name, msg);
     }
     if (by_key && deploys) {
         uploads_note_hit(c, t->now, i);
     }
-    image_row(c, t, i, true);
+    image_row(c, t, &users);
     if (catalog_image_is_step(i)) {
         put_stack(c, t, i);
     }

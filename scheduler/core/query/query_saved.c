@@ -13,15 +13,20 @@ static bool is_managed(const struct core *c, const struct catalog_image *i)
     return image_rights_owns(c, c->gate.asker, i) || gate_may(c, MAY(FUNCTION_DEPLOY), &space);
 }
 
-/* With the earlier saves that it lies on. */
-static uint64_t saved_bytes(const struct core *c, const struct catalog_image *top)
+/* The size includes the earlier saves that it lies on. */
+static void put_stack(const struct core *c, struct table *t, const struct catalog_image *top)
 {
+    const struct digests *lost = c->member_health.lost_revisions;
     struct catalog_image *stack[IMAGE_STACK_MAX];
     uint64_t bytes = 0;
+    bool incomplete = false;
     for (size_t k = images_stack(&c->catalog.images, top, stack); k > 0; k--) {
-        bytes += image_is_saved(&stack[k - 1]->spec) ? stack[k - 1]->spec.bytes : 0;
+        const struct image_spec *s = &stack[k - 1]->spec;
+        bytes += image_is_saved(s) ? s->bytes : 0;
+        incomplete = incomplete || (lost != NULL && digests_find(lost, &s->digest) != NULL);
     }
-    return bytes;
+    put_number(t, "bytes", bytes);
+    put_bool(t, "incomplete", incomplete);
 }
 
 struct status ask_saved(const struct core *c, const struct query *q, struct table *t,
@@ -39,7 +44,7 @@ struct status ask_saved(const struct core *c, const struct query *q, struct tabl
         put(t, "owner", VALUE_TEXT, i->spec.saved_by);
         put_bool(t, "own", image_rights_owns(c, c->gate.asker, i));
         put(t, "function", VALUE_TEXT, i->spec.saved_from);
-        put_number(t, "bytes", saved_bytes(c, i));
+        put_stack(c, t, i);
         put_number(t, "saved_ms", i->time_ms);
     }
     return status_ok();

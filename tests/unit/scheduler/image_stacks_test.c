@@ -222,6 +222,9 @@ static void a_revision_keeps_its_stack_and_unused_steps_go_with_their_base(void 
     step(4, 2);
     assert_int_equal(put_on((struct image_spec){.name = "base"}, 5, 0), STATUS_OK);
     assert_int_equal(deploy_on(3), STATUS_OK);
+    assert_true(ask(w, OLGA, "images", ""));
+    expect_records(w, "in_use=true kind=step depth=2\n");
+    expect_records(w, "in_use=false kind=step depth=3 unused_since_ms=");
     collect();
     assert_string_equal(stored(), "1235");
     assert_int_equal(image_delete("base"), STATUS_CONFLICT);
@@ -357,6 +360,34 @@ static void a_step_is_reused_in_its_namespace_by_who_may_use_its_secrets(void **
     spec.image = image_n(4)->pin;
     assert_false(pass(w, NOBODY, &deploy));
     assert_true(pass(w, OLGA, &deploy));
+}
+
+static void a_build_learns_a_steps_configuration_but_not_its_chunks(void **state)
+{
+    (void)state;
+    const struct image_spec spec = {
+        .name = LAYER_STEP_NAME, .space = "a", .env = &(struct text){"A=b c"}, .env_count = 1};
+    assert_int_equal(put_on(spec, 2, 0), STATUS_OK);
+    const struct query q = {.what = "image", .name = image_n(2)->ref, .after = "spec"};
+    assert_true(pass(w, OLGA, &(struct message){.type = MESSAGE_QUERY, .request = 7, .query = q}));
+    expect_records(w, "188008"
+                      "2a070a05413d622063"); /* fields 3 and 5, without the lists between them */
+}
+
+static void a_lost_chunk_affects_all_images_above_it(void **state)
+{
+    (void)state;
+    struct digest two = digest_n(2);
+    const struct digests lost = {.items = &two, .count = 1};
+    step(2, BASE);
+    step(3, 2);
+    save("ivy", "x", 4, 3);
+    w->core->member_health.lost_revisions = &lost;
+    assert_false(hits(OLGA, "a", 3));
+    assert_int_equal(starts_from(IVY, "a/f", "x"), 0);
+    assert_true(ask(w, IVY, "saved", ""));
+    expect_records(w, "incomplete=true");
+    w->core->member_health.lost_revisions = NULL;
 }
 
 static void a_step_on_an_uploaded_image_does_not_count_as_built(void **state)
@@ -547,6 +578,8 @@ int main(void)
         WITH(setup_stacks, a_full_store_evicts_steps_but_no_saved_sandbox),
         WITH(setup_stacks, a_running_step_keeps_its_mounts_and_the_recent_stages),
         WITH(setup_stacks, a_step_is_reused_in_its_namespace_by_who_may_use_its_secrets),
+        WITH(setup_stacks, a_build_learns_a_steps_configuration_but_not_its_chunks),
+        WITH(setup_stacks, a_lost_chunk_affects_all_images_above_it),
         WITH(setup_stacks, a_step_on_an_uploaded_image_does_not_count_as_built),
         WITH(setup_stacks, a_stack_waits_for_a_node_with_writable_roots),
         WITH(setup_stacks, only_the_top_of_a_used_stack_is_scanned),
