@@ -243,7 +243,8 @@ struct status ask_image(const struct core *c, const struct query *q, struct tabl
     if (!(deploys && is_base) && !is_seen(c, i, users.first)) {
         return images_unknown(q->name, msg);
     }
-    if (by_key && deploys) {
+    /* A deploy finds the parts of a package stack by their digests. */
+    if (deploys && catalog_image_is_layer(i) && strchr(q->name, '@') != NULL) {
         uploads_note_hit(c, t->now, i);
     }
     image_row(c, t, &users);

@@ -261,6 +261,20 @@ static void the_quota_evicts_the_least_recently_used_leaf(void **state)
     assert_string_equal(stored(), "12367");
 }
 
+static void a_deployers_lookup_by_digest_counts_as_a_use(void **state)
+{
+    (void)state;
+    const struct image_spec part = {.name = "packages.python", .space = "a"};
+    assert_int_equal(put_on(part, 2, 0), STATUS_OK);
+    assert_int_equal(put_on(part, 3, 0), STATUS_OK);
+    grace_passes();
+    assert_true(ask(w, OLGA, "image", image_n(2)->ref));
+    assert_true(ask(w, IVY, "image", image_n(3)->ref));
+    world_run(w, 100);
+    ALICE_DOES(w, IMAGE_GC, image_gc, .chunks_only = true, .evict_bytes = UINT64_MAX);
+    assert_string_equal(stored(), "12");
+}
+
 static void the_layers_of_a_deleted_function_were_used_until_then(void **state)
 {
     (void)state;
@@ -418,6 +432,26 @@ static void a_stack_waits_for_a_node_with_writable_roots(void **state)
     expect_records(w, "writable root");
 }
 
+static void a_node_keeps_the_steps_and_saves_that_the_cluster_has(void **state)
+{
+    (void)state;
+    struct stored_item items[5];
+    for (unsigned k = 0; k < COUNT(items); k++) {
+        items[k] =
+            (struct stored_item){.kind = STORED_IMAGE, .id = digest_n(k + 1), .function = "a/gone"};
+    }
+    items[1].function = "";
+    agent_up(w, 1);
+    step(2, BASE);
+    step(3, 2);
+    save("ivy", "x", 4, BASE);
+    assert_int_equal(deploy_on(3), STATUS_OK);
+    const struct message beat = {.type = MESSAGE_HEARTBEAT,
+                                 .heartbeat = {.stored = items, .stored_count = COUNT(items)}};
+    core_receive(w->core, w->now, core_node_peer(w->core, "n1"), &beat);
+    assert_non_null(strstr(w->text, "a1 2=a/g;5=;"));
+}
+
 static void only_the_top_of_a_used_stack_is_scanned(void **state)
 {
     (void)state;
@@ -573,6 +607,7 @@ int main(void)
         WITH(setup_stacks, a_step_lies_on_a_whole_stack_of_its_namespace),
         WITH(setup_stacks, a_revision_keeps_its_stack_and_unused_steps_go_with_their_base),
         WITH(setup_stacks, the_quota_evicts_the_least_recently_used_leaf),
+        WITH(setup_stacks, a_deployers_lookup_by_digest_counts_as_a_use),
         WITH(setup_stacks, the_layers_of_a_deleted_function_were_used_until_then),
         WITH(setup_stacks, one_namespaces_cache_yields_its_count_to_another),
         WITH(setup_stacks, a_full_store_evicts_steps_but_no_saved_sandbox),
@@ -582,6 +617,7 @@ int main(void)
         WITH(setup_stacks, a_lost_chunk_affects_all_images_above_it),
         WITH(setup_stacks, a_step_on_an_uploaded_image_does_not_count_as_built),
         WITH(setup_stacks, a_stack_waits_for_a_node_with_writable_roots),
+        WITH(setup_stacks, a_node_keeps_the_steps_and_saves_that_the_cluster_has),
         WITH(setup_stacks, only_the_top_of_a_used_stack_is_scanned),
         WITH(setup_stacks, only_its_owner_reaches_the_files_of_a_saved_sandbox),
         WITH(setup_stacks, owners_and_deployers_list_and_delete_saved_sandboxes),

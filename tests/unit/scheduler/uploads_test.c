@@ -298,6 +298,20 @@ static enum status_code largest_image_begin(const char *space)
     return f.code;
 }
 
+static void no_client_puts_a_step_or_a_saved_sandbox(void **state)
+{
+    (void)state;
+    struct image_spec specs[] = {{.name = LAYER_STEP_NAME, .space = "shop"},
+                                 {.name = LAYER_SAVED_NAME, .space = "shop"}};
+    for (size_t k = 0; k < 2; k++) {
+        const struct message m = {.type = MESSAGE_IMAGE_PUT,
+                                  .image_put = {.spec = &specs[k], .function = ""}};
+        image_put_receive(&f.server, &f.user, &m);
+        assert_int_equal(f.code, STATUS_INVALID);
+        assert_non_null(strstr(msg.text, "is reserved"));
+    }
+}
+
 static void chunks_in_progress_leave_capacity(void **state)
 {
     struct world *w = *state;
@@ -520,6 +534,7 @@ int main(void)
         TEST(no_more_is_renewed_than_the_namespace_may_have),
         TEST(deploys_in_progress_leave_capacity),
         TEST(chunks_in_progress_leave_capacity),
+        TEST(no_client_puts_a_step_or_a_saved_sandbox),
         TEST(the_lists_of_an_image_are_read_off_the_loop),
         TEST(a_damaged_list_is_removed),
         TEST(a_collection_under_way_spares_an_image_once_it_is_listed),

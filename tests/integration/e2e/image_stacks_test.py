@@ -1,0 +1,77 @@
+"""Built images and saved sandboxes in the schedulers' store: owners, lists, the audit log, the inventory, and backups."""
+
+import pathlib
+
+from backup_test import keys
+from build_steps_test import busybox_files
+from cluster import FAILED, Cluster
+from dashboard import DashboardCase
+from debian_images import write_image
+from projects import write_files
+from sandboxes_test import skep
+
+MANIFEST = "name: shop/box\nimage: ./Dockerfile\ncommand: [sh]\nisolation: cell\nsandbox: {max: 4}\nresources: {cpu: 100m, memory: 128Mi}\n"
+DOCKERFILE = """FROM tiny
+WORKDIR /usr/lib/python3/dist-packages/shed-1.0.dist-info
+RUN printf 'Name: shed\\nVersion: 1.0\\n' >METADATA
+WORKDIR /
+RUN echo built >/stamp
+"""
+
+
+class Stacks(DashboardCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    @classmethod
+    def prepare(cls) -> None:
+        cls.cluster.skep("namespace", "create", "shop")
+        cls.cluster.skep("image", "import", "tiny", write_image(f"{cls.cluster.folder}/tiny", None, busybox_files()))
+        cls.project = pathlib.Path(cls.cluster.folder, "box")
+        cls.project.mkdir()
+        write_files(cls.project, {"skep.yaml": MANIFEST, "Dockerfile": DOCKERFILE})
+        cls.cluster.skep("deploy", cls.project)
+
+    def invoker(self, name: str) -> skep.Function:
+        token = self.cluster.skep("token", "create", name, "--role", "invoker", "--in", "shop/box").stdout.decode().strip()
+        return self.enterContext(skep.Client(**{**self.web, "token": token})).function("shop/box")
+
+    def test_a_built_image_keeps_its_base_and_has_an_inventory(self) -> None:
+        self.fails(FAILED, "image", "delete", "tiny", "--yes", says="function shop/box uses image tiny")
+        top, = self.cluster.rows("image", "show", "shop/packages.step")
+        scanned, = (row for row in self.cluster.rows("vuln", "inventory") if row["name"] == "packages.step")
+        self.assertEqual((scanned["version"], scanned["packages"]), (top["digest"], 1))
+        self.check_pages({"#/images/shop/packages.step": ["Base image", "tiny"]})
+
+    def test_each_owner_has_its_own_names(self) -> None:
+        cluster, owners = self.cluster, {name: self.invoker(name) for name in ("ivy", "ian")}
+        for name, function in owners.items():
+            self.assertRaisesRegex(skep.Error, "no saved sandbox", function.sandbox, saved="draft")
+            with function.sandbox() as box:
+                box.write("/who", name)
+                box.save("draft")
+        cluster.skep("image", "gc")
+        cluster.transfer(cluster.followers()[0])
+        for name, function in owners.items():
+            self.assertEqual([saved.name for saved in function.saved()], ["draft"])
+            with function.sandbox(saved="draft") as box:
+                self.assertEqual(box.read("/who").decode(), name)
+        self.check_pages({"#/images": ["Saved sandboxes", "draft", "ivy"]})
+
+        owners["ivy"].delete_saved("draft")
+        left, = cluster.rows("saved", "list", "--in", "shop")
+        self.assertIn("ian", left["owner"])
+        cluster.skep("saved", "delete", "draft", "--in", "shop", "--owner", left["owner"], "--yes")
+        self.assertEqual(cluster.rows("saved", "list"), [])
+        actions = [row["action"] for row in cluster.rows("audit", "list", "--object", "draft", "--in", "shop") if row["code"] == "OK"]
+        self.assertEqual(actions, ["saved.put"] * 2 + ["sandbox.create"] * 2 + ["saved.delete"] * 2)
+
+    def test_a_backup_brings_back_steps_and_saves(self) -> None:
+        first, second = self.cluster, Cluster(schedulers=1, agents=1, gvisor=False)
+        self.addCleanup(second.remove)
+        first.skep("exec", "shop/box", "--save-as", "kept", "--", "sh", "-c", "echo saved >>/stamp")
+        self.addCleanup(first.skep, "saved", "delete", "shop/kept", "--yes")
+        first.skep("backup", "create", f"{second.folder}/backup")
+        second.start()
+        second.skep("backup", "restore", f"{second.folder}/backup", "--yes", "--no-hold", *keys(first, second.folder))
+        self.assertEqual(second.skep("exec", "shop/box", "--saved", "kept", "--", "cat", "/stamp").stdout, b"built\nsaved\n")
+        self.assertEqual({step["cached"] for step in second.rows("deploy", self.project)[0]["steps"]}, {True})
