@@ -97,7 +97,8 @@ struct name audit_filter_namespace(const struct audit_line *r)
     if (exercised != NULL) {
         scope = exercised[strcspn(exercised, "/ ")] == '/' ? exercised : NAMESPACE_DEFAULT;
     } else if (image && detail_find(r->detail, "namespace=") != NULL) {
-        scope = detail_find(r->detail, "namespace=");
+        const char *word = detail_find(r->detail, "namespace=");
+        (void)snprintf(own, sizeof own, "%.*s", (int)strcspn(word, " "), word);
     } else if (own[0] == '\0' && (image || names_function_or_secret(r)) &&
                strchr(r->object, '/') != NULL) {
         scope = r->object;

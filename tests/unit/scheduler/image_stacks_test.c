@@ -174,7 +174,7 @@ static void hold_open(const char *function, struct hold_options options)
 
 static void hold_close(void)
 {
-    ALICE_DOES(w, INVOCATION_CANCEL, invocation_cancel, .invocation = {1, 1});
+    ALICE_DOES(w, INVOCATION_CANCEL, invocation_cancel, .invocation = {1, 1}, .reason = "");
 }
 
 static int setup_stacks(void **state)
@@ -435,6 +435,7 @@ static void a_stack_waits_for_a_node_with_writable_roots(void **state)
 static void a_node_keeps_the_steps_and_saves_that_the_cluster_has(void **state)
 {
     (void)state;
+    enum { STORED_IMAGE = 1 }; /* proto/stored_kind.h conflicts with namespace_limits.h. */
     struct stored_item items[5];
     for (unsigned k = 0; k < COUNT(items); k++) {
         items[k] =
