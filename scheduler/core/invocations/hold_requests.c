@@ -153,15 +153,15 @@ static struct status renewal_read(const struct core *c, const struct admin *a,
     const char *text = arg_find(a, "timeout");
     uint64_t ms = HOLD_TIMEOUT_MS_DEFAULT;
     TRY(id_parse(a->name, INVOCATION_PREFIX, &out->invocation, msg));
+    const struct job *j = jobs_find(&c->catalog.jobs, out->invocation);
+    if (j == NULL) { /* The gate answers the same for an invocation that the user may not see. */
+        return jobs_unknown(out->invocation, msg);
+    }
     if ((is_set(text) && !status_is_ok(unit_parse(UNIT_DURATION, text, strlen(text), &ms, NULL))) ||
         ms == 0 || ms > CORE_TIMEOUT_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "timeout: give a time of up to 24h, such as 30m");
     }
     out->timeout_ms = (uint32_t)ms;
-    const struct job *j = jobs_find(&c->catalog.jobs, out->invocation);
-    if (j == NULL) {
-        return jobs_unknown(out->invocation, msg);
-    }
     return agent_renews(j)
                ? status_ok()
                : status_fail(msg, STATUS_UNSUPPORTED,

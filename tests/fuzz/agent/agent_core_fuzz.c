@@ -291,7 +291,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct world w = {.now_us = 1000};
     const struct agent_core_config config = {.cpu_millis = CPU, .memory_bytes = MEMORY};
-    const struct agent_env env = {&w,   env_send, env_start, env_stop, env_invoke, env_cancel,
+    const struct agent_env env = {&w,   env_send, env_start, env_stop, env_invoke, env_cancel, NULL,
                                   NULL, env_lead, NULL,      NULL,     NULL,       env_stream};
     CHECK(status_is_ok(agent_core_new(&w.core, &config, &env)));
     for (size_t i = 0; i + 2 < size; i += 3) {

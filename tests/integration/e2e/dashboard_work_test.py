@@ -328,6 +328,8 @@ class DashboardWork(DashboardCase):
         self.is_disabled("End", "invocation.change")
         self.sign_in("developer", "shop", "#/sandboxes")
         self.check_pages({"#/sandboxes": ["shop/box"]})
+        self.ask("Renew", sandbox, "counts from now")
+        self.confirm("Renewed")
         self.ask("End", sandbox, "instance is killed")
         self.confirm("Ended")
         b.shows("main", "No open sandbox")

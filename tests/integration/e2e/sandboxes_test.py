@@ -46,7 +46,7 @@ for program in ./true /tmp/true; do cp /bin/true $program; $program; done
 FILL = "for file in /app/full /tmp/full /dev/shm/full; do cat /dev/zero >$file; done"
 NODE = """
 import assert from "node:assert/strict";
-import { fn, Gone, Timeout } from "%s";
+import { attach, Client, fn, Gone, Timeout } from "%s";
 const box = await fn("tools").sandbox(), large = Buffer.alloc(3 << 20, "ab");
 await box.write("/tmp/a/b", large);
 assert.deepEqual(await box.read("/tmp/a/b"), large);
@@ -60,10 +60,21 @@ await cat.write("one");
 assert.equal((await cat.read()).stdout.toString(), "one");
 await cat.signal();
 assert.equal((await cat.wait()).code, 143);
+await (await attach(box.id)).renew("3h");
+assert.deepEqual((await fn("tools").sandboxes()).map(({ id, ms }) => [id, ms > 7200000]), [[box.id, true]]);
+await box.write("kept", "k");
+await box.save("of-node");
+const copy = await fn("tools").sandbox({ saved: "of-node" });
+assert.deepEqual((await fn("tools").saved()).map(({ name }) => name), ["of-node"]);
+await fn("tools").deleteSaved("of-node");
+assert.equal((await copy.read("kept")).toString(), "k");
+await copy.close();
+await assert.rejects(fn("tools").sandbox({ subdirectory: "a" }), /no writable volume/);
 await box.close();
+await assert.rejects(attach(box.id), Gone);
 await assert.rejects(box.run("true"), Gone);
 const held = await fn("tools").hold();
-assert.deepEqual([await held.call(1), await held.call(2)], [[1], [1, 2]]);
+assert.deepEqual([await held.call(1), await (await new Client().attachHeld(held.id)).call(2)], [[1], [1, 2]]);
 await held.close();
 """
 NODE_NOTICE = """
@@ -121,6 +132,7 @@ class SandboxCase(ClusterCase):
         cls.web = json.loads(pathlib.Path(cls.cluster.contexts).with_name("web.json").read_text())
         cls.client = cls.enterClassContext(skep.Client(**cls.web))
         cls.cluster.deploy_python("tools", COUNTER, **OPEN)
+        cls.as_client = {**cls.cluster.environ, **{f"SKEP_{key.upper()}": cls.web[key] for key in ("url", "ca", "token")}}
         cls.tools = cls.client.function("tools")
 
     def held(self, function=None):
@@ -154,8 +166,11 @@ class Sandboxes(SandboxCase):
     @unittest.skipIf(not os.path.exists("/usr/bin/runsc"), "no runsc")
     def test_under_gvisor(self):
         wait_for(lambda: self.cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor", 60)
-        self.cluster.deploy_python("strict", COUNTER, **{**OPEN, "isolation": "gvisor", "resources": "{cpu: 500m, memory: 256Mi}"})
-        with self.client.function("strict").sandbox() as box:
+        self.cluster.deploy_python("strict", COUNTER, **{**OPEN, "isolation": "gvisor", "resources": "{cpu: 500m, memory: 256Mi}"},
+                                   volumes="{/v: {shared: strict}}")
+        with self.client.function("strict").sandbox(subdirectory="ann") as box:
+            box.run("echo >/v/mine; ln -s ../ann /v/up; ! ls /v/up/", check=True)
+            self.assertTrue(any(pathlib.Path(self.cluster.data).glob("shared-volumes/*/strict/ann/mine")))
             self.assertIn(b"gVisor", box.run(["dmesg"]).stdout)
             self.assertTrue(box.run("sleep 600 & sleep 600", timeout=0.2).timed_out)
         self.shell_works("strict")
@@ -385,6 +400,47 @@ class Sandboxes(SandboxCase):
         for shell in shells:
             shell.type("", "the sandbox has ended")
             shell.type("", why)
+
+    def test_a_sandbox_is_renewed_listed_and_attached(self) -> None:
+        with self.tools.sandbox(key="mine", timeout="10m") as box:
+            self.assertEqual(self.tools.sandbox(key="mine", timeout="5h").id, box.id)
+            self.assertEqual([(each.id, each.key, each.seconds > 7200) for each in self.tools.sandboxes()], [(box.id, "mine", True)])
+            self.cluster.skep("sandbox", "renew", box.id, "--timeout", "1h")
+            self.assertEqual([row["left_ms"] <= 3600000 for row in self.cluster.rows("sandbox", "list")], [True])
+            for word in "ab":
+                self.cluster.skep("exec", box.id, "--", "sh", "-c", f"echo {word} >>visits", env=self.as_client)
+            self.fails(FAILED, "exec", box.id, "--", "true", says="not a sandbox of yours")
+            self.assertEqual(asyncio.run(self.client.aattach(box.id)).read("visits"), b"a\nb\n")
+            self.assertRaisesRegex(skep.Invalid, "use attach", self.client.attach_held, box.id)
+            box.renew("1ms")
+            wait_for(lambda: not self.tools.sandboxes(), "its end")
+        self.assertRaisesRegex(skep.Gone, "its timeout has passed", self.client.attach, box.id)
+        self.assertRaises(skep.Gone, box.renew)
+        self.fails(FAILED, "exec", box.id, "--", "true", says="the sandbox has ended", env=self.as_client)
+
+    def test_exec_saves_only_after_a_success(self) -> None:
+        self.cluster.skep("exec", "tools", "--save-as", "work", "--", "touch", "kept", env=self.as_client)
+        self.fails(7, "exec", "tools", "--saved", "work", "--save-as", "no", "--", "sh", "-c", "rm -v kept >&2 && exit 7", says="kept", env=self.as_client)
+        self.assertEqual([saved.name for saved in self.tools.saved()], ["work"])
+        self.tools.delete_saved("work")
+        self.assertRaises(skep.Gone, self.tools.delete_saved, "work")
+        self.assertRaisesRegex(skep.Invalid, "work", self.tools.sandbox, saved="work")
+
+    def test_a_sandbox_sees_only_its_subdirectory(self) -> None:
+        deploy_project(self.cluster, "desk", {}, **OPEN, volumes="{/v: {shared: desks, subdirectory: required}, /own: {shared: homes, subdirectory: owner}}")
+        desk = self.client.function("desk")
+        token = self.cluster.skep("token", "create", "guest", "--role", "invoker", "--in", "default").stdout.decode().strip()
+        self.assertRaisesRegex(skep.Invalid, "must name its subdirectory", desk.sandbox)
+        with desk.sandbox(subdirectory="ann") as ann, desk.sandbox(subdirectory="bob") as bob, skep.Client(**{**self.web, "token": token}) as guest:
+            ann.run("touch /v/a /own/b", check=True)
+            self.assertEqual(bob.run("ln -s ../ann /v/up; find /v /v/up/ /v/../ann /own -type f").stdout, b"")
+            self.assertRaises(skep.Denied, guest.attach, ann.id)
+            self.assertEqual(guest.function("desk").sandboxes(), [])
+            with guest.function("desk").hold(subdirectory="ann") as held:
+                self.assertEqual(held.call(b"find /v /own -type f"), b"/v/a\n")
+        self.assertEqual(self.cluster.call("desk", "test ! -e /v; test ! -e /own"), b"")
+        next(pathlib.Path(self.cluster.data).glob("shared-volumes/*/desks")).joinpath("link").symlink_to("ann")
+        self.fails(FAILED, "exec", "desk", "--subdirectory", "link", "--", "true", says="could not start")
 
     def test_who_may(self):
         cluster = self.cluster

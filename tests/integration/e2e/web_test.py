@@ -331,6 +331,7 @@ class WebTest(WebCase):
             sandbox = self.api.ok("POST", f"{path}/sandboxes?handler=true")["invocation"]
             instance = wait_for(lambda: self.api.ok("GET", f"/invocations/{sandbox}/sandbox?wait_ms=5000").get("instance"), "its instance")
             self.assertEqual([(row["invocation"], row["instance"]) for row in self.api.ok("GET", "/sandboxes?function=held")["items"]], [(sandbox, instance)])
+            self.api.ok("POST", f"/invocations/{sandbox}/sandbox/renew?timeout_ms=600000")
             call = f"{path}/sandboxes/call?sandbox={sandbox}&instance={instance}"
             self.assertEqual(self.api.ask("POST", f"/api/v1{call}", b"x").body, b"x")
             self.api.ok("DELETE", f"/invocations/{sandbox}")

@@ -156,6 +156,9 @@ class WithoutRoot(unittest.TestCase):
         cluster.skep("dev", "--schedulers", 1, "--agents", 1, "--no-web", "--detach")
         deploy_project(cluster, "small", {})
         works(cluster, "small", EDITS)
+        deploy_project(cluster, "desk", {}, volumes="{/v: {shared: desks, subdirectory: required}}")
+        for name in "ab":
+            self.assertEqual(cluster.skep("exec", "desk", "--subdirectory", name, "--", "sh", "-c", "ls /v; touch /v/mine").stdout, b"")
         deploy_project(cluster, "large", LARGE)
         works(cluster, "large", f"{LARGE_EDITS}; echo >>lib/data; mv lib new; rm -r new main.py")
         cluster.skep("dev", "stop")

@@ -94,6 +94,22 @@ static void a_sandbox_is_not_idle_while_no_leader_can_call_it(void **state)
     assert_null(strstr(r->text, "kill"));
 }
 
+static void a_renewal_replaces_the_timeout(void **state)
+{
+    struct recording *r = held(state, 60000);
+    const uint64_t began_us = r->now_us;
+    struct message m = {.type = MESSAGE_LEASE_RENEWAL,
+                        .term = 5,
+                        .lease_renewal = {.hold = invocation_n(1), .hold_left_ms = 1000}};
+    agent_core_receive(r->core, began_us, 1, &m);
+    m.lease_renewal.hold_left_ms = 3000;
+    agent_core_receive(r->core, began_us, 1, &m);
+    tick_at(r, began_us + 2 * SECOND_US);
+    assert_null(strstr(r->text, "kill"));
+    tick_at(r, began_us + 3 * SECOND_US);
+    has(r, "kill i1");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, recording_setup_led, recording_teardown)
 
 int main(void)
@@ -102,6 +118,7 @@ int main(void)
         TEST(a_held_instance_takes_only_the_calls_of_its_hold),
         TEST(a_running_command_postpones_the_idle_end),
         TEST(a_sandbox_is_not_idle_while_no_leader_can_call_it),
+        TEST(a_renewal_replaces_the_timeout),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

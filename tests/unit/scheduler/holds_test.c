@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "proto/holds.h"
+#include "proto/volumes.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <string.h>
@@ -201,6 +202,186 @@ static void open_holds_are_listed_with_their_instances(void **state)
     has(w, "records 11 OK rows=1\n");
 }
 
+/* ---- Options and renewals ---- */
+
+static void node_report(struct world *w, uint64_t term, struct instance_report *instance)
+{
+    struct text any = {DIRECTORY_ANY_NAMESPACE};
+    struct directory_report offered = {
+        .name = "d", .namespaces = &any, .namespaces_count = 1, .write = true, .problem = ""};
+    struct volume_inventory volumes = {.directories = &offered, .directories_count = 1};
+    const struct message m = {.type = MESSAGE_NODE_REGISTER,
+                              .term = term,
+                              .node_register = {.boot = 2,
+                                                .cpu_millis = WORLD_CPU,
+                                                .memory_bytes = WORLD_MEMORY,
+                                                .volumes = &volumes,
+                                                .volumes_count = 1,
+                                                .instances = instance,
+                                                .instances_count = instance != NULL}};
+    core_receive(w->core, w->now, AGENT, &m);
+}
+
+static struct world *with_volume(void **state, uint32_t agent_version)
+{
+    static struct volume_use volume = {
+        .path = "/v", .cache = "", .directory = "d", .shared = "", .write = true};
+    struct world *w = *state;
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = HOLD_OPTIONS_VERSION}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+    agent_close(w, 1);
+    agent_open(w, 1);
+    w->alive[1] = true;
+    core_agent_speaks(w->core, AGENT, agent_version);
+    node_report(w, WORLD_TERM, NULL);
+    w->spec.volumes = &volume;
+    w->spec.volumes_count = 1;
+    world_deploy(w, "f", 2);
+    forget_lines(w);
+    return w;
+}
+
+static void options_spawn(struct world *w, const char *key, struct hold_options o)
+{
+    user_spawn(
+        w, 1, 7,
+        &(struct spawn){.hold = HOLD_HANDLER, .key = key, .options = &o, .options_count = 1});
+}
+
+static void customer_spawn(struct world *w, const char *name)
+{
+    options_spawn(w, NULL, (struct hold_options){.subdirectory = name});
+}
+
+static void is_ready(struct world *w, unsigned instance)
+{
+    held_report(w, instance, (struct id128){0});
+    world_run(w, 100);
+}
+
+static void a_hold_with_options_gets_only_the_instance_that_was_started_for_it(void **state)
+{
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    customer_spawn(w, "ann");
+    has(w, "a1 start i1 f /v/ann\n");
+    hold_spawn(w, NULL);
+    has(w, "a1 start i2 f\n");
+    customer_spawn(w, "bob");
+    has(w, "a1 start i3 f /v/bob\n");
+    is_ready(w, 3);
+    has(w, "invoke v3.1 i3");
+    is_ready(w, 2);
+    has(w, "invoke v2.1 i2");
+    is_ready(w, 1);
+    has(w, "invoke v1.1 i1");
+}
+
+static void a_dedicated_instance_ends_with_its_hold(void **state)
+{
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    customer_spawn(w, "ann");
+    user_on_invocation(w, 8, "invocation.cancel", 1);
+    hold_spawn(w, NULL);
+    is_ready(w, 1);
+    assert_null(strstr(w->text, "invoke"));
+    has(w, "a1 stop i1 its sandbox has ended\na1 start i2 f\n");
+}
+
+static void a_failed_start_ends_only_its_own_hold(void **state)
+{
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    customer_spawn(w, "ann");
+    customer_spawn(w, "bob");
+    agent_ended(w, 1, 2, STATUS_IO, "a link");
+    customer_spawn(w, "cy");
+    has(w, "a1 start i3 f /v/cy\n");
+    held_call(w, 1, 2, 2);
+    has(w, "its instance could not start: a link");
+    is_ready(w, 1);
+    has(w, "invoke v1.1 i1");
+}
+
+static void a_new_leader_gives_a_starting_instance_to_no_hold(void **state)
+{
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    customer_spawn(w, "ann");
+    struct instance_report r = report_n(w, 1, INSTANCE_STARTING);
+    r.hold = HOLD_HANDLER;
+    world_follow(w, "");
+    core_role(w->core, w->now, true, WORLD_TERM + 1, "s1", "127.0.0.1:1");
+    node_report(w, WORLD_TERM + 1, &r);
+    has(w, "a1 stop i1 the leader does not know its sandbox");
+}
+
+static void an_older_agent_gets_no_options(void **state)
+{
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION - 1);
+    customer_spawn(w, "ann");
+    world_run(w, 1000);
+    assert_null(strstr(w->text, "a1 start"));
+    user_query(w, 2, "why", "f");
+    expect_records(w, "too old");
+    hold_spawn(w, NULL);
+    world_run(w, 1000);
+    has(w, "a1 start i1 f\n");
+    is_ready(w, 1);
+    has(w, "invoke v2.1 i1");
+    user_on_invocation(w, 8, "sandbox.renew", 2);
+    has(w, "UNSUPPORTED the agent of its node is too old");
+}
+
+static void options_are_checked(void **state)
+{
+    static const char *const wrong[] = {"..", ".", "a/b", "/a", "u2+a", "A"};
+    customer_spawn(*state, "ann");
+    has(*state, "INVALID subdirectory: f has no writable volume");
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    for (size_t k = 0; k < sizeof wrong / sizeof wrong[0]; k++) {
+        customer_spawn(w, wrong[k]);
+        has(w, "INVALID subdirectory");
+    }
+    options_spawn(w, NULL, (struct hold_options){.image = "base"});
+    has(w, "DENIED only a build step");
+    options_spawn(w, NULL, (struct hold_options){.saved = "work"});
+    has(w, "INVALID a held handler");
+    options_spawn(w, "k", (struct hold_options){.subdirectory = "ann"});
+    options_spawn(w, "k", (struct hold_options){.subdirectory = "bob"});
+    has(w, "CONFLICT the sandbox with the key k has another subdirectory");
+}
+
+static void left_is(struct world *w, const char *text)
+{
+    user_query(w, 9, "sandboxes", "");
+    expect_records(w, text);
+}
+
+static void a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens(void **state)
+{
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct spawn s = {.hold = HOLD_HANDLER, .key = "k", .timeout_ms = 5000, .ttl_ms = 10000};
+    char id[ID_STRING_BYTES];
+    user_spawn(w, 1, 7, &s);
+    is_ready(w, 1);
+    held_report(w, 1, invocation_n(w, 1));
+    s.timeout_ms = 60000;
+    user_spawn(w, 1, 7, &s);
+    has(w, "a1 lease_renewal");
+    world_run(w, 20000);
+    s.timeout_ms = 1000;
+    user_spawn(w, 1, 7, &s);
+    hold_spawn(w, "k");
+    left_is(w, "left_ms=40000");
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
+    user_admin(w, 1, "sandbox.renew", id, "timeout", "25h");
+    has(w, "INVALID timeout");
+    user_admin(w, 1, "sandbox.renew", id, "timeout", "3s");
+    left_is(w, "left_ms=3000");
+    world_run(w, 16000);
+    user_admin(w, 1, "sandbox.renew", id, "timeout", "1h");
+    has(w, "NOT_FOUND the sandbox has ended");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -214,6 +395,13 @@ int main(void)
         TEST(why_tells_a_waiting_shell_from_its_function),
         TEST(an_older_agent_gets_no_hold),
         TEST(open_holds_are_listed_with_their_instances),
+        TEST(a_hold_with_options_gets_only_the_instance_that_was_started_for_it),
+        TEST(a_dedicated_instance_ends_with_its_hold),
+        TEST(a_failed_start_ends_only_its_own_hold),
+        TEST(a_new_leader_gives_a_starting_instance_to_no_hold),
+        TEST(an_older_agent_gets_no_options),
+        TEST(options_are_checked),
+        TEST(a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -150,6 +150,9 @@ static void note_start(struct world *w, const struct start *s)
     for (size_t i = 0; i < s->image_sources_count; i++) {
         note(w, " image from %s=%s", s->image_sources[i].key, s->image_sources[i].value);
     }
+    for (size_t i = 0; s->dedicated && i < s->spec->volumes_count; i++) {
+        note(w, " %s/%s", s->spec->volumes[i].path, s->spec->volumes[i].subdirectory);
+    }
     note(w, "\n");
 }
 

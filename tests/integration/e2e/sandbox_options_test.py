@@ -1,0 +1,53 @@
+"""Many sandboxes with their own saves and subdirectories, and renewals, across a leader change and a restart of the agent."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from buildah import busybox_files
+from cluster import wait_for
+from debian_images import write_image
+from sandboxes_test import SandboxCase, skep
+
+VOLUMES = "{/v: {shared: data, subdirectory: required}, /c: {cache: tools, size: 16Mi, subdirectory: owner}}"
+
+
+class Options(SandboxCase):
+    SCHEDULERS, AGENTS = 3, 2
+
+    def test_each_sandbox_gets_its_own_root_and_directory(self) -> None:
+        cluster, spaces = self.cluster, ("shop", "lab")
+        cluster.skep("image", "import", "tiny", write_image(f"{cluster.folder}/tiny", None, busybox_files()))
+        for space in spaces:
+            cluster.skep("namespace", "create", space)
+            cluster.deploy_files(f"{space}/box", {}, command="[sh]", image="tiny", isolation="cell", sandbox="{max: 50}", volumes=VOLUMES,
+                                 resources="{cpu: [10m, 1], memory: 48Mi}")
+            for name in "abc":
+                with self.client.function(f"{space}/box").sandbox(subdirectory=name) as box:
+                    box.run(f"echo {space} {name} | tee /etc/mark /v/{name} /c/{name}", check=True)
+                    box.save(name)
+
+        def visit(n: int) -> None:
+            space, saved, name = spaces[n % 2], "abc"[n % 3], "abc"[n // 3 % 3]
+            if n == 30:
+                cluster.transfer(cluster.followers()[0])
+            with self.client.function(f"{space}/box").sandbox(saved=saved, subdirectory=name) as box:
+                done = box.run(f"cat /etc/mark /v/*; ls /c | grep -vx {name}")
+                self.assertEqual(done.stdout.decode(), f"{space} {saved}\n{space} {name}\n")
+
+        with ThreadPoolExecutor(20) as threads:
+            list(threads.map(visit, range(60)))
+
+    def test_a_renewal_survives_the_leader_and_the_agent(self) -> None:
+        with self.tools.sandbox(timeout="10s") as box:
+            first_end = time.monotonic() + 11
+            box.renew("1h")
+            self.cluster.transfer(self.cluster.followers()[0])
+            box.run("true")
+            node = self.held()[0]["node"]
+            wait_for(lambda: time.monotonic() > first_end, "the first timeout has passed")
+            self.cluster.kill(node)
+            self.cluster.restart(node)
+            self.assertEqual(box.run("sleep 1").code, 0)
+            self.assertRegex(self.cluster.skep("sandbox", "list").stdout.decode(), r"running .* 5\dm")
+            box.renew("1ms")
+            self.assertRaisesRegex(skep.Gone, "its timeout has passed", box.run, "sleep 600")
