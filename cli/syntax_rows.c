@@ -132,8 +132,6 @@ static const struct verb_row verbs[] = {
 {"dev", "supervise", "", INTERNAL, "Restart the development cluster's daemons", "--restart",
  .details = "skep dev runs this in the background. A second run replaces the first.",
  .run = verb_dev_supervise, OPTIONS(DEV_DATA, DEV_RESTART)},
-{"init", NULL, "[DIR]", 0, "Write a skep.yaml for a Dockerfile or a Python handler", "./greet",
- .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)"))},
 {"run", NULL, "DIR [-]", 0, "Deploy and call a function on a private cluster",
  "./greet --data '\"Ada\"' --watch", .run = verb_run_folder,
  .details = "The cluster starts on this machine on demand and has its own contexts file. Logs go "
@@ -1000,6 +998,8 @@ static const struct verb_row verbs[] = {
  OPTIONS(OPT("role", "ROLES", "Only these roles: scheduler,agent,web"),
          OPT("force", NULL, "Also if the cluster does not answer, or this is its last scheduler"),
          OPT("timeout", "TIME", "Terminate invocations that still run then (default 10m)"))},
+{"init", NULL, "[DIR]", 0, "Write a skep.yaml for a Dockerfile or a Python handler", "./greet",
+ .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)"))},
 {"completion", NULL, "bash|zsh|fish", 0, "Print a shell completion script", "bash > skep.bash",
  .details = "To load the script: source <(skep completion bash). The package installs the scripts.",
  .run = verb_completion},

@@ -434,7 +434,8 @@ class Plan:
         try:
             tree = library().parse_dockerfile_ast(self.text)
         except library().DockerfileSyntaxError as error:
-            raise Refusal(f"{self.where(error.line)}: {str(error).partition(': ')[2]}") from None
+            advice = "; its last line must have only the name, without spaces" * str(error).endswith("unterminated heredoc")
+            raise Refusal(f"{self.where(error.line)}: {str(error).partition(': ')[2]}{advice}") from None
         self.escape: str = tree.escape_token
         for line in tree.instructions:
             with at(self.where(line.start_line)):

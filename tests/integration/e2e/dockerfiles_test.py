@@ -67,7 +67,7 @@ class Dockerfiles(ClusterCase):
         root, config = self.buildah.run("mount", self.buildah.container(name)), self.buildah.config(name)
         expected = subprocess.check_output(["chroot", root, "/bin/list", "/"], env={"PATH": "/usr/sbin:/usr/bin"})
         self.deploy(folder)
-        image = self.cluster.rows("image", "show", self.image(name))[0]
+        image = self.cluster.rows("image", "show", f"default/{self.image(name)}")[0]
         # An instance's root would also show Skep's mounts.
         write_files(folder, {"Dockerfile": f"FROM base\nRUN --mount=from={self.image(name)},target=/image list /image >/result\n"})
         self.deploy(folder)

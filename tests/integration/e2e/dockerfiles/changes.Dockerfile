@@ -9,4 +9,6 @@ COPY src/main.py /only/
 
 FROM first
 COPY --from=bare / /
+# Unlike Docker and Skep, buildah does not apply SHELL to ENTRYPOINT.
+SHELL ["/bin/sh", "-c"]
 ENTRYPOINT exec httpd -f

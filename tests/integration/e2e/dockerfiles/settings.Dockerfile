@@ -6,8 +6,8 @@ SHELL ["/bin/env", "MARK=set", "sh", "-c"]
 RUN echo $MARK >/shell
 ENV PORT=9000 GREETING="$GREETING again"
 EXPOSE $PORT 53/udp
-VOLUME ["/data", "/var"]
 RUN mkdir /data
+VOLUME ["/data", "/var"]
 STOPSIGNAL SIGQUIT
 HEALTHCHECK --interval=5s --retries=2 CMD ["true"]
 CMD ["-p", "9000"]
