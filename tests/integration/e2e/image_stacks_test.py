@@ -1,6 +1,7 @@
 """Built images and saved sandboxes in the schedulers' store: owners, lists, the audit log, the inventory, and backups."""
 
 import pathlib
+import unittest
 
 from backup_test import keys
 from build_steps_test import busybox_files
@@ -12,11 +13,21 @@ from sandboxes_test import skep
 
 MANIFEST = "name: shop/box\nimage: ./Dockerfile\ncommand: [sh]\nisolation: cell\nsandbox: {max: 4}\nresources: {cpu: 100m, memory: 128Mi}\n"
 DOCKERFILE = """FROM tiny
-WORKDIR /usr/lib/python3/dist-packages/shed-1.0.dist-info
+WORKDIR /opt/site-packages/shed-1.0.dist-info
 RUN printf 'Name: shed\\nVersion: 1.0\\n' >METADATA
 WORKDIR /
 RUN echo built >/stamp
 """
+
+
+def deploy_box(cluster: Cluster, folder: str) -> pathlib.Path:
+    cluster.skep("namespace", "create", "shop")
+    cluster.skep("image", "import", "tiny", write_image(f"{folder}/tiny", None, busybox_files()))
+    project = pathlib.Path(folder, "box")
+    project.mkdir()
+    write_files(project, {"skep.yaml": MANIFEST, "Dockerfile": DOCKERFILE})
+    cluster.skep("deploy", project)
+    return project
 
 
 class Stacks(DashboardCase):
@@ -24,12 +35,7 @@ class Stacks(DashboardCase):
 
     @classmethod
     def prepare(cls) -> None:
-        cls.cluster.skep("namespace", "create", "shop")
-        cls.cluster.skep("image", "import", "tiny", write_image(f"{cls.cluster.folder}/tiny", None, busybox_files()))
-        cls.project = pathlib.Path(cls.cluster.folder, "box")
-        cls.project.mkdir()
-        write_files(cls.project, {"skep.yaml": MANIFEST, "Dockerfile": DOCKERFILE})
-        cls.cluster.skep("deploy", cls.project)
+        deploy_box(cls.cluster, cls.cluster.folder)
 
     def invoker(self, name: str) -> skep.Function:
         token = self.cluster.skep("token", "create", name, "--role", "invoker", "--in", "shop/box").stdout.decode().strip()
@@ -65,13 +71,21 @@ class Stacks(DashboardCase):
         actions = [row["action"] for row in cluster.rows("audit", "list", "--object", "draft", "--in", "shop") if row["code"] == "OK"]
         self.assertEqual(actions, ["saved.put"] * 2 + ["sandbox.create"] * 2 + ["saved.delete"] * 2)
 
+
+class Backups(unittest.TestCase):
     def test_a_backup_brings_back_steps_and_saves(self) -> None:
-        first, second = self.cluster, Cluster(schedulers=1, agents=1, gvisor=False)
+        first, second = (Cluster(schedulers=1, agents=1, gvisor=False) for _ in range(2))
+        self.addCleanup(first.remove)
         self.addCleanup(second.remove)
+        first.start()
+        project = deploy_box(first, second.folder)
         first.skep("exec", "shop/box", "--save-as", "kept", "--", "sh", "-c", "echo saved >>/stamp")
-        self.addCleanup(first.skep, "saved", "delete", "shop/kept", "--yes")
         first.skep("backup", "create", f"{second.folder}/backup")
+        options = keys(first, second.folder)
+        first.stop()
+
         second.start()
-        second.skep("backup", "restore", f"{second.folder}/backup", "--yes", "--no-hold", *keys(first, second.folder))
+        second.skep("backup", "restore", f"{second.folder}/backup", "--yes", "--no-hold", *options)
         self.assertEqual(second.skep("exec", "shop/box", "--saved", "kept", "--", "cat", "/stamp").stdout, b"built\nsaved\n")
-        self.assertEqual({step["cached"] for step in second.rows("deploy", self.project)[0]["steps"]}, {True})
+        self.assertEqual({step["cached"] for step in second.rows("deploy", project)[0]["steps"]}, {True})
+        second.stop()

@@ -2,6 +2,7 @@
  * which is its digest. Image 1 is the shared image "base". ivy and ian are invokers in "a". */
 #include "tests/unit/scheduler/gate_world.h"
 
+#include "common/store/digest.h"
 #include "proto/builders.h"
 #include "proto/version.h"
 #include "scheduler/core/access/image_rights.h"
@@ -475,6 +476,28 @@ static void only_the_top_of_a_used_stack_is_scanned(void **state)
     scan_targets_close(&targets);
 }
 
+static void unused_steps_yield_the_space_of_their_inventories(void **state)
+{
+    (void)state;
+    static char text[PACKAGE_INVENTORY_BYTES_MAX];
+    size_t size = (size_t)snprintf(text, sizeof text, "skep-inventory 1\n");
+    while (size < sizeof text - 200) {
+        size += (size_t)snprintf(text + size, sizeof text - size, "pypi p%060zu 1 - -\n", size);
+    }
+    inventory = text;
+    for (unsigned n = 2; n < 4 + INVENTORIES_BYTES_MAX / size; n++) {
+        (void)snprintf(text + size, sizeof text - size, "pypi z %u - -\n", n);
+        step(n, BASE);
+    }
+    grace_passes();
+    step(500, BASE);
+    struct digest d;
+    const struct bytes last = bytes_of(text, strlen(text));
+    assert_int_equal(digest_of(&last, 1, &d).code, STATUS_OK);
+    assert_non_null(inventories_find(core_catalog(w->core), &d));
+    assert_null(image_n(2));
+}
+
 static void only_its_owner_reaches_the_files_of_a_saved_sandbox(void **state)
 {
     (void)state;
@@ -620,6 +643,7 @@ int main(void)
         WITH(setup_stacks, a_stack_waits_for_a_node_with_writable_roots),
         WITH(setup_stacks, a_node_keeps_the_steps_and_saves_that_the_cluster_has),
         WITH(setup_stacks, only_the_top_of_a_used_stack_is_scanned),
+        WITH(setup_stacks, unused_steps_yield_the_space_of_their_inventories),
         WITH(setup_stacks, only_its_owner_reaches_the_files_of_a_saved_sandbox),
         WITH(setup_stacks, owners_and_deployers_list_and_delete_saved_sandboxes),
         WITH(setup_stacks, a_replaced_save_stays_only_while_something_needs_it),
