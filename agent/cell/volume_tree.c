@@ -232,8 +232,8 @@ static int part_open(const struct cell_mount *m, int volume)
     return fd;
 }
 
-/* Opens the whole volume. *out is -1 with errno set if that fails. The mode of a namespace's directory
- * keeps the host's users out. */
+/* Opens the whole volume. *out is -1 with errno set if that fails. The mode of a namespace's
+ * directory keeps the host's users out. */
 static struct status mount_source_open(const struct cell_mount *m, int *out, struct errmsg *msg)
 {
     char root[sizeof m->source], *parts[2] = {NULL, NULL};

@@ -1,4 +1,5 @@
-/* skep shell and skep exec: one command in a new instance of a function, which ends with it, or in an open sandbox. Also skep sandbox renew. */
+/* skep shell and skep exec: one command in a new instance of a function, which ends with it, or
+ * in an open sandbox. Also skep sandbox renew. */
 #include "cli/common/cli.h"
 #include "cli/common/durable.h"
 #include "cli/common/id_lookup.h"
