@@ -23,7 +23,7 @@ struct launch {
     char why[PROGRAM_TEXT_BYTES + 256];
 };
 
-/* False: nothing runs, and nothing is open. m has a command, or is for the copier. channel: borrowed,
+/* False: nothing runs, and nothing is open. m has a command, or is a copy. channel: borrowed,
  * and becomes the program's descriptor RUNNER_FD; -1: it has none. kills may be NULL. */
 bool launch_start(const struct exec_message *m, int channel, const struct memory_kills *kills,
                   struct launch *out);
