@@ -1,7 +1,6 @@
 #include "cli/build/base_image.h"
 
 #include "cli/build/driver.h"
-#include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/programs.h"
 #include "cli/deploy/layer_upload.h"
@@ -123,7 +122,8 @@ static struct status layer_get(struct extraction *x)
     if ((o->rebuild != 0 && strstr(refreshed, x->suite) == NULL) ||
         !layer_cache_find(&x->build, &x->layer)) {
         TRY(layer_make(x));
-        (void)strncat(refreshed, x->suite, sizeof refreshed - strlen(refreshed) - 1);
+        const size_t used = strlen(refreshed);
+        (void)snprintf(refreshed + used, sizeof refreshed - used, "%s ", x->suite);
     }
     x->layer.built = true;
     return status_ok();
