@@ -369,7 +369,7 @@ bool packages_build(struct deployment *d, const struct packages_hooks *hooks, in
         rerun_if_disk_is_short(d, &msg);
         s = d->manifest.several ? status_prefix(&msg, s, "functions.%s", d->spec.name) : s;
         *code = cli_fail(s, msg.text);
-        *code = *code == CLI_DENIED ? CLI_FAILED : *code;
+        *code = *code == CLI_DENIED && !spec_is_built(&d->spec) ? CLI_FAILED : *code;
     }
     if (!status_is_ok(s) && d->installer.client != NULL) {
         (void)fputs("skep: a build in the cluster is limited by the settings builder.egress, "

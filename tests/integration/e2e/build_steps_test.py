@@ -55,7 +55,7 @@ class StepCase(BuilderCase):
         return self.cluster.call(function, script).decode().strip()
 
     def holds(self) -> list[str]:
-        return [row["sandbox"] for row in self.cluster.ps() if row.get("sandbox") and "skep.step-" in row["function"]]
+        return [row["function"] for row in self.cluster.ps() if row.get("sandbox") and "skep.step-" in row["function"]]
 
     def waiting(self, folder: pathlib.Path, *args: str) -> subprocess.Popen:
         """Returns once WAITS has shown its output. The step ends when the mirror's gate is set."""
@@ -100,7 +100,7 @@ class Steps(StepCase):
         for args in [], ["--remote"]:
             folder = self.app("stops", f"RUN echo {args}\n{WAITS}")
             process = self.waiting(folder, *args)
-            process.send_signal(signal.SIGINT)
+            process.send_signal(signal.SIGTERM)
             self.assertRegex(process.stderr.read(), b"Dockerfile:3: .*interrupted")
             wait_for(lambda: not self.holds(), "the step has ended")
             self.assertEqual(self.build(folder, "--plan"), [3])
@@ -127,16 +127,14 @@ class Steps(StepCase):
         self.assertEqual([self.build(self.app(name, STAMP)) for name in ("one/b", "two/a")], [[], [2]])
 
     def test_a_cache_directory_belongs_to_one_function(self) -> None:
-        self.cluster.skep("setting", "set", "builder.nodes", "node=a1")
-        self.addCleanup(self.cluster.skep, "setting", "unset", "builder.nodes")
         for name, word, seen in ("keeps", "a", "a"), ("other", "b", "b"), ("keeps", "c", "ac"):
             self.build(self.app(name, f"RUN --mount=type=cache,target=/usr/cache printf {word} >> /usr/cache/all; cp /usr/cache/all /seen\n"))
             self.assertEqual(self.shell(name, "cat /seen; test ! -e /usr/cache"), seen)
 
     def test_a_step_has_a_gpu_and_the_packages(self) -> None:
         more = "packages: {python: [top]}\nbuild: {steps: [{run: 'echo $SKEP_GPUS > /gpu; ls /opt/packages > /seen', gpu: yes}]}\n"
-        self.build(self.app("rich", "", more))
-        self.assertRegex(self.shell("rich", "cat /gpu /seen"), r"(?s)^GPU-.*top-1.0")
+        self.build(self.app("rich", "COPY --chmod=755 python /bin/python3\n", more, python="#!/bin/sh\necho 3.11.2\n"))
+        self.assertRegex(self.shell("rich", "cat /gpu /seen"), r"(?s)^SIM-.*top-1.0")
 
     def test_the_functions_of_an_application_share_their_steps(self) -> None:
         folder = self.app("", STAMP)
@@ -158,11 +156,15 @@ class Steps(StepCase):
         folder = self.app("pulled", "", Dockerfile=f"FROM {PUBLIC}/team/base:v1\nCOPY large /\nCOPY last /\n", last="1")
         large = os.urandom(33 << 20)
         (folder / "large").write_bytes(large)
-        for tool in SKOPEO, self.mirrors.ca:
-            shutil.copy(tool, folder)
+        shutil.copy(self.mirrors.ca, folder)
+        # The node has no skopeo, and a builder gets no large file that it does not copy.
+        subprocess.run(["split", "--bytes=4M", SKOPEO, folder / "part"], check=True)
+        (folder / "skopeo").write_text('#!/bin/sh\ncat /scratch/source/part* > ~/skopeo && chmod +x ~/skopeo && exec ~/skopeo "$@"\n')
+        (folder / "skopeo").chmod(0o755)
         self.build(folder, "--build-env=PATH=/usr/bin:/scratch/source", "--build-env=SSL_CERT_FILE=/scratch/source/cert.pem", laptop=self.mac)
         self.assertEqual(self.shell("pulled", "echo $FROM_BASE $(sha256sum /large)"), f"a b {hashlib.sha256(large).hexdigest()} /large")
         self.assertRegex((folder / f"image.{PUBLIC}_team_base-v1.lock").read_text(), r"team/base@sha256:\w{64}\n$")
+        self.assertEqual(self.said.count("with skopeo"), 1, self.said)
         self.mirrors.requests.clear()
         (folder / "last").write_text("2")
         self.assertEqual((self.build(folder, "--locked", laptop=self.mac), self.mirrors.requests), ([3], []))
@@ -175,7 +177,7 @@ class Faults(StepCase):
     def test_a_build_outlasts_its_leader_and_its_sandbox(self) -> None:
         for args in [], ["--remote"]:
             process = self.waiting(self.app("lasts", f"RUN echo {args}\n{WAITS}{STAMP}"), *args)
-            self.cluster.skep("cancel", *self.holds())
+            self.cluster.skep("cancel", "--function", *self.holds())
             self.assertIn(b"started-42\n", process.stderr)
             self.cluster.transfer(self.cluster.followers()[0])
             self.mirrors.gate.set()
@@ -186,7 +188,7 @@ class Faults(StepCase):
     def test_steps_obey_the_required_isolation_and_count_as_built(self) -> None:
         for key, value in ("images.builder", "required"), ("tenant.default.isolation", "gvisor"):
             self.cluster.skep("setting", "set", key, value)
-            self.addCleanup(self.cluster.skep, "setting", "unset", key)
+            self.addCleanup(self.cluster.skep, "setting", "set", key, "")
         steps = "RUN dmesg > /kernel\nCOPY last /\n"
         self.fails(DENIED, "deploy", self.app("strict", steps, last="!"), says="Dockerfile:2: .*gvisor is required")
         self.build(self.app("strict", steps, "isolation: gvisor\n", last="!"))
