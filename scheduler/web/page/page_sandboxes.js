@@ -32,7 +32,7 @@ export function sandboxList() {
       { title: "Memory", class: "number wide", cell: (s) => (s.memory_bytes > 0 ? format.bytes(s.memory_bytes) : format.NOTHING) },
       { title: "Created", class: "number wide", cell: (s) => parts.ago(s.created_ms) },
       { title: "Time left", class: "number wide", cell: (s) => format.span(s.left_ms) },
-      { title: "Action", class: "number", cell: (s) => [h("span.wide", button(actions.renewSandbox(s)), " "), button(actions.endSandbox(s))] },
+      { title: "Action", class: "number", cell: (s) => [button(actions.renewSandbox(s)), " ", button(actions.endSandbox(s))] },
     ], all.reverse(), (s) => s.invocation, "No open sandbox matches."),
   ];
 }

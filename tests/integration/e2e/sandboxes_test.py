@@ -409,6 +409,11 @@ class Sandboxes(SandboxCase):
             self.assertEqual([row["left_ms"] <= 3600000 for row in self.cluster.rows("sandbox", "list")], [True])
             for word in "ab":
                 self.cluster.skep("exec", box.id, "--", "sh", "-c", f"echo {word} >>visits", env=self.as_client)
+            with spawn([os.path.join(self.cluster.programs, "skep"), "exec", box.id, "--", "sh", "-c", "echo $$; exec sleep 600"], env=self.as_client,
+                       stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as visitor:
+                pid = int(visitor.stdout.readline())
+                visitor.terminate()
+            wait_for(lambda: box.run(f"grep -q sleeping /proc/{pid}/status").code != 0, "only the visitor's command ends")
             self.fails(FAILED, "exec", box.id, "--", "true", says="not a sandbox of yours")
             self.assertEqual(asyncio.run(self.client.aattach(box.id)).read("visits"), b"a\nb\n")
             self.assertRaisesRegex(skep.Invalid, "use attach", self.client.attach_held, box.id)
