@@ -113,6 +113,10 @@ static struct status link_make(struct core *c, const struct peer *p, const struc
 {
     uint64_t port = 0, for_ms = SANDBOX_LINK_MS_DEFAULT;
     TRY(id_parse(a->name, INVOCATION_PREFIX, &l->hold, msg));
+    const struct job *j = jobs_find(&c->catalog.jobs, l->hold);
+    if (j == NULL) { /* The gate gives another namespace's invocation the same answer. */
+        return jobs_unknown(l->hold, msg);
+    }
     TRY(amount_take(a, "port", UNIT_COUNT, &port, msg));
     TRY(amount_take(a, "for", UNIT_DURATION, &for_ms, msg));
     if (port == 0 || port > UINT16_MAX) {
@@ -121,8 +125,7 @@ static struct status link_make(struct core *c, const struct peer *p, const struc
     if (for_ms == 0 || for_ms > SANDBOX_LINK_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "a link lasts from 1ms to 24h");
     }
-    const struct job *j = jobs_find(&c->catalog.jobs, l->hold);
-    if (j == NULL || j->function->hold == HOLD_NONE || !invocation_is_own(c, p, j)) {
+    if (j->function->hold == HOLD_NONE || !invocation_is_own(c, p, j)) {
         return status_fail(msg, STATUS_NOT_FOUND, "you have no sandbox %s", a->name);
     }
     if (j->state != INVOCATION_QUEUED) {
