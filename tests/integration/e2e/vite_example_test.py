@@ -28,7 +28,8 @@ def node_image(folder: pathlib.Path) -> str:
     subprocess.run([*install, "--prefix", folder / "tools", "--cache", folder / "other", "npm@10"], check=True)
     node = os.path.realpath(shutil.which("node") or "node")
     needs = ("nodejs",) if b"libnode" in subprocess.check_output(["ldd", node]) else ()  # Debian's build is not one file.
-    root = subprocess.check_output([SOURCE / "tests/clean/root.sh", "--archive", "bookworm", *needs], text=True).strip()
+    root = subprocess.check_output([SOURCE / "tests/clean/root.sh", "--archive", "bookworm", "curl", "systemd-standalone-sysusers", *needs],
+                                   text=True).strip()
     files = {**tree(folder / "cache", "var/cache/npm"), **tree(folder / "tools/node_modules/npm", "opt/npm"),
              "usr/local/bin/npm": symlink("/opt/npm/bin/npm-cli.js")}
     if not needs:
@@ -46,10 +47,9 @@ class Vite(SandboxCase):
     def prepare(cls) -> None:
         cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.cluster.skep("image", "import", "node", node_image(cls.folder), timeout=600)
-        cls.page = cls.enterClassContext(contextlib.closing(browser.Browser(str(cls.folder))))
 
     def example_runs(self, isolation: str) -> None:
-        cluster, page = self.cluster, self.page
+        cluster, page = self.cluster, self.enterContext(contextlib.closing(browser.Browser(tempfile.mkdtemp(dir=self.folder))))
         manifest = pathlib.Path(shutil.copytree(EXAMPLE / "studio", self.folder / isolation), "skep.yaml")
         text = manifest.read_text().replace("docker://node:22-slim", "node").replace("isolation: cell", f"isolation: {isolation}")
         manifest.write_text(text.partition("network:")[0])
