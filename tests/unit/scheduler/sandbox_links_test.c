@@ -52,7 +52,7 @@ static int setup(void **state)
     const struct message event = {
         .type = MESSAGE_INSTANCE_EVENT, .term = WORLD_TERM, .instance_event = {.report = &r}};
     r.hold = HOLD_EXEC;
-    r.concurrency = HOLD_EXEC_CALLS;
+    r.concurrency = HOLD_EXEC_CALLS + 1; /* with the hold itself */
     core_receive(w->core, w->now, AGENT, &event);
     r.holder = invocation_n(w, 1);
     core_receive(w->core, w->now, AGENT, &event);
