@@ -71,7 +71,7 @@ static bool may_pack(const struct save *v)
             use.total++;
         }
     }
-    return share_fits(use, SAVER_PACKS_MAX);
+    return share_fits(use, SAVER_PACKS_MAX) || (use.own == 1 && use.total <= SAVER_THREADS_MAX);
 }
 
 static struct status space_reserve(struct save *v, uint64_t bytes)

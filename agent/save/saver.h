@@ -8,7 +8,10 @@
 #include "agent/artifact/image_store.h"
 #include "agent/instance/instance_table.h"
 
-enum { SAVER_PACKS_MAX = 2 }; /* at a time, divided between namespaces as common/share.h says */
+enum {
+    SAVER_PACKS_MAX = 2,   /* at a time, divided between namespaces as common/share.h says */
+    SAVER_THREADS_MAX = 8, /* Up to this total, a namespace's first packing does not wait. */
+};
 
 struct saver;
 

@@ -5,21 +5,16 @@
 
 static int files_save(struct cli *cli, struct cli_answer *with)
 {
-    struct message m = {.type = MESSAGE_OUTCOME_QUERY, .outcome_query.until_held = true}, answer;
+    struct sandbox box = {0};
     struct sandbox_save save = {.name = cli->args[1]};
+    struct name function;
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
-    if (!invocation_find(cli, with->client, cli->args[0], &m.outcome_query.invocation, &code) ||
-        !cli_ask(cli, with->client, &m, CLIENT_REQUEST_MS, &with->arena, &answer, &code)) {
+    if (!invocation_find(cli, with->client, cli->args[0], &box.hold, &code)) {
         return code;
     }
-    const struct sandbox box = {.function = answer.outcome.function,
-                                .hold = m.outcome_query.invocation,
-                                .instance = answer.outcome.instance};
-    const struct status s =
-        id_is_zero(box.instance) || answer.outcome.state != INVOCATION_QUEUED
-            ? status_fail(&msg, STATUS_NOT_FOUND, "you have no running sandbox %s", cli->args[0])
-            : sandbox_save_run(&box, with->client, &save, &msg);
+    struct status s = sandbox_attach(&box, with->client, &function, &msg);
+    s = status_is_ok(s) ? sandbox_save_run(&box, with->client, &save, &msg) : s;
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }

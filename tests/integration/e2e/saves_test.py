@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import ordinary_test
 from cluster import wait_for
 from debian_images import write_image
+from projects import write_files
 from sandboxes_test import SandboxCase, deploy_project, skep
 
 PROGRAMS = "sh cat chmod chown cksum find head ln mkdir mv rm sort touch truncate"
@@ -43,7 +44,7 @@ class Saves(SandboxCase):
     def files_return(self, name: str, **keys: str) -> None:
         cluster, has_image = self.cluster, "image" in keys
         listing = LISTING.format("/app /srv" if has_image else "/app")
-        cluster.skep("secret", "set", name, input=b"a secret value")
+        cluster.skep("secret", "set", name, "--file", "-", input=b"a secret value")
         deploy_project(cluster, name, {"large": bytes(2 << 20)}, secrets=f"[{name}]", volumes="{/cache: {cache: c, size: 16Mi}}", **{**BOX, **keys})
         function = self.client.function(name)
         with function.sandbox() as box:
@@ -56,7 +57,7 @@ class Saves(SandboxCase):
         with function.sandbox(saved=name) as box:
             self.assertEqual(output(box, listing), before)
             output(box, "echo c >>old/data")
-            cluster.skep("sandbox", "save", box.id, name)
+            cluster.skep("sandbox", "save", box.id, name, env={**cluster.environ, **{f"SKEP_{key.upper()}": self.web[key] for key in ("url", "ca", "token")}})
         with self.client.function("box" if has_image else "tools").sandbox(saved=name) as box:
             self.assertEqual(output(box, f"[ ! -e /cache/{name} ]; [ ! -e /run/secrets/{name} ]; cat old/data"), "ab\nc\n")
         self.assertRaises(skep.Error, self.client.function("lab/box").sandbox, saved=name)
@@ -94,6 +95,13 @@ class Saves(SandboxCase):
 
         with ThreadPoolExecutor(4) as pool:
             list(pool.map(save, ["box", "box", "box", "lab/box"]))
+
+    def test_a_hundred_build_steps(self) -> None:
+        steps = "".join(f"RUN mv /srv/* /srv/{n} && rm /srv/{n}/gone* && echo >/srv/{n}/gone{n} && printf x >>/count\n" for n in range(100))
+        folder = pathlib.Path(self.cluster.folder, "deep")
+        write_files(folder, {"skep.yaml": "name: deep\nimage: ./Dockerfile\ncommand: [sh]\n", "Dockerfile": f"FROM small\n{steps}"})
+        self.cluster.skep("deploy", folder, timeout=600)
+        self.assertEqual(self.cluster.call("deep", "echo /srv/*/*; cat /count"), b"/srv/99/gone99 /srv/99/kept\n" + b"x" * 100)
 
     def test_a_sparse_file_counts_in_full(self) -> None:
         with self.client.function("box").sandbox() as box:
