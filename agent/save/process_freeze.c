@@ -51,6 +51,15 @@ static bool has_stopped(DIR *tasks, pid_t thread)
     return end == NULL || strchr("tTZX", end[2]) != NULL;
 }
 
+/* Such a thread stops only after the answer, which the frozen sentry does not send. */
+static bool awaits_sentry(DIR *tasks, pid_t thread)
+{
+    char path[PATH_BYTES], text[64] = "";
+    (void)snprintf(path, sizeof path, "%d/wchan", (int)thread);
+    return file_read_path(dirfd(tasks), path, 0, text, sizeof text - 1) > 0 &&
+           strstr(text, "seccomp") != NULL;
+}
+
 /* Returns whether a thread was still running, and so may have started another. */
 static bool threads_stop(const struct freeze *f, DIR *tasks)
 {
@@ -59,7 +68,7 @@ static bool threads_stop(const struct freeze *f, DIR *tasks)
         if (ptrace(PTRACE_SEIZE, thread, NULL, NULL) == 0) {
             found = true;
             (void)ptrace(PTRACE_INTERRUPT, thread, NULL, NULL);
-            while (!has_stopped(tasks, thread) && !is_late(f)) {
+            while (!has_stopped(tasks, thread) && !awaits_sentry(tasks, thread) && !is_late(f)) {
                 (void)usleep(STOP_POLL_US);
             }
         }

@@ -18,12 +18,14 @@ enum {
     /* The first try reserves this much. Larger files make it measure them for the next. */
     FIRST_BYTES = 8 << 20,
     PACK_TRIES_MAX = 4,
+    SPACE_TRIES_MAX = 60,
+    SPACE_RETRY_MS = 500,
     BUSY_POLL_MS = 20,
     IDLE_POLL_MS = 1000,
     RETRY_MS = 250,
 };
 
-/* QUEUED -> RESERVED -> PACKING -> UPLOADING -> ENDED -> REPORTED. PACKING returns to RESERVED for
+/* QUEUED -> RESERVED -> PACKING -> UPLOADING -> ENDED -> REPORTED. PACKING returns to QUEUED for
  * more space. A failure leads to ENDED. A new leader's order returns to UPLOADING. */
 enum save_state {
     SAVE_QUEUED,
@@ -42,7 +44,7 @@ struct save {
     char user[IMAGE_RUN_TEXT_BYTES_MAX + 1];
     uint64_t peer, ordered_ms, retry_ms;
     struct name function, space;
-    unsigned tries;
+    unsigned tries, refusals;
     uv_thread_t thread;
     atomic_bool packed;
     struct save_pack pack;
@@ -74,12 +76,18 @@ static bool may_pack(const struct save *v)
     return share_fits(use, SAVER_PACKS_MAX) || (use.own == 1 && use.total <= SAVER_THREADS_MAX);
 }
 
-static struct status space_reserve(struct save *v, uint64_t bytes)
+/* Space may return soon, such as the disk of the previous build step. */
+static struct status space_reserve(struct save *v, uint64_t now_ms)
 {
+    struct save_pack *p = &v->pack;
+    const struct status s = image_draft_reserve(v->saver->config.images, &p->draft,
+                                                v->function.text, p->reserved_bytes, &p->msg);
+    if (s.code == STATUS_LIMIT && ++v->refusals < SPACE_TRIES_MAX) {
+        v->retry_ms = now_ms + SPACE_RETRY_MS;
+        return status_ok();
+    }
     v->state = SAVE_RESERVED;
-    v->pack.reserved_bytes = bytes;
-    return image_draft_reserve(v->saver->config.images, &v->pack.draft, v->function.text, bytes,
-                               &v->pack.msg);
+    return s;
 }
 
 static void pack_run(void *data)
@@ -124,10 +132,12 @@ static struct status pack_finish(struct save *v)
                            "the files grow too fast; stop the command that writes them");
     }
     /* The instance has been running since the files were measured. */
-    return space_reserve(v, p->needed_bytes * v->tries + FIRST_BYTES);
+    p->reserved_bytes = p->needed_bytes * v->tries + FIRST_BYTES;
+    v->state = SAVE_QUEUED;
+    return status_ok();
 }
 
-static struct status pack_step(struct save *v)
+static struct status pack_step(struct save *v, uint64_t now_ms)
 {
     if (v->state == SAVE_PACKING && atomic_load(&v->packed)) {
         TRY(pack_finish(v));
@@ -135,8 +145,8 @@ static struct status pack_step(struct save *v)
     if (atomic_load(&v->pack.cancel)) {
         return status_ok();
     }
-    if (v->state == SAVE_QUEUED && may_pack(v)) {
-        TRY(space_reserve(v, FIRST_BYTES));
+    if (v->state == SAVE_QUEUED && now_ms >= v->retry_ms && may_pack(v)) {
+        TRY(space_reserve(v, now_ms));
     }
     return v->state == SAVE_RESERVED && !image_draft_must_wait(v->saver->config.images)
                ? pack_start(v)
@@ -207,7 +217,7 @@ static void save_step(struct saver *s, struct save *v)
         save_source_function(s->config.instances, v->order.instance) == NULL) {
         atomic_store(&v->pack.cancel, true);
     }
-    const struct status packing = pack_step(v);
+    const struct status packing = pack_step(v, now_ms);
     if (!status_is_ok(packing)) {
         v->pack.status = packing;
         v->state = SAVE_ENDED;
@@ -283,7 +293,9 @@ static struct save *save_new(struct saver *s, const struct save_order *order)
     if (v == NULL) {
         return NULL;
     }
-    *v = (struct save){.saver = s, .order = *order, .pack = {.order = &v->order, .fd = -1}};
+    *v = (struct save){.saver = s,
+                       .order = *order,
+                       .pack = {.order = &v->order, .reserved_bytes = FIRST_BYTES, .fd = -1}};
     if (order->stack.size > 0) {
         v->order.stack.data = memcpy(v->stack, order->stack.data, order->stack.size);
     }
