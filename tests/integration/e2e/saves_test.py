@@ -38,6 +38,7 @@ class Saves(SandboxCase):
         subprocess.run(["tar", "-chf", root, "-C/", *(path[1:] for path in [*programs, *libraries])], check=True)
         cls.cluster.skep("image", "import", "small", write_image(f"{cls.cluster.folder}/image", root, {"srv/a/gone": "", "srv/a/kept": "k"}))
         cls.cluster.skep("namespace", "create", "lab")
+        cls.cluster.skep("setting", "set", "builder.disk", "256Mi")
         for name in "box", "lab/box":
             deploy_project(cls.cluster, name, {}, image="small", **BOX)
 
