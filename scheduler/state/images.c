@@ -260,6 +260,14 @@ struct status images_resolve(const struct image_table *t, const char *text,
     return status_ok();
 }
 
+/* The newest version of such a name may hold the code of any function in the namespace. */
+static bool needs_digest(const struct catalog_image *i)
+{
+    return catalog_image_is_step(i) ||
+           (catalog_image_is_layer(i) &&
+            layer_kind_find(i->spec.name + strlen(LAYER_NAME_PREFIX)) != LAYER_KINDS);
+}
+
 struct status images_resolve_for(const struct image_table *t, const char *function,
                                  const char *text, const struct catalog_image **out,
                                  struct errmsg *msg)
@@ -277,6 +285,11 @@ struct status images_resolve_for(const struct image_table *t, const char *functi
     const struct catalog_image *found = newest_find(t, &own);
     if (found == NULL) {
         return images_resolve(t, text, out, msg);
+    }
+    if (!ref.pinned && needs_digest(found)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "image %s has the layers of many builds; choose one with @sha256:DIGEST",
+                           ref.name.text);
     }
     *out = found;
     return status_ok();

@@ -625,6 +625,22 @@ static void a_restore_brings_back_stacks_and_keeps_the_clusters_own_names(void *
     (void)world_teardown(&old);
 }
 
+static void the_layers_of_another_function_need_their_digest(void **state)
+{
+    (void)state;
+    const struct image_table *t = &core_catalog(w->core)->images;
+    const struct catalog_image *found;
+    step(2, BASE);
+    assert_int_equal(put_on((struct image_spec){.name = "packages.files", .space = "a"}, 3, 0),
+                     STATUS_OK);
+    for (unsigned n = 2; n <= 3; n++) {
+        assert_int_equal(images_resolve_for(t, "a/g", image_n(n)->spec.name, &found, NULL).code,
+                         STATUS_INVALID);
+        assert_int_equal(images_resolve_for(t, "a/g", image_n(n)->pin, &found, NULL).code,
+                         STATUS_OK);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -650,6 +666,7 @@ int main(void)
         WITH(setup_stacks, saves_leave_space_for_other_owners_and_for_deploys),
         WITH(setup_stacks, a_later_user_or_namespace_of_that_name_inherits_nothing),
         WITH(setup_stacks, a_restore_brings_back_stacks_and_keeps_the_clusters_own_names),
+        WITH(setup_stacks, the_layers_of_another_function_need_their_digest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
