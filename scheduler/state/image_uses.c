@@ -144,6 +144,15 @@ static uint64_t grace_start_ms(uint64_t now_ms)
     return now_ms > LAYER_GRACE_MS ? now_ms - LAYER_GRACE_MS : 1;
 }
 
+void image_uses_mark_recent_steps(const struct catalog *c)
+{
+    for (struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+        if (catalog_image_is_step(i) && catalog_image_used_ms(i) >= grace_start_ms(c->time_ms)) {
+            mark(c, i, IMAGE_NEEDED_NOW);
+        }
+    }
+}
+
 struct catalog_image *image_uses_evictable(const struct catalog *c,
                                            const struct image_spec *incoming, uint64_t now_ms)
 {

@@ -680,10 +680,13 @@ struct status images_delete(struct catalog *c, const struct command_image_delete
     return status_ok();
 }
 
-static void unused_remove(struct catalog *c)
+static void unused_remove(struct catalog *c, const struct command_image_gc *gc)
 {
     struct catalog_image *i, *next;
     image_uses_mark(c, NULL);
+    if (gc->grace_ms > 0 && catalog_cluster_version(c) >= IMAGE_STACKS_VERSION) {
+        image_uses_mark_recent_steps(c);
+    }
     HASH_ITER(hh, c->images.images, i, next) {
         if (i->needed_ms != IMAGE_NEEDED_NOW && (catalog_image_is_layer(i) || !is_newest(i))) {
             images_remove(c, i);
@@ -698,7 +701,7 @@ struct status images_collect(struct catalog *c, const struct command_image_gc *g
         (void)image_uses_evict(c, gc->evict_space != NULL ? gc->evict_space : "",
                                caches ? gc->evict_bytes : UINT64_MAX);
     } else {
-        unused_remove(c);
+        unused_remove(c, gc);
     }
     c->images.collect_index = c->index;
     c->images.collect_before_ms = c->time_ms > gc->grace_ms ? c->time_ms - gc->grace_ms : 0;

@@ -641,6 +641,21 @@ static void the_layers_of_another_function_need_their_digest(void **state)
     }
 }
 
+static void a_collection_between_two_steps_keeps_the_finished_ones(void **state)
+{
+    (void)state;
+    step(2, BASE);
+    step(3, BASE);
+    grace_passes();
+    step(4, 2);
+    assert_int_equal(put_on((struct image_spec){.name = "base"}, 5, 0), STATUS_OK);
+    ALICE_DOES(w, IMAGE_GC, image_gc, .grace_ms = UPLOADS_GRACE_MS);
+    assert_string_equal(stored(), "1245");
+    grace_passes();
+    ALICE_DOES(w, IMAGE_GC, image_gc, .grace_ms = UPLOADS_GRACE_MS);
+    assert_string_equal(stored(), "5");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -667,6 +682,7 @@ int main(void)
         WITH(setup_stacks, a_later_user_or_namespace_of_that_name_inherits_nothing),
         WITH(setup_stacks, a_restore_brings_back_stacks_and_keeps_the_clusters_own_names),
         WITH(setup_stacks, the_layers_of_another_function_need_their_digest),
+        WITH(setup_stacks, a_collection_between_two_steps_keeps_the_finished_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
