@@ -117,10 +117,12 @@ void image_quota_evict(struct catalog *c, const struct image_spec *spec)
     }
 }
 
-/* Mere invokers save sandboxes, and must block neither deploys nor each other. So saved sandboxes
- * get half of the namespace's limits, and their owners share that half. After put_plan. */
-static struct status saved_check(const struct catalog *c, const struct image_spec *spec,
-                                 const struct put_plan *p, struct errmsg *msg)
+struct saved_use {
+    struct share_use bytes, count;
+};
+
+/* What the owner and the namespace have saved after the put. After image_uses_mark. */
+static struct saved_use saved_use_of(const struct catalog *c, const struct image_spec *spec)
 {
     struct share_use bytes = {spec->bytes, spec->bytes}, count = {1, 1};
     for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
@@ -133,6 +135,35 @@ static struct status saved_check(const struct catalog *c, const struct image_spe
             count.total++;
         }
     }
+    return (struct saved_use){bytes, count};
+}
+
+struct status image_quota_store_check(const struct catalog *c, const struct image_spec *spec,
+                                      uint64_t store_bytes, struct errmsg *msg)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    image_spec_ref(spec, ref);
+    if (!image_is_saved(spec) || images_find(&c->images, ref) != NULL) {
+        return status_ok();
+    }
+    image_uses_mark(c, spec);
+    const struct share_use bytes = saved_use_of(c, spec).bytes;
+    return share_fits_within(bytes, store_bytes / 2)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "your saved sandboxes in namespace %s would have %" PRIu64
+                             " bytes, and your share of the schedulers' storage is %" PRIu64
+                             "; see skep saved list and skep saved delete",
+                             spec->space, bytes.own, share_bound_within(bytes, store_bytes / 2));
+}
+
+/* Mere invokers save sandboxes, and must block neither deploys nor each other. So saved sandboxes
+ * get half of the namespace's limits, and their owners share that half. After put_plan. */
+static struct status saved_check(const struct catalog *c, const struct image_spec *spec,
+                                 const struct put_plan *p, struct errmsg *msg)
+{
+    const struct saved_use use = saved_use_of(c, spec);
+    const struct share_use bytes = use.bytes, count = use.count;
     if (!share_fits_within(bytes, p->bytes.bound / 2)) {
         return status_fail(
             msg, STATUS_LIMIT,

@@ -354,6 +354,15 @@ bool uploads_make_space(struct core *c, struct core_time now, const char *space,
     return uploads_evict(c, now, own_first ? space : "", lacking);
 }
 
+struct status uploads_save_check(const struct core *c, const struct image_spec *spec,
+                                 struct errmsg *msg)
+{
+    TRY(images_put_check(&c->catalog, spec, msg));
+    return c->uploads == NULL
+               ? status_ok()
+               : image_quota_store_check(&c->catalog, spec, c->uploads->store_bytes_max, msg);
+}
+
 void uploads_note_hit(const struct core *c, struct core_time now, const struct catalog_image *layer)
 {
     if (c->uploads != NULL && core_cluster_version(c) >= IMAGE_STACKS_VERSION &&

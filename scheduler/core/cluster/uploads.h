@@ -68,6 +68,9 @@ void uploads_collect(struct core *c, struct core_time now);
 bool uploads_make_space(struct core *c, struct core_time now, const char *space, uint64_t bytes);
 /* The same for so many bytes, of a namespace or (if empty) of any. */
 bool uploads_evict(struct core *c, struct core_time now, const char *space, uint64_t bytes);
+/* As images_put_check, and then image_quota_store_check with this scheduler's store. */
+NODISCARD struct status uploads_save_check(const struct core *c, const struct image_spec *spec,
+                                           struct errmsg *msg);
 /* Notes that a build reuses the layer. The next tick writes that to the log. */
 void uploads_note_hit(const struct core *c, struct core_time now,
                       const struct catalog_image *layer);

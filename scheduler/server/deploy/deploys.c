@@ -547,7 +547,7 @@ static struct status save_fill(struct server *s, struct deploy_job *job,
     job->save = commit->save;
     (void)snprintf(job->by, sizeof job->by, "%s", commit->by);
     TRY(job_admit(s, &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = *put}, job, msg));
-    TRY(images_put_check(core_catalog(s->core), put->spec, msg));
+    TRY(uploads_save_check(s->core, put->spec, msg));
     TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
     TRY(image_spec_copy(&job->arena, put->spec, &job->image));
     TRY(image_proof_new(&job->image, &job->check.proof));

@@ -656,6 +656,20 @@ static void a_collection_between_two_steps_keeps_the_finished_ones(void **state)
     assert_string_equal(stored(), "5");
 }
 
+static void saves_leave_space_in_a_store_that_is_smaller_than_the_quota(void **state)
+{
+    (void)state;
+    save("ivy", "x", 2, 0);
+    struct image_spec next = image_n(2)->spec;
+    uploads_store(w->core, KIB, 4 * KIB);
+    next.digest = digest_n(3);
+    assert_int_equal(uploads_save_check(w->core, &next, NULL).code, STATUS_OK); /* replaces x */
+    next.saved_name = "y";
+    assert_int_equal(uploads_save_check(w->core, &next, NULL).code, STATUS_LIMIT);
+    uploads_store(w->core, KIB, 6 * KIB);
+    assert_int_equal(uploads_save_check(w->core, &next, NULL).code, STATUS_OK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -683,6 +697,7 @@ int main(void)
         WITH(setup_stacks, a_restore_brings_back_stacks_and_keeps_the_clusters_own_names),
         WITH(setup_stacks, the_layers_of_another_function_need_their_digest),
         WITH(setup_stacks, a_collection_between_two_steps_keeps_the_finished_ones),
+        WITH(setup_stacks, saves_leave_space_in_a_store_that_is_smaller_than_the_quota),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
