@@ -341,7 +341,7 @@ class WebTest(WebCase):
             save = f"{path}/sandboxes/save?sandbox={sandbox}&instance={instance}&saved=draft"
             self.refused(400, "INVALID", "idempotency key", "POST", save)
             wait_for(lambda: self.api.ok("POST", save, Idempotency_Key="1")["done"], "the save")
-            self.cluster.skep("saved", "delete", "draft", "--yes")
+            self.api.ok("POST", "/actions/saved.delete", {"name": "draft"})
             self.api.ok("DELETE", f"/invocations/{sandbox}")
         self.cluster.skep("function", "delete", "held", "--yes")
 
