@@ -36,7 +36,6 @@ skep_library(skep_cli
     syntax_fields.c
     syntax_rows.c
     build/base_image.c
-    build/build_context.c
     build/debian_step.c
     build/dockerfile.c
     build/driver.c
@@ -132,6 +131,7 @@ skep_library(skep_cli
     common/web_file.c
     common/workspace_roots.c
     deploy/application.c
+    deploy/build_context.c
     deploy/chunk_upload.c
     deploy/code_split.c
     deploy/deploy_plan.c

@@ -1,10 +1,10 @@
 #include "cli/builder_main.h"
 
-#include "cli/build/build_context.h"
 #include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
 #include "cli/common/workspace_roots.h"
+#include "cli/deploy/build_context.h"
 #include "cli/packages/installer.h"
 #include "cli/parse.h"
 #include "common/cleanup.h"

@@ -1,8 +1,8 @@
 #include "cli/build/dockerfile.h"
 
-#include "cli/build/build_context.h"
 #include "cli/common/child.h"
 #include "cli/common/programs.h"
+#include "cli/deploy/build_context.h"
 #include "cli/image/oci.h"
 #include "common/cleanup.h"
 #include "common/host_programs.h"

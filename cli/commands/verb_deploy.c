@@ -1,8 +1,8 @@
 /* skep deploy: deploys a directory and waits for the first instance or the release, or prints a
  * plan. */
-#include "cli/build/build_context.h"
 #include "cli/build/function_build.h"
 #include "cli/common/cli.h"
+#include "cli/deploy/build_context.h"
 #include "cli/deploy/deploy_plan.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/start_wait.h"

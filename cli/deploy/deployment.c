@@ -1,8 +1,8 @@
 #include "cli/deploy/deployment.h"
 
-#include "cli/build/build_context.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/text_file.h"
+#include "cli/deploy/build_context.h"
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/code_split.h"
 #include "cli/deploy/deploy_sizes.h"

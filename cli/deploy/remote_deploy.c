@@ -1,10 +1,10 @@
 #include "cli/deploy/remote_deploy.h"
 
-#include "cli/build/build_context.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
 #include "cli/common/large_files.h"
 #include "cli/common/workspace_roots.h"
+#include "cli/deploy/build_context.h"
 #include "cli/image/beneath.h"
 #include "cli/shell/builder_hold.h"
 #include "common/cleanup.h"

@@ -467,7 +467,7 @@ class Plan:
         name = self.expand(word, self.globals)
         if not name or (name.isdecimal() and int(name) >= len(self.blocks)):
             raise ValueError(f"from={word}: there is no such stage" + "; declare its variables with ARG before the first FROM" * ("$" in word))
-        return int(name) if name.isdecimal() else self.names.get(name.lower(), name)
+        return int(name) if name.isdecimal() else self.names[name.lower()] if name.lower() in self.names else name
 
     def base(self, block: int) -> int | str:
         line = self.blocks[block][0]
@@ -498,7 +498,7 @@ class Plan:
                 stage, row = self.apply(source)
             else:
                 stage = Stage(self, self.request["images"].get(source, {}), {})
-                row = {"where": self.needed[source] if source else self.where(1)} | ({} if source == "scratch" else {"image": source})
+                row = {"where": self.needed.get(source, self.where(1))} | ({} if source == "scratch" else {"image": source})
             stage.index, self.done[source] = len(self.stages), stage
             self.stages.append(row)
         return self.done[source]

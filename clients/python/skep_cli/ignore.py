@@ -76,7 +76,7 @@ def decides(rules: list[Rule], path: str, is_directory: bool) -> Rule | None:
 
 
 class DockerRules:
-    """The rules of a Dockerfile's .dockerignore, translated as in cli/build/build_context.c."""
+    """The rules of a Dockerfile's .dockerignore, translated as in cli/deploy/build_context.c."""
 
     def __init__(self, directory: str, dockerfile: str) -> None:
         self._rules: list[Rule] = []

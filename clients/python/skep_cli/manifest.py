@@ -48,7 +48,7 @@ def _read(directory: str) -> list[tuple[list[str], str]]:
 
 
 def only_dockerfiles(directory: str) -> set[str]:
-    """The Dockerfiles of all functions. Empty if a function also gets the directory as its code, as cli/build/build_context.c decides."""
+    """The Dockerfiles of all functions. Empty if a function also gets the directory as its code, as cli/deploy/build_context.c decides."""
     scalars, images = _read(directory), {}
     for above, word in scalars:
         function, keys = (above[1], above[2:]) if above[:1] == ["functions"] and above[1:] else ("", above)

@@ -1,4 +1,4 @@
-#include "cli/build/build_context.h"
+#include "cli/deploy/build_context.h"
 
 #include "cli/common/builder_files.h"
 #include "cli/common/text_file.h"

@@ -2,12 +2,12 @@
  *
  * The rules of .dockerignore are translated into those of .skepignore, so that a client neither
  * walks nor sends what they exclude. That may leave too much, such as empty directories, so
- * programs/dockerfile.py applies the rules again. clients/python/skep_cli/ignore.py has the same
+ * cli/build/programs/dockerfile.py applies the rules again. clients/python/skep_cli/ignore.py has the same
  * translation.
  *
  * Thread: one, blocking. */
-#ifndef CLI_BUILD_BUILD_CONTEXT_H
-#define CLI_BUILD_BUILD_CONTEXT_H
+#ifndef CLI_DEPLOY_BUILD_CONTEXT_H
+#define CLI_DEPLOY_BUILD_CONTEXT_H
 
 #include "cli/deploy/deployment.h"
 
