@@ -1,5 +1,7 @@
 """Develops a page with Vite in a sandbox, saves the sandbox, and continues in two copies.
 
+The node needs root, as with `skep dev --sudo`.
+
     skep deploy studio && python3 session.py
 """
 

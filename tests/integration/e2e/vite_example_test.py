@@ -1,4 +1,4 @@
-"""The example docs/examples/vite, with Chromium as its user. The image has this machine's Node.js, and Vite in npm's cache."""
+"""The example docs/examples/vite, with Chromium as its user. It uses Debian's mirrors and npm's registry."""
 
 import contextlib
 import os
@@ -11,32 +11,10 @@ import unittest
 
 import browser
 from cluster import COMMAND_SECONDS, spawn, wait_for
-from debian_images import PATH, SOURCE, Entry, symlink, write_image
+from debian_images import SOURCE
 from sandboxes_test import CLIENTS, SandboxCase
 
 EXAMPLE = SOURCE / "docs/examples/vite"
-
-
-def tree(source: pathlib.Path, target: str) -> dict[str, Entry]:
-    paths = (pathlib.Path(top, name) for top, _, names in os.walk(source) for name in names)
-    return {f"{target}/{path.relative_to(source)}": Entry(path.read_bytes(), 0o755) for path in paths if path.is_file()}
-
-
-def node_image(folder: pathlib.Path) -> str:
-    install = ["npm", "install", "--silent", "--no-audit", "--no-update-notifier", "--ignore-scripts"]
-    subprocess.run([*install, "--prefix", folder / "project", "--cache", folder / "cache", "vite@6"], check=True)
-    subprocess.run([*install, "--prefix", folder / "tools", "--cache", folder / "other", "npm@10"], check=True)
-    node = os.path.realpath(shutil.which("node") or "node")
-    needs = ("nodejs",) if b"libnode" in subprocess.check_output(["ldd", node]) else ()  # Debian's build is not one file.
-    root = subprocess.check_output([SOURCE / "tests/clean/root.sh", "--archive", "bookworm", "curl", "systemd-standalone-sysusers", *needs],
-                                   text=True).strip()
-    files = {**tree(folder / "cache", "var/cache/npm"), **tree(folder / "tools/node_modules/npm", "opt/npm"),
-             "usr/local/bin/npm": symlink("/opt/npm/bin/npm-cli.js")}
-    if not needs:
-        files["usr/local/bin/node"] = Entry(pathlib.Path(node).read_bytes(), 0o755)
-    registry = subprocess.check_output(["npm", "config", "get", "registry"], text=True).strip()
-    return write_image(folder / "image", root, files,
-                       Env=[PATH, "npm_config_cache=/var/cache/npm", "npm_config_offline=true", f"npm_config_registry={registry}"])
 
 
 @unittest.skipUnless(browser.installed(), "no chromium")
@@ -46,14 +24,14 @@ class Vite(SandboxCase):
     @classmethod
     def prepare(cls) -> None:
         cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        cls.cluster.skep("image", "import", "node", node_image(cls.folder), timeout=600)
+        cls.cluster.environ["XDG_CACHE_HOME"] = str(cls.folder / "cache")
 
     def example_runs(self, isolation: str) -> None:
         cluster, page = self.cluster, self.enterContext(contextlib.closing(browser.Browser(tempfile.mkdtemp(dir=self.folder))))
         manifest = pathlib.Path(shutil.copytree(EXAMPLE / "studio", self.folder / isolation), "skep.yaml")
-        text = manifest.read_text().replace("docker://node:22-slim", "node").replace("isolation: cell", f"isolation: {isolation}")
-        manifest.write_text(text.partition("network:")[0])
-        cluster.skep("deploy", manifest.parent, timeout=600)
+        text = manifest.read_text().replace("isolation: cell", f"isolation: {isolation}")
+        manifest.write_text(text + "env: {NODE_EXTRA_CA_CERTS: /etc/ssl/certs/ca-certificates.crt}\n")  # for a proxy's CA
+        cluster.skep("deploy", manifest.parent, timeout=1800)
         with spawn([sys.executable, "-B", str(EXAMPLE / "session.py")], env={**cluster.environ, "PYTHONPATH": str(CLIENTS / "python")},
                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as session:
             page.open(session.stdout.readline().decode().split()[-1])

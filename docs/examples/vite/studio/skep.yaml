@@ -1,6 +1,7 @@
 name: studio
 command: [sh]
-image: docker://node:22-slim
+image: skep:debian
+packages: {debian: [nodejs, npm]}
 isolation: cell                 # for code that you do not trust: gvisor
 sandbox: {max: 10}
 network: {egress: [internet]}
