@@ -184,6 +184,9 @@ static bool request_header_passes(const struct http_header *h,
     static const char *const never[] = {
         "expect", "host", "http2-settings", "proxy", "proxy-authorization", NULL};
     static const char *const forwarded[] = {"forwarded", "x-forwarded-", "x-real-ip", NULL};
+    if (rules->stateless && strcmp(h->name, "cookie") == 0) {
+        return false;
+    }
     if (name_is_among(h->name, forwarded)) {
         return rules->behind_proxy && strchr(h->name, '_') == NULL &&
                strcmp(h->name, "x-forwarded-for") != 0;
@@ -324,6 +327,24 @@ static const char *location_of(const char *url, uint16_t port)
     return path == NULL ? url : path[0] == '\0' ? "/" : path + strspn(path, "/") - 1;
 }
 
+/* Adds *link to a path on the same host, at most once. URL parsers take a backslash for a slash,
+ * and skip tabs. */
+static const char *location_link(struct buffer *text, const char *url, const char **link)
+{
+    if (*link == NULL || url[0] != '/' || url[1] == '/' || strpbrk(url, "\\\t") != NULL) {
+        return url;
+    }
+    const char *copy = (const char *)text->data + text->size;
+    const size_t size = strcspn(url, "#");
+    put(text, url, size);
+    text_put(text, memchr(url, '?', size) != NULL ? "&" : "?");
+    text_put(text, SANDBOX_LINK_NAME "=");
+    text_put(text, *link);
+    put(text, url + size, strlen(url + size) + 1);
+    *link = NULL;
+    return copy;
+}
+
 struct status function_response_headers(const struct http_response *response,
                                         const struct function_header_rules *rules,
                                         struct buffer *text, struct http_header *out, size_t *count)
@@ -332,7 +353,9 @@ struct status function_response_headers(const struct http_response *response,
     char options[OPTIONS_BYTES];
     options_join(response->headers, response->headers_count, options);
     text->size = 0;
-    TRY(buffer_reserve(text, response->text.size));
+    TRY(buffer_reserve(text, response->text.size + sizeof "?" SANDBOX_LINK_NAME "=" +
+                                 SANDBOX_LINK_BYTES));
+    const char *link = response->status / 100 == 3 ? rules->query_link : NULL;
     size_t kept = 0;
     /* These reach beyond the origin, or would send its link to another server. */
     static const char *const far_reaching[] = {"alt-svc", "clear-site-data", "nel", "report-to",
@@ -347,11 +370,12 @@ struct status function_response_headers(const struct http_response *response,
             continue;
         }
         if (strcmp(h->name, "set-cookie") == 0) {
-            if (!sets_cookie(h->value, rules->own_cookie)) {
+            if (!rules->stateless && !sets_cookie(h->value, rules->own_cookie)) {
                 out[kept++] = (struct http_header){h->name, cookie_confine(text, h->value)};
             }
         } else if (visits && strcmp(h->name, "location") == 0) {
-            out[kept++] = (struct http_header){h->name, location_of(h->value, rules->sandbox_port)};
+            const char *url = location_of(h->value, rules->sandbox_port);
+            out[kept++] = (struct http_header){h->name, location_link(text, url, &link)};
         } else if ((response->status == 101 && strcmp(h->name, "upgrade") == 0) ||
                    !(is_local(h->name) || strcmp(h->name, "date") == 0 ||
                      http_list_has(options, h->name))) {

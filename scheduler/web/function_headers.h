@@ -16,6 +16,8 @@ struct function_header_rules {
     /* Not 0: the request is a visit to this port of a sandbox. Development servers accept only
      * their local name, so localhost:PORT takes the place of the port's own origin. */
     uint16_t sandbox_port;
+    const char *query_link; /* the visit's link, if the query had it: a local redirect keeps it */
+    bool stateless; /* other servers share the host, so a browser's cookies and cache stay out */
 };
 
 /* Finds the first parameter that carries a link to a sandbox; NULL: there is none. */

@@ -335,7 +335,7 @@ static void buffering_forbid(struct http_header *headers, size_t *count)
 static struct status response_begin(struct proxied *p, struct bytes body, struct errmsg *msg)
 {
     const struct http_response *response = &p->response;
-    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 4];
+    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 5];
     char invocation[ID_STRING_BYTES], cookie[AFFINITY_COOKIE_BYTES], side[AFFINITY_COOKIE_BYTES];
     struct http_answer answer = {.status = response->status,
                                  .headers = headers,
@@ -358,6 +358,9 @@ static struct status response_begin(struct proxied *p, struct bytes body, struct
     if (p->release_token != 0) {
         function_affinity_release_cookie(p->http, p->release_token, side);
         headers[answer.headers_count++] = (struct http_header){"set-cookie", side};
+    }
+    if (p->target.headers.stateless) {
+        headers[answer.headers_count++] = (struct http_header){"cache-control", "no-store"};
     }
     p->report.status = answer.status;
     if (response->state == HTTP_RESPONSE_DONE && answer.status != 101) {
@@ -615,13 +618,15 @@ static struct proxied *proxied_new(const struct function_target *t)
 {
     struct proxied *p =
         mem_zalloc(1, sizeof *p + text_bytes(t->credential) + text_bytes(t->function) +
-                          text_bytes(t->headers.own_cookie) + text_bytes(t->link));
+                          text_bytes(t->headers.own_cookie) + text_bytes(t->link) +
+                          text_bytes(t->headers.query_link));
     if (p == NULL) {
         return NULL;
     }
     p->target = *t;
     const char **texts[] = {&p->target.credential, &p->target.function,
-                            &p->target.headers.own_cookie, &p->target.link};
+                            &p->target.headers.own_cookie, &p->target.link,
+                            &p->target.headers.query_link};
     char *at = p->texts; /* The credential comes first, where proxied_free wipes it. */
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         size_t bytes = text_bytes(*texts[i]);

@@ -65,6 +65,12 @@ static bool link_find(struct visit *v)
                          : v->place != LINK_IN_COOKIE);
 }
 
+/* A WebSocket and a CORS request have an Origin. They show no page, and fail at a redirect. */
+static bool needs_own_host(const struct http_request *r)
+{
+    return is_shown(r) || (is_foreign(r) && http_header_find(r, "origin") == NULL);
+}
+
 /* Cookies ignore ports, so all servers on 127.0.0.1 share them. */
 static struct status own_host_redirect(const struct visit *v, struct buffer *to)
 {
@@ -120,7 +126,9 @@ static void proxy(struct front *f, const struct visit *v, bool behind_proxy)
         .headers = {.behind_proxy = behind_proxy && !v->http->forwarded,
                     .drop_authorization = login_token_find(v->http, token) == LOGIN_BASIC,
                     .own_cookie = LOCAL_COOKIE,
-                    .sandbox_port = v->link.port},
+                    .sandbox_port = v->link.port,
+                    .query_link = v->place == LINK_IN_QUERY ? v->text : NULL,
+                    .stateless = v->label == 0 && is_foreign(v->http)},
         .idle_ms = IDLE_MS};
     function_proxy_serve(f, v->http, &target);
 }
@@ -132,7 +140,7 @@ static void serve(struct front *f, struct visit *v, bool behind_proxy)
     struct status s = status_ok();
     if (!link_find(v)) {
         refuse(r, STATUS_DENIED, "this port of a sandbox needs a link from the sandbox's owner");
-    } else if (v->label == 0 && (is_shown(r) || is_foreign(r))) {
+    } else if (v->label == 0 && needs_own_host(r)) {
         s = own_host_redirect(v, &to);
     } else if (v->place == LINK_IN_COOKIE && is_foreign(r)) {
         refuse(r, STATUS_DENIED, "a page of another origin must send the sandbox's link itself");
@@ -150,12 +158,21 @@ static void serve(struct front *f, struct visit *v, bool behind_proxy)
     }
 }
 
+/* skep dashboard has its own page on the loopback address. A gateway has none without TLS. */
+static bool is_by_address(const struct front *f, const struct visit *v)
+{
+    const struct http_request *r = v->http;
+    return !r->secure && f->own_token == NULL && strcmp(v->host, "127.0.0.1") == 0 &&
+           (function_query_link(r->query) != NULL ||
+            http_header_find(r, SANDBOX_LINK_NAME) != NULL);
+}
+
 bool sandbox_visits_take(struct front *f, struct http_request *r, const char *domain,
                          bool behind_proxy)
 {
     struct visit v = {.http = r};
     v.label = web_host_of(r->host, v.host) ? sandbox_link_label_size(v.host) : 0;
-    if (v.label == 0 && !r->forwarded) {
+    if (v.label == 0 && !r->forwarded && !is_by_address(f, &v)) {
         return false;
     }
     const char *parent = v.host + v.label + 1;

@@ -4,7 +4,7 @@
  *
  *     PORT-HOLD.DOMAIN        the setting sandboxes.domain
  *     PORT-HOLD.localhost     without TLS: skep dev, skep dashboard, and forwarded connections
- *     127.0.0.1               on forwarded connections, for programs; browsers are redirected
+ *     127.0.0.1               skep dev and forwarded connections; pages are redirected
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_WEB_SANDBOX_VISITS_H

@@ -143,8 +143,8 @@ static struct status link_make(struct core *c, const struct peer *p, const struc
                              "a URL needs a sandbox that was created at cluster version 20");
 }
 
-/* Leaves `out` empty without a domain. Each name below localhost is a site of its own, so a
- * development cluster needs none. */
+/* Leaves `out` empty without a domain, except on a development cluster. Its URL has an address,
+ * since few programs resolve names below localhost; skep-web redirects browsers to such a name. */
 static struct status url_format(const struct core *c, const char *link, char out[URL_BYTES],
                                 struct errmsg *msg)
 {
@@ -155,16 +155,16 @@ static struct status url_format(const struct core *c, const char *link, char out
                                  : status_fail(msg, STATUS_UNAVAILABLE,
                                                "no skep-web is connected to the leader; try again");
     }
-    const bool local = domain[0] == '\0';
     char port[16] = "";
-    if (local || g->said.port != HTTPS_PORT) {
-        (void)snprintf(port, sizeof port, ":%u", local ? g->said.local_port : g->said.port);
+    if (g->said.port != HTTPS_PORT) {
+        (void)snprintf(port, sizeof port, ":%u", g->said.port);
     }
-    if (!local ||
-        (g->said.local_port != 0 && web_host_is_within(gateway_domain(c, g), "localhost"))) {
-        (void)snprintf(out, URL_BYTES, "%s://%.*s.%s%s/?" SANDBOX_LINK_NAME "=%s",
-                       local ? "http" : "https", (int)sandbox_link_label_size(link), link,
-                       local ? "localhost" : domain, port, link);
+    if (domain[0] != '\0') {
+        (void)snprintf(out, URL_BYTES, "https://%.*s.%s%s/?" SANDBOX_LINK_NAME "=%s",
+                       (int)sandbox_link_label_size(link), link, domain, port, link);
+    } else if (g->said.local_port != 0 && web_host_is_within(gateway_domain(c, g), "localhost")) {
+        (void)snprintf(out, URL_BYTES, "http://127.0.0.1:%u/?" SANDBOX_LINK_NAME "=%s",
+                       g->said.local_port, link);
     }
     return status_ok();
 }

@@ -361,11 +361,17 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     if (target->link != NULL) {
         struct sandbox_link link;
         CHECK(sandbox_link_parse(target->link, &link) && link.port == target->headers.sandbox_port);
-        CHECK(strncasecmp(r->host, target->link, sandbox_link_label_size(target->link) + 1) == 0);
+        CHECK(strncasecmp(r->host, target->link, sandbox_link_label_size(target->link) + 1) == 0 ||
+              (!r->secure && begins(r->host, "127.0.0.1")));
     } else {
         target_check(r, target);
     }
     *rules = target->headers;
+    if (rules->query_link != NULL) {
+        static char kept[SANDBOX_LINK_BYTES];
+        (void)snprintf(kept, sizeof kept, "%s", rules->query_link);
+        rules->query_link = kept;
+    }
     r->data = rules;
     r->handler = &handler;
 }

@@ -20,7 +20,8 @@ import { fn, Gone } from "%s";
 const box = await fn("tools").sandbox(), large = Buffer.alloc(9 << 20, "ab");
 await box.write("large", large);
 await (await box.start("python3 -u -m http.server 8000")).read();
-assert.match(await box.url(8000, { path: "/a?b#c" }), /^http:..8000-v-\\w+.localhost:\\d+.a.b&skep-link=.*#c$/);
+assert.match(await box.url(8000, { path: "/a?b#c" }), /^http:..127.0.0.1:\\d+.a.b&skep-link=.*#c$/);
+assert.equal((await fetch(await box.url(8000), { method: "HEAD" })).status, 200);
 const url = await box.url(8000, { path: "/large", forward: true });
 assert.ok(large.equals(Buffer.from(await (await fetch(url)).arrayBuffer())));
 await box.close();
@@ -81,7 +82,7 @@ class Links(SandboxCase):
                 hold = max(row["invocation"] for row in self.cluster.rows("sandbox", "list"))
                 for options in ((), ("--forward", "0")):
                     url = first_line("sandbox", "url", hold, "8000", *options)
-                    self.assertEqual((len(visit(url).body), visit(url.partition("?")[0]).status), (9 << 20, 403))
+                    self.assertEqual((len(visit(url).body), visit(url.rpartition("=")[0] + "=").status), (9 << 20, 403))
 
     def test_a_link_survives_the_leader_and_ends_with_its_owners_right(self) -> None:
         cluster = self.cluster
@@ -108,6 +109,18 @@ class Links(SandboxCase):
             cluster.skep("token", "revoke", "ann")
             self.assertEqual(visit(url).status, 403)
             wait_for(lambda: not echoes(sock), "the WebSocket ends")
+
+    def test_the_domain_of_functions_serves_sandboxes_only_by_force(self) -> None:
+        self.cluster.skep("setting", "set", "functions.domain", "apps.test")
+        for key in ("functions.domain", "sandboxes.domain"):
+            self.addCleanup(self.cluster.skep, "setting", "set", key, "")
+        with self.tools.sandbox() as box:
+            serve(box)
+            self.assertIn(b"--force", self.cluster.skep("setting", "set", "sandboxes.domain", "apps.test", check=False).stderr)
+            self.assertNotIn("apps.test", box.url(8000))
+            self.cluster.skep("setting", "set", "sandboxes.domain", "apps.test", "--force")
+            self.assertIn(".apps.test:", box.url(8000))
+            wait_for(lambda: visit(box.url(8000)).status == 200, "the gateway has the domain")
 
     def test_a_visit_keeps_a_sandbox_until_its_link_expires(self) -> None:
         self.cluster.deploy_python("brief", COUNTER, **{**OPEN, "sandbox": "{max: 1, idle: 10s}"})

@@ -16,6 +16,7 @@ import subprocess
 import sys
 import termios
 import unittest
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import COMMAND_SECONDS, DENIED, FAILED, Cluster, ClusterCase, run, spawn, wait_for
@@ -284,7 +285,13 @@ class Sandboxes(SandboxCase):
     def test_a_link_opens_one_port_and_never_reaches_the_server(self) -> None:
         with self.tools.sandbox() as box:
             serve(box)
-            url, body = box.url(8000, "/a?b=c"), os.urandom(300000)
+            box.write("moved/index.html", "found")
+            self.assertRegex(box.url(8000), r"^http://127\.0\.0\.1:")
+            with urllib.request.urlopen(box.url(8000, "/moved"), timeout=COMMAND_SECONDS) as response:
+                self.assertEqual(response.read(), b"found")
+            answer = visit(box.url(8000), b"", Origin="http://127.0.0.1:1", Cookie="of_another_server=1")
+            self.assertEqual((answer.json.get("cookie"), answer.headers["set-cookie"], answer.headers["cache-control"]), (None, None, "no-store"))
+            url, body = visit(box.url(8000, "/a?b=c"), Sec_Fetch_Mode="navigate").headers["location"], os.urandom(300000)
             origin, link = url.partition("/a?")[0], url.rpartition("=")[2]
             answer = visit(url, body, Origin=origin, Referer=url, Cookie=f"skep-link={link}; own=1", Authorization=f"Bearer {self.web['token']}")
             self.assertNotIn(b"skep", answer.body)

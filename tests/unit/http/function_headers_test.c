@@ -135,6 +135,19 @@ static void the_functions_framing_is_dropped(void **state)
                     (struct function_header_rules){0}, "upgrade: websocket|");
 }
 
+static void a_redirect_keeps_the_link_only_on_its_host(void **state)
+{
+    const struct function_header_rules rules = {.sandbox_port = 80, .query_link = "L"};
+    (void)state;
+    response_expect("HTTP/1.1 302 X\r\nLocation: http://localhost:80/a#b?\r\nLocation: /c\r\n\r\n",
+                    rules, "location: /a?skep-link=L#b?|location: /c|");
+    response_expect("HTTP/1.1 302 X\r\nLocation: //a\r\nLocation: /\\a\r\nLocation: /\t/a\r\n"
+                    "Location: http://a/\r\nLocation: /?a\r\n\r\n",
+                    rules,
+                    "location: //a|location: /\\a|location: /\t/a|location: http://a/|"
+                    "location: /?a&skep-link=L|");
+}
+
 static void the_date_of_an_images_files_validates_nothing(void **state)
 {
 #define IMAGE_DATE "Wed, 02 Jan 1980 00:00:00 GMT"
@@ -183,6 +196,7 @@ int main(void)
         cmocka_unit_test(skeps_credentials_never_reach_the_function),
         cmocka_unit_test(only_a_websocket_handshake_upgrades),
         cmocka_unit_test(the_functions_framing_is_dropped),
+        cmocka_unit_test(a_redirect_keeps_the_link_only_on_its_host),
         cmocka_unit_test(the_date_of_an_images_files_validates_nothing),
         cmocka_unit_test(a_cookie_stays_on_the_functions_host),
         cmocka_unit_test(a_long_connection_header_is_not_searched),
