@@ -44,7 +44,10 @@ class Buildah:
         return done.stdout.strip()
 
     def load(self, name: str, saved: str) -> None:
-        """`saved` is from debian_images.write_image."""
+        """`saved` is from debian_images.write_image. It gets a history, without which buildah reuses no step."""
+        path, created = pathlib.Path(saved, "config.json"), {"created": "2020-01-01T00:00:00Z"}
+        config = json.loads(path.read_text())
+        path.write_text(json.dumps(config | created | {"history": [created] * len(config["rootfs"]["diff_ids"])}))
         with tarfile.open(archive := self.folder / "image.tar", "w") as tar:
             for file in os.listdir(saved):
                 tar.add(os.path.join(saved, file), file)
