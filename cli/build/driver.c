@@ -15,7 +15,8 @@
 
 #include <string.h>
 
-#define BIND_SOURCE "/source" /* in the image that has the files of a bind mount */
+#define BIND_SOURCE "/source"   /* in the image that has the files of a bind mount */
+enum { ENTRY_BYTES = 8 << 10 }; /* about what a file takes beside its content */
 
 /* Here, a NULL image is an image without files. */
 struct built_stage {
@@ -210,7 +211,7 @@ static struct status layer_resolve(struct driver *r, struct step_layer *l,
         return status_ok();
     }
     const struct step *last = &l->steps[l->count - 1];
-    l->needs.disk_bytes = f->disk_bytes > 0 ? f->disk_bytes : 1;
+    l->needs.disk_bytes = f->disk_bytes > 0 ? f->disk_bytes : STEP_DISK_USUAL;
     if (last->kind == STEP_RUN) {
         return command_resolve(r, l, last);
     }
@@ -221,7 +222,8 @@ static struct status layer_resolve(struct driver *r, struct step_layer *l,
     }
     l->files = (struct step_files){.folder = &r->deployment->code->files, .source = &last->source};
     TRY(step_blame(r, last, step_files_hash(&l->files, r->planning->arena, r->planning->msg)));
-    l->needs.disk_bytes = l->files.bytes > STEP_MEMORY_COPY_BYTES_MAX ? l->needs.disk_bytes : 0;
+    const uint64_t bytes = l->files.bytes + last->source.files_count * ENTRY_BYTES;
+    l->needs.disk_bytes = bytes > STEP_MEMORY_COPY_BYTES_MAX ? l->needs.disk_bytes : 0;
     return status_ok();
 }
 
@@ -287,6 +289,7 @@ static void builder_prepare(const struct driver *r, const struct step_layer *l, 
         reruns = step_files_request(&r->deployment->code->files, &l->steps[i].source) || reruns;
     }
     if (reruns) {
+        builder_hold_close(&r->deployment->installer);
         builder_rerun(NULL, BUILDER_BUILD);
     }
 }

@@ -12,7 +12,7 @@
 
 #include <errno.h>
 
-enum { ENTRY_BYTES = 8 << 10, PIECE_BYTES = 256 << 10 };
+enum { PIECE_BYTES = 256 << 10 };
 
 static bool is_on_disk(const struct step_file *file)
 {
@@ -36,7 +36,7 @@ static struct status file_describe(struct step_files *f, size_t at, struct buffe
         e->modified = st.st_mtim;
         TRY(large_file_digest(f->folder, e, hex, msg));
     }
-    f->bytes += ENTRY_BYTES + e->size;
+    f->bytes += e->size;
     TRY(buffer_printf(out, "%s%c%s%c%o %s %zu ", file->name, 0,
                       file->link != NULL ? file->link : "", 0, file->mode, hex,
                       file->content.size));

@@ -12,7 +12,7 @@ struct step_files {
     const struct step_source *source;
     struct package_entry *entries; /* of each file, as it was when it was hashed */
     struct digest digest;          /* of the names, modes, links and contents, but not the times */
-    uint64_t bytes;                /* about what the files take on a disk */
+    uint64_t bytes;                /* of the contents */
 };
 
 /* The caller sets folder and source. NOT_FOUND, DENIED, CONFLICT, IO. */

@@ -20,6 +20,9 @@ enum {
     BUILDER_WAIT_MS = 60 * 1000,
 };
 
+static const char disk_advice[] =
+    "; for a larger disk, raise resources.disk or the setting builder.disk";
+
 struct step_sandbox {
     struct step_planning *planning;
     struct step_layer *layer;
@@ -84,10 +87,9 @@ static struct exec_message request_make(const struct step_sandbox *b, const stru
 
 static void output_show(struct step_sandbox *b, const uint8_t *text, size_t size)
 {
-    static const char disk[] =
-        "; for a larger disk, raise resources.disk or the setting builder.disk",
-                      network[] = "; the setting builder.egress says which hosts a step can reach";
-    static const struct pair signs[] = {{.key = "o space left on device", .value = disk},
+    static const char network[] = "; the setting builder.egress says which hosts a step can reach";
+    static const struct pair signs[] = {{.key = "o space left on device", .value = disk_advice},
+                                        {.key = "enough free space", .value = disk_advice},
                                         {.key = "Temporary failure", .value = network},
                                         {.key = "Could not resolve", .value = network},
                                         {.key = "etwork is unreachable", .value = network}};
@@ -245,7 +247,14 @@ struct status step_sandbox_run(struct step_planning *p, struct step_layer *l,
         if (builder_hold_interrupted()) {
             return status_fail(p->msg, STATUS_CANCELED, "interrupted");
         }
-        if ((s.code != STATUS_NOT_FOUND && s.code != STATUS_UNAVAILABLE) || tries == TRIES_MAX) {
+        if (s.code == STATUS_FAILED && b.advice == disk_advice &&
+            l->needs.disk_bytes == STEP_DISK_USUAL) {
+            (void)fputs("skep: the disk is full; asking for a larger one to repeat the step\n",
+                        stderr);
+            l->needs.disk_bytes = STEP_DISK_LARGER;
+            continue;
+        }
+        if ((s.code != STATUS_NOT_FOUND && s.code != STATUS_UNAVAILABLE) || tries >= TRIES_MAX) {
             return s.code == STATUS_NOT_FOUND ? status_of(STATUS_FAILED) : s;
         }
         (void)fputs("skep: repeating the step: ", stderr);

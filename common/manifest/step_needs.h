@@ -5,7 +5,7 @@
  * change each other's builder. The needs are these fields of a function_spec:
  *
  *     builds_for           the owner of the step cache: a function, or step_needs_shared_owner
- *     disk_bytes           the least size of the disk; 0: the step only copies a few files
+ *     disk_bytes           the least size of the disk, or STEP_DISK_*; 0 for a small copy
  *     memory_limit_bytes   the least memory limit
  *     egress               any entry asks for the builders' egress
  *     volumes              one entry, whose `cache` is the function that has the cache directories
@@ -19,6 +19,9 @@
 
 #include "proto/message.h"
 
+/* The usual disk is a quarter of the builders' largest, so that concurrent steps leave space for their
+ * layers in the namespace's share. A step that has filled it asks for the larger. */
+enum { STEP_DISK_USUAL = 1, STEP_DISK_LARGER = 2 };
 enum { STEP_MEMORY_COPY_BYTES_MAX = 32 << 20 }; /* that a step may copy without a disk */
 
 /* The builder's name. INVALID or LIMIT if builds_for is invalid or has a long namespace; NOMEM. */

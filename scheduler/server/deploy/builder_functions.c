@@ -106,7 +106,8 @@ static struct status installer_fill(const struct catalog *c, const struct builde
     return status_ok();
 }
 
-/* Without a setting, a step may use more CPU and memory than it reserves. usual_bytes is its default memory limit. */
+/* Without a setting, a step may use more CPU and memory than it reserves. usual_bytes is its
+ * default memory limit. */
 static void step_sizes_fill(const struct core *c, uint64_t usual_bytes, struct builder_template *t)
 {
     const struct catalog *k = core_catalog(c);
@@ -115,9 +116,9 @@ static void step_sizes_fill(const struct core *c, uint64_t usual_bytes, struct b
     if (t->needs->disk_bytes == 0) {
         f->disk_bytes = 0;
         f->memory_bytes = COPY_MEMORY_BYTES;
-    } else if (catalog_setting_find(k, BUILDER_SETTINGS "disk", "")[0] == '\0' &&
-               t->needs->disk_bytes > f->disk_bytes) {
-        f->disk_bytes = t->needs->disk_bytes;
+    } else if (catalog_setting_find(k, BUILDER_SETTINGS "disk", "")[0] == '\0') {
+        f->disk_bytes /= t->needs->disk_bytes == STEP_DISK_USUAL ? 4 : 1;
+        f->disk_bytes = t->needs->disk_bytes > f->disk_bytes ? t->needs->disk_bytes : f->disk_bytes;
     }
     if (catalog_setting_find(k, BUILDER_SETTINGS "cpu", "")[0] == '\0') {
         f->cpu_millis = f->disk_bytes > 0 ? f->cpu_millis / 2 : COPY_CPU_MILLIS;
@@ -134,12 +135,16 @@ static void step_sizes_fill(const struct core *c, uint64_t usual_bytes, struct b
     instance_sizes_apply_quotas(c, f);
 }
 
-/* A step gets the largest disk at once, because a repeated command may cost many minutes. */
 static struct status step_fill(const struct server *s, struct builder_template *t,
                                struct errmsg *msg)
 {
     const struct function_spec *needs = t->needs;
     struct function_spec *f = &t->spec;
+    if (needs->disk_bytes == STEP_DISK_LARGER &&
+        catalog_setting_find(core_catalog(s->core), BUILDER_SETTINGS "disk", "")[0] != '\0') {
+        return status_fail(msg, STATUS_FAILED,
+                           "needs a larger disk; raise the setting builder.disk");
+    }
     if (needs->gpu_count > 0) { /* The nodes of builder.nodes may have none. */
         f->require = needs->require;
         f->require_count = needs->require_count;

@@ -96,6 +96,13 @@ class Steps(StepCase):
         self.assertEqual(self.shell("fails", "cat /age"), "old")
         self.assertEqual(self.build(self.app("fails", "RUN echo new > /age\n")), [])
 
+    def test_a_step_that_fills_its_disk_gets_a_larger_one(self) -> None:
+        self.cluster.skep("setting", "set", "builder.disk", "")
+        self.addCleanup(self.cluster.skep, "setting", "set", "builder.disk", "256Mi")
+        said = self.fails(FAILED, "deploy", self.app("full", "RUN df -m /; echo No space left on device; false\n"), says="raise resources.disk")
+        first, second = map(int, re.findall(r"(?m)^overlay +(\d+)", said))
+        self.assertGreater(second, first * 3)
+
     def test_an_interrupted_build_keeps_its_finished_steps(self) -> None:
         for args in [], ["--remote"]:
             folder = self.app("stops", f"RUN echo {args}\n{WAITS}")

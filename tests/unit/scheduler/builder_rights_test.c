@@ -143,10 +143,10 @@ static void steps_are_refused_where_no_node_has_a_writable_root(void **state)
     struct world *w = held(state, BUILDER_BUILD);
     const struct function_spec builder = {.name = STEP, .builder = BUILDER_STEP};
     struct errmsg msg;
-    node_find(w->core, "a1")->writable_root = false;
+    node_find(w->core, "n1")->writable_root = false;
     assert_int_equal(builder_root_check(w->core, w->now, &builder, &msg).code, STATUS_UNSUPPORTED);
     assert_non_null(strstr(msg.text, "Run an agent as root"));
-    node_find(w->core, "a1")->writable_root = true;
+    node_find(w->core, "n1")->writable_root = true;
     assert_int_equal(builder_root_check(w->core, w->now, &builder, &msg).code, STATUS_OK);
 }
 
