@@ -402,7 +402,8 @@ static int image_check(const struct run *r, const struct deployment *d)
 {
     struct arena a = {0};
     const char *image = d->spec.image;
-    const bool there = image[0] == '\0' || deployment_image_find(d, image, &a) != NULL;
+    const bool there =
+        image[0] == '\0' || layer_name_is(image) || deployment_image_find(d, image, &a) != NULL;
     arena_close(&a);
     if (!there) {
         (void)fprintf(stderr,

@@ -19,8 +19,8 @@
 
 #include "proto/message.h"
 
-/* The usual disk is a quarter of the builders' largest, so that concurrent steps leave space for their
- * layers in the namespace's share. A step that has filled it asks for the larger. */
+/* The usual disk is a quarter of the builders' largest, so that concurrent steps leave space for
+ * their layers in the namespace's share. A step that has filled it asks for the larger. */
 enum { STEP_DISK_USUAL = 1, STEP_DISK_LARGER = 2 };
 enum { STEP_MEMORY_COPY_BYTES_MAX = 32 << 20 }; /* that a step may copy without a disk */
 

@@ -149,6 +149,18 @@ class Steps(StepCase):
         self.assertEqual(self.build(folder, "--rebuild"), [2])
         self.assertEqual(self.shell("left", "cat /stamp"), self.shell("right", "cat /stamp"))
 
+    def test_skep_run_builds_in_its_private_cluster(self) -> None:
+        folder = self.app("private", "", Dockerfile="FROM scratch\nCOPY --chmod=755 root /\nRUN echo built > /seen\n")
+        for path, entry in busybox_files().items():
+            if entry.mode == 0o755:
+                file = folder / "root" / path.replace("busybox", "sh")
+                file.parent.mkdir(parents=True, exist_ok=True)
+                file.write_bytes(entry.data)
+        environ = {**self.cluster.environ, "XDG_STATE_HOME": self.cluster.folder}
+        done = self.cluster.skep("run", folder, "--idle", "1s", "--data", "read x < /seen; echo $x", env=environ, timeout=BUILD_SECONDS)
+        self.assertEqual(done.stdout.strip(), b"built")
+        wait_for(lambda: not os.path.exists(f"{self.cluster.folder}/skep/run"), "the private cluster has stopped", BUILD_SECONDS)
+
     def test_concurrent_builds_keep_their_own_files(self) -> None:
         names = [f"many{i}" for i in range(4)]
         folders = [self.app(name, "RUN --mount=source=own,target=/own cp /own /seen\n", own=name) for name in names]
