@@ -26,7 +26,7 @@ skep_library(cell_builder
     walls.c
     workdir.c
     writable_root.c
-  LINK agent_layer cell_parts cell_filter cell_sentry skep_runner_protocol)
+  LINK agent_layer cell_parts cell_filter cell_sentry skep_rootfs skep_runner_protocol)
 
 # Static where it can be: starting it is part of starting a cell, and the dynamic linker would be half of that.
 skep_program(skep-cell SOURCES main.c common/instance_folder.c common/cell_spec.c LINK cell_builder)

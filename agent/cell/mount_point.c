@@ -2,35 +2,20 @@
 
 #include "agent/cell/common/cell.h"
 #include "common/cleanup.h"
+#include "common/rootfs/root_open.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
-
-enum { RESOLVE_TRIES_MAX = 64 };
-
-/* The kernel gives up on ".." if anything on the host was renamed or mounted meanwhile. */
-int mount_point_open(int root_fd, const char *path, uint64_t flags, uint64_t resolve)
-{
-    const struct open_how how = {.flags = flags | O_PATH | O_CLOEXEC,
-                                 .resolve = resolve | RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-    int fd, tries = 0;
-    do {
-        fd = (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
-    } while (fd < 0 && errno == EAGAIN && ++tries < RESOLVE_TRIES_MAX);
-    return fd;
-}
 
 /* Makes the last component of the path a file of that type. Its parent exists. */
 static bool entry_make(int root_fd, char *path, mode_t type, uint64_t flags, uint32_t owner)
 {
     struct stat st;
-    AUTO_CLOSE int found = mount_point_open(root_fd, path, flags, 0);
+    AUTO_CLOSE int found = root_open_path(root_fd, path, flags, 0);
     if (found >= 0 && fstat(found, &st) == 0 && (st.st_mode & S_IFMT) == type) {
         return true;
     }
@@ -40,7 +25,7 @@ static bool entry_make(int root_fd, char *path, mode_t type, uint64_t flags, uin
     char *slash = strrchr(path, '/');
     const char *name = slash + 1;
     *slash = '\0';
-    AUTO_CLOSE int parent = mount_point_open(root_fd, slash == path ? "/" : path, O_DIRECTORY, 0);
+    AUTO_CLOSE int parent = root_open_path(root_fd, slash == path ? "/" : path, O_DIRECTORY, 0);
     *slash = '/';
     return parent >= 0 &&
            (unlinkat(parent, name, 0) == 0 || errno == ENOENT ||

@@ -1,7 +1,5 @@
 /* Creates mount points in a root whose links are not trusted. No path leads out of that root.
  *
- * Each function fails with false or -1, and errno.
- *
  * Thread: any; no state. */
 #ifndef AGENT_CELL_MOUNT_POINT_H
 #define AGENT_CELL_MOUNT_POINT_H
@@ -9,10 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Returns an O_PATH descriptor. The flags are further ones for openat2(2). */
-int mount_point_open(int root_fd, const char *path, uint64_t flags, uint64_t resolve);
 /* Creates the absolute path and its parents, and replaces files of another type. With O_NOFOLLOW
- * in `flags`, it also replaces a final link. */
+ * in `flags`, it also replaces a final link. False with errno. */
 bool mount_point_make(int root_fd, const char *path, bool is_file, uint64_t flags, uint32_t owner);
 
 #endif

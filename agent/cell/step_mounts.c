@@ -5,10 +5,10 @@
 #include "agent/cell/mount_point.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/rootfs/root_open.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 enum { INDEX_BYTES = 32, FIRST_CONTENT_BYTES_MAX = 16 << 10 };
+enum { LOCK_PAUSE_US = 20 * 1000, LOCK_PAUSES_MAX = 500 };
 
 /* ---- Files ---- */
 
@@ -66,7 +67,27 @@ static int directory_open(int parent, const char *name)
                : -1;
 }
 
-/* The owners are stored as in any other cache volume. */
+/* Locks a cache directory until the process ends; EAGAIN if another step keeps it. The wait is for
+ * a build's previous step, which may still be stopping. A record lock belongs to the process, so a
+ * step can mount one directory twice. No directory's name begins with a dot. */
+static bool cache_lock(int volume, const char *directory)
+{
+    static unsigned pauses; /* for all directories together */
+    char name[CELL_STRING_BYTES_MAX];
+    (void)snprintf(name, sizeof name, ".%s", directory);
+    AUTO_CLOSE int fd =
+        openat(volume, name, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+    while (fd >= 0 && lockf(fd, F_TLOCK, 0) != 0) {
+        if (errno != EAGAIN || ++pauses > LOCK_PAUSES_MAX) {
+            return false;
+        }
+        (void)usleep(LOCK_PAUSE_US);
+    }
+    return fd_steal(&fd) >= 0;
+}
+
+/* The owners are stored as in any other cache volume. An empty directory stands in for one that is
+ * in use. */
 static int cache_open(const struct step_mounts *s, const char *source)
 {
     char volume[CELL_STRING_BYTES_MAX];
@@ -75,9 +96,13 @@ static int cache_open(const struct step_mounts *s, const char *source)
     (void)snprintf(volume, sizeof volume, "%.*s", (int)(slash - source), source);
     AUTO_CLOSE int ids = id_map_open(&map, &map);
     AUTO_CLOSE int tree = ids >= 0 ? mount_staging_clone(volume, 0) : -1;
-    return tree >= 0 && id_map_apply(ids, tree) && tree_place(tree, "volume")
-               ? directory_open(tree, slash + 1)
-               : -1;
+    if (tree < 0 || !id_map_apply(ids, tree) || !tree_place(tree, "volume")) {
+        return -1;
+    }
+    if (cache_lock(tree, slash + 1)) {
+        return directory_open(tree, slash + 1);
+    }
+    return errno == EAGAIN ? directory_open(AT_FDCWD, "tmp") : -1;
 }
 
 /* Even a read-only mount has an upper directory, for the mount points inside it. */
@@ -96,7 +121,7 @@ static int image_open(const struct step_mounts *s, size_t index)
                               ? open(IMAGE_OVERLAY_POINT, O_PATH | O_CLOEXEC)
                               : -1;
     const char *path = all[index].source[0] != '\0' ? all[index].source : "/";
-    return root >= 0 ? mount_point_open(root, path, 0, 0) : -1;
+    return root >= 0 ? root_open_path(root, path, 0, 0) : -1;
 }
 
 static int source_open(const struct step_mounts *s, size_t index)
@@ -171,7 +196,7 @@ static int point_open(const struct step_mounts *s, int root_fd, size_t index)
     struct stat st;
     return fstat(s->trees[index], &st) == 0 &&
                    mount_point_make(root_fd, m->target, !S_ISDIR(st.st_mode), flags, s->first_id)
-               ? mount_point_open(root_fd, m->target, flags, 0)
+               ? root_open_path(root_fd, m->target, flags, 0)
                : -1;
 }
 
@@ -194,7 +219,7 @@ static const char *covered_find(const struct cell_spec *spec, int root_fd)
     enum { OWN = sizeof own / sizeof own[0] };
     for (size_t i = 0; i < OWN + spec->mounts_count; i++) {
         const char *path = i < OWN ? own[i] : spec->mounts[i - OWN].target;
-        AUTO_CLOSE int fd = mount_point_open(root_fd, path, 0, RESOLVE_NO_XDEV);
+        AUTO_CLOSE int fd = root_open_path(root_fd, path, 0, RESOLVE_NO_XDEV);
         if (fd < 0) {
             return path;
         }

@@ -7,11 +7,11 @@
 #include "agent/cell/workdir.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/rootfs/root_open.h"
 #include "proto/volumes.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,7 +42,7 @@ static struct status target_make(int root_fd, const struct cell_mount *m, uint32
 {
     struct stat st;
     if (m->volume != 0) {
-        AUTO_CLOSE int fd = mount_point_open(root_fd, m->target, 0, RESOLVE_NO_SYMLINKS);
+        AUTO_CLOSE int fd = root_open_path(root_fd, m->target, 0, RESOLVE_NO_SYMLINKS);
         if (fd < 0 && errno == ELOOP) {
             return status_fail(msg, STATUS_INVALID,
                                "step mount %.160s: is behind a symbolic link in the image",

@@ -17,6 +17,6 @@ skep_library(agent_gpu
     parked.c
     soname.c
     usable.c
-  LINK skep_message skep_config PkgConfig::jansson Threads::Threads ${CMAKE_DL_LIBS})
+  LINK skep_message skep_config skep_rootfs PkgConfig::jansson Threads::Threads ${CMAKE_DL_LIBS})
 
 add_subdirectory(park)

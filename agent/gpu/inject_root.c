@@ -3,16 +3,15 @@
 #include "agent/gpu/inject_internal.h"
 #include "common/cleanup.h"
 #include "common/log.h"
+#include "common/rootfs/root_open.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <linux/openat2.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 enum { LINKS_MAX = 8, TARGET_BYTES = 256 };
@@ -34,14 +33,12 @@ bool inject_root_shows(const char *path)
 static bool layer_find(const struct cell_spec *spec, const char *path, size_t *layer,
                        char out[static PATH_MAX])
 {
-    const struct open_how how = {.flags = O_PATH | O_NOFOLLOW | O_CLOEXEC,
-                                 .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_SYMLINKS};
     while (*layer <= spec->root_layers_count) {
         const char *top =
             *layer < spec->root_layers_count ? spec->root_layers[*layer].source : spec->root;
         AUTO_CLOSE int root = open(top, O_PATH | O_CLOEXEC);
         AUTO_CLOSE int fd =
-            root >= 0 ? (int)syscall(SYS_openat2, root, path, &how, sizeof how) : -1;
+            root >= 0 ? root_open_path(root, path, O_NOFOLLOW, RESOLVE_NO_SYMLINKS) : -1;
         struct stat st;
         ++*layer;
         if (fd >= 0 || errno != ENOENT) {

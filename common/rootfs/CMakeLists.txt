@@ -2,5 +2,6 @@
 skep_library(skep_rootfs
   SOURCES
     accounts.c
+    root_open.c
     root_path.c
   LINK skep_message skep_common)

@@ -17,6 +17,6 @@ skep_library(snapshot_checkpoint
     tree.c
     volumes.c
     xsave.c
-  LINK agent_layer snapshot_state)
+  LINK agent_layer skep_rootfs snapshot_state)
 
 skep_program(skep-checkpoint SOURCES main.c LINK snapshot_checkpoint)

@@ -2,18 +2,15 @@
 
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/rootfs/root_open.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
-
-enum { RESOLVE_TRIES_MAX = 64 };
 
 int proc_open(pid_t pid, const char *name, int flags)
 {
@@ -24,17 +21,8 @@ int proc_open(pid_t pid, const char *name, int flags)
 
 int proc_open_inside(pid_t pid, const char *path)
 {
-    const struct open_how how = {.flags = O_PATH | O_NOFOLLOW | O_CLOEXEC,
-                                 .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
     AUTO_CLOSE int root = proc_open(pid, "root", O_PATH);
-    /* The kernel gives up on ".." after any rename or mount on the host. */
-    for (int i = 0; root >= 0 && i < RESOLVE_TRIES_MAX; i++) {
-        const int fd = (int)syscall(SYS_openat2, root, path, &how, sizeof how);
-        if (fd >= 0 || errno != EAGAIN) {
-            return fd;
-        }
-    }
-    return -1;
+    return root >= 0 ? root_open_path(root, path, O_NOFOLLOW, 0) : -1;
 }
 
 bool proc_path_leads_to(pid_t pid, const char *path, dev_t device, uint64_t inode)

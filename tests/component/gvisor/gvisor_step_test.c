@@ -12,6 +12,8 @@
 #include "common/runner/step_sandbox.h"
 #include "tests/component/cell/harness.h"
 
+#include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -146,6 +148,36 @@ static void a_layer_gets_only_what_the_step_wrote(void **state)
     assert_int_equal(close(secrets), 0);
 }
 
+static void a_step_locks_its_cache_until_it_ends(void **state)
+{
+    (void)state;
+    step_open(": >/a/file; test -e /b/file; trap exit TERM; echo ready; sleep 100 & wait");
+    mount_add(CELL_STEP_CACHE, host_path("cache/apt"), "/a");
+    mount_add(CELL_STEP_CACHE, host_path("cache/apt"), "/b");
+    harness_start(&h);
+    harness_wait_log(&h, "ready");
+    const int lock = open(host_path("cache/.apt"), O_RDWR | O_CLOEXEC);
+    const bool was_free = lockf(lock, F_TLOCK, 0) == 0;
+    assert_int_equal(kill(h.process.pid, SIGTERM), 0);
+    harness_wait_ended(&h);
+    harness_close(&h);
+    assert_false(was_free);
+    assert_int_equal(lockf(lock, F_LOCK, 0), 0);
+    assert_int_equal(close(lock), 0);
+}
+
+static void a_cache_in_use_is_replaced_by_an_empty_directory(void **state)
+{
+    (void)state;
+    step_open("test ! -e /a/old; : >/a/new; test $(stat -c %a:%u:%g /a) = 750:33:34");
+    mount_add(CELL_STEP_CACHE, host_path("cache/apt"), "/a");
+    on_host("mkdir cache/apt; : >cache/apt/old; : >cache/.apt");
+    const int lock = open(host_path("cache/.apt"), O_RDWR | O_CLOEXEC);
+    assert_int_equal(lockf(lock, F_TLOCK, 0), 0);
+    expect_end("exit code 0", "test $(ls cache/apt) = old; test -z \"" LAYER "\"");
+    assert_int_equal(close(lock), 0);
+}
+
 static void a_step_without_mounts_sees_the_files_of_its_image(void **state)
 {
     (void)state;
@@ -185,11 +217,16 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_read_only_root_shows_the_whole_stack),
         cmocka_unit_test(a_layer_gets_only_what_the_step_wrote),
+        cmocka_unit_test(a_step_locks_its_cache_until_it_ends),
         cmocka_unit_test(a_step_without_mounts_sees_the_files_of_its_image),
         cmocka_unit_test(a_step_may_have_no_image),
         cmocka_unit_test(a_mount_that_cannot_work_is_named),
     };
-    const int failed = cmocka_run_group_tests_name("cell", tests, NULL, NULL);
+    const struct CMUnitTest slow[] = {
+        cmocka_unit_test(a_cache_in_use_is_replaced_by_an_empty_directory),
+    };
+    int failed = cmocka_run_group_tests_name("cell", tests, NULL, NULL);
+    failed += cmocka_run_group_tests_name("cell only", slow, NULL, NULL);
     runsc = "/usr/bin/runsc";
     return failed + cmocka_run_group_tests_name("gvisor", tests, NULL, NULL);
 }
