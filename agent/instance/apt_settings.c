@@ -20,13 +20,21 @@ static const char *url_cut(char *line)
     return url[strspn(url, URL_CHARACTERS)] == '\0' ? url : NULL;
 }
 
+/* Takes only the first mirror of each archive. A later line may name a vendor's repository, with a
+ * token in its path. */
 static void mirror_take(char *line, struct apt_settings *out)
 {
+    char entry[APT_SETTINGS_BYTES];
     const char *url = url_cut(line);
-    const size_t used = strlen(out->mirrors);
-    if (url != NULL && (strstr(url, "/debian") != NULL || strstr(url, "/ubuntu") != NULL) &&
-        used + strlen(url) + 1 < sizeof out->mirrors) {
-        (void)snprintf(out->mirrors + used, sizeof out->mirrors - used, "%s ", url);
+    if (url == NULL) {
+        return;
+    }
+    const size_t used = strlen(out->mirrors), size = strlen(url);
+    (void)snprintf(entry, sizeof entry, "%.*s ", (int)size - (url[size - 1] == '/'), url);
+    const char *archive = strrchr(entry, '/');
+    if (archive != NULL && strstr("/debian /debian-security /ubuntu ", archive) != NULL &&
+        strstr(out->mirrors, archive) == NULL && used + strlen(entry) < sizeof out->mirrors) {
+        memcpy(out->mirrors + used, entry, strlen(entry) + 1);
     }
 }
 
