@@ -297,13 +297,13 @@ static const char *tool_package(struct build *b, const char *named, const char *
 }
 
 /* The author has chosen the tools of a laptop, but not those of a node. A project that also has
- * npm's lock file needs no other tool, unless it names one. */
+ * npm's lock file needs no other tool. */
 static bool tool_is_fetched(struct build *b, bool named)
 {
     const struct node_build *n = b->own;
     return build_has_tool(b, n->tool->program)
                ? named && builder_own() != BUILDER_NONE && build_has_tool(b, "npm")
-               : named || !exists(b, n->home, "package-lock.json");
+               : !exists(b, n->home, "package-lock.json");
 }
 
 /* `packageManager` decides between several lock files. */

@@ -107,7 +107,12 @@ static struct status tool_fetch(struct build *b, const char **path)
     (void)fprintf(stderr, "packages.npm: fetching %s\n", n->tool_package);
     WORDS_ADD(b, &command, "npm", "install", "--prefix", folder, "--ignore-scripts", "--no-audit",
               "--no-fund", "--no-update-notifier", n->tool_package);
-    TRY(build_run(b, "npm", folder, &command));
+    const struct status s = build_run(b, "npm", folder, &command);
+    if (s.code == STATUS_FAILED && build_has_tool(b, n->tool->program)) {
+        (void)fprintf(stderr, "warning: using the installed %s instead\n", n->tool->program);
+        return status_ok(); /* A private registry may lack the tool. */
+    }
+    TRY(s);
     const char *inherited = getenv("PATH");
     for (size_t i = 0; i < b->environment.count; i++) {
         if (strncmp(b->environment.items[i], "PATH=", strlen("PATH=")) == 0) {

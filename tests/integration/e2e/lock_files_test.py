@@ -248,6 +248,11 @@ class Node(LockedCase):
         write_files(folder, {"package.json": '{"dependencies": {"ofberry": "^1.1.0"}}'})
         self.fails(FAILED, "deploy", folder, says="yarn.lock is out of date")
 
+    def test_the_lock_file_of_npm_serves_if_the_named_tool_is_missing(self):
+        folder = self.project("both", "{npm: package.json}", {"package.json": '{"packageManager": "pnpm@9.15.4"}', "pnpm-lock.yaml": ""})
+        self.tool(folder, "npm", "install")
+        self.assertIn("package-lock.json is installed instead of pnpm-lock.yaml", self.deploy(folder, "--locked", "--build-env=PATH=/usr/bin")[1])
+
     def test_a_lock_file_without_its_tool_is_refused(self):
         folder = self.project("bun", "{npm: package.json}", {"package.json": "{}", "bun.lockb": "\0\1\0\0"})
         self.fails(USAGE, "deploy", folder, says="cannot install bun.lockb; run `bun install --production`")
