@@ -10,6 +10,7 @@
 #include "common/function/image_ref.h"
 #include "common/manifest/build_keys.h"
 #include "common/mem.h"
+#include "common/net/tls.h"
 
 #include <fcntl.h>
 #include <string.h>
@@ -18,7 +19,7 @@
 #define PATH_VARIABLE "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 enum { EXIT_DISK_TOO_SMALL = 28, EXIT_NO_TOOL = 69 }; /* of base_fetch.sh */
-enum { INSTALLER_WAIT_MS = 2 * 60 * 1000, SUITES_BYTES = 64 };
+enum { INSTALLER_WAIT_MS = 2 * 60 * 1000, DOWNLOADS_MAX = 64 };
 
 static const struct ecosystem ecosystem_base = {.name = "base", .lock_is_whole = true};
 
@@ -26,6 +27,7 @@ static const struct ecosystem ecosystem_base = {.name = "base", .lock_is_whole =
 struct extraction {
     struct deployment *deployment;
     const char *suite;
+    uint64_t wait_ms;
     struct name space;
     struct build build;
     struct deployment_layer layer;
@@ -41,7 +43,7 @@ static struct status hold_open(struct extraction *x, unsigned size, struct build
         const char *function =
             build_text(b, "%s/%s%s", x->space.text, builder_name(kind), builder_step_suffix(size));
         s = builder_hold_open(hold, x->deployment->client, qname_strip_default(function),
-                              INSTALLER_WAIT_MS, b->msg);
+                              x->wait_ms, b->msg);
     }
     return s;
 }
@@ -109,22 +111,41 @@ static bool stored_find(struct extraction *x)
     return x->layer.stored;
 }
 
+/* A base has the mirrors and certificates that its cluster and its deployer chose, so this machine
+ * keeps a copy for each cluster and namespace. */
+static struct status local_get(struct extraction *x)
+{
+    static struct digest downloaded[DOWNLOADS_MAX]; /* by this command */
+    static size_t count;
+    const struct client *client = x->deployment->client;
+    const char *ca = client_identity(client).ca_pem;
+    struct build *b = &x->build;
+    b->lock =
+        build_text(b, "%s %s %s", x->suite, x->space.text, ca != NULL ? ca : client_server(client));
+    TRY(layer_cache_key(b, false, &x->layer.key));
+    bool usable = x->deployment->cli->options.rebuild == 0;
+    for (size_t i = 0; i < DOWNLOADS_MAX; i++) {
+        usable = usable || digest_compare(&downloaded[i], &x->layer.key) == 0;
+    }
+    if (!usable || !layer_cache_find(b, &x->layer)) {
+        TRY(layer_make(x));
+        downloaded[count++ % DOWNLOADS_MAX] = x->layer.key;
+    }
+    return status_ok();
+}
+
 /* The namespace comes before this machine's cache, since someone else may have refreshed the base.
  * With --plan, the digest stays zero unless the namespace has the layer. */
 static struct status layer_get(struct extraction *x)
 {
-    static char refreshed[SUITES_BYTES]; /* The suites that this command has downloaded. */
     const struct options *o = &x->deployment->cli->options;
     TRY(layer_cache_key(&x->build, false, &x->layer.key));
     if ((o->rebuild == 0 && stored_find(x)) || o->plan != 0) {
         return status_ok();
     }
-    if ((o->rebuild != 0 && strstr(refreshed, x->suite) == NULL) ||
-        !layer_cache_find(&x->build, &x->layer)) {
-        TRY(layer_make(x));
-        const size_t used = strlen(refreshed);
-        (void)snprintf(refreshed + used, sizeof refreshed - used, "%s ", x->suite);
-    }
+    const struct digest key = x->layer.key;
+    TRY(local_get(x));
+    x->layer.key = key;
     x->layer.built = true;
     return status_ok();
 }
@@ -160,6 +181,7 @@ struct status base_image_get(struct step_planning *p, const char *name,
     struct extraction x = {
         .deployment = p->deployment,
         .suite = suite,
+        .wait_ms = p->wait_ms != 0 ? p->wait_ms : INSTALLER_WAIT_MS,
         .build = {.project = &project, .ecosystem = &ecosystem_base, .msg = p->msg, .lock = suite},
         .layer = {.kind = ecosystem_base.name, .name = LAYER_NAME}};
     const struct step configure = {.kind = STEP_RUN,

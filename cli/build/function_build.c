@@ -10,6 +10,8 @@
 
 #include <string.h>
 
+enum { FALLBACK_WAIT_MS = 60 * 1000 }; /* for an instance, if mmdebstrap can do the work */
+
 struct function_build {
     struct step_writer writer;
     const struct image_spec *image; /* so far; NULL: the function has no steps */
@@ -106,6 +108,7 @@ static struct status before_layers(void *data, struct project *p, bool *has_root
     if (way == DEBIAN_BY_MMDEBSTRAP) {
         return status_ok();
     }
+    f->writer.planning.wait_ms = way == DEBIAN_BY_EITHER ? FALLBACK_WAIT_MS : 0;
     const struct status s = root_build(f, p);
     *has_root = status_is_ok(s) || way == DEBIAN_BY_STEP || builder_hold_interrupted();
     if (!*has_root) {

@@ -194,10 +194,11 @@ static struct status sandbox_open(struct step_sandbox *b)
     struct name function;
     struct function_spec needs = l->needs;
     const bool in_builder = builder_own() != BUILDER_NONE;
+    const uint64_t wait_ms = b->planning->wait_ms != 0 ? b->planning->wait_ms : INSTANCE_WAIT_MS;
     const struct builder_order order = {
         .function = function.text,
-        .wait_ms = in_builder ? BUILDER_WAIT_MS + clock_now_us(clock_real()) % BUILDER_WAIT_MS
-                              : INSTANCE_WAIT_MS,
+        .wait_ms =
+            in_builder ? BUILDER_WAIT_MS + clock_now_us(clock_real()) % BUILDER_WAIT_MS : wait_ms,
         .needs = &needs,
         .options = {.image = l->parent, .mounts = l->mounts, .mounts_count = l->mounts_count}};
     TRY(step_needs_name(&needs, &function, b->planning->msg));

@@ -95,6 +95,7 @@ struct step_planning {
     struct deployment *deployment; /* its `spec` is the function's */
     struct arena *arena;
     struct errmsg *msg;
+    uint64_t wait_ms; /* for each instance, outside a builder; 0: the default */
 };
 
 /* Finds a base image, and gives its name, digest and configuration. A docker:// reference is pulled

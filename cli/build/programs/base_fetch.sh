@@ -76,6 +76,7 @@ find etc/apt -name '*.list' -exec cat {} + | sed 's, \[[^]]*\],,; s,://[^/]*@,:/
 rm -rf etc/apt/sources.list.d/* etc/apt/apt.conf.d/*mmdebstrap etc/hostname etc/resolv.conf dev/* var/cache/apt/*.bin var/lib/apt/lists/* \
     usr/share/locale/*/ usr/share/man/*/*
 find usr/share/doc -type f ! -name copyright -delete
+grep -q -e -security ../sources.list || echo 'warning: the base image gets no security updates; set DEBIAN_MIRROR and DEBIAN_SECURITY_MIRROR'
 mv ../sources.list etc/apt/sources.list
 cp usr/share/base-passwd/passwd.master etc/passwd
 cp usr/share/base-passwd/group.master etc/group
