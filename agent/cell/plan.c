@@ -110,7 +110,10 @@ static uint32_t add_mount(struct builder *b, const struct cell_spec *spec, size_
 static uint32_t add_volume(struct builder *b, const struct cell_mount *m, int inherited)
 {
     const uint32_t tree = (uint32_t)b->plan.trees_count++;
-    const uint32_t flags = ((m->volume & CELL_VOLUME_WRITE) != 0 ? (uint32_t)STEP_ALLOW_WRITE : 0) |
+    /* A function that mounts a directory above could put a link into the path after its check. */
+    const uint32_t nested = CELL_VOLUME_DIRECTORY | CELL_VOLUME_SUBDIRECTORY;
+    const uint32_t flags = ((m->volume & nested) == nested ? (uint32_t)STEP_NO_LINKS : 0) |
+                           ((m->volume & CELL_VOLUME_WRITE) != 0 ? (uint32_t)STEP_ALLOW_WRITE : 0) |
                            ((m->volume & CELL_VOLUME_EXEC) != 0 ? (uint32_t)STEP_ALLOW_EXEC : 0);
     add(b, (struct step){.kind = STEP_OPEN_TREE,
                          .path = m->source,

@@ -118,7 +118,7 @@ enum step_flags {
     STEP_DIRECTORIES = 64, /* FILTER: the cell mounts an operator's directory */
     STEP_ALLOW_WRITE = 128, /* OPEN_TREE, SECRETS: the mount stays writable */
     STEP_INTERFACES = 256,  /* FILTER: as in cell_spec */
-    STEP_NO_LINKS = 512,    /* ATTACH: the path must not contain a symbolic link */
+    STEP_NO_LINKS = 512,    /* OPEN_TREE, ATTACH: the path must not contain a symbolic link */
     STEP_NO_SET_ID = 1024,  /* FILTER: with volume_set_id_filter */
     STEP_TERMINAL = 2048,   /* FILTER: as in cell_spec */
 };

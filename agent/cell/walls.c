@@ -12,6 +12,7 @@
 #include "agent/cell/system_files.h"
 #include "agent/cell/writable_root.h"
 #include "common/check.h"
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/runner/runner_protocol.h"
 #include "common/runner/workstation.h"
@@ -90,14 +91,25 @@ static int do_PRIVATE_MOUNTS(struct builder *b, const struct step *s)
     return errno_of(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
 }
 
+/* Returns -1 with errno set on failure. */
+static int tree_clone(const struct step *s)
+{
+    const unsigned flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE;
+    if ((s->flags & STEP_NO_LINKS) == 0) {
+        return open_tree(AT_FDCWD, s->path, flags | AT_SYMLINK_NOFOLLOW);
+    }
+    const struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
+    AUTO_CLOSE int source = (int)syscall(SYS_openat2, AT_FDCWD, s->path, &how, sizeof how);
+    return source < 0 ? -1 : open_tree(source, "", flags | AT_EMPTY_PATH);
+}
+
 static int do_OPEN_TREE(struct builder *b, const struct step *s)
 {
     if (s->resource > 0) {
         b->trees[s->tree] = s->resource;
         return 0;
     }
-    int fd = open_tree(AT_FDCWD, s->path,
-                       OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE | AT_SYMLINK_NOFOLLOW);
+    int fd = tree_clone(s);
     b->trees[s->tree] = fd;
     if (fd < 0) {
         return errno == ENOENT && (s->flags & STEP_OPTIONAL) != 0 ? 0 : errno;

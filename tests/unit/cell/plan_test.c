@@ -287,12 +287,14 @@ static void volumes_are_attached_behind_the_old_root_and_written_on_request(void
     (void)state;
     mounts[2] = (struct cell_mount){
         .source = "/srv/cache", .target = "/models", .volume = CELL_VOLUME | CELL_VOLUME_WRITE};
-    mounts[3] = (struct cell_mount){
-        .source = "/srv/share", .target = "/data", .volume = CELL_VOLUME | CELL_VOLUME_EXEC};
+    mounts[3] = (struct cell_mount){.source = "/srv/share",
+                                    .target = "/data",
+                                    .volume = CELL_VOLUME | CELL_VOLUME_EXEC |
+                                              CELL_VOLUME_DIRECTORY | CELL_VOLUME_SUBDIRECTORY};
     spec.mounts_count = 4;
     build();
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/cache")->flags, STEP_ALLOW_WRITE);
-    assert_int_equal(step(STEP_OPEN_TREE, "/srv/share")->flags, STEP_ALLOW_EXEC);
+    assert_int_equal(step(STEP_OPEN_TREE, "/srv/share")->flags, STEP_ALLOW_EXEC | STEP_NO_LINKS);
     assert_true(at(STEP_DROP_OLD_ROOT, NULL) < at(STEP_ATTACH, "/models"));
     assert_int_equal(step(STEP_ATTACH, "/models")->flags, STEP_NO_LINKS);
     assert_true(at(STEP_ATTACH, "/data") < at(STEP_PROC, NULL));
