@@ -16,6 +16,8 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/submit.h"
+#include "scheduler/core/scaling/hold_notices.h"
+#include "scheduler/core/scaling/hold_starts.h"
 
 #include <string.h>
 
@@ -117,6 +119,19 @@ static struct status subdirectory_check(const struct asking *k, const char *chos
                              k->spec->name);
 }
 
+/* A timeout begins when the hold gets its instance, and the replicas do not know that time. */
+static bool outlasts(const struct asking *k, const struct job *open, uint32_t timeout_ms)
+{
+    const struct core *c = k->core;
+    if (open->running != NULL) {
+        return hold_timeout_left_us(c, c->gate.now, open->running) >= (int64_t)timeout_ms * 1000;
+    }
+    struct state_job content;
+    jobs_content(&c->catalog.jobs, open, k->arena, &content);
+    return hold_starts_find_waiting(c, open->id) != NULL && content.renewed_ms == 0 &&
+           content.timeout_ms >= timeout_ms;
+}
+
 struct status hold_requests_fill(struct core *c, const struct peer *p, const struct spawn *m,
                                  struct arena *a, struct command_spawn *out, struct errmsg *msg)
 {
@@ -140,8 +155,9 @@ struct status hold_requests_fill(struct core *c, const struct peer *p, const str
             : found);
     out->options = o;
     out->options_count = per_owner || hold_options_are_set(o);
-    out->extends =
-        m->timeout_ms != 0 && agent_renews(open) && core_cluster_version(c) >= HOLD_OPTIONS_VERSION;
+    out->extends = m->timeout_ms != 0 && agent_renews(open) &&
+                   core_cluster_version(c) >= HOLD_OPTIONS_VERSION &&
+                   (open == NULL || !outlasts(&k, open, m->timeout_ms));
     return status_ok();
 }
 

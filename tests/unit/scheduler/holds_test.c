@@ -382,6 +382,22 @@ static void a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens(void *
     has(w, "NOT_FOUND the sandbox has ended");
 }
 
+static void a_key_does_not_shorten_a_hold_that_started_late(void **state)
+{
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct spawn s = {.hold = HOLD_HANDLER, .key = "k", .timeout_ms = 5000};
+    user_spawn(w, 1, 7, &s);
+    world_run(w, 4000);
+    is_ready(w, 1);
+    held_report(w, 1, invocation_n(w, 1));
+    s.timeout_ms = 2000;
+    user_spawn(w, 1, 7, &s);
+    assert_null(strstr(w->text, "lease_renewal"));
+    s.timeout_ms = 6000;
+    user_spawn(w, 1, 7, &s);
+    left_is(w, "left_ms=6000");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -402,6 +418,7 @@ int main(void)
         TEST(an_older_agent_gets_no_options),
         TEST(options_are_checked),
         TEST(a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens),
+        TEST(a_key_does_not_shorten_a_hold_that_started_late),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
