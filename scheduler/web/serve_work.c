@@ -98,7 +98,11 @@ void serve_sandbox_call(struct exchange *x)
 static void on_save(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
-    if (exchange_expect(x, m, MESSAGE_REPLY)) {
+    const struct verdict v = verdict_of(m, MESSAGE_REPLY);
+    if (v.code == STATUS_LIMIT && v.retry_after_ms == 0) {
+        /* Clients repeat after a 429, and the files would not fit then either. */
+        exchange_problem(x, &(struct problem){.verdict = v, .status = 409});
+    } else if (exchange_expect(x, m, MESSAGE_REPLY)) {
         json_out_begin(&x->json, NULL, '{');
         json_out_bool(&x->json, "done", m->reply.detail.size > 0);
         json_out_end(&x->json, '}');

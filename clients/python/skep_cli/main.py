@@ -140,8 +140,8 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     add("-f", "--file", required=True, help="a file with the value; - is standard input")
 
     for name, run, summary in (("shell", shell.run_shell, "open a shell"), ("exec", shell.run_exec, "run a command")):
-        add = command(name, run, f"{summary} in a new instance of a function")
-        add("--timeout", metavar="TIME", type=_duration, default="12h", help="time limit of the instance")
+        add = command(name, run, f"{summary} in a new instance of a function, or in your sandbox with that ID")
+        add("--timeout", metavar="TIME", type=_duration, help="time limit of the instance (default: 12h)")
         add("--tty", action="store_true", help="give the command a terminal in any case")
         add("--saved", metavar="NAME", help="start with the files of your saved sandbox")
         add("--save-as", metavar="NAME", help="save the files if the command exits with 0" if name == "exec" else "save the files when the shell exits")

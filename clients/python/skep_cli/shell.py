@@ -1,10 +1,11 @@
-"""shell and exec: one command in a new instance of a function. Without termios, as on Windows, the terminal works line by line."""
+"""shell and exec: one command in a new or open sandbox. Without termios, as on Windows, the terminal works line by line."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
 import os
+import re
 import select
 import shutil
 import signal
@@ -15,7 +16,7 @@ from collections.abc import Iterator
 
 import skep
 
-from . import api, console
+from . import api, console, logs
 
 try:
     import termios
@@ -132,6 +133,34 @@ def _follow(process: skep.Process, keyboard: _Keyboard) -> int:
     return process.code
 
 
+def _sandbox(args: argparse.Namespace) -> skep.Sandbox:
+    if args.save_as is not None and not re.fullmatch(r"[a-z0-9][a-z0-9._-]{0,62}", args.save_as):
+        raise skep.Invalid("--save-as: use up to 63 lowercase letters, digits and ._-, and start with a letter or digit")
+    if not logs.is_id(args.name):
+        return api.client().function(api.plain_name(args.name)).sandbox(timeout=args.timeout or "12h", saved=args.saved, subdirectory=args.subdirectory)
+    if (args.saved, args.subdirectory, args.timeout) != (None, None, None):
+        raise skep.Invalid("--saved, --subdirectory and --timeout need a function's name, not an open sandbox")
+    return api.client().attach(args.name)
+
+
+def _hang_up(process: skep.Process) -> None:
+    """Ends the command of a sandbox that stays open. Nobody reads its further output."""
+    if process.code is None:
+        with contextlib.suppress(skep.Error, OSError):
+            skep._run(process._sandbox._ask(skep._BLOCKING, [("op", "io"), ("key", process._key), ("signal", 1), ("signals", 0xFFFFFFFF), ("drop", True)]))
+
+
+def _save(box: skep.Sandbox, name: str, cleanup: contextlib.ExitStack) -> None:
+    """After a failure, the sandbox has the only copy of the files."""
+    try:
+        box.save(name)
+    except skep.Error as error:
+        if not isinstance(error, skep.Gone):
+            cleanup.pop_all()
+            console.warn(f"skep: the sandbox stays open until it is idle; try python -m skep exec {box.id} --save-as {name} true")
+        raise
+
+
 def _command(words: list[str], args: argparse.Namespace, variables: dict[str, str]) -> int:
     has_terminal = args.tty or all(map(os.isatty, (0, 1, 2)))
     by_line = os.isatty(0) and not HAS_TERMIOS
@@ -139,9 +168,14 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
         variables = {**variables, "TERM": "dumb" if by_line else os.environ.get("TERM", "xterm")}
     if has_terminal and by_line:  # This console has shown the line already.
         words = ["sh", "-c", 'stty -echo 2>/dev/null; exec "$@"', "sh", *words]
-    with api.client().function(api.plain_name(args.name)).sandbox(timeout=args.timeout, saved=args.saved, subdirectory=args.subdirectory) as box:
+    with contextlib.ExitStack() as cleanup:
+        box = _sandbox(args)
         box.on_notice = lambda notice: _announce(box._notice_text(notice))
         process = skep.Process(box, words, variables if has_terminal else None, None, None)
+        if box.existing:
+            cleanup.callback(_hang_up, process)
+        else:
+            cleanup.enter_context(box)
         try:
             skep._run(process._ask(skep._BLOCKING, {"tty": has_terminal, "attached": True, **_size()}))
         except OSError as error:
@@ -154,7 +188,7 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
         if process.out_of_memory:
             console.warn(f"skep: the command ran out of memory ({process.out_of_memory}); raise resources.memory")
         if args.save_as is not None and (code == 0 or "PS1" in variables):  # A shell exits with the code of its last command.
-            box.save(args.save_as)
+            _save(box, args.save_as, cleanup)
         return code
 
 

@@ -1,12 +1,14 @@
 """Many sandboxes with their own saves and subdirectories, and renewals, across a leader change and a restart of the agent."""
 
+import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from buildah import busybox_files
-from cluster import wait_for
+from cluster import run, wait_for
 from debian_images import write_image
-from sandboxes_test import SandboxCase, skep
+from sandboxes_test import CLIENTS, OPEN, SandboxCase, Terminal, skep
 
 VOLUMES = "{/v: {shared: data, subdirectory: required}, /c: {cache: tools, size: 16Mi, subdirectory: owner}}"
 
@@ -51,3 +53,34 @@ class Options(SandboxCase):
             self.assertRegex(self.cluster.skep("sandbox", "list").stdout.decode(), r"running .* 5\dm")
             box.renew("1ms")
             self.assertRaisesRegex(skep.Gone, "its timeout has passed", box.run, "sleep 600")
+
+
+class OneNode(SandboxCase):
+    AGENTS = 1
+
+    def test_a_handler_with_a_subdirectory_takes_no_standby_instance_or_snapshot(self) -> None:
+        code = "import os\nAT_IMPORT = os.path.isdir('/v')\ndef handle(_): return [AT_IMPORT, os.path.isdir('/v')]\n"
+        self.cluster.deploy_python("warm", code, **OPEN, snapshot="memory", volumes="{/v: {shared: warm, subdirectory: required}}")
+        warm = self.client.function("warm")
+        self.assertEqual(warm.call(), [False, False])
+        wait_for(lambda: self.cluster.metric("skep_agent_standby_instances", "n1") > 0, "a standby instance", 90)
+        with warm.hold(subdirectory="ann") as held:
+            self.assertEqual(held.call(), [True, True])
+
+    def test_the_python_command_enters_a_sandbox_whose_save_failed(self) -> None:
+        program, environ = [sys.executable, "-B", "-m", "skep"], {**self.as_client, "PYTHONPATH": str(CLIENTS / "python")}
+
+        def execute(*words: str) -> subprocess.CompletedProcess[bytes]:
+            return run([*program, "exec", *words], input=b"", env=environ)
+
+        refused = execute("tools", "--save-as", "No/Name", "echo", "ran")
+        self.assertEqual((refused.returncode, refused.stdout), (2, b""))
+        self.cluster.skep("setting", "set", "namespaces.images", "8Mi")
+        self.assertIn(b"stays open", execute("tools", "--save-as", "work", "--", "sh", "-c", "head -c 4M /dev/urandom >large").stderr)
+        with self.client.attach(self.tools.sandboxes()[0].id) as box:
+            saved = execute(box.id, "--save-as", "work", "rm", "large")
+            self.assertEqual(saved.returncode, 0, saved.stderr)
+            with Terminal([*program, "exec", box.id, "--", "sh", "-c", "echo $$ >pid; echo up; exec sleep 600"], environ) as terminal:
+                terminal.type("", "up")
+                terminal.process.terminate()
+                wait_for(lambda: box.run("kill -0 $(cat pid)").code != 0, "the command's end")
