@@ -3,8 +3,16 @@
 #include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+
+static uint64_t holder_since_ms(const struct access *access, const char *name)
+{
+    const struct access_token *k = access_token_find(access, name);
+    const struct access_user *u = access_user_find(access, name);
+    return k != NULL ? k->since_ms : u != NULL ? u->since_ms : 0;
+}
 
 struct hold_choice hold_choice_of(const struct core *c, struct id128 hold, struct arena *a)
 {
@@ -19,7 +27,8 @@ struct hold_choice hold_choice_of(const struct core *c, struct id128 hold, struc
         o->saved[0] == '\0' ? NULL
                             : images_find_pinned(&c->catalog.images, content.function, o->image);
     return (struct hold_choice){*o, content.tenant,
-                                saved != NULL && saved->spec.run_count == 0 ? saved : NULL};
+                                saved != NULL && saved->spec.run_count == 0 ? saved : NULL,
+                                holder_since_ms(&c->catalog.access, content.tenant)};
 }
 
 bool hold_subdirectory_applies(const struct function_spec *spec, const struct volume_use *v)
@@ -32,7 +41,7 @@ bool hold_subdirectory_applies(const struct function_spec *spec, const struct vo
     return v->write || volume_is_cache(v);
 }
 
-/* No name contains a plus sign, so no owner can choose the directory of another. */
+/* No name contains @ or +, so nobody can choose another owner's directory. */
 static const char *subdirectory_of(const struct hold_choice *h, const struct volume_use *v,
                                    struct arena *a)
 {
@@ -40,8 +49,9 @@ static const char *subdirectory_of(const struct hold_choice *h, const struct vol
     if (!volume_is_per_owner(v)) {
         return chosen;
     }
-    char name[2 * NAME_BYTES_MAX + 2];
-    (void)snprintf(name, sizeof name, "%s%s%s", h->owner, chosen[0] != '\0' ? "+" : "", chosen);
+    char name[2 * NAME_BYTES_MAX + sizeof "@18446744073709551615+"];
+    (void)snprintf(name, sizeof name, "%s@%" PRIu64 "%s%s", h->owner, h->owner_since_ms,
+                   chosen[0] != '\0' ? "+" : "", chosen);
     return mem_must(arena_text(a, name, strlen(name)));
 }
 

@@ -10,6 +10,7 @@ struct hold_choice {
     struct hold_options options;
     const char *owner;                   /* NULL: the instance is not dedicated to a hold */
     const struct catalog_image *workdir; /* options.image, if it has only /app; otherwise NULL */
+    uint64_t owner_since_ms;             /* tells the owner from other holders of its name */
 };
 
 /* Decodes the options of that hold into the arena. All zeros if it has none, or is not known. */

@@ -450,6 +450,13 @@ class Sandboxes(SandboxCase):
             self.assertEqual(guest.function("desk").sandboxes(), [])
             with guest.function("desk").hold(subdirectory="ann") as held:
                 self.assertEqual(held.call(b"find /v /own -type f"), b"/v/a\n")
+                held.call(b"touch /own/private")
+        for verb, found in (("rotate",), b"private\n"), (("create", "--role", "invoker"), b""):
+            token = self.cluster.skep("token", *verb, "guest", "--in", "default").stdout.decode().strip()
+            with skep.Client(**{**self.web, "token": token}) as guest, guest.function("desk").sandbox(subdirectory="ann") as box:
+                self.assertEqual(box.run("ls /own", check=True).stdout, found)
+            self.cluster.skep("token", "revoke", "guest", "--in", "default")
+        self.assertRaises(skep.Invalid, self.tools.sandbox, subdirectory="")
         self.assertEqual(self.cluster.call("desk", "test ! -e /v; test ! -e /own"), b"")
         next(pathlib.Path(self.cluster.data).glob("shared-volumes/*/desks")).joinpath("link").symlink_to("ann")
         self.fails(FAILED, "exec", "desk", "--subdirectory", "link", "--", "true", says="could not start")
