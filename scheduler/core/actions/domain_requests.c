@@ -25,7 +25,8 @@ struct status make_domain_add(const struct action *a, struct command *out)
         renews || m->name[0] == '*' ? NULL : gateways_reserving(a->core, m->name);
     if (g != NULL) {
         return status_fail(a->msg, STATUS_CONFLICT,
-                           "skep-web %s has %s as a name of the API or below its functions.domain",
+                           "skep-web %s has %s as a name of the API or below its functions.domain "
+                           "or sandboxes.domain",
                            g->name.text, m->name);
     }
     out->type = COMMAND_DOMAIN_PUT;

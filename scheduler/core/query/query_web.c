@@ -78,7 +78,9 @@ static void why_host(const struct core *c, const char *function, const char *hos
     const struct gateway *g = gateways_reserving(c, host);
     line_say(&l, "the host %s is not served: ", host);
     if (g != NULL) {
-        line_say(&l, "skep-web %s has it as a name of the API or below its functions.domain",
+        line_say(&l,
+                 "skep-web %s has it as a name of the API or below its functions.domain "
+                 "or sandboxes.domain",
                  g->name.text);
     } else if (domains_covering(&c->catalog, host) != NULL) {
         line_say(&l, "it belongs to another namespace");
