@@ -1,5 +1,5 @@
-/* Images that the node makes itself. A draft is a part file (image_file.h) with a random name, which
- * the disk budget counts like a running fetch.
+/* Images that the node makes itself. A draft is a part file (image_file.h) with a random name,
+ * which the disk budget counts like a running fetch.
  *
  * Thread: the loop's. */
 #ifndef AGENT_ARTIFACT_IMAGE_DRAFT_H

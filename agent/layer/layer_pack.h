@@ -35,8 +35,8 @@ struct layer_packing {
     const atomic_bool *cancel;
 };
 
-/* LIMIT: over bytes_max. UNSUPPORTED: too many files or levels. CANCELED, IO, NOMEM. After a failure, the
- * caller discards the image. */
+/* LIMIT: over bytes_max. UNSUPPORTED: too many files or levels. CANCELED, IO, NOMEM. After a
+ * failure, the caller discards the image. */
 NODISCARD struct status layer_pack(const struct layer_packing *how, struct errmsg *msg);
 
 #endif

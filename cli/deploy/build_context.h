@@ -2,8 +2,8 @@
  *
  * The rules of .dockerignore are translated into those of .skepignore, so that a client neither
  * walks nor sends what they exclude. That may leave too much, such as empty directories, so
- * cli/build/programs/dockerfile.py applies the rules again. clients/python/skep_cli/ignore.py has the same
- * translation.
+ * cli/build/programs/dockerfile.py applies the rules again. clients/python/skep_cli/ignore.py has
+ * the same translation.
  *
  * Thread: one, blocking. */
 #ifndef CLI_DEPLOY_BUILD_CONTEXT_H

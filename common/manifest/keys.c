@@ -403,7 +403,9 @@ static const struct manifest_key volume_keys[] = {
      .help = "Mounts the directory or shared volume writable."},
     {SWITCH("exec", exec), .help = "Lets the function run programs and load libraries from it."},
     {TEXT("subdirectory", subdirectory), WORDS("required", "owner"),
-     .help = "Only sandboxes mount the volume, each [a subdirectory](../guides/sandboxes.md#give-each-customer-a-directory). With `owner`, its name begins with that of the sandbox's owner."},
+     .help = "Only sandboxes mount the volume, each "
+"[a subdirectory](../guides/sandboxes.md#give-each-customer-a-directory). "
+"With `owner`, its name begins with that of the sandbox's owner."},
     {0},
 };
 #undef RECORD

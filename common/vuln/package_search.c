@@ -86,7 +86,8 @@ static bool is_canceled(const struct search *s)
     return s->cancel != NULL && atomic_load(s->cancel);
 }
 
-/* Searches s->path, which is a file or a directory, and leaves it unchanged. It is opened as `name` in `parent`, since a running instance could put a link into the path. */
+/* Searches s->path, which is a file or a directory, and leaves it unchanged. It is opened as `name`
+ * in `parent`, since a running instance could put a link into the path. */
 static void tree_search(struct search *s, int parent, const char *name, unsigned depth)
 {
     const size_t size = strlen(s->path);

@@ -25,7 +25,8 @@ struct stored_use image_quota_use(const struct catalog *c, const char *space);
  * version that the namespace has already, always fit. Evictable layers count as free. */
 NODISCARD struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
                                           struct errmsg *msg);
-/* Whether a saved sandbox fits its share of a chunk store of that capacity, which may be below the quota. Only the leader checks this. LIMIT. Other images always fit. */
+/* Whether a saved sandbox fits its share of a chunk store of that capacity, which may be below the
+ * quota. Only the leader checks this. LIMIT. Other images always fit. */
 NODISCARD struct status image_quota_store_check(const struct catalog *c,
                                                 const struct image_spec *spec, uint64_t store_bytes,
                                                 struct errmsg *msg);

@@ -18,7 +18,8 @@
 
 /* Sets needed_ms of all images. `incoming` may be NULL; otherwise it counts as already put. */
 void image_uses_mark(const struct catalog *c, const struct image_spec *incoming);
-/* After that, also marks the steps in their grace period: between two steps, a build has no hold. */
+/* After that, also marks the steps in their grace period: between two steps, a build has no
+ * hold. */
 void image_uses_mark_recent_steps(const struct catalog *c);
 /* Marks, and lists the layers that may go at that Unix time, linked by evict_next. The least
  * recently used come first, and each comes before those that it lies on. */
