@@ -2,9 +2,9 @@
  * lower layers, it shows what the instance saw: contents, owners, modes, modification times, hard
  * links, deletions, and replaced or renamed directories.
  *
- * The overlay must be mounted with index=off and metacopy=off, and its processes must be stopped.
- * The packer needs root and no other program. It follows no link, and opens only directories and
- * regular files.
+ * The overlay must be mounted with index=off and metacopy=off. The packer needs root and no other
+ * program. It follows no link and never blocks on a special file, so a concurrent change can only
+ * make it fail, or make the layer inconsistent.
  *
  * Thread: any, blocking; no shared state. */
 #ifndef AGENT_LAYER_LAYER_PACK_H

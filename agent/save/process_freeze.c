@@ -16,8 +16,12 @@
 
 enum { STOP_MS_MAX = 5000, STOP_POLL_US = 200, PROCESSES_MAX = 1 << 20, PATH_BYTES = 64 };
 
+struct process {
+    pid_t pid, parent;
+};
+
 struct freeze {
-    struct buffer pids; /* parents come before their children */
+    struct buffer tree; /* of struct process; parents come before their children */
     uint64_t until_ms;  /* the end of all waiting for system calls */
     void (*fn)(void *data);
     void *data;
@@ -40,15 +44,19 @@ static pid_t thread_next(DIR *tasks)
     return 0;
 }
 
-/* waitpid would consume a signal that the thread is about to receive. */
-static bool has_stopped(DIR *tasks, pid_t thread)
+/* The state's letter in /proc, since waitpid would consume a signal that the thread is about to
+ * receive. X if the thread is gone or has another parent, as a stranger that reuses its ID would. */
+static char state_of(DIR *tasks, pid_t thread, pid_t parent)
 {
     char path[PATH_BYTES], text[128] = "";
     (void)snprintf(path, sizeof path, "%d/stat", (int)thread);
-    const char *end = file_read_path(dirfd(tasks), path, 0, text, sizeof text - 3) > 0
+    const char *end = file_read_path(dirfd(tasks), path, 0, text, sizeof text - 4) > 0
                           ? strrchr(text, ')')
                           : NULL;
-    return end == NULL || strchr("tTZX", end[2]) != NULL;
+    if (end == NULL || strtol(end + 3, NULL, 10) != parent) {
+        return 'X';
+    }
+    return end[2];
 }
 
 /* Such a thread stops only after the answer, which the frozen sentry does not send. */
@@ -61,14 +69,16 @@ static bool awaits_sentry(DIR *tasks, pid_t thread)
 }
 
 /* Returns whether a thread was still running, and so may have started another. */
-static bool threads_stop(const struct freeze *f, DIR *tasks)
+static bool threads_stop(const struct freeze *f, DIR *tasks, pid_t parent)
 {
     bool found = false;
     for (pid_t thread; (thread = thread_next(tasks)) != 0;) {
-        if (ptrace(PTRACE_SEIZE, thread, NULL, NULL) == 0) {
+        if (state_of(tasks, thread, parent) != 'X' &&
+            ptrace(PTRACE_SEIZE, thread, NULL, NULL) == 0) {
             found = true;
             (void)ptrace(PTRACE_INTERRUPT, thread, NULL, NULL);
-            while (!has_stopped(tasks, thread) && !awaits_sentry(tasks, thread) && !is_late(f)) {
+            while (strchr("tTZX", state_of(tasks, thread, parent)) == NULL &&
+                   !awaits_sentry(tasks, thread) && !is_late(f)) {
                 (void)usleep(STOP_POLL_US);
             }
         }
@@ -76,7 +86,7 @@ static bool threads_stop(const struct freeze *f, DIR *tasks)
     return found;
 }
 
-static void children_add(struct freeze *f, DIR *tasks, pid_t thread)
+static void children_add(struct freeze *f, DIR *tasks, pid_t thread, pid_t pid)
 {
     char path[PATH_BYTES];
     struct buffer text = {0};
@@ -85,29 +95,43 @@ static void children_add(struct freeze *f, DIR *tasks, pid_t thread)
     bool good = fd >= 0 && file_read_all(fd, PROCESSES_MAX, &text) &&
                 status_is_ok(buffer_append(&text, "", 1));
     for (char *at = (char *)text.data; good;) {
-        const pid_t child = (pid_t)strtol(at, &at, 10);
-        good = child > 0 && status_is_ok(buffer_append(&f->pids, &child, sizeof child));
+        const struct process child = {(pid_t)strtol(at, &at, 10), pid};
+        good = child.pid > 0 && status_is_ok(buffer_append(&f->tree, &child, sizeof child));
     }
     buffer_close(&text);
+}
+
+/* Returns whether a thread was still running. Then a process may have exited meanwhile, and left
+ * its children to one that was already visited. */
+static bool tree_stop(struct freeze *f)
+{
+    bool found = false;
+    f->tree.size = sizeof(struct process);
+    for (size_t i = 0; i < f->tree.size / sizeof(struct process) && i < PROCESSES_MAX; i++) {
+        const struct process p = ((struct process *)(void *)f->tree.data)[i];
+        char path[PATH_BYTES];
+        (void)snprintf(path, sizeof path, "/proc/%d/task", (int)p.pid);
+        DIR *tasks = folders_list(AT_FDCWD, path);
+        if (tasks == NULL) {
+            continue;
+        }
+        while (i > 0 && threads_stop(f, tasks, p.parent) && !is_late(f)) {
+            found = true;
+        }
+        const bool belongs = i == 0 || state_of(tasks, p.pid, p.parent) != 'X';
+        for (pid_t thread; belongs && (thread = thread_next(tasks)) != 0;) {
+            children_add(f, tasks, thread, p.pid);
+        }
+        (void)closedir(tasks);
+    }
+    return found;
 }
 
 /* The kernel resumes all tracees when this thread ends. */
 static void *freeze_run(void *data)
 {
     struct freeze *f = data;
-    for (size_t i = 0; i < f->pids.size / sizeof(pid_t) && i < PROCESSES_MAX; i++) {
-        char path[PATH_BYTES];
-        (void)snprintf(path, sizeof path, "/proc/%d/task", (int)((pid_t *)(void *)f->pids.data)[i]);
-        DIR *tasks = folders_list(AT_FDCWD, path);
-        if (tasks == NULL) {
-            continue;
-        }
-        while (i > 0 && threads_stop(f, tasks) && !is_late(f)) {
-        }
-        for (pid_t thread; (thread = thread_next(tasks)) != 0;) {
-            children_add(f, tasks, thread);
-        }
-        (void)closedir(tasks);
+    while (tree_stop(f)) {
     }
     f->fn(f->data);
     return NULL;
@@ -118,9 +142,9 @@ struct status process_freeze_during(pid_t parent, void (*fn)(void *data), void *
     struct freeze f = {
         .until_ms = clock_now_ms(clock_real()) + STOP_MS_MAX, .fn = fn, .data = data};
     pthread_t thread;
-    TRY(buffer_append(&f.pids, &parent, sizeof parent));
+    TRY(buffer_append(&f.tree, &(struct process){.pid = parent}, sizeof(struct process)));
     const bool ran =
         pthread_create(&thread, NULL, freeze_run, &f) == 0 && pthread_join(thread, NULL) == 0;
-    buffer_close(&f.pids);
+    buffer_close(&f.tree);
     return status_of(ran ? STATUS_OK : STATUS_NOMEM);
 }

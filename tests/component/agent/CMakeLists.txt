@@ -22,3 +22,4 @@ add_dependencies(test_agent_daemon
 skep_test(code_store_test SOURCES code_store_test.c LINK snapshot_nodes)
 target_link_options(code_store_test PRIVATE -Wl,--wrap=unlinkat)
 skep_test(gvisor_probe_test SOURCES gvisor_probe_test.c LINK agent_edge skep_config)
+skep_test(process_freeze_test SOURCES process_freeze_test.c LINK agent_save LABELS sandbox)
