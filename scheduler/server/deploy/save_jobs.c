@@ -37,6 +37,18 @@ static bool is_running(const struct save_job *job)
     return job->state == SAVE_JOB_ORDERED || job->state == SAVE_JOB_COMMITTING;
 }
 
+/* Running jobs come first in the list, so that counting them does not visit the waiting ones. */
+static void state_set(struct server *s, struct save_job *job, enum save_job_state state)
+{
+    job->state = state;
+    DL_DELETE(s->saves, job);
+    if (is_running(job)) {
+        DL_PREPEND(s->saves, job);
+    } else {
+        DL_APPEND(s->saves, job);
+    }
+}
+
 static struct save_job *job_find(const struct server *s, uint64_t upload, enum save_job_state state)
 {
     struct save_job *job = s->saves;
@@ -77,7 +89,7 @@ static void order_send(struct server *s, struct save_job *job)
 static void job_end(struct server *s, struct save_job *job, struct status result, const char *text)
 {
     open_uploads_end(s, job->agent, job->plan.order.upload, status_is_ok(result));
-    job->state = SAVE_JOB_ENDED;
+    state_set(s, job, SAVE_JOB_ENDED);
     job->result = result;
     (void)snprintf(job->text.text, sizeof job->text.text, "%s",
                    text[0] != '\0' ? text : status_text(result.code));
@@ -91,7 +103,7 @@ static void job_fail(struct server *s, struct save_job *job, enum status_code co
     const bool passes =
         code == STATUS_UNAVAILABLE || code == STATUS_UNKNOWN || code == STATUS_NOT_LEADER;
     if (passes && ++job->tries < TRIES_MAX) {
-        job->state = SAVE_JOB_WAITING;
+        state_set(s, job, SAVE_JOB_WAITING);
         job->plan.order.upload = 0;
     } else {
         job_end(s, job, status_of(passes ? STATUS_IO : code), text);
@@ -101,9 +113,10 @@ static void job_fail(struct server *s, struct save_job *job, enum status_code co
 static bool may_run(const struct server *s, const struct save_job *job)
 {
     struct share_use use = {.own = 1, .total = 1};
-    for (const struct save_job *other = s->saves; other != NULL; other = other->next) {
-        use.own += is_running(other) && strcmp(other->plan.image.space, job->plan.image.space) == 0;
-        use.total += is_running(other);
+    for (const struct save_job *other = s->saves; other != NULL && is_running(other);
+         other = other->next) {
+        use.own += strcmp(other->plan.image.space, job->plan.image.space) == 0;
+        use.total++;
     }
     return share_fits(use, SAVE_JOBS_RUNNING_MAX);
 }
@@ -123,7 +136,7 @@ static void job_step(struct server *s, struct save_job *job)
     }
     job->agent = agent != 0 ? agent : job->agent;
     if (job->state == SAVE_JOB_WAITING && may_run(s, job)) {
-        job->state = SAVE_JOB_ORDERED;
+        state_set(s, job, SAVE_JOB_ORDERED);
         job->plan.order.upload = core_env_random(s) | 1;
         job->order_ms = 0;
     }
@@ -198,7 +211,7 @@ static struct status report_take(struct server *s, struct session *from, struct 
     struct image_spec image = save_plan_image(&job->plan, r->image, &run);
     const struct save_commit commit = {
         r->upload, job->by, {.spec = &image, .inventory = r->inventory}};
-    job->state = SAVE_JOB_COMMITTING;
+    state_set(s, job, SAVE_JOB_COMMITTING);
     return deploys_begin_save(s, from, &commit, msg);
 }
 

@@ -1,5 +1,6 @@
 /* Two agents with the name n1 connect to a leader. */
 #include "common/log.h"
+#include "common/store/digest.h"
 #include "proto/cluster_id.h"
 #include "proto/version.h"
 #include "tests/component/members/server_fixture.h"
@@ -141,6 +142,36 @@ static void an_agent_of_another_cluster_is_an_alert(void **state)
     assert_non_null(strstr(beat_until("foreign_node/n1", "its reason"), "its reason"));
 }
 
+static bool is_no_reply(struct bytes message)
+{
+    struct message m;
+    return !status_is_ok(message_decode(message, &f.arena, &m, NULL)) || m.type != MESSAGE_REPLY;
+}
+
+static void an_agent_uploads_nothing_without_an_order(void **state)
+{
+    (void)state;
+    const struct bytes data = bytes_of("layer", 5);
+    struct digest digest;
+    assert_true(status_is_ok(digest_of(&data, 1, &digest)));
+    struct message answer;
+    struct message tries[] = {
+        {.type = MESSAGE_CHUNK_PUT, .chunk_put = {.digest = digest, .data = data}},
+        {.type = MESSAGE_CHUNK_PUT, .chunk_put = {.digest = digest, .data = data, .upload = 1}},
+        {.type = MESSAGE_CHUNK_QUERY, .chunk_query.digests = bytes_of(&digest, sizeof digest)},
+        {.type = MESSAGE_SAVE_REPORT, .save_report.upload = 1},
+    };
+    first.ignores = is_no_reply;
+    for (size_t i = 0; i < sizeof tries / sizeof tries[0]; i++) {
+        tries[i].request = i + 1;
+        server_fixture_send(&first, &tries[i]);
+        RUN_UNTIL(&f.net, server_fixture_last(&f, &first, MESSAGE_REPLY, &answer) != NULL &&
+                              answer.request == i + 1);
+        assert_int_equal(answer.reply.code, STATUS_DENIED);
+        assert_string_equal(answer.reply.message, "the leader has not ordered this upload");
+    }
+}
+
 int main(void)
 {
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
@@ -149,6 +180,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(the_same_process_replaces_its_connection, setup, teardown),
         cmocka_unit_test_setup_teardown(an_agent_of_another_cluster_is_an_alert, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_agent_uploads_nothing_without_an_order, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
