@@ -9,6 +9,8 @@
 #include "proto/builders.h"
 #include "proto/holds.h"
 #include "proto/saves.h"
+#include "scheduler/core/access/image_rights.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/save_plan.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
@@ -94,6 +96,35 @@ static void the_leader_chooses_the_namespace_and_key_of_a_step(void **state)
     assert_int_equal(refusal(w, 1, &m), STATUS_DENIED);
 }
 
+static void a_phi_save_starts_only_in_phi_functions(void **state)
+{
+    struct world *w = *state;
+    struct save_plan plan;
+    struct image_run run;
+    w->spec.data_class = "phi";
+    struct hold_save m = held(w, "p");
+    m.name = "draft";
+    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, NULL).code, STATUS_OK);
+    const struct image_spec packed = {.digest = key,
+                                      .bytes = 4096,
+                                      .content_lists = bytes_of(&key, sizeof key),
+                                      .content_chunks = 1};
+    struct image_spec image = save_plan_image(&plan, &packed, &run);
+    const struct command put = {
+        .type = COMMAND_IMAGE_PUT, .time_ms = w->now.unix_ms, .command_image_put.spec = &image};
+    assert_int_equal(world_apply(w, &put).code, STATUS_OK);
+    assert_string_equal(saved_from_function(image.saved_from).text, "p");
+    arena_close(&plan.arena);
+    world_deploy(w, "g", 2);
+    w->spec.data_class = "internal";
+    world_deploy(w, "p", 3);
+    const struct peer *owner = peer_find(w->core, 1);
+    const struct catalog_image *i;
+    assert_int_equal(image_rights_saved(w->core, owner, "g", "draft", &i, NULL).code, STATUS_OK);
+    assert_int_equal(image_rights_saved(w->core, owner, "p", "draft", &i, NULL).code,
+                     STATUS_DENIED);
+}
+
 static void stacks_stay_shallow_without_copying_a_large_layer(void **state)
 {
     (void)state;
@@ -123,6 +154,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(only_the_owner_saves_a_sandbox_and_never_as_a_step),
         TEST(the_leader_chooses_the_namespace_and_key_of_a_step),
+        TEST(a_phi_save_starts_only_in_phi_functions),
         cmocka_unit_test(stacks_stay_shallow_without_copying_a_large_layer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
