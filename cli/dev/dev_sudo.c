@@ -99,7 +99,7 @@ static struct status stage_all(const struct dev *d, struct errmsg *msg)
 {
     TRY(stage_matches(d, "{.,../libexec/skep}/skep{,-agent,-cell,-checkpoint,-gpu,-gvisor}", "bin",
                       msg));
-    TRY(stage_matches(d, "../{lib/skep/{runners,canary,mkfs.erofs,*.so*,*.whl},runners,canary}",
+    TRY(stage_matches(d, "../{lib/skep/{runners,canary,mkfs.erofs,uv,*.so*,*.whl},runners,canary}",
                       "lib/skep", msg));
     for (int i = 0; i < d->agents; i++) {
         TRY(stage_agent(d, d->daemons[d->schedulers + i].name, msg));

@@ -122,7 +122,7 @@ class Sudo(unittest.TestCase):
         """The programs in the layout of an installation, for the user alone."""
         prefix = Path(self.cluster.folder, "my [own] {a,b} prefix")
         shell(f"""mkdir -p "$1/bin" "$1/libexec/skep" "$1/lib/skep"; cd "$2"
-            cp skep skep-agent skep-scheduler "$1/bin"; cp skep-cell "$1/libexec/skep"; cp -r ../runners ../canary "$1/lib/skep"
+            cp skep skep-agent skep-scheduler "$1/bin"; cp skep-cell "$1/libexec/skep"; cp -r ../runners ../canary ../lib/skep/* "$1/lib/skep"
             touch "$1/lib/skep/libbundled.so.0"; chown -R {USER} "$1"; chmod -R go= "$1" """, prefix, BIN)
         return prefix
 
@@ -161,6 +161,7 @@ class Sudo(unittest.TestCase):
         root = self.start("--restart", programs=prefix / "bin")
         self.assertTrue((root / "lib/skep/libbundled.so.0").exists())
         shutil.rmtree(prefix)
+        shell('cd "$1/lib/skep"; ./uv --version; test -s e2b_dockerfile_utils.whl', root)  # Builders get this directory.
         first = self.running()["n1"]
         os.kill(first, signal.SIGKILL)
         wait_for(lambda: self.running().get("n1", first) != first, "the agent restarts")
