@@ -401,6 +401,7 @@ class Plan:
         self.needed: dict[int | str, str] = {}  # with the place that first names the source
         self.done: dict[int | str, Stage] = {}
         self.stages: list[Json] = []
+        self.notes: list[str] = []
         self._context: Context | None = None
         with at(request["name"]):
             self.text: str = request["text"] if self.is_fragment else read_text(os.path.join(request["folder"], request["name"]))
@@ -426,6 +427,9 @@ class Plan:
             value = self.given[name] if name in self.given else self.expand(default, args | env) if has_default else self.globals.get(name)
             if value is not None:
                 args[name] = value
+                if env.get(name, value) != value:
+                    self.notes.append(f"{self.where(line.start_line)}: ARG {name} has no effect, since the base image or an earlier ENV sets that variable; "
+                                      "rename the argument")
 
     def parse(self) -> None:
         if syntax := re.match(r"(?i)(?:#\s*(?:escape|check)\s*=.*\n)*#[ \t]*syntax[ \t]*=[ \t]*(?!\S*docker/dockerfile)(\S+)", self.text):
@@ -530,7 +534,7 @@ class Plan:
         result = self.stage(block)
         result.steps += [step | {"user": result.config.get("User", "")} for step in result.volumes]
         notes = [f"build.args: {name} has no ARG {arg}" for arg in self.given if arg not in self.declared and not self.is_fragment]
-        return {"stages": self.stages, "config": result.config, "notes": notes}
+        return {"stages": self.stages, "config": result.config, "notes": self.notes + notes}
 
 
 def plan(request: Json) -> Json:

@@ -59,7 +59,9 @@ class Planner(unittest.TestCase):
         text, args = "ARG A=argument B=default C\nENV PATH=/new:$PATH\nRUN x", {"B": "given", "no_proxy": "*", "TYPO": ""}
         self.assertCountEqual(self.step(text, args=args)["env"], ["A=image", "B=given", "PATH=/new:/own", "no_proxy=*"])
         answer = self.plan(f"FROM server\n{text}", args=args)
-        self.assertEqual((answer["config"]["Env"], answer["notes"]), (["PATH=/new:/own", "A=image"], ["build.args: Dockerfile has no ARG TYPO"]))
+        self.assertEqual((answer["config"]["Env"], answer["notes"][1:]), (["PATH=/new:/own", "A=image"], ["build.args: Dockerfile has no ARG TYPO"]))
+        self.assertRegex(answer["notes"][0], "^Dockerfile:2: ARG A has no effect")
+        self.assertEqual(self.plan("FROM server\nARG A=image PATH B=1\nENV B=2")["notes"], [])
 
     def test_sources_follow_the_rules_and_stay_in_the_context(self) -> None:
         self.assertEqual(self.copied(".", "*\n!**/util.py\n!*.lock\n!*.yaml"), ["src", "src/lib", "src/lib/util.py", "uv.lock"])
