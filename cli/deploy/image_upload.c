@@ -285,7 +285,7 @@ bool image_upload_run(struct image_upload *to, int *code)
                           .reservation = reservation_make(
                               to->cli, to->client, to->function != NULL ? to->function : owner)};
     const struct oci_config *c = &im.image->config;
-    struct text env[IMAGE_ENV_MAX], entrypoint[IMAGE_WORDS_MAX];
+    struct text env[IMAGE_ENV_MANY_MAX], entrypoint[IMAGE_WORDS_MAX];
     for (size_t i = 0; i < c->env_count; i++) {
         env[i].text = c->env[i];
     }

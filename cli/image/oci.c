@@ -431,7 +431,7 @@ static struct status config_take(const json_t *root, struct arena *a, struct oci
         TRY(c.workdir == NULL ? status_fail(msg, STATUS_NOMEM, "out of memory") : status_ok());
     }
     TRY(texts_take("config: Env", json_object_get(run, "Env"), a, c.env, &c.env_count,
-                   IMAGE_ENV_MAX, msg));
+                   IMAGE_ENV_MANY_MAX, msg));
     TRY(texts_take("config: Entrypoint", json_object_get(run, "Entrypoint"), a, c.entrypoint,
                    &c.entrypoint_count, IMAGE_WORDS_MAX, msg));
     c.run.entrypoint_words = (uint32_t)c.entrypoint_count;

@@ -57,7 +57,7 @@ struct docker_manifest {
 
 /* An image's configuration. Texts are in the arena. */
 struct oci_config {
-    const char *env[IMAGE_ENV_MAX];
+    const char *env[IMAGE_ENV_MANY_MAX];
     size_t env_count;
     const char *workdir; /* "" when there is none */
     const char *entrypoint[IMAGE_WORDS_MAX];

@@ -135,7 +135,7 @@ struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
     TRY(image_run_check(s->run, s->run_count, msg));
     const struct text workdir = {.text = s->workdir};
     TRY(check_texts("workdir", &workdir, 1, 1, msg));
-    TRY(check_texts("env", s->env, s->env_count, IMAGE_ENV_MAX, msg));
+    TRY(check_texts("env", s->env, s->env_count, IMAGE_ENV_MANY_MAX, msg));
     return check_texts("entrypoint", s->entrypoint, s->entrypoint_count, IMAGE_WORDS_MAX, msg);
 }
 
@@ -560,6 +560,9 @@ struct status images_put_check(const struct catalog *c, const struct image_spec 
 {
     char ref[CATALOG_IMAGE_REF_BYTES];
     TRY(image_spec_check(spec, msg));
+    if (catalog_cluster_version(c) < IMAGE_RUN_VERSION) {
+        TRY(check_texts("env", spec->env, spec->env_count, IMAGE_ENV_MAX, msg));
+    }
     if (image_spec_omits_fixed(spec) && catalog_cluster_version(c) < LAYER_STACKS_VERSION) {
         const struct image_lists fixed = image_spec_fixed(spec);
         TRY(image_lists_check(&fixed, msg));

@@ -77,7 +77,7 @@
 enum {
     CELL_INSIDE_UID = 1000, /* the program's user and group, as it sees itself */
     CELL_ARGS_MAX = 64,
-    CELL_ENV_MAX = 160,
+    CELL_ENV_MAX = 320,
     CELL_STRING_BYTES_MAX = 4096,
     CELL_ETC_BYTES_MAX = 1024,
     CELL_PLATFORM_BYTES_MAX = 16,

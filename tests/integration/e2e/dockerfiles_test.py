@@ -154,6 +154,14 @@ class Dockerfiles(ClusterCase):
         self.deploy(self.project("awk", text, "command: [sh, -c, 'cp /home/app/n /data/ && cat /data/n']\n"))
         self.assertEqual(int(self.cluster.call("awk")), 42)
 
+    def test_an_image_and_its_function_have_the_most_variables(self) -> None:
+        saved = write_image(self.top / "many", None, busybox_files(), Env=[PATH, *(f"V_{i}=base" for i in range(190))])
+        self.cluster.skep("image", "import", "many", saved)
+        own = {f"V_OWN_{i}": "own" for i in range(64)}
+        self.deploy(self.project("many", "FROM many\nENV V_LAST=1\nRUN env | grep -c ^V_ >/result\n",
+                                 f"command: [sh, -c, 'cat /result; env | grep -c ^V_']\nenv: {own}\n"))
+        self.assertEqual(self.cluster.call("many").split(), [b"191", b"255"])
+
     def test_an_unsupported_line_is_refused_before_the_first_step(self) -> None:
         said = self.fails(USAGE, "deploy", self.project("refused", "FROM base\nRUN echo first\nRUN --mount=type=ssh true\n"), says="Dockerfile:3: .*type=ssh")
         self.assertNotIn("first", said)

@@ -282,7 +282,7 @@ static void limits_are_reached_and_then_refused(void **state)
     (void)snprintf(more + size, sizeof more - size, ", \"A=last\"]");
     (void)snprintf(text, sizeof text, small, more);
     assert_int_equal(decode(text, &spec, &msg).code, STATUS_LIMIT);
-    assert_string_equal(msg.text, "env: 161 entries, at most 160");
+    assert_string_equal(msg.text, "env: 321 entries, at most 320");
 }
 
 static void a_text_is_bounded(void **state)

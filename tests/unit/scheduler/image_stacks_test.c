@@ -197,6 +197,34 @@ static int setup_stacks(void **state)
     return 0;
 }
 
+static enum status_code put_with_variables(unsigned count)
+{
+    struct text env[256];
+    for (size_t i = 0; i < count; i++) {
+        env[i].text = "A=1";
+    }
+    return put_on((struct image_spec){.name = "cuda", .env = env, .env_count = count}, count, 0);
+}
+
+static int setup_version_19(void **state)
+{
+    begin(state, ACCESS_ENFORCE);
+    w = *state;
+    inventory = "";
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = 19);
+    return 0;
+}
+
+static void the_limit_of_variables_rises_with_version_20(void **state)
+{
+    (void)state;
+    assert_int_equal(put_with_variables(64), STATUS_OK);
+    assert_int_equal(put_with_variables(65), STATUS_LIMIT);
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = 20);
+    assert_int_equal(put_with_variables(192), STATUS_OK);
+    assert_int_equal(put_with_variables(193), STATUS_LIMIT);
+}
+
 static void a_step_lies_on_a_whole_stack_of_its_namespace(void **state)
 {
     (void)state;
@@ -673,6 +701,7 @@ static void saves_leave_space_in_a_store_that_is_smaller_than_the_quota(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        WITH(setup_version_19, the_limit_of_variables_rises_with_version_20),
         WITH(setup_stacks, a_step_lies_on_a_whole_stack_of_its_namespace),
         WITH(setup_stacks, a_revision_keeps_its_stack_and_unused_steps_go_with_their_base),
         WITH(setup_stacks, the_quota_evicts_the_least_recently_used_leaf),
