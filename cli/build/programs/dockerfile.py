@@ -336,6 +336,8 @@ class Stage:
             raise ValueError(f"a {kind} mount needs target=PATH")
         elif kind == "cache":
             mount["id"] = given.get("id", "")
+            if given.get("sharing", "shared").lower() not in ("shared", "private", "locked"):
+                raise ValueError(f"sharing={given['sharing']}: expected shared, private or locked")
         elif kind == "bind":
             mount["writable"] = truth("rw", given.get("rw", "false")) or not truth("ro", given.get("ro", "true"))
             source = given.get("source", ".")

@@ -83,7 +83,8 @@ class Planner(unittest.TestCase):
                            "COPY ../x /": "outside", "COPY out /": "not in", "COPY loop /": "not in", "COPY .git /": "!.git", "COPY --from=0 a b": "itself",
                            "COPY --from=1 a b": "no such stage", "STOPSIGNAL SOON": "signal", "SHELL bash": "list", "CMD ['a']": "JSON", "COYP a b": "unknown",
                            "RUN <<EOF": "heredoc", "ENV A=${B:?needed}": "needed", "FROM --platform=linux/arm64 base": "arm64", "FROM trigger": "ONBUILD",
-                           "FROM a:$V": "build.args", "HEALTHCHECK true": "CMD", "RUN\u00a0x": "xa0", "ARG A = 1": "name", "USER a # b": "NAME"}.items():
+                           "FROM a:$V": "build.args", "HEALTHCHECK true": "CMD", "RUN\u00a0x": "xa0", "ARG A = 1": "name", "USER a # b": "NAME",
+                           "RUN --mount=type=cache,target=/a,sharing=lokced x": "lokced"}.items():
             self.assertRegex(self.plan(f"FROM base\n\n{line}\n").get("error", line), f"^Dockerfile:3: .*{says}")
         self.assertRegex(self.plan("# syntax=other/language\nFROM base")["error"], "^Dockerfile:1: the syntax")
         self.assertRegex(self.plan(b"FROM base\nRUN echo \xe4")["error"], "^Dockerfile:2: .*UTF-8")
