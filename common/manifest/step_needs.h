@@ -22,6 +22,7 @@
 /* The usual disk is a quarter of the builders' largest, so that concurrent steps leave space for
  * their layers in the namespace's share. A step that has filled it asks for the larger. */
 enum { STEP_DISK_USUAL = 1, STEP_DISK_LARGER = 2 };
+enum { STEP_WAIT_MS = 30 * 60 * 1000 }; /* the longest that a deploy waits for an instance */
 enum { STEP_MEMORY_COPY_BYTES_MAX = 32 << 20 }; /* that a step may copy without a disk */
 
 /* The builder's name. INVALID or LIMIT if builds_for is invalid or has a long namespace; NOMEM. */

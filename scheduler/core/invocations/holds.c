@@ -203,6 +203,21 @@ static bool is_lost(const struct core *c, const struct job *j)
     return j->function->hold != HOLD_NONE && (j->has_held || j->index <= c->inherited_index);
 }
 
+void holds_waiting_expire(struct core *c, struct core_time now, const char *function,
+                          uint64_t wait_ms)
+{
+    const struct job_function *f = jobs_function_find(&c->catalog.jobs, function);
+    const struct job_function *holds = f != NULL ? f->holds[HOLD_EXEC] : NULL;
+    for (struct job *j = holds != NULL ? holds->lists[JOB_LIST_QUEUED] : NULL; j != NULL;
+         j = j->list_next) {
+        /* A hold of an earlier leader may run on a node that has not reported yet. */
+        if (j->lane != NULL && !is_lost(c, j) &&
+            durable_wall_ms(c, now) >= j->created_ms + wait_ms) {
+            (void)waiting_end(c, now, j, STATUS_TIMEOUT, "it got no instance in time");
+        }
+    }
+}
+
 bool holds_may_start(struct core *c, const struct job *j)
 {
     const bool lost = is_lost(c, j);

@@ -40,6 +40,9 @@ void holds_dedicated_failed(struct core *c, struct core_time now, struct id128 h
                             enum status_code code, const char *message);
 /* Lets the owner's other holds pass that hold, which may be zero. */
 void holds_dedicated_yield(struct core *c, struct core_time now, struct id128 hold);
+/* Ends the function's exec holds that have waited so long for an instance. */
+void holds_waiting_expire(struct core *c, struct core_time now, const char *function,
+                          uint64_t wait_ms);
 
 /* False for a hold that may have had an instance, since it must not get another, and for a hold
  * whose right has ended. */

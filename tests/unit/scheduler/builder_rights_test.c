@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "common/manifest/step_needs.h"
 #include "proto/builders.h"
 #include "proto/holds.h"
 #include "scheduler/core/access/builder_rights.h"
@@ -167,6 +168,21 @@ static void only_an_idle_builder_of_steps_is_deleted(void **state)
     assert_int_equal(builder_of_function(w->core, "skep.build-m"), BUILDER_BUILD);
 }
 
+static void the_waiting_step_of_a_killed_deploy_ends(void **state)
+{
+    struct world *w = held(state, BUILDER_BUILD);
+    w->spec.builder = BUILDER_STEP;
+    w->spec.gpu_count = 64;
+    world_deploy(w, STEP, 1);
+    user_spawn(w, 1, 9, &(struct spawn){.function = STEP, .hold = HOLD_EXEC});
+    world_tick(w, STEP_WAIT_MS);
+    world_run(w, UINT64_C(3) * STEP_BUILDERS_PERIOD_MS);
+    assert_int_equal(builder_of_function(w->core, STEP), BUILDER_STEP);
+    world_tick(w, 60000);
+    world_run(w, UINT64_C(3) * STEP_BUILDERS_PERIOD_MS);
+    assert_int_equal(builder_of_function(w->core, STEP), BUILDER_NONE);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -175,6 +191,7 @@ int main(void)
         TEST(a_builder_acts_only_while_its_owner_calls),
         TEST(steps_are_refused_where_no_node_has_a_writable_root),
         TEST(only_an_idle_builder_of_steps_is_deleted),
+        TEST(the_waiting_step_of_a_killed_deploy_ends),
         TEST(an_installer_acts_for_nobody),
         TEST(disks_grow_only_once_all_nodes_can_ask_for_more),
         TEST(a_builder_sends_only_what_a_deploy_in_its_namespace_needs),
