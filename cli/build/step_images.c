@@ -3,6 +3,7 @@
 #include "cli/build/base_image.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/packages/base_pull.h"
+#include "common/clock.h"
 #include "common/function/image_ref.h"
 #include "common/hex.h"
 #include "common/manifest/packages.h"
@@ -10,6 +11,14 @@
 #include "proto/codec.h"
 
 #include <string.h>
+
+enum { KEEP_MS = 2 * 60 * 1000 }; /* The cluster keeps an unused layer for 10 minutes. */
+
+struct found_layer {
+    char name[NAME_BYTES_MAX + 1 + IMAGE_REF_BYTES];
+    uint64_t asked_ms;
+    struct found_layer *next;
+};
 
 const struct image_spec step_image_planned = {.name = LAYER_STEP_NAME, .workdir = "", .space = ""};
 
@@ -64,7 +73,32 @@ struct status step_image_find(struct step_planning *p, const char *name,
     qname_namespace(p->deployment->spec.name, &space);
     (void)snprintf(own, sizeof own, "%s/%s", space.text, name);
     const struct status s = image_ask(p, own, out);
+    if (status_is_ok(s) && layer_name_is(name)) {
+        struct deployment *d = p->deployment;
+        struct found_layer *l = mem_must(arena_alloc(&d->arena, sizeof *l));
+        *l = (struct found_layer){.asked_ms = clock_now_ms(clock_real()), .next = d->found};
+        (void)snprintf(l->name, sizeof l->name, "%s/%s", space.text,
+                       step_image_pin(p->arena, *out));
+        d->found = l;
+    }
     return s.code == STATUS_CORRUPT && layer_name_is(name) ? status_of(STATUS_NOT_FOUND) : s;
+}
+
+void step_images_keep(struct deployment *d)
+{
+    const uint64_t now_ms = clock_now_ms(clock_real());
+    bool answers = true;
+    for (struct found_layer *l = d->found; l != NULL && answers; l = l->next) {
+        if (now_ms >= l->asked_ms + KEEP_MS) {
+            const struct query q = {.what = "image", .name = l->name};
+            struct arena a = {0};
+            struct records r;
+            struct errmsg ignored;
+            answers = status_is_ok(cli_records_query(d->client, q, &a, &r, &ignored));
+            l->asked_ms = now_ms;
+            arena_close(&a);
+        }
+    }
 }
 
 /* The name of an image has no colon, so python:3.12 finds the image python-3.12. */

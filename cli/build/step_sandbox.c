@@ -1,5 +1,6 @@
 #include "cli/build/step_sandbox.h"
 
+#include "cli/build/step_images.h"
 #include "cli/common/builder_files.h"
 #include "cli/deploy/deployment.h"
 #include "cli/image/meter.h"
@@ -15,7 +16,6 @@ enum {
     INPUT_BYTES = 512 << 10, /* Proxies allow bodies of 1 MiB by default. */
     OUTPUT_BYTES_MAX = 32 << 20,
     ANSWER_BYTES = 512,
-    INSTANCE_WAIT_MS = 30 * 60 * 1000,
     /* Builders that wait for sandboxes can fill a cluster, so each gives its capacity back. */
     BUILDER_WAIT_MS = 60 * 1000,
 };
@@ -139,6 +139,7 @@ static struct status process_follow(struct step_sandbox *b, struct sandbox_excha
         }
         TRY(sandbox_ask(&b->hold.sandbox, b->hold.client, x, b->planning->msg));
         TRY(output_take(b, x));
+        step_images_keep(b->planning->deployment);
         if (input != NULL && r->in - m->in <= m->data.size) {
             buffer_consume(&input->pending, r->in - m->in);
             meter_add(r->in - m->in);
@@ -194,7 +195,7 @@ static struct status sandbox_open(struct step_sandbox *b)
     struct name function;
     struct function_spec needs = l->needs;
     const bool in_builder = builder_own() != BUILDER_NONE;
-    const uint64_t wait_ms = b->planning->wait_ms != 0 ? b->planning->wait_ms : INSTANCE_WAIT_MS;
+    const uint64_t wait_ms = b->planning->wait_ms != 0 ? b->planning->wait_ms : STEP_WAIT_MS;
     const struct builder_order order = {
         .function = function.text,
         .wait_ms =
@@ -242,6 +243,7 @@ struct status step_sandbox_run(struct step_planning *p, struct step_layer *l,
     builder_hold_close(&p->deployment->installer); /* A small cluster needs its capacity. */
     for (int tries = 1;; tries++) {
         struct step_sandbox b = {.planning = p, .layer = l, .result = result};
+        step_images_keep(p->deployment);
         TRY(sandbox_open(&b));
         const struct status s = layer_make(&b);
         builder_hold_close(&b.hold);

@@ -93,6 +93,7 @@ struct deployment {
     struct exec_words variables;   /* of --build-env, as NAME=VALUE */
     struct builder_hold installer; /* in a builder: cli/packages/installer.h */
     struct step_outcome *steps;    /* of all functions, in order: cli/deploy/step_outcomes.h */
+    struct found_layer *found;     /* by the builds of all functions: cli/build/step_images.c */
     struct arena arena;
     char revision[DIGEST_STRING_BYTES]; /* after deployment_send or deployment_try */
     uint64_t index;
