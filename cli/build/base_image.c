@@ -136,7 +136,7 @@ static struct status local_get(struct extraction *x)
 
 /* The namespace comes before this machine's cache, since someone else may have refreshed the base.
  * With --plan, the digest stays zero unless the namespace has the layer. */
-static struct status layer_get(struct extraction *x)
+static struct status layer_get(struct step_planning *p, struct extraction *x)
 {
     const struct options *o = &x->deployment->cli->options;
     TRY(layer_cache_key(&x->build, false, &x->layer.key));
@@ -144,6 +144,7 @@ static struct status layer_get(struct extraction *x)
         return status_ok();
     }
     const struct digest key = x->layer.key;
+    TRY(driver_check(p));
     TRY(local_get(x));
     x->layer.key = key;
     x->layer.built = true;
@@ -155,7 +156,7 @@ static struct status extraction_get(struct step_planning *p, struct extraction *
 {
     int code;
     char *pin = mem_must(arena_alloc(p->arena, IMAGE_REF_BYTES));
-    TRY(layer_get(x));
+    TRY(layer_get(p, x));
     if (digest_is_zero(&x->layer.digest)) {
         static const struct image_spec planned = {.name = LAYER_NAME, .space = "", .workdir = ""};
         *out = &planned;

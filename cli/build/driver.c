@@ -3,6 +3,7 @@
 #include "cli/build/step_images.h"
 #include "cli/build/step_sandbox.h"
 #include "cli/common/builder_files.h"
+#include "cli/deploy/deploy_plan.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/deploy/step_outcomes.h"
 #include "common/clock.h"
@@ -376,6 +377,22 @@ static struct status driver_open(struct driver *r, struct step_planning *p)
     const struct message m = {.type = MESSAGE_DEPLOY, .deploy = {.spec = &needs, .dry_run = true}};
     const struct status s = builder_hold_ask(d->client, &m, &r->owner, p->msg);
     return s.code == STATUS_DENIED && d->cli->options.plan != 0 ? status_ok() : s;
+}
+
+struct status driver_check(struct step_planning *p)
+{
+    struct driver r;
+    struct step_layer empty = {.count = 0};
+    struct name builder;
+    if (deploy_plan_offers_steps(p->deployment, false)) {
+        return status_ok();
+    }
+    TRY(driver_open(&r, p));
+    TRY(layer_resolve(&r, &empty, NULL));
+    TRY(step_needs_name(&empty.needs, &builder, p->msg));
+    empty.needs.name = builder.text;
+    const struct message m = {.type = MESSAGE_DEPLOY, .deploy.spec = &empty.needs};
+    return builder_hold_ask(p->deployment->client, &m, NULL, p->msg);
 }
 
 struct status driver_build(struct step_planning *p, const struct step_list *list,

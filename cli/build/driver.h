@@ -7,6 +7,8 @@
 
 #include "cli/build/steps.h"
 
+/* Fails with the leader's reason if no node can run steps. Use it before slow preparations. */
+NODISCARD struct status driver_check(struct step_planning *p);
 /* Takes each layer from the namespace's cache, or builds it. *out can be a later stage's image.
  * With --plan nothing runs, and *out has a zero digest if a step would. */
 NODISCARD struct status driver_build(struct step_planning *p, const struct step_list *list,

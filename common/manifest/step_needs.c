@@ -25,6 +25,13 @@ struct status step_needs_name(const struct function_spec *needs, struct name *ou
     char hex[DIGEST_STRING_BYTES], name[2 * NAME_BYTES_MAX];
     unnamed.name = "";
     TRY(qname_parse("builds_for", needs->builds_for, strlen(needs->builds_for), &owner, msg));
+    const int prefix_max =
+        NAME_BYTES_MAX - BUILDER_STEP_DIGITS - (int)strlen(builder_name(BUILDER_STEP));
+    if (prefix_size(owner.text) > prefix_max) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "build steps need a namespace whose name has at most %d bytes",
+                           prefix_max - 1);
+    }
     TRY(manifest_revision(&unnamed, &digest));
     digest_format(&digest, hex);
     (void)snprintf(name, sizeof name, "%.*s%s%.*s", prefix_size(owner.text), owner.text,

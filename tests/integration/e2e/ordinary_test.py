@@ -117,6 +117,8 @@ class Runs(unittest.TestCase):
         self.assertEqual(said.returncode, FAILED)
         self.assertIn("which fits on no node; see skep why out", said.stderr.decode())
         self.assertIn("2 without network egress", cluster.skep("why", "out").stdout.decode())
+        with self.assertRaisesRegex(AssertionError, "no node has the writable root .*skep dev --sudo"):
+            cluster.deploy_python("built", "def handle(p):\n    return p\n", build="{steps: [{run: date}]}")
 
     @classmethod
     def tearDownClass(cls):

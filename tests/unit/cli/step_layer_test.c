@@ -91,6 +91,12 @@ static void other_needs_get_another_builder(void **state)
     assert_string_not_equal(plain.text, with_gpu.text);
     assert_int_equal(builder_named(plain.text), BUILDER_STEP);
     assert_memory_equal(plain.text, "shop/", 5);
+    struct errmsg msg;
+    needs.builds_for = "a0123456789012345678901234567890123456789/f";
+    assert_int_equal(step_needs_name(&needs, &plain, &msg).code, STATUS_LIMIT);
+    assert_non_null(strstr(msg.text, "at most 40 bytes"));
+    needs.builds_for++;
+    assert_int_equal(step_needs_name(&needs, &plain, NULL).code, STATUS_OK);
     needs.builds_for = "";
     assert_int_equal(step_needs_name(&needs, &plain, NULL).code, STATUS_INVALID);
 }
