@@ -122,6 +122,8 @@ class Steps(StepCase):
         self.assertEqual(self.shell("vault/app", "cat /seen /run/secrets/*; echo $TOKEN$GIVEN$PIP_INDEX_URL"), f"HUSH HUSH QUIET HTTP://{PUBLIC}/SIMPLE")
         self.cluster.skep("secret", "set", "vault/token", "--file", "-", input=b"other")
         self.assertEqual(self.build(folder, "--build-env", "GIVEN=other"), [])
+        self.cluster.skep("secret", "set", "vault/absent", "--file", "-", input=b"present")
+        self.assertEqual(self.build(folder), [2])
         self.refused(DENIED, folder, says="Dockerfile:2", laptop=self.laptop().log_in(self.web, self.token("narrow", "developer", "vault/app")))
         wait_for(lambda: self.cluster.skep("secret", "delete", "vault/token", "--yes", check=False).returncode == 0, "the idle builder is deleted")
 
@@ -188,6 +190,22 @@ class Steps(StepCase):
         (folder / "last").write_text("2")
         self.assertEqual((self.build(folder, "--locked", laptop=self.mac), self.mirrors.requests), ([3], []))
         self.assertNotIn("sending large", self.said)
+
+
+class Unencrypted(StepCase):
+    """Only without encryption can a test search the stored data. Such a cluster has no secrets, so the step prints a variable."""
+
+    ENCRYPTED = False
+
+    def test_printed_output_is_stored_nowhere(self) -> None:
+        word = "token" + os.urandom(8).hex()
+        for code, args in (0, []), (FAILED, ["--remote"]):
+            folder = self.app("prints", f"RUN echo $TOKEN | tee /dev/stderr; exit {code}\n")
+            done = self.cluster.skep("deploy", folder, "--build-env", f"TOKEN={word}", *args, timeout=BUILD_SECONDS, check=False)
+            self.assertEqual((done.returncode, done.stderr.decode().count(word)), (code, 2), done.stderr)
+        for text, stored in (word, False), ("skep.step-", True):
+            found = subprocess.run(["grep", "-rlsF", text, self.cluster.data], stdout=subprocess.PIPE).stdout
+            self.assertEqual(bool(found), stored, found)
 
 
 class Faults(StepCase):

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tarfile
 
-from builders import BuilderCase
+from build_steps_test import StepCase
 from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE, wait_for
 from projects import programs_showing
 from sandboxes_test import Terminal, skep
@@ -30,7 +30,17 @@ def archive_of(*entries):
     return out.getvalue()
 
 
-class Authors(BuilderCase):
+class Authors(StepCase):
+    def test_a_dockerfile_is_built_cached_and_blamed(self) -> None:
+        steps = "RUN echo built > /first\nCOPY last /\n"
+        self.assertEqual(self.build(self.app("steps", steps, last="1"), "--no-trial"), [2, 3])
+        edited = self.app("steps", steps, last="2")
+        self.assertEqual(self.build(edited, "--no-trial", laptop=self.mac), [3])
+        self.assertEqual(self.build(edited, "--no-trial"), [])
+        self.fails(FAILED, "deploy", self.app("steps", "RUN echo $((6 * 7)); exit 3\n"), says=r"42\nskep: .*Dockerfile:2: .*exit code 3")
+        self.assertEqual(self.shell("steps", "cat /first /last"), "built\n2")
+        self.cluster.skep("function", "delete", "steps", "--yes")
+
     def test_a_builder_uses_idle_cpus_unless_its_namespace_has_a_quota(self):
         def limit():
             self.remote(self.project("idle/plain", "{}"))
