@@ -7,14 +7,9 @@
  * The owner repeats its request until it has the result, and each request repeats the order. The
  * agent keeps the last layer of each instance, so a new leader gets the same files.
  *
- * Thread: any; no state. */
+ * Thread: any; constants only. */
 #ifndef PROTO_SAVES_H
 #define PROTO_SAVES_H
-
-#include "common/ids.h"
-
-#include <stdio.h>
-#include <string.h>
 
 enum {
     SAVE_VERSION = 20, /* of the cluster, and of the agents */
@@ -23,21 +18,5 @@ enum {
     SAVE_ABANDONED_MS = 60 * 1000, /* without a request, a save is canceled */
     SAVE_STACK_MAX = 32,           /* images in a root; a save merges layers to stay within it */
 };
-
-/* Follows the name in ImageSpec.saved_from if the function had data_class phi. A save outlasts its
- * function, so it records the class itself. */
-#define SAVED_FROM_PHI " (phi)"
-
-static inline bool saved_from_is_phi(const char *saved_from)
-{
-    return strstr(saved_from, SAVED_FROM_PHI) != NULL;
-}
-
-static inline struct name saved_from_function(const char *saved_from)
-{
-    struct name name;
-    (void)snprintf(name.text, sizeof name.text, "%.*s", (int)strcspn(saved_from, " "), saved_from);
-    return name;
-}
 
 #endif

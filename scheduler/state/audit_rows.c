@@ -7,7 +7,6 @@
 
 #include "common/hex.h"
 #include "common/vuln/vuln_terms.h"
-#include "proto/saves.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/domains.h"
@@ -474,7 +473,7 @@ ROW(command_image_put,
                             : tell(t, "image.put", m->spec->name),
     with(t, "digest", image_is_saved(m->spec) ? "" : digest(t, &m->spec->digest)),
     with(t, "namespace", m->spec->space), with(t, "user", m->spec->saved_by),
-    with(t, "function", m->spec->saved_from != NULL ? saved_from_function(m->spec->saved_from).text : ""))
+    with(t, "function", m->spec->saved_from))
 ROW(command_image_delete,
     tell(t, m->saved_by != NULL && m->saved_by[0] != '\0' ? "saved.delete" : "image.delete",
          m->name),

@@ -1,6 +1,5 @@
 #include "scheduler/core/access/image_rights.h"
 
-#include "proto/saves.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/values/function_spec.h"
@@ -46,8 +45,7 @@ struct status image_rights_saved(const struct core *c, const struct peer *p, con
         return images_unknown_saved(&key, msg);
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    if (saved_from_is_phi(i->spec.saved_from) &&
-        (f == NULL || !spec_is_sensitive(&catalog_current(f)->spec))) {
+    if (i->spec.saved_phi && (f == NULL || !spec_is_sensitive(&catalog_current(f)->spec))) {
         return status_fail(msg, STATUS_DENIED,
                            "%s was saved from a function with data_class: phi, so it starts only "
                            "in such functions; add data_class: phi to %s",

@@ -115,9 +115,6 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
     const char *target = is_step ? spec->builds_for : "";
     TRY(digest_of((struct bytes[]){bytes_of(target, strlen(target)), m->build_key}, 2, &key));
     TRY(stack_fill(c, top, p));
-    char from[sizeof(struct name) + sizeof SAVED_FROM_PHI];
-    (void)snprintf(from, sizeof from, "%s%s", spec->name,
-                   spec_is_sensitive(spec) ? SAVED_FROM_PHI : "");
     const struct image_spec image = {.name = is_step ? LAYER_STEP_NAME : LAYER_SAVED_NAME,
                                      .space = space.text,
                                      .built = true,
@@ -129,7 +126,8 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
                                      .build_keys = bytes_of(&key, m->build_key.size),
                                      .saved_by = is_step ? "" : j->tenant->name,
                                      .saved_name = m->name,
-                                     .saved_from = is_step ? "" : from,
+                                     .saved_from = is_step ? "" : spec->name,
+                                     .saved_phi = !is_step && spec_is_sensitive(spec),
                                      .env = config->env,
                                      .env_count = config->env_count,
                                      .workdir = config->workdir,

@@ -1,6 +1,5 @@
 /* skep saved list and skep saved delete. Those who deploy a whole namespace manage its quota, so
  * they may list and delete others' saved sandboxes, but cannot start them. */
-#include "proto/saves.h"
 #include "scheduler/core/access/image_rights.h"
 #include "scheduler/core/query/query_internal.h"
 
@@ -44,7 +43,7 @@ struct status ask_saved(const struct core *c, const struct query *q, struct tabl
         put(t, "namespace", VALUE_TEXT, i->spec.space);
         put(t, "owner", VALUE_TEXT, i->spec.saved_by);
         put_bool(t, "own", image_rights_owns(c, c->gate.asker, i));
-        put(t, "function", VALUE_TEXT, saved_from_function(i->spec.saved_from).text);
+        put(t, "function", VALUE_TEXT, i->spec.saved_from);
         put_stack(c, t, i);
         put_number(t, "saved_ms", i->time_ms);
     }

@@ -113,7 +113,7 @@ static void a_phi_save_starts_only_in_phi_functions(void **state)
     const struct command put = {
         .type = COMMAND_IMAGE_PUT, .time_ms = w->now.unix_ms, .command_image_put.spec = &image};
     assert_int_equal(world_apply(w, &put).code, STATUS_OK);
-    assert_string_equal(saved_from_function(image.saved_from).text, "p");
+    assert_string_equal(image.saved_from, "p");
     arena_close(&plan.arena);
     world_deploy(w, "g", 2);
     w->spec.data_class = "internal";
