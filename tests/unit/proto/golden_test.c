@@ -350,6 +350,10 @@ static void commands_of_version_6_keep_their_bytes(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct arena a = {0};
         struct command c = value_command(&a, rows[i].type);
+        if (c.type == COMMAND_IMAGE_GC) { /* Version 20 added these. */
+            c.command_image_gc.evict_bytes = 0;
+            c.command_image_gc.evict_space = "";
+        }
         if (c.type == COMMAND_TOKEN_CREATE) { /* Version 7 added these. */
             c.command_token_create.pool = "";
             c.command_token_create.uses = 0;

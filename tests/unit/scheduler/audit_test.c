@@ -119,9 +119,11 @@ static void refusals_that_take_no_permission_are_counted(void **state)
 static void only_these_texts_of_commands_reach_a_record(void **state)
 {
     static const char *const named[] = {
-        "name",  "what",    "key",   "value",   "address", "role",     "grant",    "owner",
-        "text",  "user",    "scope", "reason",  "by",      "to",       "endpoint", "pool",
-        "space", "scanner", "id",    "package", "subject", "strength", "host",     "function"};
+        "name",  "what",       "key",      "value",      "address",      "role",
+        "grant", "owner",      "text",     "user",       "scope",        "reason",
+        "by",    "to",         "endpoint", "pool",       "space",        "scanner",
+        "id",    "package",    "subject",  "strength",   "host",         "function",
+        "saved", "saved_name", "saved_by", "saved_from", "subdirectory", "evict_space"};
     struct arena a = {0};
     struct catalog c = {.cluster_version = AUDIT_VERSION};
     (void)state;

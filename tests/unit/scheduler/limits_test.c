@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/manifest/packages.h"
+#include "proto/image_run.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/cluster/backup_restore.h"
 #include "scheduler/state/backup_spec.h"
@@ -156,7 +157,7 @@ static void limits_of_version_8_stay(void **state)
     assert_int_equal(OWNED_IMAGES_MAX, 2000);
     assert_int_equal(OWNED_IMAGE_TEXT_BYTES_MAX, 32 << 10);
     assert_int_equal(LAYER_GRACE_MS, 10 * 60 * 1000);
-    assert_int_equal(SPEC_IMAGES_MAX, 65);
+    assert_int_equal(LAYERS_MAX, 64);
     assert_int_equal(MANIFEST_CALLS_MAX, 64);
     assert_int_equal(PACKAGES_MAX, 256);
     assert_int_equal(PACKAGES_TEXT_BYTES_MAX, 511);
@@ -172,6 +173,14 @@ static void limits_of_version_8_stay(void **state)
     assert_int_equal(VULN_EXCEPTION_MS_MAX, UINT64_C(365) * 24 * 3600 * 1000);
 }
 
+static void limits_of_version_20_stay(void **state)
+{
+    (void)state;
+    assert_int_equal(IMAGE_STACK_MAX, 128);
+    assert_int_equal(SPEC_IMAGES_MAX, 192);
+    assert_int_equal(IMAGE_ENV_MANY_MAX, 192);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -184,6 +193,7 @@ int main(void)
         cmocka_unit_test(totals_of_all_namespaces_rise_with_version_6),
         cmocka_unit_test(limits_of_version_7_stay),
         cmocka_unit_test(limits_of_version_8_stay),
+        cmocka_unit_test(limits_of_version_20_stay),
     };
     return cmocka_run_group_tests_name("limits of the state", tests, NULL, NULL);
 }

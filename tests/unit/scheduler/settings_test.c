@@ -146,7 +146,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                        "backup.since, builder.*, calls.offline_for, cluster.finalize_after, "
                        "exercises.allowed, functions.domain, images.builder, "
                        "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "
-                       "pools.replace_before, retention.payloads, schedulers.%s, seal.required, "
+                       "pools.replace_before, retention.payloads, sandboxes.domain, "
+                       "schedulers.%s, seal.required, "
                        "tenant.NAME.%s, volumes.shared, vuln.*, "
                        "work.hold",
                        keys[i], keys[i][0] == 's' ? "dead_after|expected|stop_timeout" : "*",
