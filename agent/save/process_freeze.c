@@ -45,7 +45,8 @@ static pid_t thread_next(DIR *tasks)
 }
 
 /* The state's letter in /proc, since waitpid would consume a signal that the thread is about to
- * receive. X if the thread is gone or has another parent, as a stranger that reuses its ID would. */
+ * receive. X if the thread is gone or has another parent, as a stranger that reuses its ID
+ * would. */
 static char state_of(DIR *tasks, pid_t thread, pid_t parent)
 {
     char path[PATH_BYTES], text[128] = "";

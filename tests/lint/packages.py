@@ -42,6 +42,8 @@ PEER_OBJECTS = re.compile(r"tests/bench/.*/(gearman_peer|queue_rabbitmq)\.c\.o$"
 # Scripts do without them, or are run by hand on a machine that has them; nodes with GPUs have their driver's libraries. Only the
 # workstation from which you install a cluster needs ssh. Without xdg-open, you open the printed address yourself.
 OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "xdg-open", "libcuda.so.1", "libnvidia-ml.so.1"}
+# The base image's scripts download the first if the node lacks it, and write the second into an image.
+PROVIDED = {"cli/build/programs": {"mmdebstrap", "/usr/sbin/policy-rc.d"}}
 
 COMMAND = re.compile(
     r"""(?:^|[;&|({`!]|\b(?:if|then|else|elif|while|until|do|exec|env|sudo|command\ -v|setsid|time)\b|"\$\{\w+\[@\]\}"
@@ -114,7 +116,7 @@ def programs(files: Iterable[str]) -> dict[tuple[str, ...], Uses]:
             else:
                 names = {"make", *programs_of_shell(re.sub(r'"[^"\n]*"', "", f.read()))} if path.endswith("/Makefile") else set()
         lists = next(lists for pattern, lists in USERS if re.match(pattern, path))
-        for name in names - OPTIONAL:
+        for name in names - OPTIONAL - PROVIDED.get(os.path.dirname(path), set()):
             where = program_path(name)
             if where:
                 found.setdefault(lists, {}).setdefault(where, set()).add(path)

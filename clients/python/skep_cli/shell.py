@@ -189,7 +189,7 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
             console.warn(f"skep: the command ran out of memory ({process.out_of_memory}); raise resources.memory")
         if args.save_as is not None and (code == 0 or "PS1" in variables):  # A shell exits with the code of its last command.
             _save(box, args.save_as, cleanup)
-        return code
+    return code
 
 
 def run_exec(args: argparse.Namespace) -> int:

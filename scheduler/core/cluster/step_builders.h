@@ -1,5 +1,6 @@
 /* Deletes the builders of build steps once they are idle, since they keep secrets and layers in
- * use. A build that needs such a builder again has it created again. Also ends the waiting holds that killed deploys leave behind.
+ * use. A build that needs such a builder again has it created again. Also ends the waiting holds
+ * that killed deploys leave behind.
  *
  * Thread: the core's, on the leader. */
 #ifndef SCHEDULER_CORE_CLUSTER_STEP_BUILDERS_H

@@ -238,7 +238,7 @@ struct server {
     struct own_faults *own_faults; /* own_faults.h */
     struct deploy_job *deploys;
     struct save_job *saves; /* save_jobs.h */
-    struct arena decode; /* reset for each message */
+    struct arena decode;    /* reset for each message */
     struct buffer encode;
     struct answer_queue answers; /* see answers.h */
     uint64_t answers_dropped;

@@ -20,9 +20,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* Forked children wait too, and cannot use assertions. */
 #define AWAIT(condition)                                                                           \
-    while (!(condition)) {                                                                         \
-        (void)usleep(1000);                                                                        \
+    for (int tries = 0; !(condition); tries++) {                                                   \
+        if (tries == 60000) {                                                                      \
+            _exit(1);                                                                              \
+        }                                                                                          \
+        (void)usleep(1000); /* lint: allow sleep-in-test: a bounded wait for the condition */      \
     }
 
 struct tree {
