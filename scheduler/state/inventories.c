@@ -338,10 +338,13 @@ static void target_add(const struct catalog *c, struct scan_targets *t, struct s
     }
 }
 
-/* An earlier revision serves while its successor cannot start. */
+/* An earlier revision serves while its successor cannot start. A builder has no code. */
 static bool is_target(const struct catalog *c, const struct catalog_function *f,
                       const struct catalog_revision *r)
 {
+    if (r->spec.builder != BUILDER_NONE) {
+        return false;
+    }
     return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS
                ? revision_history_may_serve(f, r)
                : r == catalog_current(f) || r == catalog_canary(f);
@@ -383,7 +386,7 @@ static void images_add(const struct catalog *c, struct scan_targets *out)
     }
     for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
         for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
-            if (is_target(c, f, r) && r->spec.builder != BUILDER_STEP) {
+            if (is_target(c, f, r)) {
                 images_mark_used(c, marks, &r->spec);
             }
         }
