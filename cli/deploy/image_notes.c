@@ -65,6 +65,13 @@ static void entrypoint_tell(const struct deployment *d, const struct record *ima
         (void)fprintf(stderr, "%s: /app comes from the image, not from this project's files\n",
                       d->spec.name);
     }
+    if (ports[0] == '\0' && spec_is_built(&d->spec) &&
+        !port_is_set(&d->spec, record_value(image, "env"))) {
+        (void)fprintf(stderr,
+                      "note: %s: its image exposes no port; unless the server listens on "
+                      "$PORT (8080), set env.PORT to its HTTP port\n",
+                      d->spec.name);
+    }
     if (ports[0] != '\0' && record_value(image, "http_port")[0] == '\0' &&
         !port_is_set(&d->spec, record_value(image, "env"))) {
         (void)fprintf(stderr, "warning: %s: its image exposes ", d->spec.name);

@@ -140,8 +140,8 @@ static void starting_note(struct waited *w, const struct record *f)
     }
     if (now_ms() - w->told_ms >= TELL_AGAIN_MS) {
         w->told_ms = now_ms();
-        start_wait_tell(w->function, "waiting for an instance to become ready%s%s",
-                        why[0] == '\0' ? "" : "; ", why);
+        start_wait_tell(w->function, "waiting for an instance to become ready; %s%s",
+                        why[0] == '\0' ? "see skep logs " : why, why[0] == '\0' ? w->function : "");
     }
 }
 

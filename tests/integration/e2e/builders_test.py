@@ -39,6 +39,9 @@ class Authors(StepCase):
         self.assertEqual(self.build(edited, "--no-trial"), [])
         self.fails(FAILED, "deploy", self.app("steps", "RUN echo $((6 * 7)); exit 3\n"), says=r"42\nskep: .*Dockerfile:2: .*exit code 3")
         self.assertEqual(self.shell("steps", "cat /first /last"), "built\n2")
+        self.assertEqual([row["name"] for row in self.cluster.rows("vuln", "inventory") if "skep." in row["name"]], [])
+        server = self.app("steps", "CMD httpd -f -p 8000\n", **{"skep.yaml": "name: steps\nimage: ./Dockerfile\nweb: {}\n"})
+        self.assertIn(b"its image exposes no port", self.cluster.skep("deploy", server, "--at-once").stderr)
         self.cluster.skep("function", "delete", "steps", "--yes")
 
     def test_a_builder_uses_idle_cpus_unless_its_namespace_has_a_quota(self):
