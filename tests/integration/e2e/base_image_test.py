@@ -26,8 +26,8 @@ STEPS = r"""build:
     - {run: "! command -v top", before_packages: yes}
     - {env: {PATH: "/opt/bin:$PATH", TEXT: 'a "b" \$c\d'}, workdir: /srv/my files}
     - {copy: my tools, to: /opt/bin, exclude: ["*.md"], mode: 750, user: nobody}
-    - top >made && tool >>made && python -c 'import top; print(top.VERSION)' >>made
-    - run: echo $(id -un) $ONCE ${#TOKEN} $(wc -c </run/secrets/token) $(ls main.py) | tee /var/cache/kept/file >/var/tmp/seen
+    - mkdir -m 1777 /opt/out && top >made && tool >>made && python -c 'import top; print(top.VERSION)' >>made
+    - run: echo $(id -un) $ONCE ${#TOKEN} $(wc -c </run/secrets/token) $(ls main.py) | tee /var/cache/kept/file >/opt/out/seen
       user: nobody
       env: {ONCE: once}
       code: yes
@@ -88,7 +88,7 @@ class BaseImage(ProjectCase, PageCase):
         self.cluster.skep("secret", "set", "token", "--file", f"{folder}/token")
         revision, said = self.deploy(folder)
         self.assertNotIn("downloading Debian", said)
-        self.assertEqual(self.value("steps", "[output('cat', '/srv/my files/made', '/var/tmp/seen'), output('sh', '-c', 'stat -c %n:%U:%a /opt/bin/*'), "
+        self.assertEqual(self.value("steps", "[output('cat', '/srv/my files/made', '/opt/out/seen'), output('sh', '-c', 'stat -c %n:%U:%a /opt/bin/*'), "
                                              "os.environ['TEXT'], os.getenv('ONCE'), os.getuid(), os.path.exists('/var/cache/kept/file'), compiled]"),
                          ["1.0\ntool\n1.0\nroot\nnobody once 5 5 main.py", "/opt/bin/tool:nobody:750", r'a "b" $c\d', None, 0, False, []])
         self.assertEqual(self.deploy(folder, "--locked")[0], revision)

@@ -8,5 +8,5 @@ RUN --mount=type=bind,source=README.md,target=README.md \
     cat README.md /tmp/src/lib/util.py >joined && ! touch /tmp/src/denied
 RUN --mount=type=bind,from=wheels,source=/wheels,target=/wheels cp /wheels/a.whl .
 RUN --mount=from=wheels,source=/tool,target=/bin/tool tool >said
-RUN --mount=type=bind,from=wheels,source=/wheels,target=/work,rw echo more >>/work/a.whl && cp /work/a.whl changed
+RUN --mount=type=bind,from=wheels,source=/wheels,target=/stage,rw echo more >>/stage/a.whl && cp /stage/a.whl changed
 RUN --mount=target=/context /context/src/run.sh >ran

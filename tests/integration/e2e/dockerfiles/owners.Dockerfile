@@ -10,7 +10,7 @@ COPY --chown=77:88 --chmod=4755 src/run.sh /usr/bin/special
 COPY --from=made --chown=web /made /taken
 USER app
 COPY README.md /still-of-root
-WORKDIR /home/app/work
+WORKDIR /home/app/site
 RUN id -u >identity && id -g >>identity && id -G | tr ' ' '\n' | sort -u >>identity && echo "$HOME" >>identity && ! touch /etc/denied
 WORKDIR /tmp
 USER 4321:50
