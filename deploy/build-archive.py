@@ -67,7 +67,7 @@ def relink(build: StaticBuild, stage: Path) -> sbom.Found:
         if file.suffix != ".a" and not all(map(OF_HOSTS.fullmatch, sbom.needed_by(file))):
             command = build.link_command(output)
             command[command.index("-o") + 1] = str(file)
-            sbom.run([*command, "-Wl,--strip-all"], build.directory)
+            sbom.run([*command, "-Wl,--strip-all,--gc-sections"], build.directory)
         sbom.run(["strip", "--strip-debug" if file.suffix == ".a" else "--strip-all", "--enable-deterministic-archives", str(file)])
         for part in sbom.parts(build, file, output):
             found.setdefault(part, set()).add(str(file.relative_to(stage)))
@@ -104,7 +104,7 @@ def pack(stage: Path, version: str, out: Path) -> Path:
     archive = out / f"skep-{version}-linux-x86_64.tar.gz"
     unfinished = archive.with_suffix(".new")
     out.mkdir(parents=True, exist_ok=True)
-    sbom.run(["tar", "--create", "--use-compress-program=gzip -n", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=u=rwX,go=rX",
+    sbom.run(["tar", "--create", "--use-compress-program=gzip -9 -n", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=u=rwX,go=rX",
               f"--mtime=@{int(build_time(version).timestamp())}", "--file", str(unfinished), "--directory", str(stage.parent), stage.name])
     Path(f"{archive}.sha256").write_text(f"{hashlib.sha256(unfinished.read_bytes()).hexdigest()}  {archive.name}\n")
     return unfinished.replace(archive)
