@@ -27,6 +27,18 @@ set_tests_properties(chaos chaos_exercises chaos_canary chaos_routing power PROP
   SKIP_RETURN_CODE 77
   LABELS "chaos;sandbox")
 
+# Hosts that are far apart: tests/lib/distant.py.
+file(GLOB distant_tests CONFIGURE_DEPENDS distant_*.py)
+foreach(path IN LISTS distant_tests)
+  get_filename_component(name ${path} NAME_WE)
+  add_test(NAME ${name} COMMAND ${Python3_EXECUTABLE} -B ${path} -v)
+  set_tests_properties(${name} PROPERTIES
+    ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin;SKEP_EXAMPLES=${CMAKE_BINARY_DIR}/examples"
+    RUN_SERIAL ON
+    TIMEOUT 900
+    LABELS "chaos;sandbox")
+endforeach()
+
 add_executable(store_kills store_kills.c)
 target_link_libraries(store_kills PRIVATE project_options project_warnings scheduler_payload_store)
 set_target_properties(store_kills PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)

@@ -14,3 +14,8 @@ target_compile_definitions(snapshot_world PRIVATE
 add_dependencies(snapshot_world skep-checkpoint skep-restore)
 
 skep_library(fuzz_folder SOURCES fuzz_folder.c LINK skep_common)
+
+# The network of distant.py.
+add_executable(delay_switch delay_switch.c)
+target_link_libraries(delay_switch PRIVATE project_options project_warnings skep_common)
+set_target_properties(delay_switch PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)

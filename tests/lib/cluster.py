@@ -252,14 +252,18 @@ class Cluster:
 
     # -- Starting and stopping --
 
-    def start(self, needs_root=True):
-        """Returns what skep dev has printed."""
+    def supervise(self, needs_root):
+        """Makes this process the parent of all orphans, and collects them."""
         if needs_root and os.geteuid() != 0:
             raise unittest.SkipTest("cells need root")
         if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
             raise OSError(ctypes.get_errno(), "PR_SET_CHILD_SUBREAPER")
         self._collector = threading.Thread(target=self._collect, daemon=True)
         self._collector.start()
+
+    def start(self, needs_root=True):
+        """Returns what skep dev has printed."""
+        self.supervise(needs_root)
         args = ["dev", "--schedulers", self.schedulers, "--agents", self.agents, "--data", self.data, "--detach"]
         args += ["--pool", self.pool] if self.pool else []
         args += ["--gpus", self.gpus] if self.gpus else []

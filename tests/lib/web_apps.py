@@ -20,9 +20,15 @@ class Site:
         url = urllib.parse.urlsplit(wait_for(lambda: cluster.rows("function", "show", name)[0].get("url"), f"{name} has a URL"))
         self.host, self.port = url.netloc, url.port
 
+    def connect(self):
+        return socket.create_connection(("127.0.0.1", self.port), RESPONSE_SECONDS)
+
+    def connection(self):
+        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=RESPONSE_SECONDS)
+
     @contextlib.contextmanager
     def open(self, method, target, body=None, **headers):
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=RESPONSE_SECONDS)) as connection:
+        with contextlib.closing(self.connection()) as connection:
             connection.request(method, target, body, {"Host": self.host, **{name.replace("_", "-"): value for name, value in headers.items()}})
             with connection.getresponse() as response:
                 yield response
@@ -41,7 +47,7 @@ class WebSocket(contextlib.AbstractContextManager):
     """A client of a Site that sends short messages, and answers pings while it reads."""
 
     def __init__(self, site, cookie="", path="/", **headers):
-        self.socket = socket.create_connection(("127.0.0.1", site.port), RESPONSE_SECONDS)
+        self.socket = site.connect()
         self.file = self.socket.makefile("rb")
         more = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
         self.socket.sendall(f"GET {path} HTTP/1.1\r\nHost: {site.host}\r\nCookie: {cookie}\r\n{more}Connection: upgrade\r\nUpgrade: websocket\r\n"
