@@ -8,6 +8,7 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "proto/http_caller.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -248,8 +249,8 @@ static struct bytes trace_of(const struct instance *i, const struct invoke *v,
     return takes && trace.context.size > 0 ? runner_trace_encode(&trace, room) : bytes_of(NULL, 0);
 }
 
-struct status instance_table_invoke(struct instance_table *t, const struct invoke *v, uint64_t term,
-                                    struct errmsg *msg)
+static struct status invoke_pass(struct instance_table *t, const struct invoke *v, uint64_t term,
+                                 struct errmsg *msg)
 {
     struct instance *i = instance_find(t, v->instance);
     if (i != NULL && i->phase == PHASE_RUNNING && !i->channel_open && !i->end_asked) {
@@ -313,6 +314,21 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
         slot->sent = ATTEMPT_SENT;
     }
     return status_ok();
+}
+
+struct status instance_table_invoke(struct instance_table *t, const struct invoke *v, uint64_t term,
+                                    struct errmsg *msg)
+{
+    if (v->kind != ITEM_KIND_HTTP) {
+        return invoke_pass(t, v, term, msg);
+    }
+    struct buffer request = {0};
+    struct invoke named = *v;
+    struct status s = http_caller_write(v, &request, msg);
+    named.payload = bytes_of(request.data, request.size);
+    s = status_is_ok(s) ? invoke_pass(t, &named, term, msg) : s;
+    buffer_close(&request);
+    return s;
 }
 
 void instance_table_cancel(struct instance_table *t, struct id128 instance, struct id128 invocation,

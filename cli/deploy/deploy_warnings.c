@@ -70,6 +70,14 @@ static void warn_of_schedules(FILE *to, const struct function_spec *m)
     }
 }
 
+static void warn_of_rate(FILE *to, const struct function_spec *m)
+{
+    if (m->web && spec_rate_nano(m) != 0) {
+        (void)fprintf(to, "limits.rate applies only to spawns and schedules, and limits no web "
+                          "request; limit those in the app or in a proxy\n");
+    }
+}
+
 /* runsc keeps every kind of lock in its own kernel, and has no option to refuse or forward them. */
 static void warn_of_locks(FILE *to, const struct function_spec *m)
 {
@@ -205,5 +213,6 @@ void deploy_warnings_of_function(FILE *to, const struct function_spec *spec,
     warn_of_requirements(to, spec, files);
     warn_of_env(to, spec, files);
     warn_of_schedules(to, spec);
+    warn_of_rate(to, spec);
     warn_of_locks(to, spec);
 }

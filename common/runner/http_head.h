@@ -67,4 +67,20 @@ static inline uint32_t http_head_status(struct bytes response)
     return 0;
 }
 
+/* Whether the first item of a response ends with its head, and a body may follow. */
+static inline bool http_head_is_alone(struct bytes response)
+{
+    const uint8_t *at = response.data;
+    for (size_t left = response.size; left > 0;) {
+        const uint8_t *end = memmem(at, left, "\r\n\r\n", 4);
+        const size_t size = end != NULL ? (size_t)(end + 4 - at) : left;
+        if (http_head_status(bytes_of(at, size)) != 0) { /* It is no interim response. */
+            return size == left && http_head_status(response) != 101;
+        }
+        at += size;
+        left -= size;
+    }
+    return false;
+}
+
 #endif

@@ -302,8 +302,10 @@ static void serve(struct endpoints *e, struct http_request *r, const char *host,
     target.credential = target.anonymous   ? route->public_credential
                         : target.by_cookie ? of_page
                                            : own.token;
-    const bool unknown =
+    const bool lacks_login =
         !target.anonymous && way == LOGIN_NONE && !in_query && !in_cookie && !target.by_cookie;
+    target.headers.drop_api_key = lacks_login && login_api_key_find(r, own.token);
+    const bool unknown = lacks_login && !target.headers.drop_api_key;
     if (unknown && has_logins(e, r) && login_is_navigation(r) &&
         strcmp(r->query, PAGE_PASSWORD_QUERY) != 0) {
         login_redirect(e, r, host, false);

@@ -184,7 +184,8 @@ static bool request_header_passes(const struct http_header *h,
     static const char *const never[] = {
         "expect", "host", "http2-settings", "proxy", "proxy-authorization", NULL};
     static const char *const forwarded[] = {"forwarded", "x-forwarded-", "x-real-ip", NULL};
-    if (rules->stateless && strcmp(h->name, "cookie") == 0) {
+    if ((rules->stateless && strcmp(h->name, "cookie") == 0) ||
+        (rules->drop_api_key && strcmp(h->name, "x-api-key") == 0)) {
         return false;
     }
     if (name_is_among(h->name, forwarded)) {

@@ -11,6 +11,7 @@
 struct function_header_rules {
     bool behind_proxy;       /* the client is a configured proxy: its forwarded headers are kept */
     bool drop_authorization; /* the header is meant for Skep; one with a Skep token never passes */
+    bool drop_api_key;       /* x-api-key has carried the login */
     /* A cookie that the function neither gets nor sets, besides those of page_login.h; or NULL. */
     const char *own_cookie;
     /* Not 0: the request is a visit to this port of a sandbox. Development servers accept only

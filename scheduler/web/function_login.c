@@ -55,6 +55,12 @@ enum login_way login_token_find(const struct http_request *r, char token[BROWSER
                                                        : LOGIN_NONE;
 }
 
+bool login_api_key_find(const struct http_request *r, char token[BROWSER_TOKEN_BYTES + 1])
+{
+    const char *value = http_header_find(r, "x-api-key");
+    return value != NULL && token_take(value, token);
+}
+
 /* Whether the pair, which ends at the separator, is that of the key. */
 static bool pair_is_key(const char *pair, const char *separator, const char *key)
 {

@@ -18,6 +18,9 @@ enum login_way {
 /* Finds a text in the form of a token. Whether it is valid is for the leader to say. */
 enum login_way login_token_find(const struct http_request *r, char token[BROWSER_TOKEN_BYTES + 1]);
 
+/* The same for x-api-key, which model clients send. */
+bool login_api_key_find(const struct http_request *r, char token[BROWSER_TOKEN_BYTES + 1]);
+
 /* Whether the query begins with that browser key. *rest is then what follows the parameter. */
 bool login_key_in_query(const struct http_request *r, const char *key, const char **rest);
 bool login_key_in_cookie(const struct http_request *r, const char *key);

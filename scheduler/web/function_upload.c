@@ -1,6 +1,7 @@
 #include "scheduler/web/function_upload.h"
 
 #include "common/runner/upload.h"
+#include "proto/http_caller.h"
 
 /* Without a connection it is not known, and the call waits for a scheduler that is new enough. */
 static bool leader_is_older(const struct upstream *u)
@@ -23,7 +24,8 @@ struct status function_upload_prepare(struct function_upload *u, struct http_req
                                       struct upstream_request *call, struct buffer *out)
 {
     TRY(function_request_write(r, rules, out));
-    if (out->size > PAYLOAD_BYTES_MAX && r->upload_bytes_max != 0) { /* only with its head */
+    /* The body alone fits, but not with its head and the header that the agent adds. */
+    if (out->size > PAYLOAD_BYTES_MAX - HTTP_CALLER_BYTES_MAX && r->upload_bytes_max != 0) {
         http_upload_begin(r);
         out->size = 0;
         TRY(function_request_write(r, rules, out));

@@ -8,6 +8,7 @@
  *              instance, until the agent reports the end. */
 #include "scheduler/core/invocations/attempts.h"
 
+#include "proto/http_caller.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/call_faults.h"
@@ -24,7 +25,10 @@
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/rollout.h"
 
+#include <stdio.h>
 #include <string.h>
+
+enum { USER_BYTES = sizeof "function/" + NAME_BYTES_MAX };
 
 struct attempt *attempt_find(const struct core *c, struct id128 invocation)
 {
@@ -146,6 +150,17 @@ void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct
     }
 }
 
+/* Names the sender of an HTTP request as the audit log does. A visit to a sandbox has none. */
+static const char *user_of(const struct core *c, const struct attempt *a, char text[USER_BYTES])
+{
+    if (a->calling.text[0] != '\0') {
+        (void)snprintf(text, USER_BYTES, "function/%s", a->calling.text);
+        return text;
+    }
+    const struct peer *p = peer_find(c, a->peer);
+    return p != NULL && p->who.role != ROLE_AGENT && a->stream.link_until_ms == 0 ? p->by : "";
+}
+
 void attempt_send(struct core *c, struct core_time now, struct attempt *a,
                   const struct attempt_input *input)
 {
@@ -183,11 +198,18 @@ void attempt_send(struct core *c, struct core_time now, struct attempt *a,
     if (a->release.tag.release != 0) {
         m.invoke.origin = release_origin_write(a->release.tag, origin);
     }
+    char user[USER_BYTES];
+    if (a->stream.kind == ITEM_KIND_HTTP) {
+        m.invoke.user = user_of(c, a, user);
+    }
     if (a->routed == ROUTED_ASKED) {
         m.invoke.slots = i->concurrency;
         routed_calls_assign(c, now, a, &m.invoke);
     } else {
+        struct buffer request = {0};
+        m.invoke.payload = http_caller_payload_for(i->node->reads, &m.invoke, &request);
         c->env.send(c->env.data, i->node->peer, &m);
+        buffer_close(&request);
     }
 }
 

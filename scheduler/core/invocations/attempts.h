@@ -59,6 +59,7 @@ struct attempt {
     struct nested_wait *wait;     /* of the parent that has made this call; NULL: a user has */
     struct output_upload *output; /* output_queue.h; NULL: it has sent no part */
     uint32_t depth;               /* of a call: its number of ancestors */
+    struct name calling;          /* the function that has sent this HTTP request; empty: none */
     uint64_t attempt_term;
     uint64_t attempt_ms;       /* of one attempt */
     uint64_t renewed_until_us; /* when a renewed hold times out; otherwise 0 */
@@ -77,6 +78,7 @@ struct attempt {
     uint32_t refused; /* how often an agent refused it, except for lack of room */
     bool cold;
     bool is_get;     /* its payload is an HTTP GET */
+    bool head_only;  /* its HTTP response has a head, and is judged once its body begins */
     bool connection; /* it counts in instance.connections, and has no slot */
     bool on_canary;  /* it is durable, and its failure uses up no retry */
     bool leased;     /* attempt_leases.h; false again once its agent has reported its end */

@@ -99,6 +99,12 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     a->payload_size = m->call.payload.size;
     a->stream.mode = how->mode;
     a->stream.kind = m->call.kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
+    const struct instance *calling = a->stream.kind == ITEM_KIND_HTTP && m->call.caller_count == 1
+                                         ? instance_find(c, m->call.caller->instance)
+                                         : NULL;
+    if (calling != NULL) {
+        (void)snprintf(a->calling.text, sizeof a->calling.text, "%s", calling->function->name);
+    }
     if (f->current->spec.web_affinity) {
         a->wanted = m->call.instance;
         a->session = m->call.session;

@@ -13,3 +13,7 @@ skep_fuzz(part_list_fuzz
   SOURCES part_list_fuzz.c
   LINK skep_message
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/part_list_fuzz)
+skep_fuzz(http_caller_fuzz
+  SOURCES http_caller_fuzz.c
+  LINK skep_message
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/http_caller_fuzz)

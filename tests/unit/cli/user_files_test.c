@@ -193,6 +193,17 @@ static void a_deploy_says_that_every_has_no_zone(void **state)
     folder_close(&f);
 }
 
+static void a_deploy_says_that_a_rate_limits_no_web_request(void **state)
+{
+    (void)state;
+    for (unsigned web = 0; web <= 1; web++) {
+        const struct function_spec spec = {.runtime = "c", .web = web != 0, .rate_milli = 1000};
+        FILE *to = listen_open();
+        deploy_warnings_of_function(to, &spec, &(struct package_list){0});
+        expect_said(to, web != 0 ? "limits no web request" : "");
+    }
+}
+
 static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **state)
 {
     struct folder f;
@@ -235,6 +246,7 @@ int main(void)
         cmocka_unit_test(a_deploy_under_gvisor_names_the_volumes_without_locks),
         cmocka_unit_test(a_deploy_names_secret_files_until_a_rule_decides),
         cmocka_unit_test(a_deploy_says_that_every_has_no_zone),
+        cmocka_unit_test(a_deploy_says_that_a_rate_limits_no_web_request),
         cmocka_unit_test(watch_sees_uploaded_files_the_manifest_and_the_payload),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

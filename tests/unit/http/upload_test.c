@@ -1,5 +1,6 @@
 /* A large request body on its way from a client to a function: what is sent when, what holds the
  * client back, and how it ends. The test stands in for upstream.c and exchange.c. */
+#include "proto/http_caller.h"
 #include "scheduler/web/exchange.h"
 
 #include "common/http/session.h"
@@ -244,8 +245,8 @@ static void a_body_waits_for_the_first_credit_and_holds_its_client_back(void **s
 static void a_body_that_fits_stays_in_the_payload(void **state)
 {
     (void)state;
-    put(PAYLOAD_BYTES_MAX - 200, "");
-    body_until(PAYLOAD_BYTES_MAX - 200);
+    put(PAYLOAD_BYTES_MAX - HTTP_CALLER_BYTES_MAX - 200, "");
+    body_until(PAYLOAD_BYTES_MAX - HTTP_CALLER_BYTES_MAX - 200);
     assert_int_equal(t.call->retries, 1);
     assert_false(t.body_follows);
 }

@@ -4,6 +4,7 @@ skep_library(proto_values
 # It brings its own version_own.
 skep_test(proto_version_test SOURCES version_test.c LINK skep_message)
 skep_test(proto_cluster_id_test SOURCES cluster_id_test.c LINK skep_message)
+skep_test(proto_http_caller_test SOURCES http_caller_test.c LINK skep_message)
 skep_test(proto_log_search_test SOURCES log_search_test.c LINK skep_message)
 # It brings its own table.
 skep_test(proto_since_test SOURCES since_test.c ${CMAKE_SOURCE_DIR}/proto/need.c LINK skep_message)

@@ -1,4 +1,5 @@
 /* Functions that are never idle: load balancing, health, connections and affinity. */
+#include "proto/http_caller.h"
 #include "tests/unit/scheduler/server_kit.h"
 
 /* ---- Balancing ---- */
@@ -247,6 +248,19 @@ static void an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_fail
     assert_int_equal(upload_times_out(TIMEOUT_MS - 1000, true), 0);
 }
 
+/* ---- The caller's name ---- */
+
+static void the_leader_names_the_caller_for_an_older_agent(void **state)
+{
+    (void)state;
+    serve(2, 1, 1);
+    w->unnamed = false;
+    core_agent_speaks(w->core, AGENT_1, HTTP_CALLER_VERSION - 1);
+    (void)send_as("GET / HTTP/1.1\r\nskep_caller: user/forged\r\n\r\n", (struct id128){0}, 0);
+    assert_true(said("GET / HTTP/1.1\r\nskep-caller: user/"));
+    assert_false(said("forged"));
+}
+
 /* ---- Connections ---- */
 
 static void connections_give_up_their_slots_up_to_their_bound(void **state)
@@ -381,6 +395,7 @@ int main(void)
         TEST(a_handler_that_hangs_after_a_complete_upload_has_failed),
         TEST(an_upload_that_stalls_is_not_the_handlers_failure),
         TEST(an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_failure),
+        TEST(the_leader_names_the_caller_for_an_older_agent),
         TEST(connections_give_up_their_slots_up_to_their_bound),
         TEST(the_timeout_spares_websockets_and_event_streams_of_a_get),
         TEST(a_call_waits_for_the_instance_that_it_names),
