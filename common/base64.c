@@ -7,15 +7,19 @@ static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 struct status base64_encode(struct bytes data, struct buffer *out)
 {
     TRY(buffer_reserve(out, (data.size + 2) / 3 * 4));
+    uint8_t *const text = data.size > 0 ? out->data + out->size : NULL;
     for (size_t at = 0; at < data.size; at += 3) {
         const size_t left = data.size - at;
         uint32_t bits = (uint32_t)data.data[at] << 16;
         bits |= left > 1 ? (uint32_t)data.data[at + 1] << 8 : 0;
         bits |= left > 2 ? data.data[at + 2] : 0U;
-        for (size_t i = 0; i < 4; i++) {
-            out->data[out->size++] = (uint8_t)(i <= left ? digits[bits >> (18 - 6 * i) & 63] : '=');
-        }
+        uint8_t *to = text + at / 3 * 4;
+        to[0] = (uint8_t)digits[bits >> 18];
+        to[1] = (uint8_t)digits[bits >> 12 & 63];
+        to[2] = (uint8_t)(left > 1 ? digits[bits >> 6 & 63] : '=');
+        to[3] = (uint8_t)(left > 2 ? digits[bits & 63] : '=');
     }
+    out->size += (data.size + 2) / 3 * 4;
     return status_ok();
 }
 

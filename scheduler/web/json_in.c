@@ -180,9 +180,13 @@ static struct status escape_read(struct parser *p, uint8_t *to, size_t *size)
 /* Behind the opening quote. */
 static struct status string_read(struct parser *p, struct bytes *out)
 {
-    size_t end = p->at;
+    const size_t plain = json_plain_size(bytes_of(p->text.data + p->at, p->text.size - p->at));
+    size_t end = p->at + plain;
     while (end < p->text.size && p->text.data[end] != '"') {
         end += p->text.data[end] == '\\' ? 2 : 1;
+        end += end < p->text.size
+                   ? json_plain_size(bytes_of(p->text.data + end, p->text.size - end))
+                   : 0;
     }
     if (end >= p->text.size) {
         return wrong(p, "an unterminated string begins");
@@ -191,14 +195,18 @@ static struct status string_read(struct parser *p, struct bytes *out)
     if (text == NULL) {
         return status_fail(p->msg, STATUS_NOMEM, "out of memory");
     }
-    size_t used = 0;
+    size_t used = plain;
+    memcpy(text, p->text.data + p->at, plain);
+    p->at += plain;
     for (size_t size = 0; p->at < end; used += size) {
         if (peek(p) == '\\') {
             p->at++;
             TRY(escape_read(p, text + used, &size));
             continue;
         }
-        size = json_character_size(bytes_of(p->text.data + p->at, end - p->at));
+        const struct bytes rest = bytes_of(p->text.data + p->at, end - p->at);
+        size = json_plain_size(rest);
+        size = size > 0 ? size : json_character_size(rest);
         if (size == 0 || peek(p) < ' ') {
             return wrong(p, size == 0 ? "invalid UTF-8" : "a control character");
         }
@@ -332,15 +340,37 @@ bool json_in_is(const struct json_in *member, const char *key)
     return bytes_equal(member->key, bytes_of(key, strlen(key)));
 }
 
+#define DIGIT(c)                                                                                   \
+    ((c) >= 'A' && (c) <= 'Z'   ? (c) - 'A'                                                        \
+     : (c) >= 'a' && (c) <= 'z' ? (c) - 'a' + 26                                                   \
+     : (c) >= '0' && (c) <= '9' ? (c) - '0' + 52                                                   \
+     : (c) == '+' || (c) == '-' ? 62                                                               \
+     : (c) == '/' || (c) == '_' ? 63                                                               \
+                                : -1)
+#define DIGITS_4(c) DIGIT(c), DIGIT((c) + 1), DIGIT((c) + 2), DIGIT((c) + 3)
+#define DIGITS_16(c) DIGITS_4(c), DIGITS_4((c) + 4), DIGITS_4((c) + 8), DIGITS_4((c) + 12)
+#define DIGITS_64(c) DIGITS_16(c), DIGITS_16((c) + 16), DIGITS_16((c) + 32), DIGITS_16((c) + 48)
+
 /* -1: no digit. */
-static int base64_digit(uint8_t c)
+static const int32_t base64_digits[256] = {DIGITS_64(0), DIGITS_64(64), DIGITS_64(128),
+                                           DIGITS_64(192)};
+
+/* Decodes groups of four digits for as long as there are any. Returns how many. */
+static size_t base64_groups_read(struct bytes text, uint8_t *to)
 {
-    return c >= 'A' && c <= 'Z'   ? c - 'A'
-           : c >= 'a' && c <= 'z' ? c - 'a' + 26
-           : c >= '0' && c <= '9' ? c - '0' + 52
-           : c == '+' || c == '-' ? 62
-           : c == '/' || c == '_' ? 63
-                                  : -1;
+    size_t count = 0;
+    for (const uint8_t *in = text.data; count < text.size / 4; count++, in += 4, to += 3) {
+        const uint32_t group = (uint32_t)base64_digits[in[0]] << 18 |
+                               (uint32_t)base64_digits[in[1]] << 12 |
+                               (uint32_t)base64_digits[in[2]] << 6 | (uint32_t)base64_digits[in[3]];
+        if (group >> 24 != 0) {
+            break;
+        }
+        to[0] = (uint8_t)(group >> 16);
+        to[1] = (uint8_t)(group >> 8);
+        to[2] = (uint8_t)group;
+    }
+    return count;
 }
 
 struct status json_in_base64(const struct json_in *string, struct arena *a, struct bytes *out,
@@ -354,7 +384,14 @@ struct status json_in_base64(const struct json_in *string, struct arena *a, stru
     size_t used = 0, digits = 0, padding = 0;
     uint32_t bits = 0;
     for (size_t at = 0; at < text.size; at++) {
-        int digit = base64_digit(text.data[at]);
+        if (digits % 4 == 0) { /* The last byte is left for the code below. */
+            const size_t groups =
+                base64_groups_read(bytes_of(text.data + at, text.size - at - 1), data + used);
+            at += 4 * groups;
+            digits += 4 * groups;
+            used += 3 * groups;
+        }
+        const int32_t digit = base64_digits[text.data[at]];
         if (digit >= 0 && padding == 0) {
             bits = (bits << 6 | (uint32_t)digit) & 0xFFFF;
             if (digits % 4 != 0) {

@@ -1,5 +1,6 @@
 #include "scheduler/web/json_out.h"
 
+#include "common/base64.h"
 #include "common/utf8.h"
 
 #include <string.h>
@@ -34,10 +35,44 @@ size_t json_character_size(struct bytes text)
     return utf8_size(ended);
 }
 
+static bool is_plain(uint8_t c)
+{
+    return c >= ' ' && c < 0x7F && c != '"' && c != '\\';
+}
+
+/* Tests eight bytes at once. Each term sets the high bit of a byte that is not plain. A borrow or a
+ * carry comes only from such a byte. */
+static bool are_plain(const uint8_t *bytes)
+{
+    const uint64_t each = UINT64_C(0x0101010101010101);
+    uint64_t word;
+    memcpy(&word, bytes, sizeof word);
+    return ((word | (word + each) | (word - ' ' * each) | ((word ^ '"' * each) - each) |
+             ((word ^ '\\' * each) - each)) &
+            0x80 * each) == 0;
+}
+
+size_t json_plain_size(struct bytes text)
+{
+    size_t size = 0;
+    if (text.size == 0 || !is_plain(text.data[0])) {
+        return 0;
+    }
+    while (size + sizeof(uint64_t) <= text.size && are_plain(text.data + size)) {
+        size += sizeof(uint64_t);
+    }
+    while (size < text.size && is_plain(text.data[size])) {
+        size++;
+    }
+    return size;
+}
+
 bool json_is_text(struct bytes data)
 {
     for (size_t at = 0, size; at < data.size; at += size) {
-        size = json_character_size(bytes_of(data.data + at, data.size - at));
+        const struct bytes rest = bytes_of(data.data + at, data.size - at);
+        size = json_plain_size(rest);
+        size = size > 0 ? size : json_character_size(rest);
         if (size == 0) {
             return false;
         }
@@ -68,8 +103,8 @@ static void string_append(struct json_out *o, struct bytes text)
     append(o, "\"", 1);
     for (size_t at = 0; at < text.size;) {
         uint8_t c = text.data[at];
-        size_t size = c >= 0x80 ? json_character_size(bytes_of(text.data + at, text.size - at))
-                                : c >= ' ' && c != '"' && c != '\\' && c != 0x7F;
+        const struct bytes rest = bytes_of(text.data + at, text.size - at);
+        size_t size = c >= 0x80 ? json_character_size(rest) : json_plain_size(rest);
         if (size == 0) {
             append(o, text.data + plain, at - plain);
             escape_append(o, c);
@@ -119,20 +154,9 @@ void json_out_text(struct json_out *o, const char *key, const char *text)
 
 void json_out_base64(struct json_out *o, const char *key, struct bytes data)
 {
-    static const char digits[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=";
     value_begin(o, key);
     append(o, "\"", 1);
-    for (size_t at = 0; at < data.size; at += 3) {
-        size_t left = data.size - at;
-        uint32_t bits = (uint32_t)data.data[at] << 16;
-        bits |= left > 1 ? (uint32_t)data.data[at + 1] << 8 : 0;
-        bits |= left > 2 ? data.data[at + 2] : 0U;
-        const char four[] = {digits[bits >> 18], digits[bits >> 12 & 63],
-                             digits[left > 1 ? bits >> 6 & 63 : 64],
-                             digits[left > 2 ? bits & 63 : 64]};
-        append(o, four, sizeof four);
-    }
+    o->failed = o->failed || !status_is_ok(base64_encode(data, &o->text));
     append(o, "\"", 1);
 }
 

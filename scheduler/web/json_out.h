@@ -41,6 +41,8 @@ void json_out_record(struct json_out *o, const char *key, const struct record *r
 
 /* The bytes of the well-formed character that the text begins with; 0: there is none. */
 size_t json_character_size(struct bytes text);
+/* How many bytes at the text's beginning are ASCII that stands for itself in a JSON string. */
+size_t json_plain_size(struct bytes text);
 bool json_is_text(struct bytes data);
 
 #endif

@@ -4,6 +4,7 @@
 #include "scheduler/web/json_in.h"
 #include "scheduler/web/params.h"
 
+#include <ctype.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -134,6 +135,24 @@ static void base64_has_two_alphabets_and_may_have_lines(void **state)
     }
 }
 
+static void every_byte_counts_at_every_place_of_a_long_string(void **state)
+{
+    (void)state;
+    for (unsigned c = 1; c < 256; c++) {
+        for (size_t at = 1; at <= 20; at++) {
+            char text[] = "\"AAAAAAAAAAAAAAAAAAAAAAAA\"";
+            struct bytes data;
+            text[at] = (char)c;
+            const struct json_in *v = parse(text);
+            assert_int_equal(v != NULL, c >= ' ' && c < 0x80 && c != '"' && c != '\\');
+            assert_true(v == NULL || bytes_equal(v->text, bytes_of(text + 1, 24)));
+            const struct json_in digits = {.text = bytes_of(text + 1, 24)};
+            assert_int_equal(status_is_ok(json_in_base64(&digits, &arena, &data, &msg)),
+                             isalnum((int)c) != 0 || strchr("+/-_\r\n", (int)c) != NULL);
+        }
+    }
+}
+
 static void a_condition_is_a_list_of_tags(void **state)
 {
     static const struct {
@@ -169,6 +188,7 @@ int main(void)
         cmocka_unit_test(a_null_member_is_absent_but_a_null_item_is_not),
         cmocka_unit_test(a_byte_order_mark_is_skipped_and_utf16_is_named),
         cmocka_unit_test(base64_has_two_alphabets_and_may_have_lines),
+        cmocka_unit_test(every_byte_counts_at_every_place_of_a_long_string),
         cmocka_unit_test(a_condition_is_a_list_of_tags),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
