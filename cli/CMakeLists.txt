@@ -285,6 +285,7 @@ skep_library(skep_cli
     shell/verb_shell.c
     volume/verb_volume.c
     volume/verb_volume_check.c
+    volume/volume_batch.c
     volume/volume_copy.c
     volume/volume_tool.c
     vuln/scan_archive.c

@@ -82,6 +82,32 @@ static struct status join(struct volume_copy *c, char out[PATH_MAX], const char 
 
 /* ---- Into the volume ---- */
 
+/* Removes the part of a file that has not got its name. */
+static void upload_abort(struct volume_copy *c, const char *remote)
+{
+    struct errmsg ignored;
+    if (c->tool->answered) {
+        const struct volume_request abort = {.op = "abort",
+                                             .cleans_up = true,
+                                             .path = remote,
+                                             .more = json_pack("{ss}", "upload", c->tool->id)};
+        (void)!status_is_ok(volume_tool_ask(c->tool, abort, NULL, &ignored));
+    }
+}
+
+static struct status on_put(void *data, const json_t *request, const json_t *answer,
+                            struct bytes piece)
+{
+    struct volume_copy *c = data;
+    const char *remote = volume_text(request, "path");
+    (void)piece;
+    TRY(status_prefix(c->msg, volume_answer_status(answer, c->msg), "%s", remote));
+    if (json_is_true(json_object_get(request, "last")) && volume_number(request, "offset") == 0) {
+        progress(c, remote, volume_number(request, "length"), 0);
+    }
+    return status_ok();
+}
+
 static struct status pieces_put(struct volume_copy *c, int fd, const struct stat *st,
                                 const char *remote, uint8_t *piece)
 {
@@ -95,13 +121,14 @@ static struct status pieces_put(struct volume_copy *c, int fd, const struct stat
         json_t *more =
             json_pack("{sssIsbsb}", "upload", c->tool->id, "offset", (json_int_t)offset, "last",
                       last, "executable", (st->st_mode & S_IXUSR) != 0 && S_ISREG(st->st_mode));
-        TRY(ask(
-            c,
-            (struct volume_request){
-                .op = "write", .path = remote, .more = more, .data = bytes_of(piece, (size_t)size)},
-            NULL));
+        const struct volume_request write = {
+            .op = "write", .path = remote, .more = more, .data = bytes_of(piece, (size_t)size)};
+        TRY(volume_batch_add(&c->batch, write, 0));
         offset += (uint64_t)size;
-        progress(c, remote, offset, S_ISREG(st->st_mode) ? (uint64_t)st->st_size : 0);
+        if (!last) {
+            TRY(volume_batch_flush(&c->batch));
+            progress(c, remote, offset, S_ISREG(st->st_mode) ? (uint64_t)st->st_size : 0);
+        }
     }
     c->files++;
     c->bytes += offset;
@@ -111,16 +138,11 @@ static struct status pieces_put(struct volume_copy *c, int fd, const struct stat
 static struct status file_put(struct volume_copy *c, int fd, const struct stat *st,
                               const char *remote)
 {
-    struct errmsg ignored;
     uint8_t *piece = mem_must(mem_alloc(VOLUME_PIECE_BYTES));
     const struct status s = pieces_put(c, fd, st, remote, piece);
     mem_free(piece);
-    if (!status_is_ok(s) && c->tool->answered) {
-        const struct volume_request abort = {.op = "abort",
-                                             .cleans_up = true,
-                                             .path = remote,
-                                             .more = json_pack("{ss}", "upload", c->tool->id)};
-        (void)!status_is_ok(volume_tool_ask(c->tool, abort, NULL, &ignored));
+    if (!status_is_ok(s)) {
+        upload_abort(c, remote);
     }
     return s;
 }
@@ -133,6 +155,7 @@ static struct status file_put_once(struct volume_copy *c, int fd, const struct s
     (void)snprintf(inode, sizeof inode, "%lu %lu", st->st_dev, st->st_ino);
     json_t *first = json_object_get(c->stored, inode);
     if (first != NULL) {
+        TRY(volume_batch_flush(&c->batch));
         const struct volume_request link = {
             .op = "link",
             .path = remote,
@@ -183,9 +206,10 @@ static struct status path_put(struct volume_copy *c, const char *local, const ch
     }
     struct dirent **names = NULL;
     const int count = scandir(local, &names, NULL, alphasort);
-    struct status s = count < 0
-                          ? file_error(c->msg, "list", local)
-                          : ask(c, (struct volume_request){.op = "mkdir", .path = remote}, NULL);
+    struct status s =
+        count < 0 ? file_error(c->msg, "list", local)
+                  : volume_batch_add(&c->batch,
+                                     (struct volume_request){.op = "mkdir", .path = remote}, 0);
     for (int i = 0; i < count; i++) {
         const char *name = names[i]->d_name;
         if (status_is_ok(s) && strcmp(name, ".") != 0 && strcmp(name, "..") != 0) {
@@ -200,7 +224,14 @@ static struct status path_put(struct volume_copy *c, const char *local, const ch
 struct status volume_copy_put(struct volume_copy *c, const char *local, const char *remote)
 {
     c->stored = mem_must(json_object());
-    const struct status s = path_put(c, local, remote, 0);
+    c->batch = (struct volume_batch){.tool = c->tool, .msg = c->msg, .answered = on_put, .data = c};
+    struct status s = path_put(c, local, remote, 0);
+    s = status_is_ok(s) ? volume_batch_flush(&c->batch) : s;
+    const json_t *unanswered = json_array_get(c->batch.requests, 0);
+    if (strcmp(volume_text(unanswered, "op"), "write") == 0) {
+        upload_abort(c, volume_text(unanswered, "path"));
+    }
+    volume_batch_close(&c->batch);
     json_decrefp(&c->stored);
     return finish(c, s);
 }
@@ -238,15 +269,33 @@ static struct status pieces_get(struct volume_copy *c, const char *remote, int f
     return status_ok();
 }
 
-static struct status file_get(struct volume_copy *c, const char *remote, const char *local,
-                              bool executable)
+/* whole: the file's content, if a batch has brought it; or NULL. */
+static struct status content_get(struct volume_copy *c, const char *remote, int fd,
+                                 const char *local, const struct bytes *whole)
 {
+    if (whole == NULL) {
+        return pieces_get(c, remote, fd, local);
+    }
+    if (!file_write(fd, *whole)) {
+        return file_error(c->msg, "write", local);
+    }
+    c->files++;
+    c->bytes += whole->size;
+    progress(c, remote, whole->size, 0);
+    return status_ok();
+}
+
+static struct status file_get(struct volume_copy *c, const char *remote, const char *local,
+                              const json_t *entry, const struct bytes *whole)
+{
+    const bool executable = json_is_true(json_object_get(entry, "executable"));
     char fresh[PATH_MAX + 32];
     struct stat st;
     const bool exists = lstat(local, &st) == 0;
     if (exists && !S_ISREG(st.st_mode)) { /* A link, a device or a pipe is not replaced. */
         AUTO_CLOSE int fd = open(local, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
-        return fd >= 0 ? pieces_get(c, remote, fd, local) : file_error(c->msg, "open", local);
+        return fd >= 0 ? content_get(c, remote, fd, local, whole)
+                       : file_error(c->msg, "open", local);
     }
     const char *slash = strrchr(local, '/');
     (void)snprintf(fresh, sizeof fresh, "%.*s.skep-download-%s",
@@ -256,58 +305,120 @@ static struct status file_get(struct volume_copy *c, const char *remote, const c
         (exists && fchmod(d.fd, st.st_mode & 0777) != 0)) {
         return file_error(c->msg, "create", local);
     }
-    TRY(pieces_get(c, remote, d.fd, local));
+    TRY(content_get(c, remote, d.fd, local, whole));
     return file_draft_commit(&d, bytes_of(NULL, 0), FILE_SYNCED)
                ? status_ok()
                : file_error(c->msg, "write", local);
 }
 
-static struct status path_get(struct volume_copy *c, const char *remote, const char *local,
-                              const json_t *entry, unsigned depth);
-
-/* A link becomes a copy of its file, so that nothing is ever written through a link. */
-static struct status entry_get(struct volume_copy *c, const char *remote, const char *local,
-                               const json_t *entry, unsigned depth)
+/* Gives the local path of a path in the directory that is being copied. */
+static struct status local_find(struct volume_copy *c, const char *remote, char out[PATH_MAX])
 {
-    const char *name = volume_text(entry, "name"), *type = volume_text(entry, "type");
-    char from[PATH_MAX], to[PATH_MAX];
-    json_auto_t *target = NULL;
-    if (strchr(name, '/') != NULL || strcmp(name, "..") == 0) {
-        return status_fail(c->msg, STATUS_CORRUPT, "%s has an entry with an invalid name", remote);
-    }
-    TRY(join(c, from, remote, name));
-    TRY(join(c, to, local, name));
-    if (json_is_true(json_object_get(entry, "misnamed"))) {
-        return leave_out(c, from, "its name is not valid UTF-8");
-    }
-    if (strcmp(type, "link") == 0) {
-        const struct status s =
-            ask(c, (struct volume_request){.op = "describe", .path = from}, &target);
-        TRY(s.code == STATUS_NOT_FOUND || s.code == STATUS_CONFLICT ? status_ok() : s);
-        entry = target;
-    }
-    if (strcmp(type, "directory") != 0 && strcmp(volume_text(entry, "type"), "file") != 0) {
-        return leave_out(c, from, "it is not a file, or a link to a file in the volume");
-    }
-    return path_get(c, from, to, entry, depth + 1);
+    return snprintf(out, PATH_MAX, "%s%s", c->local, remote + strlen(c->remote)) < PATH_MAX
+               ? status_ok()
+               : status_fail(c->msg, STATUS_LIMIT, "%.200s: the path is too long", remote);
 }
 
-static struct status path_get(struct volume_copy *c, const char *remote, const char *local,
-                              const json_t *entry, unsigned depth)
+/* after: where a list goes on. bytes: of the file that a read expects. */
+static struct status request_plan(struct volume_copy *c, const char *op, const char *remote,
+                                  const char *after, uint64_t bytes)
 {
-    json_auto_t *entries = NULL;
-    if (strcmp(volume_text(entry, "type"), "directory") != 0) {
-        return file_get(c, remote, local, json_is_true(json_object_get(entry, "executable")));
+    json_t *request = json_pack("{sssssssI}", "op", op, "path", remote, "after", after, "bytes",
+                                (json_int_t)bytes);
+    return json_array_append_new(c->waiting, request) == 0
+               ? status_ok()
+               : status_fail(c->msg, STATUS_NOMEM, "out of memory");
+}
+
+static struct status file_plan(struct volume_copy *c, const char *remote, const json_t *entry)
+{
+    char local[PATH_MAX];
+    if (strcmp(volume_text(entry, "type"), "file") != 0) {
+        return leave_out(c, remote, "it is not a file, or a link to a file in the volume");
+    }
+    if (volume_number(entry, "bytes") <= VOLUME_PIECE_BYTES) {
+        return request_plan(c, "read", remote, "", volume_number(entry, "bytes"));
+    }
+    TRY(local_find(c, remote, local));
+    return file_get(c, remote, local, entry, NULL);
+}
+
+static struct status directory_plan(struct volume_copy *c, const char *remote)
+{
+    char local[PATH_MAX];
+    unsigned depth = 0;
+    for (const char *at = remote + strlen(c->remote); *at != '\0'; at++) {
+        depth += *at == '/';
     }
     if (depth == DEPTH_MAX) {
         return status_fail(c->msg, STATUS_LIMIT, "%.200s: more than %d levels", remote, DEPTH_MAX);
     }
+    TRY(local_find(c, remote, local));
     if (mkdir(local, 0777) != 0 && errno != EEXIST) {
         return file_error(c->msg, "create", local);
     }
-    TRY(status_prefix(c->msg, volume_tool_list(c->tool, remote, &entries, c->msg), "%s", remote));
+    return request_plan(c, "list", remote, "", 0);
+}
+
+/* A link becomes a copy of its file, so that nothing is ever written through a link. */
+static struct status entry_plan(struct volume_copy *c, const char *remote, const json_t *entry)
+{
+    const char *name = volume_text(entry, "name"), *type = volume_text(entry, "type");
+    char path[PATH_MAX];
+    if (strchr(name, '/') != NULL || strcmp(name, "..") == 0) {
+        return status_fail(c->msg, STATUS_CORRUPT, "%s has an entry with an invalid name", remote);
+    }
+    TRY(join(c, path, remote, name));
+    if (json_is_true(json_object_get(entry, "misnamed"))) {
+        return leave_out(c, path, "its name is not valid UTF-8");
+    }
+    return strcmp(type, "link") == 0        ? request_plan(c, "describe", path, "", 0)
+           : strcmp(type, "directory") == 0 ? directory_plan(c, path)
+                                            : file_plan(c, path, entry);
+}
+
+static struct status on_got(void *data, const json_t *request, const json_t *answer,
+                            struct bytes piece)
+{
+    struct volume_copy *c = data;
+    const char *op = volume_text(request, "op"), *remote = volume_text(request, "path");
+    const struct status s =
+        status_prefix(c->msg, volume_answer_status(answer, c->msg), "%s", remote);
+    if (strcmp(op, "describe") == 0) {
+        TRY(s.code == STATUS_NOT_FOUND || s.code == STATUS_CONFLICT ? status_ok() : s);
+        return file_plan(c, remote, answer);
+    }
+    TRY(s);
+    if (strcmp(op, "read") == 0) {
+        char local[PATH_MAX];
+        TRY(local_find(c, remote, local));
+        return file_get(c, remote, local, answer,
+                        volume_number(answer, "bytes") == piece.size ? &piece : NULL);
+    }
+    const json_t *entries = json_object_get(answer, "entries");
+    const char *after = volume_text(answer, "after");
+    TRY(after[0] != '\0' ? request_plan(c, "list", remote, after, 0) : status_ok());
     for (size_t i = 0; i < json_array_size(entries); i++) {
-        TRY(entry_get(c, remote, local, json_array_get(entries, i), depth));
+        TRY(entry_plan(c, remote, json_array_get(entries, i)));
+    }
+    return status_ok();
+}
+
+/* Answers plan further requests. The latest go first, so that few wait in a large tree. */
+static struct status directory_get(struct volume_copy *c)
+{
+    TRY(directory_plan(c, c->remote));
+    while (json_array_size(c->waiting) > 0) {
+        const size_t last = json_array_size(c->waiting) - 1;
+        json_auto_t *next = json_incref(json_array_get(c->waiting, last));
+        (void)json_array_remove(c->waiting, last);
+        const struct volume_request request = {
+            .op = volume_text(next, "op"),
+            .path = volume_text(next, "path"),
+            .more = json_pack("{sssisi}", "after", volume_text(next, "after"), "offset", 0, "size",
+                              VOLUME_PIECE_BYTES)};
+        TRY(volume_batch_add(&c->batch, request, volume_number(next, "bytes")));
+        TRY(json_array_size(c->waiting) == 0 ? volume_batch_flush(&c->batch) : status_ok());
     }
     return status_ok();
 }
@@ -319,5 +430,15 @@ struct status volume_copy_get(struct volume_copy *c, const char *remote, const c
         return finish(c, pieces_get(c, remote, STDOUT_FILENO, "standard output"));
     }
     TRY(ask(c, (struct volume_request){.op = "describe", .path = remote}, &entry));
-    return finish(c, path_get(c, remote, local, entry, 0));
+    if (strcmp(volume_text(entry, "type"), "directory") != 0) {
+        return finish(c, file_get(c, remote, local, entry, NULL));
+    }
+    c->remote = remote;
+    c->local = local;
+    c->waiting = mem_must(json_array());
+    c->batch = (struct volume_batch){.tool = c->tool, .msg = c->msg, .answered = on_got, .data = c};
+    const struct status s = directory_get(c);
+    volume_batch_close(&c->batch);
+    json_decrefp(&c->waiting);
+    return finish(c, s);
 }

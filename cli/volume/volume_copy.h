@@ -5,7 +5,7 @@
 #ifndef CLI_VOLUME_VOLUME_COPY_H
 #define CLI_VOLUME_VOLUME_COPY_H
 
-#include "cli/volume/volume_tool.h"
+#include "cli/volume/volume_batch.h"
 
 struct volume_copy {
     struct volume_tool *tool;
@@ -14,6 +14,10 @@ struct volume_copy {
     uint64_t shown_ms;
     bool line_open;
     json_t *stored; /* during a put: the paths of the large files in the volume, by local inode */
+    struct volume_batch batch;
+    /* During a get of a directory: the requests that are still to be made, and its two paths. */
+    json_t *waiting;
+    const char *remote, *local;
 };
 
 /* local may be "-". remote is VOLUME/PATH. The message names the file. */

@@ -266,6 +266,19 @@ static struct status call(struct volume_tool *t, struct bytes payload, struct by
     return status_ok();
 }
 
+struct status volume_answer_status(const json_t *answer, struct errmsg *msg)
+{
+    const int error = (int)volume_number(answer, "errno");
+    if (volume_text(answer, "error")[0] == '\0') {
+        return status_ok();
+    }
+    return status_fail(msg,
+                       error == ENOENT                    ? STATUS_NOT_FOUND
+                       : error == EXDEV || error == ELOOP ? STATUS_CONFLICT
+                                                          : STATUS_FAILED,
+                       "%s", volume_text(answer, "error"));
+}
+
 struct status volume_tool_ask(struct volume_tool *t, struct volume_request request, json_t **out,
                               struct errmsg *msg)
 {
@@ -293,14 +306,7 @@ struct status volume_tool_ask(struct volume_tool *t, struct volume_request reque
     if (end == NULL || !json_is_object(answer)) {
         return status_fail(msg, STATUS_CORRUPT, "%s gave a malformed answer", t->function.text);
     }
-    if (volume_text(answer, "error")[0] != '\0') {
-        const int error = (int)volume_number(answer, "errno");
-        return status_fail(msg,
-                           error == ENOENT                    ? STATUS_NOT_FOUND
-                           : error == EXDEV || error == ELOOP ? STATUS_CONFLICT
-                                                              : STATUS_FAILED,
-                           "%s", volume_text(answer, "error"));
-    }
+    TRY(volume_answer_status(answer, msg));
     t->data = bytes_of(end + 1, output.size - (size_t)(end + 1 - output.data));
     if (out != NULL) {
         *out = json_incref(answer);

@@ -20,6 +20,8 @@ Answer = tuple[Table, bytes]
 
 ENTRIES_MAX = 2000
 DELETE_SECONDS = 5
+BATCH_SECONDS = 5
+OUTPUT_BYTES_MAX = 3584 << 10
 held: list[IO[str]] = []
 # By operation, the path of the last upload that was completed and of the last deletion that was begun.
 latest: dict[str, str] = {}
@@ -200,14 +202,37 @@ def confined(request: Table) -> str:
     return path
 
 
+def perform(request: Table, data: bytes) -> Answer:
+    try:
+        return OPERATIONS[request["op"]](confined(request), request, data)
+    except OSError as error:
+        return {"error": error.strerror, "errno": error.errno}, b""
+
+
+def batch(requests: list[Table], data: bytes) -> Answer:
+    """Answers the first request, and the next ones until one fails or the time or the output is used up. `length` divides the data among them."""
+    answers: list[Table] = []
+    pieces: list[bytes] = []
+    offset, size, end = 0, 0, time.monotonic() + BATCH_SECONDS
+    for request in requests:
+        answer, piece = perform(request, data[offset:offset + request["length"]])
+        offset += request["length"]
+        answer["length"] = len(piece)
+        size += len(json.dumps(answer)) + len(piece)
+        if answers and size > OUTPUT_BYTES_MAX:
+            break
+        answers.append(answer)
+        pieces.append(piece)
+        if ("error" in answer and request["op"] != "describe") or time.monotonic() >= end:
+            break
+    return {"answers": answers}, b"".join(pieces)
+
+
 def handle(payload: bytes) -> bytes:
     """Others may have the right to call this function, but only the command that deployed it has the key."""
     line, _, data = payload.partition(b"\n")
     request = json.loads(line)
     if hashlib.sha256(request["key"].encode()).hexdigest() != os.environ["KEY_DIGEST"]:
         raise PermissionError("only skep volume can call this function")
-    try:
-        answer, data = OPERATIONS[request["op"]](confined(request), request, data)
-    except OSError as error:
-        answer, data = {"error": error.strerror, "errno": error.errno}, b""
+    answer, data = batch(request["requests"], data) if request["op"] == "batch" else perform(request, data)
     return json.dumps(answer).encode() + b"\n" + data

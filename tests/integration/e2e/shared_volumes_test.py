@@ -130,6 +130,26 @@ class Volumes(SharedCase):
         self.cluster.skep("context", "use", "dev")
         self.fails(DENIED, "volume", "list", "--context", "ivy", says="function.deploy")
 
+    def test_small_files_share_their_calls(self) -> None:
+        def calls() -> int:
+            return int(self.cluster.metric("skep_calls_received_total"))
+
+        source, target = pathlib.Path(self.cluster.folder, "many"), pathlib.Path(self.cluster.folder, "many again")
+        files = {f"{n % 40}/{n}": os.urandom(1 << 20 if n < 8 else n % 9) for n in range(160)}
+        for name, data in files.items():
+            (source / name).parent.mkdir(parents=True, exist_ok=True)
+            (source / name).write_bytes(data)
+        before = calls()
+        self.assertEqual(self.cluster.rows("volume", "put", "many", source, "/")[0]["files"], len(files))
+        self.cluster.skep("volume", "get", "many", "/many", target)
+        self.assertIn(calls() - before, range(2, 20))
+        self.assertTrue({str(path.relative_to(target)): path.read_bytes() for path in target.glob("*/*")} == files)
+        (stored,) = self.root.glob("default.*/many/many")
+        self.cluster.skep("volume", "delete", "many", "/many/7/47", "--yes")
+        self.cluster.skep("volume", "put", "many", "-", "/many/7/47/in the way", input=b"")
+        self.fails(FAILED, "volume", "put", "many", source, "/", says="many/many/7/47: Is a directory")
+        self.assertEqual(list(stored.glob("*/.skep-upload*")), [])
+
     def test_the_audit_log_names_who_used_a_volume(self) -> None:
         cluster = self.cluster
         cluster.skep("namespace", "create", "clinic")
