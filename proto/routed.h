@@ -37,6 +37,9 @@ enum call_event {
     CALL_LEFT = 1 << 6, /* its caller has canceled it */
     CALL_ENDED = 1 << 7,
     CALL_ITEMS = 1 << 8, /* alone: `count` items of routed calls have passed */
+    /* The HTTP response has a head, and no byte of its body yet. A record without this follows the
+     * first such byte. */
+    CALL_HEAD_ONLY = 1 << 9,
 };
 
 /* A new session goes to the instance with the highest score (rendezvous hashing). */

@@ -12,7 +12,9 @@
 #include "common/function/manifest_limits.h"
 #include "common/host_programs.h"
 #include "common/manifest/sizes.h"
+#include "common/manifest/web.h"
 #include "common/mem.h"
+#include "common/runner/probe_result.h"
 #include "common/runner/step_sandbox.h"
 #include "common/runner/workstation.h"
 #include "common/units.h"
@@ -284,6 +286,11 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     }
     if (f->web_ready != NULL && f->web_ready[0] != '\0') {
         TRY(env_add(p, "SKEP_READY", f->web_ready, msg));
+    }
+    if (spec_health_lasts(f) && f->web_ready != NULL && f->web_ready[0] == '/') {
+        char interval[16];
+        (void)snprintf(interval, sizeof interval, "%d", PROBE_INTERVAL_MS);
+        TRY(env_add(p, "SKEP_PROBE_MS", interval, msg));
     }
     if (strcmp(f->runtime, "server") == 0 && f->calls_count > 0 &&
         !env_has(p, RUNNER_API_VARIABLE)) {

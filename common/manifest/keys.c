@@ -689,7 +689,9 @@ const struct manifest_key manifest_keys[] = {
     {TEXT("web.ready", web_ready), .check = web_ready_check, .bytes_max = WEB_PATH_BYTES_MAX,
      .default_help = "`http`", .flags = KEY_FIELD_OPTIONAL, .shown_if = spec_is_server,
      .help = "When a `server` is ready. `http`: `GET /` gets any status but 503. A path, such as "
-             "`/health`: a GET of that path gets 2xx. `port`: the server accepts a connection."},
+             "`/health`: a GET of that path gets 2xx, and a server whose path "
+             "[keeps failing](../guides/web-apps.md#health) later is replaced. `port`: the server "
+             "accepts a connection."},
     {SWITCH("web.affinity", web_affinity), .shown_if = is_web,
      .help = "Sends all requests of a client to [the same instance]"
 "(../guides/web-apps.md#sessions)."},

@@ -58,7 +58,7 @@ void spec_sizes_default(struct function_spec *spec, uint32_t omitted)
 {
     /* A plain function that states all its sizes keeps its revision across the upgrade. */
     const bool is_plain = omitted == SIZE_ROOT && spec->image[0] == '\0' && spec->sandbox_max == 0;
-    spec->sizes_omitted = is_plain ? 0 : omitted;
+    spec->sizes_omitted = (is_plain ? 0 : omitted) | (spec->web ? SIZE_HEALTH : 0);
     if (omits(spec, SIZE_MEMORY) && spec->memory_bytes < MEMORY_LIMIT_BYTES_DEFAULT) {
         spec->memory_limit_bytes = MEMORY_LIMIT_BYTES_DEFAULT;
     }

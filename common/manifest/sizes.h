@@ -19,9 +19,10 @@ enum size_key {
     SIZE_TMP_EXEC = 1 << 3,
     SIZE_PROCESSES = 1 << 4,
     SIZE_STARTUP = 1 << 5,
-    SIZE_ROOT = 1 << 6, /* common/manifest/root.h */
-    SIZE_CODE = 1 << 7, /* The function has an image, and its project has no code. */
-    SIZE_ALL = (1 << 8) - 1,
+    SIZE_ROOT = 1 << 6,   /* common/manifest/root.h */
+    SIZE_CODE = 1 << 7,   /* The function has an image, and its project has no code. */
+    SIZE_HEALTH = 1 << 8, /* spec_health_lasts of common/manifest/web.h */
+    SIZE_ALL = (1 << 9) - 1,
 };
 
 enum { CPU_LIMIT_NONE = 1024000 }; /* as cpu_limit_millis: the instance has no CPU quota */

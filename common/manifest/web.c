@@ -1,5 +1,6 @@
 #include "common/manifest/web.h"
 
+#include "common/manifest/sizes.h"
 #include "common/store/digest.h"
 #include "common/units.h"
 
@@ -24,6 +25,11 @@ bool spec_is_server(const struct function_spec *spec)
 bool spec_runs_entrypoint(const struct function_spec *spec)
 {
     return spec_is_server(spec) && spec->server_count == 0;
+}
+
+bool spec_health_lasts(const struct function_spec *spec)
+{
+    return (spec->sizes_omitted & SIZE_HEALTH) != 0;
 }
 
 void spec_web_defaults_add(struct function_spec *spec, bool concurrency_implied)

@@ -344,6 +344,14 @@ static void check_failures(struct core *c, struct core_time now, const struct fu
             .kind = ALERT_CALLS_FAIL, .object = f->name, .count = v.failures, .command = v.command};
         alert_raise(c, now, &found, "%s", v.text);
     }
+    char text[REASON_BYTES_MAX];
+    if (instance_health_alert(now, f, text)) {
+        const struct alert_found found = {.kind = ALERT_INSTANCE_UNHEALTHY,
+                                          .object = f->name,
+                                          .command = "skep logs",
+                                          .options = ""};
+        alert_raise(c, now, &found, "%s", text);
+    }
 }
 
 void alert_check_function(struct core *c, struct core_time now, const struct function_state *f)

@@ -1,7 +1,8 @@
 /* skep-server-runner DIRECTORY PROGRAM...: process 1 of the cell of a `server:` function. Starts
  * the program once, and relays each invocation to it as an HTTP request (relays.h).
  *
- * The instance is ready when the server passes the test of SKEP_READY (readiness.h). It ends when
+ * The instance is ready when the server passes the test of SKEP_READY (readiness.h), which is
+ * repeated every SKEP_PROBE_MS afterwards. It ends when
  * the server does. SIGTERM goes on to the server's process group, and so does a STOP once the
  * running invocations have finished. Orphans are reaped.
  *
@@ -48,7 +49,9 @@ struct runner {
     struct readiness readiness;
     struct relays relays;
     struct api_socket api;
-    int api_wait_ms; /* as api_socket_advance has returned it */
+    int api_wait_ms;      /* as api_socket_advance has returned it */
+    uint64_t tick_ms;     /* when relays_tick is due */
+    uint64_t deadline_ms; /* the latest of all invocations so far */
     bool stopping;
     bool told_server; /* SIGTERM has gone to the server */
 };
@@ -265,11 +268,26 @@ static bool become_ready(struct runner *r)
 
 /* ---- Serving ---- */
 
+static void probes_begin(struct runner *r);
+
+/* The server may work on a canceled request until its timeout. A relay does not keep its own, so
+ * the latest of all stands in for it. */
+static void busy_note(struct runner *r, const struct runner_frame *frame)
+{
+    const uint64_t due_ms = r->relays.now_ms + frame->arg;
+    if (frame->type == RUNNER_INVOKE && due_ms > r->deadline_ms) {
+        r->deadline_ms = due_ms;
+    } else if (frame->type == RUNNER_CANCEL && r->deadline_ms > r->readiness.busy_ms) {
+        r->readiness.busy_ms = r->deadline_ms;
+    }
+}
+
 /* SIGURG does nothing to a program that does not handle it; others may reseed. */
 static void on_restored(struct runner *r, const struct runner_frame *frame)
 {
     uint8_t data[RUNNER_RESTORED_BYTES_MAX];
     r->api.calls.for_snapshot = false;
+    probes_begin(r);
     (void)kill(-r->backend.pid, SIGURG);
     frame_send(r, &(struct runner_frame){
                       .type = RUNNER_RESTORED,
@@ -285,6 +303,7 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
     case RUNNER_CANCEL:
     case RUNNER_CREDIT:
     case RUNNER_ITEM:
+        busy_note(r, frame);
         relays_take(&r->relays, frame);
         break;
     case RUNNER_ANSWER:
@@ -334,31 +353,86 @@ static bool is_over(const struct runner *r)
            (r->told_server ? backend_is_gone(&r->backend) : r->backend.exited);
 }
 
+/* Returns how long a wait may last, at most wait_ms. */
+static int wait_limit_ms(const struct runner *r, int wait_ms)
+{
+    return sooner(sooner(r->relays.needs_tick ? RELAYS_TICK_MS : -1, r->api_wait_ms), wait_ms);
+}
+
 /* Connections come first, so that no request reuses one whose end is already known. */
+static void turn(struct runner *r, int wait_ms)
+{
+    struct relays *relays = &r->relays;
+    const bool ticked = relays->needs_tick, was_busy = relays->running > 0;
+    if (events_take(r, wait_limit_ms(r, wait_ms))) {
+        receive(r);
+    }
+    r->api_wait_ms = api_socket_advance(&r->api);
+    if (!ticked) {
+        r->tick_ms = relays->now_ms + RELAYS_TICK_MS;
+    }
+    if (relays->needs_tick && relays->now_ms >= r->tick_ms) {
+        relays_tick(relays);
+        r->tick_ms = relays->now_ms + RELAYS_TICK_MS;
+    }
+    if ((was_busy || relays->running > 0) && r->readiness.busy_ms < relays->now_ms) {
+        r->readiness.busy_ms = relays->now_ms;
+    }
+    if (terminated) {
+        server_tell(r);
+    }
+}
+
+static bool probes_are_over(void *data)
+{
+    const struct runner *r = data;
+    return r->stopping || is_over(r);
+}
+
+/* Requests go on while a probe waits. */
+static void on_probe_wait(void *data, int fd, int ms)
+{
+    struct runner *r = data;
+    struct pollfd fds[] = {{.fd = fd, .events = POLLIN},
+                           {.fd = r->relays.epoll_fd, .events = POLLIN}};
+    (void)poll(fds, sizeof fds / sizeof fds[0], wait_limit_ms(r, ms));
+    turn(r, 0);
+}
+
+/* A snapshot cannot hold a probe's connection, so a runner that parks begins after its restore. */
+static void probes_begin(struct runner *r)
+{
+    const char *text = getenv("SKEP_PROBE_MS");
+    readiness_watch(&r->readiness, text == NULL ? 0 : strtoul(text, NULL, 10),
+                    (struct readiness_events){r, NULL, probes_are_over, on_probe_wait});
+}
+
+/* -1: no probe will be due. */
+static int probe_wait_ms(const struct runner *r)
+{
+    const struct readiness *p = &r->readiness;
+    return p->interval_ms == 0 || r->stopping ? -1
+           : p->due_ms > r->relays.now_ms     ? (int)(p->due_ms - r->relays.now_ms)
+                                              : 0;
+}
+
 static void serve(struct runner *r)
 {
     struct relays *relays = &r->relays;
     struct epoll_event frames = {.events = EPOLLIN, .data.u32 = EVENT_CHANNEL};
-    uint64_t tick_ms = 0;
     if (epoll_ctl(relays->epoll_fd, EPOLL_CTL_ADD, RUNNER_FD, &frames) != 0) {
         channel_log("skep-runner: epoll: %s", strerror(errno));
         relays->channel_lost = true;
     }
+    relays->now_ms = now_ms();
+    if (!wants_snapshot()) {
+        probes_begin(r);
+    }
     while (!is_over(r)) {
-        const bool ticked = relays->needs_tick;
-        if (events_take(r, sooner(ticked ? RELAYS_TICK_MS : -1, r->api_wait_ms))) {
-            receive(r);
-        }
-        r->api_wait_ms = api_socket_advance(&r->api);
-        if (!ticked) {
-            tick_ms = relays->now_ms + RELAYS_TICK_MS;
-        }
-        if (relays->needs_tick && relays->now_ms >= tick_ms) {
-            relays_tick(relays);
-            tick_ms = relays->now_ms + RELAYS_TICK_MS;
-        }
-        if (terminated) {
-            server_tell(r);
+        turn(r, probe_wait_ms(r));
+        const unsigned result = probe_wait_ms(r) == 0 ? readiness_recheck(&r->readiness) : 0;
+        if (result != 0) {
+            frame_send(r, &(struct runner_frame){.type = RUNNER_NOT_READY, .arg = result});
         }
     }
     (void)epoll_ctl(relays->epoll_fd, EPOLL_CTL_DEL, RUNNER_FD, NULL);

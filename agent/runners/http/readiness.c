@@ -1,8 +1,10 @@
 #include "agent/runners/http/readiness.h"
 
+#include "agent/runners/channel.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/http/response.h"
+#include "common/runner/probe_result.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -26,6 +28,7 @@ enum {
     POLL_MS = 100,
     REQUEST_BYTES_MAX = 2048,
     READ_BYTES = 16 << 10,
+    FAILURES_MAX = 3, /* in a row, after readiness */
 };
 
 static uint64_t now_ms(void)
@@ -80,7 +83,7 @@ __attribute__((format(printf, 2, 3))) static void not_ready(struct readiness *r,
     va_start(args, format);
     (void)vsnprintf(why, sizeof why, format, args);
     va_end(args);
-    if (strcmp(why, r->why) != 0) {
+    if (r->events.not_ready != NULL && strcmp(why, r->why) != 0) {
         memcpy(r->why, why, strlen(why) + 1);
         r->events.not_ready(r->events.data, r->why);
     }
@@ -110,9 +113,15 @@ static bool request_send(const struct readiness *r, int fd)
                               "User-Agent: skep-readiness-probe\r\nAccept: */*\r\n"
                               "X-Forwarded-Proto: https\r\nConnection: close\r\n\r\n",
                               r->path, r->backend->port);
+    const uint64_t until_ms = now_ms() + r->response_ms;
+    ssize_t sent = -1;
     errno = EMSGSIZE;
-    return size > 0 && (size_t)size < sizeof text &&
-           send(fd, text, (size_t)size, MSG_NOSIGNAL) == size;
+    while (size > 0 && (size_t)size < sizeof text &&
+           (sent = send(fd, text, (size_t)size, MSG_NOSIGNAL)) < 0 && errno == EAGAIN &&
+           goes_on(r, until_ms)) {
+        pause_for(r, CONNECT_PAUSE_MS_MAX); /* The connection is still being made. */
+    }
+    return size > 0 && sent == size;
 }
 
 /* Feeds what arrives next. Keeps only as much of the body as a text can quote. */
@@ -133,13 +142,21 @@ static struct status response_step(const struct readiness *r, struct http_respon
                : status_fail(msg, STATUS_IO, "the server closed the connection without a response");
 }
 
+/* A busy server gets more time, so that abandoned probes do not fill its backlog. */
+static uint64_t response_due_ms(const struct readiness *r, uint64_t sent_ms)
+{
+    const uint64_t due_ms = (r->busy_ms > sent_ms ? r->busy_ms : sent_ms) + r->response_ms;
+    const uint64_t latest_ms = sent_ms + PROBE_INTERVALS_MAX * r->response_ms;
+    return due_ms < latest_ms ? due_ms : latest_ms;
+}
+
 /* Succeeds once the head is complete, whatever follows it. */
 static struct status head_read(struct readiness *r, struct http_response *p, int fd,
                                struct buffer *body, struct errmsg *msg)
 {
     const uint64_t sent_ms = now_ms();
     while (p->state == HTTP_RESPONSE_HEAD) {
-        if (!goes_on(r, sent_ms + r->response_ms)) {
+        if (!goes_on(r, response_due_ms(r, sent_ms))) {
             r->response_ms *= 2;
             return status_fail(msg, STATUS_TIMEOUT, "the server listens, but has not responded");
         }
@@ -185,6 +202,7 @@ static bool responds(struct readiness *r, int fd)
     http_response_init(&p, false);
     if (status_is_ok(head_read(r, &p, fd, &body, &msg))) {
         body_read(r, &p, fd, &body);
+        r->status = p.status;
         ready = r->needs_success ? p.status / 100 == 2 : p.status != 503;
         if (!ready) {
             status_report(r, &p, &body);
@@ -239,4 +257,47 @@ bool readiness_probe(struct readiness *r)
         pause_for(r, SETTLE_MS);
     }
     return ready;
+}
+
+/* ---- After readiness ---- */
+
+void readiness_watch(struct readiness *r, uint64_t interval_ms, struct readiness_events events)
+{
+    r->events = events;
+    r->interval_ms = r->needs_success ? interval_ms : 0;
+    r->due_ms = now_ms() + interval_ms;
+}
+
+static void failure_note(struct readiness *r)
+{
+    r->failure = r->status != 0 ? r->status : PROBE_UNANSWERED;
+    if (r->failures == FAILURES_MAX - 1 && r->status != 0) {
+        channel_log("skep-runner: the server is unhealthy: GET %s got status %u", r->path,
+                    r->status);
+    } else if (r->failures == FAILURES_MAX - 1) {
+        channel_log("skep-runner: the server is unhealthy: GET %s got no response", r->path);
+    }
+    r->failures += r->failures < FAILURES_MAX;
+}
+
+unsigned readiness_recheck(struct readiness *r)
+{
+    AUTO_CLOSE int fd = backend_connect(r->backend);
+    const bool was_failing = r->failures == FAILURES_MAX;
+    r->response_ms = r->interval_ms;
+    r->status = 0;
+    const bool healthy = fd >= 0 && responds(r, fd);
+    if (r->events.is_over(r->events.data)) {
+        return 0;
+    }
+    if (healthy) {
+        r->failures = 0;
+    } else if (r->status != 0 || r->busy_ms + r->interval_ms <= now_ms()) {
+        failure_note(r);
+    }
+    if (healthy && was_failing) {
+        channel_log("skep-runner: the server is healthy again");
+    }
+    r->due_ms = now_ms() + (r->failures > 0 ? r->interval_ms / 2 : r->interval_ms);
+    return r->failures == FAILURES_MAX ? r->failure : was_failing ? PROBE_RECOVERED : 0;
 }

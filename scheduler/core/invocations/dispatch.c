@@ -91,7 +91,7 @@ static void release_count(struct core *c, struct core_time now, struct attempt *
 }
 
 /* A timeout that the caller chose, or that the queue or a slow upload has caused, is not the
- * function's. An HTTP response has counted at its head, and how it ends is mostly up to the
+ * function's. An HTTP response has counted at its beginning, and how it ends is mostly up to the
  * client. */
 static void health_count(struct core *c, struct core_time now, const struct attempt *a,
                          enum status_code code, bool final)
@@ -99,7 +99,7 @@ static void health_count(struct core *c, struct core_time now, const struct atte
     if (code == STATUS_TIMEOUT &&
         (a->stream.body_asked || a->due_us < a->sent_us + a->attempt_ms * 1000)) {
         instance_health_note_abandoned(c, now, a);
-    } else if (a->stream.kind != ITEM_KIND_HTTP || !stream_has_begun(&a->stream)) {
+    } else if (a->stream.kind != ITEM_KIND_HTTP || !stream_has_begun(&a->stream) || a->head_only) {
         instance_health_note(c, now, a, code, final);
     }
 }

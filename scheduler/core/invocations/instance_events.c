@@ -185,6 +185,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         i->ending = ending;
         instance_changed(c, i);
     }
+    instance_health_note_probe(c, now, i, r->probe);
     if (r->state == INSTANCE_STARTING && i->state == INSTANCE_STARTING) {
         i->start_seen_us = now.mono_us;
         instance_fetch_note(i, r);

@@ -199,8 +199,11 @@ static void events_take(struct core *c, struct core_time now, struct attempt *a,
         a->stream.output.offset = 1; /* The gateway checks the offsets. */
         a->stream.http_status = r->http_status;
         if (a->stream.kind == ITEM_KIND_HTTP) {
+            a->head_only = (r->events & CALL_HEAD_ONLY) != 0;
             streams_head_note(c, now, a, (r->events & CALL_LASTS) != 0);
         }
+    } else if ((r->events & CALL_HEAD_ONLY) == 0) {
+        instance_health_note_body(c, now, a);
     }
 }
 

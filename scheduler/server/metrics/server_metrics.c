@@ -71,7 +71,7 @@ static const struct stat_row rows[] = {
            "Instances evicted because the CPU of their node was overbooked."),
      CORE(instances_overbooked), false},
     {PLAIN("skep_instance_health_replacements_total",
-           "Instances whose replacement began because their invocations kept failing."),
+           "Instances whose replacement began because their invocations or probes kept failing."),
      CORE(instances_unhealthy), false},
     {PLAIN("skep_instance_stops_total", "Instances stopped by autoscaling."),
      CORE(instances_stopped), false},

@@ -52,6 +52,7 @@ const KINDS = new Map(Object.entries({
   namespace_full: ["warn", "namespace", "the namespace has reached a limit"],
   start_fails: ["bad", "function", "does not start"],
   calls_fail: ["bad", "function", "fails too many calls"],
+  instance_unhealthy: ["warn", "function", "had an unhealthy instance"],
   release_rolled_back: ["warn", "function", "had its release rolled back"],
   crash_loop: ["bad", "function", "keeps crashing"],
   never_fits: ["bad", "function", "fits on no node"],
@@ -151,6 +152,7 @@ function linkOf({ kind, object }) {
     calls_fail: ["failed calls", tab("failures")],
     start_fails: ["log", tab("log")],
     crash_loop: ["log", tab("log")],
+    instance_unhealthy: ["log", tab("log")],
     release_rolled_back: ["details", tab("deploys")],
   }[kind];
 }

@@ -1,8 +1,9 @@
-"""When skep-server-runner sends READY. The test plays the server, and the runner's child only sleeps."""
+"""When skep-server-runner sends READY, and what its later probes report. The test plays the server, and the runner's child only sleeps."""
 
 import errno
 import http.server
 import os
+import select
 import signal
 import socket
 import struct
@@ -11,9 +12,10 @@ import threading
 import unittest
 
 from cluster import wait_for
-from web_agent import APPS, DEADLINE, NOT_READY, PARK, READY, Runner, WebCase
+from web_agent import APPS, CANCEL, DEADLINE, HTTP, INVOKE, NOT_READY, OK, PARK, READY, RESTORED, RESULT, WARM, Runner, WebCase, request
 
 PROGRAM = os.environ["SERVER_RUNNER"]
+UNANSWERED, RECOVERED = 1, 2
 
 
 def response(status: int, body: bytes = b"") -> bytes:
@@ -162,6 +164,72 @@ class Readiness(WebCase):
         os.mkdir(f"{self.folder}/s.end")
         wait_for(lambda: "the server exited with code 9 before it was ready" in self.runner.log(), "the log says why")
         self.assertEqual(self.runner.process.wait(DEADLINE), 9)
+
+    def watched(self, **env: str) -> None:
+        self.begin("/health", SKEP_PROBE_MS="100", **env)
+        self.answer(response(200))
+        self.is_ready()
+
+    def reports(self, result: int) -> None:
+        frame = self.runner.frame()
+        self.assertEqual((frame.type, frame.arg), (NOT_READY, result))
+
+    def has_said_nothing(self) -> None:
+        self.runner.send(WARM, 9)
+        self.assertEqual(self.runner.frame().type, WARM)
+
+    def probe_ignore(self) -> None:
+        self.assertEqual(self.accept().recv(1), b"")
+
+    def test_three_errors_in_a_row_are_reported_until_a_success(self) -> None:
+        self.watched()
+        for status in (503, 503, 200, 503, 503):
+            self.answer(response(status))
+        with self.accept() as connection:
+            self.has_said_nothing()
+            connection.sendall(response(500))
+        self.reports(500)
+        self.answer(response(503))
+        self.reports(503)
+        self.answer(response(200))
+        self.reports(RECOVERED)
+        self.runner.wait_log("the server is unhealthy: GET /health got status 500")
+
+    def test_an_idle_server_must_answer(self) -> None:
+        self.watched()
+        for _ in range(3):
+            self.probe_ignore()
+        self.reports(UNANSWERED)
+
+    def test_a_busy_server_need_not_answer_even_if_its_caller_has_left(self) -> None:
+        self.watched()
+        self.runner.send(INVOKE, 1, request("GET", "/slow"), arg=600000, flags=HTTP, status=1)
+        for _ in range(4):
+            self.accept()
+        self.runner.send(CANCEL, 1)
+        self.assertEqual(self.runner.frame().type, RESULT)
+        for _ in range(4):
+            self.probe_ignore()
+        self.has_said_nothing()
+
+    def test_a_request_is_served_while_a_probe_waits(self) -> None:
+        self.begin("/health", SKEP_PROBE_MS="1000")
+        self.answer(response(200))
+        self.is_ready()
+        probe = self.accept()
+        ident = self.runner.invoke(request("GET", "/page"))
+        self.answer(response(200))
+        self.assertEqual(self.runner.rest(ident).status, OK)
+        self.assertEqual(select.select([probe], [], [], 0)[0], [])
+
+    def test_probes_begin_only_after_a_restore(self) -> None:
+        self.watched(SKEP_SNAPSHOT="memory")
+        self.assertEqual(self.runner.frame().type, PARK)
+        self.has_said_nothing()
+        self.assertEqual(select.select([self.listener], [], [], 0.5)[0], [])
+        self.runner.send(RESTORED, 1, bytes(48), status=1)
+        self.accept()
+        self.assertIn("GET /health ", self.request)
 
     def test_sigterm_ends_a_probe(self) -> None:
         self.begin("http")
