@@ -375,6 +375,11 @@ static void on_busy(void *data, struct id128 instance)
     agent_core_instance_busy(((struct agent *)data)->core, agent_now_us(), instance);
 }
 
+static void on_probed(void *data, struct id128 instance, uint32_t result)
+{
+    agent_core_instance_probed(((struct agent *)data)->core, instance, result);
+}
+
 static bool stream_is_settled(void *data, struct id128 invocation, uint32_t attempt)
 {
     return agent_core_stream_is_settled(((struct agent *)data)->core, invocation, attempt);
@@ -736,7 +741,7 @@ struct instance_table_events dispatch_instances(struct agent *a)
 {
     return (struct instance_table_events){
         a,       on_ready,  on_parked,      on_ended,          on_result, on_ask,
-        on_item, on_credit, on_stream_lost, stream_is_settled, on_busy};
+        on_item, on_credit, on_stream_lost, stream_is_settled, on_busy,   on_probed};
 }
 
 struct uplink_events dispatch_uplink(struct agent *a)

@@ -216,6 +216,8 @@ void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id1
                                uint64_t done_bytes, uint64_t bytes);
 /* A command runs in a held instance, which therefore is not idle. */
 void agent_core_instance_busy(struct agent_core *c, uint64_t now_us, struct id128 instance);
+/* Passes a result of common/runner/probe_result.h on to the leader. */
+void agent_core_instance_probed(struct agent_core *c, struct id128 instance, uint32_t result);
 /* Stops a ready instance after its attempts, as a leader's stop does. Others are ignored. */
 void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id128 instance,
                                 const char *reason);

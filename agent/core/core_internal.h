@@ -120,6 +120,7 @@ struct core_attempt {
     bool routed, assigned; /* a gateway has sent it; a leader has chosen its slot */
     bool handed;     /* it is routed and adopted, and its gateway has yet to say where it stands */
     bool head_lasts; /* by http_head_lasts */
+    bool head_only;  /* as CALL_HEAD_ONLY */
     uint32_t http_status;
     uint64_t head_us;      /* when its first item came; 0: not yet */
     uint64_t orphaned_us;  /* when a routed call lost its gateway */
@@ -346,6 +347,8 @@ struct call_record *core_record(struct agent_core *c, uint64_t now_us, struct co
                                 uint32_t events);
 void core_record_begin(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
                        const struct invoke *v);
+/* The first byte of an HTTP response's body has followed its head. */
+void core_record_body(struct agent_core *c, uint64_t now_us, struct core_attempt *a);
 void core_record_end(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
                      const struct result *result);
 /* Frees a slot that the leader has assigned. */

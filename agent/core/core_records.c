@@ -146,7 +146,8 @@ struct call_record *core_record(struct agent_core *c, uint64_t now_us, struct co
         a->record_at = (uint32_t)(fresh - all->batch);
     }
     struct call_record *r = &all->batch[a->record_at];
-    r->events |= events;
+    r->events =
+        (r->events & ~(uint32_t)CALL_HEAD_ONLY) | events | (a->head_only ? CALL_HEAD_ONLY : 0);
     r->age_us = now_us - a->begun_us + 1;
     r->http_status = a->http_status;
     if ((events & CALL_BEGUN) != 0) {
@@ -171,6 +172,14 @@ void core_record_begin(struct agent_core *c, uint64_t now_us, struct core_attemp
         r->trace = bytes_of(memcpy(mem_must(arena_alloc(&c->records->texts, v->trace.size)),
                                    v->trace.data, v->trace.size),
                             v->trace.size);
+    }
+}
+
+void core_record_body(struct agent_core *c, uint64_t now_us, struct core_attempt *a)
+{
+    a->head_only = false;
+    if (a->routed) {
+        (void)core_record(c, now_us, a, 0);
     }
 }
 

@@ -245,7 +245,10 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
     if (a->head_us == 0 && m->offset == 0) {
         a->http_status = a->is_http ? http_head_status(item->data) : 0;
         a->head_lasts = a->is_http && http_head_lasts(item->data);
+        a->head_only = a->is_http && http_head_is_alone(item->data);
         head_note(c, now_us, a);
+    } else if (a->head_only && item->data.size > 0) {
+        core_record_body(c, now_us, a);
     }
     struct core_stream *s = stream_get(c, a);
     if (s != NULL && a->handed && s->output.offset == 0) {

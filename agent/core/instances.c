@@ -443,6 +443,17 @@ void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id
     }
 }
 
+void agent_core_instance_probed(struct agent_core *c, struct id128 instance, uint32_t result)
+{
+    const struct core_instance *i = core_instance_find(c, instance);
+    if (i != NULL && i->state == INSTANCE_READY) {
+        struct instance_report report;
+        core_instance_report(i, &report);
+        report.probe = result;
+        event_send(c, &report, STATUS_OK);
+    }
+}
+
 void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id128 instance,
                               enum instance_turn turn)
 {

@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "common/function/remedy.h"
 #include "common/manifest/sizes.h"
+#include "common/runner/probe_result.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -241,6 +242,15 @@ static void line_take(struct instance *i, const struct runner_frame *f, char *li
     line[used] = '\0';
 }
 
+static void not_ready_take(struct instance *i, const struct runner_frame *f)
+{
+    const struct instance_table_events *events = &i->table->events;
+    line_take(i, f, i->not_ready, sizeof i->not_ready);
+    if (f->arg != 0 && f->arg <= PROBE_RESULT_MAX && events->probed != NULL) {
+        events->probed(events->data, i->id, (uint32_t)f->arg);
+    }
+}
+
 /* ---- Restored runners ---- */
 
 enum { RESTORE_REQUEST = 1, ENTROPY_BYTES = 48 };
@@ -367,7 +377,7 @@ static void on_frame(void *data, const struct runner_frame *frame)
         line_take(data, frame, notice, sizeof notice);
         ready_take(data, frame->arg, frame->id, frame->status, notice);
     } else if (frame->type == RUNNER_NOT_READY) {
-        line_take(i, frame, i->not_ready, sizeof i->not_ready);
+        not_ready_take(i, frame);
     } else if (frame->type == RUNNER_RESTORED) {
         restored_take(data, frame);
     } else if (frame->type == RUNNER_PARK) {

@@ -88,6 +88,8 @@ struct instance_table_events {
     /* As agent_core_stream_is_settled, when the table closes. May be NULL. */
     bool (*is_settled)(void *data, struct id128 invocation, uint32_t attempt);
     void (*busy)(void *data, struct id128 instance); /* as agent_core_instance_busy */
+    /* result: of common/runner/probe_result.h. May be NULL. */
+    void (*probed)(void *data, struct id128 instance, uint32_t result);
 };
 
 /* Texts are borrowed for the life of the module. */

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/runner/http_head.h"
 #include "common/trace_context.h"
+#include "proto/http_caller.h"
 #include "proto/items.h"
 
 #include <stdio.h>
@@ -103,9 +104,13 @@ bool router_call_is_late(struct router_time now, const struct router_call *c)
 static bool invoke_send(struct router *r, struct router_time now, struct router_call *c,
                         struct router_link *l, struct invoke v)
 {
+    struct buffer request = {0};
     v.payload = c->call.payload;
-    if (!r->env.send(r->env.data, l->handle, c->key.function.text,
-                     &(struct message){.type = MESSAGE_INVOKE, .invoke = v})) {
+    v.payload = http_caller_payload_for(l->reads, &v, &request);
+    const bool sent = r->env.send(r->env.data, l->handle, c->key.function.text,
+                                  &(struct message){.type = MESSAGE_INVOKE, .invoke = v});
+    buffer_close(&request);
+    if (!sent) {
         return false;
     }
     if (c->asks) {
@@ -357,6 +362,9 @@ void router_call_answer(struct router *r, struct router_time now, struct router_
     c->release_token = g->release_token;
     c->queue_us = v.queue_us;
     v.key = g->place->key;
+    if (v.kind == ITEM_KIND_HTTP && (v.user == NULL || v.user[0] == '\0')) {
+        v.user = g->permit->user; /* An older leader names the user only there. */
+    }
     v.queue_us = v.trace.size > 0 ? v.queue_us : 0;
     v.cold = v.cold && v.trace.size > 0;
     if (l == NULL || twin != NULL || !invoke_send(r, now, c, l, v)) {

@@ -59,6 +59,7 @@ struct router_permit {
 struct router_link {
     uint64_t handle, boot;
     struct identity who;
+    uint32_t reads; /* the highest version that its agent speaks; 0: not known */
     bool stopping;
     uint64_t gone_until_us; /* it has closed, and its calls wait for a successor until then */
     struct router_call *calls;

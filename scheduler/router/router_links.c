@@ -138,6 +138,8 @@ void router_link_receive(struct router *r, struct router_time now, uint64_t link
     }
     if (l != NULL && m->type == MESSAGE_HEARTBEAT) {
         heartbeat_take(r, l, m);
+    } else if (l != NULL && m->type == MESSAGE_HELLO) {
+        l->reads = m->hello.version_max;
     } else if (c != NULL && c->link == l) {
         router_call_receive(r, now, c, m);
         /* Its cancel may have overtaken it. */

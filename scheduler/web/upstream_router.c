@@ -209,6 +209,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     } else if (m.type == MESSAGE_HELLO) {
         a->open = true;
         router_link_open(g->router, now_of(g), a->handle, link_peer(l), m.hello.boot);
+        router_link_receive(g->router, now_of(g), a->handle, &m);
     }
     arena_reset(&g->decoded);
 }

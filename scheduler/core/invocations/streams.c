@@ -33,6 +33,7 @@ static bool route_find(const struct core *c, struct id128 invocation, struct str
         return false;
     }
     *out = (struct stream_route){.stream = &a->stream,
+                                 .call = a,
                                  .attempt = a->attempt,
                                  .caller = a->peer,
                                  .request = a->request,
@@ -60,10 +61,9 @@ static void stream_break(struct core *c, struct core_time now, struct id128 invo
     calls_fail(c, now, a, STATUS_UNKNOWN, why);
 }
 
-/* A response may last for hours, so the instance's health counts it by its head. */
 void streams_head_note(struct core *c, struct core_time now, struct attempt *a, bool lasts)
 {
-    instance_health_note(c, now, a, STATUS_OK, false);
+    instance_health_note_head(c, now, a);
     if (a->stream.http_status < 500) {
         outages_note_success(now, a->function);
     }
@@ -74,9 +74,10 @@ void streams_head_note(struct core *c, struct core_time now, struct attempt *a, 
 static void head_note(struct core *c, struct core_time now, const struct stream_route *r,
                       struct items *items)
 {
-    struct attempt *a = attempt_find(c, items->invocation);
+    struct attempt *a = r->call;
     r->stream->http_status = http_head_status(items->items[0].data);
     if (a != NULL) {
+        a->head_only = items->items_count == 1 && http_head_is_alone(items->items[0].data);
         streams_head_note(c, now, a, http_head_lasts(items->items[0].data));
         items->instance = a->ran_on;
         items->release_token = release_token_next(a);
@@ -95,6 +96,8 @@ static void output_pass(struct core *c, struct core_time now, const struct strea
     m.items.release_token = 0;
     if (items->offset == 0 && r->stream->kind == ITEM_KIND_HTTP) {
         head_note(c, now, r, &m.items);
+    } else if (r->call != NULL) {
+        instance_health_note_body(c, now, r->call);
     }
     m.items.function = r->function; /* The server queues outputs by namespace. */
     c->stats.stream_items += items->items_count;

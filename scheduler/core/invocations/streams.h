@@ -34,6 +34,7 @@ struct stream_state {
 /* Where the items of a running call come from and go to. Valid until the next event. */
 struct stream_route {
     struct stream_state *stream;
+    struct attempt *call; /* NULL for a call of a former leader */
     uint32_t attempt;
     uint64_t caller, request, agent;
     const char *function;

@@ -74,8 +74,9 @@ static void reason_write(const struct function_state *f, const struct victim *v,
         (void)snprintf(out, REASON_BYTES_MAX, "%s", hold_shares_reason(f, i));
     } else if (i->function == f) {
         (void)snprintf(out, REASON_BYTES_MAX, "%s",
-                       f->next == f->canary                    ? "evicted for the canary revision"
-                       : !instance_is_live(i)                  ? "evicted for the new revision"
+                       f->next == f->canary   ? "evicted for the canary revision"
+                       : !instance_is_live(i) ? "evicted for the new revision"
+                       : i->health.probe != 0 ? "the path of web.ready keeps failing"
                        : i->leaving.ordered == LEAVE_UNHEALTHY ? "its invocations keep failing"
                        : i->rotation.outdated                  ? "it has an old secret"
                                                                : "evicted for its replacement");

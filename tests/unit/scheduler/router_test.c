@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#define REQUEST_LINE "GET / HTTP/1.1\r\n"
 #define STREAM_HEAD "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n"
 
 enum { LINK = 1, BOOT = 7, INDEX = 10, OFFLINE_MS = 20000, TIMEOUT_MS = 60000, HOUR_MS = 3600000 };
@@ -27,6 +28,7 @@ struct bench {
     uint64_t random, rights_index;
     bool has_leader;
     char text[1024];
+    char payload[128]; /* of the last invoke */
 };
 
 static const struct digest token = {{1}};
@@ -57,6 +59,8 @@ static bool env_send(void *data, uint64_t link, const char *function, const stru
         note(b, "resume");
     } else {
         b->invocation = m->invoke.invocation;
+        (void)snprintf(b->payload, sizeof b->payload, "%.*s", (int)m->invoke.payload.size,
+                       (const char *)m->invoke.payload.data);
         note(b, m->invoke.assigned ? "invoke" : "try");
     }
     return true;
@@ -145,7 +149,8 @@ static void start(struct bench *b, uint32_t timeout_ms)
                               .kind = ITEM_KIND_HTTP,
                               .stream = STREAM_ALL,
                               .timeout_ms = timeout_ms,
-                              .payload = bytes_of("GET / ", 6)};
+                              .payload =
+                                  bytes_of(REQUEST_LINE "\r\n", strlen(REQUEST_LINE "\r\n"))};
     b->call = router_call_start(
         b->router, b->now, &(struct router_request){.token = token, .call = &call, .owner = b});
 }
@@ -156,6 +161,7 @@ static void grant(struct bench *b)
                        .attempt = 1,
                        .instance = place.instance,
                        .timeout_ms = TIMEOUT_MS,
+                       .kind = ITEM_KIND_HTTP,
                        .assigned = true};
     struct permit p = {.index = b->rights_index, .valid_ms = HOUR_MS, .user = "user/ci"};
     router_call_answer(
@@ -225,6 +231,19 @@ static void a_refused_try_asks(void **state)
     grant(*state);
     result(*state, STATUS_OK);
     expect(*state, "try ask invoke OK");
+}
+
+static void the_router_names_the_caller_for_an_older_agent(void **state)
+{
+    struct bench *b = *state;
+    router_link_receive(b->router, b->now, LINK,
+                        &(struct message){.type = MESSAGE_HELLO, .hello = {.version_max = 19}});
+    start(b, 0);
+    assert_string_equal(b->payload, REQUEST_LINE "skep-caller: user/ci\r\n\r\n");
+    result(b, STATUS_LIMIT);
+    grant(b);
+    assert_string_equal(b->payload, REQUEST_LINE "skep-caller: user/ci\r\n\r\n");
+    expect(b, "try ask invoke");
 }
 
 static void a_closed_route_is_tried_once_the_leader_is_silent(void **state)
@@ -367,6 +386,7 @@ int main(void)
         TEST(a_gateway_whose_permits_are_refused_is_not_healthy),
         TEST(nothing_starts_and_streams_end_after_offline_for),
         TEST(a_denied_permit_ends_its_stream),
+        TEST(the_router_names_the_caller_for_an_older_agent),
         TEST(a_late_call_does_not_start),
         TEST(a_silent_agent_times_a_call_out_but_not_an_event_stream),
         TEST(the_leader_relays_without_a_link),
