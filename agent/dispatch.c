@@ -238,6 +238,7 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
         a->isolation_due = peer;
     }
     a->term = term;
+    uplink_follow(a->uplink, peer);
     LOG_INFO("leader", LOG_STR("scheduler", l->leader), LOG_UINT("term", term),
              LOG_UINT("lease_ms", l->lease_ms));
     heartbeat_pace(a, l->lease_ms != 0 ? l->lease_ms : AGENT_LEASE_MS_DEFAULT);

@@ -198,10 +198,12 @@ static bool is_behind(const struct agent_core *c, uint64_t now_us, struct core_p
 
 void core_gateways_heartbeat(struct agent_core *c, uint64_t now_us)
 {
-    const struct message m = {
-        .type = MESSAGE_HEARTBEAT,
-        .request = c->sequence,
-        .heartbeat = {.sequence = c->sequence, .stopping = c->notice_us != 0}};
+    const struct message m = {.type = MESSAGE_HEARTBEAT,
+                              .request = c->sequence,
+                              .heartbeat = {.sequence = c->sequence,
+                                            .stopping = c->notice_us != 0,
+                                            .leased = agent_core_has_lease(c, now_us),
+                                            .clock_us = now_us}};
     for (struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
         (void)c->env.send(c->env.data, p->handle, &m);
         const bool behind = is_behind(c, now_us, p) && agent_core_has_lease(c, now_us);

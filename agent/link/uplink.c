@@ -95,6 +95,14 @@ bool uplink_send(struct uplink *u, uint64_t peer, const struct message *m)
     return p != NULL && p->open && peer_send(u, p->link, m);
 }
 
+void uplink_follow(struct uplink *u, uint64_t leader)
+{
+    const struct peer *p = peer_of(u, leader);
+    if (p != NULL) {
+        link_follow(p->link);
+    }
+}
+
 void uplink_drop(struct uplink *u, uint64_t peer, const char *reason)
 {
     const struct peer *p = peer_of(u, peer);

@@ -63,6 +63,8 @@ void uplink_revoke_one(struct uplink *u, const char *what);
 
 /* Whether the peer is revoked, by the leader's last list. */
 bool uplink_revoked(const struct uplink *u, const struct identity *peer);
+/* Only the connection to this scheduler outlasts a short silence from now on. */
+void uplink_follow(struct uplink *u, uint64_t leader);
 
 /* Closes the connection; it is dialled again. */
 void uplink_drop(struct uplink *u, uint64_t peer, const char *reason);

@@ -3,10 +3,13 @@
 #include "common/check.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/silence.h"
 
+#include <netinet/in.h>
 #include <openssl/rand.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 
 enum {
     SETTLE_ROUNDS_MAX = 8,
@@ -16,7 +19,7 @@ enum {
     FILES_PART = 4,
     HANDSHAKE_MS_DEFAULT = 5000,
     HEARTBEAT_MS_DEFAULT = 1000,
-    DEAD_MS_DEFAULT = 3000,
+    RETRANSMIT_MS_MAX = 2000,
     REDIAL_MS_MIN_DEFAULT = 50,
     REDIAL_MS_MAX_DEFAULT = 2000,
 };
@@ -24,6 +27,25 @@ enum {
 int64_t hub_now(const struct link_hub *hub)
 {
     return (int64_t)uv_now(hub->loop);
+}
+
+/* Any other peer has a substitute: another scheduler, or another source of an image. */
+uint32_t hub_dead_ms(const struct link *l)
+{
+    const enum role own = l->hub->own.role, peer = l->peer.role;
+    const bool is_patient = own == ROLE_AGENT
+                                ? peer == ROLE_WEB || l->followed
+                                : peer == ROLE_AGENT && (own == ROLE_WEB || own == ROLE_SCHEDULER);
+    return is_patient ? l->hub->limits.patient_ms : l->hub->limits.dead_ms;
+}
+
+/* TCP doubles its pause at each retransmission, so a link could stay silent for as long again after
+ * a gap. Linux 6.15 can bound the pause. A lower bound would make TCP give up before patient_ms. */
+void hub_retransmit_soon(int fd)
+{
+    enum { OPTION_RTO_MAX_MS = 44 }; /* TCP_RTO_MAX_MS, which older headers lack */
+    const int ms = RETRANSMIT_MS_MAX;
+    (void)setsockopt(fd, IPPROTO_TCP, OPTION_RTO_MAX_MS, &ms, sizeof ms);
 }
 
 /* xorshift64*: https://en.wikipedia.org/wiki/Xorshift. Only for jitter. */
@@ -377,7 +399,8 @@ static struct link_limits limits_filled(const struct link_limits *given)
     l.half_open_max = l.half_open_max != 0 ? l.half_open_max : half_open_default();
     l.handshake_ms = l.handshake_ms != 0 ? l.handshake_ms : HANDSHAKE_MS_DEFAULT;
     l.heartbeat_ms = l.heartbeat_ms != 0 ? l.heartbeat_ms : HEARTBEAT_MS_DEFAULT;
-    l.dead_ms = l.dead_ms != 0 ? l.dead_ms : DEAD_MS_DEFAULT;
+    l.patient_ms = l.patient_ms != 0 ? l.patient_ms : l.dead_ms != 0 ? l.dead_ms : SILENCE_LONG_MS;
+    l.dead_ms = l.dead_ms != 0 ? l.dead_ms : SILENCE_SHORT_MS;
     l.send_queue_bytes = l.send_queue_bytes != 0 ? l.send_queue_bytes : LINK_SEND_QUEUE_BYTES_MAX;
     l.redial_ms_min = l.redial_ms_min != 0 ? l.redial_ms_min : REDIAL_MS_MIN_DEFAULT;
     l.redial_ms_max = l.redial_ms_max != 0 ? l.redial_ms_max : REDIAL_MS_MAX_DEFAULT;
@@ -463,6 +486,13 @@ void link_hub_each(struct link_hub *hub, void (*fn)(void *arg, struct link *l), 
         if (l->state == LINK_OPEN) {
             fn(arg, l);
         }
+    }
+}
+
+void link_follow(struct link *l)
+{
+    for (struct link *k = l->hub->links; k != NULL; k = k->next) {
+        k->followed = k == l;
     }
 }
 

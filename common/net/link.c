@@ -376,7 +376,9 @@ static void watch_try(struct link *l)
 {
     if (nng_aio_alloc(&l->ready_aio, NULL, NULL) == 0) {
         nng_aio_set_timeout(l->ready_aio, NNG_DURATION_INFINITE);
-        (void)watch_open(&l->watch, l->hub->loop, l->stream, l);
+        if (watch_open(&l->watch, l->hub->loop, l->stream, l)) {
+            hub_retransmit_soon(l->watch.fd);
+        }
     }
 }
 
@@ -807,10 +809,10 @@ static int64_t state_tick(struct link *l, int64_t now_ms)
         link_end(l, status_of(STATUS_TIMEOUT), l->reason);
         return NEVER_MS;
     }
-    if (now_ms >= l->heard_ms + limits->dead_ms && l->hold == NULL && watch_has_bytes(&l->watch)) {
+    if (now_ms >= l->heard_ms + hub_dead_ms(l) && l->hold == NULL && watch_has_bytes(&l->watch)) {
         l->heard_ms = now_ms; /* Timers run before the poll: it is we who are late. */
     }
-    if (now_ms >= l->heard_ms + limits->dead_ms) {
+    if (now_ms >= l->heard_ms + hub_dead_ms(l)) {
         link_end(l, status_of(STATUS_TIMEOUT), "nothing heard from the peer");
         return NEVER_MS;
     }
@@ -819,7 +821,7 @@ static int64_t state_tick(struct link *l, int64_t now_ms)
         link_end(l, status_of(STATUS_NOMEM), "out of memory");
         return NEVER_MS;
     }
-    int64_t due = l->heard_ms + limits->dead_ms;
+    int64_t due = l->heard_ms + hub_dead_ms(l);
     if (l->state == LINK_LEAVING) {
         return l->deadline_ms < due ? l->deadline_ms : due;
     }

@@ -15,7 +15,8 @@
  * one; a gap closes the connection.
  *
  * Both ends send heartbeats by their own heartbeat_ms and give the other up by their own dead_ms:
- * keep every dead_ms of a cluster well above every heartbeat_ms. */
+ * keep every dead_ms of a cluster well above every heartbeat_ms. A node's open work depends on its
+ * links to the gateways and to the leader, so both ends of these wait patient_ms instead. */
 #ifndef COMMON_NET_LINK_H
 #define COMMON_NET_LINK_H
 
@@ -44,6 +45,7 @@ struct link_limits {
     uint32_t handshake_ms;     /* accept or dial to the first valid frame, 0: 5000 */
     uint32_t heartbeat_ms;     /* 0: 1000 */
     uint32_t dead_ms;          /* nothing heard for this long, 0: 3000 */
+    uint32_t patient_ms;       /* the same for a node's links; 0: dead_ms if given, or 25000 */
     uint64_t send_queue_bytes; /* per peer; over it link_send answers LIMIT; 0: the default above */
     uint32_t redial_ms_min;    /* back-off of a dialer, jittered; 0: 50 */
     uint32_t redial_ms_max;    /* 0: 2000 */
@@ -123,6 +125,9 @@ NODISCARD struct status link_send(struct link *l, const struct bytes *parts, siz
 /* Closes; on_close follows later, from the loop. With flush, queued frames are sent first and the
  * peer is told the reason (bounded by dead_ms). */
 void link_close(struct link *l, bool flush, const char *reason);
+
+/* For an agent: this link leads to its leader. Other schedulers are given up after dead_ms. */
+void link_follow(struct link *l);
 
 const struct identity *link_peer(const struct link *l);
 const char *link_address(const struct link *l); /* "127.0.0.1:4000" of the peer */

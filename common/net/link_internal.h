@@ -119,6 +119,7 @@ struct link {
     void *owner;
 
     int64_t born_ms, heard_ms, sent_ms;
+    bool followed;       /* link_follow */
     int64_t deadline_ms; /* of LINGERING and LEAVING */
     struct status why;
     char reason[LINK_REASON_BYTES];
@@ -253,6 +254,9 @@ struct link_hub {
 
 /* hub.c */
 int64_t hub_now(const struct link_hub *hub);
+/* How long the link's peer may be silent. */
+uint32_t hub_dead_ms(const struct link *l);
+void hub_retransmit_soon(int fd);
 /* Sees to it that the deadlines are looked at by then. */
 void hub_timer_by(struct link_hub *hub, int64_t when_ms);
 /* The same for the link's own. */
