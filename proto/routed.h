@@ -3,6 +3,7 @@
 #ifndef PROTO_ROUTED_H
 #define PROTO_ROUTED_H
 
+#include "common/silence.h"
 #include "proto/message.h"
 
 #define OFFLINE_SETTING "calls.offline_for"
@@ -13,7 +14,7 @@ enum {
     ROUTE_INSTANCES_MAX = 64,
     ROUTED_NEWS_MS = 100, /* between two messages of the leader to a gateway */
     /* that a call waits for the link between its gateway and its agent */
-    ROUTED_RESUME_MS = 15000,
+    ROUTED_RESUME_MS = SILENCE_LONG_MS,
     ROUTED_OFFLINE_MS_DEFAULT = 3600 * 1000,
     ROUTED_PERMITS_MAX = 64, /* in one request */
 };

@@ -270,7 +270,7 @@ static uint64_t env_random(void *data)
 static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
 {
     struct agent *a = data;
-    (void)peer;
+    a->endpoint->followed = peer;
     a->term_heard = term;
     world_trace(a->world, "%s obeys %s in term %llu", a->name, l->leader, (unsigned long long)term);
     check_obeyed(a);

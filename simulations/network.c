@@ -1,11 +1,13 @@
 #include "simulations/network.h"
 
 #include "common/hash.h"
+#include "common/silence.h"
 
 #include <string.h>
 
 enum {
-    DEAD_MS = 3000, /* a link's patience with a silent peer */
+    SILENCE_LOOK_MS = 500,
+    SILENCE_SHORTENED_MS = 4000,
     HANDSHAKE_MS = 5000,
     REDIAL_MS_MIN = 50,
     REDIAL_MS_MAX = 2000,
@@ -34,6 +36,7 @@ struct stream {
 struct end {
     struct endpoint *endpoint;
     uint64_t epoch;
+    uint64_t cut_us; /* since when the other machine is gone */
     bool open, closed;
 };
 
@@ -74,16 +77,22 @@ struct network {
     struct connection *live;
     struct dial *dials;
     struct packet *packets;
-    uint64_t blocked[ENDPOINTS_MAX][ENDPOINTS_MAX]; /* 0: open; else which block this is */
-    uint64_t blocks;
+    uint64_t blocked[ENDPOINTS_MAX][ENDPOINTS_MAX]; /* 0: open; else since when, plus 1 */
+    uint32_t silence_ms;
     uint32_t lost, doubled, late; /* of a thousand packets */
 };
 
-struct network *network_new(struct world *w)
+struct network *network_new(struct world *w, uint64_t seed)
 {
     struct network *n = mem_must(mem_zalloc(1, sizeof *n));
     n->world = w;
+    n->silence_ms = seed % 2 == 1 ? SILENCE_SHORTENED_MS : SILENCE_LONG_MS;
     return n;
+}
+
+uint32_t network_silence_ms(const struct network *n)
+{
+    return n->silence_ms;
 }
 
 static void frames_drop(struct stream *s, size_t keep)
@@ -350,10 +359,37 @@ static void end_close(struct connection *c, int side)
     leave_live(c);
 }
 
+static uint64_t short_silence_us(struct world *w)
+{
+    return world_between(w, SILENCE_SHORT_MS, SILENCE_SHORT_MS + 1000) * MS_US;
+}
+
+/* After a short silence, closes the end unless it is patient, as in common/net/hub.c. Returns
+ * whether it still waits. */
+static bool end_waits(struct connection *c, int side, uint64_t since_us)
+{
+    const struct end *e = &c->end[side];
+    const enum role own = e->endpoint->role, peer = c->end[1 - side].endpoint->role;
+    const bool is_patient = own == ROLE_AGENT
+                                ? peer == ROLE_WEB || e->endpoint->followed == handle_of(c, side)
+                                : peer == ROLE_AGENT;
+    if (e->open && is_patient &&
+        world_now(c->network->world) < since_us + c->network->silence_ms * MS_US) {
+        return true;
+    }
+    end_close(c, side);
+    return false;
+}
+
+/* A machine that is back answers the next retransmission with a reset. */
 static void end_dead(struct world *w, void *data, uint64_t side)
 {
-    (void)w;
-    end_close(data, (int)side);
+    struct connection *c = data;
+    if (network_reaches(c->network, c->end[0].endpoint, c->end[1].endpoint)) {
+        end_close(c, (int)side);
+    } else if (end_waits(c, (int)side, c->end[side].cut_us)) {
+        world_after(w, SILENCE_LOOK_MS * MS_US, end_dead, c, side);
+    }
 }
 
 /* A random part of what is under way still arrives. */
@@ -370,8 +406,8 @@ static void cut(struct connection *c, int side, bool silently)
     frames_drop(s, (size_t)world_below(w, (uint64_t)count + 1));
     if (silently) {
         s->shut = true;
-        world_after(w, world_between(w, DEAD_MS, DEAD_MS + 1000) * MS_US, end_dead, c,
-                    (uint64_t)(1 - side));
+        c->end[1 - side].cut_us = world_now(w);
+        world_after(w, short_silence_us(w), end_dead, c, (uint64_t)(1 - side));
     } else {
         push(c, side, FRAME_CLOSE, bytes_of(NULL, 0));
     }
@@ -524,13 +560,16 @@ void network_packet(struct network *n, struct endpoint *from, struct endpoint *t
 /* Has this end heard nothing since? arg: which block it was. */
 static void check_silence(struct world *w, void *data, uint64_t block)
 {
-    (void)w;
     struct connection *c = data;
+    bool waits = false;
     for (int side = 0; side < 2; side++) {
         const struct endpoint *from = c->end[1 - side].endpoint, *to = c->end[side].endpoint;
         if (c->network->blocked[from->number][to->number] == block) {
-            end_close(c, side);
+            waits |= end_waits(c, side, block - 1);
         }
+    }
+    if (waits) {
+        world_after(w, SILENCE_LOOK_MS * MS_US, check_silence, c, block);
     }
 }
 
@@ -561,7 +600,7 @@ void network_block(struct network *n, struct endpoint *from, struct endpoint *to
     if (is_blocked(n, from, to) == blocked) {
         return;
     }
-    n->blocked[from->number][to->number] = blocked ? ++n->blocks : 0;
+    n->blocked[from->number][to->number] = blocked ? world_now(n->world) + 1 : 0;
     if (!blocked) {
         unblock_streams(n);
         return;
@@ -569,8 +608,8 @@ void network_block(struct network *n, struct endpoint *from, struct endpoint *to
     struct connection *c;
     DL_FOREACH(n->live, c) {
         if (is_between(c, from, to)) {
-            world_after(n->world, world_between(n->world, DEAD_MS, DEAD_MS + 1000) * MS_US,
-                        check_silence, c, n->blocks);
+            world_after(n->world, short_silence_us(n->world), check_silence, c,
+                        n->blocked[from->number][to->number]);
         }
     }
 }
@@ -617,16 +656,20 @@ static void pause_end(struct world *w, void *data, uint64_t epoch)
 static void pause_noticed(struct world *w, void *data, uint64_t until_us)
 {
     struct endpoint *e = data;
-    if (!e->up || e->paused_until_us != until_us) {
+    if (!e->up || e->paused_until_us != until_us || world_now(w) >= until_us) {
         return;
     }
+    bool waits = false;
     struct connection *c, *next;
     DL_FOREACH_SAFE(w->network->live, c, next) {
         for (int side = 0; side < 2; side++) {
             if (c->end[side].endpoint == e) {
-                end_close(c, 1 - side);
+                waits |= end_waits(c, 1 - side, e->paused_us);
             }
         }
+    }
+    if (waits) {
+        world_after(w, SILENCE_LOOK_MS * MS_US, pause_noticed, e, until_us);
     }
 }
 
@@ -635,9 +678,10 @@ void network_pause(struct network *n, struct endpoint *e, uint64_t for_us)
     struct world *w = n->world;
     CHECK(e->up && !endpoint_paused(n, e));
     world_trace(w, "%s is paused", e->name);
+    e->paused_us = world_now(w);
     e->paused_until_us = world_now(w) + for_us;
     world_at(w, e->paused_until_us, pause_end, e, e->epoch);
-    uint64_t patience_us = world_between(w, DEAD_MS, DEAD_MS + 1000) * MS_US;
+    uint64_t patience_us = short_silence_us(w);
     if (patience_us < for_us) {
         world_after(w, patience_us, pause_noticed, e, e->paused_until_us);
     }

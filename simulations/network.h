@@ -37,15 +37,19 @@ struct endpoint {
     bool up;
     bool revoked;   /* its certificate is, so schedulers ignore what it has sent */
     uint64_t epoch; /* of the process behind it */
-    uint64_t paused_until_us;
-    uint64_t lag_us; /* added to the delay of all it sends and is sent */
+    uint64_t paused_us, paused_until_us;
+    uint64_t followed; /* of an agent: the handle of its leader, as in link_follow */
+    uint64_t lag_us;   /* added to the delay of all it sends and is sent */
     /* The sender of the last message had received what this endpoint sent it before this time. */
     uint64_t peer_heard_us;
     struct endpoint_events events;
     void *owner;
 };
 
-struct network *network_new(struct world *w);
+/* How long a node's links wait. Faults are short, so odd seeds shorten this too. */
+uint32_t network_silence_ms(const struct network *n);
+
+struct network *network_new(struct world *w, uint64_t seed);
 void network_free(struct network *n);
 
 /* owner is for those who are told of this endpoint as their peer. */

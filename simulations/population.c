@@ -40,7 +40,7 @@ void population_open(struct world *w, uint64_t seed)
                                                     : SNAPSHOT_OFTEN;
     w->ledger = ledger_new(w);
     w->manifests = manifests_new(w);
-    w->network = network_new(w);
+    w->network = network_new(w, seed);
     w->checks = checks_new(w);
     w->errands = errands_new(w);
     w->backups = backups_new(w);

@@ -481,7 +481,8 @@ void scheduler_start(struct scheduler *s)
                                  .random = env_random,
                                  .payload_dropped = env_dropped,
                                  .admitted = env_admitted};
-    struct core_config core_config = {.attempt_lease_ms = WRITERS_LEASE_MS,
+    struct core_config core_config = {.silence_ms = network_silence_ms(w->network),
+                                      .attempt_lease_ms = WRITERS_LEASE_MS,
                                       .payload_files_bytes_max =
                                           world_has(w, FEATURE_PARTS) ? HANDLERS_STORE_BYTES : 0};
     reads_configure(w->reads, &core_config);

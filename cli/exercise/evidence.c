@@ -105,9 +105,9 @@ static const char *absence(const struct evidence *e, size_t target)
     }
     if (target_strip(e->step->targets[target], TARGET_AGENT) != NULL) {
         const bool must_be_lost = fault == STEP_NODE_LOST || fault == STEP_ZONE_LOST;
-        return seen->lost >= CERTAIN_VIEWS       ? "was lost"
-               : seen->away > 0 && !must_be_lost ? "was disconnected"
-                                                 : NULL;
+        return seen->lost >= CERTAIN_VIEWS                        ? "was lost"
+               : seen->away >= (must_be_lost ? CERTAIN_VIEWS : 1) ? "was disconnected"
+                                                                  : NULL;
     }
     if (was_leader(e, target) && e->new_term != 0) {
         return "lost its term";

@@ -1,5 +1,6 @@
 /* The entry of every event (core.h): peers, messages, applied commands, role changes and ticks.
  * Each is passed to the part of the core that handles it. */
+#include "common/silence.h"
 #include "proto/nested.h"
 #include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
@@ -60,12 +61,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    LEASE_MS_DEFAULT = 3000,
-    SETTLE_MS_DEFAULT = 1000,
-    ATTEMPT_LEASE_MS_DEFAULT = 20000,
-    SETTLE_TIMES_MAX = 30
-};
+enum { SETTLE_MS_DEFAULT = 1000, ATTEMPT_LEASE_MS_DEFAULT = 20000, SETTLE_TIMES_MAX = 30 };
 
 struct core *core_new(const struct core_env *env, const struct core_config *config)
 {
@@ -77,7 +73,10 @@ struct core *core_new(const struct core_env *env, const struct core_config *conf
     c->env = *env;
     c->config = *config;
     if (c->config.lease_ms == 0) {
-        c->config.lease_ms = LEASE_MS_DEFAULT;
+        c->config.lease_ms = SILENCE_SHORT_MS;
+    }
+    if (c->config.silence_ms == 0) {
+        c->config.silence_ms = SILENCE_LONG_MS;
     }
     if (c->config.attempt_lease_ms == 0) {
         c->config.attempt_lease_ms = ATTEMPT_LEASE_MS_DEFAULT;

@@ -81,7 +81,8 @@ struct core_access {
 };
 
 struct core_config {
-    uint32_t lease_ms; /* a node that is silent this long is lost; 0: 3000 */
+    uint32_t lease_ms;   /* after which a node is silent or lost; 0: SILENCE_SHORT_MS */
+    uint32_t silence_ms; /* after which a silent node is lost; 0: SILENCE_LONG_MS */
     /* how long a new leader waits for agents' reports before it starts instances, and longer
      * while reports go on coming; 0: 1000 */
     uint32_t settle_ms;

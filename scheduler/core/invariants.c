@@ -26,6 +26,7 @@ static void check_slots(const struct instance *i)
     }
     CHECK_IMPLIES(i->function->hold != HOLD_NONE, running + foreign == 0 || i->spent);
     CHECK(running == i->inflight);
+    CHECK(i->silent_slots == (i->node->silent ? instance_slots_used(i) : 0));
     CHECK(foreign == i->foreign);
     CHECK(i->connections <= i->connections_max && i->connections <= running + foreign);
     /* A gateway's try may have taken a slot that the leader has just given away. */
@@ -57,8 +58,9 @@ static void check_revision_state(const struct function_state *f, const struct re
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         instances += i->side == s;
         slots += i->side == s ? instance_slots_used(i) : 0;
-        starting += i->side == s && !i->ending && i->state == INSTANCE_STARTING;
-        ready += i->side == s && !i->ending && i->state == INSTANCE_READY;
+        const bool counts = i->side == s && !i->ending && !i->node->silent;
+        starting += counts && i->state == INSTANCE_STARTING;
+        ready += counts && i->state == INSTANCE_READY;
     }
     CHECK(instances == s->instances);
     CHECK(starting == s->starting);

@@ -125,6 +125,12 @@ bool fleet_choose(struct fleet *f, struct fleet_group *g, uint64_t now_us,
  * The packer does not learn of the question. */
 struct fleet_node *fleet_elsewhere(struct fleet *f, struct fleet_group *g, struct fleet_node *n,
                                    uint64_t now_us);
+/* How a node suits a group. */
+struct fleet_standing {
+    uint32_t missed; /* preferences */
+    uint64_t domain; /* the node, or its label, over which the group spreads; 0: none */
+};
+struct fleet_standing fleet_standing_of(const struct fleet_group *g, const struct fleet_node *n);
 /* Whether the group is spread as evenly if one of its instances changes nodes. */
 bool fleet_keeps_spread(const struct fleet_group *g, const struct fleet_node *from,
                         const struct fleet_node *to);

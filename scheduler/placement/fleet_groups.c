@@ -370,6 +370,15 @@ uint32_t fleet_group_crowd(const struct fleet_group *g, const struct fleet_node 
     return fleet_group_crowd_of(g, id);
 }
 
+struct fleet_standing fleet_standing_of(const struct fleet_group *g, const struct fleet_node *n)
+{
+    struct fleet_standing s = {.domain = crowd_id(g, n)};
+    for (size_t i = 0; i < g->ask.prefer.count; i++) {
+        s.missed += !tag_set_has(&n->tags, g->ask.prefer.all[i]);
+    }
+    return s;
+}
+
 bool fleet_keeps_spread(const struct fleet_group *g, const struct fleet_node *from,
                         const struct fleet_node *to)
 {

@@ -1,6 +1,7 @@
 #include "scheduler/server/agent_sessions.h"
 
 #include "common/log.h"
+#include "common/silence.h"
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/server/base/server_internal.h"
 
@@ -12,6 +13,8 @@ enum {
     HEARTBEATS_OF_THE_LIVING = 2,
     /* After a scheduler's restart or an outage, all agents have connected again by then. */
     RECONNECT_MS = 5000,
+    /* A longer pause between heartbeats may be this scheduler's own. */
+    BEAT_US_MAX = 1000000,
 };
 
 static struct session *holder_of(const struct server *s, const struct session *p)
@@ -95,11 +98,18 @@ static void report_clone(struct server *s, struct session *p, const struct sessi
     session_send(s, p, &m);
 }
 
-static void standby_heartbeat(struct server *s, struct session *p)
+/* A node that has rebooted, or whose NAT has changed its address, does not wait for the end of its
+ * old connection. */
+static void standby_heartbeat(struct server *s, struct session *p, uint64_t passed_us)
 {
     struct session *holder = holder_of(s, p);
+    if (holder != NULL) {
+        holder->agent.silent_us += passed_us < BEAT_US_MAX ? passed_us : BEAT_US_MAX;
+    }
     if (holder == NULL) {
         hold(s, p);
+    } else if (holder->agent.silent_us >= SILENCE_SHORT_MS * UINT64_C(1000)) {
+        link_close(holder->link, false, "silent, and another connection has its name");
     } else if (p->agent.leased && !holder->agent.leased && !core_is_leader(s->core)) {
         displace(s, holder, p); /* The leader chose this agent, and its successor must, too. */
     } else if (holder->handle != p->agent.rival) {
@@ -113,10 +123,13 @@ static void standby_heartbeat(struct server *s, struct session *p)
 bool agent_sessions_admit(struct server *s, struct session *p, const struct message *m)
 {
     if (m->type == MESSAGE_HEARTBEAT) {
+        const uint64_t now_us = server_now(s).mono_us, passed_us = now_us - p->agent.beat_us;
+        p->agent.beat_us = now_us;
+        p->agent.silent_us = 0;
         p->agent.heartbeats++;
         p->agent.leased = m->heartbeat.leased;
         if (p->agent.standby) {
-            standby_heartbeat(s, p);
+            standby_heartbeat(s, p, passed_us);
         }
     }
     /* Until a follower has learned the leader's choice, the node itself may stand by there. */

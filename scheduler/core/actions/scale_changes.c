@@ -8,6 +8,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/surplus.h"
 
 #include <string.h>
 
@@ -91,19 +92,22 @@ bool scale_changes_exceed(const struct function_state *f)
 
 void scale_changes_trim(struct core *c, struct core_time now, struct function_state *f)
 {
-    for (struct instance *i = f->instances; i != NULL && scale_changes_exceed(f); i = i->next) {
-        if (i->state == INSTANCE_READY && i->inflight + i->foreign == 0 && i->side != f->canary) {
-            instance_retire(c, now, i, SCALE_MAX_EXCEEDED);
+    if (!scale_changes_exceed(f)) {
+        return;
+    }
+    struct instance **order = surplus_order(f);
+    for (struct instance **at = order; *at != NULL && scale_changes_exceed(f); at++) {
+        /* attempt_place bounds the slots. With a concurrency of 1 that leaves instances idle.
+         * Otherwise a backlog can keep some slots busy on every instance. */
+        if ((*at)->inflight + (*at)->foreign == 0) {
+            instance_retire(c, now, *at, SCALE_MAX_EXCEEDED);
+        } else if (f->current->spec.concurrency > 1 || f->free != NULL) {
+            leaving_order(c, *at, LEAVE_MAX, false);
+        } else {
+            break;
         }
     }
-    /* attempt_place bounds the slots. With a concurrency of 1 that leaves instances idle. Otherwise
-     * a backlog can keep some slots busy on every instance. */
-    for (struct instance *i = f->instances;
-         i != NULL && scale_changes_exceed(f) && f->current->spec.concurrency > 1; i = i->next) {
-        if (i->counted == INSTANCE_READY && !instance_is_leaving(i) && i->side != f->canary) {
-            leaving_order(c, i, LEAVE_MAX, false);
-        }
-    }
+    mem_free((void *)order);
 }
 
 /* ---- Ends ---- */

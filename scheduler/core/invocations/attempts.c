@@ -73,7 +73,7 @@ void attempt_free(struct core *c, struct attempt *a)
 
 bool attempts_are_at_max(const struct function_state *f)
 {
-    return f->slots >= (uint64_t)f->bounds.max * f->current->spec.concurrency;
+    return f->slots >= (uint64_t)f->bounds.max * f->current->spec.concurrency + f->silent_slots;
 }
 
 struct instance *attempt_place_on(const struct core *c, const struct function_state *f,

@@ -100,6 +100,21 @@ static bool is_open(struct core *c, struct core_time now, struct function_state 
            work_bounds_have_room(c, f);
 }
 
+/* Whether the instance would take work if the leader heard its node. */
+static bool is_only_silent(const struct instance *i)
+{
+    return i->node->silent && i->state == INSTANCE_READY && i->key != 0 && !i->ending &&
+           instance_is_current(i) && !instance_is_leaving(i) && i->paused_for == NULL;
+}
+
+static void route_add(struct core_time now, struct instance *i, struct route_update *out)
+{
+    out->slots = i->concurrency < out->slots ? i->concurrency : out->slots;
+    out->instances[out->instances_count++] = (struct route_instance){
+        .instance = i->id, .boot = i->node->boot, .key = i->key, .needed = i->needed};
+    i->node->routed_us = now.mono_us;
+}
+
 static void route_fill(struct core *c, struct core_time now, struct function_state *f,
                        struct route_update *out)
 {
@@ -117,12 +132,33 @@ static void route_fill(struct core *c, struct core_time now, struct function_sta
         const bool is_listed = i->key != 0 && out->instances_count < most;
         out->open = out->open && is_listed && i->health.avoided_until_us == 0;
         if (is_listed) {
-            out->slots = i->concurrency < out->slots ? i->concurrency : out->slots;
-            out->instances[out->instances_count++] = (struct route_instance){
-                .instance = i->id, .boot = i->node->boot, .key = i->key, .needed = i->needed};
-            i->node->routed_us = now.mono_us;
+            route_add(now, i, out);
         }
     }
+    /* Each gateway knows whether it reaches them. */
+    for (struct instance *i = f->instances; i != NULL && out->instances_count < most; i = i->next) {
+        if (is_only_silent(i)) {
+            route_add(now, i, out);
+        }
+    }
+}
+
+void gateway_routes_strand(const struct instance *i)
+{
+    struct function_route *route = &i->function->route;
+    if (is_only_silent(i)) {
+        memcpy(route->stranded_on.text, i->node->name, sizeof route->stranded_on.text);
+        route->stranded_revision = i->side->id;
+        route->stranded_restart_ms = i->function->restart.began_ms;
+    }
+}
+
+static bool is_stranded(const struct core *c, const struct function_state *f)
+{
+    const struct node *n = node_find(c, f->route.stranded_on.text);
+    return n != NULL && n->lost && n->admitted && n->mode != NODE_MODE_DRAINING &&
+           takes_calls(c, f) && digest_compare(&f->current->id, &f->route.stranded_revision) == 0 &&
+           f->restart.began_ms == f->route.stranded_restart_ms;
 }
 
 static uint64_t route_hash(const struct route_update *r)
@@ -151,6 +187,11 @@ void gateway_routes_look(struct core *c, struct core_time now, struct function_s
     } else {
         f->route.waited_us = 0;
     }
+    if (m.route_update.instances_count == 0 && is_stranded(c, f)) {
+        f->route.unsent = 0;
+        return;
+    }
+    f->route.stranded_on.text[0] = '\0';
     const uint64_t hash = route_hash(&m.route_update);
     const uint32_t to = hash != f->route.hash ? f->route.gateways : f->route.unsent;
     for (const struct gateway *g = c->gateways; g != NULL && to != 0; g = g->next) {

@@ -15,12 +15,19 @@ struct function_route {
     uint32_t gateways, unsent; /* by gateway.bit */
     uint64_t hash;             /* of what was sent */
     uint64_t waited_us;        /* when work last waited, until the route opens again; else 0 */
+    /* The lost node whose instances the gateways still list, and what these run; else empty. */
+    struct name stranded_on;
+    struct digest stranded_revision;
+    uint64_t stranded_restart_ms;
 };
 
 struct gateway;
 
 /* Sends the gateway the function's route from now on. False: the gateway must relay its calls. */
 bool gateway_routes_subscribe(struct core *c, const struct gateway *g, struct function_state *f);
+/* The instance is about to be lost with its silent node, which gateways may still reach. They keep
+ * its route until another instance is ready. */
+void gateway_routes_strand(const struct instance *i);
 /* Answers a permits_get. */
 void gateway_routes_permit(struct core *c, struct core_time now, uint64_t peer,
                            const struct message *m);

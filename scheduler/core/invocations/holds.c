@@ -1,5 +1,6 @@
 #include "scheduler/core/invocations/holds.h"
 
+#include "common/silence.h"
 #include "proto/routed.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
@@ -21,7 +22,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { REPORT_US = 15000000 }; /* for a new leader to hear of a node, whose agent may restart */
+/* For a new leader to hear of a node, which may be silent, or whose agent may restart. */
+enum { REPORT_US = SILENCE_LONG_MS * 1000 };
 enum { FAILED_STARTS_MAX = 3 };
 
 static bool is_set(const char *text)

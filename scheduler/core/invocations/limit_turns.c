@@ -1,6 +1,7 @@
 #include "scheduler/core/invocations/limit_turns.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/scaling/demand.h"
@@ -51,7 +52,7 @@ static bool has_turn(struct core_time now, const struct function_state *f, const
 /* A function must not hold up the others while it waits for capacity, or cannot start. */
 static bool can_get_slot(const struct function_state *f)
 {
-    return f->slots < (uint64_t)f->bounds.max * f->current->spec.concurrency &&
+    return !attempts_are_at_max(f) &&
            (f->free != NULL || (f->pending_us == 0 && f->side->failures + f->side->refused == 0));
 }
 

@@ -120,9 +120,10 @@ struct function_state {
     struct call_load calls;          /* queued and running */
     struct attempt *queue;
     uint32_t queued;
-    uint32_t pinned; /* the sum of its sides' pinned_count */
-    uint32_t named;  /* calls that wait for one instance */
-    uint32_t slots;  /* in use, of all its instances */
+    uint32_t pinned;       /* the sum of its sides' pinned_count */
+    uint32_t named;        /* calls that wait for one instance */
+    uint32_t slots;        /* in use, of all its instances */
+    uint32_t silent_slots; /* of those, on silent nodes; scaling.max does not count them */
     uint32_t connections;
     struct job_function *jobs; /* its durable invocations */
     uint32_t turn;             /* whose turn it is: a call's or a durable invocation's */

@@ -45,9 +45,10 @@ struct instance {
     uint32_t inflight;                     /* calls of this leader that run here */
     uint32_t foreign;                      /* how many foreigners there are */
     uint32_t connections, connections_max; /* of both kinds, those that take no slot */
-    uint32_t waiting;  /* of both kinds, those that wait for children: nested_waits.h */
-    uint32_t stuck;    /* of those; 0 outside of nested_deadlocks.c */
-    uint32_t withheld; /* slots left free, since the agent refused calls for lack of room */
+    uint32_t waiting;      /* of both kinds, those that wait for children: nested_waits.h */
+    uint32_t stuck;        /* of those; 0 outside of nested_deadlocks.c */
+    uint32_t withheld;     /* slots left free, since the agent refused calls for lack of room */
+    uint32_t silent_slots; /* as counted in its function's */
     bool counted_leaving;
     bool in_free;
     bool ending;    /* its agent stops it, and would refuse what comes */

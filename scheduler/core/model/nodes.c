@@ -22,7 +22,18 @@ struct node *node_find(const struct core *c, const char *name)
 
 bool node_ready(const struct node *n)
 {
-    return n->peer != 0 && n->registered && !n->lost && !n->agent_stops;
+    return n->peer != 0 && n->registered && !n->silent && !n->lost && !n->agent_stops;
+}
+
+bool node_silence_explain(struct core_time now, const struct node *n, char out[REASON_BYTES_MAX])
+{
+    const uint64_t left_us =
+        n->lease.deadline_us > now.mono_us ? n->lease.deadline_us - now.mono_us : 0;
+    return n->silent &&
+           snprintf(out, REASON_BYTES_MAX,
+                    "the leader does not hear %s, and gives it no new work; its open work ends in "
+                    "%u s unless it returns",
+                    n->name, (unsigned)((left_us + 500000) / 1000000)) > 0;
 }
 
 bool node_starts_cells(const struct node *n)

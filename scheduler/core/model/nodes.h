@@ -34,6 +34,7 @@ struct node {
     char name[NAME_BYTES_MAX + 1];
     uint64_t peer;   /* 0: not connected */
     bool registered; /* has reported under this term */
+    bool silent;     /* it gets no new work, and its instances are replaced: node_events.h */
     bool lost;
     bool agent_stops;                /* its agent has announced its exit */
     bool answers_former;             /* as in node_register */
@@ -136,6 +137,8 @@ void nodes_sync(struct core *c);
 size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct digest *id,
                   uint64_t turn, struct pair *out, size_t max);
 bool node_ready(const struct node *n);
+/* Says what waits for a silent node, and for how long. False: it is not silent. */
+bool node_silence_explain(struct core_time now, const struct node *n, char out[REASON_BYTES_MAX]);
 /* Whether the node can also start instances. Those that its agent has adopted serve either way. */
 bool node_starts_cells(const struct node *n);
 /* Whether the agent has tried to start a cell, and failed. */

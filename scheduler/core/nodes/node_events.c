@@ -30,9 +30,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* How long running attempts wait for an agent that has announced its exit to come back. */
-enum { RESTART_LEASE_MS = 15 * 1000 };
-
 /* A crowd of new nodes leaves room for other changes; who waits is admitted with a heartbeat. */
 enum { ADMISSIONS_PENDING_MAX = CORE_PENDING_MAX / 2 };
 
@@ -47,16 +44,16 @@ static struct node *node_new(struct core *c, const char *name)
     return n;
 }
 
-static void lease_set(struct core *c, struct core_time now, struct node *n, uint32_t lease_ms)
+static void lease_set(struct core *c, struct node *n, uint32_t lease_ms)
 {
-    n->seen_us = now.mono_us;
     wheel_remove(&n->lease);
-    wheel_add(&c->leases, &n->lease, now.mono_us + (uint64_t)lease_ms * 1000 + 1);
+    wheel_add(&c->leases, &n->lease, n->seen_us + (uint64_t)lease_ms * 1000 + 1);
 }
 
 static void lease_renew(struct core *c, struct core_time now, struct node *n)
 {
-    lease_set(c, now, n, c->config.lease_ms);
+    n->seen_us = now.mono_us;
+    lease_set(c, n, c->config.lease_ms);
 }
 
 static bool runs_attempts(const struct node *n)
@@ -68,6 +65,12 @@ static bool runs_attempts(const struct node *n)
     return i != NULL;
 }
 
+/* Whether open work waits for the node beyond its lease. */
+static bool is_expected(const struct node *n)
+{
+    return n->registered || (n->agent_stops && runs_attempts(n));
+}
+
 /* The node has become ready, or is no longer. */
 static void state_changed(struct core *c, struct node *n)
 {
@@ -75,6 +78,17 @@ static void state_changed(struct core *c, struct node *n)
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         instance_changed(c, i);
     }
+}
+
+/* Its instances may have served gateways meanwhile, and their starts could not report. */
+static void silence_end(struct core *c, struct core_time now, struct node *n)
+{
+    n->silent = false;
+    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        i->used_us = i->start_seen_us = now.mono_us;
+    }
+    node_look_at(c, n, 0);
+    state_changed(c, n);
 }
 
 static bool lease_has_passed(const struct core *c, struct core_time now, uint64_t since_us)
@@ -142,16 +156,14 @@ void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
     if (n == NULL) {
         return; /* A newer connection of the same node has taken its place. */
     }
-    const uint32_t lease_ms =
-        n->agent_stops && runs_attempts(n) ? RESTART_LEASE_MS : c->config.lease_ms;
     n->peer = 0;
     n->registered = false;
-    lease_set(c, now, n, lease_ms);
+    lease_renew(c, now, n);
     state_changed(c, n);
     node_look_at(c, n, 0);
     if (c->leader) {
         decisions_add(c, now, n->name, "connection closed; lost in %u ms unless it returns",
-                      lease_ms);
+                      !n->silent && is_expected(n) ? c->config.silence_ms : c->config.lease_ms);
     }
 }
 
@@ -161,7 +173,7 @@ void nodes_begin(struct core *c, struct core_time now)
     for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         lease_renew(c, now, n);
         n->registered = false;
-        n->lost = false;
+        n->silent = n->lost = false;
         n->drain = (struct drain){.on = false};
         isolation_forget(n);
         node_snapshots_forget(c, n);
@@ -320,6 +332,9 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     if (restarted) {
         node_images_forget(c, n);
     }
+    if (n->silent) {
+        silence_end(c, now, n);
+    }
     reports_take(c, now, n, &m->node_register);
     nested_cancels_register(c, now, &m->node_register);
     if (m->node_register.gpu_count > 0) {
@@ -358,7 +373,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     if (m->heartbeat.refusal != NULL && m->heartbeat.refusal[0] != '\0') {
         conflicts_foreign_node(c, now, n->name, m->heartbeat.refusal);
         if (n->registered) {
-            return; /* It has changed over to another cluster: its lease runs out. */
+            /* It has changed over to another cluster: its lease runs out, and nothing waits. */
+            lease_set(c, n, c->config.lease_ms);
+            return;
         }
     }
     if (!n->registered) {
@@ -371,6 +388,11 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     clock_heard(n, now, m->heartbeat.unix_ms);
     n->agent_clock_us = m->heartbeat.clock_us;
     attempt_leases_renew(c, now, n, &m->heartbeat);
+    const bool returns = n->silent;
+    if (returns) {
+        silence_end(c, now, n);
+        decisions_add(c, now, n->name, "heard again, with %u instances", n->instances_count);
+    }
     if (m->heartbeat.stopping && !n->agent_stops) {
         n->agent_stops = true;
         state_changed(c, n);
@@ -428,7 +450,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
                    m->heartbeat.egress_why == NULL ? "" : m->heartbeat.egress_why);
     gateway_routes_tell_node(c, now, n);
     send_reply(c, peer, m->request, STATUS_OK, "");
-    if (gained || (node_starts_cells(n) && !started) || (has && !had) ||
+    if (returns || gained || (node_starts_cells(n) && !started) || (has && !had) ||
         (node_encrypts(n) && !encrypted)) {
         rounds_node_gained(c, now);
     }
@@ -436,6 +458,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
 
 static void node_lose(struct core *c, struct node *n)
 {
+    for (struct instance *i = n->instances; i != NULL && n->silent; i = i->node_next) {
+        gateway_routes_strand(i);
+    }
     n->lost = true;
     n->registered = false;
     node_gpus_forget(c, n);
@@ -475,6 +500,7 @@ static void node_write_off(struct core *c, struct core_time now, struct node *n,
         instance_gone(c, now, i,
                       i->state == INSTANCE_STARTING ? STATUS_UNAVAILABLE : STATUS_UNKNOWN, text);
     }
+    n->silent = false;
 }
 
 static void node_free(struct core *c, struct node *n)
@@ -501,6 +527,18 @@ static void node_free(struct core *c, struct node *n)
     mem_free(n);
 }
 
+static void silence_begin(struct core *c, struct core_time now, struct node *n)
+{
+    n->silent = true;
+    usage_levels_node_lost(c, n);
+    lease_set(c, n, c->config.silence_ms);
+    state_changed(c, n);
+    decisions_add(c, now, n->name,
+                  "silent: it gets no new work, and its instances are replaced; lost after %u s of "
+                  "silence",
+                  c->config.silence_ms / 1000);
+}
+
 /* All are lost before anything is started anew, so that nothing goes to the next of them. */
 static void leases_end(struct core *c, struct core_time now)
 {
@@ -511,6 +549,9 @@ static void leases_end(struct core *c, struct core_time now)
         next = e->next;
         if (n->lost) {
             wheel_remove(e);
+        } else if (!n->silent && is_expected(n) &&
+                   now.mono_us < n->seen_us + c->config.silence_ms * UINT64_C(1000)) {
+            silence_begin(c, now, n);
         } else {
             node_lose(c, n);
         }

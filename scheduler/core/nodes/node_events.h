@@ -1,7 +1,13 @@
 /* What changes a node's state: connections, registrations, heartbeats and the end of its lease.
  *
- *     joining (connected) -> ready (registered) -> suspect (not connected, within its lease) ->
- *     ready | lost */
+ *     joining (connected) -> ready (registered)
+ *     ready -> not connected: within a lease -> ready | lost
+ *     ready -> silent: within SILENCE_LONG_MS -> ready | lost
+ *
+ * A node is silent once its lease has passed although its connection is open, or while its attempts
+ * wait for an agent that has announced its exit. Its instances then count for nothing, so others
+ * replace them, but they keep their attempts and sessions. An open connection loses no message, so
+ * the next heartbeat ends the silence without a registration. */
 #ifndef SCHEDULER_CORE_NODES_NODE_EVENTS_H
 #define SCHEDULER_CORE_NODES_NODE_EVENTS_H
 

@@ -421,7 +421,7 @@ static void node_count(struct pool_census *s, const struct node *n)
     const uint32_t pool = m == NULL ? PLAN_NO_POOL : place_in_list(&s->list, m->pool);
     const bool gpus_unknown = !n->gpu_said || n->gpu.state == GPU_STATE_SILENT ||
                               n->gpu.state == GPU_STATE_STARTING || all_gpus_fail(n);
-    if (n->cpu_millis == 0 || n->lost || node_cells_fail(n) || n->disk.full ||
+    if (n->cpu_millis == 0 || n->silent || n->lost || node_cells_fail(n) || n->disk.full ||
         n->mode != NODE_MODE_NORMAL ||
         (pool != PLAN_NO_POOL &&
          (!machine_serves(s->core, m) || (node_probes_gvisor(n) && n->instances == NULL) ||

@@ -142,7 +142,7 @@ void why_limits(const struct core *c, const struct function_state *f, const char
                               : NULL;
     why_scale_overrides(c, f->name, subject, t);
     if (f->queued + f->named + f->pinned + f->jobs->waiting > 0 &&
-        f->slots >= (uint64_t)f->bounds.max * spec->concurrency) {
+        f->slots >= (uint64_t)f->bounds.max * spec->concurrency + f->silent_slots) {
         say(&r, "scaling.max (%u) holds back the work of %s: all %u slots are busy", f->bounds.max,
             f->name, f->slots);
     }

@@ -20,7 +20,7 @@ static const char *node_state(const struct core *c, const struct catalog_node *k
     if (n == NULL || n->lost) {
         return "lost";
     }
-    if (n->peer == 0 || n->agent_stops) {
+    if (n->peer == 0 || n->agent_stops || n->silent) {
         return "suspect";
     }
     if (!n->registered || (k->mode == NODE_MODE_NORMAL && n->no_cells[0] != '\0')) {
@@ -189,6 +189,10 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     char boot[17];
     (void)snprintf(boot, sizeof boot, "%016" PRIx64, n->boot);
     put(t, "boot", VALUE_TEXT, n->boot == 0 ? "" : boot);
+    char silence[REASON_BYTES_MAX];
+    if (node_silence_explain(t->now, n, silence)) {
+        put(t, "silence", VALUE_TEXT, silence);
+    }
     put_number(t, "load1_milli", n->beat.load1_milli);
     put_number(t, "psi_cpu_milli", n->beat.psi_cpu_milli);
     put_number(t, "psi_memory_milli", n->beat.psi_memory_milli);

@@ -236,6 +236,22 @@ static bool read_only_root_explain(const struct instance *i, char out[REASON_BYT
                     i->node->writable_root_why) > 0;
 }
 
+/* Of a node, or of each silent node that has an instance of the function. */
+static void why_silent(const struct core *c, const char *name, bool of_nodes, struct table *t)
+{
+    char text[REASON_BYTES_MAX];
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        const struct instance *i = n->silent ? n->instances : NULL;
+        while (i != NULL && strcmp(i->function->name, name) != 0) {
+            i = i->node_next;
+        }
+        if ((i != NULL || (of_nodes && strcmp(n->name, name) == 0)) &&
+            node_silence_explain(t->now, n, text)) {
+            row_now(t, name, text);
+        }
+    }
+}
+
 /* What holds up the function's starts. f may be NULL. */
 static void why_starts(const struct core *c, const struct function_state *f, const char *name,
                        struct table *t)
@@ -501,6 +517,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         (void)why_unusable(node_find(c, q->name), true, q->name, t);
     }
     if (shows) {
+        why_silent(c, q->name, all, t);
         why_no_snapshot(c, q->name, t);
         why_web(c, q->name, t);
         why_release(c, q->name, t);

@@ -116,6 +116,16 @@ void balance_mark(struct instance *i)
     needed_set(i, candidate && (i->needed || f->needed < needed_count(f)));
 }
 
+void balance_exchange(struct instance *from, struct instance *to)
+{
+    if (from->needed && to->candidate && !to->needed) {
+        needed_set(from, false);
+        needed_set(to, true);
+        balance_file(from, from->in_free);
+        balance_file(to, to->in_free);
+    }
+}
+
 bool balance_is_settled(const struct function_state *f)
 {
     return f->needed == (f->balanced < needed_count(f) ? f->balanced : needed_count(f));

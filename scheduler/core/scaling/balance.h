@@ -30,5 +30,7 @@ void balance_settle(struct function_state *f);
  * revision's instances count. NULL: no node takes so many bytes now. */
 struct instance *balance_choose(const struct core *c, struct instance *list,
                                 const struct revision_state *side, size_t bytes, bool durable);
+/* Makes `to` a needed instance in place of `from`, if only that is one. */
+void balance_exchange(struct instance *from, struct instance *to);
 
 #endif

@@ -132,7 +132,7 @@ void fair_share_follow(struct core *c, struct function_state *f)
 
 static enum holding holding_of(const struct instance *i)
 {
-    if (i->state == INSTANCE_STOPPING || i->state == INSTANCE_ENDED) {
+    if (i->state == INSTANCE_STOPPING || i->state == INSTANCE_ENDED || i->node->silent) {
         return HOLDING_NONE;
     }
     return instance_is_leaving(i) ? HOLDING_LEAVING : HOLDING_STAYING;

@@ -23,7 +23,7 @@ struct namespace_state;
 
 /* How an instance counts. */
 enum holding {
-    HOLDING_NONE,    /* it was told to stop */
+    HOLDING_NONE,    /* it was told to stop, or its node is silent */
     HOLDING_STAYING, /* it is of the current revision or the canary, and nothing replaces it */
     HOLDING_LEAVING, /* another instance replaces it, or it exceeds the quota or the node's CPU */
     HOLDINGS

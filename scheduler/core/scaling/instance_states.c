@@ -55,6 +55,11 @@ void instances_unkeep(struct core *c, struct function_state *f)
 void instance_refile(struct core *c, struct instance *i)
 {
     bool usable = instance_usable(i);
+    if (i->node->silent || i->silent_slots != 0) {
+        i->function->silent_slots -= i->silent_slots;
+        i->silent_slots = i->node->silent ? instance_slots_used(i) : 0;
+        i->function->silent_slots += i->silent_slots;
+    }
     balance_file(i, usable && instance_has_slot(i));
     if (usable) {
         i->leaving.closed_us = 0;
@@ -78,7 +83,7 @@ void instance_changed(struct core *c, struct instance *i)
     struct revision_state *s = i->side;
     s->starting -= i->counted == INSTANCE_STARTING;
     s->ready -= i->counted == INSTANCE_READY;
-    i->counted = i->ending ? 0 : i->state;
+    i->counted = i->ending || i->node->silent ? 0 : i->state;
     s->starting += i->counted == INSTANCE_STARTING;
     s->ready += i->counted == INSTANCE_READY;
     s->leaving -= i->counted_leaving;

@@ -59,6 +59,8 @@ struct session_agent {
     bool standby;                     /* another session has the node's name */
     bool told;                        /* that it is refused */
     uint64_t rival, rival_heartbeats; /* that session, and its count when it became the rival */
+    uint64_t beat_us;                 /* of its last heartbeat */
+    uint64_t silent_us;               /* since then, as far as standby sessions have witnessed it */
 };
 
 /* A connection that has passed the handshake; hello tells whether it speaks our protocol. */

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "common/silence.h"
 #include "scheduler/core/cluster/shutdown.h"
 #include "scheduler/core/invocations/former_calls.h"
 #include "scheduler/state/settings.h"
@@ -313,7 +314,7 @@ static void running_calls_wait_longer_for_such_an_agent(void **state)
     have_running(w);
     agent_announces_exit(w);
     agent_close(w, 1);
-    world_run(w, 14900);
+    world_run(w, SILENCE_LONG_MS - 100);
     expect(w, "");
     world_run(w, 200);
     assert_non_null(strstr(w->text, "u1 call_reply 7 UNKNOWN node n1 was lost"));

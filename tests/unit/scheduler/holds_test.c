@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "common/silence.h"
 #include "proto/holds.h"
 #include "proto/volumes.h"
 #include "tests/unit/scheduler/durable_kit.h"
@@ -117,7 +118,7 @@ static void a_new_leader_waits_for_a_slow_node(void **state)
     world_run(w, 2500);
     held_call(w, 1, 1, 1);
     has(w, "u1 call_reply 8 UNAVAILABLE");
-    world_run(w, 14000);
+    world_run(w, SILENCE_LONG_MS - 1000);
     held_call(w, 1, 1, 1);
     has(w, "NOT_FOUND the sandbox has ended: its instance was lost");
 }

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "common/function/image_ref.h"
+#include "common/silence.h"
 #include "proto/stored_kind.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -366,7 +367,7 @@ static void a_node_that_was_lost_while_connected_is_asked_what_it_runs(void **st
     have_warm(w);
     user_call(w, 1, 2, "f", "", 20000);
     w->alive[1] = false;
-    world_run(w, 3100);
+    world_run(w, SILENCE_LONG_MS + 100);
     forget_lines(w);
     assert_int_equal(core_stats(w->core).nodes_ready, 0);
     agent_heartbeat(w, 1, 42); /* No lease to renew: no answer, but a question. */
@@ -381,16 +382,18 @@ static void a_node_that_was_lost_while_connected_is_asked_what_it_runs(void **st
 static void a_silent_node_is_lost_with_its_calls(void **state)
 {
     struct world *w = *state;
-    have_warm(w);
-    user_call(w, 1, 2, "f", "", 20000);
+    w->spec.timeout_ms = 60000;
+    world_deploy(w, "g", 1);
+    user_call(w, 1, 2, "g", "", 60000);
+    agent_ready(w, 1, 1);
     forget_lines(w);
     w->alive[1] = false;
-    world_run(w, 3000);
+    world_run(w, SILENCE_LONG_MS);
     expect(w, "");
     world_run(w, 100);
     expect(
         w,
-        "a1 cancel v2.1 i1 the caller is gone\n"
+        "a1 cancel v1.1 i1 the caller is gone\n"
         "u1 call_reply 2 UNKNOWN node n1 was lost (no heartbeat); the call may have been done\n");
     struct core_stats s = core_stats(w->core);
     assert_int_equal(s.instances, 0);

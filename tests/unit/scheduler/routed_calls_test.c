@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "common/runner/item_kind.h"
+#include "common/silence.h"
 #include "proto/routed.h"
 #include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
@@ -212,7 +213,7 @@ static void a_silent_node_keeps_its_routed_calls(void **state)
     struct world *w = *state;
     record(w, 1, CALL_BEGUN | CALL_TRIED);
     w->alive[1] = false;
-    world_run(w, 5000);
+    world_run(w, SILENCE_LONG_MS + 2000);
     assert_null(strstr(w->text, "cancel"));
     assert_int_equal(core_stats(w->core).calls_unknown, 1);
 }
