@@ -95,7 +95,7 @@ bool router_permits(const struct router *r, struct router_time now, const struct
 
 void router_link_open(struct router *r, struct router_time now, uint64_t link,
                       const struct identity *who, uint64_t boot);
-/* silent: it was given up after a silence, so its machine is probably gone. */
+/* silent: it was given up after a long silence, so its machine is probably gone. */
 void router_link_close(struct router *r, struct router_time now, uint64_t link, bool silent);
 void router_link_receive(struct router *r, struct router_time now, uint64_t link,
                          const struct message *m);

@@ -61,9 +61,12 @@ struct router_link {
     struct identity who;
     uint32_t reads; /* the highest version that its agent speaks; 0: not known */
     bool stopping;
+    bool silent;     /* for SILENCE_SHORT_MS, so it gets no new call */
+    bool leaderless; /* its agent hears no leader, for longer than an election explains */
+    uint64_t heard_us, unleased_us; /* the latter: since when it has no lease; 0: it has */
     uint64_t gone_until_us; /* it has closed, and its calls wait for a successor until then */
     struct router_call *calls;
-    struct router_link *prev, *next; /* of router.gone */
+    struct router_link *prev, *next; /* of router.heard, router.silent or router.gone */
     UT_hash_handle hh, by_boot;
 };
 
@@ -102,16 +105,19 @@ struct router {
     uint64_t heard_us;      /* from a leader; 0: never */
     uint64_t checked_index; /* up to which the permits of all open calls have been judged */
     uint64_t swept_us, looked_us;
+    uint64_t ticked_us, awake_us; /* the last look at the links, and the end of the last pause */
     struct router_function *functions, *busy;
     struct router_space *spaces;
     struct router_permit *permits, *active, *idle;
     struct router_permit *renewing[ROUTED_PERMITS_MAX];
     size_t renewing_count;
     uint64_t renewing_us, renewing_session;
-    struct router_link *links, *links_by_boot, *gone;
-    struct router_call *sent; /* by ID */
-    bool is_outdated;         /* since the last news, an agent has refused a permit */
-    bool has_broken;          /* some of them are */
+    struct router_link *links, *links_by_boot, *silent, *gone;
+    struct router_link *heard; /* in the order of heard_us */
+    struct router_call *sent;  /* by ID */
+    uint32_t leaderless_links;
+    bool is_outdated; /* since the last news, an agent has refused a permit */
+    bool has_broken;  /* some of them are */
 };
 
 static inline bool router_has_leader(const struct router *r, struct router_time now)
@@ -167,6 +173,11 @@ void router_permits_free(struct router *r);
 /* router_routes.c */
 struct router_function *router_function_find(const struct router *r, const char *name);
 struct router_place *router_place_find(const struct router_function *f, struct id128 instance);
+/* Whether no leader can assign a slot of the function: the gateway hears none, or the agents of all
+ * the instances that it reaches hear none. A session needs its own instance, so with affinity one
+ * such agent is enough. The route then counts as open. */
+bool router_function_is_leaderless(const struct router *r, struct router_time now,
+                                   const struct router_function *f);
 /* The place for a try of the call; NULL: there is none. */
 struct router_place *router_place_choose(const struct router *r, struct router_time now,
                                          struct router_function *f, const struct call *call);

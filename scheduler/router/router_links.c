@@ -1,6 +1,9 @@
 /* The agents that have dialed this gateway. A route names an agent by the random number of its
  * process, which only that process can know, so a revoked agent gets no call.
  *
+ * Agents send heartbeats. A link that is silent for a short time gets no new call, but keeps its
+ * calls until it closes.
+ *
  * A call that has not streamed outlives its link: the agent reconnects, or its successor adopts the
  * call, and the router resumes it. A stream outlives only an exit that the agent has announced. */
 #include "scheduler/router/router_internal.h"
@@ -8,7 +11,9 @@
 #include <string.h>
 
 enum {
-    BROKEN_WAIT_MS = 3000,     /* for an agent that has not announced its exit */
+    HEARD_STEP_US = 100000, /* the precision of router_link.heard_us */
+    LEADERLESS_US = 1000000,
+    OWN_PAUSE_US = 500000,     /* between two ticks */
     ANSWER_GRACE_US = 5000000, /* after a timeout, of which the agent should tell */
     LOOK_US = 1000000,         /* between two searches for overdue calls */
 };
@@ -30,7 +35,7 @@ static struct router_link *boot_find(const struct router *r, uint64_t boot)
 struct router_link *router_link_for(const struct router *r, const struct route_instance *place)
 {
     struct router_link *l = place->key == 0 ? NULL : boot_find(r, place->boot);
-    return l != NULL && !l->stopping ? l : NULL;
+    return l != NULL && !l->stopping && !l->silent ? l : NULL;
 }
 
 /* A certificate and its renewals begin with the same digits. */
@@ -52,12 +57,45 @@ static void calls_resume(struct router *r, struct router_time now, struct router
     }
 }
 
+/* A call that may run twice does not wait for an agent that may be dead. */
+static struct router_call *first_lost(const struct router_link *l, bool all)
+{
+    struct router_call *c = l->calls;
+    while (c != NULL && !all && (l->stopping || (!c->committed && c->retries == 0))) {
+        c = c->next;
+    }
+    return c;
+}
+
+/* Another link of the same node, which is not silent; NULL: there is none. */
+static struct router_link *successor_find(const struct router *r, const struct router_link *l)
+{
+    struct router_link *k = r->heard;
+    while (k != NULL && !is_same_node(k, l)) {
+        k = k->next;
+    }
+    return k;
+}
+
+/* Ends the calls that cannot outlive the link, and resumes the others if there is a successor. */
+static void calls_hand_over(struct router *r, struct router_time now, struct router_link *l,
+                            struct router_link *successor, bool loses_all)
+{
+    for (struct router_call *c; (c = first_lost(l, loses_all)) != NULL;) {
+        router_call_lose(r, now, c);
+    }
+    if (successor != NULL) {
+        calls_resume(r, now, l, successor);
+    }
+}
+
 void router_link_open(struct router *r, struct router_time now, uint64_t link,
                       const struct identity *who, uint64_t boot)
 {
     struct router_link *l = mem_must(mem_zalloc(1, sizeof *l)), *before = boot_find(r, boot);
-    *l = (struct router_link){.handle = link, .boot = boot, .who = *who};
+    *l = (struct router_link){.handle = link, .boot = boot, .who = *who, .heard_us = now.mono_us};
     HASH_ADD(hh, r->links, handle, sizeof l->handle, l);
+    DL_APPEND(r->heard, l);
     if (before != NULL && is_same_node(before, l)) {
         HASH_DELETE(by_boot, r->links_by_boot, before);
         before = NULL;
@@ -70,16 +108,18 @@ void router_link_open(struct router *r, struct router_time now, uint64_t link,
             calls_resume(r, now, gone, l);
         }
     }
+    /* The agent has given such a link up, but its reset was lost. */
+    for (struct router_link *k = r->silent; k != NULL; k = k->next) {
+        if (is_same_node(k, l)) {
+            calls_hand_over(r, now, k, l, false);
+        }
+    }
 }
 
-/* A call that may run twice does not wait for an agent that may be dead. */
-static struct router_call *first_lost(const struct router_link *l, bool all)
+static void list_leave(struct router *r, struct router_link *l)
 {
-    struct router_call *c = l->calls;
-    while (c != NULL && !all && (l->stopping || (!c->committed && c->retries == 0))) {
-        c = c->next;
-    }
-    return c;
+    struct router_link **list = l->silent ? &r->silent : &r->heard;
+    DL_DELETE(*list, l);
 }
 
 void router_link_close(struct router *r, struct router_time now, uint64_t link, bool silent)
@@ -92,26 +132,89 @@ void router_link_close(struct router *r, struct router_time now, uint64_t link, 
     if (boot_find(r, l->boot) == l) {
         HASH_DELETE(by_boot, r->links_by_boot, l);
     }
-    l->gone_until_us = now.mono_us + (l->stopping ? ROUTED_RESUME_MS : BROKEN_WAIT_MS) * MS_US;
+    r->leaderless_links -= l->leaderless;
+    l->gone_until_us = now.mono_us + (l->stopping ? SILENCE_LONG_MS : SILENCE_SHORT_MS) * MS_US;
+    list_leave(r, l);
     DL_APPEND(r->gone, l);
-    struct router_link *successor = r->links;
-    while (successor != NULL && !is_same_node(successor, l)) {
-        successor = successor->hh.next;
+    struct router_link *successor = successor_find(r, l);
+    calls_hand_over(r, now, l, successor, silent && !l->stopping && successor == NULL);
+}
+
+/* ---- Silence ---- */
+
+static void cancel_send(struct router *r, const struct router_link *l, struct id128 invocation,
+                        uint32_t attempt)
+{
+    (void)r->env.send(r->env.data, l->handle, "",
+                      &(struct message){.type = MESSAGE_CANCEL,
+                                        .cancel = {.invocation = invocation, .attempt = attempt}});
+}
+
+static void heard_note(struct router *r, struct router_time now, struct router_link *l)
+{
+    list_leave(r, l);
+    l->silent = false;
+    l->heard_us = now.mono_us;
+    DL_APPEND(r->heard, l);
+}
+
+/* A session's call would only wait for the same instance again. */
+static struct router_call *first_repeatable(struct router_time now, const struct router_link *l)
+{
+    struct router_call *c = l->stopping ? NULL : l->calls;
+    while (c != NULL && (c->committed || c->retries == 0 || c->permit->function->affinity ||
+                         router_call_is_late(now, c))) {
+        c = c->next;
     }
-    for (struct router_call *c;
-         (c = first_lost(l, silent && !l->stopping && successor == NULL)) != NULL;) {
-        router_call_lose(r, now, c);
-    }
+    return c;
+}
+
+static void silence_begin(struct router *r, struct router_time now, struct router_link *l)
+{
+    list_leave(r, l);
+    l->silent = true;
+    DL_APPEND(r->silent, l);
+    struct router_link *successor = successor_find(r, l);
     if (successor != NULL) {
-        calls_resume(r, now, l, successor);
+        calls_hand_over(r, now, l, successor, false);
+    }
+    for (struct router_call *c; (c = first_repeatable(now, l)) != NULL;) {
+        cancel_send(r, l, c->id, c->attempt);
+        router_call_lose(r, now, c);
     }
 }
 
+/* After a pause of the gateway itself, the agents' heartbeats may only be unread. */
+static void silences_begin(struct router *r, struct router_time now)
+{
+    r->awake_us = now.mono_us - r->ticked_us > OWN_PAUSE_US ? now.mono_us : r->awake_us;
+    r->ticked_us = now.mono_us;
+    while (r->heard != NULL && now.mono_us - r->awake_us >= OWN_PAUSE_US &&
+           now.mono_us - r->heard->heard_us >= SILENCE_SHORT_MS * MS_US) {
+        silence_begin(r, now, r->heard);
+    }
+}
+
+/* ---- Messages and time ---- */
+
+/* An agent before version 20 sends neither its lease nor its clock. */
+static void lease_note(struct router *r, struct router_time now, struct router_link *l,
+                       const struct heartbeat *h)
+{
+    const bool unleased = !h->leased && h->clock_us != 0;
+    l->unleased_us = !unleased ? 0 : l->unleased_us != 0 ? l->unleased_us : now.mono_us;
+    r->leaderless_links -= l->leaderless;
+    l->leaderless = unleased && now.mono_us - l->unleased_us >= LEADERLESS_US;
+    r->leaderless_links += l->leaderless;
+}
+
 /* The answer to an agent that stops proves that no invoke follows. */
-static void heartbeat_take(struct router *r, struct router_link *l, const struct message *m)
+static void heartbeat_take(struct router *r, struct router_time now, struct router_link *l,
+                           const struct message *m)
 {
     const bool stays = l->stopping && !m->heartbeat.stopping;
     l->stopping = m->heartbeat.stopping;
+    lease_note(r, now, l, &m->heartbeat);
     for (struct router_call *c = stays ? l->calls : NULL; c != NULL; c = c->next) {
         router_stream_release(r, c);
     }
@@ -136,24 +239,25 @@ void router_link_receive(struct router *r, struct router_time now, uint64_t link
     if (id != NULL) {
         HASH_FIND(hh, r->sent, id, sizeof *id, c);
     }
+    if (l != NULL && now.mono_us - l->heard_us >= HEARD_STEP_US) {
+        heard_note(r, now, l);
+    }
     if (l != NULL && m->type == MESSAGE_HEARTBEAT) {
-        heartbeat_take(r, l, m);
+        heartbeat_take(r, now, l, m);
     } else if (l != NULL && m->type == MESSAGE_HELLO) {
         l->reads = m->hello.version_max;
     } else if (c != NULL && c->link == l) {
         router_call_receive(r, now, c, m);
         /* Its cancel may have overtaken it. */
     } else if (l != NULL && id != NULL && m->type != MESSAGE_RESULT) {
-        const uint32_t attempt = m->type == MESSAGE_ITEMS ? m->items.attempt : m->credit.attempt;
-        (void)r->env.send(r->env.data, l->handle, "",
-                          &(struct message){.type = MESSAGE_CANCEL,
-                                            .cancel = {.invocation = *id, .attempt = attempt}});
+        cancel_send(r, l, *id, m->type == MESSAGE_ITEMS ? m->items.attempt : m->credit.attempt);
     }
 }
 
 void router_links_tick(struct router *r, struct router_time now)
 {
     struct router_link *l, *next;
+    silences_begin(r, now);
     DL_FOREACH_SAFE(r->gone, l, next) {
         while (l->calls != NULL && now.mono_us >= l->gone_until_us) {
             router_call_lose(r, now, l->calls);

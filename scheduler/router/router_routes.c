@@ -150,11 +150,28 @@ void router_leader_receive(struct router *r, struct router_time now, const struc
 
 /* ---- Choosing ---- */
 
+bool router_function_is_leaderless(const struct router *r, struct router_time now,
+                                   const struct router_function *f)
+{
+    if (!router_has_leader(r, now)) {
+        return true;
+    }
+    bool reaches = false;
+    for (size_t k = 0; r->leaderless_links > 0 && k < f->places_count; k++) {
+        const struct router_link *l = router_link_for(r, &f->places[k].said);
+        if (l != NULL && !l->leaderless && !f->affinity) {
+            return false;
+        }
+        reaches = reaches || (l != NULL && l->leaderless);
+    }
+    return reaches;
+}
+
 static bool takes_try(const struct router *r, struct router_time now,
                       const struct router_function *f, const struct router_place *p)
 {
     return p->load < f->slots && now.mono_us >= p->refused_us &&
-           (now.mono_us >= p->failed_us || !router_has_leader(r, now)) &&
+           (now.mono_us >= p->failed_us || router_function_is_leaderless(r, now, f)) &&
            router_link_for(r, &p->said) != NULL;
 }
 
@@ -164,7 +181,9 @@ static struct router_place *session_place(const struct router *r, struct router_
                                           struct router_function *f, const struct call *call)
 {
     struct router_place *p = router_place_find(f, call->instance);
-    const bool guesses = p == NULL && now.mono_us - r->heard_us >= SESSION_WAIT_US;
+    const bool guesses =
+        p == NULL && (router_has_leader(r, now) ? router_function_is_leaderless(r, now, f)
+                                                : now.mono_us - r->heard_us >= SESSION_WAIT_US);
     for (struct router_place *k = f->places; guesses && k < f->places + f->places_count; k++) {
         if (router_link_for(r, &k->said) != NULL &&
             (p == NULL || session_score(call->session, k->said.instance) >
@@ -183,7 +202,7 @@ struct router_place *router_place_choose(const struct router *r, struct router_t
     if (f->affinity && (call->session != 0 || !id_is_zero(call->instance))) {
         return session_place(r, now, f, call);
     }
-    const bool spreads = !router_has_leader(r, now);
+    const bool spreads = router_function_is_leaderless(r, now, f);
     struct router_place *best = NULL;
     for (size_t k = 1; k <= f->places_count && (best == NULL || best->load > 0); k++) {
         struct router_place *p = &f->places[(f->turn + k) % f->places_count];

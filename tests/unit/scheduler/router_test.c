@@ -19,6 +19,8 @@
 
 enum { LINK = 1, BOOT = 7, INDEX = 10, OFFLINE_MS = 20000, TIMEOUT_MS = 60000, HOUR_MS = 3600000 };
 
+enum { ROUTINE_BEAT = 99 };
+
 struct bench {
     struct router *router;
     struct router_time now;
@@ -26,7 +28,8 @@ struct bench {
     struct id128 invocation;
     struct stream_handover handover;
     uint64_t random, rights_index;
-    bool has_leader;
+    unsigned retries;
+    bool has_leader, agent_is_silent, agent_has_no_leader;
     char text[1024];
     char payload[128]; /* of the last invoke */
 };
@@ -52,6 +55,9 @@ static bool env_send(void *data, uint64_t link, const char *function, const stru
     struct bench *b = data;
     (void)link;
     (void)function;
+    if (m->type == MESSAGE_REPLY && m->request == ROUTINE_BEAT) {
+        return true;
+    }
     if (m->type != MESSAGE_INVOKE) {
         note(b, message_type_name(m->type));
     } else if (m->invoke.resumes) {
@@ -126,6 +132,13 @@ static void pass(struct bench *b, uint64_t ms)
                                   .term = 1,
                                   .router_news = {b->rights_index, OFFLINE_MS, 1}});
         }
+        if (!b->agent_is_silent) {
+            router_link_receive(b->router, b->now, LINK,
+                                &(struct message){.type = MESSAGE_HEARTBEAT,
+                                                  .request = ROUTINE_BEAT,
+                                                  .heartbeat = {.leased = !b->agent_has_no_leader,
+                                                                .clock_us = b->now.mono_us}});
+        }
         router_tick(b->router, b->now);
     }
 }
@@ -152,7 +165,8 @@ static void start(struct bench *b, uint32_t timeout_ms)
                               .payload =
                                   bytes_of(REQUEST_LINE "\r\n", strlen(REQUEST_LINE "\r\n"))};
     b->call = router_call_start(
-        b->router, b->now, &(struct router_request){.token = token, .call = &call, .owner = b});
+        b->router, b->now,
+        &(struct router_request){.token = token, .call = &call, .retries = b->retries, .owner = b});
 }
 
 static void grant(struct bench *b)
@@ -376,6 +390,80 @@ static void input_waits_for_the_next_agent(void **state)
     expect(b, "UNKNOWN");
 }
 
+static void a_silent_link_keeps_its_stream_and_gets_no_call(void **state)
+{
+    struct bench *b = *state;
+    stream_open(b);
+    struct router_call *stream = b->call;
+    const struct message next = items_of(b, item_cost(strlen(STREAM_HEAD)));
+    b->agent_is_silent = true;
+    pass(b, SILENCE_SHORT_MS);
+    start(b, 0);
+    grant(b);
+    expect(b, "ask relay");
+    pass(b, SILENCE_LONG_MS - SILENCE_SHORT_MS);
+    router_link_receive(b->router, b->now, LINK, &next);
+    start(b, 0);
+    expect(b, "delivered try");
+    router_call_cancel(b->router, stream);
+}
+
+static void only_a_repeatable_call_leaves_a_silent_link(void **state)
+{
+    struct bench *b = *state;
+    b->agent_is_silent = true;
+    start(b, 0);
+    pass(b, 10000);
+    result(b, STATUS_OK);
+    b->retries = 1;
+    start(b, 0);
+    pass(b, SILENCE_SHORT_MS - ROUTER_TICK_MS);
+    expect(b, "try OK try");
+    pass(b, ROUTER_TICK_MS);
+    expect(b, "cancel ask");
+}
+
+static void a_pause_of_the_gateway_is_no_silence(void **state)
+{
+    struct bench *b = *state;
+    b->now.mono_us += UINT64_C(2000) * SILENCE_SHORT_MS;
+    b->agent_is_silent = true;
+    pass(b, ROUTER_TICK_MS);
+    start(b, 0);
+    expect(b, "try");
+}
+
+static void a_new_link_takes_the_calls_of_a_silent_link(void **state)
+{
+    struct bench *b = *state;
+    start(b, 0);
+    b->agent_is_silent = true;
+    pass(b, SILENCE_SHORT_MS);
+    router_link_open(b->router, b->now, LINK + 1, &node, BOOT);
+    router_link_close(b->router, b->now, LINK, true);
+    expect(b, "try resume");
+}
+
+static void a_closed_route_is_tried_once_its_agent_has_no_leader(void **state)
+{
+    struct bench *b = *state;
+    route(b, false);
+    pass(b, 61000); /* The token is due at the leader. */
+    start(b, 0);
+    b->agent_has_no_leader = true;
+    pass(b, 500);
+    expect(b, "ask");
+    pass(b, 1000);
+    result(b, STATUS_OK);
+    start(b, 0);
+    result(b, STATUS_OK);
+    expect(b, "try withdraw OK try OK");
+    b->agent_has_no_leader = false;
+    pass(b, ROUTER_TICK_MS);
+    start(b, 0);
+    expect(b, "ask");
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -392,6 +480,11 @@ int main(void)
         TEST(the_leader_relays_without_a_link),
         TEST(a_gap_fails_a_stream_and_its_later_items_are_canceled_again),
         TEST(input_waits_for_the_next_agent),
+        TEST(a_silent_link_keeps_its_stream_and_gets_no_call),
+        TEST(only_a_repeatable_call_leaves_a_silent_link),
+        TEST(a_pause_of_the_gateway_is_no_silence),
+        TEST(a_new_link_takes_the_calls_of_a_silent_link),
+        TEST(a_closed_route_is_tried_once_its_agent_has_no_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
