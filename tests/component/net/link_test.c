@@ -497,6 +497,25 @@ static void an_idle_connection_lives_on_heartbeats(void **state)
     assert_int_equal(f->server.closes + f->client.closes, 0);
 }
 
+static void only_the_link_to_the_leader_outlasts_a_short_silence(void **state)
+{
+    struct net_fixture *f = *state;
+    const struct link_limits limits = {
+        .heartbeat_ms = 90000, .dead_ms = 60000, .patient_ms = 600000};
+    end_close(&f->server);
+    end_open(f, &f->server, &f->ca, &f->server_certificate, &limits);
+    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, NULL, NULL)));
+    net_fixture_dial(f, &limits);
+    assert_int_equal(hub_dead_ms(f->client.last), limits.dead_ms);
+    link_follow(f->client.last);
+    struct link *const ends[] = {f->server.last, f->client.last};
+    for (size_t k = 0; k < 2; k++) {
+        (void)link_tick(ends[k], ends[k]->heard_ms + limits.patient_ms - 1);
+        assert_int_equal(ends[k]->state, LINK_OPEN);
+        assert_int_equal(hub_dead_ms(ends[k]), limits.patient_ms);
+    }
+}
+
 static void visit_close(void *arg, struct link *l)
 {
     unsigned *visits = arg;
@@ -701,6 +720,7 @@ int main(int argc, char **argv)
         WITH_FIXTURE(renew_serves_new_connections_and_disturbs_no_old_one),
         cmocka_unit_test(a_machine_without_ipv4_has_its_loopback),
         WITH_FIXTURE(an_idle_connection_lives_on_heartbeats),
+        WITH_FIXTURE(only_the_link_to_the_leader_outlasts_a_short_silence),
         WITH_FIXTURE(a_pause_of_our_own_loop_closes_nothing),
         WITH_FIXTURE(each_visits_the_open_links_and_may_close_them),
         WITH_FIXTURE(stats_count_what_happened),
