@@ -196,7 +196,7 @@ static void place(struct router *r, struct router_time now, struct router_call *
 {
     const struct router_function *f = may_try(r, now, c) ? c->permit->function : NULL;
     const bool tries = f != NULL && f->waiting == NULL &&
-                       (!router_has_leader(r, now) ||
+                       (router_function_is_leaderless(r, now, f) ||
                         (f->open && f->term == r->term && c->call.payload.size <= TRY_BYTES_MAX));
     if (!tries || !try_send(r, now, c)) {
         ask(r, now, c, false);
@@ -206,7 +206,8 @@ static void place(struct router *r, struct router_time now, struct router_call *
 void router_calls_retry(struct router *r, struct router_time now, struct router_function *f)
 {
     enum { LOOKS_MAX = 256 };
-    struct router_call *c = router_has_leader(r, now) ? NULL : f->waiting;
+    struct router_call *c =
+        f->waiting != NULL && router_function_is_leaderless(r, now, f) ? f->waiting : NULL;
     for (int looks = 0; c != NULL && looks < LOOKS_MAX; looks++) {
         struct router_call *next = c->next;
         if (may_try(r, now, c) && !try_send(r, now, c) && !f->affinity) {

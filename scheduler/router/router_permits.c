@@ -160,7 +160,8 @@ bool router_permit_allows_try(const struct router *r, struct router_time now,
     return is_valid(r, now, p) &&
            (router_has_leader(r, now)
                 ? digest_is_zero(&p->key.token) ||
-                      (p->gated_us != 0 && now.mono_us - p->gated_us < GATE_US)
+                      (p->gated_us != 0 && now.mono_us - p->gated_us < GATE_US) ||
+                      router_function_is_leaderless(r, now, p->function)
                 : router_serves_offline(r, now));
 }
 
