@@ -62,6 +62,7 @@ static void message_is(enum message_type type, const char *hex)
             m.node_register.instances[i].hold = 0;
             m.node_register.instances[i].ready_memory_bytes = 0;
             m.node_register.instances[i].notice = "";
+            m.node_register.instances[i].probe = 0;
             m.node_register.instances[i].holder = (struct id128){0};
         }
         for (size_t i = 0; i < m.node_register.gpu_count; i++) {
