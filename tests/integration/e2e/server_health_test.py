@@ -4,9 +4,11 @@ import concurrent.futures
 import contextlib
 import http.client
 import json
+import pathlib
+import signal
 import unittest
 
-from cluster import ClusterCase, wait_for
+from cluster import ClusterCase, free_ports, wait_for
 from web_apps import Site, WebSocket
 
 SERVER = """
@@ -31,6 +33,7 @@ http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler)
 APPS = """
 import json
 def wsgi(environ, start_response):
+    environ["wsgi.input"].read()
     start_response("200 OK", [])
     return [json.dumps([environ.get("HTTP_SKEP_CALLER"), environ.get("HTTP_X_API_KEY")]).encode()]
 async def asgi(scope, receive, send):
@@ -82,6 +85,17 @@ class ServerHealth(ClusterCase):
             wait_for(lambda name=method.lower(): instance.decode() not in [i["instance"] for i in self.cluster.ps(name)], "the instance has gone")
             self.is_replaced(method.lower(), site, instance, "its responses keep timing out without a byte of body")
 
+    def gateway_configure(self, config: pathlib.Path, text: str, site: Site) -> None:
+        def has_routes() -> bool:
+            with contextlib.suppress(OSError):
+                return site.request("GET", "/").status == 401
+            return False
+
+        self.cluster.kill("w1", signal.SIGTERM)
+        config.write_text(text)
+        self.cluster.restart("w1")
+        wait_for(has_routes, "skep-web has its routes")
+
     def test_an_app_learns_its_caller(self) -> None:
         for name, handler, web in (("closed", "wsgi", "{}"), ("open", "wsgi", "{login: none}"), ("socket", "asgi", "{}")):
             self.cluster.deploy_files(name, {"main.py": APPS}, runtime="python", handler=f"main.py:{handler}", web=web)
@@ -100,6 +114,18 @@ class ServerHealth(ClusterCase):
         self.assertEqual(seen(Site(self.cluster, "open").wait_routed(), x_api_key=token), [None, token])
         with WebSocket(Site(self.cluster, "socket"), Authorization=f"Bearer {token}", skep_caller="user/root") as socket:
             self.assertEqual(socket.frame()[1], b"user/token.chat")
+        self.assertEqual(seen(closed, bytes(5 << 20), x_api_key=token), ["user/token.chat", None])
+
+        self.cluster.kill("s1")
+        try:
+            self.assertEqual(seen(closed, x_api_key=token), ["user/token.chat", None])
+        finally:
+            self.cluster.restart("s1")
+
+        config = pathlib.Path(self.cluster.data, "w1/config.yaml")
+        self.addCleanup(self.gateway_configure, config, config.read_text(), closed)
+        self.gateway_configure(config, config.read_text() + f'listen: "127.0.0.1:0"\nadvertise: "127.0.0.1:{free_ports(1)[0]}"\n', closed)
+        self.assertEqual(seen(closed, x_api_key=token), ["user/token.chat", None], "the leader relays this request")
 
 
 if __name__ == "__main__":

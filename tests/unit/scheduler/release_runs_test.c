@@ -2,6 +2,8 @@
 #include "common/runner/http_head.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/streams.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/release_rule.h"
 #include "tests/unit/scheduler/release_kit.h"
 
@@ -41,6 +43,27 @@ static void a_good_revision_goes_through_its_steps(void **state)
                       "ended_by=scheduler");
     assert_true(kit_record(k)->figures[SIDE_CANARY].calls >= 250);
     assert_in_range(kit_record(k)->figures[SIDE_OLD].p50_us, 45000, 55000);
+}
+
+static void an_instance_that_fails_its_probe_is_replaced_on_either_side(void **state)
+{
+    struct kit *k = kit_serving(state, 1, 2);
+    kit_release(k, 2, true);
+    kit_run_until(k, RELEASE_SHIFTING, 0, 500);
+    struct core *c = k->world->core;
+    const struct function_state *f = function_state_find(c, "f");
+    for (unsigned canary = 0; canary <= 1; canary++) {
+        struct instance *i = f->instances;
+        while (i->side != (canary ? f->canary : f->side) || i->state != INSTANCE_READY) {
+            i = i->next;
+        }
+        const struct id128 id = i->id;
+        instance_health_note_probe(c, k->world->now, i, 503);
+        kit_run(k, 3000);
+        assert_null(instance_find(c, id));
+        assert_true(kit_instances(k, 1, NULL) > 0 && kit_instances(k, 2, NULL) > 0);
+    }
+    kit_expect_status(k, "open=true");
 }
 
 static void without_traffic_the_steps_end_by_time(void **state)
@@ -527,6 +550,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         KIT_TEST(a_good_revision_goes_through_its_steps),
+        KIT_TEST(an_instance_that_fails_its_probe_is_replaced_on_either_side),
         KIT_TEST(without_traffic_the_steps_end_by_time),
         KIT_TEST(a_held_release_waits_at_each_step),
         KIT_TEST(at_most_one_percent_of_equal_revisions_are_rolled_back),
