@@ -33,8 +33,8 @@ ONCE = os.path.join(BIN, "..", "tests", "chaos", "once")
 
 # ---- The shipped files ----
 
-# Each fault is scaled to about this time. A node is lost after 3 s of silence.
-FAULT_SECONDS = 5
+# Each fault is scaled to about this time. A node is lost after 25 s of silence.
+FAULT_SECONDS, NODE_FAULT_SECONDS = 5, 30
 CUTS = ("leader-cut", "node-lost")
 
 
@@ -50,7 +50,8 @@ def hold_seconds(text):
 
 def scale(text, attempt):
     """Later attempts hold the fault longer."""
-    return round(min(1.0, attempt * FAULT_SECONDS / max(hold_seconds(text), 20)), 3)
+    seconds = NODE_FAULT_SECONDS if re.search(r"fault: (node|zone)\.lost", text) else FAULT_SECONDS
+    return round(min(1.0, attempt * seconds / max(hold_seconds(text), 20)), 3)
 
 
 def run_shipped(stage, name, attempt):
@@ -86,7 +87,7 @@ def run_with_nftables(stage, name, attempt):
     text, count = re.subn(r"fault: (net\.cut|node\.lost),", "fault: net.cut, from: [web],", shipped_text(name))
     assert count == 1, text
     copy = f"{name}-nftables"
-    factor = scale(text, attempt)
+    factor = scale(shipped_text(name), attempt)
     run = Run(stage, stage.write(copy, text.replace(f"exercise: {name}", f"exercise: {copy}")), "--scale", factor)
     record = await_step(stage, run, copy)
     target = record["targets"].split("/")[1]

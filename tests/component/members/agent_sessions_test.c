@@ -123,6 +123,28 @@ static void a_clone_is_refused_until_the_first_is_gone(void **state)
     RUN_UNTIL(&f.net, got(&second, MESSAGE_LEAD));
 }
 
+static bool is_reply(struct bytes message)
+{
+    struct message m;
+    return status_is_ok(message_decode(message, &f.arena, &m, NULL)) && m.type == MESSAGE_REPLY;
+}
+
+static bool beats_and_is_led(struct end *e)
+{
+    beat(e, "");
+    return got(e, MESSAGE_LEAD);
+}
+
+/* The first connection stays open, as after the reboot of its machine. */
+static void a_silent_agent_loses_its_name(void **state)
+{
+    (void)state;
+    agent_connect(&second, 2, 0);
+    second.ignores = is_reply;
+    RUN_UNTIL(&f.net, beats_and_is_led(&second));
+    RUN_UNTIL(&f.net, first.closes > 0);
+}
+
 static void the_same_process_replaces_its_connection(void **state)
 {
     (void)state;
@@ -144,8 +166,7 @@ static void an_agent_of_another_cluster_is_an_alert(void **state)
 
 static bool is_no_reply(struct bytes message)
 {
-    struct message m;
-    return !status_is_ok(message_decode(message, &f.arena, &m, NULL)) || m.type != MESSAGE_REPLY;
+    return !is_reply(message);
 }
 
 static void an_agent_uploads_nothing_without_an_order(void **state)
@@ -178,6 +199,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_clone_is_refused_until_the_first_is_gone, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_silent_agent_loses_its_name, setup, teardown),
         cmocka_unit_test_setup_teardown(the_same_process_replaces_its_connection, setup, teardown),
         cmocka_unit_test_setup_teardown(an_agent_of_another_cluster_is_an_alert, setup, teardown),
         cmocka_unit_test_setup_teardown(an_agent_uploads_nothing_without_an_order, setup, teardown),

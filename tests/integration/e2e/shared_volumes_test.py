@@ -51,7 +51,9 @@ class SharedCase(ClusterCase):
         invocation, node, log = self.writer(function, **settings)
         os.kill(self.cluster.pid(node), signal.SIGSTOP)
         try:
-            wait_for(lambda: b"may still write to shared storage" in self.cluster.skep("why", invocation).stdout, "the reason")
+            wait_for(lambda: self.cluster.nodes()[node]["state"] == "suspect", "the node is silent")
+            self.cluster.skep("namespace", "create", f"beside-{function}")  # The wait counts from the last commit, and must outlast the silence.
+            wait_for(lambda: b"may still write to shared storage" in self.cluster.skep("why", invocation).stdout, "the reason", deadline=60)
             wait_for(lambda: log.read_text().count("\n2 ") >= 10, "the retry", deadline=90)
         finally:
             os.kill(self.cluster.pid(node), signal.SIGCONT)
