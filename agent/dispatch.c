@@ -50,11 +50,11 @@ static void on_deadline(uv_timer_t *timer)
 
 /* ---- Requests of the core ---- */
 
-bool dispatch_send(void *data, uint64_t peer, const struct message *m)
+static bool env_send_for(void *data, uint64_t peer, const char *function, const struct message *m)
 {
-    /* Heartbeats share the queue: behind many outputs, on a slow line, they would come too late
+    /* Messages that take no turns share the link's queue with heartbeats, which must come in time
      * for the lease. */
-    enum { OUTPUTS_QUEUED_BYTES_MAX = 2 << 20 };
+    enum { QUEUED_BYTES_MAX = 2 << 20 };
     struct agent *a = data;
     bool result = m->type == MESSAGE_RESULT;
     const bool is_gateway = (peer & GATEWAY_HANDLE) != 0;
@@ -69,25 +69,30 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
             return false;
         }
     }
-    const uint64_t queued =
-        is_gateway ? gateway_links_queued(a->gateways, peer) : uplink_queued(a->uplink, peer);
-    if (m->type == MESSAGE_BUILDER_MESSAGE && queued > OUTPUTS_QUEUED_BYTES_MAX) {
+    if ((m->type == MESSAGE_BUILDER_MESSAGE || m->type == MESSAGE_SPAWN) &&
+        uplink_queued(a->uplink, peer) > QUEUED_BYTES_MAX) {
         return false;
     }
-    if ((m->type == MESSAGE_ITEMS || m->type == MESSAGE_CHUNK_PUT || message_caller(m) != NULL) &&
-        queued > OUTPUTS_QUEUED_BYTES_MAX / 2) {
-        return false; /* Results go first, until the core holds them back for items. */
-    }
-    if ((result && m->result.output.size > RESULT_SMALL_BYTES &&
-         queued > OUTPUTS_QUEUED_BYTES_MAX) ||
-        !(is_gateway ? gateway_links_send(a->gateways, peer, m)
-                     : uplink_send(a->uplink, peer, m))) {
+    if (!(is_gateway ? gateway_links_send(a->gateways, peer, function, m)
+                     : uplink_send_for(a->uplink, peer, function, m))) {
         return false;
     }
     if (result && m->result.run_us != 0) {
         agent_metrics_ran(a->metrics, m->result.run_us);
     }
     return true;
+}
+
+bool dispatch_send(void *data, uint64_t peer, const struct message *m)
+{
+    return env_send_for(data, peer, NULL, m);
+}
+
+static void on_writable(void *data)
+{
+    struct agent *a = data;
+    agent_core_writable(a->core, agent_now_us());
+    dispatch_arm(a);
 }
 
 static struct status env_start(void *data, const struct start *s, struct errmsg *msg)
@@ -724,6 +729,7 @@ struct agent_env dispatch_core(struct agent *a)
     return (struct agent_env){
         .data = a,
         .send = dispatch_send,
+        .send_for = env_send_for,
         .start = env_start,
         .stop = env_stop,
         .invoke = env_invoke,
@@ -747,7 +753,7 @@ struct instance_table_events dispatch_instances(struct agent *a)
 
 struct uplink_events dispatch_uplink(struct agent *a)
 {
-    return (struct uplink_events){a, on_peer_open, on_peer_close, on_message};
+    return (struct uplink_events){a, on_peer_open, on_peer_close, on_message, on_writable};
 }
 
 static void on_gateway_open(void *data, uint64_t gateway)
@@ -772,5 +778,6 @@ static void on_gateway_message(void *data, uint64_t gateway, const struct messag
 
 struct gateway_links_events dispatch_gateways(struct agent *a)
 {
-    return (struct gateway_links_events){a, on_gateway_open, on_gateway_close, on_gateway_message};
+    return (struct gateway_links_events){a, on_gateway_open, on_gateway_close, on_gateway_message,
+                                         on_writable};
 }

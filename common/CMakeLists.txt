@@ -28,6 +28,7 @@ skep_library(skep_common
     metrics.c
     metrics_merge.c
     metrics_text.c
+    namespace_hash.c
     nearest.c
     parts.c
     process_stat.c
@@ -35,6 +36,7 @@ skep_library(skep_common
     retention.c
     service_ready.c
     status.c
+    stream_window.c
     terminal_filter.c
     trace_context.c
     units.c

@@ -14,4 +14,13 @@ static inline bool item_credit_relay(struct item_flow *f, uint64_t until)
     return item_flow_credit(&asked, until) && item_flow_consume(f, asked.consumed);
 }
 
+/* After a new credit, grows the window of that flow. Returns the extra to pass on.
+ * request.consumed is filled in. */
+static inline uint32_t item_credit_extra(struct item_flow *f, struct stream_window *w,
+                                         struct window_request request)
+{
+    request.consumed = f->consumed;
+    return item_flow_extend(f, stream_window_update(w, request));
+}
+
 #endif

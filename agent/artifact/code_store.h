@@ -24,7 +24,7 @@
 #include <uv.h>
 
 enum {
-    CODE_STORE_WINDOW = 4,           /* chunks asked for at a time, of one revision */
+    CODE_STORE_WINDOW = 16,          /* chunks asked for at a time, of one revision */
     CODE_STORE_TRIES_MAX = 17,       /* for one chunk: the leader, then up to 16 schedulers */
     CODE_STORE_REVISIONS_MAX = 4096, /* known at a time */
     /* revisions kept unpacked without an instance; the oldest go */

@@ -28,7 +28,7 @@
 #include <uv.h>
 
 enum {
-    IMAGE_STORE_WINDOW = 8,               /* chunks asked for or written at a time, of one image */
+    IMAGE_STORE_WINDOW = 32,              /* chunks asked for or written at a time, of one image */
     IMAGE_STORE_TRIES_MAX = 16,           /* failed questions in a row, of one fetch */
     IMAGE_STORE_YIELD_MS_MAX = 60 * 1000, /* for which a scrub leaves the disk to starts */
     IMAGE_STORE_SMALL_BYTES = 64 << 20,   /* A check before the mount delays a start little. */

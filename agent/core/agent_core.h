@@ -42,6 +42,9 @@ enum {
     RESULTS_HELD_BYTES_MAX = 16 * RESULTS_HELD_BUSY_BYTES,
     /* A result with a larger output waits while the leader's connection has a long queue. */
     RESULT_SMALL_BYTES = 4096,
+    /* The growth of the windows for an instance's input, which its runner may have to hold. */
+    INPUT_EXTRA_BYTES_MAX = 8 << 20,
+    INPUT_EXTRA_MEMORY_PART = 16,
     /* Unacknowledged results of durable attempts, at which no further attempt is accepted. */
     RESULTS_KEPT_MAX = 10000,
     RESULTS_KEPT_BYTES_MAX = 64 << 20,
@@ -70,8 +73,13 @@ struct agent_core;
 
 struct agent_env {
     void *data;
-    /* Queues one message; everything in it is borrowed. False when the peer cannot take it now. */
+    /* Queues one message; everything in it is borrowed. False when the peer cannot take it now;
+     * agent_core_writable says when to try again. A call's messages keep their order, and others
+     * may overtake them (agent/link/message_out.h). */
     bool (*send)(void *data, uint64_t peer, const struct message *m);
+    /* The same for a message of that function's call, which then takes turns by its namespace.
+     * NULL: `send` is used. */
+    bool (*send_for)(void *data, uint64_t peer, const char *function, const struct message *m);
     /* Begins to start an instance; the outcome comes as agent_core_instance_ready or _ended,
      * later. An error means that nothing was begun, and no event follows. */
     struct status (*start)(void *data, const struct start *s, struct errmsg *msg);
@@ -172,6 +180,9 @@ NODISCARD struct status agent_core_gateway_open(struct agent_core *c, uint64_t g
 void agent_core_gateway_close(struct agent_core *c, uint64_t now_us, uint64_t gateway);
 void agent_core_gateway_receive(struct agent_core *c, uint64_t now_us, uint64_t gateway,
                                 const struct message *m);
+
+/* A connection that has refused a message takes more. */
+void agent_core_writable(struct agent_core *c, uint64_t now_us);
 
 /* Handles a message of a scheduler: lead, start, stop, invoke, cancel, result_ack, items, credit,
  * and reply to heartbeats. Other messages are counted and dropped. */

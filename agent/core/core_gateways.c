@@ -27,12 +27,6 @@ struct core_peer *core_gateway_find(const struct agent_core *c, uint64_t handle)
     return p;
 }
 
-struct core_backlog *core_backlog_of(struct agent_core *c, uint64_t peer)
-{
-    struct core_peer *p = peer == c->leader ? NULL : core_gateway_find(c, peer);
-    return p != NULL ? &p->backlog : peer == c->leader ? &c->backlog : NULL;
-}
-
 struct status agent_core_gateway_open(struct agent_core *c, uint64_t gateway)
 {
     struct core_peer *p = mem_zalloc(1, sizeof *p);

@@ -23,12 +23,6 @@
 #define HASH_IN(element) ((element)->hh.tbl != NULL)
 #define NEVER_US UINT64_MAX
 
-/* How items and large results share a connection. */
-struct core_backlog {
-    bool blocked;       /* it has refused items that still wait */
-    uint64_t overtaken; /* bytes of large results since then, less those of items */
-};
-
 struct core_peer {
     uint64_t handle;
     uint32_t version;            /* the latest that its hello names */
@@ -40,7 +34,6 @@ struct core_peer {
     /* Of a gateway: the last change of rights that it has heard of, and one that it should have
      * heard of since that time. */
     uint64_t rights_index, rights_due, rights_due_us;
-    struct core_backlog backlog; /* of a gateway */
     UT_hash_handle hh;
 };
 
@@ -65,8 +58,9 @@ struct core_instance {
     struct name function;
     uint32_t state; /* enum instance_state, never ENDED */
     uint32_t concurrency;
-    uint32_t inflight; /* attempts that its runner has */
-    uint32_t waiting;  /* those that wait for children */
+    uint32_t inflight;    /* attempts that its runner has */
+    uint32_t waiting;     /* those that wait for children */
+    uint32_t input_extra; /* by which the windows for its input have grown */
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     uint64_t ready_memory_bytes;         /* as in instance_report */
@@ -183,7 +177,6 @@ struct agent_core {
     struct core_kept *kept_unsent, *kept_sent;
     struct core_stream *streams_waiting;                 /* with unsent items */
     struct core_result_share *held_shares, *kept_shares; /* by namespace */
-    struct core_backlog backlog;                         /* of the leader's connection */
     bool holds_orphans; /* some held results may be for a gateway that is gone */
     bool kept_first;    /* whose turn it is when the connection takes results again */
     struct allegiance allegiance;
@@ -211,6 +204,7 @@ struct agent_core {
     uint64_t leader_since_us; /* when this connection became that of the leader of this term */
     struct stopped_calls stopped;
     struct agent_core_stats stats;
+    struct window_budget windows;
 };
 
 static inline uint64_t after_ms(uint64_t now_us, uint64_t ms)
@@ -224,6 +218,13 @@ static inline void core_due(struct agent_core *c, uint64_t due_us)
     if (due_us < c->next_us) {
         c->next_us = due_us;
     }
+}
+
+static inline bool core_send_for(struct agent_core *c, uint64_t peer, const char *function,
+                                 const struct message *m)
+{
+    return c->env.send_for != NULL ? c->env.send_for(c->env.data, peer, function, m)
+                                   : c->env.send(c->env.data, peer, m);
 }
 
 /* agent_core.c */
@@ -330,8 +331,6 @@ void core_leases_renew(struct agent_core *c, uint64_t now_us, const struct lease
 
 /* core_gateways.c */
 struct core_peer *core_gateway_find(const struct agent_core *c, uint64_t handle);
-/* NULL: the peer is neither the leader nor a gateway. */
-struct core_backlog *core_backlog_of(struct agent_core *c, uint64_t peer);
 /* Whether so many of its attempts take a slot, which connections do not. 0: never. */
 bool core_slots_are_full(const struct core_instance *i, uint64_t now_us, uint32_t slots);
 /* The routed call waits to be resumed. */

@@ -17,18 +17,18 @@
 #include "common/retention.h"
 #include "proto/routed.h"
 
+#include <stdio.h>
 #include <string.h>
 
-/* How soon a result that the leader's connection could not take is tried again. */
+/* How soon a failed durable attempt's result is tried again: the end of its log may be unread. */
 enum { RETRY_MS = 5 };
 /* A namespace that keeps less than this part of a bound is never refused. */
 enum { FLOOR_PART = 16 };
-/* How far large results may get ahead of the items that wait for the same connection. */
-enum { OVERTAKE_BYTES = 1 << 20 };
 
 /* The held or the kept results of one namespace. */
 struct core_result_share {
     struct name space;
+    struct name function; /* any of the namespace */
     uint64_t count, bytes;
     UT_hash_handle hh;
 };
@@ -73,6 +73,7 @@ static struct core_result_share *share_take(struct core_result_share **all, cons
             return NULL;
         }
         qname_namespace(function, &s->space);
+        (void)snprintf(s->function.text, sizeof s->function.text, "%s", function);
         HASH_ADD_STR(*all, space.text, s);
         if (!HASH_IN(s)) {
             mem_free(s);
@@ -99,21 +100,27 @@ static bool is_below(uint64_t own, uint64_t total, uint64_t max)
     return own < max / FLOOR_PART || own + total < 2 * max;
 }
 
-/* A connection that refuses items still takes results, so large results could keep it in that state
- * forever. While items wait, the two get equal numbers of bytes. */
-static bool result_send(struct agent_core *c, uint64_t peer, const struct result *r)
+static bool result_send(struct agent_core *c, uint64_t peer, const char *function,
+                        const struct result *r)
 {
-    const struct message m = {.type = MESSAGE_RESULT, .result = *r};
-    struct core_backlog *b = r->output.size > RESULT_SMALL_BYTES ? core_backlog_of(c, peer) : NULL;
-    const bool overtakes = b != NULL && b->blocked;
     core_peer_await(c, peer);
-    if ((overtakes && b->overtaken >= OVERTAKE_BYTES) || !c->env.send(c->env.data, peer, &m)) {
-        return false;
-    }
-    if (overtakes) {
-        b->overtaken += r->output.size;
-    }
-    return true;
+    return core_send_for(c, peer, function,
+                         &(struct message){.type = MESSAGE_RESULT, .result = *r});
+}
+
+static bool held_send(struct agent_core *c, uint64_t peer, const struct core_held *h)
+{
+    return result_send(c, peer, h->share->function.text, &h->r);
+}
+
+/* A result follows the held results of its namespace. But a small result does not wait for large
+ * ones, for items, or for a gateway. */
+static bool must_queue(const struct agent_core *c, const char *function, const struct result *r)
+{
+    const struct core_held *first = c->held;
+    return first != NULL && share_find(c->held_shares, function) != NULL &&
+           (r->output.size > RESULT_SMALL_BYTES || (!first->routed && first->behind == NULL &&
+                                                    first->r.output.size <= RESULT_SMALL_BYTES));
 }
 
 /* Copies the result's text and output to `tail`. */
@@ -226,15 +233,13 @@ void core_held_put_behind(struct agent_core *c, uint64_t now_us, const struct re
 void core_held_put_routed(struct agent_core *c, uint64_t now_us, const struct result *r,
                           const char *function, uint64_t gateway, struct core_stream *behind)
 {
-    const struct core_held *last = c->held != NULL ? c->held->prev : NULL;
-    const bool queues =
-        last != NULL && last->origin == gateway && r->output.size > RESULT_SMALL_BYTES;
-    if (behind == NULL && gateway != 0 && !queues && result_send(c, gateway, r)) {
+    const bool queues = r->output.size > RESULT_SMALL_BYTES && must_queue(c, function, r);
+    if (behind == NULL && gateway != 0 && !queues && result_send(c, gateway, function, r)) {
         return;
     }
     if (held_add(c, now_us, r, function, gateway, behind)) {
         c->held->prev->routed = true;
-        core_due(c, after_ms(now_us, RETRY_MS));
+        core_due(c, now_us);
     } else if (behind != NULL) {
         core_stream_free(c, behind);
     }
@@ -254,22 +259,17 @@ bool core_held_resume(struct agent_core *c, const struct invoke *v, uint64_t gat
     return true;
 }
 
-/* Returns whether the result waits for its connection to take more. */
-static bool routed_flush(struct agent_core *c, uint64_t now_us, struct core_held *h, uint64_t *full)
+static void routed_flush(struct agent_core *c, uint64_t now_us, struct core_held *h)
 {
     const bool is_next = h->behind == NULL || core_stream_unsent_bytes(h->behind) == 0;
     const bool is_open = core_peer_is_open(c, h->origin);
-    if (is_open ? is_next && h->origin != *full && result_send(c, h->origin, &h->r)
+    if (is_open ? is_next && held_send(c, h->origin, h)
                 : now_us >= after_ms(h->put_us, ROUTED_RESUME_MS)) {
         core_held_drop(c, h);
-        return false;
-    }
-    *full = is_open && is_next ? h->origin : *full;
-    if (!is_open) {
+    } else if (!is_open) {
         c->holds_orphans = true;
         core_due(c, after_ms(h->put_us, ROUTED_RESUME_MS));
     }
-    return is_open;
 }
 
 bool core_held_of(const struct agent_core *c, struct id128 instance)
@@ -281,64 +281,45 @@ bool core_held_of(const struct agent_core *c, struct id128 instance)
     return h != NULL;
 }
 
-/* A small result does not wait for the large ones that a slow connection holds up. */
-static bool held_passes(const struct agent_core *c, const struct result *r)
-{
-    return c->held == NULL || c->held->routed ||
-           (r->output.size <= RESULT_SMALL_BYTES &&
-            (c->held->r.output.size > RESULT_SMALL_BYTES || c->held->behind != NULL));
-}
-
 void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
                    const char *function, uint64_t origin)
 {
     bool lease = agent_core_has_lease(c, now_us);
     bool former = core_is_former_leader(c, origin, r->attempt_term);
-    if (!former && lease && held_passes(c, r) && result_send(c, c->leader, r)) {
+    if (!former && lease && !must_queue(c, function, r) && result_send(c, c->leader, function, r)) {
         return;
     }
     (void)held_add(c, now_us, r, function, origin, NULL);
-    if (former) {
+    if (former || lease) {
         core_due(c, now_us);
-    } else if (lease) {
-        core_due(c, after_ms(now_us, RETRY_MS));
     }
 }
 
-/* A connection that takes nothing now holds up only its own results. */
+/* A connection refuses results by their namespace, so each result is offered. */
 void core_held_flush(struct agent_core *c, uint64_t now_us)
 {
-    bool leader_takes = agent_core_has_lease(c, now_us), again = false;
-    uint64_t full = 0; /* a former leader's connection */
+    const bool lease = agent_core_has_lease(c, now_us);
     struct core_held *h, *next;
     core_streams_flush(c, now_us);
     DL_FOREACH_SAFE(c->held, h, next) {
         if (h->routed) {
-            again = routed_flush(c, now_us, h, &full) || again;
+            routed_flush(c, now_us, h);
             continue;
         }
         if (h->behind != NULL && core_stream_unsent_bytes(h->behind) > 0) {
             continue;
         }
         if (core_is_former_leader(c, h->origin, h->r.attempt_term)) {
-            if (h->origin == full || !result_send(c, h->origin, &h->r)) {
-                full = h->origin;
-                again = true;
+            if (!held_send(c, h->origin, h)) {
                 continue;
             }
             h->origin = 0;
             h->r.output = bytes_of(NULL, 0);
             h->r.run_us = 0; /* The run is counted once. */
         }
-        if (leader_takes && result_send(c, c->leader, &h->r)) {
+        if (lease && held_send(c, c->leader, h)) {
             core_held_drop(c, h);
-        } else if (leader_takes) {
-            leader_takes = false;
-            again = true;
         }
-    }
-    if (again) {
-        core_due(c, after_ms(now_us, RETRY_MS));
     }
 }
 
@@ -401,8 +382,8 @@ static void kept_send(struct agent_core *c, uint64_t now_us)
 {
     while (c->kept_unsent != NULL) {
         struct core_kept *k = c->kept_unsent;
-        if (!result_send(c, c->leader, &k->r)) {
-            core_due(c, after_ms(now_us, RETRY_MS));
+        if (!result_send(c, c->leader, k->share->function.text, &k->r)) {
+            core_due(c, k->r.code != STATUS_OK ? after_ms(now_us, RETRY_MS) : NEVER_US);
             return;
         }
         DL_DELETE(c->kept_unsent, k);
@@ -500,6 +481,11 @@ void core_results_flush(struct agent_core *c, uint64_t now_us)
         core_kept_flush(c, now_us, false);
         c->kept_first = c->stats.results_held < held && c->kept_unsent != NULL;
     }
+}
+
+void agent_core_writable(struct agent_core *c, uint64_t now_us)
+{
+    core_results_flush(c, now_us);
 }
 
 /* ---- Age ---- */

@@ -3,7 +3,8 @@
  * A stream begins with its first item, and stays on the connection that takes that item: normally
  * the one that the call came over, also if that scheduler no longer leads. Items that the
  * connection cannot take now wait here, and the call's result waits behind them. The credit bounds
- * them. A stream that may have lost an item or a credit is given up, as a canceled call is.
+ * them, and the budget for windows bounds the credit. A stream that may have lost an item or a
+ * credit is given up, as a canceled call is.
  *
  * The stream of an upload (common/runner/upload.h) may also begin with the runner's first credit.
  *
@@ -11,6 +12,7 @@
  * share a message: a stream then costs a scheduler no more than plain calls in its slot can. */
 #include "agent/core/core_internal.h"
 
+#include "common/namespace_hash.h"
 #include "common/runner/http_head.h"
 #include "common/runner/upload.h"
 #include "proto/item_credit.h"
@@ -19,10 +21,11 @@
 #include <string.h>
 
 enum {
-    RETRY_MS = 5,
-    BURST_ITEMS = 16, /* of a stream in RETRY_MS, that go out at once whatever their size */
+    BATCH_MS = 5,
+    BURST_ITEMS = 16, /* of a stream in BATCH_MS, that go out at once whatever their size */
     BATCH_BYTES = ITEM_WINDOW_BYTES / 4, /* never wait, so that the credit keeps coming */
     MESSAGE_ITEMS_MAX = BATCH_BYTES / ITEM_OVERHEAD_BYTES,
+    MESSAGE_BYTES_MAX = 2 * ITEM_DATA_MAX,
 };
 
 /* The data lies behind it. */
@@ -37,7 +40,9 @@ struct core_stream {
     uint64_t term;                /* of the call; 0: not known */
     uint64_t peer;                /* 0: the next leader, or the gateway that resumes the call */
     bool routed;
+    struct name function;
     struct item_flow output, input;
+    struct stream_window output_window, input_window;
     bool body_asked;
     uint64_t credit_owed; /* the runner's, while there is no gateway to pass it to; 0: none */
     uint64_t sent;        /* the offset of the first unsent item */
@@ -91,15 +96,7 @@ static bool items_send(struct agent_core *c, const struct core_stream *s, struct
                                         .offset = s->sent,
                                         .items = items,
                                         .items_count = count}};
-    if (s->peer == 0) {
-        return false;
-    }
-    const bool sent = c->env.send(c->env.data, s->peer, &m);
-    struct core_backlog *b = sent ? NULL : core_backlog_of(c, s->peer);
-    if (b != NULL) {
-        b->blocked = true;
-    }
-    return sent;
+    return s->peer != 0 && core_send_for(c, s->peer, s->function.text, &m);
 }
 
 /* False: the connection takes no more now. */
@@ -107,31 +104,22 @@ static bool unsent_send(struct agent_core *c, struct core_stream *s)
 {
     while (s->unsent != NULL) {
         struct stream_item items[MESSAGE_ITEMS_MAX];
-        size_t count = 0;
-        for (const struct unsent_item *u = s->unsent; u != NULL && count < MESSAGE_ITEMS_MAX;
+        size_t count = 0, bytes = 0;
+        for (const struct unsent_item *u = s->unsent;
+             u != NULL && count < MESSAGE_ITEMS_MAX &&
+             bytes + u->item.data.size <= MESSAGE_BYTES_MAX;
              u = u->next) {
+            bytes += u->item.data.size;
             items[count++] = u->item;
         }
         if (!items_send(c, s, items, count)) {
             return false;
         }
-        const uint64_t before = s->sent;
         for (; count > 0 && s->unsent != NULL; count--) {
             unsent_drop_first(c, s);
         }
-        const uint64_t bytes = s->sent - before;
-        struct core_backlog *b = core_backlog_of(c, s->peer);
-        if (b != NULL) {
-            b->overtaken -= bytes < b->overtaken ? bytes : b->overtaken;
-        }
     }
     return true;
-}
-
-static bool is_blocked(struct agent_core *c, const struct core_stream *s)
-{
-    const struct core_backlog *b = s->routed ? core_backlog_of(c, s->peer) : &c->backlog;
-    return b != NULL && b->blocked;
 }
 
 static void stream_break(struct agent_core *c, uint64_t now_us, struct core_stream *s,
@@ -148,12 +136,7 @@ static void stream_break(struct agent_core *c, uint64_t now_us, struct core_stre
 
 void core_streams_flush(struct agent_core *c, uint64_t now_us)
 {
-    uint64_t full = 0;
     struct core_stream *s, *next;
-    c->backlog.blocked = false;
-    for (struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
-        p->backlog.blocked = false;
-    }
     DL_FOREACH_SAFE(c->streams_waiting, s, next) {
         if (s->peer == 0 && s->routed) {
             continue;
@@ -163,17 +146,7 @@ void core_streams_flush(struct agent_core *c, uint64_t now_us)
             continue;
         }
         s->peer = s->peer != 0 ? s->peer : c->leader;
-        if (s->peer != 0 && s->peer != full && !(s->routed && is_blocked(c, s)) &&
-            !unsent_send(c, s)) {
-            full = s->peer;
-        }
-    }
-    c->backlog.overtaken = c->backlog.blocked ? c->backlog.overtaken : 0;
-    for (struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
-        p->backlog.overtaken = p->backlog.blocked ? p->backlog.overtaken : 0;
-    }
-    if (full != 0) {
-        core_due(c, after_ms(now_us, RETRY_MS));
+        (void)unsent_send(c, s);
     }
 }
 
@@ -184,6 +157,7 @@ static struct core_stream *stream_get(const struct agent_core *c, struct core_at
                                           .attempt = a,
                                           .term = a->attempt_term,
                                           .routed = a->routed,
+                                          .function = a->instance->function,
                                           .peer = core_peer_is_open(c, a->origin) ? a->origin : 0};
     }
     return a->stream;
@@ -193,7 +167,7 @@ static struct core_stream *stream_get(const struct agent_core *c, struct core_at
 static bool burst_add(struct core_stream *s, uint64_t now_us)
 {
     if (now_us >= s->burst_end_us) {
-        s->burst_end_us = after_ms(now_us, RETRY_MS);
+        s->burst_end_us = after_ms(now_us, BATCH_MS);
         s->burst_items = 0;
     }
     return ++s->burst_items <= BURST_ITEMS || s->output.offset - s->sent >= BATCH_BYTES;
@@ -203,12 +177,14 @@ static bool burst_add(struct core_stream *s, uint64_t now_us)
 static bool item_pass(struct agent_core *c, uint64_t now_us, struct core_stream *s,
                       struct stream_item *item)
 {
-    const bool goes = burst_add(s, now_us) && !is_blocked(c, s), alone = s->unsent == NULL;
+    const bool goes = burst_add(s, now_us), alone = s->unsent == NULL;
     if (goes && alone && items_send(c, s, item, 1)) {
         s->sent = s->output.offset;
         return true;
     }
-    core_due(c, after_ms(now_us, RETRY_MS));
+    if (!goes || s->peer == 0) {
+        core_due(c, after_ms(now_us, BATCH_MS));
+    }
     if (!unsent_add(c, s, item)) {
         return false;
     }
@@ -253,7 +229,9 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
     struct core_stream *s = stream_get(c, a);
     if (s != NULL && a->handed && s->output.offset == 0) {
         s->sent = m->offset;
-        s->output = (struct item_flow){m->offset, m->offset}; /* The gateway checks the offset. */
+        /* The gateway checks the offset, and knows the extra that the runner has got. */
+        s->output = (struct item_flow){.offset = m->offset, .consumed = m->offset};
+        (void)item_flow_extend(&s->output, STREAM_WINDOW_EXTRA_MAX);
     }
     if (s == NULL) {
         core_attempt_abort(c, now_us, a, STATUS_NOMEM, "the agent has no memory for the stream");
@@ -294,6 +272,40 @@ static bool body_ask(struct agent_core *c, uint64_t now_us, const struct credit 
     return asks;
 }
 
+static struct window_request window_request_of(struct agent_core *c, uint64_t now_us,
+                                               const struct core_stream *s, uint64_t extra_max)
+{
+    return (struct window_request){.budget = &c->windows,
+                                   .space = namespace_hash(s->function.text),
+                                   .extra_max = (uint32_t)extra_max,
+                                   .now_ms = now_us / 1000};
+}
+
+/* Input that a handler does not read lies in its instance's memory, or in the queue of its
+ * channel. */
+static uint32_t input_extend(struct agent_core *c, uint64_t now_us, struct core_stream *s,
+                             uint32_t offered)
+{
+    struct core_instance *i = s->attempt->instance;
+    const uint64_t part = i->memory_bytes / INPUT_EXTRA_MEMORY_PART;
+    const uint64_t most = part < INPUT_EXTRA_BYTES_MAX ? part : INPUT_EXTRA_BYTES_MAX;
+    const uint32_t others = i->input_extra - s->input_window.extra;
+    const uint64_t left = most > others ? most - others : 0;
+    const uint32_t extra =
+        item_credit_extra(&s->input, &s->input_window,
+                          window_request_of(c, now_us, s, offered < left ? offered : left));
+    i->input_extra = others + extra;
+    return extra;
+}
+
+static void input_window_close(struct core_stream *s)
+{
+    if (s->attempt != NULL) {
+        s->attempt->instance->input_extra -= s->input_window.extra;
+    }
+    stream_window_close(&s->input_window);
+}
+
 void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credit *k)
 {
     struct core_attempt *a = core_attempt_find(c, k->invocation, k->attempt);
@@ -309,6 +321,7 @@ void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credi
     }
     struct message m = {.type = MESSAGE_CREDIT, .credit = *k};
     m.credit.until = item_flow_until(&s->input);
+    m.credit.extra = input_extend(c, now_us, s, k->extra);
     if (s->peer == 0 || !c->env.send(c->env.data, s->peer, &m)) {
         stream_break(c, now_us, s, DISCONNECTED_TEXT);
     }
@@ -332,6 +345,14 @@ void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
     if (s == NULL || s->peer != peer ||
         (credit && !item_flow_credit(&s->output, m->credit.until))) {
         return;
+    }
+    struct message passed;
+    if (credit) {
+        passed = *m;
+        passed.credit.until = item_flow_until(&s->output);
+        passed.credit.extra = item_credit_extra(&s->output, &s->output_window,
+                                                window_request_of(c, now_us, s, m->credit.extra));
+        m = &passed;
     }
     c->routed_items += !credit && s->routed ? m->items.items_count : 0;
     if (!credit && s->routed && m->items.items_count > 0 &&
@@ -366,9 +387,10 @@ void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t pee
 struct core_stream *core_stream_take_unsent(struct agent_core *c, struct core_attempt *a)
 {
     struct core_stream *s = a->stream;
-    if (s->unsent == NULL || (!is_blocked(c, s) && unsent_send(c, s))) {
+    if (s->unsent == NULL || unsent_send(c, s)) {
         return NULL;
     }
+    input_window_close(s);
     a->stream = NULL;
     s->attempt = NULL;
     return s;
@@ -389,6 +411,8 @@ uint64_t core_stream_unsent_bytes(const struct core_stream *s)
 void core_stream_free(struct agent_core *c, struct core_stream *s)
 {
     unsent_drop(c, s);
+    input_window_close(s);
+    stream_window_close(&s->output_window);
     mem_free(s);
 }
 
@@ -427,7 +451,11 @@ static bool stream_take_over(struct agent_core *c, struct core_stream *s,
         s->sent = s->output.offset = h->output_offset;
     }
     s->output.consumed = consumed_of(h->output_until, s->sent);
-    s->input = (struct item_flow){h->input_offset, consumed_of(h->input_until, h->input_offset)};
+    s->input = (struct item_flow){.offset = h->input_offset,
+                                  .consumed = consumed_of(h->input_until, h->input_offset)};
+    /* Both senders may have an extra from the former agent process. */
+    (void)item_flow_extend(&s->output, STREAM_WINDOW_EXTRA_MAX);
+    (void)item_flow_extend(&s->input, STREAM_WINDOW_EXTRA_MAX);
     s->body_asked = h->body_asked;
     const struct message credit = {.type = MESSAGE_CREDIT,
                                    .credit = {.invocation = s->key.invocation,

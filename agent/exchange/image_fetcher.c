@@ -14,6 +14,9 @@
 
 enum { IMAGE_FETCHER_PAUSE_MS = 1000 }; /* without questions: what comes then is counted anew */
 
+/* An agent before that version closes the connection when more questions are open. */
+enum { WINDOW_VERSION = 20, OLD_WINDOW = 8 };
+
 struct asked {
     uint64_t ticket; /* the question's number on the link, too */
     struct image_get question;
@@ -26,10 +29,10 @@ struct image_fetcher {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* that is dialled; "": none */
     uint64_t dial;                              /* its link's tag */
     struct link *link;                          /* once it has said hello */
-    struct asked asked[IMAGE_STORE_WINDOW];     /* and not answered */
-    size_t count;
-    uint64_t seen_ms; /* a question or an answer */
-    uint64_t pace_ms; /* since when chunks are counted */
+    struct asked asked[IMAGE_STORE_WINDOW];     /* and not answered, oldest first */
+    size_t count, sent, window;                 /* the first `sent` of them are sent */
+    uint64_t seen_ms;                           /* a question or an answer */
+    uint64_t pace_ms;                           /* since when chunks are counted */
     uint32_t pace_chunks;
     struct arena arena;
     struct buffer encode;
@@ -55,7 +58,7 @@ static void lost(struct image_fetcher *f, const char *why)
     struct asked asked[IMAGE_STORE_WINDOW];
     size_t count = f->count;
     memcpy(asked, f->asked, sizeof asked);
-    f->count = 0;
+    f->count = f->sent = 0;
     hang_up(f);
     for (size_t i = 0; i < count && !f->closing; i++) {
         f->env.came(f->env.data, asked[i].ticket, status_of(STATUS_UNAVAILABLE), (struct bytes){0},
@@ -63,11 +66,17 @@ static void lost(struct image_fetcher *f, const char *why)
     }
 }
 
-static bool question_send(struct image_fetcher *f, const struct asked *q)
+static bool questions_send(struct image_fetcher *f)
 {
-    const struct message m = {
-        .type = MESSAGE_IMAGE_GET, .request = q->ticket, .image_get = q->question};
-    return agent_link_send(f->link, &m, &f->encode);
+    for (; f->link != NULL && f->sent < f->count && f->sent < f->window; f->sent++) {
+        const struct asked *q = &f->asked[f->sent];
+        const struct message m = {
+            .type = MESSAGE_IMAGE_GET, .request = q->ticket, .image_get = q->question};
+        if (!agent_link_send(f->link, &m, &f->encode)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static bool is_ours(const struct image_fetcher *f, const struct link *l)
@@ -98,25 +107,28 @@ static void hello_take(struct image_fetcher *f, struct link *l, const struct hel
     }
     f->link = l;
     pace_begin(f);
-    for (size_t i = 0; i < f->count; i++) {
-        if (!question_send(f, &f->asked[i])) {
-            lost(f, "cannot send a request");
-            return;
-        }
+    f->window = h->version_max >= WINDOW_VERSION ? IMAGE_STORE_WINDOW : OLD_WINDOW;
+    if (!questions_send(f)) {
+        lost(f, "cannot send a request");
     }
 }
 
 static void answer_take(struct image_fetcher *f, uint64_t ticket, const struct image_data *d)
 {
     size_t i = 0;
-    while (i < f->count && f->asked[i].ticket != ticket) {
+    while (i < f->sent && f->asked[i].ticket != ticket) {
         i++;
     }
-    if (i == f->count) {
+    if (i == f->sent) {
         lost(f, "it sent an answer that matches no request");
         return;
     }
-    f->asked[i] = f->asked[--f->count];
+    f->count--;
+    f->sent--;
+    memmove(f->asked + i, f->asked + i + 1, (f->count - i) * sizeof f->asked[0]);
+    if (!questions_send(f)) {
+        link_close(f->link, false, "cannot send a request");
+    }
     f->seen_ms = uv_now(f->loop);
     f->pace_chunks++;
     struct status s = status_of(status_from_wire(d->code));
@@ -195,16 +207,16 @@ struct status image_fetcher_ask(struct image_fetcher *f, const struct pair *sour
             return status_of(STATUS_UNAVAILABLE);
         }
     }
-    const struct asked q = {ticket, *question};
-    if (f->link != NULL && !question_send(f, &q)) {
-        return status_of(STATUS_UNAVAILABLE);
-    }
     uint64_t now_ms = uv_now(f->loop);
     if (f->count == 0 && f->link != NULL && now_ms - f->seen_ms > IMAGE_FETCHER_PAUSE_MS) {
         pace_begin(f);
     }
     f->seen_ms = now_ms;
-    f->asked[f->count++] = q;
+    f->asked[f->count++] = (struct asked){ticket, *question};
+    if (!questions_send(f)) {
+        f->count--;
+        return status_of(STATUS_UNAVAILABLE);
+    }
     return status_ok();
 }
 

@@ -33,9 +33,12 @@ void instance_stream_take(struct instance *i, const struct runner_frame *f)
     slot->sent = ATTEMPT_STREAMS;
     slot->flags &= (uint16_t)~ATTEMPT_IS_HANDED;
     if (f->type == RUNNER_CREDIT) {
-        events->credit(events->data, &(struct credit){.invocation = slot->invocation,
-                                                      .attempt = slot->attempt,
-                                                      .until = f->arg});
+        const bool grows = (attempt_file_features(&i->attempts) & RUNNER_HAS_EXTRA) != 0;
+        events->credit(events->data,
+                       &(struct credit){.invocation = slot->invocation,
+                                        .attempt = slot->attempt,
+                                        .until = f->arg,
+                                        .extra = grows ? STREAM_WINDOW_EXTRA_MAX : 0});
         return;
     }
     struct stream_item item = {.kind = f->status & RUNNER_KIND_MASK,
@@ -99,7 +102,7 @@ static struct status credit_send(struct instance *i, const struct credit *k)
     const struct runner_frame frame = {
         .type = RUNNER_CREDIT,
         .id = attempt_file_token(&i->attempts, k->invocation, k->attempt),
-        .arg = k->until};
+        .arg = k->until + k->extra};
     bool queued;
     return runner_channel_send(&i->channel, &frame, &queued);
 }

@@ -2,6 +2,7 @@
 skep_library(agent_link
   SOURCES
     gateway_links.c
+    message_out.c
     renewal.c
     uplink.c
   LINK skep_join skep_config skep_net skep_pki skep_proto PkgConfig::libuv)

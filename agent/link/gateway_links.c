@@ -1,5 +1,6 @@
 #include "agent/link/gateway_links.h"
 
+#include "agent/link/message_out.h"
 #include "common/build_version.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -26,6 +27,7 @@ struct place {
     uint32_t unwanted; /* lists in a row */
     struct link *link;
     uint64_t handle; /* 0 until the hellos are exchanged */
+    struct fair_queue queue;
 };
 
 struct gateway_links {
@@ -34,6 +36,7 @@ struct gateway_links {
     struct gateway_links_events events;
     uint64_t boot, generation;
     struct place places[PLACES]; /* The index is a link's tag. */
+    struct fair_queue_pool waiting;
     struct arena decoded;
     struct buffer encoded;
     char names[NAMES_BYTES];
@@ -44,34 +47,12 @@ struct gateway_links {
 
 /* ---- Messages ---- */
 
-static struct link *link_of(const struct gateway_links *g, uint64_t handle)
+bool gateway_links_send(struct gateway_links *g, uint64_t gateway, const char *function,
+                        const struct message *m)
 {
-    const uint64_t at = handle & ((1 << PLACE_BITS) - 1);
-    return at < PLACES && g->places[at].handle == handle ? g->places[at].link : NULL;
-}
-
-static bool message_send(struct gateway_links *g, struct link *l, const struct message *m)
-{
-    g->encoded.size = 0;
-    struct status s = message_encode(m, &g->encoded);
-    const struct bytes part = bytes_of(g->encoded.data, g->encoded.size);
-    s = status_is_ok(s) ? link_send(l, &part, 1) : s;
-    if (g->encoded.capacity > CHUNK_BYTES_MAX) {
-        buffer_close(&g->encoded);
-    }
-    return status_is_ok(s);
-}
-
-bool gateway_links_send(struct gateway_links *g, uint64_t gateway, const struct message *m)
-{
-    struct link *l = g->closing ? NULL : link_of(g, gateway);
-    return l != NULL && message_send(g, l, m);
-}
-
-uint64_t gateway_links_queued(const struct gateway_links *g, uint64_t gateway)
-{
-    const struct link *l = link_of(g, gateway);
-    return l == NULL ? 0 : link_queued_bytes(l);
+    const uint64_t at = gateway & ((1 << PLACE_BITS) - 1);
+    return !g->closing && at < PLACES && g->places[at].handle == gateway &&
+           message_out_send(&g->places[at].queue, function, m, &g->encoded);
 }
 
 static void on_open(void *data, struct link *l)
@@ -82,8 +63,13 @@ static void on_open(void *data, struct link *l)
                                         .version_max = version_own.max,
                                         .build = build_version,
                                         .boot = g->boot}};
-    g->places[link_tag(l)].link = l;
-    if (!message_send(g, l, &m)) {
+    struct place *p = &g->places[link_tag(l)];
+    p->link = l;
+    fair_queue_close(&p->queue);
+    fair_queue_init(&p->queue, &g->waiting, l);
+    p->queue.on_writable = g->events.writable;
+    p->queue.data = g->events.data;
+    if (!message_out_send(&p->queue, NULL, &m, &g->encoded)) {
         link_close(l, false, "hello could not be sent");
     }
 }
@@ -103,6 +89,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         g->events.message(g->events.data, p->handle, &m);
     } else if (m.type == MESSAGE_HELLO) {
         p->handle = GATEWAY_HANDLE | ++g->generation << PLACE_BITS | link_tag(l);
+        p->queue.takes_pieces = m.hello.version_max >= FAIR_QUEUE_PIECES_VERSION;
         LOG_INFO("gateway connected", LOG_STR("gateway", p->name.text),
                  LOG_STR("address", p->address));
         g->events.open(g->events.data, p->handle);
@@ -113,6 +100,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
 static void place_leave(struct gateway_links *g, struct place *p)
 {
     const uint64_t handle = p->handle;
+    fair_queue_close(&p->queue);
     p->link = NULL;
     p->handle = 0;
     if (handle != 0 && !g->closing) {
@@ -270,6 +258,7 @@ struct status gateway_links_open(struct gateway_links **out, uv_loop_t *loop,
     g->uplink = uplink;
     g->boot = boot;
     g->events = *events;
+    g->waiting.bytes_max = MESSAGE_OUT_POOL_BYTES;
     g->decoded.bytes_max = DECODED_BYTES_MAX;
     const struct status s =
         link_hub_open(&g->hub, loop, own, &(struct link_limits){.redial_ms_max = 1000}, &link, msg);
@@ -308,6 +297,7 @@ void gateway_links_close(struct gateway_links *g, void (*closed)(void *data), vo
     g->closed_data = data;
     for (struct place *p = g->places; p < g->places + PLACES; p++) {
         if (p->link != NULL) {
+            (void)fair_queue_flush(&p->queue);
             link_close(p->link, true, "the agent stops");
         }
     }

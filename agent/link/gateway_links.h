@@ -17,6 +17,7 @@ struct gateway_links_events {
     void (*open)(void *data, uint64_t gateway);
     void (*close)(void *data, uint64_t gateway);
     void (*message)(void *data, uint64_t gateway, const struct message *m);
+    void (*writable)(void *data); /* A connection that has refused a message takes more. */
 };
 
 /* The uplink is borrowed, for its revocations. boot: as in the agent's registration. */
@@ -37,9 +38,9 @@ void gateway_links_dial(struct gateway_links *g);
 /* Closes the connections of revoked gateways. */
 void gateway_links_revoke(struct gateway_links *g);
 
-/* False when the gateway is gone or its queue is full. */
-bool gateway_links_send(struct gateway_links *g, uint64_t gateway, const struct message *m);
-uint64_t gateway_links_queued(const struct gateway_links *g, uint64_t gateway);
+/* As message_out_send. False also when the gateway is gone. */
+bool gateway_links_send(struct gateway_links *g, uint64_t gateway, const char *function,
+                        const struct message *m);
 /* The connected gateways as a comma list, borrowed until the next call. */
 const char *gateway_links_names(struct gateway_links *g);
 

@@ -1,5 +1,6 @@
 #include "agent/link/uplink.h"
 
+#include "agent/link/message_out.h"
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/log.h"
@@ -23,6 +24,8 @@ struct peer {
     uint64_t handle;
     bool open; /* hellos exchanged */
     uint32_t reads;
+    struct fair_queue queue;
+    uint64_t chunk_ms; /* when it last answered a request for a chunk */
 };
 
 struct dial {
@@ -38,6 +41,7 @@ struct request {
     uint64_t number;
     uint64_t peer;
     uint64_t due_ms;
+    bool is_chunk;
     uplink_answer answer;
     void *data;
     struct request *prev, *next; /* oldest first */
@@ -56,6 +60,7 @@ struct uplink {
     struct request *requests;
     size_t requests_count;
     uint64_t number_last;
+    struct fair_queue_pool waiting;
     struct arena arena;    /* of the message being handled */
     struct buffer scratch; /* of the message being sent */
     bool closing;
@@ -73,26 +78,15 @@ static struct peer *peer_of(const struct uplink *u, uint64_t handle)
     return (struct peer *)(uintptr_t)&u->peers[slot];
 }
 
-static bool peer_send(struct uplink *u, struct link *link, const struct message *m)
+bool uplink_send_for(struct uplink *u, uint64_t peer, const char *function, const struct message *m)
 {
-    u->scratch.size = 0;
-    struct status s = message_encode(m, &u->scratch);
-    if (!status_is_ok(s)) {
-        return false;
-    }
-    const struct bytes part = bytes_of(u->scratch.data, u->scratch.size);
-    s = link_send(link, &part, 1);
-    /* A payload's size is not kept for good. */
-    if (u->scratch.capacity > CHUNK_BYTES_MAX) {
-        buffer_close(&u->scratch);
-    }
-    return status_is_ok(s);
+    struct peer *p = peer_of(u, peer);
+    return p != NULL && p->open && message_out_send(&p->queue, function, m, &u->scratch);
 }
 
 bool uplink_send(struct uplink *u, uint64_t peer, const struct message *m)
 {
-    const struct peer *p = peer_of(u, peer);
-    return p != NULL && p->open && peer_send(u, p->link, m);
+    return uplink_send_for(u, peer, NULL, m);
 }
 
 void uplink_follow(struct uplink *u, uint64_t leader)
@@ -154,6 +148,7 @@ struct status uplink_ask(struct uplink *u, uint64_t peer, struct message *m, upl
     *r = (struct request){.number = m->request,
                           .peer = peer,
                           .due_ms = uv_now(u->loop) + UPLINK_REQUEST_MS,
+                          .is_chunk = m->type == MESSAGE_CHUNK_GET,
                           .answer = answer,
                           .data = data};
     DL_APPEND(u->requests, r);
@@ -161,10 +156,23 @@ struct status uplink_ask(struct uplink *u, uint64_t peer, struct message *m, upl
     return status_ok();
 }
 
+/* A window of chunks may take longer than that on a slow link, so each chunk extends the wait for
+ * the others. */
+static bool is_overdue(const struct uplink *u, const struct request *r)
+{
+    const struct peer *p = peer_of(u, r->peer);
+    return !r->is_chunk || p == NULL || p->chunk_ms + UPLINK_REQUEST_MS <= uv_now(u->loop);
+}
+
 void uplink_tick(struct uplink *u)
 {
-    while (u->requests != NULL && u->requests->due_ms <= uv_now(u->loop)) {
-        request_end(u, u->requests, status_of(STATUS_TIMEOUT), NULL);
+    for (struct request *r = u->requests; r != NULL && r->due_ms <= uv_now(u->loop);) {
+        if (is_overdue(u, r)) {
+            request_end(u, r, status_of(STATUS_TIMEOUT), NULL);
+            r = u->requests; /* The answer may have changed the list. */
+        } else {
+            r = r->next;
+        }
     }
 }
 
@@ -231,6 +239,7 @@ static void hello_take(struct uplink *u, struct peer *p, const struct hello *h)
     }
     p->open = true;
     p->reads = h->version_max;
+    p->queue.takes_pieces = h->version_max >= FAIR_QUEUE_PIECES_VERSION;
     LOG_INFO("scheduler connected", LOG_STR("scheduler", link_peer(p->link)->name.text),
              LOG_STR("address", link_address(p->link)), LOG_STR("build", h->build));
     u->events.peer_open(u->events.data, p->handle, link_peer(p->link)->name.text, h);
@@ -259,6 +268,9 @@ static void on_open(void *data, struct link *l)
     }
     *p = (struct peer){.link = l, .handle = ++u->generation << SLOT_BITS | slot};
     link_set_data(l, p);
+    fair_queue_init(&p->queue, &u->waiting, l);
+    p->queue.on_writable = u->events.writable;
+    p->queue.data = u->events.data;
     if (link_tag(l) < UPLINK_DIALS_MAX) {
         u->dials[link_tag(l)].peer = p;
     }
@@ -270,7 +282,7 @@ static void on_open(void *data, struct link *l)
                   .boot = u->boot,
                   .term = u->term},
     };
-    if (!peer_send(u, l, &m)) {
+    if (!message_out_send(&p->queue, NULL, &m, &u->scratch)) {
         link_close(l, false, "hello could not be sent");
     }
 }
@@ -297,6 +309,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         struct request *r =
             m.request != 0 && u->requests != NULL ? request_find(u, m.request, p->handle) : NULL;
         if (r != NULL) {
+            p->chunk_ms = r->is_chunk ? uv_now(u->loop) : p->chunk_ms;
             request_end(u, r, status_ok(), &m);
         } else {
             u->events.message(u->events.data, p->handle, &m);
@@ -319,6 +332,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     }
     uint64_t handle = p->handle;
     bool open = p->open;
+    fair_queue_close(&p->queue);
     *p = (struct peer){0};
     if (u->closing) {
         return;
@@ -557,6 +571,7 @@ struct status uplink_open(struct uplink **out, uv_loop_t *loop, const struct tls
     }
     u->loop = loop;
     u->events = *events;
+    u->waiting.bytes_max = MESSAGE_OUT_POOL_BYTES;
     u->arena.bytes_max = 64 << 20;
     u->revoked = revocations_new();
     if (u->revoked == NULL) {

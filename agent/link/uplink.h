@@ -18,7 +18,7 @@
 
 enum {
     UPLINK_PEERS_MAX = 64,
-    UPLINK_REQUESTS_MAX = 1024,    /* of the agent, without an answer yet */
+    UPLINK_REQUESTS_MAX = 4096,    /* of the agent, without an answer yet */
     UPLINK_REQUEST_MS = 15 * 1000, /* until a request is given up */
     UPLINK_DIALS_MAX = 32,
     UPLINK_REVOKED_MAX = 100000,
@@ -33,6 +33,8 @@ struct uplink_events {
     void (*peer_close)(void *data, uint64_t peer, const char *name);
     /* A message that answers no request of uplink_ask. Borrowed for the call. */
     void (*message)(void *data, uint64_t peer, const struct message *m);
+    /* A connection that has refused a message takes more. May be NULL. */
+    void (*writable)(void *data);
 };
 
 /* The answer to a request; NULL with a status when there is none: CANCELED when the uplink closes,
@@ -70,13 +72,16 @@ void uplink_follow(struct uplink *u, uint64_t leader);
 void uplink_drop(struct uplink *u, uint64_t peer, const char *reason);
 /* Sends a message. False when the peer is gone or its queue is full. */
 bool uplink_send(struct uplink *u, uint64_t peer, const struct message *m);
+/* The same for a message of that function's call, which takes turns by its namespace. */
+bool uplink_send_for(struct uplink *u, uint64_t peer, const char *function,
+                     const struct message *m);
 /* Sends a request; its number is filled in. answer comes once, later. UNAVAILABLE, LIMIT, NOMEM:
  * no answer comes. */
 NODISCARD struct status uplink_ask(struct uplink *u, uint64_t peer, struct message *m,
                                    uplink_answer answer, void *data);
 /* The highest version that the peer speaks; 0 when it is gone. */
 uint32_t uplink_reads(const struct uplink *u, uint64_t peer);
-/* Bytes waiting to go to the peer. */
+/* The bytes ahead of the next message that takes no turns. */
 uint64_t uplink_queued(const struct uplink *u, uint64_t peer);
 /* Gives up requests that are too old. Call it about once a second. */
 void uplink_tick(struct uplink *u);

@@ -93,7 +93,9 @@ static void credit_give(struct client *c)
     }
     const struct message m = {
         .type = MESSAGE_CREDIT,
-        .credit = {.invocation = s->invocation, .until = item_flow_until(&s->flow)}};
+        .credit = {.invocation = s->invocation,
+                   .until = item_flow_until(&s->flow),
+                   .extra = item_flow_extend(&s->flow, STREAM_WINDOW_EXTRA_MAX)}};
     if (!status_is_ok(c->transport->send(c, c->single.to, &m))) {
         link_close(c->single.to->link, false, "cannot send");
     }

@@ -85,6 +85,7 @@ void http_conn_close(struct http_conn *c)
     }
     held_set(c, 0);
     http_session_close(&c->session);
+    http_session_windows_free(&c->session);
     uv_close((uv_handle_t *)&c->tcp, on_closed);
     http_server_wake(c->server);
 }
@@ -355,6 +356,7 @@ void http_conn_flush(struct http_conn *c)
     held_set(c, c->writing.size + c->tls.out.size + c->session.pending_bytes);
     if (c->held == 0) {
         c->rate_ms = -1;
+        http_session_windows_free(&c->session);
     }
     reading_update(c);
     if (c->state == HTTP_CONN_DRAINING && c->held == 0) {

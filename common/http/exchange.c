@@ -60,6 +60,7 @@ void http_exchange_free(struct http_exchange *x)
     http_body_drop(&x->request);
     s->pending_bytes -= x->pending.size;
     buffer_close(&x->pending);
+    stream_window_close(&x->window);
     DL_DELETE(s->exchanges, x);
     s->heads_bytes -= x->bytes;
     s->shared->stats.heads_bytes -= x->bytes;
@@ -361,6 +362,32 @@ size_t http_stream_queued(struct http_request *r)
 {
     const struct http_exchange *x = exchange_of(r);
     return x->ended ? 0 : x->session->protocol->queued(x);
+}
+
+struct http_kept_window {
+    struct stream_window window;
+    struct http_kept_window *next;
+};
+
+void http_stream_keep_window(struct http_request *r, struct stream_window *w)
+{
+    struct http_session *s = exchange_of(r)->session;
+    struct http_kept_window *kept = w->extra > 0 ? mem_alloc(sizeof *kept) : NULL;
+    if (kept != NULL) {
+        *kept = (struct http_kept_window){.window = *w, .next = s->kept_windows};
+        s->kept_windows = kept;
+        w->extra = 0;
+    }
+}
+
+void http_session_windows_free(struct http_session *s)
+{
+    while (s->kept_windows != NULL) {
+        struct http_kept_window *kept = s->kept_windows;
+        s->kept_windows = kept->next;
+        stream_window_close(&kept->window);
+        mem_free(kept);
+    }
 }
 
 void http_stream_end(struct http_request *r)

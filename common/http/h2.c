@@ -3,7 +3,8 @@
  * nghttp2 judges the frames and what RFC 9113 calls malformed, and answers by RST_STREAM or GOAWAY.
  * Its API has no way to a status there, so GOAWAY's debug data names the cause.
  * Windows open as the data arrives, since the limits of bodies bound the memory. Only the stream of
- * an upload waits for the owner, so it never holds up the connection's other streams. */
+ * an upload waits for the owner, so it never holds up the connection's other streams. A
+ * stream's window grows while its body is taken (common/stream_window.h). */
 #include "common/http/session.h"
 
 #include "common/mem.h"
@@ -15,8 +16,8 @@
 #include <string.h>
 
 enum {
-    STREAM_WINDOW_BYTES = 256 << 10,
-    CONNECTION_WINDOW_BYTES = 1 << 20,
+    STREAM_WINDOW_BYTES = 256 << 10, /* at first */
+    CONNECTION_WINDOW_BYTES = 16 << 20,
     FRAME_HEADER_BYTES = 9,
     ACKS_QUEUED_MAX = 100,    /* for PING and SETTINGS; one more ends the connection */
     FRAMES_QUEUED_MAX = 1024, /* no more is read then */
@@ -321,6 +322,28 @@ static int on_invalid_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame
     return 0;
 }
 
+/* The window never shrinks, so its growth counts until the stream ends. */
+static void window_grow(struct http_exchange *x)
+{
+    struct http_shared *shared = x->session->shared;
+    const uint64_t consumed = x->request.upload ? x->taken : x->received;
+    const uint32_t before = x->window.extra;
+    if (!http_exchange_takes_body(x) || consumed < x->window.consumed + STREAM_WINDOW_BYTES / 2) {
+        return;
+    }
+    const struct window_request request = {.budget = &shared->windows,
+                                           .space = x->request.body_holder,
+                                           .consumed = consumed,
+                                           .extra_max = STREAM_WINDOW_EXTRA_MAX,
+                                           .extra_min = before,
+                                           .now_ms = (uint64_t)shared->now_ms};
+    const int32_t size = STREAM_WINDOW_BYTES + (int32_t)stream_window_update(&x->window, request);
+    if (x->window.extra > before) {
+        submitted(x->session,
+                  nghttp2_session_set_local_window_size(nghttp2_of(x->session), 0, x->id, size));
+    }
+}
+
 static void window_open(struct http_exchange *x)
 {
     struct h2 *h = x->session->state;
@@ -329,6 +352,7 @@ static void window_open(struct http_exchange *x)
     } else if (x->withheld > 0) {
         submitted(x->session, nghttp2_session_consume_stream(h->nghttp2, x->id, x->withheld));
         x->withheld = 0;
+        window_grow(x);
     }
 }
 

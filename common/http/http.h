@@ -61,6 +61,7 @@ struct http_limits {
 
 struct http_refusal;
 struct http_request;
+struct stream_window;
 
 /* The callbacks of one request. With a handler, those of http_config do not come for it. */
 struct http_handler {
@@ -173,6 +174,9 @@ void http_stream_begin_paced(struct http_request *r, const struct http_answer *a
 void http_tunnel_pause(struct http_request *r, bool paused);
 /* How many bytes of the stream the client has not taken yet. */
 size_t http_stream_queued(struct http_request *r);
+/* Takes the growth of the window that has filled the stream. The connection returns it to its
+ * budget, which must outlive the server, once the client has taken everything or has left. */
+void http_stream_keep_window(struct http_request *r, struct stream_window *w);
 /* What is queued is still sent. The request is not the owner's any more. */
 void http_stream_end(struct http_request *r);
 /* The same, but the client sees that the answer is incomplete: the last chunk or the rest of the

@@ -13,6 +13,7 @@
 #define COMMON_HTTP_SESSION_H
 
 #include "common/http/http.h"
+#include "common/stream_window.h"
 
 #include <time.h>
 
@@ -48,6 +49,7 @@ struct http_shared {
     bool stopping; /* the server: each answer is the last of its connection */
     void (*wake)(struct http_session *s);
     struct http_holder holders[HTTP_HOLDERS];
+    struct window_budget windows; /* of HTTP/2 bodies, by their holders */
     time_t date_s;
     char date[32];
 };
@@ -83,6 +85,7 @@ struct http_exchange {
     size_t body_at;              /* of an upload: the owner has consumed `body` up to here ... */
     uint64_t taken;              /* ... and so many bytes in all */
     size_t withheld;             /* HTTP/2: received, and not given back to the stream's window */
+    struct stream_window window; /* HTTP/2: of the body */
     uint64_t received;           /* of the body, kept or not */
     uint64_t rate_received;      /* what the session had received at rate_ms */
     int64_t rate_ms, written_ms; /* since when the body's rate counts; a stream's last write */
@@ -139,18 +142,19 @@ struct http_session {
     struct buffer out;    /* for the wire; the connection takes it */
     size_t unsent;        /* the connection says: taken, and not with the kernel yet */
     size_t pending_bytes; /* of all exchanges */
-    size_t heads_bytes;   /* their own memory */
-    uint64_t received;    /* of all bodies, kept or not */
-    int64_t received_ms;  /* when that last grew */
-    uint64_t put_bytes;   /* by http_session_put, in all */
-    uint64_t turn;        /* counts pumps */
-    uint64_t holder;      /* the body_holder of the last request that was answered */
-    unsigned paced;       /* streams that the owner has */
-    bool patient;         /* it has had a paced stream, whose client may read slowly */
-    bool unframed;        /* an answer is incomplete that only the connection's end delimits */
-    int64_t quiet_ms;     /* since when there is no exchange */
-    int64_t head_ms;      /* since when a head is incomplete; -1: none is */
-    bool served;          /* a whole head has come */
+    struct http_kept_window *kept_windows;
+    size_t heads_bytes;  /* their own memory */
+    uint64_t received;   /* of all bodies, kept or not */
+    int64_t received_ms; /* when that last grew */
+    uint64_t put_bytes;  /* by http_session_put, in all */
+    uint64_t turn;       /* counts pumps */
+    uint64_t holder;     /* the body_holder of the last request that was answered */
+    unsigned paced;      /* streams that the owner has */
+    bool patient;        /* it has had a paced stream, whose client may read slowly */
+    bool unframed;       /* an answer is incomplete that only the connection's end delimits */
+    int64_t quiet_ms;    /* since when there is no exchange */
+    int64_t head_ms;     /* since when a head is incomplete; -1: none is */
+    bool served;         /* a whole head has come */
     bool stopping;
     bool gone_due; /* for one of the exchanges */
     bool over;     /* `out` is the last: the connection sends it and closes */
@@ -216,6 +220,8 @@ static inline bool http_exchange_takes_body(const struct http_exchange *x)
 }
 
 /* Must the client wait for the owner? */
+/* The connection holds nothing for its client any more. */
+void http_session_windows_free(struct http_session *s);
 bool http_upload_is_full(const struct http_exchange *x);
 /* At each tick of an open upload that is not whole: refuses it after upload_idle_ms. */
 void http_upload_judge(struct http_exchange *x);

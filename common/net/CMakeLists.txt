@@ -3,6 +3,7 @@ skep_library(skep_net
   SOURCES
     deadlines.c
     dialer.c
+    fair_queue.c
     frame.c
     hub.c
     link.c

@@ -35,13 +35,15 @@ static struct status header_decode(const struct frame_reader *r, const uint8_t *
     uint16_t zero = reader_u16(&in);
     uint64_t sequence = reader_u64(&in);
     CHECK(!in.failed);
-    if (kind < FRAME_HEARTBEAT || kind > FRAME_FAULT_STOP || flags != 0 || zero != 0) {
+    if (kind < FRAME_HEARTBEAT || kind > FRAME_LAST_PIECE || flags != 0 || zero != 0) {
         return status_fail(msg, STATUS_INVALID, "frame of kind %u with flags %u is not known", kind,
                            flags);
     }
     uint32_t limit = kind == FRAME_DATA ? r->payload_max : 0;
     if (kind == FRAME_BYE) {
         limit = FRAME_BYE_BYTES_MAX;
+    } else if (kind >= FRAME_PIECE) {
+        limit = r->payload_max > r->pieces.size ? r->payload_max - (uint32_t)r->pieces.size : 0;
     } else if (kind > FRAME_BYE) {
         limit = FRAME_FAULT_BYTES;
     }
@@ -66,6 +68,7 @@ void frame_reader_init(struct frame_reader *r, uint32_t payload_max)
 void frame_reader_close(struct frame_reader *r)
 {
     buffer_close(&r->partial);
+    buffer_close(&r->pieces);
 }
 
 void frame_reader_feed(struct frame_reader *r, struct bytes piece)
@@ -122,8 +125,8 @@ static struct status partial_next(struct frame_reader *r, struct frame *out, boo
     return status_ok();
 }
 
-struct status frame_reader_next(struct frame_reader *r, struct frame *out, bool *got,
-                                struct errmsg *msg)
+static struct status wire_next(struct frame_reader *r, struct frame *out, bool *got,
+                               struct errmsg *msg)
 {
     *got = false;
     if (r->partial_read) {
@@ -152,4 +155,24 @@ struct status frame_reader_next(struct frame_reader *r, struct frame *out, bool 
     struct status s = buffer_append(&r->partial, r->input.data, r->input.size);
     r->input = bytes_of(NULL, 0);
     return s;
+}
+
+struct status frame_reader_next(struct frame_reader *r, struct frame *out, bool *got,
+                                struct errmsg *msg)
+{
+    if (r->pieces_read) {
+        r->pieces_read = false;
+        buffer_close(&r->pieces);
+    }
+    do {
+        TRY(wire_next(r, out, got, msg));
+        if (!*got || out->kind < FRAME_PIECE) {
+            return status_ok();
+        }
+        *got = false;
+        TRY(buffer_append(&r->pieces, out->payload.data, out->payload.size));
+    } while (out->kind == FRAME_PIECE);
+    *out = (struct frame){.kind = FRAME_DATA, .payload = bytes_of(r->pieces.data, r->pieces.size)};
+    *got = r->pieces_read = true;
+    return status_ok();
 }

@@ -22,6 +22,10 @@ enum frame_kind {
     /* See link_fault.h. Payload: a run's id, and the age of its fault in milliseconds (u64). */
     FRAME_FAULT_POLL = 4,
     FRAME_FAULT_STOP = 5,
+    /* Parts of one data frame, between which other frames may come. The reader joins them, and
+     * answers FRAME_DATA in the place of the last. Only for peers of version 20 or later. */
+    FRAME_PIECE = 6,
+    FRAME_LAST_PIECE = 7,
 };
 
 enum { FRAME_FAULT_BYTES = 24 };
@@ -39,10 +43,12 @@ void frame_header_encode(uint8_t out[FRAME_HEADER_BYTES], enum frame_kind kind,
 
 struct frame_reader {
     struct buffer partial; /* a frame of which some bytes came */
+    struct buffer pieces;  /* those of a data frame, so far */
     struct bytes input;    /* what is left of the piece given last */
     uint64_t sequence;     /* of the frame read last */
     uint32_t payload_max;
     bool partial_read; /* partial was answered as a frame: dropped by the next call */
+    bool pieces_read;  /* the same */
 };
 
 /* payload_max may be changed between frames. */

@@ -708,14 +708,25 @@ static bool quick_done(struct link *l)
     return true;
 }
 
+/* Tells the owner once all of flight has left. False: the link has ended. */
+static bool flight_finish(struct link *l)
+{
+    if (l->flight_plain > 0 && l->flight_sent == l->flight.size) {
+        l->queued_bytes -= l->flight_plain;
+        l->flight_plain = 0;
+        if (l->on_sent != NULL && l->state == LINK_OPEN) {
+            l->on_sent(l->sent_data);
+        }
+    }
+    return l->state != LINK_CLOSING;
+}
+
 /* Encrypts of what collected, once all before it has left; what is left of flight. */
 static size_t flight_load(struct link *l)
 {
     if (l->flight_sent < l->flight.size) {
         return l->flight.size - l->flight_sent;
     }
-    l->queued_bytes -= l->flight_plain;
-    l->flight_plain = 0;
     size_t waits = l->pending.size - l->pending_taken;
     if (l->tls.state == TLS_STATE_SECURED && waits > 0) {
         size_t size = waits < FLIGHT_BYTES_MAX ? waits : FLIGHT_BYTES_MAX;
@@ -747,8 +758,8 @@ static void link_flush(struct link *l)
     if (l->quick_busy && !quick_done(l)) {
         return;
     }
-    for (unsigned i = 0; !l->quick_busy && !l->send_busy && !l->send_over &&
-                         l->state != LINK_CLOSING && flight_load(l) > 0;
+    for (unsigned i = 0;
+         !l->quick_busy && !l->send_busy && !l->send_over && flight_finish(l) && flight_load(l) > 0;
          i++) {
         if (i == FLIGHTS_TURN_MAX) {
             hub_work(l->hub, l); /* Others first. */
@@ -841,7 +852,8 @@ int64_t link_tick(struct link *l, int64_t now_ms)
 
 /* --- the interface --- */
 
-struct status link_send(struct link *l, const struct bytes *parts, size_t count)
+static struct status frame_send(struct link *l, enum frame_kind kind, const struct bytes *parts,
+                                size_t count)
 {
     if (l->state != LINK_OPEN) {
         return status_of(STATUS_UNAVAILABLE);
@@ -857,7 +869,46 @@ struct status link_send(struct link *l, const struct bytes *parts, size_t count)
     if (l->queued_bytes + FRAME_HEADER_BYTES + total > l->hub->limits.send_queue_bytes) {
         return status_of(STATUS_LIMIT);
     }
-    return append_frame(l, FRAME_DATA, parts, count, total);
+    return append_frame(l, kind, parts, count, total);
+}
+
+struct status link_send(struct link *l, const struct bytes *parts, size_t count)
+{
+    return frame_send(l, FRAME_DATA, parts, count);
+}
+
+struct status link_send_piece(struct link *l, struct bytes piece, bool is_last)
+{
+    return frame_send(l, is_last ? FRAME_LAST_PIECE : FRAME_PIECE, &piece, 1);
+}
+
+void link_on_sent(struct link *l, void (*fn)(void *data), void *data)
+{
+    l->on_sent = fn;
+    l->sent_data = data;
+}
+
+size_t link_backlog_bytes(struct link *l)
+{
+    const int64_t now_ms = hub_now(l->hub);
+    if (l->backlog_bytes != 0 && now_ms - l->backlog_ms < BACKLOG_REVIEW_MS) {
+        return l->backlog_bytes;
+    }
+    const bool has_socket = l->watch.open && l->state != LINK_CLOSING;
+    const uint64_t bytes = has_socket ? watch_send_rate(&l->watch) / 1000 * BACKLOG_MS : 0;
+    l->backlog_ms = now_ms;
+    l->backlog_bytes = bytes < LINK_BACKLOG_BYTES_MIN   ? LINK_BACKLOG_BYTES_MIN
+                       : bytes > LINK_BACKLOG_BYTES_MAX ? LINK_BACKLOG_BYTES_MAX
+                                                        : (size_t)bytes;
+    if (has_socket) {
+        watch_limit_unsent(&l->watch, (int)l->backlog_bytes);
+    }
+    return l->backlog_bytes;
+}
+
+bool link_is_open(const struct link *l)
+{
+    return l->state == LINK_OPEN;
 }
 
 void link_close(struct link *l, bool flush, const char *reason)

@@ -10,9 +10,9 @@
  *         -> link_hub_close(cb)
  *
  * A frame is 16 bytes of header (u32 length, u8 kind, u8 flags, u16 zero, u64 sequence;
- * little-endian) and a payload. Kinds: heartbeat, data, and bye, with which link_close(flush) asks
- * the peer to close once it has read all. Sequence numbers start at 1 in each direction and rise by
- * one; a gap closes the connection.
+ * little-endian) and a payload. Kinds: heartbeat, data, pieces of data, and bye, with which
+ * link_close(flush) asks the peer to close once it has read all. Sequence numbers start at 1 in
+ * each direction and rise by one; a gap closes the connection.
  *
  * Both ends send heartbeats by their own heartbeat_ms and give the other up by their own dead_ms:
  * keep every dead_ms of a cluster well above every heartbeat_ms. A node's open work depends on its
@@ -36,6 +36,8 @@ enum {
     LINK_FRAME_BYTES_MAX_JOIN = 64 << 10, /* of peers of role join, and of anyone's first frame */
     LINK_SEND_QUEUE_BYTES_MAX = 64 << 20, /* default of link_limits.send_queue_bytes */
     LINK_HOST_BYTES = 48,
+    LINK_BACKLOG_BYTES_MIN = 16 << 10,
+    LINK_BACKLOG_BYTES_MAX = 1 << 20,
 };
 
 struct link_limits {
@@ -121,6 +123,17 @@ void link_hub_undial(struct link_hub *hub, const char *address, uint64_t tag);
  * together. LIMIT when the peer's queue is full or the frame too large (nothing queued),
  * UNAVAILABLE when the link is closing, NOMEM. */
 NODISCARD struct status link_send(struct link *l, const struct bytes *parts, size_t count);
+
+/* For fair_queue.h, which lets messages take turns. */
+/* The same for a part of a data frame. Only one frame may be in pieces at a time. */
+NODISCARD struct status link_send_piece(struct link *l, struct bytes piece, bool is_last);
+/* From now on, calls fn each time that the kernel has taken a batch of the link's queue. fn may
+ * send and close. NULL: no more calls. */
+void link_on_sent(struct link *l, void (*fn)(void *data), void *data);
+/* How many queued bytes keep the connection busy for a few milliseconds, at its current rate. From
+ * the first call on, the kernel also takes no more unsent bytes than that. */
+size_t link_backlog_bytes(struct link *l);
+bool link_is_open(const struct link *l);
 
 /* Closes; on_close follows later, from the loop. With flush, queued frames are sent first and the
  * peer is told the reason (bounded by dead_ms). */

@@ -60,6 +60,8 @@ enum {
     PLAIN_BYTES = 64 << 10,       /* decrypted at once */
     FLIGHT_BYTES_MAX = 240 << 10, /* encrypted at once; 256 KiB hold it with TLS's own */
     FLIGHTS_TURN_MAX = 4,
+    BACKLOG_MS = 5,           /* for which link_backlog_bytes lasts */
+    BACKLOG_REVIEW_MS = 20,   /* between two looks at the rate */
     HANDSHAKES_US_MIN = 4000, /* processor time of a turn for handshakes */
     HANDSHAKES_US_MAX = 50000,
     BUFFER_KEEP_BYTES = 256 << 10, /* send buffers larger than this are given back when empty */
@@ -147,6 +149,10 @@ struct link {
     size_t flight_sent;
     size_t flight_plain; /* what of pending is in flight */
     size_t queued_bytes; /* in plain, not all sent */
+    void (*on_sent)(void *data);
+    void *sent_data;
+    size_t backlog_bytes; /* 0: nobody has asked */
+    int64_t backlog_ms;   /* when it was computed */
 };
 
 struct slot {

@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 
+#include <netinet/tcp.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -60,4 +61,20 @@ bool watch_has_bytes(const struct watch *w)
 {
     int count = 0;
     return is_started(w) && ioctl(w->fd, FIONREAD, &count) == 0 && count > 0;
+}
+
+/* The pacing rate, which every congestion control keeps. libc's struct ends just before it. */
+uint64_t watch_send_rate(const struct watch *w)
+{
+    /* tcpi_pacing_rate of linux/tcp.h, which clashes with libuv's includes */
+    enum { PACING_RATE_AT = 104 };
+    uint64_t info[PACING_RATE_AT / sizeof(uint64_t) + 1] = {0};
+    socklen_t size = sizeof info;
+    (void)getsockopt(w->fd, IPPROTO_TCP, TCP_INFO, info, &size);
+    return info[PACING_RATE_AT / sizeof(uint64_t)];
+}
+
+void watch_limit_unsent(const struct watch *w, int bytes)
+{
+    (void)setsockopt(w->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
 }

@@ -31,4 +31,10 @@ void watch_stop(struct watch *w);
 /* Whether bytes wait that on_ready will be called for. */
 bool watch_has_bytes(const struct watch *w);
 
+/* These need an open watch, since nng has no such options. */
+/* The bytes per second at which TCP would send now; 0: not known. */
+uint64_t watch_send_rate(const struct watch *w);
+/* The kernel takes no more data while so many bytes wait that it has not begun to send. */
+void watch_limit_unsent(const struct watch *w, int bytes);
+
 #endif

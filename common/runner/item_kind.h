@@ -4,11 +4,15 @@
  * An item costs its size and ITEM_OVERHEAD_BYTES. Its offset is the cost of all items before it, so
  * each receiver notices a gap. A sender may begin an item while its offset is below its credit,
  * which is ITEM_WINDOW_BYTES at first. The final receiver raises the credit as it consumes items.
- * So a stream has at most a window and one item in flight.
+ * A credit may also have an extra, by which the window has grown (common/stream_window.h). Each
+ * daemon on the way lowers the extra to what its budget allows, and an older one drops it. So a
+ * stream has at most a window, its extra and one item in flight.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_ITEM_KIND_H
 #define COMMON_RUNNER_ITEM_KIND_H
+
+#include "common/stream_window.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -40,6 +44,7 @@ enum {
 struct item_flow {
     uint64_t offset;   /* of the next item */
     uint64_t consumed; /* the credit, less the window */
+    uint64_t extended; /* the highest credit with its extra */
 };
 
 static inline uint64_t item_cost(size_t size)
@@ -55,7 +60,7 @@ static inline uint64_t item_flow_until(const struct item_flow *f)
 /* Whether the credit allows another item. */
 static inline bool item_flow_is_open(const struct item_flow *f)
 {
-    return f->offset < item_flow_until(f);
+    return f->offset < item_flow_until(f) || f->offset < f->extended;
 }
 
 /* Counts an item that has arrived. False: it is out of order, too long, or beyond the credit. */
@@ -78,6 +83,23 @@ static inline bool item_flow_credit(struct item_flow *f, uint64_t until)
     }
     f->consumed = consumed;
     return true;
+}
+
+/* Takes the extra of the last credit, and returns it. */
+static inline uint32_t item_flow_extend(struct item_flow *f, uint32_t extra)
+{
+    extra = extra < STREAM_WINDOW_EXTRA_MAX ? extra : STREAM_WINDOW_EXTRA_MAX;
+    const uint64_t until = item_flow_until(f) + extra;
+    f->extended = until > f->extended ? until : f->extended;
+    return extra;
+}
+
+/* For a runner, which gets a credit and its extra as one number. False: it adds nothing. */
+static inline bool item_flow_allow(struct item_flow *f, uint64_t until)
+{
+    const bool adds = until > f->extended && until > item_flow_until(f);
+    f->extended = adds ? until : f->extended;
+    return adds;
 }
 
 /* For the final receiver, which has consumed the items before that offset. True: it is time to

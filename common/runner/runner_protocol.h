@@ -121,8 +121,9 @@ enum {
     RUNNER_HAS_PARTS = 2,
     RUNNER_HAS_TRACE = 4,
     RUNNER_HAS_UPLOADS = 8,
+    RUNNER_HAS_EXTRA = 16, /* It takes input up to STREAM_WINDOW_EXTRA_MAX beyond its credit. */
     RUNNER_FEATURES = RUNNER_HAS_ITEMS | RUNNER_HAS_PARTS | RUNNER_HAS_TRACE,
-    RUNNER_WEB_FEATURES = RUNNER_FEATURES | RUNNER_HAS_UPLOADS,
+    RUNNER_WEB_FEATURES = RUNNER_FEATURES | RUNNER_HAS_UPLOADS | RUNNER_HAS_EXTRA,
 };
 /* In place of the kind of a RESULT without data: the offset is the size of an output in parts. */
 enum { RUNNER_KIND_IN_PARTS = 0x80 };

@@ -220,7 +220,7 @@ NODISCARD struct status core_spawn_check(struct core *c, struct core_time now, u
 NODISCARD struct status core_output_check(struct core *c, struct core_time now,
                                           struct id128 invocation, uint64_t bytes,
                                           const struct core_storing *storing, struct errmsg *msg);
-/* Returns the function of a durable invocation, valid until the next event; "": it is unknown. */
+/* Returns the function of an invocation, valid until the next event; "": it is unknown. */
 const char *core_invocation_function(const struct core *c, struct id128 invocation);
 
 /* Ends the durable invocation of this attempt, which was not sent: no scheduler has its input. r is

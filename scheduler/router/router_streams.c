@@ -23,11 +23,14 @@ static void link_tell(struct router *r, struct router_call *c, const struct mess
 
 static void credit_send(struct router *r, struct router_call *c)
 {
+    const uint64_t until = item_flow_until(&c->output);
+    const uint64_t extra = c->output.extended > until ? c->output.extended - until : 0;
     link_tell(r, c,
               &(struct message){.type = MESSAGE_CREDIT,
                                 .credit = {.invocation = c->id,
                                            .attempt = c->attempt,
-                                           .until = item_flow_until(&c->output)}});
+                                           .until = until,
+                                           .extra = (uint32_t)extra}});
 }
 
 static void items_send(struct router *r, struct router_call *c, struct items items)
@@ -59,10 +62,15 @@ void router_call_tell(struct router *r, struct router_call *c, const struct mess
         return;
     }
     if (m->type == MESSAGE_CREDIT) {
-        if (item_flow_credit(&c->output, m->credit.until) && !c->link->stopping) {
+        const bool adds = item_flow_credit(&c->output, m->credit.until);
+        (void)item_flow_extend(&c->output, m->credit.extra);
+        if (adds && !c->link->stopping) {
             credit_send(r, c);
         }
-    } else if (!items_take(&c->input, &m->items)) {
+        return;
+    }
+    (void)item_flow_extend(&c->input, STREAM_WINDOW_EXTRA_MAX); /* The agent knows the extra. */
+    if (!items_take(&c->input, &m->items)) {
         c->broken = r->has_broken = true;
     } else if (c->link->stopping) {
         items_hold(c, &m->items);

@@ -1,5 +1,3 @@
-skep_library(scheduler_answer_queue SOURCES base/answer_queue.c LINK skep_message skep_common)
-
 skep_library(scheduler_server
   SOURCES
     agent_sessions.c
@@ -88,6 +86,6 @@ skep_library(scheduler_server
     metrics/pool_metrics.c
     metrics/server_metrics.c
     metrics/vuln_metrics.c
-  LINK scheduler_answer_queue scheduler_core scheduler_payloads scheduler_replica scheduler_backup scheduler_sso skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
+  LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup scheduler_sso skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
     skep_http_certificate skep_injector skep_manifest_load skep_config skep_common
     PkgConfig::jansson PkgConfig::libuv PkgConfig::openssl)

@@ -126,6 +126,7 @@ bool agent_sessions_admit(struct server *s, struct session *p, const struct mess
         const uint64_t now_us = server_now(s).mono_us, passed_us = now_us - p->agent.beat_us;
         p->agent.beat_us = now_us;
         p->agent.silent_us = 0;
+        p->stopping = m->heartbeat.stopping;
         p->agent.heartbeats++;
         p->agent.leased = m->heartbeat.leased;
         if (p->agent.standby) {

@@ -53,7 +53,7 @@ static bool core_room(void *data, uint64_t peer, uint64_t bytes, bool durable)
 {
     const struct server *s = data;
     const struct session *to = session_find(s, peer);
-    uint64_t queued = to == NULL ? 0 : link_queued_bytes(to->link);
+    uint64_t queued = to == NULL ? 0 : answers_queued_bytes(to);
     uint64_t quarter = s->config->send_queue_bytes / 4;
     return queued == 0 || queued + bytes <= quarter * (durable ? 3 : 2);
 }

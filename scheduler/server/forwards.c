@@ -184,7 +184,7 @@ void forwards_prune(struct server *s)
                                                           : builder_sessions_keep(s, p))) {
             continue;
         }
-        if (p->ended && !core_peer_waits(s->core, p->handle) && !answers_wait(s, p)) {
+        if (p->ended && !core_peer_waits(s->core, p->handle) && !answers_wait(p)) {
             session_free(s, p);
         } else {
             p->ended = true;

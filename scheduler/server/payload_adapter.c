@@ -81,7 +81,7 @@ static bool peer_open(void *data, uint64_t peer)
 static uint64_t peer_queued(void *data, uint64_t peer)
 {
     const struct session *p = session_find(data, peer);
-    return p == NULL ? 0 : link_queued_bytes(p->link);
+    return p == NULL ? 0 : answers_queued_bytes(p);
 }
 
 static void send_to(void *data, uint64_t peer, const struct message *m)

@@ -91,8 +91,8 @@ static bool on_congested(void *data)
     const struct log_relay *l = data;
     const struct session *client = session_find(l->server, l->relay->client);
     uint64_t max = l->server->config->send_queue_bytes / 4;
-    return client == NULL || answers_stream_bytes(l->server, client) >
-                                 (max < QUEUE_BYTES_MAX ? max : QUEUE_BYTES_MAX);
+    return client == NULL ||
+           answers_stream_bytes(client) > (max < QUEUE_BYTES_MAX ? max : QUEUE_BYTES_MAX);
 }
 
 /* ---- Agents ---- */

@@ -8,6 +8,7 @@
 #include "scheduler/server/archive/backup_settings.h"
 #include "scheduler/server/archive/backups.h"
 #include "scheduler/server/archive/surveys.h"
+#include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/save_jobs.h"
 #include "scheduler/server/drills.h"
@@ -147,7 +148,7 @@ static void on_cancel(struct server *s, struct session *from, const struct messa
 {
     relays_cancel(s, from->handle, m->call_cancel.call);
     payloads_cancel(s->payloads, from->handle, m->call_cancel.call);
-    answer_queue_cancel(&s->answers, from->handle, m->call_cancel.call);
+    answers_cancel(from, m->call_cancel.call);
     to_core(s, from, m);
 }
 

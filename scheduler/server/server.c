@@ -38,7 +38,6 @@ static void close_now(struct server *s);
 static void on_tick(uv_timer_t *timer)
 {
     struct server *s = timer->data;
-    answers_tick(s);
     core_tick(s->core, server_now(s));
     payloads_tick(s->payloads);
     if (s->stopping && stopping_step(s)) {

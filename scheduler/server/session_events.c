@@ -34,6 +34,7 @@ static void on_open(void *data, struct link *l)
     p->opened_us = server_now(s).mono_us;
     p->who = *link_peer(l);
     link_set_data(l, p);
+    fair_queue_init(&p->queue, &s->answers, l);
     HASH_ADD(hh, s->sessions, handle, sizeof p->handle, p);
     /* The first frame must be short: what outsiders need follows. */
     session_hello(s, p, 0, bytes_of(NULL, 0));
@@ -54,6 +55,7 @@ static void take_hello(struct server *s, struct session *p, const struct message
     (void)snprintf(own, sizeof own, "scheduler %s", s->own.name.text);
     (void)snprintf(peer, sizeof peer, "%s %s", role_name(who->role), who->name.text);
     p->speaks = (struct version_range){.min = m->hello.version_min, .max = m->hello.version_max};
+    p->queue.takes_pieces = p->speaks.max >= FAIR_QUEUE_PIECES_VERSION;
     build_version_copy(p->build, m->hello.build);
     if (who->role == ROLE_SCHEDULER && status_is_ok(address_check(m->hello.address, 1, NULL))) {
         (void)snprintf(p->address, sizeof p->address, "%s", m->hello.address);
@@ -148,7 +150,7 @@ void session_free(struct server *s, struct session *p)
     } else if (p->who.role == ROLE_AGENT) {
         agent_sessions_closed(s, p);
     }
-    answers_session_closed(s, p);
+    answers_session_closed(p);
     HASH_DEL(s->sessions, p);
     mem_free(p);
 }

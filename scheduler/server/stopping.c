@@ -117,7 +117,7 @@ static size_t clients_count(const struct server *s, uint64_t *unsent_bytes)
     for (const struct session *p = s->sessions; p != NULL; p = p->hh.next) {
         if (is_client(p)) {
             count++;
-            *unsent_bytes += link_queued_bytes(p->link);
+            *unsent_bytes += fair_queue_queued_bytes(&p->queue);
         }
     }
     return count;
@@ -125,12 +125,12 @@ static size_t clients_count(const struct server *s, uint64_t *unsent_bytes)
 
 static void farewell_send(struct server *s)
 {
-    const bool clean = shutdown_is_clean(s->core) && s->answers.bytes == 0;
+    const bool clean = shutdown_is_clean(s->core);
     const struct message m =
         farewell_make(core_is_leader(s->core) ? "" : members_leader_address(s));
     for (struct session *p = s->sessions; p != NULL; p = p->hh.next) {
         if (is_client(p)) {
-            if (clean) {
+            if (fair_queue_flush(&p->queue) && clean) {
                 session_send(s, p, &m);
             }
             link_close(p->link, true, "the scheduler stops");

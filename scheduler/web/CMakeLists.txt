@@ -9,7 +9,7 @@ skep_library(scheduler_web_formats
 
 skep_library(scheduler_web_upstream
   SOURCES call_stream.c open_requests.c upload_turns.c upstream.c upstream_leader.c upstream_router.c verdict.c
-  LINK scheduler_router skep_digest PkgConfig::openssl scheduler_answer_queue skep_net skep_proto skep_config skep_common PkgConfig::libuv)
+  LINK scheduler_router skep_digest PkgConfig::openssl skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 skep_library(scheduler_web_routing
   SOURCES function_login.c page_login.c route_table.c

@@ -1,5 +1,7 @@
 #include "scheduler/web/call_stream.h"
 
+#include "proto/item_credit.h"
+
 static bool items_take(struct call_stream *s, const struct items *m)
 {
     uint64_t offset = m->offset;
@@ -22,6 +24,7 @@ struct verdict call_stream_take(struct call_stream *s, const struct message *ans
     } else if (answer->type == MESSAGE_CREDIT) {
         s->invocation = answer->credit.invocation;
         (void)item_flow_credit(&s->input, answer->credit.until);
+        s->input_offer = answer->credit.extra;
     } else {
         v = verdict_of(answer, MESSAGE_CALL_REPLY);
     }
@@ -36,14 +39,32 @@ struct verdict call_stream_take(struct call_stream *s, const struct message *ans
     return v;
 }
 
+static uint32_t window_grow(const struct upstream_request *r, struct item_flow *f,
+                            struct stream_window *w, uint32_t extra_max)
+{
+    if (r->upstream == NULL) { /* The call has ended. */
+        return 0;
+    }
+    struct window_request request = upstream_request_window(r);
+    request.extra_max = extra_max;
+    return item_credit_extra(f, w, request);
+}
+
 void call_stream_consumed(struct call_stream *s, struct upstream_request *r)
 {
     if (item_flow_consume(&s->output, s->output.offset)) {
-        upstream_request_tell(r,
-                              &(struct message){.type = MESSAGE_CREDIT,
-                                                .credit = {.invocation = s->invocation,
-                                                           .until = item_flow_until(&s->output)}});
+        const struct credit k = {
+            .invocation = s->invocation,
+            .until = item_flow_until(&s->output),
+            .extra = window_grow(r, &s->output, &s->output_window, STREAM_WINDOW_EXTRA_MAX)};
+        upstream_request_tell(r, &(struct message){.type = MESSAGE_CREDIT, .credit = k});
     }
+}
+
+void call_stream_close(struct call_stream *s)
+{
+    stream_window_close(&s->output_window);
+    stream_window_close(&s->input_window);
 }
 
 static void item_send(struct call_stream *s, struct upstream_request *r, enum item_kind kind,
@@ -61,6 +82,9 @@ static void item_send(struct call_stream *s, struct upstream_request *r, enum it
 size_t call_stream_send(struct call_stream *s, struct upstream_request *r, struct bytes data)
 {
     size_t sent = 0;
+    if (s->input.consumed > s->input_window.consumed) {
+        (void)window_grow(r, &s->input, &s->input_window, s->input_offer);
+    }
     while (sent < data.size && item_flow_is_open(&s->input)) {
         size_t size = data.size - sent < ITEM_DATA_MAX ? data.size - sent : ITEM_DATA_MAX;
         item_send(s, r, ITEM_KIND_HTTP, bytes_of(data.data + sent, size));

@@ -12,7 +12,13 @@
 struct call_stream {
     struct id128 invocation; /* zero until the leader has named it */
     struct item_flow output, input;
+    struct stream_window output_window, input_window;
+    uint32_t input_offer; /* the extra of the last credit */
 };
+
+/* Returns the windows to their budget. Before a response ends, give output_window to
+ * http_stream_keep_window, since the client may not have read all. */
+void call_stream_close(struct call_stream *s);
 
 /* Takes any answer to the call: items, a credit, or the reply that ends it. The verdict is OK only
  * if nothing is missing so far. After another verdict, cancel the request. */

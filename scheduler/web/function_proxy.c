@@ -43,8 +43,9 @@ struct proxied {
     struct id128 instance;  /* that answers; zero: not known */
     uv_timer_t *timer;
     uint64_t active_ms;
-    bool doubted;   /* the leader is being asked about the token */
-    bool undrained; /* the client has not taken all that was written */
+    uint64_t taken_bytes; /* of the response, by the client, when web.idle was last due */
+    bool doubted;         /* the leader is being asked about the token */
+    bool undrained;       /* the client has not taken all that was written */
     bool input_ended;
     char texts[]; /* of the target */
 };
@@ -60,6 +61,7 @@ static void proxied_free(struct proxied *p)
 {
     CHECK(p->http == NULL);
     upstream_request_cancel(&p->upstream_request);
+    call_stream_close(&p->stream);
     DL_DELETE(p->front->proxy.all, p);
     if (p->timer != NULL) {
         uv_close((uv_handle_t *)p->timer, on_timer_closed);
@@ -83,6 +85,7 @@ static struct http_request *request_take(struct proxied *p, enum status_code cod
 {
     struct http_request *r = p->http;
     struct function_report *report = &p->report;
+    http_stream_keep_window(r, &p->stream.output_window);
     p->http = NULL;
     p->front->proxy.open--;
     (*p->loads[0])--;
@@ -220,11 +223,18 @@ static void timer_start(struct proxied *p, uv_timer_cb due, uint64_t ms)
 static void on_idle_due(uv_timer_t *timer)
 {
     struct proxied *p = timer->data;
-    uint64_t silent_ms = uv_now(p->front->loop) - p->active_ms;
     char text[ERRMSG_BYTES_MAX];
     if (p->http == NULL) {
         return;
     }
+    /* A slow client may need longer than web.idle for a window that has grown. */
+    const uint64_t queued = http_stream_queued(p->http);
+    const uint64_t taken = p->report.sent_bytes > queued ? p->report.sent_bytes - queued : 0;
+    if (p->undrained && p->stream.output_window.extra > 0 && taken > p->taken_bytes) {
+        p->active_ms = uv_now(p->front->loop);
+    }
+    p->taken_bytes = taken;
+    const uint64_t silent_ms = uv_now(p->front->loop) - p->active_ms;
     if (silent_ms < p->target.idle_ms) {
         timer_start(p, on_idle_due, p->target.idle_ms - silent_ms);
         return;

@@ -54,4 +54,11 @@ NODISCARD struct status open_requests_add(struct open_requests *o, const char *c
 void open_requests_shrink(struct open_request *r);
 void open_requests_remove(const struct open_request *r);
 
+/* The number of the bucket of a call's namespace. */
+static inline uint64_t open_requests_namespace(const struct open_requests *o,
+                                               const struct open_request *r)
+{
+    return (uint64_t)(r->loads[OPEN_NAMESPACE] - o->buckets[OPEN_NAMESPACE]);
+}
+
 #endif

@@ -93,6 +93,9 @@ static void frames_write(struct exchange *x)
     http_stream_write(x->http, bytes_of(r->frames.data, r->frames.size));
     buffer_close(&r->frames);
     if (ends) {
+        for (struct relayed *i = r->items; i < r->items + r->count; i++) {
+            http_stream_keep_window(x->http, &i->stream.output_window);
+        }
         http_stream_end(x->http);
         exchange_free(x);
     } else {
@@ -217,6 +220,7 @@ static void relay_close(struct exchange *x)
     struct relay *r = x->part;
     for (size_t i = 0; i < r->count; i++) {
         upstream_request_cancel(&r->items[i].upstream_request);
+        call_stream_close(&r->items[i].stream);
     }
     buffer_close(&r->frames);
 }

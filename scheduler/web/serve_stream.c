@@ -12,6 +12,11 @@ struct streamed {
     bool undrained;
 };
 
+static void on_close(struct exchange *x)
+{
+    call_stream_close(&((struct streamed *)x->part)->stream);
+}
+
 static void on_gone(struct http_request *r)
 {
     exchange_free(r->data);
@@ -77,7 +82,7 @@ static struct status output_send(struct exchange *x, const struct message *m)
  * formats may check nothing, so the response itself breaks off. */
 static void end(struct exchange *x, const struct problem *p)
 {
-    const struct streamed *s = x->part;
+    struct streamed *s = x->part;
     bool ok = p->verdict.code == STATUS_OK;
     struct buffer out = {0};
     if (ok) {
@@ -91,6 +96,7 @@ static void end(struct exchange *x, const struct problem *p)
                 status_is_ok(item_writer_end(&s->writer, ok, json_out_bytes(&x->json), &out));
     http_stream_write(x->http, bytes_of(out.data, told ? out.size : 0));
     buffer_close(&out);
+    http_stream_keep_window(x->http, &s->stream.output_window);
     if (told && (ok || s->writer.format == ITEM_FORMAT_FRAMES)) {
         http_stream_end(x->http);
     } else {
@@ -120,7 +126,7 @@ static void on_answer(struct upstream_request *e, const struct message *m)
 bool serve_stream(struct exchange *x, struct message *call)
 {
     enum item_format format = item_format_choose(x->http);
-    struct streamed *s = format == ITEM_FORMAT_NONE ? NULL : exchange_part(x, sizeof *s, NULL);
+    struct streamed *s = format == ITEM_FORMAT_NONE ? NULL : exchange_part(x, sizeof *s, on_close);
     if (s != NULL) {
         s->writer.format = format;
         call->call.stream = STREAM_ALL;

@@ -5,6 +5,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/runner/item_kind.h"
+#include "proto/call_lane.h"
 #include "proto/codec.h"
 #include "proto/farewell.h"
 #include "proto/holds.h"
@@ -30,11 +31,8 @@ enum {
     VERSION_FORWARD = 5,
     VERSION_LEADER_CHECK = 7,
     VERSION_CALL_REVISION = 10,
-    /* Requests and items can wait. The rest of a link's queue is for cancels and credit, which
-     * cannot. */
+    /* Requests can wait. The rest of a link's queue is for cancels and credit, which cannot. */
     REQUESTS_QUEUED_BYTES_MAX = LINK_SEND_QUEUE_BYTES_MAX / 4 * 3,
-    ITEMS_QUEUED_BYTES_MAX = LINK_SEND_QUEUE_BYTES_MAX / 8, /* unless requests overtake them */
-    ITEMS_SESSION = 1,                                      /* of all lanes */
 };
 
 /* ---- Schedulers ---- */
@@ -138,45 +136,29 @@ bool upstream_send_now(struct upstream *u, struct link *l, const struct upstream
     return status_is_ok(s);
 }
 
-/* ---- Items that wait: namespaces take turns ---- */
-
-static uint64_t connection_of(const struct upstream_request *r)
+/* The messages of a call take turns with those of other calls. Other requests that may be large
+ * take turns too, and keep their order. The rest overtakes them. */
+static bool request_put(const struct upstream_request *r, struct fair_queue *o,
+                        struct bytes encoded)
 {
-    return (uint64_t)(r->to - r->upstream->schedulers) + 1;
-}
-
-static bool items_ready(void *data, uint64_t connection, bool overtaken)
-{
-    const struct link *l = ((struct upstream *)data)->schedulers[connection - 1].link;
-    return l != NULL &&
-           link_queued_bytes(l) <= (overtaken ? REQUESTS_QUEUED_BYTES_MAX : ITEMS_QUEUED_BYTES_MAX);
-}
-
-static bool items_write(void *data, uint64_t connection, struct bytes encoded)
-{
-    struct link *l = ((struct upstream *)data)->schedulers[connection - 1].link;
-    return status_is_ok(link_send(l, &encoded, 1));
-}
-
-static void items_drain(struct upstream *u)
-{
-    answer_queue_drain(&u->items, &(struct answer_queue_sink){u, items_ready, items_write});
+    struct fair_queue_lane lane = {.holder = CALL_BY_TYPE, .call = r->type};
+    if (r->type == MESSAGE_CALL) {
+        lane = (struct fair_queue_lane){
+            .function = r->function.text, .holder = CALL_BY_REQUEST, .call = r->request};
+    } else if (r->type != MESSAGE_SPAWN && r->type != MESSAGE_PART_PUT &&
+               r->type != MESSAGE_CHUNK_PUT) {
+        return status_is_ok(link_send(o->link, &encoded, 1));
+    }
+    return status_is_ok(fair_queue_send(o, &lane, encoded));
 }
 
 /* False: the call's namespace has too many items waiting. */
 static bool items_send(struct upstream_request *r, const struct message *m)
 {
     struct upstream *u = r->upstream;
-    const struct answer_queue_lane lane = {
-        .connection = connection_of(r), .session = ITEMS_SESSION, .function = r->function.text};
-    if (!answer_queue_waits(&u->items, lane.connection, 0) &&
-        items_ready(u, lane.connection, false)) {
-        return upstream_send_now(u, r->to->link, NULL, m);
-    }
     u->inner.size = 0;
     return status_is_ok(message_encode(m, &u->inner)) &&
-           status_is_ok(answer_queue_put(&u->items, &lane, r->request,
-                                         bytes_of(u->inner.data, u->inner.size)));
+           request_put(r, &r->to->queue, bytes_of(u->inner.data, u->inner.size));
 }
 
 /* ---- Requests ---- */
@@ -194,18 +176,17 @@ static void request_move(struct upstream_request *r, struct upstream_request **l
 }
 
 /* A question that waits for an end is made anew, with what is left of its time. */
-static bool request_write(struct upstream_request *r, struct link *l)
+static bool request_write(struct upstream_request *r, struct fair_queue *o)
 {
     uint64_t waited_ms = uv_now(r->upstream->loop) - r->started_ms;
     if (r->question.wait_ms == 0 || waited_ms == 0) {
-        const struct bytes part = bytes_of(r->encoded.data, r->encoded.size);
-        return status_is_ok(link_send(l, &part, 1));
+        return request_put(r, o, bytes_of(r->encoded.data, r->encoded.size));
     }
     struct message m = {.type = r->type, .request = r->request, .outcome_query = r->question};
     m.outcome_query.wait_ms =
         waited_ms < r->question.wait_ms ? r->question.wait_ms - (uint32_t)waited_ms : 0;
     r->answer_ms = UPSTREAM_ANSWER_MS + m.outcome_query.wait_ms;
-    return upstream_send_now(r->upstream, l, r, &m);
+    return upstream_send_now(r->upstream, o->link, r, &m);
 }
 
 static bool request_send(struct upstream_request *r)
@@ -213,12 +194,11 @@ static bool request_send(struct upstream_request *r)
     struct upstream_scheduler *to = scheduler_choose(r->upstream, r->turn);
     if (to == NULL || to->speaks < r->version_min || r->upstream->expired != NULL ||
         link_queued_bytes(to->link) + r->encoded.size > REQUESTS_QUEUED_BYTES_MAX ||
-        !request_write(r, to->link)) {
+        !request_write(r, &to->queue)) {
         return false;
     }
     request_move(r, NULL);
     r->to = to;
-    answer_queue_overtaken(&r->upstream->items, connection_of(r), r->encoded.size);
     r->sent_ms = uv_now(r->upstream->loop);
     return true;
 }
@@ -240,7 +220,6 @@ static void request_forget(struct upstream_request *r)
     request_move(r, NULL);
     HASH_DEL(u->by_request, r);
     open_requests_remove(&r->counted);
-    answer_queue_cancel(&u->items, ITEMS_SESSION, r->request);
     buffer_close(&r->encoded);
     r->upstream = NULL;
     r->to = NULL;
@@ -264,7 +243,7 @@ static void request_begin(struct upstream *u, struct upstream_request *r, const 
     r->upstream = u;
     r->request = u->request_last;
     r->type = m->type;
-    if (m->type == MESSAGE_CALL && m->call.kind == ITEM_KIND_HTTP) {
+    if (m->type == MESSAGE_CALL) {
         (void)snprintf(r->function.text, sizeof r->function.text, "%s", m->call.function);
     }
     if (m->type == MESSAGE_CALL && m->call.revision != NULL && m->call.revision[0] != '\0') {
@@ -343,7 +322,12 @@ static void leader_tell(struct upstream_request *r)
         const struct message m = {.type = MESSAGE_CALL_CANCEL,
                                   .request = ++r->upstream->request_last,
                                   .call_cancel = {.call = r->request}};
-        (void)upstream_send_now(r->upstream, r->to->link, r, &m);
+        struct buffer encoded = {0};
+        /* The call's own message may have begun to leave, and the cancel must follow it. */
+        fair_queue_cancel(&r->to->queue, CALL_BY_REQUEST, r->request);
+        (void)(status_is_ok(envelope_make(r->upstream, r, &m, &encoded)) &&
+               request_put(r, &r->to->queue, bytes_of(encoded.data, encoded.size)));
+        buffer_close(&encoded);
     }
 }
 
@@ -377,6 +361,14 @@ void upstream_request_tell(struct upstream_request *r, const struct message *m)
         leader_tell(r);
         request_lose(r, "the connection to the leader is congested");
     }
+}
+
+struct window_request upstream_request_window(const struct upstream_request *r)
+{
+    struct upstream *u = r->upstream;
+    return (struct window_request){.budget = &u->windows,
+                                   .space = open_requests_namespace(&u->open, &r->counted),
+                                   .now_ms = uv_now(u->loop)};
 }
 
 static void lost_answer(struct upstream *u)
@@ -443,7 +435,6 @@ static void on_tick(uv_timer_t *timer)
         CHECK(uv_timer_start(timer, on_tick, TICK_MS, TICK_MS) == 0);
     }
     upstream_leader_check(u);
-    items_drain(u);
     waiting_send(u);
     if (++u->ticks % TICKS_A_SWEEP == 0) {
         late_sweep(u);
@@ -587,6 +578,7 @@ static void hello_take(struct upstream *u, struct upstream_scheduler *from, cons
         upstream_router_meet(u, from->link);
         from->ready = true;
         from->speaks = h->version_max;
+        from->queue.takes_pieces = h->version_max >= FAIR_QUEUE_PIECES_VERSION;
         from->checkable = h->version_max >= VERSION_LEADER_CHECK;
         from->checking = from->leads = false;
         from->name = link_peer(from->link)->name;
@@ -600,6 +592,7 @@ static void on_open(void *data, struct link *l)
 {
     struct upstream *u = data;
     u->schedulers[link_tag(l)].link = l;
+    fair_queue_init(&u->schedulers[link_tag(l)].queue, &u->queued, l);
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,
                                         .version_max = version_own.max,
@@ -630,7 +623,6 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         answer_take(u, from, &m);
     }
     arena_reset(&u->decoded);
-    items_drain(u);
 }
 
 static void on_close(void *data, struct link *l, struct status why, const char *reason)
@@ -643,6 +635,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
         u->quick_ticks_left = QUICK_TICKS;
         CHECK(uv_timer_start(&u->tick, on_tick, QUICK_TICK_MS, QUICK_TICK_MS) == 0);
     }
+    fair_queue_close(&from->queue);
     from->link = NULL;
     from->ready = false;
     obstacle_note(u, from->address, reason);
@@ -681,7 +674,7 @@ struct status upstream_open(struct upstream **out, uv_loop_t *loop, const struct
         return s;
     }
     u->loop = loop;
-    u->items.bytes_max = OPEN_REQUESTS_BYTES_MAX;
+    u->queued.bytes_max = OPEN_REQUESTS_BYTES_MAX;
     (void)snprintf(u->obstacle, sizeof u->obstacle, "no scheduler has answered yet");
     for (size_t i = 0; i < count; i++) {
         (void)upstream_scheduler_put(u, addresses[i]);

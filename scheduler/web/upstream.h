@@ -16,6 +16,7 @@
 
 #include "common/hash.h"
 #include "common/net/tls.h"
+#include "common/stream_window.h"
 #include "proto/message.h"
 #include "scheduler/web/open_requests.h"
 #include "scheduler/web/verdict.h"
@@ -51,7 +52,7 @@ struct upstream_request {
     struct routed_request *routed; /* not NULL: the router has the call, and the rest is unused */
     uint64_t request;
     enum message_type type;
-    struct name function; /* of an HTTP request */
+    struct name function; /* of a call */
     struct buffer encoded;
     struct open_request counted;
     struct upstream_scheduler *to; /* NULL: it waits */
@@ -134,5 +135,7 @@ void upstream_request_cancel(struct upstream_request *r);
  * slow connection; beyond their namespace's share of memory, the call ends with UNKNOWN. Does
  * nothing for a request that is not under way. */
 void upstream_request_tell(struct upstream_request *r, const struct message *m);
+/* The budget, the namespace and the time for the windows of a call that is under way. */
+struct window_request upstream_request_window(const struct upstream_request *r);
 
 #endif

@@ -5,8 +5,7 @@
 
 #include "common/arena.h"
 #include "common/config/config.h"
-#include "common/net/link.h"
-#include "scheduler/server/base/answer_queue.h"
+#include "common/net/fair_queue.h"
 #include "scheduler/web/upstream.h"
 
 #define REQUEST_LEADER_CHECK UINT64_MAX
@@ -14,6 +13,7 @@
 struct upstream_scheduler {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct link *link;
+    struct fair_queue queue;
     bool ready;               /* it has said hello */
     uint32_t speaks;          /* the highest version of its hello */
     bool checkable, checking; /* it answers leader checks; such a check is unanswered */
@@ -40,7 +40,8 @@ struct upstream {
     struct upstream_request *waiting;
     struct upstream_request *lost; /* to be answered from here, before the loop goes on */
     struct open_requests open;
-    struct answer_queue items; /* the input of tunnels, while a link is slow */
+    struct fair_queue_pool queued;
+    struct window_budget windows;
     struct buffer inner;
     struct arena decoded;
     bool closing;

@@ -13,6 +13,7 @@
 #include "common/net/revocations.h"
 #include "common/runner/item_kind.h"
 #include "common/store/digest.h"
+#include "proto/call_lane.h"
 #include "proto/codec.h"
 #include "proto/public_caller.h"
 #include "proto/routed.h"
@@ -23,8 +24,6 @@
 #include <string.h>
 
 enum {
-    /* Beyond this, messages wait in the queue, where namespaces take turns. */
-    LINK_QUEUED_BYTES_MAX = 256 << 10,
     AGENTS_MAX = 16384,
     RANDOM_WORDS = 512,
     ENCODED_BYTES_KEPT = 256 << 10,
@@ -38,6 +37,7 @@ struct agent_link {
     uint64_t handle;
     struct link *link;
     bool open; /* it has said hello */
+    struct fair_queue queue;
     UT_hash_handle hh;
 };
 
@@ -51,8 +51,8 @@ struct upstream_router {
     uv_timer_t tick;
     struct agent_link *links;
     struct revocations *revoked;
-    uint64_t handle_last, message_last;
-    struct answer_queue waiting;
+    uint64_t handle_last;
+    struct fair_queue_pool waiting;
     struct upstream_request renewal;
     struct buffer encoded;
     struct arena decoded;
@@ -76,33 +76,19 @@ static struct router_time now_of(const struct upstream_router *g)
 
 /* ---- To agents ---- */
 
-static struct link *link_of(const struct upstream_router *g, uint64_t handle)
+static struct fair_queue *queue_of(const struct upstream_router *g, uint64_t handle)
 {
-    const struct agent_link *a;
+    struct agent_link *a;
     HASH_FIND(hh, g->links, &handle, sizeof handle, a);
-    return a == NULL ? NULL : a->link;
-}
-
-static bool link_ready(void *data, uint64_t handle, bool overtaken)
-{
-    const struct link *l = link_of(data, handle);
-    (void)overtaken;
-    return l != NULL && link_queued_bytes(l) <= LINK_QUEUED_BYTES_MAX;
-}
-
-static bool link_write(void *data, uint64_t handle, struct bytes encoded)
-{
-    return status_is_ok(link_send(link_of(data, handle), &encoded, 1));
+    return a == NULL ? NULL : &a->queue;
 }
 
 static void on_tick(uv_timer_t *timer);
 
-/* Nothing says when a link has written its queue, so waiting messages need a quick timer. */
 static void tick_arm(struct upstream_router *g)
 {
-    const uint64_t ms = g->waiting.bytes > 0                      ? 1
-                        : router_is_hurried(g->router, now_of(g)) ? ROUTER_QUICK_TICK_MS
-                                                                  : ROUTER_TICK_MS;
+    const uint64_t ms =
+        router_is_hurried(g->router, now_of(g)) ? ROUTER_QUICK_TICK_MS : ROUTER_TICK_MS;
     if (!g->closing && uv_timer_get_repeat(&g->tick) != ms) {
         CHECK(uv_timer_start(&g->tick, on_tick, ms, ms) == 0);
     }
@@ -111,18 +97,16 @@ static void tick_arm(struct upstream_router *g)
 static bool env_send(void *data, uint64_t handle, const char *function, const struct message *m)
 {
     struct upstream_router *g = data;
-    const struct answer_queue_lane lane = {
-        .connection = handle, .session = handle, .function = function};
+    struct fair_queue *o = queue_of(g, handle);
+    struct fair_queue_lane lane;
+    /* The messages of a request keep their order, also those without a function. */
+    const bool takes_turns =
+        call_lane_of(m, function, &lane) && (function[0] != '\0' || lane.holder == CALL_BY_REQUEST);
     g->encoded.size = 0;
-    bool sent = link_of(g, handle) != NULL && status_is_ok(message_encode(m, &g->encoded));
+    bool sent = o != NULL && status_is_ok(message_encode(m, &g->encoded));
     const struct bytes encoded = bytes_of(g->encoded.data, g->encoded.size);
-    if (sent && (function[0] == '\0' ||
-                 (!answer_queue_waits(&g->waiting, handle, 0) && link_ready(g, handle, false)))) {
-        sent = link_write(g, handle, encoded);
-    } else if (sent) {
-        sent = status_is_ok(answer_queue_put(&g->waiting, &lane, ++g->message_last, encoded));
-        tick_arm(g);
-    }
+    sent = sent && status_is_ok(takes_turns ? fair_queue_send(o, &lane, encoded)
+                                            : link_send(o->link, &encoded, 1));
     if (g->encoded.capacity > ENCODED_BYTES_KEPT) {
         buffer_close(&g->encoded);
     }
@@ -131,13 +115,13 @@ static bool env_send(void *data, uint64_t handle, const char *function, const st
 
 static bool env_is_queued(void *data, uint64_t handle)
 {
-    return answer_queue_waits(&((struct upstream_router *)data)->waiting, handle, 0);
+    const struct fair_queue *o = queue_of(data, handle);
+    return o != NULL && fair_queue_holds(o, CALL_BY_INVOCATION);
 }
 
 static void on_tick(uv_timer_t *timer)
 {
     struct upstream_router *g = timer->data;
-    answer_queue_drain(&g->waiting, &(struct answer_queue_sink){g, link_ready, link_write});
     router_tick(g->router, now_of(g));
     tick_arm(g);
 }
@@ -182,6 +166,7 @@ static void on_open(void *data, struct link *l)
     *a = (struct agent_link){.handle = ++g->handle_last, .link = l};
     HASH_ADD(hh, g->links, handle, sizeof a->handle, a);
     link_set_data(l, a);
+    fair_queue_init(&a->queue, &g->waiting, l);
     const struct message hello = {.type = MESSAGE_HELLO,
                                   .hello = {.version_min = version_own.min,
                                             .version_max = version_own.max,
@@ -208,6 +193,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         router_link_receive(g->router, now_of(g), a->handle, &m);
     } else if (m.type == MESSAGE_HELLO) {
         a->open = true;
+        a->queue.takes_pieces = m.hello.version_max >= FAIR_QUEUE_PIECES_VERSION;
         router_link_open(g->router, now_of(g), a->handle, link_peer(l), m.hello.boot);
         router_link_receive(g->router, now_of(g), a->handle, &m);
     }
@@ -219,7 +205,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     struct upstream_router *g = data;
     struct agent_link *a = link_data(l);
     HASH_DEL(g->links, a);
-    answer_queue_forget(&g->waiting, a->handle, a->handle);
+    fair_queue_close(&a->queue);
     if (!g->closing) {
         LOG_INFO("agent connection closed", LOG_STR("node", link_peer(l)->name.text),
                  LOG_STR("why", reason));

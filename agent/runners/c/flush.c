@@ -10,7 +10,7 @@ enum { WAIT_MS_MAX = 1000 };
 /* Under the lock. */
 static void news_take(struct skep_call_state *s, struct channel_news news)
 {
-    (void)item_flow_credit(&s->flow, news.until);
+    (void)item_flow_allow(&s->flow, news.until);
     s->unread = s->unread || news.ended;
     if (news.canceled) {
         atomic_store(&s->canceled, true);

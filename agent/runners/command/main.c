@@ -183,7 +183,7 @@ static void on_credit(struct runner *r, const struct runner_frame *frame)
 {
     struct job *j = job_find(r, frame->id);
     if (j != NULL) {
-        (void)item_flow_credit(&j->flow, frame->arg);
+        (void)item_flow_allow(&j->flow, frame->arg);
     }
 }
 

@@ -435,7 +435,8 @@ int main(int argc, char **argv)
     signals_open(&waiting);
     deployer_init(&r.deployer);
     frame_send(&r, &(struct runner_frame){.type = RUNNER_READY,
-                                          .status = RUNNER_HAS_ITEMS | RUNNER_HAS_UPLOADS,
+                                          .status = RUNNER_HAS_ITEMS | RUNNER_HAS_UPLOADS |
+                                                    RUNNER_HAS_EXTRA,
                                           .id = RUNNER_VERSION,
                                           .arg = CALLS_MAX});
     serve(&r, &waiting);

@@ -188,6 +188,9 @@ static void note_refusal(struct relays *all, struct relay *r)
 static void tunnel_drained(struct relays *all, struct relay *r)
 {
     r->input.size = r->written = 0;
+    if (r->input.capacity > 2 * ITEM_WINDOW_BYTES) { /* The window may shrink again. */
+        buffer_close(&r->input);
+    }
     if (r->input_ended) {
         (void)shutdown(r->fd, SHUT_WR);
     } else if (item_flow_consume(&r->received, r->received.offset)) {
@@ -354,6 +357,7 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
 
 static void item_take(struct relays *all, struct relay *r, const struct runner_frame *item)
 {
+    (void)item_flow_extend(&r->received, STREAM_WINDOW_EXTRA_MAX); /* The agent has the budget. */
     if ((r->response.state != HTTP_RESPONSE_TUNNEL && !r->body.asked) ||
         !item_flow_take(&r->received, item->arg, item->data.size)) {
         fail(all, r, STATUS_INVALID, "the client's data arrived out of order");
@@ -606,7 +610,7 @@ void relays_take(struct relays *all, const struct runner_frame *frame)
         fail(all, r, STATUS_CANCELED, "canceled");
     } else if (frame->type == RUNNER_ITEM) {
         item_take(all, r, frame);
-    } else if (item_flow_credit(&r->sent, frame->arg)) {
+    } else if (item_flow_allow(&r->sent, frame->arg)) {
         output_read(all, r);
     }
 }

@@ -3,6 +3,7 @@
 #ifndef SCHEDULER_CORE_BASE_CORE_INTERNAL_H
 #define SCHEDULER_CORE_BASE_CORE_INTERNAL_H
 
+#include "common/stream_window.h"
 #include "scheduler/core/access/access_notes.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/gate.h"
@@ -186,6 +187,7 @@ struct core {
     struct snapshot_order_sent *snapshot_orders;
     uint32_t snapshot_orders_open;
     uint64_t snapshot_orders_last;
+    struct window_budget windows; /* of the streams that are relayed */
 };
 
 struct peer *peer_find(const struct core *c, uint64_t handle);

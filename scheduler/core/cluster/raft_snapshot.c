@@ -3,6 +3,7 @@
 #include "proto/codec.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/function_sync.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
@@ -180,5 +181,6 @@ bool core_payload_named(const struct core *c, const struct digest *payload)
 const char *core_invocation_function(const struct core *c, struct id128 invocation)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    return j == NULL ? "" : j->function->name;
+    const struct attempt *call = j == NULL ? attempt_find(c, invocation) : NULL;
+    return j != NULL ? j->function->name : call != NULL ? call->function->name : "";
 }

@@ -66,6 +66,7 @@ void attempt_free(struct core *c, struct attempt *a)
     }
     attempt_part_from_peer(c, a);
     output_queue_leave(c, a->output);
+    stream_close(&a->stream);
     HASH_DEL(c->attempts, a);
     mem_free(a->payload);
     mem_free(a);

@@ -38,7 +38,7 @@ static struct former_call **made_by(struct peer *p)
     return p->who.role == ROLE_AGENT ? &p->former_made : &p->former;
 }
 
-bool former_calls_keep(struct core *c, struct core_time now, const struct attempt *a)
+bool former_calls_keep(struct core *c, struct core_time now, struct attempt *a)
 {
     const struct node *n = a->instance->node;
     if (!n->answers_former || n->peer == 0) {
@@ -66,6 +66,7 @@ bool former_calls_keep(struct core *c, struct core_time now, const struct attemp
                               .queue_us = a->sent_us - a->arrived_us,
                               .cold = a->cold,
                               .stream = a->stream};
+    a->stream.output_window.extra = a->stream.input_window.extra = 0; /* The copy has them. */
     memcpy(k->function, a->function->name, sizeof k->function);
     HASH_ADD(hh, c->former->by_id, id, sizeof k->id, k);
     wheel_add(&c->former->deadlines, &k->deadline, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
@@ -83,6 +84,7 @@ static void call_free(struct core *c, struct former_call *k)
     DL_DELETE2(k->agent->former, k, agent_prev, agent_next);
     wheel_remove(&k->deadline);
     HASH_DEL(c->former->by_id, k);
+    stream_close(&k->stream);
     mem_free(k);
 }
 

@@ -20,7 +20,7 @@ enum { FORMER_CALLS_LEADERLESS_MS = 10 * 1000 };
 
 /* Copies what the answer to a running call needs. False: its agent would not send the result here,
  * or there is no memory. */
-bool former_calls_keep(struct core *c, struct core_time now, const struct attempt *a);
+bool former_calls_keep(struct core *c, struct core_time now, struct attempt *a);
 /* Answers the call that the result belongs to, if it is kept here. */
 void former_calls_result(struct core *c, uint64_t peer, const struct result *r);
 /* False: the call is not kept here. */

@@ -1,5 +1,6 @@
 #include "scheduler/core/invocations/streams.h"
 
+#include "common/namespace_hash.h"
 #include "common/runner/http_head.h"
 #include "common/runner/upload.h"
 #include "proto/item_credit.h"
@@ -124,19 +125,26 @@ static void input_pass(struct core *c, struct core_time now, const struct stream
     c->env.send(c->env.data, r->agent, &m);
 }
 
-static void credit_pass(struct core *c, const struct stream_route *r, bool of_agent,
-                        const struct credit *k)
+static void credit_pass(struct core *c, struct core_time now, const struct stream_route *r,
+                        bool of_agent, const struct credit *k)
 {
     struct item_flow *flow = of_agent ? &r->stream->input : &r->stream->output;
     const bool asks = of_agent && r->stream->body_follows && !r->stream->body_asked &&
                       upload_is_asked(flow, k->until);
     r->stream->body_asked |= asks;
     if (asks || item_credit_relay(flow, k->until)) {
+        const uint32_t extra =
+            item_credit_extra(flow, of_agent ? &r->stream->input_window : &r->stream->output_window,
+                              (struct window_request){.budget = &c->windows,
+                                                      .space = namespace_hash(r->function),
+                                                      .extra_max = k->extra,
+                                                      .now_ms = now.mono_us / 1000});
         const struct message m = {.type = MESSAGE_CREDIT,
                                   .request = of_agent ? r->request : 0,
                                   .credit = {.invocation = k->invocation,
                                              .attempt = r->attempt,
-                                             .until = item_flow_until(flow)}};
+                                             .until = item_flow_until(flow),
+                                             .extra = extra}};
         c->env.send(c->env.data, of_agent ? r->caller : r->agent, &m);
     }
 }
@@ -152,7 +160,7 @@ void streams_receive(struct core *c, struct core_time now, uint64_t peer, const 
     if (!of_agent && peer != r.caller) {
         c->stats.messages_refused++;
     } else if (m->type == MESSAGE_CREDIT) {
-        credit_pass(c, &r, of_agent, &m->credit);
+        credit_pass(c, now, &r, of_agent, &m->credit);
     } else if (of_agent) {
         output_pass(c, now, &r, &m->items);
     } else {

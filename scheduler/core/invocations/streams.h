@@ -24,6 +24,7 @@ struct stream_state {
     uint32_t http_status; /* of the response to an HTTP request; 0: not known yet */
     bool lasts;           /* the function's timeout does not apply: connections.h */
     struct item_flow output, input;
+    struct stream_window output_window, input_window;
     bool body_follows, body_asked; /* of an upload */
     uint64_t body_us;              /* when its last item was passed on; 0: not yet */
     /* since when its caller may not call (open_work.h); 0: the caller may */
@@ -55,6 +56,13 @@ static inline bool stream_awaits_body(const struct stream_state *s)
 static inline bool stream_is_committed(const struct stream_state *s)
 {
     return stream_has_begun(s) || s->body_asked;
+}
+
+/* Returns the windows to their budget. */
+static inline void stream_close(struct stream_state *s)
+{
+    stream_window_close(&s->output_window);
+    stream_window_close(&s->input_window);
 }
 
 /* Takes items or credit, from the call's agent or from its caller; ignores those of others. */

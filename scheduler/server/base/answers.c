@@ -1,11 +1,11 @@
 #include "scheduler/server/base/answers.h"
 
 #include "common/memory_limit.h"
+#include "proto/call_lane.h"
 #include "proto/log_cursor.h"
 
 enum {
-    SMALL_BYTES = 4096, /* such an answer does not wait for the turn of other lanes */
-    SEND_QUEUES = 8,    /* the answer queue's bound, in units of limits.send_queue */
+    SEND_QUEUES = 8, /* the bound of all fair queues, in units of limits.send_queue */
     MEMORY_PART = 8,
 };
 
@@ -16,31 +16,25 @@ void answers_init(struct server *s)
     if (memory / MEMORY_PART < max) {
         max = memory / MEMORY_PART;
     }
-    s->answers = (struct answer_queue){.bytes_max = max > queue ? max : queue};
+    s->answers = (struct fair_queue_pool){.bytes_max = max > queue ? max : queue};
 }
 
-static uint64_t connection_of(const struct session *p)
+static struct fair_queue *queue_of(const struct session *p)
 {
-    return p->carrier != NULL ? p->carrier->handle : p->handle;
+    return p->carrier != NULL ? &p->carrier->queue : (struct fair_queue *)(uintptr_t)&p->queue;
 }
 
-static struct answer_queue_lane lane_of(const struct session *p, enum message_type type,
-                                        const char *function)
+/* The holders below are those of proto/call_lane.h. */
+static uint64_t holder_of(const struct session *p)
 {
-    return (struct answer_queue_lane){.connection = connection_of(p),
-                                      .session = p->handle,
-                                      .type = type,
-                                      .function = function != NULL ? function : ""};
+    return p->handle + CALL_BY_TYPE;
 }
 
-/* A call's items wait in the lane of its reply. All else shares one lane, which keeps the messages
- * of a log in order. */
-static struct answer_queue_lane lane_for(const struct session *p, const struct message *m)
+static struct fair_queue_lane lane_of(const struct session *p, enum message_type kind,
+                                      const char *function, uint64_t request)
 {
-    return m->type == MESSAGE_CALL_REPLY ? lane_of(p, m->type, m->call_reply.function)
-           : m->type == MESSAGE_ITEMS    ? lane_of(p, MESSAGE_CALL_REPLY, m->items.function)
-           : m->type == MESSAGE_OUTCOME  ? lane_of(p, m->type, m->outcome.function)
-                                         : lane_of(p, MESSAGE_NONE, "");
+    return (struct fair_queue_lane){
+        .function = function, .holder = holder_of(p), .call = request, .kind = kind};
 }
 
 /* Items for an agent. They answer no request. */
@@ -49,22 +43,35 @@ static bool is_input(const struct message *m)
     return m->type == MESSAGE_ITEMS && m->request == 0;
 }
 
-static bool is_short(const struct server *s, const struct link *l)
+static const char *function_of(const struct server *s, const struct message *m)
 {
-    return link_queued_bytes(l) <= s->config->send_queue_bytes / 8;
+    return m->type == MESSAGE_ITEMS    ? m->items.function
+           : m->type == MESSAGE_INVOKE ? core_invocation_function(s->core, m->invoke.invocation)
+                                       : NULL;
 }
 
-static bool goes_at_once(const struct server *s, const struct session *to,
-                         const struct answer_queue_lane *lane)
+/* False: the message takes no turns. A call's items count with its reply. */
+static bool lane_find(const struct server *s, const struct session *to, const struct message *m,
+                      struct fair_queue_lane *out)
 {
-    if (to->carrier == NULL && lane->type == MESSAGE_NONE) {
-        return true; /* The user has the rest of the link's queue for these. */
+    if (m->type == MESSAGE_CALL_REPLY) {
+        *out = lane_of(to, m->type, m->call_reply.function, m->request);
+    } else if (m->type == MESSAGE_ITEMS && !is_input(m)) {
+        *out = lane_of(to, MESSAGE_CALL_REPLY, m->items.function, m->request);
+    } else if (m->type == MESSAGE_OUTCOME) {
+        *out = lane_of(to, m->type, m->outcome.function, m->request);
+    } else if (to->carrier != NULL) { /* A user with a connection has its queue for these. */
+        *out = lane_of(to, MESSAGE_NONE, NULL, m->request);
+    } else if (to->who.role != ROLE_AGENT) {
+        return false;
+    } else if (m->type == MESSAGE_CHUNK_DATA) {
+        *out = lane_of(to, m->type, NULL, 0);
+    } else if (m->type == MESSAGE_INVOKE && s->encode.size <= FAIR_QUEUE_SMALL_BYTES) {
+        return false; /* It keeps its place among the leader's other commands. */
+    } else {
+        return call_lane_of(m, function_of(s, m), out);
     }
-    if (!answer_queue_waits(&s->answers, lane->connection, 0) && is_short(s, to->link)) {
-        return true;
-    }
-    return s->encode.size <= SMALL_BYTES && answer_queue_lane_bytes(&s->answers, lane) == 0 &&
-           link_queued_bytes(to->link) <= s->config->send_queue_bytes / 2;
+    return true;
 }
 
 static struct bytes encoded(const struct server *s)
@@ -86,13 +93,16 @@ static struct status log_skip(struct server *s, const struct message *m, bool ov
     return encode_again(s, &skipped);
 }
 
-/* Puts a short error in place of an answer that the answer queue does not take. */
-static struct status answer_drop(struct server *s, const struct answer_queue_lane *lane,
-                                 const struct message *m)
+/* Puts a short error in place of an answer that the fair queue does not take. */
+static struct status answer_drop(struct server *s, struct fair_queue *q,
+                                 const struct fair_queue_lane *lane, const struct message *m)
 {
     enum { TINY_BYTES = 128 }; /* the error is no shorter */
     if (m->type == MESSAGE_LOG_DATA) {
-        return log_skip(s, m, answer_queue_lane_bytes(&s->answers, lane) > 0);
+        return log_skip(s, m, fair_queue_account_bytes(q, lane) > 0);
+    }
+    if (m->type == MESSAGE_CANCEL) { /* It must not overtake its invoke. */
+        (void)fair_queue_flush(q);
     }
     if (is_input(m)) { /* The agent ends a stream at a message without items. */
         struct message gap = *m;
@@ -118,62 +128,55 @@ static struct status answer_drop(struct server *s, const struct answer_queue_lan
 
 struct status answers_send(struct server *s, struct session *to, const struct message *m)
 {
-    const struct answer_queue_lane lane = lane_for(to, m);
-    if (!goes_at_once(s, to, &lane)) {
+    struct fair_queue *q = queue_of(to);
+    struct fair_queue_lane lane;
+    if (lane_find(s, to, m, &lane)) {
         if (m->type == MESSAGE_LOG_DATA &&
-            answer_queue_lane_bytes(&s->answers, &lane) > s->config->send_queue_bytes / 2) {
+            fair_queue_account_bytes(q, &lane) > s->config->send_queue_bytes / 2) {
             TRY(log_skip(s, m, false));
         }
-        const uint64_t key = is_input(m) ? m->items.invocation.low : m->request;
-        if (status_is_ok(answer_queue_put(&s->answers, &lane, key, encoded(s)))) {
-            return status_ok();
+        const struct status sent = fair_queue_send(q, &lane, encoded(s));
+        if (sent.code != STATUS_LIMIT && sent.code != STATUS_NOMEM) {
+            return sent;
         }
-        TRY(answer_drop(s, &lane, m));
+        TRY(answer_drop(s, q, &lane, m));
+    } else if (to->stopping && m->type == MESSAGE_REPLY) {
+        /* The answer to its heartbeat tells the agent that it has every invoke. */
+        return fair_queue_send_last(q, encoded(s));
     }
     const struct bytes part = encoded(s);
     return link_send(to->link, &part, 1);
 }
 
-/* Invokes may keep three quarters of an agent's link queued, so that it is never short. */
-static bool sink_ready(void *data, uint64_t connection, bool overtaken)
+void answers_cancel(const struct session *p, uint64_t request)
 {
-    const struct server *s = data;
-    const struct link *l = session_find(s, connection)->link;
-    return overtaken ? link_queued_bytes(l) <= s->config->send_queue_bytes / 4 * 3 : is_short(s, l);
+    fair_queue_cancel(queue_of(p), holder_of(p), request);
 }
 
-static bool sink_send(void *data, uint64_t connection, struct bytes answer)
+bool answers_wait(const struct session *p)
 {
-    struct link *l = session_find(data, connection)->link;
-    const bool empty = link_queued_bytes(l) == 0;
-    const struct status sent = link_send(l, &answer, 1);
-    if (sent.code == STATUS_LIMIT && empty) {
-        link_close(l, false, "an answer is larger than a frame");
-    }
-    return status_is_ok(sent);
+    return fair_queue_holds(queue_of(p), holder_of(p));
 }
 
-void answers_tick(struct server *s)
+uint64_t answers_queued_bytes(const struct session *p)
 {
-    const struct answer_queue_sink sink = {.data = s, .ready = sink_ready, .send = sink_send};
-    answer_queue_drain(&s->answers, &sink);
+    return fair_queue_queued_bytes(queue_of(p));
 }
 
-bool answers_wait(const struct server *s, const struct session *p)
+uint64_t answers_stream_bytes(const struct session *p)
 {
-    return answer_queue_waits(&s->answers, connection_of(p), p->handle);
-}
-
-uint64_t answers_stream_bytes(const struct server *s, const struct session *p)
-{
-    const struct answer_queue_lane lane = lane_of(p, MESSAGE_NONE, "");
+    const struct fair_queue_lane lane = lane_of(p, MESSAGE_NONE, NULL, 0);
     return p->carrier == NULL ? link_queued_bytes(p->link)
-                              : answer_queue_lane_bytes(&s->answers, &lane);
+                              : fair_queue_account_bytes(queue_of(p), &lane);
 }
 
-void answers_session_closed(struct server *s, const struct session *p)
+void answers_session_closed(struct session *p)
 {
-    answer_queue_forget(&s->answers, connection_of(p), p->handle);
+    if (p->carrier != NULL) {
+        fair_queue_forget(queue_of(p), holder_of(p));
+    } else {
+        fair_queue_close(&p->queue);
+    }
 }
 
 bool answers_congested(void *server, uint64_t peer, const char *function)
@@ -183,17 +186,16 @@ bool answers_congested(void *server, uint64_t peer, const char *function)
     if (p == NULL) {
         return false;
     }
-    const struct answer_queue_lane lane = lane_of(p, MESSAGE_CALL_REPLY, function);
-    return answer_queue_congested(&s->answers, &lane);
+    const struct fair_queue_lane lane = lane_of(p, MESSAGE_CALL_REPLY, function, 0);
+    return fair_queue_is_congested(queue_of(p), &lane);
 }
 
 uint64_t answers_outcome_bytes(void *server, uint64_t peer, const char *function)
 {
-    const struct server *s = server;
-    const struct session *p = session_find(s, peer);
+    const struct session *p = session_find(server, peer);
     if (p == NULL) {
         return 0;
     }
-    const struct answer_queue_lane lane = lane_of(p, MESSAGE_OUTCOME, function);
-    return answer_queue_lane_bytes(&s->answers, &lane);
+    const struct fair_queue_lane lane = lane_of(p, MESSAGE_OUTCOME, function, 0);
+    return fair_queue_account_bytes(queue_of(p), &lane);
 }

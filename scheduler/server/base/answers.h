@@ -1,12 +1,9 @@
-/* Answers to users, over connections that may be slower than the cluster's work.
+/* Messages to users and agents, over connections that may be slower than the cluster's work.
  *
- *     an answer -> the link's queue, while that is short
- *               -> else the answer queue -> the link's queue, in turns
- *               -> at the answer queue's bound, a short error in its place
- *
- * The link's queue stays short because it cannot be reordered, and skep-web's link carries all
- * tokens. Long before the bound, the core starts no more calls of that caller, and no more outputs
- * are read from disk for that caller.
+ * Outputs, inputs and chunks take turns in the connection's fair queue (common/net/fair_queue.h),
+ * and so do all answers to the tokens that share skep-web's link. At the fair queue's bound, a
+ * short error takes an answer's place. Long before that, the core starts no more calls of that
+ * caller, and no more outputs are read from disk for that caller.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_BASE_ANSWERS_H
@@ -14,17 +11,19 @@
 
 #include "scheduler/server/base/server_internal.h"
 
-/* Sizes the answer queue by limits.send_queue and by the memory of the process. */
+/* Sizes the fair queues by limits.send_queue and by the memory of the process. */
 void answers_init(struct server *s);
 /* Sends or keeps m, which lies encoded in s->encode. Errors of link_send and message_encode. */
 NODISCARD struct status answers_send(struct server *s, struct session *to, const struct message *m);
-/* Moves answers from the answer queue to the links that have drained. */
-void answers_tick(struct server *s);
-/* Whether the answer queue has an answer for the session. */
-bool answers_wait(const struct server *s, const struct session *p);
+/* Drops the waiting answers to a request. */
+void answers_cancel(const struct session *p, uint64_t request);
+/* Whether an answer for the session waits for its turn. */
+bool answers_wait(const struct session *p);
+/* How many bytes wait for the session's connection. */
+uint64_t answers_queued_bytes(const struct session *p);
 /* How many bytes wait ahead of the next message of a stream to the session. */
-uint64_t answers_stream_bytes(const struct server *s, const struct session *p);
-void answers_session_closed(struct server *s, const struct session *p);
+uint64_t answers_stream_bytes(const struct session *p);
+void answers_session_closed(struct session *p);
 
 /* For core_env.congested and payloads_env.outcomes_queued. */
 bool answers_congested(void *server, uint64_t peer, const char *function);

@@ -9,7 +9,7 @@
 #include "common/hash.h"
 #include "common/manifest/release.h"
 #include "common/metrics.h"
-#include "common/net/link.h"
+#include "common/net/fair_queue.h"
 #include "common/net/revocations.h"
 #include "common/net/tls.h"
 #include "common/seal/payload_name.h"
@@ -22,7 +22,6 @@
 #include "scheduler/core/core.h"
 #include "scheduler/replica/log_origin.h"
 #include "scheduler/replica/replica.h"
-#include "scheduler/server/base/answer_queue.h"
 #include "scheduler/server/base/log_reserve.h"
 #include "scheduler/server/deploy/chunk_collector.h"
 #include "scheduler/server/deploy/chunk_tasks.h"
@@ -67,6 +66,7 @@ struct session_agent {
 struct session {
     uint64_t handle;
     struct link *link;
+    struct fair_queue queue; /* unused with a carrier */
     uint64_t opened_us;
     struct identity who; /* who asks: the link's peer, or the token that skep-web has forwarded */
     struct session *carrier; /* of a token: skep-web's session, whose link it shares; else NULL */
@@ -77,6 +77,7 @@ struct session {
     UT_hash_handle by_token;
     struct outbound *outbound; /* when this scheduler dialled it */
     bool hello;
+    bool stopping;                              /* an agent, by its last heartbeat */
     struct version_range speaks;                /* the versions of its hello */
     char build[BUILD_VERSION_BYTES];            /* and its version of Skep */
     char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* that a scheduler or a forward has named */
@@ -242,7 +243,7 @@ struct server {
     struct save_job *saves; /* save_jobs.h */
     struct arena decode;    /* reset for each message */
     struct buffer encode;
-    struct answer_queue answers; /* see answers.h */
+    struct fair_queue_pool answers; /* see answers.h */
     uint64_t answers_dropped;
     uv_timer_t tick, maintenance;
     uint64_t renewed_check_us;

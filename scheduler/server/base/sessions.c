@@ -17,17 +17,7 @@ static void send_as_is(struct server *s, struct session *to, const struct messag
 {
     s->encode.size = 0;
     struct status encoded = message_encode(m, &s->encode);
-    /* The outputs that functions ask for, and their input items, must not overflow their agent's
-     * link. */
-    const bool waits =
-        m->type == MESSAGE_CALL_REPLY || m->type == MESSAGE_OUTCOME || m->type == MESSAGE_ITEMS;
-    if (status_is_ok(encoded) && (to->who.role == ROLE_USER || waits)) {
-        encoded = answers_send(s, to, m);
-    } else if (status_is_ok(encoded)) {
-        const struct bytes part = bytes_of(s->encode.data, s->encode.size);
-        encoded = link_send(to->link, &part, 1);
-        answer_queue_overtaken(&s->answers, to->handle, part.size);
-    }
+    encoded = status_is_ok(encoded) ? answers_send(s, to, m) : encoded;
     /* A builder's request times out instead: the link carries the node's other work. */
     if (!status_is_ok(encoded) && encoded.code != STATUS_UNAVAILABLE &&
         m->type != MESSAGE_BUILDER_MESSAGE) {

@@ -105,11 +105,45 @@ static void wrong_headers_are_refused(void **state)
     (void)state;
     assert_int_equal(read_header(5, FRAME_DATA, 0, 0, 1), STATUS_OK);
     assert_int_equal(read_header(5, 0, 0, 0, 1), STATUS_INVALID);
-    assert_int_equal(read_header(5, FRAME_FAULT_STOP + 1, 0, 0, 1), STATUS_INVALID);
+    assert_int_equal(read_header(5, FRAME_LAST_PIECE + 1, 0, 0, 1), STATUS_INVALID);
     assert_int_equal(read_header(5, FRAME_DATA, 1, 0, 1), STATUS_INVALID);
     assert_int_equal(read_header(5, FRAME_DATA, 0, 1, 1), STATUS_INVALID);
     assert_int_equal(read_header(5, FRAME_DATA, 0, 0, 0), STATUS_CORRUPT);
     assert_int_equal(read_header(5, FRAME_DATA, 0, 0, 2), STATUS_CORRUPT);
+}
+
+/* Feeds one frame of so many bytes of `letter`. */
+static enum status_code feed(struct frame_reader *r, enum frame_kind kind, char letter,
+                             uint32_t size, struct frame *out)
+{
+    static uint8_t wire[FRAME_HEADER_BYTES + PAYLOAD_MAX];
+    bool got;
+    frame_header_encode(wire, kind, size, r->sequence + 1);
+    memset(wire + FRAME_HEADER_BYTES, letter, size);
+    frame_reader_feed(r, bytes_of(wire, FRAME_HEADER_BYTES + size));
+    const struct status s = frame_reader_next(r, out, &got, NULL);
+    out->kind = got ? out->kind : FRAME_PIECE;
+    return s.code;
+}
+
+static void pieces_are_joined_up_to_the_limit_of_a_frame(void **state)
+{
+    (void)state;
+    struct frame_reader r;
+    struct frame f;
+    frame_reader_init(&r, PAYLOAD_MAX);
+    for (unsigned round = 0; round < 2; round++) {
+        assert_int_equal(feed(&r, FRAME_PIECE, 'a', PAYLOAD_MAX - 1, &f), STATUS_OK);
+        assert_int_equal(f.kind, FRAME_PIECE);
+        assert_int_equal(feed(&r, FRAME_DATA, 'x', 1, &f), STATUS_OK);
+        assert_true(f.kind == FRAME_DATA && f.payload.size == 1 && f.payload.data[0] == 'x');
+        assert_int_equal(feed(&r, FRAME_LAST_PIECE, 'b', 1, &f), STATUS_OK);
+        assert_true(f.kind == FRAME_DATA && f.payload.size == PAYLOAD_MAX);
+        assert_memory_equal(f.payload.data + PAYLOAD_MAX - 2, "ab", 2);
+    }
+    assert_int_equal(feed(&r, FRAME_PIECE, 'a', PAYLOAD_MAX, &f), STATUS_OK);
+    assert_int_equal(feed(&r, FRAME_PIECE, 'a', 1, &f), STATUS_LIMIT);
+    frame_reader_close(&r);
 }
 
 static void the_length_limit_is_exact(void **state)
@@ -162,6 +196,7 @@ int main(void)
         cmocka_unit_test(the_header_has_its_golden_bytes),
         cmocka_unit_test(frames_are_read_from_pieces_of_any_size),
         cmocka_unit_test(wrong_headers_are_refused),
+        cmocka_unit_test(pieces_are_joined_up_to_the_limit_of_a_frame),
         cmocka_unit_test(the_length_limit_is_exact),
         cmocka_unit_test(an_announced_length_takes_no_memory),
         cmocka_unit_test(reading_survives_oom),

@@ -221,7 +221,8 @@ static void stream_events(struct world *w, uint8_t what, uint8_t arg, uint8_t wh
                                 .offset = *offset + (arg == 255),
                                 .items = &item,
                                 .items_count = 1};
-    const struct credit credit = {items.invocation, items.attempt, *offset + ITEM_WINDOW_BYTES};
+    const struct credit credit = {items.invocation, items.attempt, *offset + ITEM_WINDOW_BYTES,
+                                  what * 20000u};
     if (what % 8 < 2) {
         *offset += item_cost(item.data.size);
     }
@@ -291,8 +292,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct world w = {.now_us = 1000};
     const struct agent_core_config config = {.cpu_millis = CPU, .memory_bytes = MEMORY};
-    const struct agent_env env = {&w,   env_send, env_start, env_stop, env_invoke, env_cancel, NULL,
-                                  NULL, env_lead, NULL,      NULL,     NULL,       env_stream};
+    const struct agent_env env = {&w,         env_send,   NULL, env_start, env_stop,
+                                  env_invoke, env_cancel, NULL, NULL,      env_lead,
+                                  NULL,       NULL,       NULL, env_stream};
     CHECK(status_is_ok(agent_core_new(&w.core, &config, &env)));
     for (size_t i = 0; i + 2 < size; i += 3) {
         uint8_t what = data[i] >> 2;

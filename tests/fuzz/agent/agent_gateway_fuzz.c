@@ -257,7 +257,8 @@ static void step_input(struct world *w, uint8_t a, uint8_t b)
 /* With an even b, the runner gives it. */
 static void step_credit(struct world *w, uint8_t a, uint8_t b)
 {
-    const struct credit k = {id_of(a % CALLS), 1, ITEM_WINDOW_BYTES + b * UINT64_C(1000)};
+    const struct credit k = {id_of(a % CALLS), 1, ITEM_WINDOW_BYTES + b * UINT64_C(1000),
+                             a * 20000u};
     if (b % 2 == 0) {
         agent_core_credit(w->core, w->now_us, &k);
     } else {

@@ -152,7 +152,7 @@ static void a_full_connection_delays_but_loses_nothing(void **state)
     result_of(r, 2, STATUS_OK, "b");
     r->send_fails = false;
     recording_expect(r, "");
-    tick_at(r, agent_core_next_us(r->core));
+    agent_core_writable(r->core, r->now_us);
     recording_expect(r, "send 1 result v1.1 term=5 OK a\nsend 1 result v2.1 term=5 OK b\n");
 }
 

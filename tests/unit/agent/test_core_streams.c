@@ -126,7 +126,7 @@ static void a_result_waits_behind_its_own_items_only(void **state)
     tick_at(r, r->now_us + 10000);
     recording_expect(r, "send 1 result v2.1 OK other\n");
     r->items_fail = false;
-    tick_at(r, agent_core_next_us(r->core));
+    agent_core_writable(r->core, r->now_us);
     recording_expect(r, "send 1 items v1 at 0 count=2\nsend 1 result v1.1 OK \n");
     assert_int_equal(agent_core_stats(r->core).results_held_bytes, 0);
 }
@@ -269,30 +269,51 @@ static void a_runner_cannot_answer_each_byte_with_a_credit(void **state)
     recording_expect(r, "send 1 credit v1 81920\nsend 1 credit v1 98304\n");
 }
 
-static void large_results_take_turns_with_items(void **state)
+static void refused_items_wait_for_the_connection_and_hold_up_no_result(void **state)
 {
-    enum { RESULTS = 12, RESULTS_A_TURN = 8 };
     static const uint8_t output[128 << 10];
     struct recording *r = *state;
     r->items_fail = true;
     item(r, 1, 0, 1);
-    for (unsigned n = 2; n < 2 + RESULTS; n++) {
-        invoke(r, n);
-        agent_core_result(r->core, r->now_us,
-                          &(struct result){.invocation = invocation_n(n),
-                                           .attempt = 1,
-                                           .message = "",
-                                           .output = bytes_of(output, sizeof output)});
-    }
-    tick_at(r, agent_core_next_us(r->core));
-    assert_int_equal(agent_core_stats(r->core).results_held, RESULTS - RESULTS_A_TURN);
-    invoke(r, 99);
-    result_of(r, 99, STATUS_OK, "small");
-    recording_expect(r, "send 1 result v99.1 OK small\n");
-    r->items_fail = false;
-    tick_at(r, agent_core_next_us(r->core));
-    assert_ptr_equal(strstr(r->text, "send 1 items v1 at 0 count=1\n"), r->text);
+    invoke(r, 2);
+    agent_core_result(r->core, r->now_us,
+                      &(struct result){.invocation = invocation_n(2),
+                                       .attempt = 1,
+                                       .message = "",
+                                       .output = bytes_of(output, sizeof output)});
     assert_int_equal(agent_core_stats(r->core).results_held, 0);
+    assert_true(agent_core_next_us(r->core) > r->now_us + 1000000); /* Nothing polls. */
+    recording_clear(r);
+    r->items_fail = false;
+    agent_core_writable(r->core, r->now_us);
+    recording_expect(r, "send 1 items v1 at 0 count=1\n");
+}
+
+/* The caller has consumed all, and offers that extra. Returns the offset at which items stop. */
+static uint64_t window_fill(struct recording *r, uint64_t offset, uint32_t extra, uint64_t until)
+{
+    agent_core_receive(r->core, r->now_us, 1,
+                       &(struct message){.type = MESSAGE_CREDIT,
+                                         .credit = {.invocation = invocation_n(1),
+                                                    .attempt = 1,
+                                                    .until = offset + ITEM_WINDOW_BYTES,
+                                                    .extra = extra}});
+    for (; offset < until; offset += FULL) {
+        recording_clear(r);
+        item(r, 1, offset, ITEM_DATA_MAX);
+        assert_non_null(strstr(r->text, "send 1 items"));
+    }
+    return offset;
+}
+
+static void a_runner_gets_no_more_extra_than_its_stream_has_earned(void **state)
+{
+    struct recording *r = *state;
+    uint64_t offset = window_fill(r, 0, 0, ITEM_WINDOW_BYTES);
+    offset = window_fill(r, offset, UINT32_MAX, 2 * offset + ITEM_WINDOW_BYTES);
+    recording_clear(r);
+    item(r, 1, offset, 1);
+    expect_broken(r, "sent without credit");
 }
 
 static void empty_items(struct recording *r, unsigned from, unsigned to)
@@ -389,7 +410,8 @@ int main(void)
         TEST(a_plain_call_takes_no_item),
         TEST(a_result_waits_behind_its_own_items_only),
         TEST(the_kill_after_an_overrun_waits_for_a_held_result),
-        TEST(large_results_take_turns_with_items),
+        TEST(refused_items_wait_for_the_connection_and_hold_up_no_result),
+        TEST(a_runner_gets_no_more_extra_than_its_stream_has_earned),
         TEST(a_flood_of_items_shares_messages_and_delays_no_other_stream),
         TEST(items_at_a_steady_rate_never_wait),
         TEST(a_stream_stays_with_the_former_leader),

@@ -50,6 +50,13 @@ void upstream_request_cancel(struct upstream_request *r)
     call = r == call ? NULL : call;
 }
 
+struct window_request upstream_request_window(const struct upstream_request *r)
+{
+    static struct window_budget budget;
+    assert_non_null(r->upstream);
+    return (struct window_request){.budget = &budget};
+}
+
 void upstream_request_tell(struct upstream_request *r, const struct message *m)
 {
     assert_ptr_equal(r, call);

@@ -18,6 +18,8 @@ static struct link {
     struct link_events events;
     void *data;
     uint64_t queued;
+    void (*on_sent)(void *data);
+    void *sent_data;
     unsigned items[2]; /* messages sent, by the number of their invocation */
 } leader;
 
@@ -37,6 +39,7 @@ struct status link_hub_open(struct link_hub **out, struct uv_loop_s *loop,
 void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data)
 {
     (void)hub;
+    leader.events.on_close(leader.events.data, &leader, status_of(STATUS_CANCELED), "closed");
     cb(data);
 }
 
@@ -95,6 +98,30 @@ struct status link_send(struct link *l, const struct bytes *parts, size_t count)
     }
     arena_close(&arena);
     return status_ok();
+}
+
+struct status link_send_piece(struct link *l, struct bytes piece, bool is_last)
+{
+    (void)is_last;
+    l->queued += piece.size;
+    return status_ok();
+}
+
+void link_on_sent(struct link *l, void (*fn)(void *data), void *data)
+{
+    l->on_sent = fn;
+    l->sent_data = data;
+}
+
+size_t link_backlog_bytes(struct link *l)
+{
+    (void)l;
+    return LINK_BACKLOG_BYTES_MAX;
+}
+
+bool link_is_open(const struct link *l)
+{
+    return l == &leader;
 }
 
 void link_close(struct link *l, bool flush, const char *reason)
@@ -225,22 +252,22 @@ static void input_waits_for_a_slow_link_and_namespaces_take_turns(void **state)
     input_send(tunnels, 1, 2);
     assert_int_equal(leader.items[1], 0);
 
-    /* A request passes the flood. It earns the items a turn, however busy the link stays. */
+    /* A request passes the flood. The items get their turns, however busy the link stays. */
     const unsigned before = leader.items[0];
     call(u, &upload, bytes_of(NULL, 0));
     assert_non_null(upload.to);
-    (void)uv_run(&loop, UV_RUN_ONCE);
+    leader.on_sent(leader.sent_data);
     assert_true(leader.items[0] > before);
 
     leader.queued = 0;
-    (void)uv_run(&loop, UV_RUN_ONCE);
+    leader.on_sent(leader.sent_data);
     assert_int_equal(leader.items[1], 2);
     assert_true(leader.items[0] < FLOOD);
 
     const unsigned sent = leader.items[0];
     upstream_request_cancel(&tunnels[0]);
     leader.queued = 0;
-    (void)uv_run(&loop, UV_RUN_ONCE);
+    leader.on_sent(leader.sent_data);
     assert_int_equal(leader.items[0], sent);
 
     upstream_request_cancel(&tunnels[1]);

@@ -6,7 +6,6 @@ skep_test(scheduler_access_rotation_test SOURCES access_rotation_test.c LINK sch
 skep_test(scheduler_access_owners_test SOURCES access_owners_test.c LINK scheduler_core skep_audit)
 skep_test(scheduler_sso_test SOURCES sso_test.c LINK scheduler_core)
 skep_test(scheduler_id_token_test SOURCES id_token_test.c LINK scheduler_sso)
-skep_test(scheduler_answer_queue_test SOURCES answer_queue_test.c LINK scheduler_answer_queue)
 skep_test(scheduler_log_stream_test SOURCES log_stream_test.c LINK scheduler_core)
 skep_test(scheduler_answer_table_test SOURCES answer_table_test.c LINK scheduler_core)
 

@@ -193,7 +193,7 @@ static void input_follows_the_first_item(void **state)
     expect(w, "u1 items 7 at 0\na1 items 0 at 0\nu1 credit 7 98432\n");
     w->full = true;
     item(w, 1, FULL, 100);
-    expect(w, "a1 items 0 at 32896\n"); /* It waits in the server's answer queue. */
+    expect(w, "a1 items 0 at 32896\n"); /* It waits in the server's fair queue. */
 }
 
 static void input_before_the_first_item_ends_the_call(void **state)
