@@ -13,8 +13,8 @@ enum {
     ROUTED_GATEWAYS_MAX = 32, /* that route; further gateways relay through the leader */
     ROUTE_INSTANCES_MAX = 64,
     ROUTED_NEWS_MS = 100, /* between two messages of the leader to a gateway */
-    /* that a call waits for the link between its gateway and its agent */
-    ROUTED_RESUME_MS = SILENCE_LONG_MS,
+    /* that an agent runs a call whose link has closed, or that it has adopted */
+    ROUTED_RESUME_MS = 15000,
     ROUTED_OFFLINE_MS_DEFAULT = 3600 * 1000,
     ROUTED_PERMITS_MAX = 64, /* in one request */
 };
