@@ -1,4 +1,5 @@
 /* Trees of invocations during canary releases. */
+#include "scheduler/core/scaling/release_groups.h"
 #include "tests/unit/scheduler/tree_kit.h"
 
 /* Deploys an application in which front calls leaf. */
@@ -102,6 +103,82 @@ static void a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_ca
     assert_non_null(attempt_on("child", 1));
 }
 
+/* The canary of leaf has lost its instance to the old side. The old leaf, the canary of front and a
+ * higher priority leave too little of the node for another leaf. */
+static void a_canary_root_runs_without_its_leaf(void)
+{
+    DEPLOY("leaf", 1, .memory = 200, .application = 1);
+    DEPLOY("front", 1, .calls = {{"leaf"}}, .application = 1, .functions = 2);
+    user_calls("front", NULL);
+    DEPLOY("leaf", 2, .memory = 200, .application = 2, .canary = true);
+    DEPLOY("front", 2, .memory = 400, .calls = {{"leaf"}}, .application = 2, .functions = 2,
+           .canary = true);
+    DEPLOY("other", .memory = 300, .min = 1, .priority = HIGH);
+    user_calls("front", "02");
+    calls(attempt_on("front", 1), "leaf");
+    finish(attempt_on("leaf", 1));
+    const struct function_state *leaf = function_state_find(w->core, "leaf");
+    assert_int_equal(leaf->side->ready, 1);
+    assert_int_equal(leaf->canary->instances, 0);
+    forget_lines(w);
+}
+
+static void a_free_slot_of_the_old_side_does_not_hide_a_deadlock_of_the_canary(void **state)
+{
+    (void)state;
+    a_canary_root_runs_without_its_leaf();
+    calls(attempt_on("front", 2), "leaf");
+    assert_true(said("deadlock: leaf cannot start"));
+}
+
+static void a_busy_old_side_does_not_hide_a_deadlock_of_a_spawned_canary(void **state)
+{
+    (void)state;
+    a_canary_root_runs_without_its_leaf();
+    user_calls("leaf", "01");
+    user_calls("leaf", "01"); /* The sides take turns to ask for an instance. */
+    (void)awaits(attempt_on("front", 2), "leaf", 0);
+    settle_for(2 * SETTLE_MS);
+    assert_true(said("deadlock: leaf cannot start"));
+}
+
+/* The parent keeps out the rest of the old side's minimum, but not the smaller canary. */
+static void a_canary_child_waits_for_work_that_ends(void **state)
+{
+    (void)state;
+    DEPLOY("other", .memory = 200, .priority = HIGH, .idle_ms = 1);
+    user_calls("other", NULL);
+    DEPLOY("leaf", 1, .memory = 350, .min = 2, .application = 1);
+    DEPLOY("front", 1, .memory = 400, .priority = HIGH, .calls = {{"leaf"}}, .application = 1,
+           .functions = 2);
+    user_calls("front", NULL);
+    DEPLOY("leaf", 2, .memory = 150, .min = 2, .application = 2, .canary = true);
+    DEPLOY("front", 1, .memory = 400, .priority = HIGH, .calls = {{"leaf"}}, .application = 2,
+           .functions = 2, .canary = true);
+    struct attempt *root = attempt_find(w->core, running("front")->id);
+    const struct function_state *leaf = function_state_find(w->core, "leaf");
+    root->release.tag = (struct release_tag){leaf->release_group->key, true};
+    calls(root, "leaf");
+    assert_int_equal(leaf->canary->pinned_count, 1);
+    settle_for(3 * SETTLE_MS);
+    finish(running("other"));
+    settle_for(2 * SETTLE_MS);
+    assert_false(said("deadlock"));
+    assert_non_null(attempt_on("leaf", 2));
+}
+
+static void an_idle_old_side_does_not_hide_a_deadlock_at_scaling_max(void **state)
+{
+    (void)state;
+    DEPLOY("tree", .min = 1, .max = 1, .calls = {{"tree"}});
+    settle();
+    DEPLOY("tree", 2, .min = 1, .max = 1, .calls = {{"tree"}}, .canary = true);
+    user_calls("tree", "02");
+    assert_int_equal(instances("tree"), 2);
+    calls(attempt_on("tree", 2), "tree");
+    assert_true(said("hold all the instances that its scaling.max allows"));
+}
+
 /* core_check, in settle, compares each instance's watch with the time that is due. */
 static void a_release_ends_beside_an_instance_of_an_unchanged_member(void **state)
 {
@@ -176,6 +253,10 @@ int main(void)
         TEST(an_awaited_old_side_starts_before_its_canary),
         TEST(a_canary_does_not_count_against_the_quota_of_a_first_child),
         TEST(a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_canary),
+        TEST(a_free_slot_of_the_old_side_does_not_hide_a_deadlock_of_the_canary),
+        TEST(a_busy_old_side_does_not_hide_a_deadlock_of_a_spawned_canary),
+        TEST(a_canary_child_waits_for_work_that_ends),
+        TEST(an_idle_old_side_does_not_hide_a_deadlock_at_scaling_max),
         TEST(a_release_ends_beside_an_instance_of_an_unchanged_member),
         TEST(a_rollback_includes_a_function_whose_starts_had_failed),
         TEST(an_adopted_root_keeps_the_side_of_its_children),
