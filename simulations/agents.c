@@ -175,6 +175,20 @@ static void lie_about_result(struct agent *a, uint64_t peer)
     (void)send_as_is(a, peer, &m);
 }
 
+static void on_writable(struct world *w, void *data, uint64_t epoch)
+{
+    struct agent *a = data;
+    if (a->core == NULL || a->endpoint->epoch != epoch) {
+        return;
+    }
+    if (agent_paused(a)) {
+        world_at(w, a->endpoint->paused_until_us, on_writable, a, epoch);
+        return;
+    }
+    agent_core_writable(a->core, now_of(a));
+    arm(a);
+}
+
 static bool env_send(void *data, uint64_t peer, const struct message *m)
 {
     struct agent *a = data;
@@ -183,6 +197,7 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
         return true;
     }
     if (m->type == MESSAGE_ITEMS && world_chance(w, 50)) {
+        world_after(w, 5 * MS_US, on_writable, a, a->endpoint->epoch);
         return false; /* The connection is full. */
     }
     if (m->type == MESSAGE_INSTANCE_EVENT && m->instance_event.report->state == INSTANCE_STOPPING) {
