@@ -149,10 +149,10 @@ static void env_cancel(void *data, struct id128 instance, struct id128 invocatio
     instance_table_cancel(a->instances, instance, invocation, attempt);
 }
 
-static void env_answer(void *data, struct id128 instance, const struct runner_answer *answer)
+static bool env_answer(void *data, struct id128 instance, const struct runner_answer *answer)
 {
     struct agent *a = data;
-    instance_table_answer(a->instances, instance, answer);
+    return instance_table_answer(a->instances, instance, answer);
 }
 
 static struct status env_stream(void *data, struct id128 instance, const struct message *m)
@@ -631,7 +631,8 @@ static void start_take(struct agent *a, uint64_t peer, const struct message *m)
     if (is_leaders(a, peer, m)) {
         disk_budget_share(a->budget, m->start.disk_shared);
     }
-    if (a->gateways != NULL && m->start.spec->web && is_leaders(a, peer, m)) {
+    if (a->gateways != NULL && (m->start.spec->web || m->start.spec->calls_count > 0) &&
+        is_leaders(a, peer, m)) {
         gateway_links_dial(a->gateways);
     }
     if (a->maker != NULL) {

@@ -1,11 +1,14 @@
 /* Requests that agents send on behalf of running invocations: call, spawn, outcome_query,
- * part_put and child_change, each with a caller. The answers are those that users get.
+ * part_put and child_change, each with a caller. The answers are those that users get. A call may
+ * also go to a gateway, which routes it (docs/internals/routing.md).
  *
  * Thread: any; no state. */
 #ifndef PROTO_NESTED_H
 #define PROTO_NESTED_H
 
 #include "proto/message.h"
+
+#include <string.h>
 
 /* Their request numbers have this bit, so that they meet no other number of the agent. */
 #define NESTED_REQUEST (UINT64_C(1) << 61)
@@ -14,6 +17,7 @@ enum {
     NESTED_DEPTH_MAX = 8, /* ancestors of an invocation */
     NESTED_ORIGIN_BYTES_MAX = 160,
     NESTED_WITHOUT_PARENT_VERSION = 13,
+    NESTED_ROUTED_VERSION = 20, /* streams, HTTP requests, and calls through gateways */
     /* open requests of one attempt */
     NESTED_PARENT_REQUESTS_MAX = 1024,
     /* unfinished spawned children: of one parent, and by share.h of one namespace's functions */
@@ -57,5 +61,10 @@ NODISCARD struct status nested_callee(const char *own, const char *text, struct 
                                       struct errmsg *msg);
 /* Whether `calls` of the spec names that function. */
 bool nested_names(const struct function_spec *spec, const char *function);
+/* Whether another function may send it HTTP requests. */
+static inline bool nested_takes_http(const struct function_spec *spec)
+{
+    return spec->web || (spec->runtime != NULL && strcmp(spec->runtime, "server") == 0);
+}
 
 #endif

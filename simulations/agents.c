@@ -266,9 +266,10 @@ static struct status env_stream(void *data, struct id128 instance, const struct 
     return streamers_credit(data, instance, m);
 }
 
-static void env_answer(void *data, struct id128 instance, const struct runner_answer *answer)
+static bool env_answer(void *data, struct id128 instance, const struct runner_answer *answer)
 {
     handlers_answer(data, instance, answer);
+    return true;
 }
 
 static uint64_t env_unix_ms(void *data)

@@ -16,6 +16,7 @@ skep_library(agent_core
     core_holds.c
     core_leases.c
     core_records.c
+    core_request_streams.c
     core_requests.c
     core_results.c
     core_streams.c

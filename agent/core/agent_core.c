@@ -421,10 +421,11 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     core_held_flush(c, now_us);
 }
 
-static void nested_take(struct agent_core *c, uint64_t peer, const struct message *m)
+static void nested_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
+                        const struct message *m)
 {
     if ((m->request & NESTED_REQUEST) != 0) {
-        core_requests_answer(c, peer, m);
+        core_requests_answer(c, now_us, peer, m);
     } else {
         c->stats.messages_unexpected++;
     }
@@ -436,7 +437,7 @@ static void reply_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
                        const struct message *m)
 {
     if ((m->request & AGENT_HEARTBEAT_REQUEST) == 0) {
-        nested_take(c, peer, m);
+        nested_take(c, now_us, peer, m);
         return;
     }
     uint64_t sequence = m->request & ~AGENT_HEARTBEAT_REQUEST;
@@ -474,7 +475,7 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
     case MESSAGE_CALL_REPLY:
     case MESSAGE_SPAWN_REPLY:
     case MESSAGE_OUTCOME:
-        nested_take(c, peer, m);
+        nested_take(c, now_us, peer, m);
         return;
     case MESSAGE_BUILDER_MESSAGE:
         core_builders_answer(c, peer, &m->builder_message);
@@ -484,7 +485,7 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
         return;
     case MESSAGE_ITEMS:
     case MESSAGE_CREDIT:
-        core_streams_receive(c, now_us, peer, m);
+        (m->request != 0 ? nested_take : core_streams_receive)(c, now_us, peer, m);
         return;
     case MESSAGE_LEASE_RENEWAL:
         if (peer == c->leader && m->term == c->term) {

@@ -104,8 +104,8 @@ struct agent_env {
     uint64_t (*unix_ms)(void *data);
     /* For the keys of instances; NULL: gateways cannot call them. */
     uint64_t (*random)(void *data);
-    /* Answers a request of agent_core_ask; called for nothing else. */
-    void (*answer)(void *data, struct id128 instance, const struct runner_answer *a);
+    /* Answers a request of agent_core_ask; called for nothing else. False: the answer is lost. */
+    bool (*answer)(void *data, struct id128 instance, const struct runner_answer *a);
     /* Passes items or credit to the instance's runner. An error means that they are lost. Called
      * only for attempts of which agent_core_item has told. */
     struct status (*stream)(void *data, struct id128 instance, const struct message *m);
@@ -253,9 +253,9 @@ void agent_core_stream_lost(struct agent_core *c, uint64_t now_us, const struct 
 bool agent_core_stream_is_settled(const struct agent_core *c, struct id128 invocation,
                                   uint32_t attempt);
 
-/* A request that the attempt makes of another function. env.answer follows once, at once or later,
- * unless the kind of request has no answer. If of->invocation is zero, the request has no parent:
- * it belongs to of->instance. */
+/* A request that the attempt makes of another function. Its last env.answer follows at once or
+ * later, unless the kind of request has no answer. If of->invocation is zero, the request has no
+ * parent: it belongs to of->instance. */
 void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_report *of,
                     const struct runner_ask *ask);
 

@@ -282,6 +282,10 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     }
     c->stats.invokes++;
     a->depth = to->depth_last = i->depth;
+    if (i->parent_count == 1 && i->depth > 0) {
+        a->parent = i->parent->invocation;
+        a->parent_instance = i->parent->instance;
+    }
     if (i->origin.size > 0 && i->origin.size <= sizeof a->invoke_origin) {
         memcpy(a->invoke_origin, i->origin.data, i->origin.size);
         a->invoke_origin_bytes = i->origin.size;

@@ -23,20 +23,21 @@ void core_builders_ask(struct agent_core *c, struct id128 instance, const struct
     const uint64_t epoch = allowed ? epoch_of(c) : ask->id;
     if (!allowed || epoch == 0 || ask->id != epoch || ask->payload.size == 0 ||
         !c->env.send(c->env.data, c->leader, &m)) {
-        c->env.answer(c->env.data, instance,
-                      &(struct runner_answer){.id = epoch,
-                                              .code = allowed ? STATUS_UNAVAILABLE : STATUS_DENIED,
-                                              .retry_after_ms = allowed ? c->leader_version : 0,
-                                              .invocation = ask->invocation});
+        (void)c->env.answer(
+            c->env.data, instance,
+            &(struct runner_answer){.id = epoch,
+                                    .code = allowed ? STATUS_UNAVAILABLE : STATUS_DENIED,
+                                    .retry_after_ms = allowed ? c->leader_version : 0,
+                                    .invocation = ask->invocation});
     }
 }
 
 void core_builders_answer(struct agent_core *c, uint64_t peer, const struct builder_message *m)
 {
     if (peer == c->leader && is_builder(core_instance_find(c, m->instance))) {
-        c->env.answer(c->env.data, m->instance,
-                      &(struct runner_answer){.id = epoch_of(c),
-                                              .retry_after_ms = c->leader_version,
-                                              .data = m->message});
+        (void)c->env.answer(c->env.data, m->instance,
+                            &(struct runner_answer){.id = epoch_of(c),
+                                                    .retry_after_ms = c->leader_version,
+                                                    .data = m->message});
     }
 }

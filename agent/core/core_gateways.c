@@ -1,6 +1,6 @@
 /* Calls that gateways send (proto/routed.h). A gateway is no scheduler: it gets no registration and
- * no event, and only invokes, cancels, items and credit are taken from it. It needs no leader and
- * no lease, but the key of each instance that it calls.
+ * no event, and only invokes, cancels, items, credit and the answers to this node's calls are taken
+ * from it. It needs no leader and no lease, but the key of each instance that it calls.
  *
  * A call outlives an orderly restart of the agent, and also its link until it streams. Its gateway
  * resumes it within ROUTED_RESUME_MS, or it is canceled. */
@@ -59,6 +59,7 @@ void agent_core_gateway_close(struct agent_core *c, uint64_t now_us, uint64_t ga
     HASH_DEL(c->gateways, p);
     mem_free(p);
     core_streams_peer_close(c, now_us, gateway);
+    core_requests_peer_close(c, gateway);
     for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
         if (a->origin == gateway) {
             core_routed_orphan(c, now_us, a);
@@ -87,7 +88,7 @@ static const char *objection(const struct agent_core *c, uint64_t now_us, const 
     const struct core_instance *to = core_instance_find(c, v->instance);
     *code = STATUS_CONFLICT;
     if (v->durable || v->payload_bytes != 0 || !digest_is_zero(&v->payload_ref) ||
-        id_is_zero(v->invocation) || v->depth != 0) {
+        id_is_zero(v->invocation) || v->depth > NESTED_DEPTH_MAX) {
         return "a gateway can send only calls";
     }
     if (v->index < c->rights_index) {
@@ -154,11 +155,18 @@ void agent_core_gateway_receive(struct agent_core *c, uint64_t now_us, uint64_t 
         break;
     case MESSAGE_ITEMS:
     case MESSAGE_CREDIT:
-        core_streams_receive(c, now_us, gateway, m);
+        (m->request != 0 ? core_requests_answer : core_streams_receive)(c, now_us, gateway, m);
+        break;
+    case MESSAGE_CALL_REPLY:
+        p->declines = p->declines || m->call_reply.code == STATUS_NOT_LEADER;
+        core_requests_answer(c, now_us, gateway, m);
         break;
     case MESSAGE_REPLY: /* to a heartbeat */
         p->answered = m->request <= c->sequence ? m->request : p->answered;
         p->rights_index = m->reply.index;
+        p->heard_us = now_us;
+        p->takes_calls = m->reply.takes_calls;
+        p->declines = false;
         break;
     default:
         c->stats.messages_unexpected++;

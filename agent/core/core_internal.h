@@ -34,6 +34,9 @@ struct core_peer {
     /* Of a gateway: the last change of rights that it has heard of, and one that it should have
      * heard of since that time. */
     uint64_t rights_index, rights_due, rights_due_us;
+    uint64_t heard_us; /* of a gateway, like the next two */
+    bool takes_calls;  /* as in its last reply to a heartbeat */
+    bool declines;     /* Since then it has refused a call for the lack of a leader. */
     UT_hash_handle hh;
 };
 
@@ -133,7 +136,8 @@ struct core_attempt {
     char verdict_text[VERDICT_BYTES];
     struct core_requests requests;
     uint32_t waits;
-    uint32_t depth;                                 /* as in its invoke */
+    struct id128 parent, parent_instance; /* of a function's call that a gateway has tried */
+    uint32_t depth;                       /* as in its invoke */
     uint8_t invoke_origin[NESTED_ORIGIN_BYTES_MAX]; /* the same */
     size_t invoke_origin_bytes;
     bool spawned;                     /* it has asked to spawn a child that is not detached */
@@ -367,8 +371,9 @@ void core_records_free(struct agent_core *c);
 
 /* core_requests.c */
 #define CORE_PARENT_OVER_TEXT "the calling invocation was canceled, has timed out or has finished"
-/* Takes a scheduler's answer to a request with NESTED_REQUEST. */
-void core_requests_answer(struct agent_core *c, uint64_t peer, const struct message *m);
+/* Takes the answer, items or credit for a request with NESTED_REQUEST. */
+void core_requests_answer(struct agent_core *c, uint64_t now_us, uint64_t peer,
+                          const struct message *m);
 /* Another leader has the node's registration. */
 void core_requests_lead(struct agent_core *c);
 void core_requests_peer_close(struct agent_core *c, uint64_t peer);
@@ -379,6 +384,16 @@ void core_requests_instance_end(struct agent_core *c, struct core_instance *i);
 void core_requests_free(struct agent_core *c);
 
 /* core_streams.c */
+struct core_window {
+    struct item_flow *flow;
+    struct stream_window *window;
+};
+struct window_request core_window_request(struct agent_core *c, uint64_t now_us,
+                                          const struct name *function, uint64_t extra_max);
+/* After a new credit of the runner, grows a window for items to the instance. Returns the extra,
+ * which counts in input_extra. */
+uint32_t core_instance_window_extend(struct agent_core *c, uint64_t now_us, struct core_instance *i,
+                                     struct core_window to, uint32_t offered);
 /* Takes a scheduler's items or credit. */
 void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
                           const struct message *m);

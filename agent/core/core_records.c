@@ -157,6 +157,12 @@ struct call_record *core_record(struct agent_core *c, uint64_t now_us, struct co
             a->lifted_ms != 0 ? a->lifted_ms : (uint32_t)((a->due_us - a->begun_us) / 1000);
         r->is_get = a->is_get;
     }
+    if ((events & CALL_BEGUN) != 0 && !id_is_zero(a->parent_instance)) {
+        r->parent = mem_must(arena_alloc(&all->texts, sizeof *r->parent));
+        r->parent_count = 1;
+        *r->parent = (struct caller){
+            .invocation = a->parent, .instance = a->parent_instance, .depth = a->depth - 1};
+    }
     return r;
 }
 

@@ -1,39 +1,23 @@
 /* Requests that instances make of other functions. The agent adds who asks, passes the request to
- * the leader, and passes the answer back. It repeats nothing: the runner does. A request's parent
- * is a running attempt. A request without a parent belongs to the instance, and lends CPU only
- * while that starts.
+ * the leader or a call to a gateway, and passes the answer back. It repeats nothing: the runner
+ * does. A request's parent is a running attempt. A request without a parent belongs to the
+ * instance, and lends CPU only while that starts.
  *
- *     ask -> open -> the scheduler's answer
+ *     ask -> open -> the answer
  *              | another leader: NOT_LEADER, but a call stays with the scheduler that runs it
  *              | the connection closes: UNKNOWN
  *              | the attempt is given up or ends: CANCELED, and the scheduler is told
  *              | the instance ends: the scheduler is told */
-#include "agent/core/core_internal.h"
+#include "agent/core/core_request.h"
 
+#include "common/silence.h"
 #include "proto/nested.h"
 #include "proto/part_list.h"
+#include "proto/routed.h"
 
 #include <endian.h>
 #include <stdio.h>
 #include <string.h>
-
-struct asker {
-    struct core_instance *instance;
-    struct core_attempt *parent; /* NULL: none */
-};
-
-struct core_request {
-    uint64_t number; /* of the message */
-    uint64_t id;     /* the runner's */
-    uint64_t peer;
-    uint64_t told; /* a later leader that knows of this wait; 0: none */
-    bool call;
-    bool takes_parts; /* of a result that is not to be small */
-    bool waits;       /* its parent does, for a child to finish */
-    struct asker asker;
-    struct core_request *prev, *next; /* of the asker */
-    UT_hash_handle hh;
-};
 
 static struct bytes text_bytes(const char *text)
 {
@@ -48,8 +32,8 @@ static struct core_requests *requests_of(struct asker k)
 static void refuse(struct agent_core *c, struct id128 instance, uint64_t id, enum status_code code,
                    const char *text)
 {
-    c->env.answer(c->env.data, instance,
-                  &(struct runner_answer){.id = id, .code = code, .data = text_bytes(text)});
+    (void)c->env.answer(c->env.data, instance,
+                        &(struct runner_answer){.id = id, .code = code, .data = text_bytes(text)});
 }
 
 static void cancel_send(struct agent_core *c, uint64_t peer, const struct core_request *r)
@@ -62,6 +46,7 @@ static void request_free(struct agent_core *c, struct core_request *r)
 {
     struct core_requests *open = requests_of(r->asker);
     cancel_send(c, r->told, r);
+    core_request_stream_close(r);
     open->count--;
     if (r->waits && --r->asker.parent->waits == 0) {
         r->asker.instance->waiting--;
@@ -78,7 +63,7 @@ static void request_fail(struct agent_core *c, struct core_request *r, enum stat
     request_free(c, r);
 }
 
-static struct core_request *request_new(struct agent_core *c, struct asker k,
+static struct core_request *request_new(struct agent_core *c, struct asker k, uint64_t peer,
                                         const struct runner_ask *ask)
 {
     struct core_request *r = mem_alloc(sizeof *r);
@@ -89,8 +74,9 @@ static struct core_request *request_new(struct agent_core *c, struct asker k,
     *r = (struct core_request){
         .number = NESTED_REQUEST | ++c->request_last,
         .id = ask->id,
-        .peer = c->leader,
+        .peer = peer,
         .call = call,
+        .streams = call && (ask->flags & RUNNER_ASK_STREAM) != 0,
         .takes_parts = ask->kind == RUNNER_ASK_RESULT && (ask->flags & RUNNER_ASK_SMALL) == 0,
         .waits =
             k.parent != NULL && (call || (ask->kind == RUNNER_ASK_RESULT && ask->timeout_ms > 0)),
@@ -173,13 +159,17 @@ static struct message message_of(const struct core_attempt *a, const struct runn
                                              .caller = caller,
                                              .caller_count = 1}};
     case RUNNER_ASK_CALL:
-        return (struct message){.type = MESSAGE_CALL,
-                                .call = {.function = function,
-                                         .payload = ask->payload,
-                                         .timeout_ms = ask->timeout_ms,
-                                         .trace = trace,
-                                         .caller = caller,
-                                         .caller_count = 1}};
+        return (struct message){
+            .type = MESSAGE_CALL,
+            .call = {.function = function,
+                     .payload = ask->payload,
+                     .timeout_ms = ask->timeout_ms,
+                     .kind = (ask->flags & RUNNER_ASK_HTTP) != 0 ? ITEM_KIND_HTTP : ITEM_KIND_NONE,
+                     .stream = (ask->flags & RUNNER_ASK_STREAM) != 0 ? STREAM_ALL : STREAM_OFF,
+                     .body_follows = (ask->flags & RUNNER_ASK_UPLOAD) != 0,
+                     .trace = trace,
+                     .caller = caller,
+                     .caller_count = 1}};
     case RUNNER_ASK_SPAWN:
         return (struct message){.type = MESSAGE_SPAWN,
                                 .spawn = {.function = function,
@@ -233,6 +223,55 @@ static struct status parentless_check(const struct agent_core *c, const struct r
     return status_ok();
 }
 
+static struct status leader_check(const struct agent_core *c, uint64_t now_us, struct asker k,
+                                  const struct runner_ask *ask, struct errmsg *msg)
+{
+    if (!agent_core_has_lease(c, now_us)) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the node has no connection to a leader");
+    }
+    if (!c->leader_takes_parts && (ask->kind >= RUNNER_ASK_PART_GET || ask->upload[0] != '\0')) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the leader is too old for payloads over 4 MiB; upgrade it");
+    }
+    if (!c->leader_takes_nested) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the leader is too old for calls between functions; upgrade it");
+    }
+    if (c->leader_version < NESTED_ROUTED_VERSION && (ask->flags & RUNNER_ASK_HTTP) != 0) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the leader is too old for HTTP requests between functions; upgrade it");
+    }
+    return k.parent == NULL ? parentless_check(c, ask, msg) : status_ok();
+}
+
+/* Chooses the gateway for a call; 0 means the leader. An instance keeps its gateway, which has
+ * its permits. While there is a leader, work that it has sent makes its plain calls through the
+ * leader, and so does not depend on a gateway. */
+static uint64_t gateway_choose(const struct agent_core *c, uint64_t now_us, struct asker k,
+                               const struct runner_ask *ask)
+{
+    if (ask->kind != RUNNER_ASK_CALL || k.instance->hold != HOLD_NONE || c->gateways == NULL) {
+        return 0;
+    }
+    const bool has_leader = agent_core_has_lease(c, now_us);
+    if (has_leader && k.parent != NULL && !k.parent->routed &&
+        (ask->flags & (RUNNER_ASK_STREAM | RUNNER_ASK_HTTP)) == 0) {
+        return 0;
+    }
+    const struct core_peer *best = NULL;
+    uint64_t best_score = 0;
+    for (const struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
+        const uint64_t score =
+            session_score(p->handle, k.instance->id) >> 1 | (p->declines ? 0 : UINT64_C(1) << 63);
+        if (p->takes_calls && now_us < after_ms(p->heard_us, SILENCE_SHORT_MS) &&
+            !(p->declines && has_leader) && (best == NULL || score > best_score)) {
+            best = p;
+            best_score = score;
+        }
+    }
+    return best != NULL ? best->handle : 0;
+}
+
 static struct status request_send(struct agent_core *c, uint64_t now_us, struct asker k,
                                   const struct runner_ask *ask, struct errmsg *msg)
 {
@@ -248,25 +287,17 @@ static struct status request_send(struct agent_core *c, uint64_t now_us, struct 
                            k.parent != NULL ? "invocation" : "instance",
                            NESTED_PARENT_REQUESTS_MAX);
     }
-    if (!agent_core_has_lease(c, now_us)) {
-        return status_fail(msg, STATUS_UNAVAILABLE, "the node has no connection to a leader");
-    }
-    if (!c->leader_takes_parts && (ask->kind >= RUNNER_ASK_PART_GET || ask->upload[0] != '\0')) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "the leader is too old for payloads over 4 MiB; upgrade it");
-    }
-    if (!c->leader_takes_nested) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "the leader is too old for calls between functions; upgrade it");
-    }
-    if (k.parent == NULL) {
-        TRY(parentless_check(c, ask, msg));
-    }
-    struct core_request *r = request_new(c, k, ask);
+    const uint64_t gateway = gateway_choose(c, now_us, k, ask);
+    TRY(gateway == 0 ? leader_check(c, now_us, k, ask, msg) : status_ok());
+    struct core_request *r = request_new(c, k, gateway != 0 ? gateway : c->leader, ask);
     if (r == NULL) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the agent is out of memory");
     }
     struct caller caller = caller_of(k);
+    if (gateway != 0) {
+        caller.function = k.instance->function.text;
+        caller.revision = k.instance->revision;
+    }
     if (k.parent != NULL) {
         caller.detach = (ask->flags & RUNNER_ASK_DETACH) != 0;
         k.parent->spawned |= ask->kind == RUNNER_ASK_SPAWN && !caller.detach;
@@ -274,9 +305,10 @@ static struct status request_send(struct agent_core *c, uint64_t now_us, struct 
     struct trace_context trace;
     struct message m = message_of(k.parent, ask, callee.text, &caller, &trace);
     m.request = r->number;
-    if (!c->env.send(c->env.data, r->peer, &m)) {
+    if (!core_send_for(c, r->peer, k.instance->function.text, &m)) {
         request_free(c, r);
-        return status_fail(msg, STATUS_UNAVAILABLE, "the node's connection to the leader is busy");
+        return status_fail(msg, STATUS_UNAVAILABLE, "the node's connection to the %s is busy",
+                           gateway != 0 ? "gateway" : "leader");
     }
     return status_ok();
 }
@@ -288,6 +320,15 @@ static struct core_request *request_find(struct asker k, uint64_t id)
     return r;
 }
 
+/* why: NULL if the call goes on. */
+static void stream_judge(struct agent_core *c, struct core_request *r, const char *why)
+{
+    if (why != NULL) {
+        cancel_send(c, r->peer, r);
+        request_fail(c, r, STATUS_UNKNOWN, why);
+    }
+}
+
 void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_report *of,
                     const struct runner_ask *ask)
 {
@@ -296,7 +337,10 @@ void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_
         return;
     }
     const bool has_parent = !id_is_zero(of->invocation);
-    core_records_flush(c, now_us); /* The leader must know the parent. */
+    const bool is_of_stream = ask->kind == RUNNER_ASK_CREDIT || ask->kind == RUNNER_ASK_ITEM;
+    if (!is_of_stream) {
+        core_records_flush(c, now_us); /* The leader must know the parent. */
+    }
     const struct asker k = {core_instance_find(c, of->instance),
                             has_parent ? core_attempt_find(c, of->invocation, of->attempt) : NULL};
     if (has_parent && (k.parent == NULL || k.parent->verdict != STATUS_OK)) {
@@ -308,6 +352,11 @@ void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_
         if (r != NULL) {
             cancel_send(c, r->peer, r);
             request_free(c, r);
+        }
+    } else if (is_of_stream) {
+        struct core_request *r = request_find(k, ask->id);
+        if (r != NULL && r->streams) {
+            stream_judge(c, r, core_request_stream_send(c, now_us, r, ask));
         }
     } else if (ask->kind == RUNNER_ASK_CHECK) {
         if (request_find(k, ask->id) == NULL) {
@@ -323,7 +372,7 @@ void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_
     }
 }
 
-/* ---- From a scheduler ---- */
+/* ---- From a scheduler or a gateway ---- */
 
 static struct runner_answer answer_of_outcome(const struct outcome *o)
 {
@@ -347,6 +396,7 @@ static struct runner_answer answer_of(const struct message *m)
         return (struct runner_answer){.code = status_from_wire(call->code),
                                       .retry_after_ms = call->retry_after_ms,
                                       .invocation = call->invocation,
+                                      .state = (uint8_t)call->kind,
                                       .flags = id_is_zero(call->instance) ? 0 : RUNNER_ANSWER_RAN,
                                       .data = call->code == STATUS_OK ? call->output
                                                                       : text_bytes(call->message)};
@@ -365,21 +415,40 @@ static struct runner_answer answer_of(const struct message *m)
     }
 }
 
-void core_requests_answer(struct agent_core *c, uint64_t peer, const struct message *m)
+static void answer_pass(struct agent_core *c, struct core_request *r, const struct message *m)
+{
+    struct runner_answer answer = answer_of(m);
+    answer.id = r->id;
+    const uint64_t size = m->type == MESSAGE_OUTCOME ? htole64(m->outcome.output_bytes) : 0;
+    if (r->takes_parts && answer.flags == RUNNER_ANSWER_OMITTED &&
+        payload_is_large(le64toh(size))) {
+        answer.flags = RUNNER_ANSWER_IN_PARTS;
+        answer.data = bytes_of(&size, sizeof size);
+    }
+    (void)c->env.answer(c->env.data, r->asker.instance->id, &answer);
+    request_free(c, r);
+}
+
+void core_requests_answer(struct agent_core *c, uint64_t now_us, uint64_t peer,
+                          const struct message *m)
 {
     struct core_request *r;
     HASH_FIND(hh, c->requests, &m->request, sizeof m->request, r);
-    if (r != NULL && r->peer == peer) {
-        struct runner_answer answer = answer_of(m);
-        answer.id = r->id;
-        const uint64_t size = m->type == MESSAGE_OUTCOME ? htole64(m->outcome.output_bytes) : 0;
-        if (r->takes_parts && answer.flags == RUNNER_ANSWER_OMITTED &&
-            payload_is_large(le64toh(size))) {
-            answer.flags = RUNNER_ANSWER_IN_PARTS;
-            answer.data = bytes_of(&size, sizeof size);
+    if (r == NULL || r->peer != peer) {
+        return;
+    }
+    if (m->type == MESSAGE_ITEMS || m->type == MESSAGE_CREDIT) {
+        stream_judge(c, r,
+                     r->streams ? core_request_stream_receive(c, now_us, r, m)
+                                : "the function has sent an unexpected item");
+    } else if (m->type == MESSAGE_CALL_REPLY && m->call_reply.code == STATUS_OK &&
+               m->call_reply.offset != r->output.offset) {
+        request_fail(c, r, STATUS_UNKNOWN, "the stream broke off: an item was lost");
+    } else {
+        if (m->type == MESSAGE_REPLY && r->streams) { /* A scheduler has dropped an item. */
+            cancel_send(c, peer, r);
         }
-        c->env.answer(c->env.data, r->asker.instance->id, &answer);
-        request_free(c, r);
+        answer_pass(c, r, m);
     }
 }
 
@@ -414,7 +483,8 @@ void core_requests_peer_close(struct agent_core *c, uint64_t peer)
         r->told = r->told == peer ? 0 : r->told;
         if (r->peer == peer) {
             request_fail(c, r, STATUS_UNKNOWN,
-                         "the connection to the leader closed; the request may have been done");
+                         "the connection to the leader or the gateway closed; the request may "
+                         "have been done");
         }
     }
 }

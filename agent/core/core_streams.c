@@ -272,28 +272,27 @@ static bool body_ask(struct agent_core *c, uint64_t now_us, const struct credit 
     return asks;
 }
 
-static struct window_request window_request_of(struct agent_core *c, uint64_t now_us,
-                                               const struct core_stream *s, uint64_t extra_max)
+struct window_request core_window_request(struct agent_core *c, uint64_t now_us,
+                                          const struct name *function, uint64_t extra_max)
 {
     return (struct window_request){.budget = &c->windows,
-                                   .space = namespace_hash(s->function.text),
+                                   .space = namespace_hash(function->text),
                                    .extra_max = (uint32_t)extra_max,
                                    .now_ms = now_us / 1000};
 }
 
-/* Input that a handler does not read lies in its instance's memory, or in the queue of its
+/* Items that a runner does not read lie in its instance's memory, or in the queue of its
  * channel. */
-static uint32_t input_extend(struct agent_core *c, uint64_t now_us, struct core_stream *s,
-                             uint32_t offered)
+uint32_t core_instance_window_extend(struct agent_core *c, uint64_t now_us, struct core_instance *i,
+                                     struct core_window to, uint32_t offered)
 {
-    struct core_instance *i = s->attempt->instance;
     const uint64_t part = i->memory_bytes / INPUT_EXTRA_MEMORY_PART;
     const uint64_t most = part < INPUT_EXTRA_BYTES_MAX ? part : INPUT_EXTRA_BYTES_MAX;
-    const uint32_t others = i->input_extra - s->input_window.extra;
+    const uint32_t others = i->input_extra - to.window->extra;
     const uint64_t left = most > others ? most - others : 0;
-    const uint32_t extra =
-        item_credit_extra(&s->input, &s->input_window,
-                          window_request_of(c, now_us, s, offered < left ? offered : left));
+    const uint32_t extra = item_credit_extra(
+        to.flow, to.window,
+        core_window_request(c, now_us, &i->function, offered < left ? offered : left));
     i->input_extra = others + extra;
     return extra;
 }
@@ -321,7 +320,9 @@ void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credi
     }
     struct message m = {.type = MESSAGE_CREDIT, .credit = *k};
     m.credit.until = item_flow_until(&s->input);
-    m.credit.extra = input_extend(c, now_us, s, k->extra);
+    m.credit.extra =
+        core_instance_window_extend(c, now_us, s->attempt->instance,
+                                    (struct core_window){&s->input, &s->input_window}, k->extra);
     if (s->peer == 0 || !c->env.send(c->env.data, s->peer, &m)) {
         stream_break(c, now_us, s, DISCONNECTED_TEXT);
     }
@@ -350,8 +351,9 @@ void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
     if (credit) {
         passed = *m;
         passed.credit.until = item_flow_until(&s->output);
-        passed.credit.extra = item_credit_extra(&s->output, &s->output_window,
-                                                window_request_of(c, now_us, s, m->credit.extra));
+        passed.credit.extra =
+            item_credit_extra(&s->output, &s->output_window,
+                              core_window_request(c, now_us, &s->function, m->credit.extra));
         m = &passed;
     }
     c->routed_items += !credit && s->routed ? m->items.items_count : 0;

@@ -17,13 +17,11 @@ static struct status answer_send(struct instance *i, const struct runner_answer 
 }
 
 /* The runner learns of an answer that does not fit into the channel by its next CHECK. */
-void instance_table_answer(struct instance_table *t, struct id128 instance,
+bool instance_table_answer(struct instance_table *t, struct id128 instance,
                            const struct runner_answer *a)
 {
     struct instance *i = instance_find(t, instance);
-    if (i != NULL && i->channel_open) {
-        (void)!status_is_ok(answer_send(i, a));
-    }
+    return i != NULL && i->channel_open && status_is_ok(answer_send(i, a));
 }
 
 static struct status ask_pass(struct instance *i, const struct runner_frame *f, struct errmsg *msg)

@@ -214,6 +214,21 @@ static struct status apt_env_fill(struct spec_parts *p, struct errmsg *msg)
     return apt.proxy[0] != '\0' ? env_add(p, "SKEP_APT_PROXY", apt.proxy, msg) : status_ok();
 }
 
+static struct status calls_env_fill(struct spec_parts *p, const struct function_spec *f,
+                                    struct errmsg *msg)
+{
+    char names[CELL_STRING_BYTES_MAX - sizeof RUNNER_CALLS_VARIABLE] = "";
+    size_t used = 0;
+    for (size_t i = 0; i < f->calls_count && used + strlen(f->calls[i].text) + 1 < sizeof names;
+         i++) {
+        used += (size_t)snprintf(names + used, sizeof names - used, "%s%s", i == 0 ? "" : ",",
+                                 f->calls[i].text);
+    }
+    const struct pair variables[] = {{.key = RUNNER_API_VARIABLE, .value = RUNNER_API_SOCKET},
+                                     {.key = RUNNER_CALLS_VARIABLE, .value = names}};
+    return env_add_missing(p, variables, sizeof variables / sizeof variables[0], msg);
+}
+
 static struct status env_fill(struct spec_parts *p, const struct start *s,
                               const struct instance_place *place, struct errmsg *msg)
 {
@@ -292,9 +307,8 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         (void)snprintf(interval, sizeof interval, "%d", PROBE_INTERVAL_MS);
         TRY(env_add(p, "SKEP_PROBE_MS", interval, msg));
     }
-    if (strcmp(f->runtime, "server") == 0 && f->calls_count > 0 &&
-        !env_has(p, RUNNER_API_VARIABLE)) {
-        TRY(env_add(p, RUNNER_API_VARIABLE, RUNNER_API_SOCKET, msg));
+    if (f->calls_count > 0 && !is_step && s->hold != HOLD_EXEC) {
+        TRY(calls_env_fill(p, f, msg));
     }
     if (s->gpus_count > 0) {
         TRY(env_add(p, "SKEP_GPUS", gpus, msg));
@@ -659,6 +673,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
         .command_count = program.count,
         .workdir = program.workdir != NULL ? program.workdir : p->spec.workdir,
         .python = python_of(s->spec, place, python),
+        .has_calls = s->spec->calls_count > 0,
     };
     struct runner_args args = {0};
     TRY(runner_args_make(&recipe, &args, msg));

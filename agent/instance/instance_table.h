@@ -240,7 +240,7 @@ void instance_table_cancel(struct instance_table *t, struct id128 instance, stru
 NODISCARD struct status instance_table_stream(struct instance_table *t, struct id128 instance,
                                               const struct message *m);
 /* Passes an answer to the instance's runner, if the channel takes it. */
-void instance_table_answer(struct instance_table *t, struct id128 instance,
+bool instance_table_answer(struct instance_table *t, struct id128 instance,
                            const struct runner_answer *a);
 
 /* The path of the log of an instance that lives or ended lately. NOT_FOUND. *alive says which. */

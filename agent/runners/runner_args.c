@@ -147,6 +147,12 @@ static struct status fill_c(const char *handler, struct runner_args *args, struc
 static struct status fill(const struct runner_recipe *r, struct runner_args *args,
                           struct errmsg *msg)
 {
+    /* A command that needs all the words runs without base URLs. */
+    if (r->has_calls && strcmp(r->runtime, "server") != 0 &&
+        r->command_count + COMMAND_HEAD_COUNT + 2 <= RUNNER_ARGS_MAX) {
+        TRY(args_add(args, RUNNER_FILES_FOLDER "/skep-server-runner", msg));
+        TRY(args_add(args, RUNNER_CALLS_OPTION, msg));
+    }
     if (strcmp(r->runtime, "c") == 0) {
         return fill_c(r->handler, args, msg);
     }

@@ -5,6 +5,8 @@
  *     command   /opt/skep/skep-command-runner -- COMMAND...
  *     server    /opt/skep/skep-server-runner DIRECTORY COMMAND...
  *
+ * With `calls`, the first three follow /opt/skep/skep-server-runner --calls.
+ *
  * The code is at RUNNER_APP_FOLDER (also the working folder), the runners are at
  * RUNNER_FILES_FOLDER, both read-only. Python runs isolated (-I: no PYTHON* variables, no user
  * site, no implicit folder in sys.path; the runner itself adds /app, then what PYTHONPATH names)
@@ -19,9 +21,13 @@
 
 #define RUNNER_APP_FOLDER "/app"
 #define RUNNER_FILES_FOLDER "/opt/skep"
-/* Where a server's processes call functions. A memory snapshot can hold a listener in /tmp. */
+/* Where an instance's processes call functions. A memory snapshot can hold a listener in /tmp. */
 #define RUNNER_API_VARIABLE "SKEP_API_SOCKET"
 #define RUNNER_API_SOCKET "/tmp/.skep-api.sock"
+#define RUNNER_CALLS_VARIABLE "SKEP_CALLS" /* the names in `calls`, with commas */
+#define RUNNER_CALLS_OPTION "--calls"
+/* Set for a runner whose parent is process 1 of the cell (agent/runners/http/call_proxy.h). */
+#define RUNNER_PROXIED_VARIABLE "SKEP_PROXIED"
 #define RUNNER_PYTHON "/usr/bin/python3"
 
 /* As the cell's limits (agent/cell/common/cell.h): words, and bytes of one with its NUL. */
@@ -41,6 +47,7 @@ struct runner_recipe {
     size_t command_count;
     const char *workdir; /* of a server; NULL: RUNNER_APP_FOLDER */
     const char *python;  /* the interpreter; NULL: RUNNER_PYTHON */
+    bool has_calls;
 };
 
 /* Makes the argument vector. INVALID, naming the key, for an unknown runtime, a missing or

@@ -28,7 +28,7 @@ skep_library(skep_http_certificate SOURCES certificate.c LINK skep_common PkgCon
 
 # HTTP/1.1 on plain bytes. It needs no loop and no TLS, so a static program can link it.
 skep_library(skep_http_session
-  SOURCES exchange.c h1.c session.c target.c upload.c words.c
+  SOURCES exchange.c h1.c item_format.c session.c target.c upload.c words.c
   LINK skep_http_response skep_common llhttp)
 target_include_directories(skep_http_session SYSTEM PUBLIC ${libuv_INCLUDE_DIRS})
 

@@ -38,8 +38,7 @@ static struct status body_read(struct bytes data, struct runner_ask *a, struct e
     if (r.failed) {
         return status_fail(msg, STATUS_INVALID, "the request of %zu bytes is cut short", data.size);
     }
-    if ((a->flags &
-         ~(RUNNER_ASK_DETACH | RUNNER_ASK_SMALL | RUNNER_ASK_IN_PARTS | RUNNER_ASK_TRACED)) != 0) {
+    if ((a->flags & ~RUNNER_ASK_FLAGS) != 0) {
         return status_fail(msg, STATUS_INVALID, "the request has unknown flags 0x%x", a->flags);
     }
     if (!text_take(function, a->function) || !text_take(text, a->text)) {
@@ -64,7 +63,7 @@ static struct status body_read(struct bytes data, struct runner_ask *a, struct e
 struct status runner_ask_decode(const struct runner_frame *f, struct runner_ask *out,
                                 struct errmsg *msg)
 {
-    if (f->status < RUNNER_ASK_CALL || f->status > RUNNER_ASK_MESSAGE) {
+    if (f->status < RUNNER_ASK_CALL || f->status > RUNNER_ASK_ITEM) {
         return status_fail(msg, STATUS_INVALID, "the request has the unknown kind %u", f->status);
     }
     struct runner_ask a = {.id = f->id, .kind = (enum runner_ask_kind)f->status};

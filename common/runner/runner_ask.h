@@ -1,6 +1,6 @@
 /* The frames by which an instance calls other functions: ASK from the runner, and one
- * ANSWER to it from the agent. docs/reference/runner-protocol.md has their layout and the rules for
- * a runner.
+ * ANSWER to it from the agent, before which a stream has others. docs/reference/runner-protocol.md
+ * has their layout and the rules for a runner.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_ASK_H
@@ -35,6 +35,9 @@ enum runner_ask_kind {
      * data is a message of the leader. With UNAVAILABLE, the request of invocation.low was not
      * sent. An ASK without a payload asks for such an answer. */
     RUNNER_ASK_MESSAGE = 10,
+    /* The next two have the id of a call that streams (item_kind.h), and no answer. */
+    RUNNER_ASK_CREDIT = 11, /* delay_ms is the offset below which items may begin */
+    RUNNER_ASK_ITEM = 12,   /* of its input; delay_ms is the offset, and priority the item's kind */
 };
 
 enum {
@@ -49,11 +52,20 @@ enum {
     /* Of a call or spawn: a u16, a traceparent and a tracestate of that size precede the
      * payload. */
     RUNNER_ASK_TRACED = 8,
+    /* These three are of a call. */
+    RUNNER_ASK_STREAM = 16, /* the runner takes items */
+    RUNNER_ASK_HTTP = 32,   /* the payload is an HTTP request, and the output its response */
+    RUNNER_ASK_UPLOAD = 64, /* with both: the payload is only the request's head (upload.h) */
+    RUNNER_ASK_FLAGS = 127,
     RUNNER_SMALL_OUTPUT_BYTES = 4096,
     RUNNER_ANSWER_EXISTING = 1, /* the spawn's key was known */
     RUNNER_ANSWER_RAN = 2,      /* the status is of the call's work, not of the request */
     RUNNER_ANSWER_OMITTED = 4,  /* the output was left out */
     RUNNER_ANSWER_IN_PARTS = 8, /* the data is the output's size, 8 bytes */
+    /* More answers follow each of these. */
+    RUNNER_ANSWER_ITEM = 16,
+    RUNNER_ANSWER_CREDIT = 32, /* the data is the offset below which input may begin, 8 bytes */
+    RUNNER_ANSWER_MORE = 64,   /* with RUNNER_ANSWER_ITEM: the next item continues this item */
 };
 
 struct runner_ask {
@@ -76,7 +88,7 @@ struct runner_answer {
     enum status_code code;
     uint32_t retry_after_ms;
     struct id128 invocation;
-    uint8_t state; /* of a result: enum invocation_state */
+    uint8_t state; /* of a result: enum invocation_state; of a call: the data's enum item_kind */
     uint8_t flags;
     uint16_t result_code; /* of a result */
     struct bytes data;    /* the output, or an error text */

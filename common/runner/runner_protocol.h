@@ -45,7 +45,7 @@
  *     the next frames will need. Answered by WARM with the same id
  *     STOP      agent -> runner   finish what runs, then exit 0
  *     ASK       runner -> agent   a request to another function: runner_ask.h
- *     ANSWER    agent -> runner   only to an ASK
+ *     ANSWER    agent -> runner   only to an ASK; several to a call that streams
  *     ITEM      either way        id as in INVOKE, status: enum item_kind, with RUNNER_ITEM_MORE
  *     if the next ITEM continues this one; arg: its offset; data: at most ITEM_DATA_MAX bytes. To
  *     the runner only in an upload or after an HTTP upgrade. item_kind.h has the flow control

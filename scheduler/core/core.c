@@ -346,7 +346,7 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
     c->gate.asker = p != NULL && p->who.role == ROLE_USER ? p : NULL;
     c->gate.recorder = c;
     if (m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT && message_caller(m) != NULL &&
-        p != NULL && p->who.role == ROLE_AGENT) {
+        p != NULL && (p->who.role == ROLE_AGENT || p->who.role == ROLE_WEB)) {
         nested_receive(c, now, peer, m);
     } else {
         route(c, now, peer, m);

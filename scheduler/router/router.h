@@ -60,16 +60,23 @@ bool router_serves_offline(const struct router *r, struct router_time now);
 /* The same, unless a node has heard of a change of rights that this gateway has missed. */
 bool router_is_healthy_offline(const struct router *r, struct router_time now);
 
+/* Whether the owner takes the calls of functions from agents, which the router then tells them. */
+void router_offer_nested(struct router *r, bool offers);
+
 /* ---- Calls ---- */
 
 struct router_request {
     struct digest token;     /* its hash; zero for an anonymous caller */
-    const struct call *call; /* copied */
+    const struct call *call; /* copied; with a caller, `token` is ignored */
     unsigned retries;        /* after UNKNOWN or CRASHED, while it has no item */
     void *owner;
 };
 struct router_call *router_call_start(struct router *r, struct router_time now,
                                       const struct router_request *request);
+/* Whether the call of a function has a chance here: a leader is heard, or a permit and a route let
+ * the router do without a leader. */
+bool router_call_is_servable(const struct router *r, struct router_time now,
+                             const struct call *call);
 /* Nothing more is delivered. */
 void router_call_cancel(struct router *r, struct router_call *c);
 /* Passes on the owner's items or credit. */

@@ -6,6 +6,7 @@
 #include "common/trace_context.h"
 #include "proto/http_caller.h"
 #include "proto/items.h"
+#include "proto/nested.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -134,10 +135,21 @@ static bool invoke_send(struct router *r, struct router_time now, struct router_
     return true;
 }
 
+/* Only the leader can pass on the side of a release, and says why a call is refused. */
+static bool child_may_try(const struct router *r, struct router_time now,
+                          const struct router_call *c)
+{
+    const struct router_permit *p = c->permit;
+    return c->caller.depth < NESTED_DEPTH_MAX &&
+           !(c->call.kind == ITEM_KIND_HTTP && p->function->plain) &&
+           ((!p->asks && c->caller.origin.size == 0) || !router_has_leader(r, now));
+}
+
 static bool may_try(const struct router *r, struct router_time now, const struct router_call *c)
 {
     return c->permit != NULL && c->call.revision[0] == '\0' && !router_call_is_late(now, c) &&
-           router_permit_allows_try(r, now, c->permit);
+           router_permit_allows_try(r, now, c->permit) &&
+           (c->call.caller_count == 0 || child_may_try(r, now, c));
 }
 
 static bool try_send(struct router *r, struct router_time now, struct router_call *c)
@@ -152,13 +164,13 @@ static bool try_send(struct router *r, struct router_time now, struct router_cal
     c->cold = false;
     c->release_token = 0;
     c->queue_us = now.mono_us - c->began_us;
-    const struct invoke v = {
+    struct invoke v = {
         .invocation = id_make(now.unix_ms, r->env.random(r->env.data), random),
         .attempt = 1,
         .instance = p->said.instance,
         .key = p->said.key,
         .timeout_ms = left_ms != 0 && left_ms < f->timeout_ms ? left_ms : f->timeout_ms,
-        .kind = c->key.kind,
+        .kind = c->call.kind,
         .stream = c->call.stream == STREAM_OFF || c->call.stream == STREAM_EXPLICIT ? c->call.stream
                                                                                     : STREAM_ALL,
         .body_follows = c->call.body_follows,
@@ -167,6 +179,15 @@ static bool try_send(struct router *r, struct router_time now, struct router_cal
         .slots = f->slots,
         .index = c->permit->index,
         .user = c->permit->user};
+    struct caller parent;
+    if (c->call.caller_count == 1) {
+        parent = (struct caller){.invocation = c->caller.invocation,
+                                 .instance = c->caller.instance,
+                                 .depth = c->caller.depth};
+        v.parent = &parent;
+        v.parent_count = 1;
+        v.depth = parent.depth + 1;
+    }
     return invoke_send(r, now, c, router_link_for(r, &p->said), v);
 }
 
@@ -234,19 +255,25 @@ struct router_call *router_call_start(struct router *r, struct router_time now,
     const struct call *m = request->call;
     const char *revision = m->revision != NULL ? m->revision : "";
     const struct bytes trace = trace_context_checked(m->trace),
-                       text = bytes_of(revision, strlen(revision) + 1);
+                       text = bytes_of(revision, strlen(revision) + 1),
+                       origin = m->caller_count == 1 ? m->caller->origin : bytes_of(NULL, 0);
     struct router_call *c = mem_must(mem_zalloc(1, sizeof *c));
-    uint8_t *at = c->bytes =
-        mem_must(mem_alloc(m->payload.size + trace.size + m->release_tokens.size + text.size));
+    uint8_t *at = c->bytes = mem_must(
+        mem_alloc(m->payload.size + trace.size + m->release_tokens.size + text.size + origin.size));
     c->owner = request->owner;
     c->retries = request->retries;
     c->began_us = now.mono_us;
-    c->key.token = request->token;
-    c->key.kind = m->kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
-    (void)snprintf(c->key.function.text, sizeof c->key.function.text, "%s", m->function);
+    router_permit_key_fill(&c->key, &request->token, m);
     c->is_get = m->kind == ITEM_KIND_HTTP && http_head_is_get(m->payload);
     c->call = *m;
     c->call.function = c->key.function.text;
+    c->call.kind = m->kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
+    if (m->caller_count == 1) {
+        c->caller = *m->caller;
+        c->caller.function = c->key.caller.text;
+        c->caller.origin = bytes_keep(&at, origin);
+        c->call.caller = &c->caller;
+    }
     c->call.payload = bytes_keep(&at, m->payload);
     c->call.trace = bytes_keep(&at, trace);
     c->call.release_tokens = bytes_keep(&at, m->release_tokens);
@@ -257,6 +284,25 @@ struct router_call *router_call_start(struct router *r, struct router_time now,
     }
     place(r, now, c);
     return c;
+}
+
+bool router_call_is_servable(const struct router *r, struct router_time now,
+                             const struct call *call)
+{
+    if (!router_takes_nested(r) || router_has_leader(r, now)) {
+        return router_takes_nested(r);
+    }
+    struct router_permit_key key = {.kind = 0};
+    router_permit_key_fill(&key, NULL, call);
+    const struct router_permit *p = router_permit_find(r, &key);
+    const size_t count =
+        p != NULL && router_permit_allows_try(r, now, p) ? p->function->places_count : 0;
+    for (size_t k = 0; k < count; k++) {
+        if (router_link_for(r, &p->function->places[k].said) != NULL) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void cancel_send(struct router *r, const struct router_call *c)
@@ -418,7 +464,7 @@ static void failure_note(struct router_time now, const struct router_call *c)
 /* Returns the release token, which a client keeps only with a good response. */
 static uint64_t head_take(struct router_time now, struct router_call *c, struct bytes head)
 {
-    const uint32_t status = c->key.kind == ITEM_KIND_HTTP ? http_head_status(head) : 0;
+    const uint32_t status = c->call.kind == ITEM_KIND_HTTP ? http_head_status(head) : 0;
     c->http_status = status;
     if (status >= 500) {
         failure_note(now, c);
@@ -477,7 +523,7 @@ static void items_pass(struct router *r, struct router_time now, struct router_c
         router_call_fail(r, c, STATUS_UNKNOWN, GAP_TEXT);
         return;
     }
-    const bool is_head = items->offset == 0 && c->key.kind == ITEM_KIND_HTTP;
+    const bool is_head = items->offset == 0 && c->call.kind == ITEM_KIND_HTTP;
     m.items.function = c->key.function.text;
     m.items.instance = is_head ? c->instance : (struct id128){0};
     m.items.release_token = is_head ? head_take(now, c, items->items[0].data) : 0;

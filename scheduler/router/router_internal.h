@@ -25,7 +25,7 @@ struct router_function {
     struct router_space *space;
     uint32_t permits;
     uint64_t term; /* of the leader that keeps the route up to date; 0: none does */
-    bool open, affinity;
+    bool open, affinity, plain;
     uint32_t slots, timeout_ms, turn;
     struct router_place *places;
     size_t places_count;
@@ -37,8 +37,16 @@ struct router_function {
 struct router_permit_key {
     struct digest token;
     struct name function;
-    uint32_t kind; /* A page's token may make only HTTP requests. */
+    /* Of a function's calls, whose `token` is its revision. The agent is part of the key, because
+     * only the leader knows what runs there. */
+    struct name caller;
+    uint64_t boot;
+    uint64_t kind; /* A page's token may make only HTTP requests. */
 };
+
+_Static_assert(sizeof(struct router_permit_key) ==
+                   sizeof(struct digest) + 2 * sizeof(struct name) + 2 * sizeof(uint64_t),
+               "a key is hashed, so it may have no padding");
 
 struct router_permit {
     struct router_permit_key key;
@@ -50,7 +58,7 @@ struct router_permit {
     uint64_t gated_us;  /* when a call last passed the leader's gate */
     uint64_t used_us;
     uint64_t lapsed_us; /* since when it is denied or expired; 0: it is not */
-    bool denied, expected, renewing;
+    bool denied, expected, renewing, asks;
     struct router_call *calls;
     struct router_permit *prev, *next; /* of router.active or router.idle */
     UT_hash_handle hh;
@@ -77,6 +85,7 @@ struct router_call {
     struct router_permit_key key;
     struct router_permit *permit; /* NULL: no leader has admitted the token yet */
     struct call call;             /* its bytes lie in `bytes`, until it is committed */
+    struct caller caller;         /* the same; only if the call has one */
     uint8_t *bytes;
     unsigned retries, refusals;
     uint64_t began_us, refused_us; /* the latter: first without a leader */
@@ -101,6 +110,7 @@ struct router_call {
 struct router {
     struct router_env env;
     uint64_t term, leader_session, rights_index, offline_ms; /* as in the last news */
+    bool leader_takes_nested, owner_takes_nested;
     uint64_t session;       /* counts the changes of the first two */
     uint64_t heard_us;      /* from a leader; 0: never */
     uint64_t checked_index; /* up to which the permits of all open calls have been judged */
@@ -123,6 +133,11 @@ struct router {
 static inline bool router_has_leader(const struct router *r, struct router_time now)
 {
     return now.mono_us - r->heard_us < ROUTER_SILENT_US;
+}
+
+static inline bool router_takes_nested(const struct router *r)
+{
+    return r->leader_takes_nested && r->owner_takes_nested;
 }
 
 #define ROUTER_LATE_TEXT "the call timed out before an instance had a free slot"
@@ -155,6 +170,12 @@ void router_links_tick(struct router *r, struct router_time now);
 void router_links_free(struct router *r);
 
 /* router_permits.c */
+/* *key must be all zeros. token may be NULL for a call with a caller. */
+void router_permit_key_fill(struct router_permit_key *key, const struct digest *token,
+                            const struct call *call);
+/* Keeps permits for what the route's function may call from the listed agents. */
+void router_permits_expect_calls(struct router *r, struct router_time now,
+                                 const struct route_update *route);
 struct router_permit *router_permit_find(const struct router *r,
                                          const struct router_permit_key *key);
 /* Keeps what the leader has said with a slot. */

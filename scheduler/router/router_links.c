@@ -219,11 +219,13 @@ static void heartbeat_take(struct router *r, struct router_time now, struct rout
         router_stream_release(r, c);
     }
     if (!l->stopping || !r->env.is_queued(r->env.data, l->handle)) {
-        (void)r->env.send(
-            r->env.data, l->handle, "",
-            &(struct message){.type = MESSAGE_REPLY,
-                              .request = m->request,
-                              .reply = {.message = "", .leader = "", .index = r->checked_index}});
+        (void)r->env.send(r->env.data, l->handle, "",
+                          &(struct message){.type = MESSAGE_REPLY,
+                                            .request = m->request,
+                                            .reply = {.message = "",
+                                                      .leader = "",
+                                                      .index = r->checked_index,
+                                                      .takes_calls = router_takes_nested(r)}});
     }
 }
 

@@ -9,6 +9,7 @@ enum {
     /* Beyond these, permits without open calls are dropped. */
     SPACE_PERMITS_MAX = 2000,
     PERMITS_MAX = 100000,
+    CALLEES_MAX = 64,
     LOOKS_A_TICK = 512,
     RENEW_US = 300000000,
     /* So often a token's call passes the leader, which notes that its rights are in use. */
@@ -44,6 +45,25 @@ static struct router_function *function_get(struct router *r, const struct name 
         HASH_ADD_STR(r->spaces, name.text, f->space);
     }
     return f;
+}
+
+static void name_fill(struct name *out, const char *text)
+{
+    memcpy(out->text, text, strnlen(text, sizeof out->text - 1));
+}
+
+void router_permit_key_fill(struct router_permit_key *key, const struct digest *token,
+                            const struct call *call)
+{
+    name_fill(&key->function, call->function);
+    if (call->caller_count == 1) {
+        key->token = call->caller->revision;
+        key->boot = call->caller->boot;
+        name_fill(&key->caller, call->caller->function);
+    } else {
+        key->token = *token;
+        key->kind = call->kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
+    }
 }
 
 struct router_permit *router_permit_find(const struct router *r,
@@ -134,6 +154,7 @@ static void said_take(struct router_permit *p, uint64_t asked_us, const struct p
     p->judged_us = asked_us;
     p->until_us = asked_us + said->valid_ms * MS_US;
     p->denied = said->valid_ms == 0;
+    p->asks = said->asks;
     (void)snprintf(p->user, sizeof p->user, "%s", said->user);
 }
 
@@ -159,7 +180,7 @@ bool router_permit_allows_try(const struct router *r, struct router_time now,
 {
     return is_valid(r, now, p) &&
            (router_has_leader(r, now)
-                ? digest_is_zero(&p->key.token) ||
+                ? (digest_is_zero(&p->key.token) && p->key.caller.text[0] == '\0') ||
                       (p->gated_us != 0 && now.mono_us - p->gated_us < GATE_US) ||
                       router_function_is_leaderless(r, now, p->function)
                 : router_serves_offline(r, now));
@@ -168,7 +189,7 @@ bool router_permit_allows_try(const struct router *r, struct router_time now,
 static struct router_permit_key http_key(const struct digest *token, const char *function)
 {
     struct router_permit_key key = {.token = *token, .kind = ITEM_KIND_HTTP};
-    (void)snprintf(key.function.text, sizeof key.function.text, "%s", function);
+    name_fill(&key.function, function);
     return key;
 }
 
@@ -180,14 +201,42 @@ bool router_permits(const struct router *r, struct router_time now, const struct
     return p != NULL && router_permit_allows_try(r, now, p);
 }
 
-void router_expect(struct router *r, const char *function)
+/* The next renewal judges the permit, also if it was denied. */
+static struct router_permit *permit_expect(struct router *r, const struct router_permit_key *key)
 {
-    const struct router_permit_key key = http_key(&(struct digest){{0}}, function);
-    struct router_permit *p = permit_get(r, &key);
-    p->expected = true;
+    struct router_permit *p = permit_get(r, key);
     if (p->denied) {
         p->denied = false;
         p->index = 0;
+    }
+    return p;
+}
+
+void router_expect(struct router *r, const char *function)
+{
+    const struct router_permit_key key = http_key(&(struct digest){{0}}, function);
+    permit_expect(r, &key)->expected = true;
+}
+
+void router_permits_expect_calls(struct router *r, struct router_time now,
+                                 const struct route_update *route)
+{
+    for (size_t i = 0; i < route->instances_count && i < ROUTE_INSTANCES_MAX; i++) {
+        struct caller caller = {.function = route->function,
+                                .revision = route->revision,
+                                .boot = route->instances[i].boot};
+        for (size_t k = 0; k < route->calls_count && k < CALLEES_MAX; k++) {
+            struct router_permit_key key = {.kind = 0};
+            router_permit_key_fill(&key, NULL,
+                                   &(struct call){.function = route->calls[k].text,
+                                                  .caller = &caller,
+                                                  .caller_count = 1});
+            const struct router_function *f = router_function_find(r, key.function.text);
+            if (f == NULL || f->space->permits < SPACE_PERMITS_MAX / 2 ||
+                router_permit_find(r, &key) != NULL) {
+                permit_expect(r, &key)->used_us = now.mono_us;
+            }
+        }
     }
 }
 
@@ -248,7 +297,8 @@ static void renewal_begin(struct router *r, struct router_time now)
         return;
     }
     for (size_t k = 0; k < r->renewing_count; k++) {
-        keys[k] = (struct permit_key){r->renewing[k]->key.token, r->renewing[k]->key.function.text};
+        const struct router_permit_key *key = &r->renewing[k]->key;
+        keys[k] = (struct permit_key){key->token, key->function.text, key->caller.text};
     }
     r->renewing_us = now.mono_us;
     r->renewing_session = r->session;

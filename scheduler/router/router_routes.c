@@ -27,6 +27,11 @@ bool router_is_on(const struct router *r)
     return r->term != 0;
 }
 
+void router_offer_nested(struct router *r, bool offers)
+{
+    r->owner_takes_nested = offers;
+}
+
 bool router_serves_offline(const struct router *r, struct router_time now)
 {
     return router_is_on(r) && r->links != NULL && !router_has_leader(r, now) &&
@@ -108,6 +113,7 @@ static void route_take(struct router_function *f, uint64_t term, const struct ro
     f->term = term;
     f->open = route->open;
     f->affinity = route->affinity;
+    f->plain = route->plain;
     f->slots = route->slots;
     f->timeout_ms = route->timeout_ms;
 }
@@ -125,6 +131,7 @@ static void news_take(struct router *r, struct router_time now, const struct mes
     r->leader_session = m->router_news.session;
     r->rights_index = m->router_news.rights_index;
     r->offline_ms = m->router_news.offline_ms;
+    r->leader_takes_nested = m->router_news.nested;
     r->heard_us = now.mono_us;
 }
 
@@ -141,6 +148,9 @@ void router_leader_receive(struct router *r, struct router_time now, const struc
     if (m->type == MESSAGE_ROUTER_NEWS) {
         news_take(r, now, m);
         return;
+    }
+    if (r->owner_takes_nested) {
+        router_permits_expect_calls(r, now, &m->route_update);
     }
     struct router_function *f = router_function_find(r, m->route_update.function);
     if (f != NULL) {

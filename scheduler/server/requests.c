@@ -160,7 +160,7 @@ static void on_stream(struct server *s, struct session *from, const struct messa
         return;
     }
     struct session *caller = session_find(s, streams_caller(s->core, m));
-    if (caller != NULL && caller->carrier == from) {
+    if (caller != NULL && (caller == from || caller->carrier == from)) {
         to_core(s, caller, m);
     }
 }

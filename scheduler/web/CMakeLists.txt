@@ -4,11 +4,11 @@ skep_library(scheduler_web_json
   LINK skep_message skep_common)
 
 skep_library(scheduler_web_formats
-  SOURCES body_holders.c function_affinity.c function_headers.c item_format.c request_trace.c websocket_frames.c
+  SOURCES body_holders.c function_affinity.c function_headers.c request_trace.c websocket_frames.c
   LINK skep_http skep_message skep_common PkgConfig::openssl)
 
 skep_library(scheduler_web_upstream
-  SOURCES call_stream.c open_requests.c upload_turns.c upstream.c upstream_leader.c upstream_router.c verdict.c
+  SOURCES agent_calls.c call_stream.c open_requests.c upload_turns.c upstream.c upstream_leader.c upstream_router.c verdict.c
   LINK scheduler_router skep_digest PkgConfig::openssl skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 skep_library(scheduler_web_routing

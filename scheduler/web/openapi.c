@@ -1,9 +1,9 @@
 #include "scheduler/web/openapi.h"
 
+#include "common/http/item_format.h"
 #include "common/manifest/keys.h"
 #include "proto/frames.h"
 #include "scheduler/web/exchange.h"
-#include "scheduler/web/item_format.h"
 #include "scheduler/web/openapi_requests.h"
 
 #include <stdio.h>

@@ -2,8 +2,8 @@
  * a call that fails before it gets the usual error. */
 #include "scheduler/web/serve.h"
 
+#include "common/http/item_format.h"
 #include "scheduler/web/call_stream.h"
-#include "scheduler/web/item_format.h"
 
 struct streamed {
     struct call_stream stream;

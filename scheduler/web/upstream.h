@@ -91,6 +91,8 @@ void upstream_expect(struct upstream *u, const char *function);
 bool upstream_serves_offline(const struct upstream *u);
 /* The same for the credential's HTTP requests to the function. */
 bool upstream_permits(const struct upstream *u, const char *credential, const char *function);
+/* Takes no further calls of functions from agents. Returns whether the open ones have ended. */
+bool upstream_drain_agent_calls(struct upstream *u);
 /* No request may be under way. The memory goes when the loop has run. */
 void upstream_close(struct upstream *u);
 /* For connections from now on. */

@@ -19,6 +19,7 @@
 #include "proto/routed.h"
 #include "proto/version.h"
 #include "scheduler/router/router.h"
+#include "scheduler/web/agent_calls.h"
 
 #include <openssl/rand.h>
 #include <string.h>
@@ -38,6 +39,7 @@ struct agent_link {
     struct link *link;
     bool open; /* it has said hello */
     struct fair_queue queue;
+    struct agent_calls calls;
     UT_hash_handle hh;
 };
 
@@ -159,6 +161,18 @@ static void revocations_take(struct upstream_router *g, const struct message *m)
     }
 }
 
+static bool on_calls_send(void *data, const char *function, const struct message *m)
+{
+    const struct agent_link *a = data;
+    return env_send(a->calls.upstream->router, a->handle, function, m);
+}
+
+static bool on_calls_is_servable(void *data, const struct call *call)
+{
+    const struct upstream_router *g = ((const struct agent_link *)data)->calls.upstream->router;
+    return router_call_is_servable(g->router, now_of(g), call);
+}
+
 static void on_open(void *data, struct link *l)
 {
     struct upstream_router *g = data;
@@ -189,10 +203,17 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     }
     if (!status_is_ok(message_decode(payload, &g->decoded, &m, &msg))) {
         link_close(l, false, msg.text);
+    } else if (a->open && agent_calls_is_own(&m)) {
+        agent_calls_receive(&a->calls, &m);
     } else if (a->open) {
         router_link_receive(g->router, now_of(g), a->handle, &m);
     } else if (m.type == MESSAGE_HELLO) {
         a->open = true;
+        a->calls = (struct agent_calls){.upstream = g->upstream,
+                                        .boot = m.hello.boot,
+                                        .data = a,
+                                        .send = on_calls_send,
+                                        .is_servable = on_calls_is_servable};
         a->queue.takes_pieces = m.hello.version_max >= FAIR_QUEUE_PIECES_VERSION;
         router_link_open(g->router, now_of(g), a->handle, link_peer(l), m.hello.boot);
         router_link_receive(g->router, now_of(g), a->handle, &m);
@@ -205,6 +226,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     struct upstream_router *g = data;
     struct agent_link *a = link_data(l);
     HASH_DEL(g->links, a);
+    agent_calls_close(&a->calls);
     fair_queue_close(&a->queue);
     if (!g->closing) {
         LOG_INFO("agent connection closed", LOG_STR("node", link_peer(l)->name.text),
@@ -329,9 +351,10 @@ bool upstream_router_takes(const struct upstream *u, const struct upstream_reque
                            const struct message *m)
 {
     const struct call *call = &m->call;
-    return u->router != NULL && m->type == MESSAGE_CALL && r->credential != NULL &&
-           router_is_on(u->router->router) && call->caller_count == 0 &&
-           call->routing == ROUTING_NONE && id_is_zero(call->claims) && id_is_zero(call->hold) &&
+    return u->router != NULL && m->type == MESSAGE_CALL &&
+           call->caller_count == (r->credential == NULL ? 1 : 0) &&
+           router_is_on(u->router->router) && call->routing == ROUTING_NONE &&
+           id_is_zero(call->claims) && id_is_zero(call->hold) &&
            call->payload.size <= PAYLOAD_BYTES_MAX &&
            call->release_tokens.size + (call->revision != NULL ? strlen(call->revision) : 0) <=
                EXTRA_BYTES_MAX &&
@@ -343,11 +366,11 @@ struct status upstream_router_start(struct upstream *u, struct upstream_request 
                                     const struct message *m, struct errmsg *msg)
 {
     struct router_request request = {.call = &m->call, .retries = r->retries};
-    TRY(token_of(r->credential, &request.token));
-    TRY(open_requests_add(&u->open, r->credential, m,
-                          m->call.payload.size + 2 * m->call.release_tokens.size +
-                              sizeof(struct routed_request),
-                          &r->counted, msg));
+    TRY(r->credential != NULL ? token_of(r->credential, &request.token) : status_ok());
+    TRY(open_requests_add(
+        &u->open, r->credential != NULL ? r->credential : m->call.caller->function, m,
+        m->call.payload.size + 2 * m->call.release_tokens.size + sizeof(struct routed_request),
+        &r->counted, msg));
     struct routed_request *q = request.owner = mem_must(mem_zalloc(1, sizeof *q));
     q->router = u->router;
     q->owner = r;
@@ -391,6 +414,19 @@ bool upstream_permits(const struct upstream *u, const char *credential, const ch
            router_permits(u->router->router, now_of(u->router), &token, function);
 }
 
+bool upstream_drain_agent_calls(struct upstream *u)
+{
+    if (u->router == NULL) {
+        return true;
+    }
+    router_offer_nested(u->router->router, false);
+    const struct agent_link *a = u->router->links;
+    while (a != NULL && a->calls.open == NULL && !fair_queue_holds(&a->queue, CALL_BY_REQUEST)) {
+        a = a->hh.next;
+    }
+    return a == NULL;
+}
+
 /* ---- Opening and closing ---- */
 
 struct status upstream_route(struct upstream *u, const struct tls_identity *own,
@@ -416,6 +452,7 @@ struct status upstream_route(struct upstream *u, const struct tls_identity *own,
     g->router =
         router_new(&(struct router_env){g, env_send, env_is_queued, env_ask, env_withdraw,
                                         env_relay, env_deliver, env_permits_get, env_random});
+    router_offer_nested(g->router, true);
     CHECK(uv_timer_init(u->loop, &g->tick) == 0);
     g->tick.data = g;
     tick_arm(g);
@@ -490,6 +527,9 @@ void upstream_router_close(struct upstream *u)
     if (g != NULL) {
         u->router = NULL;
         g->closing = true;
+        for (struct agent_link *a = g->links; a != NULL; a = a->hh.next) {
+            agent_calls_close(&a->calls);
+        }
         upstream_request_cancel(&g->renewal);
         CHECK(uv_timer_stop(&g->tick) == 0);
         link_hub_close(g->hub, on_hub_closed, g);

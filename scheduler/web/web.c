@@ -30,6 +30,7 @@ struct web {
     uint64_t shown_stamp; /* of the files of http.certificate and http.key */
     uv_signal_t signals[SIGNALS];
     uv_timer_t look;
+    uint64_t stop_end_ms; /* 0 until a signal stops the gateway */
     unsigned lonely_looks;
     struct upstream_request renewal; /* its turn counts the schedulers that have not signed */
     char *renewal_key;
@@ -173,10 +174,23 @@ static void on_look(uv_timer_t *timer)
 
 /* ---- Stopping ---- */
 
+static void on_stopped(void *data);
+
+static void on_stop_look(uv_timer_t *timer)
+{
+    on_stopped(timer->data);
+}
+
+/* The calls of functions get as much time as the requests of clients. */
 static void on_stopped(void *data)
 {
+    enum { STOP_LOOK_MS = 50 };
     struct web *w = data;
     w->front.http = NULL;
+    if (uv_now(w->front.loop) < w->stop_end_ms && !upstream_drain_agent_calls(w->front.upstream)) {
+        CHECK(uv_timer_start(&w->look, on_stop_look, STOP_LOOK_MS, 0) == 0);
+        return;
+    }
     upstream_request_cancel(&w->renewal);
     function_proxy_close(&w->front);
     endpoints_close(&w->endpoints);
@@ -192,8 +206,15 @@ static void on_stopped(void *data)
 static void on_signal(uv_signal_t *signal, int number)
 {
     struct web *w = signal->data;
+    if (w->front.http == NULL) {
+        return;
+    }
     if (number != SIGHUP || w->plan->own_token != NULL) {
         LOG_INFO("stopping", LOG_INT("signal", number));
+        if (w->stop_end_ms == 0) {
+            w->stop_end_ms = uv_now(w->front.loop) + w->plan->config->http_shutdown_timeout_ms;
+        }
+        (void)upstream_drain_agent_calls(w->front.upstream);
         http_server_stop(w->front.http, on_stopped);
         exchanges_hurry(&w->front);
     } else {

@@ -24,6 +24,7 @@
 #include "agent/runners/command/environment.h"
 #include "agent/runners/command/job.h"
 #include "agent/runners/image_workdir.h"
+#include "agent/runners/runner_args.h"
 
 #include "common/check.h"
 #include "common/mem.h"
@@ -310,8 +311,13 @@ static void answer_jobs(struct runner *r)
     }
 }
 
-/* As process 1, with no job left: ends all other processes of the cell and waits until they are
- * gone. */
+static bool owns_cell(void)
+{
+    return getpid() == 1 || (getppid() == 1 && getenv(RUNNER_PROXIED_VARIABLE) != NULL);
+}
+
+/* As process 1 or its child, with no job left: ends all other processes of the cell and waits until
+ * they are gone. */
 static void sweep(void)
 {
     (void)kill(-1, SIGKILL);
@@ -395,7 +401,7 @@ static void serve(struct runner *r)
         }
         reap(r);
         answer_jobs(r);
-        if (r->finished && r->jobs_count == 0 && getpid() == 1) {
+        if (r->finished && r->jobs_count == 0 && owns_cell()) {
             sweep();
         }
         r->finished = false;

@@ -1,6 +1,6 @@
 # jansson by name, not by path: the static program needs the archive.
 skep_library(agent_runners_api
-  SOURCES api_calls.c api_request.c api_response.c
+  SOURCES api_calls.c api_request.c api_response.c api_stream.c
   LINK skep_http_session skep_runner_protocol skep_common -ljansson)
 
 skep_library(agent_runners_relays
@@ -9,6 +9,8 @@ skep_library(agent_runners_relays
 
 add_executable(skep-server-runner
   api_socket.c
+  api_urls.c
+  call_proxy.c
   main.c
   readiness.c)
 target_link_libraries(skep-server-runner

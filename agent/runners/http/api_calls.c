@@ -1,7 +1,9 @@
 #include "agent/runners/http/api_calls.h"
 
 #include "agent/runners/http/api_response.h"
+#include "agent/runners/http/api_stream.h"
 #include "common/mem.h"
+#include "common/runner/upload.h"
 
 #include <utlist.h>
 
@@ -10,6 +12,7 @@ enum {
     BACKOFF_MS_MAX = 1000,
     GATHER_MS = 5, /* after the first outcome of a batch, for those that finish with it */
     SLOW_CLIENT_MS = 60 * 1000, /* The client shares the instance's CPU limit. */
+    CLOSING_MS = 5000,          /* for a callee to read the last input of a WebSocket, and return */
     STATE_QUEUED = 1,
 };
 
@@ -38,6 +41,9 @@ struct api_exchange {
     /* The agent queues only a few large answers, so a batch fetches its outputs one by one. */
     struct api_step *fetching;
     size_t output_bytes;
+    struct api_stream *stream; /* NULL: the response is whole */
+    /* when a WebSocket whose client has left is canceled; 0: it is not */
+    uint64_t drop_ms;
     uint64_t respond_ms; /* of a wait for outcomes; 0: none has finished */
     struct api_exchange *prev, *next;
 };
@@ -114,7 +120,8 @@ static bool step_repeat(struct api_step *s, const struct runner_answer *a)
 {
     const uint64_t now_ms = s->exchange->all->now_ms;
     const bool reads = s->ask->kind == RUNNER_ASK_RESULT || s->ask->kind == RUNNER_ASK_PART_GET;
-    if ((a->flags & RUNNER_ANSWER_RAN) != 0 ||
+    const struct api_stream *stream = s->exchange->stream;
+    if ((a->flags & RUNNER_ANSWER_RAN) != 0 || (stream != NULL && stream->is_committed) ||
         !(a->code == STATUS_UNAVAILABLE || a->code == STATUS_NOT_LEADER ||
           (a->code == STATUS_UNKNOWN && reads))) {
         return false;
@@ -138,6 +145,9 @@ static void exchange_free(struct api_exchange *x)
             step_move(&x->steps[i], STEP_DONE, 0);
         }
         json_decref(x->items[i]);
+    }
+    if (x->stream != NULL) {
+        api_stream_close(x->stream);
     }
     x->all->asks_count -= x->request.count;
     DL_DELETE(x->all->open, x);
@@ -217,6 +227,15 @@ void api_calls_answer(struct api_calls *all, const struct runner_frame *frame)
         return;
     }
     struct api_exchange *x = s->exchange;
+    if (x->stream != NULL) {
+        if (!api_answer_goes_on(&a)) {
+            step_move(s, STEP_DONE, 0);
+        }
+        if (!api_stream_take(x->stream, &a)) {
+            exchange_free(x);
+        }
+        return;
+    }
     if (x->request.route >= API_SPAWNS && !batch_fails(x, &a)) {
         batch_take(s, &a);
         return;
@@ -235,13 +254,52 @@ void api_calls_advance(struct api_calls *all)
         if (x->request.route >= API_SPAWNS && batch_settle(x)) {
             continue;
         }
+        if (x->drop_ms != 0 && x->drop_ms <= all->now_ms) {
+            exchange_free(x);
+            continue;
+        }
         for (size_t i = 0; i < x->request.count; i++) {
             step_advance(&x->steps[i]);
         }
     }
 }
 
+void api_calls_close(struct api_calls *all)
+{
+    struct api_exchange *x, *next;
+    DL_FOREACH_SAFE(all->open, x, next) {
+        exchange_free(x);
+    }
+}
+
 /* ---- From the HTTP sessions ---- */
+
+/* Without memory for the frame, the agent notices the gap. */
+static void on_stream_tell(void *data, struct runner_ask *ask)
+{
+    const struct api_exchange *x = data;
+    struct buffer encoded = {0};
+    struct runner_frame frame;
+    ask->id = x->steps->ask->id;
+    if (x->steps->state == STEP_SENT && status_is_ok(runner_ask_encode(ask, &encoded, &frame))) {
+        x->all->send(x->all->data, &frame);
+    }
+    buffer_close(&encoded);
+}
+
+static struct status stream_open(struct api_exchange *x, struct errmsg *msg)
+{
+    x->stream = arena_alloc(&x->arena, sizeof *x->stream);
+    if (x->stream == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    *x->stream = (struct api_stream){.data = x, .tell = on_stream_tell};
+    api_stream_init(x->stream, x->http, x->request.format);
+    if (api_request_is_for_url(x->http) && !x->http->upload) {
+        http_body_drop(x->http); /* The ASK has a copy. */
+    }
+    return status_ok();
+}
 
 static struct status exchange_open(struct api_exchange *x, struct errmsg *msg)
 {
@@ -265,12 +323,47 @@ static struct status exchange_open(struct api_exchange *x, struct errmsg *msg)
             (struct api_step){.exchange = x, .ask = &x->request.asks[i], .state = STEP_DUE};
         x->items[i] = NULL;
     }
-    return status_ok();
+    return count == 1 && (x->request.asks->flags & RUNNER_ASK_STREAM) != 0 ? stream_open(x, msg)
+                                                                           : status_ok();
 }
 
-static void on_request(void *data, struct http_request *r)
+static void on_gone_early(struct http_request *r)
 {
-    struct api_calls *all = data;
+    (void)r;
+}
+
+static void on_gone(struct http_request *r)
+{
+    struct api_exchange *x = r->data;
+    if (x->stream != NULL && api_stream_on_gone(x->stream)) {
+        x->drop_ms = x->all->now_ms + CLOSING_MS;
+    } else {
+        exchange_free(x);
+    }
+}
+
+static void on_drained(struct http_request *r)
+{
+    api_stream_on_drained(((struct api_exchange *)r->data)->stream);
+}
+
+static void on_input(struct http_request *r, struct bytes piece)
+{
+    struct api_exchange *x = r->data;
+    if (!api_stream_on_input(x->stream, piece)) {
+        exchange_free(x);
+    }
+}
+
+static void on_upload(struct http_request *r)
+{
+    api_stream_on_upload(((struct api_exchange *)r->data)->stream);
+}
+
+static void on_request(struct http_request *r)
+{
+    static const struct http_handler handler = {NULL, on_gone, on_drained, on_input, on_upload};
+    struct api_calls *all = r->data;
     struct api_exchange *x = mem_alloc(sizeof *x);
     struct errmsg msg = {.text = ""};
     if (x == NULL) {
@@ -286,16 +379,23 @@ static void on_request(void *data, struct http_request *r)
         return;
     }
     r->data = x;
+    r->handler = &handler;
     all->asks_count += x->request.count;
     DL_APPEND(all->open, x);
     all->due_ms = all->now_ms;
 }
 
-static void on_gone(void *data, struct http_request *r)
+/* Until a request has its exchange, its data is the struct api_calls. */
+static void on_head(void *data, struct http_request *r)
 {
-    (void)data;
-    if (r->data != NULL) {
-        exchange_free(r->data);
+    static const struct http_handler handler = {
+        .on_request = on_request, .on_gone = on_gone_early, .on_upload = on_request};
+    r->data = data;
+    r->handler = &handler;
+    if (api_request_is_for_url(r)) {
+        r->body_bytes_max = API_WHOLE_BYTES_MAX;
+        r->upload_bytes_max = UPLOAD_BYTES_MAX;
+        r->upload_idle_ms = SLOW_CLIENT_MS;
     }
 }
 
@@ -305,7 +405,6 @@ struct http_config api_calls_http_config(struct api_calls *all)
                                            .head_ms = SLOW_CLIENT_MS,
                                            .rate_ms = SLOW_CLIENT_MS},
                                 .data = all,
-                                .on_request = on_request,
-                                .on_gone = on_gone,
+                                .on_head = on_head,
                                 .refusal_format = api_response_refusal_format};
 }

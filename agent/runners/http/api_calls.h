@@ -41,5 +41,7 @@ struct http_config api_calls_http_config(struct api_calls *all);
 /* Ignores an answer to an ASK that is not open. */
 void api_calls_answer(struct api_calls *all, const struct runner_frame *frame);
 void api_calls_advance(struct api_calls *all);
+/* After the sessions have closed: cancels the calls that have outlived their requests. */
+void api_calls_close(struct api_calls *all);
 
 #endif

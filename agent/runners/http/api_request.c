@@ -2,6 +2,7 @@
 
 #include "common/base64.h"
 #include "common/dates.h"
+#include "common/runner/upload.h"
 #include "common/trace_context.h"
 
 #include <ctype.h>
@@ -414,9 +415,76 @@ static struct status options_read(const struct http_request *r, char *query, enu
     return ask_fill(&options, ask, msg);
 }
 
+static struct bytes trace_read(const struct http_request *r, struct trace_context *out)
+{
+    const struct bytes state = header_bytes(r, "tracestate");
+    return trace_context_parse(header_bytes(r, "traceparent"), &state, 1, out);
+}
+
+/* ---- Base URLs ---- */
+
+bool api_request_upgrades(const struct http_request *r)
+{
+    const char *upgrade = http_header_find(r, "upgrade");
+    return upgrade != NULL && http_list_has(upgrade, "websocket") && !r->old && !r->upload &&
+           strcmp(r->method, "GET") == 0;
+}
+
+/* The callee's agent checks the request, and says who has sent it (proto/http_caller.h). */
+static struct status head_write(const struct http_request *r, struct buffer *out)
+{
+    TRY(buffer_printf(out, "%s %s%s%s HTTP/1.1\r\nhost: %s\r\n", r->method, r->path,
+                      r->query[0] != '\0' ? "?" : "", r->query,
+                      r->host[0] != '\0' ? r->host : "localhost"));
+    for (const struct http_header *h = r->headers; h < r->headers + r->headers_count; h++) {
+        if (!http_list_has(API_LOCAL_HEADERS ",expect,host", h->name)) {
+            TRY(buffer_printf(out, "%s: %s\r\n", h->name, h->value));
+        }
+    }
+    if (api_request_upgrades(r)) {
+        TRY(buffer_printf(out, "connection: upgrade\r\nupgrade: websocket\r\n"));
+    }
+    if (r->upload && r->length < 0) {
+        TRY(buffer_printf(out, UPLOAD_CHUNKED_HEADER));
+    } else if (r->upload || r->body.size > 0 || r->method[0] == 'P') {
+        TRY(buffer_printf(out, "content-length: %zu\r\n",
+                          r->upload ? (size_t)r->length : r->body.size));
+    }
+    return buffer_printf(out, "\r\n");
+}
+
+static struct status url_decode(const struct http_request *r, struct arena *arena,
+                                struct api_request *out, struct errmsg *msg)
+{
+    struct buffer head = {0};
+    struct runner_ask *ask = arena_alloc(arena, sizeof *ask);
+    struct trace_context *trace = arena_alloc(arena, sizeof *trace);
+    uint8_t *request =
+        status_is_ok(head_write(r, &head)) ? arena_alloc(arena, head.size + r->body.size) : NULL;
+    const bool is_made = ask != NULL && trace != NULL && request != NULL;
+    if (is_made) {
+        memcpy(request, head.data, head.size);
+        if (r->body.size > 0) {
+            memcpy(request + head.size, r->body.data, r->body.size);
+        }
+        *ask = (struct runner_ask){.kind = RUNNER_ASK_CALL,
+                                   .flags = RUNNER_ASK_STREAM | RUNNER_ASK_HTTP |
+                                            (r->upload ? RUNNER_ASK_UPLOAD : 0),
+                                   .payload = bytes_of(request, head.size + r->body.size),
+                                   .trace = trace_read(r, trace)};
+        text_fill(ask->function, r->address);
+        *out = (struct api_request){.route = API_CALL, .asks = ask, .count = 1};
+    }
+    buffer_close(&head);
+    return is_made ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+}
+
 struct status api_request_decode(const struct http_request *r, struct arena *arena,
                                  struct api_request *out, struct errmsg *msg)
 {
+    if (api_request_is_for_url(r)) {
+        return url_decode(r, arena, out, msg);
+    }
     char *text = arena_text(arena, r->path, strlen(r->path));
     char *query = arena_text(arena, r->query, strlen(r->query));
     struct runner_ask *ask = arena_alloc(arena, sizeof *ask);
@@ -438,10 +506,12 @@ struct status api_request_decode(const struct http_request *r, struct arena *are
         ask->payload = r->body;
     }
     if (ask->kind == RUNNER_ASK_CALL || ask->kind == RUNNER_ASK_SPAWN) {
-        const struct bytes state = header_bytes(r, "tracestate");
-        ask->trace = trace_context_parse(header_bytes(r, "traceparent"), &state, 1, trace);
+        ask->trace = trace_read(r, trace);
     }
-    if (q.route == API_OUTCOMES) {
+    if (q.route == API_CALL) {
+        q.format = item_format_choose(r);
+        ask->flags = q.format != ITEM_FORMAT_NONE ? RUNNER_ASK_STREAM : 0;
+    } else if (q.route == API_OUTCOMES) {
         ask->flags = RUNNER_ASK_SMALL;
     } else if (q.route == API_RESULT && q.takes_parts) {
         ask->flags = RUNNER_ASK_IN_PARTS;

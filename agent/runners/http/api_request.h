@@ -1,16 +1,23 @@
 /* Decodes a request on the instance's socket (docs/reference/http-api.md) into the ASKs that do its
- * work. Any process of the cell may have sent it. The agent and the leader check names and limits.
+ * work. A request to a base URL has the callee's name as its address, and becomes one call. Any
+ * process of the cell may have sent it. The agent and the leader check names and limits.
  *
  * Thread: any; no shared state. */
 #ifndef AGENT_RUNNERS_HTTP_API_REQUEST_H
 #define AGENT_RUNNERS_HTTP_API_REQUEST_H
 
 #include "common/arena.h"
-#include "common/http/http.h"
+#include "common/http/item_format.h"
 #include "common/runner/runner_ask.h"
+
+/* These describe one connection, or the framing of a message. */
+#define API_LOCAL_HEADERS                                                                          \
+    "connection,content-length,keep-alive,proxy-connection,te,trailer,transfer-encoding,upgrade"
 
 enum {
     API_BODY_BYTES_MAX = 8 << 20,
+    /* A larger body of a request to a base URL is an upload. */
+    API_WHOLE_BYTES_MAX = RUNNER_FRAME_BYTES_MAX - 4 * HTTP_HEAD_BYTES_MAX,
     API_BATCH_ITEMS_MAX = 256,
     API_BATCH_VALUES_MAX = 4096, /* in its JSON */
 };
@@ -33,7 +40,16 @@ struct api_request {
     struct runner_ask *asks; /* without ids; they borrow from the arena and the request's body */
     size_t count;            /* 1 unless it is a batch */
     bool takes_parts;
+    enum item_format format; /* in which a call of the API streams */
 };
+
+static inline bool api_request_is_for_url(const struct http_request *r)
+{
+    return r->address[0] != '\0';
+}
+
+/* Is it the handshake of a WebSocket? */
+bool api_request_upgrades(const struct http_request *r);
 
 /* NOT_FOUND for an unknown path or method, INVALID, NOMEM. */
 NODISCARD struct status api_request_decode(const struct http_request *r, struct arena *arena,

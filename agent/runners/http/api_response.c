@@ -142,6 +142,15 @@ void api_response_problem(struct http_request *r, const struct runner_answer *a)
     json_respond(r, http_status_of(a->code), problem_json(http_status_of(a->code), a));
 }
 
+struct status api_response_verdict(const struct runner_answer *a, struct buffer *out)
+{
+    json_t *verdict = a->code == STATUS_OK ? with(json_object(), "code", json_string("OK"))
+                                           : problem_json(http_status_of(a->code), a);
+    const struct status s = buffer_append_json(out, verdict, JSON_COMPACT);
+    json_decref(verdict);
+    return s;
+}
+
 void api_response_refuse(struct http_request *r, enum status_code code, const char *text)
 {
     api_response_problem(

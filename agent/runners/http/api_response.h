@@ -18,6 +18,15 @@ void api_response_refuse(struct http_request *r, enum status_code code, const ch
 /* items: for each ASK what api_response_item has made, or NULL if it is pending. */
 void api_response_batch(struct http_request *r, const struct api_request *q, json_t *const *items);
 
+/* Whether more answers to the same ASK follow. */
+static inline bool api_answer_goes_on(const struct runner_answer *a)
+{
+    return a->code == STATUS_OK && (a->flags & (RUNNER_ANSWER_ITEM | RUNNER_ANSWER_CREDIT)) != 0;
+}
+
+/* Appends the line of JSON that ends a stream after this last answer. NOMEM. */
+NODISCARD struct status api_response_verdict(const struct runner_answer *a, struct buffer *out);
+
 /* What a batch says of one ASK; the caller owns it. NULL: no memory. */
 json_t *api_response_item(const struct runner_ask *ask, const struct runner_answer *a);
 

@@ -4,8 +4,12 @@
 #include "common/mem.h"
 
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -13,7 +17,7 @@
 #include <utlist.h>
 
 enum {
-    EVENT_LISTENER = API_EVENT_FIRST + API_CONNECTIONS_MAX,
+    EVENT_LISTENER = API_EVENT_FIRST + API_CONNECTIONS_MAX, /* the first */
     BACKLOG = 1024,
     READ_BYTES = 64 << 10,
     TICK_MS = 1000,
@@ -56,10 +60,10 @@ static bool watch(const struct api_socket *s, int operation, int fd, uint32_t nu
 
 static void listener_pause(struct api_socket *s, bool paused)
 {
-    if (s->is_paused != paused &&
-        watch(s, EPOLL_CTL_MOD, s->listen_fd, EVENT_LISTENER, paused ? 0 : EPOLLIN)) {
-        s->is_paused = paused;
+    for (unsigned i = 0; i < s->listeners_count && s->is_paused != paused; i++) {
+        (void)watch(s, EPOLL_CTL_MOD, s->listeners[i].fd, EVENT_LISTENER + i, paused ? 0 : EPOLLIN);
     }
+    s->is_paused = paused;
 }
 
 /* ---- Connections ---- */
@@ -77,10 +81,10 @@ static void connection_free(struct api_socket *s, struct api_connection *c)
 }
 
 /* Without a place or a descriptor, the listener pauses until a connection ends or the next tick. */
-static void connection_accept(struct api_socket *s)
+static void connection_accept(struct api_socket *s, const struct api_listener *l)
 {
     AUTO_CLOSE int fd = s->count < API_CONNECTIONS_MAX
-                            ? accept4(s->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)
+                            ? accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)
                             : -1;
     if (fd < 0) {
         listener_pause(s, s->count == API_CONNECTIONS_MAX || errno != EAGAIN);
@@ -92,9 +96,12 @@ static void connection_accept(struct api_socket *s)
     }
     struct api_connection *c = mem_zalloc(1, sizeof *c);
     if (c == NULL || !watch(s, EPOLL_CTL_ADD, fd, API_EVENT_FIRST + number, EPOLLIN) ||
-        !status_is_ok(http_session_open(&c->session, &s->shared, &http_h1, "local", false))) {
+        !status_is_ok(http_session_open(&c->session, &s->shared, &http_h1, l->function, false))) {
         mem_free(c);
         return;
+    }
+    if (l->function[0] != '\0') {
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     }
     c->fd = fd_steal(&fd);
     c->number = number;
@@ -142,6 +149,9 @@ static void connection_pump(struct api_socket *s, struct api_connection *c)
     http_session_pump(session);
     wake_clear(s, c);
     connection_write(s, c);
+    if (!session->broken && !session->over) {
+        http_session_sent(session);
+    }
     const uint32_t events = (http_session_wants_input(session) ? (uint32_t)EPOLLIN : 0) |
                             (session->unsent > 0 ? (uint32_t)EPOLLOUT : 0);
     if (session->broken || (session->over && session->unsent == 0) ||
@@ -155,8 +165,8 @@ static void connection_pump(struct api_socket *s, struct api_connection *c)
 
 void api_socket_on_event(struct api_socket *s, uint32_t number, uint32_t events)
 {
-    if (number == EVENT_LISTENER) {
-        connection_accept(s);
+    if (number >= EVENT_LISTENER) {
+        connection_accept(s, &s->listeners[number - EVENT_LISTENER]);
         return;
     }
     struct api_connection *c = s->connections[number - API_EVENT_FIRST];
@@ -193,7 +203,7 @@ static void tick(struct api_socket *s)
 int api_socket_advance(struct api_socket *s)
 {
     struct api_calls *calls = &s->calls;
-    if (s->count == 0 && !s->is_paused) {
+    if (s->count == 0 && !s->is_paused && calls->open == NULL) {
         return -1;
     }
     if (s->tick_ms <= calls->now_ms) {
@@ -213,9 +223,25 @@ int api_socket_advance(struct api_socket *s)
 
 void api_socket_init(struct api_socket *s, int epoll_fd)
 {
-    *s = (struct api_socket){.epoll_fd = epoll_fd, .listen_fd = -1};
+    *s = (struct api_socket){.epoll_fd = epoll_fd};
     const struct http_config config = api_calls_http_config(&s->calls);
     http_shared_init(&s->shared, &config, on_wake);
+}
+
+/* Writes the bound address back. False, with errno. */
+static bool listener_add(struct api_socket *s, const char *function, struct sockaddr *address,
+                         socklen_t size)
+{
+    AUTO_CLOSE int fd = socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0 || bind(fd, address, size) != 0 || listen(fd, BACKLOG) != 0 ||
+        getsockname(fd, address, &size) != 0 ||
+        !watch(s, EPOLL_CTL_ADD, fd, EVENT_LISTENER + s->listeners_count, EPOLLIN)) {
+        return false;
+    }
+    struct api_listener *l = &s->listeners[s->listeners_count++];
+    l->fd = fd_steal(&fd);
+    (void)snprintf(l->function, sizeof l->function, "%s", function);
+    return true;
 }
 
 struct status api_socket_listen(struct api_socket *s, const char *path, struct errmsg *msg)
@@ -225,15 +251,46 @@ struct status api_socket_listen(struct api_socket *s, const char *path, struct e
         return status_fail(msg, STATUS_INVALID, "listen on %.128s: the path is too long", path);
     }
     memcpy(address.sun_path, path, strlen(path));
-    AUTO_CLOSE int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) != 0 ||
-        listen(fd, BACKLOG) != 0 || !watch(s, EPOLL_CTL_ADD, fd, EVENT_LISTENER, EPOLLIN)) {
+    if (!listener_add(s, "", (struct sockaddr *)&address, sizeof address)) {
         return status_fail(msg, status_from_errno(errno), "listen on %s: %s", path,
                            strerror(errno));
     }
     (void)chmod(path, 0666); /* A server's workers may run as another user. */
-    s->listen_fd = fd_steal(&fd);
     return status_ok();
+}
+
+struct status api_socket_listen_for(struct api_socket *s, const char *function, uint16_t *port,
+                                    struct errmsg *msg)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    if (s->listeners_count == API_LISTENERS_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "there are too many base URLs");
+    }
+    if (!listener_add(s, function, (struct sockaddr *)&address, sizeof address)) {
+        return status_fail(msg, status_from_errno(errno), "listen: %s", strerror(errno));
+    }
+    *port = ntohs(address.sin_port);
+    return status_ok();
+}
+
+void api_socket_park(struct api_socket *s, bool parks)
+{
+    for (unsigned i = 0; i < s->listeners_count && s->is_parked != parks; i++) {
+        if (s->listeners[i].function[0] != '\0') {
+            (void)watch(s, parks ? EPOLL_CTL_DEL : EPOLL_CTL_ADD, s->listeners[i].fd,
+                        EVENT_LISTENER + i, s->is_paused ? 0 : EPOLLIN);
+        }
+    }
+    s->is_parked = parks;
+}
+
+void api_socket_raise_files_limit(void)
+{
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+        files.rlim_cur = files.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &files);
+    }
 }
 
 void api_socket_close(struct api_socket *s)
@@ -243,5 +300,8 @@ void api_socket_close(struct api_socket *s)
             connection_free(s, s->connections[i]);
         }
     }
-    cleanup_close(&s->listen_fd);
+    api_calls_close(&s->calls);
+    while (s->listeners_count > 0) {
+        cleanup_close(&s->listeners[--s->listeners_count].fd);
+    }
 }

@@ -1,5 +1,6 @@
-/* The Unix socket on which the processes of a `server:` function call other functions, by HTTP/1.1
- * (api_calls.h). It needs no token: only the cell can reach it.
+/* The sockets on which an instance's processes call other functions, by HTTP/1.1 (api_calls.h): a
+ * Unix socket for the API, and a port on the loopback for each callee. They need no token: only the
+ * cell can reach them.
  *
  *     api_socket_init -> api_socket_listen -> (events and answers -> api_socket_advance)* ->
  *     api_socket_close
@@ -14,16 +15,26 @@
 enum {
     API_CONNECTIONS_MAX = 2048,       /* further clients wait in the listener's backlog */
     API_UNSENT_BYTES_MAX = 256 << 20, /* beyond it, a client that does not read is disconnected */
-    API_EVENT_FIRST = 1 << 16,        /* data.u32 of its epoll events, from here on */
+    API_LISTENERS_MAX = 65,
+    API_NAME_BYTES = 128,
+    API_EVENT_FIRST = 1 << 16, /* data.u32 of its epoll events, from here on */
 };
 
 struct api_connection;
 
+struct api_listener {
+    int fd;
+    char function[API_NAME_BYTES]; /* "": the API */
+};
+
 struct api_socket {
     struct http_shared shared; /* first: a session finds its socket by it */
     struct api_calls calls;
-    int epoll_fd, listen_fd;
-    bool is_paused; /* the listener is not watched */
+    int epoll_fd;
+    struct api_listener listeners[API_LISTENERS_MAX];
+    unsigned listeners_count;
+    bool is_paused; /* the listeners are not watched */
+    bool is_parked;
     unsigned count;
     size_t unsent_bytes;
     uint64_t tick_ms;
@@ -36,6 +47,13 @@ void api_socket_init(struct api_socket *s, int epoll_fd);
 /* INVALID for a path that is too long, or what the system says. */
 NODISCARD struct status api_socket_listen(struct api_socket *s, const char *path,
                                           struct errmsg *msg);
+/* Opens a free port whose requests go to the function. LIMIT, or what the system says. */
+NODISCARD struct status api_socket_listen_for(struct api_socket *s, const char *function,
+                                              uint16_t *port, struct errmsg *msg);
+/* Around a memory snapshot: Debian 12's runsc cannot save a TCP socket that epoll watches. */
+void api_socket_park(struct api_socket *s, bool parks);
+/* Makes descriptors for the clients available. Processes that have started keep the soft limit. */
+void api_socket_raise_files_limit(void);
 void api_socket_close(struct api_socket *s);
 
 /* Before the events and answers of a turn. */

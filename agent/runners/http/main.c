@@ -9,8 +9,11 @@
  * The server may call other functions (api_socket.h) from its start to its end, so every wait of
  * the runner serves that socket.
  *
+ * With --calls, the program has another job: call_proxy.h.
+ *
  * One thread and one epoll set. */
-#include "agent/runners/http/api_socket.h"
+#include "agent/runners/http/api_urls.h"
+#include "agent/runners/http/call_proxy.h"
 #include "agent/runners/http/readiness.h"
 #include "agent/runners/http/relays.h"
 #include "agent/runners/runner_args.h"
@@ -26,7 +29,6 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -153,21 +155,18 @@ static void on_ask(void *data, const struct runner_frame *frame)
 
 /* The client comes last on PYTHONPATH, so a function's own skep.py wins. A server runs without the
  * socket if that cannot be made. */
-static void api_open(struct runner *r)
+static void api_open(struct runner *r, char **argv)
 {
     const char *path = getenv(RUNNER_API_VARIABLE), *before = getenv("PYTHONPATH");
-    struct errmsg msg = {{0}};
     struct buffer python = {0};
     api_socket_init(&r->api, r->relays.epoll_fd);
     r->api.calls.data = r;
     r->api.calls.send = on_ask;
     r->api.calls.for_snapshot = wants_snapshot();
     r->api_wait_ms = -1;
+    api_urls_open(&r->api, argv);
     if (path == NULL || path[0] == '\0') {
         return;
-    }
-    if (!status_is_ok(api_socket_listen(&r->api, path, &msg))) {
-        channel_log("skep-runner: the server cannot call functions: %s", msg.text);
     }
     const bool extends = before != NULL && before[0] != '\0';
     if (status_is_ok(buffer_printf(&python, "%s%s%s/clients%c", extends ? before : "",
@@ -175,16 +174,6 @@ static void api_open(struct runner *r)
         (void)setenv("PYTHONPATH", (const char *)python.data, 1);
     }
     buffer_close(&python);
-}
-
-/* For the relays and the socket's clients. The server has started, and keeps the soft limit. */
-static void files_limit_raise(void)
-{
-    struct rlimit files;
-    if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
-        files.rlim_cur = files.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &files);
-    }
 }
 
 /* Node's generators cannot be reseeded, so a preloaded file replaces them. */
@@ -245,9 +234,11 @@ static bool server_wait(struct runner *r)
  * has restored, an epoll set gets no more events from the channel. */
 static void park(struct runner *r)
 {
+    api_socket_park(&r->api, true);
     frame_send(r, &(struct runner_frame){.type = RUNNER_PARK});
     while (!terminated && !r->backend.exited && !aside_wait(r, RUNNER_FD, -1)) {
     }
+    api_socket_park(&r->api, false);
 }
 
 /* False: the server never became ready. */
@@ -507,6 +498,9 @@ int main(int argc, char **argv)
         channel_log("usage: skep-server-runner DIRECTORY PROGRAM...");
         return EXIT_USAGE;
     }
+    if (strcmp(argv[1], RUNNER_CALLS_OPTION) == 0) {
+        return call_proxy_run(argv + 2);
+    }
     if (!status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
         channel_log("skep-runner: %s", msg.text);
         return EXIT_USAGE;
@@ -518,11 +512,11 @@ int main(int argc, char **argv)
     r.relays = (struct relays){
         .channel = &r.channel, .backend = &r.backend, .epoll_fd = epoll_fd, .count = concurrency()};
     relays_open(&r.relays);
-    api_open(&r);
+    api_open(&r, argv + 2);
     int code = EXIT_SERVER;
     if (status_is_ok(events_open(epoll_fd, &msg)) &&
         status_is_ok(backend_start(&r.backend, argv[1], argv + 2, &msg))) {
-        files_limit_raise();
+        api_socket_raise_files_limit(); /* also for the relays */
         const bool ready = become_ready(&r);
         if (ready && !terminated) {
             serve(&r);

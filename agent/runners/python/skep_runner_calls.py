@@ -72,9 +72,10 @@ import time
 
 errors = base.part("errors")
 
-CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT = range(1, 10)
-DETACH, SMALL, IN_PARTS, TRACED = 1, 2, 4, 8
-EXISTING, RAN, OMITTED, OUTPUT_IN_PARTS = 1, 2, 4, 8
+CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT, _, CREDIT = range(1, 12)
+DETACH, SMALL, IN_PARTS, TRACED, STREAM = 1, 2, 4, 8, 16
+EXISTING, RAN, OMITTED, OUTPUT_IN_PARTS, ITEM, MORE = 1, 2, 4, 8, 16, 64
+ANSWER_FLAGS_AT = 17
 QUEUED, DONE, DEAD, CANCELED = range(1, 5)
 ASK_HEAD = struct.Struct("<IBBBBQQQQQQ")
 FLAGS_AT = 4
@@ -95,10 +96,15 @@ abandoned = collections.deque()  # to be dropped later: a finalizer's thread may
 
 def on_answer(frame: tuple) -> None:
     """Called by the thread that reads the channel."""
-    request = sent.pop(frame[2], None)
-    if request is not None:
+    is_item = frame[1] == base.OK and frame[4][ANSWER_FLAGS_AT] & ITEM
+    request = sent.get(frame[2]) if is_item else sent.pop(frame[2], None)
+    if request is None:
+        return
+    if is_item:
+        request.items.append(frame)
+    else:
         request.frame = frame
-        request.wake()
+    request.wake()
 
 
 def take_answers() -> None:
@@ -287,9 +293,10 @@ class Request:
         self.trace = slice(len(front), len(front) + len(trace)) if trace else None  # its place in the data
         self.repeatable, self.waits = repeatable, kind == RESULT and timeout_ms > 0
         self.frame = self.answer = self.error = self.failing_since = None
+        self.items = collections.deque() if flags & STREAM else ()  # the frames that precede the last answer
         self.wake = lambda: None
         self.is_output = kind == PART_PUT and not function
-        self.outlives_parent = repeatable and bool(function or invocation)
+        self.outlives_parent = repeatable and bool(function or invocation) and not flags & STREAM
         self.backoff, self.in_doubt = BACKOFF_S, False
         self.send()
 
@@ -350,9 +357,13 @@ class Request:
             self.error = answer.error(kind, answer.code)
 
     def advance(self, now: float) -> bool:
-        """Does what is due, and returns whether the request has ended."""
-        if self.frame is not None:
-            frame, self.frame = self.frame, None
+        """Does what is due, and returns whether the request has ended, or has an item."""
+        frame = self.frame  # Another thread may add the items that precede it.
+        if self.items:
+            self.repeatable = False
+            return True
+        if frame is not None:
+            self.frame = None
             self.take(Answer(frame), now)
         if self.answer is not None or self.error is not None:
             return True
@@ -529,6 +540,119 @@ def encode(given: object, context: object) -> bytes:
     if len(parent) != base.TRACE_PARENT_BYTES or not parent.isascii():
         return b""
     return (parent + state if len(state) <= STATE_CHARS_MAX and state.isascii() else parent).encode()
+
+
+# ==== items
+"""The output of a call, item by item (common/runner/item_kind.h)."""
+
+import codecs
+import math
+import time
+
+__name__ = "skep"
+asks, errors = base.part("asks"), base.part("errors")
+
+OVERHEAD_BYTES, WINDOW_BYTES = 128, 64 << 10
+OUTPUTS = {base.KIND_JSON: "json", base.KIND_TEXT: "text", base.KIND_NONE: "auto"}
+
+
+class StreamBase:
+    def __init__(self, begin: object, decode: object, output: str, seconds: float) -> None:
+        self._begin, self._decode, self._output, self._seconds = begin, decode, output, seconds
+        self._request, self._is_closed, self._until = None, False, math.inf
+        self._offset = self._credited = 0
+        self._text = codecs.getincrementaldecoder("utf-8")()  # A command's output is cut anywhere.
+        self.invocation = None  # the id of the call, once its first item has come
+
+    def close(self) -> None:
+        """Cancels the call, unless it has ended."""
+        self._is_closed = True
+        if self._request is not None:
+            self._request.drop()
+
+    def __del__(self) -> None:
+        if self._request is not None and not self._is_closed:
+            asks.abandoned.append(self._request)
+            if not base.PARTS["channel"].lock.locked():
+                asks.drop_abandoned()
+
+    async def _answer(self, how: type) -> object:
+        if self._request is None:
+            self._request, self._until = self._begin(), time.monotonic() + self._seconds
+        request = self._request
+        await asks.wait_any(how, [request], self._until)
+        if not request.items:
+            if request.answer is None:
+                raise request.error or errors.Timeout("the stream has not ended within its timeout")
+            self._is_closed = True
+            return request.answer
+        answer = asks.Answer(request.items.popleft())
+        self._offset += len(answer.data) + OVERHEAD_BYTES
+        if self._offset >= self._credited + WINDOW_BYTES // 4 and request.number in asks.sent:
+            self._credited = self._offset
+            request.tell(asks.CREDIT, asks.ASK_HEAD.pack(0, 0, 0, 0, 0, self._offset + WINDOW_BYTES, 0, 0, 0, 0, 0))
+        return answer
+
+    async def _read(self, how: type) -> list:
+        pieces = []
+        while (answer := await self._answer(how)).flags & asks.MORE:
+            pieces.append(answer.data)
+        self.invocation, answer.data = answer.invocation, b"".join((*pieces, answer.data))
+        if self._output != "text":
+            output = OUTPUTS.get(answer.state, "bytes") if self._output == "auto" else self._output
+            return [self._decode(answer, output)] if answer.data or not self._is_closed else []
+        try:
+            text = self._text.decode(answer.data, self._is_closed)
+        except ValueError as error:
+            raise errors.make(errors.Failed, f"the output is not valid text: {error}", invocation=self.invocation) from None
+        return [text] if text or not self._is_closed else []
+
+    async def _next(self, how: type) -> list:
+        """The next value, or none at the end. Any exception, such as an interrupt, cancels the call."""
+        try:
+            return [] if self._is_closed else await self._read(how)
+        except BaseException:
+            self.close()
+            raise
+
+
+class Stream(StreamBase):
+    """The items of Function.stream. A stream that breaks off raises an error after the items that arrived."""
+
+    def __iter__(self) -> "Stream":
+        return self
+
+    def __next__(self) -> object:
+        for value in asks.run(self._next(asks.Blocking)):
+            return value
+        raise StopIteration
+
+    def __enter__(self) -> "Stream":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class AsyncStream(StreamBase):
+    """The items of Function.astream, for one task at a time."""
+
+    def __aiter__(self) -> "AsyncStream":
+        return self
+
+    async def __anext__(self) -> object:
+        for value in await self._next(asks.Looping):
+            return value
+        raise StopAsyncIteration
+
+    async def aclose(self) -> None:
+        self.close()
+
+    async def __aenter__(self) -> "AsyncStream":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
 
 
 # ==== skep
@@ -720,6 +844,13 @@ class Function:
     async def acall(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> object:
         return await self._call(asks.Looping, payload, timeout, again, trace)
 
+    def stream(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> Iterator:
+        """Iterates over the output as the function sends it. The call begins with the first read, and closing the iterator cancels it."""
+        return self._stream(base.part("items").Stream, payload, timeout, again, trace)
+
+    def astream(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> AsyncIterator:
+        return self._stream(base.part("items").AsyncStream, payload, timeout, again, trace)
+
     def spawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: object = None, at: object = None,
               deadline: object = None, ttl: object = None, timeout: object = None, detach: bool = False, trace: object = None) -> Invocation:
         """Returns once the cluster has promised to run it. With `detach`, a cancel or timeout of this invocation does not reach it."""
@@ -737,12 +868,18 @@ class Function:
     def amap(self, inputs: object, **options: object) -> "AsyncMap":
         return AsyncMap(self, aiter(inputs) if hasattr(inputs, "__aiter__") else iter(inputs), **options)
 
+    def _request(self, data: bytes, timeout: object, again: bool, trace: object, flags: int = 0) -> object:
+        parent = asks.parent_of(self._made_in)
+        return asks.Request(parent, asks.CALL, function=self.name, payload=data, repeatable=again, trace=traces.encode(trace, parent.context),
+                            **{**options_of(timeout=timeout), "flags": flags})
+
+    def _stream(self, kind: type, payload: object, timeout: object, again: bool, trace: object) -> object:
+        data, seconds = encode(payload), math.inf if timeout is None else seconds_of("timeout", timeout) + GRACE_S
+        return kind(lambda: self._request(data, timeout, again, trace, asks.STREAM), decode, self._output, seconds)
+
     async def _call(self, how: type, payload: object, timeout: object, again: bool, trace: object) -> object:
         until = math.inf if timeout is None else time.monotonic() + seconds_of("timeout", timeout) + GRACE_S
-        parent = asks.parent_of(self._made_in)
-        request = asks.Request(parent, asks.CALL, function=self.name, payload=encode(payload), repeatable=again, trace=traces.encode(trace, parent.context),
-                               **options_of(timeout=timeout))
-        answer = await asks.answer_of(how, request, until)
+        answer = await asks.answer_of(how, self._request(encode(payload), timeout, again, trace), until)
         if answer is None:
             raise errors.Timeout(f"the call of {self.name} was not answered within its timeout")
         return decode(answer, self._output)

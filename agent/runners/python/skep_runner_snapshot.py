@@ -147,7 +147,7 @@ class Family:
     @classmethod
     def tell(cls):
         """Before they get any work of this process's: signals come first."""
-        if os.getpid() == 1:
+        if os.getpid() == 1 or (os.getppid() == 1 and "SKEP_PROXIED" in os.environ):
             try:
                 os.kill(-1, cls.SIGNAL)  # All of this pid namespace but this one (kill(2)).
             except ProcessLookupError:

@@ -3,9 +3,11 @@
 #include "proto/public_caller.h"
 #include "proto/routed.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/nested_rights.h"
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/settings.h"
 
@@ -30,45 +32,71 @@ void peer_token_set(const struct core *c, struct peer *p, const struct digest *h
     p->token = *hash;
 }
 
+/* p: NULL if a function calls. */
 static bool may_call_after(struct core *c, struct core_time now, const struct peer *p,
-                           const char *function, uint64_t ms)
+                           const struct permit_key *key, uint64_t ms)
 {
     struct identity who;
     const struct core_time before = c->gate.now;
     c->gate.now =
         (struct core_time){.mono_us = now.mono_us + ms * 1000, .unix_ms = now.unix_ms + ms};
-    const bool may = status_is_ok(gate_check_stream(c, p, function, NULL)) &&
-                     (peer_is_public(p) || token_holder_find(&c->catalog.access, &p->token,
-                                                             core_rights_ms(c, c->gate.now), &who));
+    const bool may =
+        p == NULL
+            ? status_is_ok(nested_rights_call(c, key->caller, &key->token, key->function, NULL))
+            : status_is_ok(gate_check_stream(c, p, key->function, NULL)) &&
+                  (peer_is_public(p) || token_holder_find(&c->catalog.access, &p->token,
+                                                          core_rights_ms(c, c->gate.now), &who));
     c->gate.now = before;
     return may;
 }
 
 /* Rights only end as time passes, so a bisection finds the end. */
+static uint64_t valid_ms_of(struct core *c, struct core_time now, const struct peer *p,
+                            const struct permit_key *key)
+{
+    uint64_t valid_ms = 1, ended_ms = permits_offline_ms(c) + RENEWAL_MS;
+    if (may_call_after(c, now, p, key, ended_ms)) {
+        return ended_ms;
+    }
+    if (!may_call_after(c, now, p, key, 0)) {
+        return 0;
+    }
+    while (ended_ms - valid_ms > PRECISION_MS) {
+        const uint64_t middle_ms = valid_ms + (ended_ms - valid_ms) / 2;
+        *(may_call_after(c, now, p, key, middle_ms) ? &valid_ms : &ended_ms) = middle_ms;
+    }
+    return valid_ms;
+}
+
 struct permit permits_judge(struct core *c, struct core_time now, const struct peer *p,
                             const char *function)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
     struct permit out = {.index = c->catalog.index, .user = p->by};
-    uint64_t ended_ms = permits_offline_ms(c) + RENEWAL_MS;
-    if (f != NULL && peer_is_public(p) && public_calls_withheld(c, f)) {
-        return out;
-    }
-    if (may_call_after(c, now, p, function, ended_ms)) {
-        out.valid_ms = ended_ms;
-    } else if (may_call_after(c, now, p, function, 0)) {
-        for (out.valid_ms = 1; ended_ms - out.valid_ms > PRECISION_MS;) {
-            const uint64_t middle_ms = out.valid_ms + (ended_ms - out.valid_ms) / 2;
-            *(may_call_after(c, now, p, function, middle_ms) ? &out.valid_ms : &ended_ms) =
-                middle_ms;
-        }
+    if (f == NULL || !peer_is_public(p) || !public_calls_withheld(c, f)) {
+        out.valid_ms = valid_ms_of(c, now, p, &(struct permit_key){.function = function});
     }
     return out;
+}
+
+struct permit permits_judge_caller(struct core *c, struct core_time now,
+                                   const struct permit_key *key, char user[PERMIT_USER_BYTES])
+{
+    const struct function_state *f = function_state_find(c, key->caller);
+    (void)snprintf(user, PERMIT_USER_BYTES, "function/%s", key->caller);
+    return (struct permit){.index = c->catalog.index,
+                           .valid_ms = valid_ms_of(c, now, NULL, key),
+                           .user = user,
+                           .asks = f != NULL && (f->release_group != NULL || f->canary != NULL)};
 }
 
 struct permit permits_judge_token(struct core *c, struct core_time now,
                                   const struct permit_key *key, struct peer *scratch)
 {
+    _Static_assert(sizeof scratch->by >= PERMIT_USER_BYTES, "it may hold a function's name");
+    if (key->caller != NULL && key->caller[0] != '\0') {
+        return permits_judge_caller(c, now, key, scratch->by);
+    }
     *scratch = (struct peer){.who = {.role = ROLE_USER, .name = {PUBLIC_USER}}};
     if (!digest_is_zero(&key->token) && !token_holder_find(&c->catalog.access, &key->token,
                                                            core_rights_ms(c, now), &scratch->who)) {

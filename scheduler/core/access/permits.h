@@ -8,6 +8,8 @@
 
 struct peer;
 
+enum { PERMIT_USER_BYTES = sizeof "function/" + NAME_BYTES_MAX };
+
 /* Notes that the peer has shown the token of that hash. */
 void peer_token_set(const struct core *c, struct peer *p, const struct digest *hash);
 /* The setting calls.offline_for. */
@@ -15,7 +17,10 @@ uint64_t permits_offline_ms(const struct core *c);
 /* valid_ms is 0 if the peer may not call the function. `user` is borrowed from the peer. */
 struct permit permits_judge(struct core *c, struct core_time now, const struct peer *p,
                             const char *function);
-/* The same for a token that has no session. `user` is borrowed from *scratch. */
+/* The same for a revision of the function key->caller. The permit's `user` is written to `user`. */
+struct permit permits_judge_caller(struct core *c, struct core_time now,
+                                   const struct permit_key *key, char user[PERMIT_USER_BYTES]);
+/* The same for a function, or a token that has no session. `user` is borrowed from *scratch. */
 struct permit permits_judge_token(struct core *c, struct core_time now,
                                   const struct permit_key *key, struct peer *scratch);
 

@@ -14,6 +14,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/holds.h"
+#include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/pinned_calls.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
@@ -77,6 +78,7 @@ struct admission {
     enum stream_mode mode;
     struct attempt_release release;
     struct revision_state *pin;
+    struct call_parent *parent;
 };
 
 static struct attempt *call_new(struct core *c, struct core_time now, uint64_t peer,
@@ -99,9 +101,12 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     a->payload_size = m->call.payload.size;
     a->stream.mode = how->mode;
     a->stream.kind = m->call.kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
-    const struct instance *calling = a->stream.kind == ITEM_KIND_HTTP && m->call.caller_count == 1
-                                         ? instance_find(c, m->call.caller->instance)
-                                         : NULL;
+    struct peer *p = peer_find(c, peer);
+    /* The nested gate checks the caller that an agent or a gateway names, and no other. */
+    const bool names_caller =
+        a->stream.kind == ITEM_KIND_HTTP && m->call.caller_count == 1 && p->who.role != ROLE_USER;
+    const struct instance *calling =
+        names_caller ? instance_find(c, m->call.caller->instance) : NULL;
     if (calling != NULL) {
         (void)snprintf(a->calling.text, sizeof a->calling.text, "%s", calling->function->name);
     }
@@ -116,6 +121,11 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     }
     a->stream.body_follows = m->call.body_follows;
     a->release = how->release;
+    a->wait = how->parent->wait;
+    how->parent->wait = NULL;
+    if (a->wait != NULL) {
+        a->wait->call = a;
+    }
     a->arrived_us = now.mono_us;
     uint64_t timeout_ms = m->call.timeout_ms != 0 ? m->call.timeout_ms : default_timeout_ms(f);
     if (timeout_ms > CORE_TIMEOUT_MS_MAX) {
@@ -124,7 +134,6 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     a->due_us = now.mono_us + timeout_ms * 1000;
     a->attempt_ms = f->current->spec.timeout_ms;
     calls_open(c, a);
-    struct peer *p = peer_find(c, peer);
     a->routed = m->call.routing != ROUTING_NONE ? ROUTED_ASKED : ROUTED_NOT;
     a->is_get = a->stream.kind == ITEM_KIND_HTTP &&
                 (a->routed == ROUTED_ASKED ? m->call.is_get : http_head_is_get(m->call.payload));
@@ -198,7 +207,7 @@ static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
 
 void calls_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
-    calls_receive_child(c, now, peer, m, (struct release_tag){0});
+    calls_receive_child(c, now, peer, m, &(struct call_parent){.wait = NULL});
 }
 
 /* Visits count apart, so that visitors cannot lock a sandbox's owner out. */
@@ -269,7 +278,7 @@ static void receive_admitted(struct core *c, struct core_time now, uint64_t peer
 }
 
 void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
-                         const struct message *m, struct release_tag tag)
+                         const struct message *m, struct call_parent *parent)
 {
     if (!c->leader || c->refuses_work) {
         send_not_leader(c, peer, m);
@@ -287,11 +296,12 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
                msg.text);
         return;
     }
-    if (m->call.routing != ROUTING_NONE && peer_find(c, peer)->carrier == 0) {
+    const struct peer *p = peer_find(c, peer);
+    if (m->call.routing != ROUTING_NONE && p->carrier == 0 && p->who.role != ROLE_WEB) {
         refuse(c, peer, m, STATUS_INVALID, "only skep-web may ask for a slot");
         return;
     }
-    struct admission how = {.mode = STREAM_OFF, .release.tag = tag};
+    struct admission how = {.mode = STREAM_OFF, .release.tag = parent->tag, .parent = parent};
     struct errmsg full;
     if (!id_is_zero(m->call.hold)) {
         const struct status found =

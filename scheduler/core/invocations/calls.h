@@ -41,9 +41,14 @@ void calls_fail_queue(struct core *c, struct core_time now, struct function_stat
 /* The peer is gone: nobody waits for its calls any more. */
 /* Ends the peer's call of that request without an answer; 0: all his calls. */
 void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request);
-/* calls_receive for a call that a function makes. */
+/* What a call that a function makes has from its parent. */
+struct call_parent {
+    struct release_tag tag;
+    struct nested_wait *wait; /* The new call takes it, and sets this to NULL. */
+};
+/* calls_receive for such a call. */
 void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
-                         const struct message *m, struct release_tag tag);
+                         const struct message *m, struct call_parent *parent);
 /* The side's revision has gone, or does not start: the calls that may run on another move to the
  * function's queue. */
 void calls_unpin(struct core *c, const struct revision_state *s);

@@ -1,6 +1,7 @@
 #include "scheduler/core/invocations/gateway_routes.h"
 
 #include "common/mem.h"
+#include "proto/nested.h"
 #include "proto/routed.h"
 #include "scheduler/core/access/gateways.h"
 #include "scheduler/core/access/permits.h"
@@ -24,7 +25,9 @@ enum {
     REOPEN_US = 100000,
     SLOW_US = 250000,
     NODE_ROUTES_US = 600000000, /* that a node keeps its links after its last routed call */
-    SWEEP_FUNCTIONS = 64,       /* at each tick */
+    /* A gateway drops the permits that nothing has named for a day. */
+    CALLERS_REPEAT_MS = 3600 * 1000,
+    SWEEP_FUNCTIONS = 64, /* at each tick */
 };
 
 bool gateway_routes_subscribe(struct core *c, const struct gateway *g, struct function_state *f)
@@ -124,6 +127,7 @@ static void route_fill(struct core *c, struct core_time now, struct function_sta
     out->slots = spec->concurrency;
     out->timeout_ms = (uint32_t)spec->timeout_ms;
     out->affinity = spec->web_affinity;
+    out->plain = !nested_takes_http(spec);
     for (struct instance *i = f->instances; i != NULL; i = i->next) {
         if (!instance_usable(i) || i->side == f->canary) {
             continue;
@@ -163,13 +167,33 @@ static bool is_stranded(const struct core *c, const struct function_state *f)
 
 static uint64_t route_hash(const struct route_update *r)
 {
-    const uint64_t words[] = {r->open, r->slots, r->timeout_ms, r->affinity};
+    const uint64_t words[] = {r->open, r->slots, r->timeout_ms, r->affinity, r->plain};
     uint64_t hash = hash_fnv1a(HASH_FNV1A, words, sizeof words);
     for (size_t k = 0; k < r->instances_count; k++) {
         const uint64_t each[] = {r->instances[k].key, r->instances[k].needed};
         hash = hash_fnv1a(hash, each, sizeof each);
     }
     return hash;
+}
+
+/* Every gateway follows a function that has `calls`, so that it has the permits before an
+ * outage. */
+static bool is_caller(const struct core *c, const struct function_state *f)
+{
+    return c->gateways != NULL && f->current != NULL && f->current->spec.calls_count > 0 &&
+           f->hold == HOLD_NONE && core_cluster_version(c) >= NESTED_ROUTED_VERSION;
+}
+
+static void callees_fill(const struct function_state *f, struct name *names,
+                         struct route_update *out)
+{
+    const struct function_spec *spec = &f->current->spec;
+    for (size_t k = 0; k < spec->calls_count && k < MANIFEST_CALLS_MAX; k++) {
+        if (status_is_ok(nested_callee(f->name, spec->calls[k].text, &names[k], NULL))) {
+            out->calls[out->calls_count++].text = names[k].text;
+        }
+    }
+    out->revision = f->side->id;
 }
 
 /* Until the nodes have reported, the gateways keep the routes of the leader before. */
@@ -179,6 +203,11 @@ void gateway_routes_look(struct core *c, struct core_time now, struct function_s
     struct message m = {.type = MESSAGE_ROUTE_UPDATE,
                         .term = c->term,
                         .route_update = {.function = f->name, .instances = instances}};
+    const bool calls = is_caller(c, f);
+    for (const struct gateway *g = calls ? c->gateways : NULL; g != NULL; g = g->next) {
+        f->route.unsent |= g->bit & ~f->route.gateways;
+        f->route.gateways |= g->bit;
+    }
     if (f->route.gateways == 0 || !core_settled(c, now)) {
         return;
     }
@@ -192,8 +221,18 @@ void gateway_routes_look(struct core *c, struct core_time now, struct function_s
         return;
     }
     f->route.stranded_on.text[0] = '\0';
-    const uint64_t hash = route_hash(&m.route_update);
+    uint64_t hash = route_hash(&m.route_update);
+    if (calls) { /* A change of rights may allow a call that was denied. */
+        const uint64_t words[] = {c->catalog.rights_index, now.unix_ms / CALLERS_REPEAT_MS};
+        hash = hash_fnv1a(hash, words, sizeof words);
+    }
     const uint32_t to = hash != f->route.hash ? f->route.gateways : f->route.unsent;
+    struct name names[MANIFEST_CALLS_MAX];
+    struct text callees[MANIFEST_CALLS_MAX];
+    if (calls && to != 0) {
+        m.route_update.calls = callees;
+        callees_fill(f, names, &m.route_update);
+    }
     for (const struct gateway *g = c->gateways; g != NULL && to != 0; g = g->next) {
         if ((g->bit & to) != 0) {
             c->env.send(c->env.data, g->peer, &m);
@@ -242,10 +281,12 @@ void gateway_routes_tick(struct core *c, struct core_time now)
     }
     c->routes_news_us = now.mono_us + ROUTED_NEWS_MS * UINT64_C(1000);
     routes_sweep(c, now);
-    struct message m = {.type = MESSAGE_ROUTER_NEWS,
-                        .term = c->term,
-                        .router_news = {.rights_index = c->catalog.rights_index,
-                                        .offline_ms = permits_offline_ms(c)}};
+    struct message m = {
+        .type = MESSAGE_ROUTER_NEWS,
+        .term = c->term,
+        .router_news = {.rights_index = c->catalog.rights_index,
+                        .offline_ms = permits_offline_ms(c),
+                        .nested = core_cluster_version(c) >= NESTED_ROUTED_VERSION}};
     for (struct gateway *g = c->gateways; g != NULL; g = g->next) {
         m.router_news.session = g->peer;
         if (g->bit != 0) {

@@ -2,6 +2,7 @@
 
 #include "common/share.h"
 #include "proto/nested.h"
+#include "scheduler/core/access/nested_rights.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/invocations/ancestors.h"
@@ -11,6 +12,7 @@
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/invocations/payload_parts.h"
+#include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -42,14 +44,15 @@ struct asker {
     bool unbound;                         /* the request was refused for the lack of a binding */
 };
 
-static bool runs_on(const struct core *c, struct id128 invocation, const struct instance *i)
+/* Whether the peer is the instance's agent, or a gateway that this agent has sent the call to. */
+static bool speaks_for(const struct core *c, uint64_t peer, const struct caller *caller,
+                       const struct instance *i)
 {
-    const struct attempt *a = attempt_find(c, invocation);
-    const struct foreign *n = i->foreigners;
-    while (n != NULL && id_compare(n->invocation, invocation) != 0) {
-        n = n->next;
-    }
-    return (a != NULL && a->instance == i) || n != NULL;
+    const struct peer *p = i->node->peer == peer ? NULL : peer_find(c, peer);
+    return i->node->peer == peer ||
+           (p != NULL && p->who.role == ROLE_WEB && caller->boot == i->node->boot &&
+            digest_compare(&caller->revision, &i->side->id) == 0 &&
+            strcmp(caller->function, i->function->name) == 0);
 }
 
 /* Of a call that a former leader has started, only its agent knows the depth. */
@@ -82,8 +85,8 @@ static struct status asker_find(const struct core *c, uint64_t peer, const struc
         return status_fail(msg, STATUS_DENIED, "an agent may ask only for a running invocation");
     }
     struct instance *i = instance_find(c, caller->instance);
-    if (i == NULL || i->node->peer != peer ||
-        (!id_is_zero(caller->invocation) && !runs_on(c, caller->invocation, i))) {
+    if (i == NULL || !speaks_for(c, peer, caller, i) ||
+        !nested_parent_runs(c, caller->invocation, i)) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "the leader does not know that the calling invocation runs here");
     }
@@ -121,65 +124,21 @@ static void by_of(const struct asker *k, char out[BY_BYTES])
 
 /* ---- What it may do ---- */
 
-static bool same_namespace(const char *a, const char *b)
+static struct nested_right right_of(const struct asker *k, const char *callee, uint32_t rights)
 {
-    struct name x, y;
-    qname_namespace(a, &x);
-    qname_namespace(b, &y);
-    return strcmp(x.text, y.text) == 0;
-}
-
-static struct status unnamed(const struct asker *k, const char *callee, struct errmsg *msg)
-{
-    const struct function_spec *spec = &k->revision->spec;
-    const char *slash = strchr(callee, '/');
-    const bool own = same_namespace(k->function, callee);
-    const char *prefix = !own && slash == NULL ? NAMESPACE_DEFAULT "/" : "";
-    char others[REASON_BYTES_MAX / 2] = "";
-    size_t used = 0;
-    for (size_t i = 0; i < spec->calls_count && used < sizeof others; i++) {
-        used += (size_t)snprintf(others + used, sizeof others - used, "%s, ", spec->calls[i].text);
-    }
-    return status_fail(msg, STATUS_DENIED,
-                       "%s may not call %s%s; add this line to its skep.yaml and deploy it again: "
-                       "calls: [%s%s%s]",
-                       k->function, prefix, callee, used < sizeof others ? others : "..., ", prefix,
-                       own && slash != NULL ? slash + 1 : callee);
-}
-
-/* The same for a callee that does not exist, so that the answer reveals no name. */
-static struct status callee_check(const struct core *c, struct asker *k, const char *callee,
-                                  uint32_t rights, struct errmsg *msg)
-{
-    const struct nested_request r = {.from = k->revision,
-                                     .callee = callee,
-                                     .rights = rights,
-                                     .enforced = gate_enforces(c),
-                                     .at_ms = core_rights_ms(c, c->gate.now)};
-    if (!nested_names(&k->revision->spec, callee)) {
-        return unnamed(k, callee, msg);
-    }
-    const struct status s = same_namespace(k->function, callee)
-                                ? status_ok()
-                                : access_caller_check(&c->catalog, &r, &k->binding, msg);
-    k->unbound = !status_is_ok(s);
-    return s;
+    return (struct nested_right){
+        .function = k->function, .revision = k->revision, .callee = callee, .rights = rights};
 }
 
 static struct status child_check(const struct core *c, struct asker *k, const char *callee,
                                  uint32_t rights, struct errmsg *msg)
 {
-    TRY(callee_check(c, k, callee, rights, msg));
+    struct nested_right r = right_of(k, callee, rights);
+    const struct status s = nested_rights_check(c, &r, msg);
+    k->binding = r.binding;
+    k->unbound = r.unbound;
+    TRY(s);
     const struct catalog_function *f = catalog_function_find(&c->catalog, callee);
-    if (f == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND, "no function is named %s; deploy it", callee);
-    }
-    if (spec_is_sensitive(&k->revision->spec) && !spec_is_sensitive(&catalog_current(f)->spec)) {
-        return status_fail(msg, STATUS_DENIED,
-                           "%s has data_class: phi, so it may call only such functions; add "
-                           "data_class: phi to %s",
-                           k->function, callee);
-    }
     if (release_tag_is_lost(f, k->tag)) {
         return status_fail(msg, STATUS_CONFLICT,
                            "%s cannot call %s: this invocation is on a canary revision that was "
@@ -198,11 +157,15 @@ static struct status own_check(const struct core *c, struct asker *k, struct id1
                                struct errmsg *msg)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, id);
-    const bool own =
-        j != NULL && j->child != NULL &&
-        strcmp(j->child->family->function.text, k->function) == 0 &&
-        status_is_ok(callee_check(c, k, j->function->name, MAY(INVOCATION_SPAWN), NULL));
-    return own ? status_ok() : jobs_unknown(id, msg);
+    if (j == NULL || j->child == NULL ||
+        strcmp(j->child->family->function.text, k->function) != 0) {
+        return jobs_unknown(id, msg);
+    }
+    struct nested_right r = right_of(k, j->function->name, MAY(INVOCATION_SPAWN));
+    const struct status s = nested_rights_reach(c, &r, NULL);
+    k->binding = r.binding;
+    k->unbound = r.unbound;
+    return status_is_ok(s) ? s : jobs_unknown(id, msg);
 }
 
 /* ---- Spawns ---- */
@@ -351,6 +314,17 @@ static struct status spawn_check(const struct core *c, struct asker *k, const st
 
 /* ---- Requests ---- */
 
+static struct status kind_check(const struct core *c, const struct call *m, struct errmsg *msg)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, m->function);
+    return m->kind != ITEM_KIND_HTTP || nested_takes_http(&catalog_current(f)->spec)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "%s takes no HTTP requests; add `web: {}` to its skep.yaml, or call "
+                             "it with a client or through $SKEP_API_SOCKET",
+                             m->function);
+}
+
 static struct status request_check(const struct core *c, struct asker *k, const struct message *m,
                                    struct errmsg *msg)
 {
@@ -359,6 +333,7 @@ static struct status request_check(const struct core *c, struct asker *k, const 
         return spawn_check(c, k, &m->spawn, msg);
     case MESSAGE_CALL:
         TRY(child_check(c, k, m->call.function, MAY(FUNCTION_CALL), msg));
+        TRY(kind_check(c, &m->call, msg));
         return nested_waits_check(c, k->instance, msg);
     case MESSAGE_PART_PUT: /* Without a function, it is of the caller's own output. */
         return m->part_put.function[0] == '\0'
@@ -386,7 +361,7 @@ static void request_count(struct core *c, const struct asker *k, const struct me
 {
     char by[BY_BYTES];
     by_of(k, by);
-    if (m->type == MESSAGE_CALL) {
+    if (m->type == MESSAGE_CALL && (id_is_zero(m->call.claims) || code != STATUS_OK)) {
         audit_count(c, by, "call", m->call.function, code);
     } else if (m->type == MESSAGE_SPAWN && code != STATUS_OK) { /* Its command counts the rest. */
         audit_count(c, by, "spawn", m->spawn.function, code);
@@ -442,26 +417,21 @@ bool core_admit_nested(struct core *c, struct core_time now, uint64_t peer, cons
 static void call_take(struct core *c, struct core_time now, uint64_t peer, const struct asker *k,
                       const struct message *m)
 {
-    const struct peer *p = peer_find(c, peer);
-    const uint32_t before = p->calls;
-    struct nested_wait *w = nested_wait_begin(c, now, k->instance, k->invocation, k->depth);
+    if (!id_is_zero(m->call.claims) && routed_calls_claim(c, now, peer, m)) {
+        return;
+    }
+    struct call_parent parent = {
+        .wait = nested_wait_begin(c, now, k->instance, k->invocation, k->depth)};
     struct function_state *callee = function_state_find(c, m->call.function);
-    nested_lend_for(c, now, w->parent, callee);
+    nested_lend_for(c, now, parent.wait->parent, callee);
     struct caller caller = *m->call.caller;
     struct message call = *m;
     caller.depth = k->depth;
     call.call.caller = &caller;
-    call.call.stream = STREAM_OFF;
-    call.call.kind = ITEM_KIND_NONE;
-    calls_receive_child(
-        c, now, peer, &call,
-        release_tag_of_child(c, callee, k->function, id_is_zero(k->invocation), k->tag));
-    struct attempt *a = p->calls > before ? p->called->peer_prev : NULL;
-    if (a != NULL && a->request == m->request && a->wait == NULL) {
-        w->call = a;
-        a->wait = w;
-    } else {
-        nested_wait_end(c, w);
+    parent.tag = release_tag_of_child(c, callee, k->function, id_is_zero(k->invocation), k->tag);
+    calls_receive_child(c, now, peer, &call, &parent);
+    if (parent.wait != NULL) {
+        nested_wait_end(c, parent.wait);
     }
 }
 

@@ -49,6 +49,16 @@ void nested_close(struct core *c)
 
 /* ---- Parents ---- */
 
+bool nested_parent_runs(const struct core *c, struct id128 invocation, const struct instance *i)
+{
+    const struct attempt *a = attempt_find(c, invocation);
+    const struct foreign *n = i->foreigners;
+    while (n != NULL && id_compare(n->invocation, invocation) != 0) {
+        n = n->next;
+    }
+    return id_is_zero(invocation) || (a != NULL && a->instance == i) || n != NULL;
+}
+
 struct nested_parent *nested_parent_find(const struct core *c, struct id128 invocation,
                                          struct id128 instance)
 {
@@ -146,6 +156,17 @@ struct nested_wait *nested_wait_begin(struct core *c, struct core_time now, stru
     p->space->waits++;
     c->nested->waits++;
     return w;
+}
+
+void nested_wait_adopt(struct core *c, struct core_time now, struct attempt *a,
+                       const struct caller *parent)
+{
+    struct instance *i = instance_find(c, parent->instance);
+    if (i != NULL && nested_parent_runs(c, parent->invocation, i) &&
+        status_is_ok(nested_waits_check(c, i, NULL))) {
+        a->wait = nested_wait_begin(c, now, i, parent->invocation, parent->depth);
+        a->wait->call = a;
+    }
 }
 
 void nested_wait_end(struct core *c, struct nested_wait *w)

@@ -73,6 +73,11 @@ void nested_waits_forget(struct core *c, uint64_t peer, uint64_t request);
 void nested_lend_for(struct core *c, struct core_time now, const struct nested_parent *p,
                      struct function_state *callee);
 
+/* Whether the invocation runs on the instance. A zero invocation stands for the instance itself. */
+bool nested_parent_runs(const struct core *c, struct id128 invocation, const struct instance *i);
+/* Lets the parent wait for a call that a gateway has tried, if the parent is known. */
+void nested_wait_adopt(struct core *c, struct core_time now, struct attempt *a,
+                       const struct caller *parent);
 /* NULL: that attempt does not wait. */
 struct nested_parent *nested_parent_find(const struct core *c, struct id128 invocation,
                                          struct id128 instance);

@@ -2,26 +2,28 @@
 
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/hold_rights.h"
+#include "scheduler/core/access/nested_rights.h"
+#include "scheduler/core/access/permits.h"
 #include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/former_calls.h"
+#include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/submit.h"
 
 #include <stdio.h>
 
 /* ---- Streams ---- */
 
-/* Returns whether the stream must end now, and then says why. */
-static bool must_end(struct core *c, const struct peer *p, const char *function,
-                     struct stream_state *s, struct errmsg *why)
+/* Takes the result of a check of the caller `by`. Returns whether the stream must end now. */
+static bool grace_is_over(struct core *c, struct status right, const char *by, const char *function,
+                          struct stream_state *s, struct errmsg *why)
 {
     const uint64_t now_us = c->gate.now.mono_us;
-    if (s->mode == STREAM_OFF ||
-        status_is_ok(s->link_until_ms != 0 ? sandbox_links_check_time(c, s->link_until_ms, why)
-                                           : gate_check_stream(c, p, function, why))) {
+    if (status_is_ok(right)) {
         s->denied_us = 0;
         return false;
     }
@@ -29,18 +31,48 @@ static bool must_end(struct core *c, const struct peer *p, const char *function,
     if (!c->gate.secret_is_new && now_us - s->denied_us < OPEN_WORK_GRACE_MS * UINT64_C(1000)) {
         return false;
     }
-    audit_count(c, p->by, s->link_until_ms != 0 ? "sandbox.visit" : "call", function,
-                STATUS_DENIED);
+    audit_count(c, by, s->link_until_ms != 0 ? "sandbox.visit" : "call", function, STATUS_DENIED);
     (void)status_prefix(why, status_of(STATUS_DENIED), "the stream was ended");
     return true;
 }
 
+/* Returns whether a user's stream must end now, and then says why. */
+static bool must_end(struct core *c, const struct peer *p, const char *function,
+                     struct stream_state *s, struct errmsg *why)
+{
+    if (s->mode == STREAM_OFF) {
+        return false;
+    }
+    const struct status right = s->link_until_ms != 0
+                                    ? sandbox_links_check_time(c, s->link_until_ms, why)
+                                    : gate_check_stream(c, p, function, why);
+    return grace_is_over(c, right, p->by, function, s, why);
+}
+
+/* The same for a function's stream. */
+static bool child_must_end(struct core *c, struct attempt *a, struct errmsg *why)
+{
+    const struct instance *i = a->wait != NULL && a->stream.mode != STREAM_OFF
+                                   ? nested_parent_instance(c, a->wait->parent)
+                                   : NULL;
+    if (i == NULL) {
+        return false;
+    }
+    char by[PERMIT_USER_BYTES];
+    (void)snprintf(by, sizeof by, "function/%s", i->function->name);
+    const struct status right =
+        nested_rights_call(c, i->function->name, &i->side->id, a->function->name, why);
+    return grace_is_over(c, right, by, a->function->name, &a->stream, why);
+}
+
 static void calls_check(struct core *c, struct core_time now, const struct peer *p)
 {
+    const bool is_user = p->who.role == ROLE_USER;
     struct errmsg why;
     for (struct attempt *a = p->called, *next; a != NULL; a = next) {
         next = a->peer_next;
-        if (!must_end(c, p, a->function->name, &a->stream, &why)) {
+        if (!(is_user ? must_end(c, p, a->function->name, &a->stream, &why)
+                      : child_must_end(c, a, &why))) {
             continue;
         }
         if (a->state == ATTEMPT_QUEUED) {
@@ -50,7 +82,9 @@ static void calls_check(struct core *c, struct core_time now, const struct peer 
             calls_fail(c, now, a, STATUS_DENIED, why.text);
         }
     }
-    former_calls_deny(c, p, must_end);
+    if (is_user) {
+        former_calls_deny(c, p, must_end);
+    }
 }
 
 static void streams_check(struct core *c, struct core_time now)
@@ -59,7 +93,7 @@ static void streams_check(struct core *c, struct core_time now)
         return;
     }
     for (const struct peer *p = c->peers; p != NULL; p = p->hh.next) {
-        if (p->who.role == ROLE_USER && p->calls > 0) {
+        if (p->calls > 0) {
             calls_check(c, now, p);
         }
     }

@@ -1,6 +1,7 @@
 #include "scheduler/core/invocations/routed_calls.h"
 
 #include "common/trace_context.h"
+#include "proto/nested.h"
 #include "proto/routed.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/gate.h"
@@ -14,6 +15,7 @@
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/gateway_routes.h"
 #include "scheduler/core/invocations/nested_cancels.h"
+#include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -29,19 +31,34 @@ static void deadline_set(struct core *c, struct attempt *a, uint64_t at_us)
 
 /* ---- Slots ---- */
 
+/* A calling instance that is gone gets a permit that allows nothing further. */
+static struct permit permit_of(struct core *c, struct core_time now, const struct attempt *a,
+                               char user[PERMIT_USER_BYTES])
+{
+    if (a->wait == NULL) {
+        return permits_judge(c, now, peer_find(c, a->peer), a->function->name);
+    }
+    const struct instance *i = nested_parent_instance(c, a->wait->parent);
+    const struct permit_key key = {.token = i != NULL ? i->side->id : (struct digest){{0}},
+                                   .function = a->function->name,
+                                   .caller = a->wait->parent->function.text};
+    return permits_judge_caller(c, now, &key, user);
+}
+
 void routed_calls_assign(struct core *c, struct core_time now, struct attempt *a,
                          const struct invoke *v)
 {
     const struct peer *p = peer_find(c, a->peer);
     const struct instance *i = a->instance;
     struct route_instance place = {.instance = i->id, .boot = i->node->boot, .key = i->key};
-    struct permit permit = permits_judge(c, now, p, a->function->name);
+    char user[PERMIT_USER_BYTES];
+    struct permit permit = permit_of(c, now, a, user);
     struct invoke filled = *v;
     /* A gateway's ask can reach a new leader before its announcement does. */
-    const struct gateway *g = gateways_find(c, p->carrier);
+    const struct gateway *g = gateways_find(c, p->carrier != 0 ? p->carrier : a->peer);
     const bool relays = g != NULL && !gateway_routes_subscribe(c, g, a->function);
     /* Only the leader can report the phases of the start that a call of the API has waited for. */
-    if (relays || (a->waited && a->stream.kind != ITEM_KIND_HTTP)) {
+    if (relays || (a->waited && a->stream.kind != ITEM_KIND_HTTP && a->wait == NULL)) {
         place.key = 0;
     }
     a->stream.http_status = a->stream.kind == ITEM_KIND_HTTP ? 200 : 0;
@@ -142,6 +159,10 @@ static struct attempt *try_enter(struct core *c, struct core_time now, struct in
     a->stream.mode = r->stream != STREAM_OFF ? STREAM_ALL : STREAM_OFF;
     a->stream.kind = r->kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
     a->attempt_ms = i->timeout_us / 1000;
+    if (r->parent_count == 1 && r->parent->depth < NESTED_DEPTH_MAX) {
+        a->depth = r->parent->depth + 1;
+        nested_wait_adopt(c, now, a, r->parent);
+    }
     stop_put_off(c, i);
     attempt_enter(now, a, i);
     a->arrived_us = a->sent_us = now.mono_us - (r->age_us < now.mono_us ? r->age_us : 0);

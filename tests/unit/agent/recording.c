@@ -171,10 +171,14 @@ static void on_lead(void *data, uint64_t peer, uint64_t term, const struct lead 
     note(data, "lead %llu term=%llu\n", (unsigned long long)peer, (unsigned long long)term);
 }
 
-static void on_answer(void *data, struct id128 instance, const struct runner_answer *a)
+static bool on_answer(void *data, struct id128 instance, const struct runner_answer *a)
 {
     (void)instance;
-    note(data, "answer %llu %s\n", (unsigned long long)a->id, status_name(a->code));
+    note(data, "answer %llu %s\n", (unsigned long long)a->id,
+         (a->flags & RUNNER_ANSWER_ITEM) != 0     ? "item"
+         : (a->flags & RUNNER_ANSWER_CREDIT) != 0 ? "credit"
+                                                  : status_name(a->code));
+    return !((struct recording *)data)->answers_fail;
 }
 
 static struct status on_stream(void *data, struct id128 instance, const struct message *m)

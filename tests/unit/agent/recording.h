@@ -22,7 +22,7 @@ struct recording {
     size_t size;
     enum status_code start_code;  /* what env.start answers */
     enum status_code invoke_code; /* what env.invoke and env.stream answer */
-    bool send_fails, items_fail;
+    bool send_fails, items_fail, answers_fail;
     uint64_t now_us;
     /* of the last request with one; its origin lasts as long as its attempt */
     struct caller caller;

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/core/stopped_calls.h"
+#include "common/silence.h"
 #include "proto/nested.h"
 #include "tests/unit/agent/recording.h"
 
@@ -248,11 +249,131 @@ static void a_leader_of_version_12_needs_a_parent(void **state)
     recording_expect(r, "answer 7 UNSUPPORTED\nsend 1 call\n");
 }
 
+/* ---- Gateways and streams ---- */
+
+enum { GATEWAY = 9, CHILD = 2 };
+
+static void hear(struct recording *r, struct message m)
+{
+    agent_core_gateway_receive(r->core, r->now_us, GATEWAY, &m);
+}
+
+static void gateway_offer(struct recording *r)
+{
+    hear(r, (struct message){.type = MESSAGE_REPLY, .reply = {.takes_calls = true}});
+}
+
+static void stream_ask(struct recording *r, struct runner_ask ask)
+{
+    const struct attempt_report of = {.instance = instance_n(1)};
+    memcpy(ask.function, "child", sizeof "child");
+    ask.flags = RUNNER_ASK_STREAM;
+    agent_core_ask(r->core, r->now_us, &of, &ask);
+}
+
+static void stream_open(struct recording *r)
+{
+    assert_true(status_is_ok(agent_core_gateway_open(r->core, GATEWAY)));
+    gateway_offer(r);
+    stream_ask(r, (struct runner_ask){.id = 7, .kind = RUNNER_ASK_CALL});
+    recording_expect(r, "send 9 call\n");
+}
+
+static void item_hear(struct recording *r, uint64_t number)
+{
+    static const uint8_t data[ITEM_DATA_MAX];
+    struct stream_item item = {.data = bytes_of(data, sizeof data)};
+    hear(r, (struct message){.type = MESSAGE_ITEMS,
+                             .request = NESTED_REQUEST | 1,
+                             .items = {.invocation = invocation_n(CHILD),
+                                       .offset = number * item_cost(sizeof data),
+                                       .items = &item,
+                                       .items_count = 1}});
+}
+
+static void a_job_calls_through_a_gateway_only_without_a_leader(void **state)
+{
+    struct recording *r = *state;
+    stream_open(r);
+    assert_string_not_equal(r->caller.function, "");
+    ask(r, 8, RUNNER_ASK_CALL);
+    recording_expect(r, "send 1 call\n");
+    r->now_us += (uint64_t)AGENT_LEASE_MS_DEFAULT * 1000 + 1;
+    gateway_offer(r);
+    ask(r, 9, RUNNER_ASK_CALL);
+    ask(r, 10, RUNNER_ASK_SPAWN);
+    recording_expect(r, "send 9 call\nanswer 10 UNAVAILABLE\n");
+}
+
+static void a_gateway_that_declines_or_is_silent_is_passed_over(void **state)
+{
+    struct recording *r = *state;
+    stream_open(r);
+    hear(r, (struct message){.type = MESSAGE_CALL_REPLY,
+                             .request = NESTED_REQUEST | 1,
+                             .call_reply = {.code = STATUS_NOT_LEADER}});
+    stream_ask(r, (struct runner_ask){.id = 8, .kind = RUNNER_ASK_CALL});
+    gateway_offer(r);
+    stream_ask(r, (struct runner_ask){.id = 9, .kind = RUNNER_ASK_CALL});
+    r->now_us += (uint64_t)SILENCE_SHORT_MS * 1000;
+    stream_ask(r, (struct runner_ask){.id = 10, .kind = RUNNER_ASK_CALL});
+    agent_core_gateway_close(r->core, r->now_us, GATEWAY);
+    recording_expect(
+        r, "answer 7 NOT_LEADER\nsend 1 call\nsend 9 call\nsend 1 call\nanswer 9 UNKNOWN\n");
+}
+
+static void items_pass_within_the_credit(void **state)
+{
+    struct recording *r = *state;
+    stream_open(r);
+    item_hear(r, 0);
+    item_hear(r, 1);
+    stream_ask(r, (struct runner_ask){.id = 7, .kind = RUNNER_ASK_CREDIT, .delay_ms = 100000});
+    item_hear(r, 2);
+    recording_expect(r, "answer 7 item\nanswer 7 item\nsend 9 credit v2 100000\nanswer 7 item\n");
+    item_hear(r, 3);
+    item_hear(r, 4);
+    recording_expect(r, "answer 7 item\nsend 9 call_cancel\nanswer 7 UNKNOWN\n");
+}
+
+static void a_success_with_a_missing_item_fails(void **state)
+{
+    struct recording *r = *state;
+    stream_open(r);
+    hear(r, (struct message){.type = MESSAGE_CALL_REPLY,
+                             .request = NESTED_REQUEST | 1,
+                             .call_reply = {.offset = 1}});
+    recording_expect(r, "answer 7 UNKNOWN\n");
+}
+
+static void an_item_that_the_runner_does_not_take_ends_the_call(void **state)
+{
+    struct recording *r = *state;
+    stream_open(r);
+    r->answers_fail = true;
+    item_hear(r, 0);
+    recording_expect(r, "answer 7 item\nsend 9 call_cancel\nanswer 7 UNKNOWN\n");
+}
+
+static void input_needs_the_callees_credit(void **state)
+{
+    struct recording *r = *state;
+    stream_open(r);
+    stream_ask(r, (struct runner_ask){.id = 7, .kind = RUNNER_ASK_ITEM});
+    recording_expect(r, "send 9 call_cancel\nanswer 7 UNKNOWN\n");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_waiting_attempt_reserves_no_cpu),
+        TEST(a_job_calls_through_a_gateway_only_without_a_leader),
+        TEST(a_gateway_that_declines_or_is_silent_is_passed_over),
+        TEST(items_pass_within_the_credit),
+        TEST(a_success_with_a_missing_item_fails),
+        TEST(an_item_that_the_runner_does_not_take_ends_the_call),
+        TEST(input_needs_the_callees_credit),
         TEST(a_cancel_ends_open_and_later_requests),
         TEST(a_call_stays_with_the_former_leader),
         TEST(open_requests_are_bounded),

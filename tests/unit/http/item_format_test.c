@@ -1,5 +1,5 @@
 /* The streamed forms of the call route, and the checks of a stream's order. */
-#include "scheduler/web/item_format.h"
+#include "common/http/item_format.h"
 
 #include "scheduler/web/call_stream.h"
 

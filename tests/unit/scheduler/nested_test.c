@@ -7,10 +7,15 @@
 #include <cmocka.h>
 
 #include "proto/nested.h"
+#include "proto/routed.h"
 #include "proto/version.h"
+#include "scheduler/core/access/permits.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/nested_deadlocks.h"
+#include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/state/jobs_family.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -590,11 +595,106 @@ static void a_deploy_and_a_rollback_need_the_right_to_call(void **state)
     said(w, "function.call");
 }
 
+/* ---- Through a gateway ---- */
+
+enum { GATEWAY = 10 };
+
+static struct caller caller_n(struct world *w, unsigned n)
+{
+    const struct instance *i = instance_find(w->core, instance_n(w, n));
+    return (struct caller){.invocation = invocation_n(w, n),
+                           .instance = i->id,
+                           .function = i->function->name,
+                           .revision = i->side->id,
+                           .boot = i->node->boot};
+}
+
+static bool gateway_asks(struct world *w, struct caller caller, const char *function)
+{
+    const struct message m = {
+        .type = MESSAGE_CALL,
+        .request = 7,
+        .call = {
+            .function = function, .routing = ROUTING_ASK, .caller = &caller, .caller_count = 1}};
+    const bool admitted = core_admit_nested(w->core, w->now, GATEWAY, &m);
+    if (admitted) {
+        core_receive(w->core, w->now, GATEWAY, &m);
+    }
+    return admitted;
+}
+
+static void a_gateway_asks_only_for_the_agent_that_runs_the_caller(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    core_peer_open(w->core, w->now, GATEWAY, &(struct identity){.role = ROLE_WEB, .name = {"w1"}});
+    struct caller elsewhere = caller_n(w, 1), other = elsewhere, newer = elsewhere;
+    elsewhere.boot++;
+    other.function = "child";
+    newer.revision.v[0]++;
+    assert_false(gateway_asks(w, elsewhere, "child"));
+    assert_false(gateway_asks(w, other, "child"));
+    assert_false(gateway_asks(w, newer, "child"));
+    assert_false(gateway_asks(w, caller_n(w, 1), "f"));
+    assert_true(gateway_asks(w, caller_n(w, 1), "child"));
+    assert_non_null(nested_parent_find(w->core, invocation_n(w, 1), instance_n(w, 1)));
+    said(w, "a1 start i2 child");
+    agent_ready(w, 1, 2);
+    said(w, "slot_grant");
+}
+
+static uint64_t permit_ms(struct world *w, struct digest revision, const char *callee)
+{
+    char user[PERMIT_USER_BYTES];
+    const struct permit_key key = {.token = revision, .function = callee, .caller = "parent"};
+    return permits_judge_caller(w->core, w->now, &key, user).valid_ms;
+}
+
+static void a_permit_follows_the_calls_of_its_revision(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    const struct digest revision = caller_n(w, 1).revision;
+    assert_true(permit_ms(w, revision, "child") > ROUTED_OFFLINE_MS_DEFAULT);
+    assert_int_equal(permit_ms(w, revision, "f"), 0);
+    assert_int_equal(permit_ms(w, (struct digest){{0xee}}, "child"), 0);
+}
+
+static void a_parent_waits_for_a_call_that_a_gateway_has_tried(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    user_call(w, 1, 5, "child", "x", 0);
+    agent_ready(w, 1, 2);
+    struct caller parent = caller_n(w, 1);
+    struct call_record r = {.invocation = {1, 1},
+                            .attempt = 1,
+                            .instance = instance_n(w, 2),
+                            .events = CALL_BEGUN | CALL_TRIED,
+                            .user = "function/parent",
+                            .message = "",
+                            .function = "child",
+                            .timeout_ms = 60000,
+                            .parent = &parent,
+                            .parent_count = 1};
+    const struct message m = {.type = MESSAGE_CALL_RECORDS, .call_records = {&r, 1}};
+    core_receive(w->core, w->now, AGENT, &m);
+    core_check(w->core);
+    assert_int_equal(attempt_find(w->core, r.invocation)->depth, 1);
+    assert_non_null(nested_parent_find(w->core, parent.invocation, parent.instance));
+    r.events = CALL_ENDED;
+    core_receive(w->core, w->now, AGENT, &m);
+    assert_null(nested_parent_find(w->core, parent.invocation, parent.instance));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
     const struct CMUnitTest tests[] = {
         TEST(parents_that_fill_the_cpu_lend_it),
+        TEST(a_gateway_asks_only_for_the_agent_that_runs_the_caller),
+        TEST(a_permit_follows_the_calls_of_its_revision),
+        TEST(a_parent_waits_for_a_call_that_a_gateway_has_tried),
         TEST(parents_leave_memory_for_their_child),
         TEST(parents_leave_quota_for_their_child),
         TEST(a_tree_that_cannot_fit_starts_and_is_a_deadlock),

@@ -8,6 +8,7 @@
 
 #include "common/mem.h"
 #include "common/runner/item_kind.h"
+#include "proto/nested.h"
 #include "proto/routed.h"
 #include "scheduler/router/router.h"
 
@@ -30,6 +31,8 @@ struct bench {
     uint64_t random, rights_index;
     unsigned retries;
     bool has_leader, agent_is_silent, agent_has_no_leader;
+    size_t keys_asked; /* in the last permits_get */
+    uint32_t depth;    /* of the last invoke */
     char text[1024];
     char payload[128]; /* of the last invoke */
 };
@@ -65,6 +68,7 @@ static bool env_send(void *data, uint64_t link, const char *function, const stru
         note(b, "resume");
     } else {
         b->invocation = m->invoke.invocation;
+        b->depth = m->invoke.depth;
         (void)snprintf(b->payload, sizeof b->payload, "%.*s", (int)m->invoke.payload.size,
                        (const char *)m->invoke.payload.data);
         note(b, m->invoke.assigned ? "invoke" : "try");
@@ -112,7 +116,7 @@ static void env_deliver(void *data, void *owner, const struct message *m)
 
 static bool env_permits_get(void *data, const struct message *m)
 {
-    (void)data;
+    ((struct bench *)data)->keys_asked = m->permits_get.keys_count;
     return m->permits_get.keys_count > 0;
 }
 
@@ -130,7 +134,7 @@ static void pass(struct bench *b, uint64_t ms)
                 b->router, b->now,
                 &(struct message){.type = MESSAGE_ROUTER_NEWS,
                                   .term = 1,
-                                  .router_news = {b->rights_index, OFFLINE_MS, 1}});
+                                  .router_news = {b->rights_index, OFFLINE_MS, 1, true}});
         }
         if (!b->agent_is_silent) {
             router_link_receive(b->router, b->now, LINK,
@@ -464,11 +468,106 @@ static void a_closed_route_is_tried_once_its_agent_has_no_leader(void **state)
     expect(b, "ask");
 }
 
+/* ---- Calls of functions ---- */
+
+static const struct caller app = {.function = "app", .revision = {{5}}, .boot = BOOT, .depth = 2};
+
+static void permits_answer(struct bench *b, bool asks)
+{
+    struct permit all[ROUTED_PERMITS_MAX];
+    for (size_t k = 0; k < b->keys_asked; k++) {
+        all[k] = (struct permit){INDEX, HOUR_MS, "function/app", asks};
+    }
+    router_permits_answer(
+        b->router, b->now,
+        &(struct message){.type = MESSAGE_PERMITS, .permits = {all, b->keys_asked}});
+}
+
+/* The leader says that app runs on the node and may call f, and judges that permit. */
+static void caller_announce(struct bench *b, bool asks)
+{
+    struct text callee = {"f"};
+    router_offer_nested(b->router, true);
+    router_leader_receive(b->router, b->now,
+                          &(struct message){.type = MESSAGE_ROUTE_UPDATE,
+                                            .term = 1,
+                                            .route_update = {.function = "app",
+                                                             .instances = &place,
+                                                             .instances_count = 1,
+                                                             .calls = &callee,
+                                                             .calls_count = 1,
+                                                             .revision = app.revision}});
+    pass(b, ROUTER_TICK_MS);
+    permits_answer(b, asks);
+}
+
+static bool is_servable(struct bench *b, struct caller caller)
+{
+    return router_call_is_servable(
+        b->router, b->now, &(struct call){.function = "f", .caller = &caller, .caller_count = 1});
+}
+
+/* Starts a call, expects its first step, and cancels it. */
+static void child_expect(struct bench *b, struct caller caller, const char *words)
+{
+    const struct call call = {.function = "f", .caller = &caller, .caller_count = 1};
+    b->call =
+        router_call_start(b->router, b->now, &(struct router_request){.call = &call, .owner = b});
+    if (strcmp(words, "ask invoke") == 0) {
+        grant(b);
+    }
+    expect(b, words);
+    router_call_cancel(b->router, b->call);
+    b->call = NULL;
+    b->text[0] = '\0';
+}
+
+static void a_function_that_has_never_called_needs_no_leader(void **state)
+{
+    struct bench *b = *state;
+    struct caller elsewhere = app, newer = app;
+    elsewhere.boot++;
+    newer.revision.v[0]++;
+    caller_announce(b, false);
+    b->has_leader = false;
+    pass(b, 1000);
+    assert_true(is_servable(b, app));
+    child_expect(b, app, "try");
+    assert_int_equal(b->depth, app.depth + 1);
+    assert_false(is_servable(b, elsewhere));
+    assert_false(is_servable(b, newer));
+    child_expect(b, elsewhere, "ask");
+}
+
+static void the_leader_judges_sides_and_depths(void **state)
+{
+    struct bench *b = *state;
+    struct caller sided = app, deep = app;
+    sided.origin = bytes_of("x", 1);
+    deep.depth = NESTED_DEPTH_MAX;
+    caller_announce(b, false);
+    child_expect(b, app, "ask invoke");
+    child_expect(b, app, "try");
+    child_expect(b, sided, "ask");
+    child_expect(b, deep, "ask");
+}
+
+static void a_caller_in_a_release_asks(void **state)
+{
+    struct bench *b = *state;
+    child_expect(b, app, "ask invoke");
+    caller_announce(b, true);
+    child_expect(b, app, "ask");
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_refused_try_asks),
+        TEST(a_function_that_has_never_called_needs_no_leader),
+        TEST(the_leader_judges_sides_and_depths),
+        TEST(a_caller_in_a_release_asks),
         TEST(a_closed_route_is_tried_once_the_leader_is_silent),
         TEST(a_change_of_rights_ends_the_tries),
         TEST(a_gateway_whose_permits_are_refused_is_not_healthy),

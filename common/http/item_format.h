@@ -2,8 +2,8 @@
  * docs/reference/http-api.md describes each form.
  *
  * Thread: any; no shared state. */
-#ifndef SCHEDULER_WEB_ITEM_FORMAT_H
-#define SCHEDULER_WEB_ITEM_FORMAT_H
+#ifndef COMMON_HTTP_ITEM_FORMAT_H
+#define COMMON_HTTP_ITEM_FORMAT_H
 
 #include "common/http/http.h"
 #include "common/runner/item_kind.h"

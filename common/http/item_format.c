@@ -1,9 +1,9 @@
-#include "scheduler/web/item_format.h"
+#include "common/http/item_format.h"
 
+#include "common/base64.h"
 #include "common/utf8.h"
 
 #include <endian.h>
-#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -88,13 +88,6 @@ static struct status lines_append(struct item_writer *w, struct bytes data, stru
     return from < data.size ? buffer_append(out, data.data + from, data.size - from) : status_ok();
 }
 
-static struct status base64_append(struct bytes data, struct buffer *out)
-{
-    TRY(buffer_reserve(out, data.size / 3 * 4 + 5));
-    out->size += (size_t)EVP_EncodeBlock(out->data + out->size, data.data, (int)data.size);
-    return status_ok();
-}
-
 static bool survives_as_text(struct bytes data)
 {
     return data.size == 0 ||
@@ -115,7 +108,7 @@ static struct status event_append(struct item_writer *w, enum item_kind kind, st
         TRY(lines_append(w, data, out));
     } else {
         TRY(text_append(out, w->mid_value ? "\ndata: " : "event: base64\ndata: "));
-        TRY(base64_append(data, out));
+        TRY(base64_encode(data, out));
     }
     return text_append(out, more ? "" : "\n\n");
 }
