@@ -14,6 +14,7 @@ from tiny_model import write_model
 from web_apps import Site
 
 GUIDE = (Path(__file__).resolve().parents[3] / "docs/guides/model-servers.md").read_text()
+CHAT = Path(__file__).resolve().parents[3] / "docs/examples/chat"
 STARTS = int(os.environ.get("SKEP_STARTS", "3"))
 INSTALL_SECONDS = 600
 APP = "def app(environ, start):\n    start('200 OK', [])\n    return [b'good']\n"
@@ -71,6 +72,23 @@ class ModelServers(ClusterCase):
             for number in range(STARTS):
                 self.deploy_llama(f"env: {{DEPLOY: '{number}'}}\n")
         self.assertEqual(seen.keys(), {200})
+
+    def test_the_chat_example_streams_also_without_a_scheduler(self) -> None:
+        self.deploy_llama("scaling: {min: 1, max: 1, concurrency: 1}\n")
+        self.cluster.skep("deploy", CHAT, timeout=INSTALL_SECONDS)
+        self.addCleanup(self.cluster.skep, "function", "delete", "chat", "--yes")
+        chat, login = Site(self.cluster, "chat"), {"Authorization": f"Bearer {self.token}"}
+        wait_for(lambda: chat.request("GET", "/?tokens=8", **login).body == b"a" * 8, "the app answers")
+        with chat.open("GET", "/?tokens=100000", **login) as left:
+            self.assertEqual(left.read(3), b"aaa")
+        wait_for(lambda: b"cancel task" in self.cluster.skep("logs", "llama").stdout, "the model's request ends")
+        wait_for(lambda: self.cluster.nodes()["n1"]["state"] == "ready" and chat.request("GET", "/?tokens=1", **login).status == 200, "the model is free")
+        self.cluster.kill("s1")
+        try:
+            self.assertEqual([chat.request("GET", "/?tokens=8", **login).body for _ in range(20)], [b"a" * 8] * 20)
+        finally:
+            self.cluster.restart("s1")
+            self.cluster.elected()
 
     def test_the_openai_client_streams_a_reply(self) -> None:
         site, client = self.deploy_llama(""), os.path.join(self.cluster.folder, "client")
