@@ -125,8 +125,11 @@ static struct status pieces_put(struct volume_copy *c, int fd, const struct stat
             .op = "write", .path = remote, .more = more, .data = bytes_of(piece, (size_t)size)};
         TRY(volume_batch_add(&c->batch, write, 0));
         offset += (uint64_t)size;
-        if (!last) {
+        /* A batch may be repeated, and the tool can repeat only the end of its latest file. */
+        if (!last || offset > (uint64_t)size) {
             TRY(volume_batch_flush(&c->batch));
+        }
+        if (!last) {
             progress(c, remote, offset, S_ISREG(st->st_mode) ? (uint64_t)st->st_size : 0);
         }
     }

@@ -71,6 +71,8 @@ def write(path: str, request: Table, data: bytes) -> Answer:
     if request["last"] and latest.get("write") == path:
         return {}, b""
     os.makedirs(os.path.dirname(path), exist_ok=True)
+    if offset == 0 and os.path.lexists(name):
+        os.unlink(name)  # A repeated batch finds the first piece of a later file here.
     with open(os.open(name, os.O_WRONLY | (os.O_CREAT if offset == 0 else 0), 0o777 if request["executable"] else 0o666), "wb") as file:
         if os.fstat(file.fileno()).st_size < offset:
             raise OSError(errno.EIO, "an earlier piece is missing")

@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import runpy
 import signal
 
 from cluster import DENIED, FAILED, USAGE, ClusterCase, wait_for
@@ -131,6 +132,13 @@ class Volumes(SharedCase):
         self.cluster.skep("join", "--token-file", "-", "--name", "ivy", "--context", "ivy", input=token)
         self.cluster.skep("context", "use", "dev")
         self.fails(DENIED, "volume", "list", "--context", "ivy", says="function.deploy")
+
+    def test_a_repeated_batch_leaves_each_file_its_own_content(self) -> None:
+        tool = runpy.run_path(str(pathlib.Path(__file__).resolve().parents[3] / "cli/volume/programs/volume_tool.py"))
+        folder = pathlib.Path(self.cluster.folder, "repeated")
+        for name, data in (("a", b"small"), ("b", b"too"), ("c", b"the first piece of a large file")) * 2:
+            tool["write"](str(folder / name), {"upload": "1", "offset": 0, "last": name != "c", "executable": False}, data)
+        self.assertEqual([(folder / name).read_bytes() for name in "ab"], [b"small", b"too"])
 
     def test_small_files_share_their_calls(self) -> None:
         def calls() -> int:
