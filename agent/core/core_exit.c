@@ -37,6 +37,10 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
         c->notice_us = now_us;
         c->notice_sequence = c->sequence + 1;
         core_peer_await(c, c->leader);
+        for (struct core_peer *p = c->peers; p != NULL; p = p->hh.next) {
+            /* An ordinary heartbeat may have overtaken its results. */
+            p->awaited = p->awaited != 0 ? c->sequence + 1 : 0;
+        }
         for (const struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
             core_peer_await(c, p->handle);
         }

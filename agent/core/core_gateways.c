@@ -60,6 +60,7 @@ void agent_core_gateway_close(struct agent_core *c, uint64_t now_us, uint64_t ga
     mem_free(p);
     core_streams_peer_close(c, now_us, gateway);
     core_requests_peer_close(c, gateway);
+    core_due(c, now_us); /* Its held results now wait for a resume, or expire. */
     for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
         if (a->origin == gateway) {
             core_routed_orphan(c, now_us, a);

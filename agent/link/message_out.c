@@ -3,8 +3,8 @@
 #include "proto/call_lane.h"
 #include "proto/codec.h"
 
-/* Of a namespace's results, or of uploads. The rest stays with its owner, which can then refuse new
- * work, and survives the loss of the connection. */
+/* Of a namespace's results or items, or of uploads. The rest stays with its owner, which can then
+ * refuse new work, and survives the loss of the connection. */
 enum { WAITING_BYTES_MAX = 2 << 20 };
 
 /* False: the message takes no turns. *bytes: about its size, where that may be large. */
@@ -26,6 +26,8 @@ static bool lane_find(const struct message *m, const char *function, struct fair
     if (m->type == MESSAGE_RESULT) {
         *bytes = m->result.output.size;
         lane->bytes_max = *bytes > FAIR_QUEUE_SMALL_BYTES ? WAITING_BYTES_MAX : 0;
+    } else if (m->type == MESSAGE_ITEMS && m->request == 0) {
+        lane->bytes_max = WAITING_BYTES_MAX;
     } else if (m->type == MESSAGE_CALL) {
         *bytes = m->call.payload.size;
         lane->function = function != NULL ? function : m->call.function;

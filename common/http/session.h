@@ -219,9 +219,9 @@ static inline bool http_exchange_takes_body(const struct http_exchange *x)
     return !x->answered || http_upload_is_open(x);
 }
 
-/* Must the client wait for the owner? */
 /* The connection holds nothing for its client any more. */
 void http_session_windows_free(struct http_session *s);
+/* Must the client wait for the owner? */
 bool http_upload_is_full(const struct http_exchange *x);
 /* At each tick of an open upload that is not whole: refuses it after upload_idle_ms. */
 void http_upload_judge(struct http_exchange *x);

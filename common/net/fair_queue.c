@@ -425,11 +425,15 @@ uint64_t fair_queue_account_bytes(const struct fair_queue *q, const struct fair_
                                : node_bytes(q, key_of(q, lane, space_of(q, lane), LEVEL_ACCOUNT));
 }
 
+uint64_t fair_queue_holder_bytes(const struct fair_queue *q, uint64_t holder)
+{
+    const struct fair_queue_lane lane = {.holder = holder};
+    return q->messages == NULL ? 0 : node_bytes(q, key_of(q, &lane, 0, LEVEL_HOLDER));
+}
+
 bool fair_queue_holds(const struct fair_queue *q, uint64_t holder)
 {
-    return q->messages != NULL &&
-           node_bytes(q, key_of(q, &(struct fair_queue_lane){.holder = holder}, 0, LEVEL_HOLDER)) >
-               0;
+    return fair_queue_holder_bytes(q, holder) > 0;
 }
 
 bool fair_queue_is_congested(const struct fair_queue *q, const struct fair_queue_lane *lane)

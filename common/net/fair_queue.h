@@ -86,6 +86,7 @@ void fair_queue_forget(struct fair_queue *q, uint64_t holder);
 /* The bytes that are not sent yet, including those in the link's queue. */
 uint64_t fair_queue_queued_bytes(const struct fair_queue *q);
 uint64_t fair_queue_account_bytes(const struct fair_queue *q, const struct fair_queue_lane *lane);
+uint64_t fair_queue_holder_bytes(const struct fair_queue *q, uint64_t holder);
 bool fair_queue_holds(const struct fair_queue *q, uint64_t holder);
 /* Whether the account has reached a sixteenth of its share. No more work for it should start then:
  * the rest is for the calls that already run. */

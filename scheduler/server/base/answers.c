@@ -143,6 +143,9 @@ struct status answers_send(struct server *s, struct session *to, const struct me
     } else if (to->stopping && m->type == MESSAGE_REPLY) {
         /* The answer to its heartbeat tells the agent that it has every invoke. */
         return fair_queue_send_last(q, encoded(s));
+    } else if (m->type == MESSAGE_STOP && !m->stop.kill &&
+               fair_queue_holds(q, CALL_BY_INVOCATION)) {
+        return fair_queue_send_last(q, encoded(s)); /* It follows the instance's invokes. */
     }
     const struct bytes part = encoded(s);
     return link_send(to->link, &part, 1);
@@ -160,7 +163,8 @@ bool answers_wait(const struct session *p)
 
 uint64_t answers_queued_bytes(const struct session *p)
 {
-    return fair_queue_queued_bytes(queue_of(p));
+    /* The answers that one namespace reads slowly must not keep the invokes of others back. */
+    return link_queued_bytes(p->link) + fair_queue_holder_bytes(queue_of(p), CALL_BY_INVOCATION);
 }
 
 uint64_t answers_stream_bytes(const struct session *p)

@@ -19,7 +19,7 @@ NODISCARD struct status answers_send(struct server *s, struct session *to, const
 void answers_cancel(const struct session *p, uint64_t request);
 /* Whether an answer for the session waits for its turn. */
 bool answers_wait(const struct session *p);
-/* How many bytes wait for the session's connection. */
+/* How many bytes wait ahead of a new invoke on the session's connection. */
 uint64_t answers_queued_bytes(const struct session *p);
 /* How many bytes wait ahead of the next message of a stream to the session. */
 uint64_t answers_stream_bytes(const struct session *p);
