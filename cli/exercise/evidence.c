@@ -155,7 +155,7 @@ static void absence_judge(const struct evidence *e)
         conclude(e, false,
                  was_leader(e, present)
                      ? trial_text(t, "%s still leads in term %" PRIu64, target, e->term)
-                 : e->sightings[present].away > 0 ? trial_text(t, "%s was never lost", target)
+                 : e->sightings[present].away > 0 ? trial_text(t, "%s was away too briefly", target)
                                                   : trial_text(t, "%s stayed in service", target));
         return;
     }

@@ -77,7 +77,7 @@ static void nodes_judge(struct observer *o, uint64_t now_us)
             continue;
         }
         away++;
-        if (n->state == VIEW_LOST && !trial_has_target(o->trial, TARGET_AGENT, n->name.text)) {
+        if (n->state >= VIEW_AWAY && !trial_has_target(o->trial, TARGET_AGENT, n->name.text)) {
             lost++;
             example = n->name.text;
         }

@@ -9,6 +9,7 @@ from hosts import CLIENT
 
 FULL = re.compile(r"[Nn]o space|not enough space|disk nearly full")
 NEVER_STARTS = "#!/bin/sh\necho no database configured >&2\nexit 3\n"
+LONGER_THAN_SILENCE = 27
 LONGER_THAN_LEASE = 4.5  # seconds; a scheduler's lease of a node is 3
 
 
@@ -56,9 +57,9 @@ def agents_cut_from_leader(c):
 
 
 def agent_isolated(c):
-    """Longer than its lease: what it runs is run elsewhere, what it holds is delivered afterwards."""
+    """Until it is lost: what it runs is run elsewhere, what it holds is delivered afterwards."""
     c.network.part([c.any_agent().name])
-    c.hold(LONGER_THAN_LEASE)
+    c.hold(LONGER_THAN_SILENCE)
 
 
 def flapping(c):

@@ -14,7 +14,7 @@ from record import PATIENCE_SECONDS, eventually, say
 from small_disk import SmallDisk
 
 # How long a fault lasts: less and more than an election, a node's lease (3 s), and a volume's lease (20 s). Nothing is concluded from the time.
-LASTS_SECONDS = (0.5, 2, 5, 5, 8, 25)
+LASTS_SECONDS = (0.5, 2, 5, 5, 8, 30)
 FREE_MIB = 2048
 INSTANCES_KILLED = 4
 

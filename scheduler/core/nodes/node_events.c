@@ -158,7 +158,11 @@ void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
     }
     n->peer = 0;
     n->registered = false;
-    lease_renew(c, now, n);
+    /* The end of a silent connection does not prolong the silence. */
+    if (!c->leader || !n->silent ||
+        now.mono_us + c->config.lease_ms * UINT64_C(1000) < n->lease.deadline_us) {
+        lease_renew(c, now, n);
+    }
     state_changed(c, n);
     node_look_at(c, n, 0);
     if (c->leader) {

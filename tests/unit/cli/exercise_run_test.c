@@ -162,14 +162,15 @@ static void a_lost_quorum_shows_as_a_missing_leader(void **state)
     assert_true(took_effect(calm));
 }
 
-static void every_node_of_a_zone_must_be_lost(void **state)
+static void every_node_of_a_zone_must_be_out_of_service(void **state)
 {
     (void)state;
     plan_ok("{fault: zone.lost, on: {label: {zone: a}}, for: 5s}");
     nodes[1].state = VIEW_LOST;
-    nodes[2].state = VIEW_AWAY;
     assert_false(took_effect(calm));
-    assert_string_equal(t.steps[0].evidence, "agent/n3 was never lost");
+    assert_string_equal(t.steps[0].evidence, "agent/n3 stayed in service");
+    nodes[2].state = VIEW_AWAY; /* Its instances are replaced from then on. */
+    assert_true(took_effect(calm));
     nodes[2].state = VIEW_LOST;
     assert_true(took_effect(calm));
 }
@@ -261,7 +262,7 @@ int main(void)
         cmocka_unit_test_teardown(a_target_that_confirms_and_does_nothing_is_no_evidence, teardown),
         cmocka_unit_test_teardown(a_killed_leader_needs_another_term, teardown),
         cmocka_unit_test_teardown(a_lost_quorum_shows_as_a_missing_leader, teardown),
-        cmocka_unit_test_teardown(every_node_of_a_zone_must_be_lost, teardown),
+        cmocka_unit_test_teardown(every_node_of_a_zone_must_be_out_of_service, teardown),
         cmocka_unit_test_teardown(a_slow_disk_shows_in_the_latency_or_in_the_log, teardown),
         cmocka_unit_test_teardown(only_damage_beyond_the_targets_aborts, teardown),
         cmocka_unit_test_teardown(too_many_leaders_abort, teardown),
