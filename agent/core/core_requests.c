@@ -470,7 +470,8 @@ void core_requests_lead(struct agent_core *c)
         if (!r->call) {
             cancel_send(c, r->peer, r);
             request_fail(c, r, STATUS_UNKNOWN, "the leader changed");
-        } else if (r->waits) {
+        } else if (r->waits && core_gateway_find(c, r->peer) == NULL) {
+            /* Of a call through a gateway, the leader learns from its ask or its record. */
             wait_tell(c, r);
         }
     }

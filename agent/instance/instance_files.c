@@ -214,6 +214,15 @@ static struct status apt_env_fill(struct spec_parts *p, struct errmsg *msg)
     return apt.proxy[0] != '\0' ? env_add(p, "SKEP_APT_PROXY", apt.proxy, msg) : status_ok();
 }
 
+/* The driver's state is saved only for process 1, so the handler must remain that process. */
+static bool serves_calls(const struct start *s)
+{
+    const struct function_spec *f = s->spec;
+    const bool saves_gpus =
+        s->gpus_count > 0 && f->snapshot != NULL && strcmp(f->snapshot, "memory") == 0;
+    return f->calls_count > 0 && (!saves_gpus || strcmp(f->runtime, "server") == 0);
+}
+
 static struct status calls_env_fill(struct spec_parts *p, const struct function_spec *f,
                                     struct errmsg *msg)
 {
@@ -307,7 +316,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         (void)snprintf(interval, sizeof interval, "%d", PROBE_INTERVAL_MS);
         TRY(env_add(p, "SKEP_PROBE_MS", interval, msg));
     }
-    if (f->calls_count > 0 && !is_step && s->hold != HOLD_EXEC) {
+    if (serves_calls(s) && !is_step && s->hold != HOLD_EXEC) {
         TRY(calls_env_fill(p, f, msg));
     }
     if (s->gpus_count > 0) {
@@ -673,7 +682,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
         .command_count = program.count,
         .workdir = program.workdir != NULL ? program.workdir : p->spec.workdir,
         .python = python_of(s->spec, place, python),
-        .has_calls = s->spec->calls_count > 0,
+        .has_calls = serves_calls(s),
     };
     struct runner_args args = {0};
     TRY(runner_args_make(&recipe, &args, msg));

@@ -106,6 +106,13 @@ static bool invoke_send(struct router *r, struct router_time now, struct router_
                         struct router_link *l, struct invoke v)
 {
     struct buffer request = {0};
+    struct caller parent;
+    if (c->call.caller_count == 1) {
+        parent =
+            (struct caller){.invocation = c->caller.invocation, .instance = c->caller.instance};
+        v.parent = &parent;
+        v.parent_count = 1;
+    }
     v.payload = c->call.payload;
     v.payload = http_caller_payload_for(l->reads, &v, &request);
     const bool sent = r->env.send(r->env.data, l->handle, c->key.function.text,
@@ -179,15 +186,7 @@ static bool try_send(struct router *r, struct router_time now, struct router_cal
         .slots = f->slots,
         .index = c->permit->index,
         .user = c->permit->user};
-    struct caller parent;
-    if (c->call.caller_count == 1) {
-        parent = (struct caller){.invocation = c->caller.invocation,
-                                 .instance = c->caller.instance,
-                                 .depth = c->caller.depth};
-        v.parent = &parent;
-        v.parent_count = 1;
-        v.depth = parent.depth + 1;
-    }
+    v.depth = c->call.caller_count == 1 ? c->caller.depth + 1 : 0;
     return invoke_send(r, now, c, router_link_for(r, &p->said), v);
 }
 

@@ -187,11 +187,11 @@ static void on_stopped(void *data)
     enum { STOP_LOOK_MS = 50 };
     struct web *w = data;
     w->front.http = NULL;
+    upstream_request_cancel(&w->renewal);
     if (uv_now(w->front.loop) < w->stop_end_ms && !upstream_drain_agent_calls(w->front.upstream)) {
         CHECK(uv_timer_start(&w->look, on_stop_look, STOP_LOOK_MS, 0) == 0);
         return;
     }
-    upstream_request_cancel(&w->renewal);
     function_proxy_close(&w->front);
     endpoints_close(&w->endpoints);
     if (w->front.upstream != NULL) {
@@ -206,18 +206,17 @@ static void on_stopped(void *data)
 static void on_signal(uv_signal_t *signal, int number)
 {
     struct web *w = signal->data;
-    if (w->front.http == NULL) {
-        return;
-    }
     if (number != SIGHUP || w->plan->own_token != NULL) {
         LOG_INFO("stopping", LOG_INT("signal", number));
-        if (w->stop_end_ms == 0) {
-            w->stop_end_ms = uv_now(w->front.loop) + w->plan->config->http_shutdown_timeout_ms;
+        /* A second signal ends the wait. */
+        w->stop_end_ms = uv_now(w->front.loop) +
+                         (w->stop_end_ms == 0 ? w->plan->config->http_shutdown_timeout_ms : 0);
+        if (w->front.http != NULL) {
+            (void)upstream_drain_agent_calls(w->front.upstream);
+            http_server_stop(w->front.http, on_stopped);
+            exchanges_hurry(&w->front);
         }
-        (void)upstream_drain_agent_calls(w->front.upstream);
-        http_server_stop(w->front.http, on_stopped);
-        exchanges_hurry(&w->front);
-    } else {
+    } else if (w->front.http != NULL) {
         shown_reload(w);
     }
 }

@@ -182,10 +182,20 @@ enum { SIGTERM_FLAGS = 0 };
 enum { SIGTERM_FLAGS = SA_RESTART };
 #endif
 
-/* Process 1 of a pid namespace gets no signal that it has no handler for. */
+static void on_sigpipe(int signal)
+{
+    (void)signal;
+}
+
+/* Process 1 of a pid namespace gets no signal that it has no handler for. With `calls`, the runner
+ * is its child, and must survive a write to a closed socket all the same. */
 static void signals_open(void)
 {
     struct sigaction old;
+    if (sigaction(SIGPIPE, NULL, &old) == 0 && old.sa_handler == SIG_DFL) {
+        const struct sigaction act = {.sa_handler = on_sigpipe, .sa_flags = SA_RESTART};
+        (void)sigaction(SIGPIPE, &act, NULL);
+    }
     if (sigaction(SIGTERM, NULL, &old) == 0 && old.sa_handler == SIG_DFL) {
         struct sigaction act = {.sa_handler = on_sigterm, .sa_flags = SIGTERM_FLAGS};
         (void)sigaction(SIGTERM, &act, NULL);

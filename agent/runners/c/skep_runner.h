@@ -14,8 +14,9 @@
  *
  * Build it with `cc -static-pie -o echo echo.c -lskep_runner -lpthread` and deploy it with
  * `runtime: c`, `handler: ./echo`. The program is started by an agent, which talks to it on
- * descriptor 3; standard output and standard error are its log. It is process 1 of its sandbox:
- * skep_run waits for processes that have lost their parent. Needs libc and pthread only. */
+ * descriptor 3; standard output and standard error are its log. Without `calls`, it is process 1 of
+ * its sandbox: skep_run waits for processes that have lost their parent. Needs libc and pthread
+ * only. */
 #ifndef SKEP_RUNNER_H
 #define SKEP_RUNNER_H
 

@@ -8,6 +8,7 @@ skep_library(agent_runners_relays
   LINK agent_runners agent_runners_channel agent_runners_failure skep_http_response)
 
 add_executable(skep-server-runner
+  ../../cell/common/program_search.c
   api_socket.c
   api_urls.c
   call_proxy.c

@@ -1,5 +1,6 @@
 #include "agent/runners/http/call_proxy.h"
 
+#include "agent/cell/common/program_search.h"
 #include "agent/runners/channel.h"
 #include "agent/runners/http/api_urls.h"
 #include "agent/runners/runner_args.h"
@@ -8,6 +9,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -63,18 +65,11 @@ static bool has_ended(int fd, ssize_t received)
 
 /* ---- To the runner ---- */
 
-/* False: the runner takes no packet now. A runner that has stopped reading loses the packet, and
- * the agent then finds the channel closed, as it would without this process. */
+/* False: the runner takes no packet now. A runner that has shut its channel down loses it. */
 static bool runner_send(const struct call_proxy *p, struct bytes packet)
 {
-    if (send(p->runner_fd, packet.data, packet.size, MSG_NOSIGNAL | MSG_DONTWAIT) >= 0) {
-        return true;
-    }
-    if (errno == EAGAIN || errno == EINTR || errno == ENOBUFS) {
-        return false;
-    }
-    channel_interrupt(RUNNER_FD);
-    return true;
+    return send(p->runner_fd, packet.data, packet.size, MSG_NOSIGNAL | MSG_DONTWAIT) >= 0 ||
+           (errno != EAGAIN && errno != EINTR && errno != ENOBUFS);
 }
 
 static void waiting_send(struct call_proxy *p)
@@ -152,7 +147,13 @@ static bool runner_read(struct call_proxy *p)
             agent_send(bytes_of(p->packet, (size_t)size));
             continue;
         }
+        if (size < 0 && errno == ECONNRESET) { /* It precedes the runner's last packets. */
+            continue;
+        }
         p->runner_has_closed = has_ended(p->runner_fd, size);
+        if (p->runner_has_closed) {
+            (void)shutdown(RUNNER_FD, SHUT_RDWR);
+        }
         if (!is_mid_frame || p->runner_has_closed ||
             poll(&(struct pollfd){.fd = p->runner_fd, .events = POLLIN}, 1, API_CHECK_MS) != 1) {
             return false;
@@ -224,7 +225,15 @@ static void serve(struct call_proxy *p, const sigset_t *unblocked)
 /* Never returns. */
 static void runner_become(int fd, char **argv, const sigset_t *unblocked)
 {
+    static char found[PATH_MAX];
     (void)sigprocmask(SIG_SETMASK, unblocked, NULL);
+    if (argv[0][0] != '/') { /* Python finds its library by the full path. */
+        if (!program_search(argv[0], environ, found)) {
+            channel_log("skep-runner: %.100s " PROGRAM_NOT_FOUND_TEXT, argv[0]);
+            _exit(EXIT_START);
+        }
+        argv[0] = found;
+    }
     if (dup2(fd, RUNNER_FD) == RUNNER_FD) {
         execv(argv[0], argv);
     }

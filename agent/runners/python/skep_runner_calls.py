@@ -297,7 +297,7 @@ class Request:
         self.wake = lambda: None
         self.is_output = kind == PART_PUT and not function
         self.outlives_parent = repeatable and bool(function or invocation) and not flags & STREAM
-        self.backoff, self.in_doubt = BACKOFF_S, False
+        self.backoff, self.in_doubt, self.has_streamed = BACKOFF_S, False, False
         self.send()
 
     def tell(self, kind: int, data: bytes = b"") -> None:
@@ -349,7 +349,7 @@ class Request:
             self.failing_since = None  # An output waits for space until the attempt's timeout.
         self.failing_since = self.failing_since or now
         self.in_doubt |= kind is errors.Unknown and self.kind != RESULT
-        if passes and now - self.failing_since < PATIENCE_S:
+        if passes and not self.has_streamed and now - self.failing_since < PATIENCE_S:
             self.repeat(now, answer.retry_after or 0.0)
         elif self.in_doubt and kind in (errors.Unreachable, errors.Busy, errors.Denied):
             self.error = errors.Unknown(f"an answer was lost, and then: {answer.error(kind, answer.code)}")
@@ -360,7 +360,7 @@ class Request:
         """Does what is due, and returns whether the request has ended, or has an item."""
         frame = self.frame  # Another thread may add the items that precede it.
         if self.items:
-            self.repeatable = False
+            self.has_streamed, self.trace = True, None
             return True
         if frame is not None:
             self.frame = None

@@ -4,6 +4,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -21,6 +22,8 @@ struct former_call {
     bool cold;
     struct stream_state stream;
     char function[NAME_BYTES_MAX + 1];
+    struct name calling; /* the function that has made the call; empty: a user has */
+    struct digest calling_revision;
     struct wheel_entry deadline;
     struct former_call *caller_prev, *caller_next, *agent_prev, *agent_next;
     UT_hash_handle hh;
@@ -68,6 +71,10 @@ bool former_calls_keep(struct core *c, struct core_time now, struct attempt *a)
                               .stream = a->stream};
     a->stream.output_window.extra = a->stream.input_window.extra = 0; /* The copy has them. */
     memcpy(k->function, a->function->name, sizeof k->function);
+    if (a->wait != NULL) {
+        k->calling = a->wait->parent->function;
+        k->calling_revision = a->wait->parent->revision;
+    }
     HASH_ADD(hh, c->former->by_id, id, sizeof k->id, k);
     wheel_add(&c->former->deadlines, &k->deadline, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
     DL_APPEND2(*made_by(k->caller), k, caller_prev, caller_next);
@@ -149,15 +156,16 @@ void former_calls_abort(struct core *c, struct id128 invocation, const char *mes
     call_fail(c, k, STATUS_UNKNOWN, message);
 }
 
-void former_calls_deny(struct core *c, const struct peer *user,
-                       bool (*must_end)(struct core *c, const struct peer *user,
+void former_calls_deny(struct core *c, struct peer *p,
+                       bool (*must_end)(struct core *c, struct call_maker maker,
                                         const char *function, struct stream_state *s,
                                         struct errmsg *why))
 {
     struct errmsg why;
-    for (struct former_call *k = user->former, *next; k != NULL; k = next) {
+    for (struct former_call *k = *made_by(p), *next; k != NULL; k = next) {
         next = k->caller_next;
-        if (must_end(c, user, k->function, &k->stream, &why)) {
+        const struct call_maker maker = {p, k->calling.text, &k->calling_revision};
+        if (must_end(c, maker, k->function, &k->stream, &why)) {
             cancel_send(c, k, "the caller may no longer call");
             call_fail(c, k, STATUS_DENIED, why.text);
         }

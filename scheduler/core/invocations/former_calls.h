@@ -27,9 +27,15 @@ void former_calls_result(struct core *c, uint64_t peer, const struct result *r);
 bool former_calls_route(const struct core *c, struct id128 invocation, struct stream_route *out);
 /* Cancels a call that is kept here, and answers it with UNKNOWN. */
 void former_calls_abort(struct core *c, struct id128 invocation, const char *message);
-/* Cancels the user's calls for which `must_end` returns true, and answers them with DENIED. */
-void former_calls_deny(struct core *c, const struct peer *user,
-                       bool (*must_end)(struct core *c, const struct peer *user,
+/* Who has made a call: a user, or a revision of a function through its agent or a gateway. */
+struct call_maker {
+    const struct peer *peer;
+    const char *function; /* "": a user */
+    const struct digest *revision;
+};
+/* Cancels the peer's calls for which `must_end` returns true, and answers them with DENIED. */
+void former_calls_deny(struct core *c, struct peer *p,
+                       bool (*must_end)(struct core *c, struct call_maker maker,
                                         const char *function, struct stream_state *s,
                                         struct errmsg *why));
 void former_calls_tick(struct core *c, struct core_time now);

@@ -92,6 +92,7 @@ static struct nested_parent *parent_new(struct core *c, const struct instance *i
     struct nested_parent *p = mem_must(mem_zalloc(1, sizeof *p));
     p->key = (struct nested_parent_key){invocation, i->id};
     memcpy(p->function.text, i->function->name, sizeof p->function.text);
+    p->revision = i->side->id;
     p->space = space_find(c, i);
     if (p->space == NULL) {
         p->space = mem_must(mem_zalloc(1, sizeof *p->space));

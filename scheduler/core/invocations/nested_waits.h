@@ -30,6 +30,7 @@ struct nested_parent {
     } key;
     uint64_t sequence; /* of the instance */
     struct name function;
+    struct digest revision;
     struct nested_space *space;
     uint32_t depth;
     bool lends; /* it counts in instance.waiting */

@@ -11,19 +11,28 @@
 #include "scheduler/core/invocations/former_calls.h"
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/model/functions.h"
-#include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/submit.h"
 
 #include <stdio.h>
 
 /* ---- Streams ---- */
 
-/* Takes the result of a check of the caller `by`. Returns whether the stream must end now. */
-static bool grace_is_over(struct core *c, struct status right, const char *by, const char *function,
-                          struct stream_state *s, struct errmsg *why)
+static struct status right_check(struct core *c, struct call_maker maker, const char *function,
+                                 const struct stream_state *s, struct errmsg *why)
+{
+    if (maker.peer->who.role != ROLE_USER) {
+        return nested_rights_call(c, maker.function, maker.revision, function, why);
+    }
+    return s->link_until_ms != 0 ? sandbox_links_check_time(c, s->link_until_ms, why)
+                                 : gate_check_stream(c, maker.peer, function, why);
+}
+
+/* Returns whether the stream must end now, and then says why. */
+static bool must_end(struct core *c, struct call_maker maker, const char *function,
+                     struct stream_state *s, struct errmsg *why)
 {
     const uint64_t now_us = c->gate.now.mono_us;
-    if (status_is_ok(right)) {
+    if (s->mode == STREAM_OFF || status_is_ok(right_check(c, maker, function, s, why))) {
         s->denied_us = 0;
         return false;
     }
@@ -31,48 +40,23 @@ static bool grace_is_over(struct core *c, struct status right, const char *by, c
     if (!c->gate.secret_is_new && now_us - s->denied_us < OPEN_WORK_GRACE_MS * UINT64_C(1000)) {
         return false;
     }
-    audit_count(c, by, s->link_until_ms != 0 ? "sandbox.visit" : "call", function, STATUS_DENIED);
+    char by[PERMIT_USER_BYTES];
+    (void)snprintf(by, sizeof by, "function/%s", maker.function);
+    audit_count(c, maker.peer->who.role == ROLE_USER ? maker.peer->by : by,
+                s->link_until_ms != 0 ? "sandbox.visit" : "call", function, STATUS_DENIED);
     (void)status_prefix(why, status_of(STATUS_DENIED), "the stream was ended");
     return true;
 }
 
-/* Returns whether a user's stream must end now, and then says why. */
-static bool must_end(struct core *c, const struct peer *p, const char *function,
-                     struct stream_state *s, struct errmsg *why)
+static void calls_check(struct core *c, struct core_time now, struct peer *p)
 {
-    if (s->mode == STREAM_OFF) {
-        return false;
-    }
-    const struct status right = s->link_until_ms != 0
-                                    ? sandbox_links_check_time(c, s->link_until_ms, why)
-                                    : gate_check_stream(c, p, function, why);
-    return grace_is_over(c, right, p->by, function, s, why);
-}
-
-/* The same for a function's stream. */
-static bool child_must_end(struct core *c, struct attempt *a, struct errmsg *why)
-{
-    const struct instance *i = a->wait != NULL && a->stream.mode != STREAM_OFF
-                                   ? nested_parent_instance(c, a->wait->parent)
-                                   : NULL;
-    if (i == NULL) {
-        return false;
-    }
-    char by[PERMIT_USER_BYTES];
-    (void)snprintf(by, sizeof by, "function/%s", i->function->name);
-    const struct status right =
-        nested_rights_call(c, i->function->name, &i->side->id, a->function->name, why);
-    return grace_is_over(c, right, by, a->function->name, &a->stream, why);
-}
-
-static void calls_check(struct core *c, struct core_time now, const struct peer *p)
-{
-    const bool is_user = p->who.role == ROLE_USER;
+    static const struct nested_parent none;
     struct errmsg why;
     for (struct attempt *a = p->called, *next; a != NULL; a = next) {
+        const struct nested_parent *parent = a->wait != NULL ? a->wait->parent : &none;
+        const struct call_maker maker = {p, parent->function.text, &parent->revision};
         next = a->peer_next;
-        if (!(is_user ? must_end(c, p, a->function->name, &a->stream, &why)
-                      : child_must_end(c, a, &why))) {
+        if (!must_end(c, maker, a->function->name, &a->stream, &why)) {
             continue;
         }
         if (a->state == ATTEMPT_QUEUED) {
@@ -82,9 +66,7 @@ static void calls_check(struct core *c, struct core_time now, const struct peer 
             calls_fail(c, now, a, STATUS_DENIED, why.text);
         }
     }
-    if (is_user) {
-        former_calls_deny(c, p, must_end);
-    }
+    former_calls_deny(c, p, must_end);
 }
 
 static void streams_check(struct core *c, struct core_time now)
@@ -92,7 +74,7 @@ static void streams_check(struct core *c, struct core_time now)
     if (c->calls.streams == 0 && former_calls_count(c) == 0) {
         return;
     }
-    for (const struct peer *p = c->peers; p != NULL; p = p->hh.next) {
+    for (struct peer *p = c->peers; p != NULL; p = p->hh.next) {
         if (p->calls > 0) {
             calls_check(c, now, p);
         }

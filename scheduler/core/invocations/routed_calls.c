@@ -31,15 +31,13 @@ static void deadline_set(struct core *c, struct attempt *a, uint64_t at_us)
 
 /* ---- Slots ---- */
 
-/* A calling instance that is gone gets a permit that allows nothing further. */
 static struct permit permit_of(struct core *c, struct core_time now, const struct attempt *a,
                                char user[PERMIT_USER_BYTES])
 {
     if (a->wait == NULL) {
         return permits_judge(c, now, peer_find(c, a->peer), a->function->name);
     }
-    const struct instance *i = nested_parent_instance(c, a->wait->parent);
-    const struct permit_key key = {.token = i != NULL ? i->side->id : (struct digest){{0}},
+    const struct permit_key key = {.token = a->wait->parent->revision,
                                    .function = a->function->name,
                                    .caller = a->wait->parent->function.text};
     return permits_judge_caller(c, now, &key, user);

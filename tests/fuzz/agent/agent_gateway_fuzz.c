@@ -7,6 +7,7 @@
  * - No attempt runs twice at once, and nothing is left once the instances and gateways are gone. */
 #include "agent/core/agent_core.h"
 #include "proto/holds.h"
+#include "proto/nested.h"
 #include "proto/routed.h"
 #include "tests/lib/fuzz_seeds.h"
 #include "tests/lib/fuzz_steps.h"
@@ -112,7 +113,7 @@ static struct status env_invoke(void *data, const struct invoke *v, struct errms
     if (w->heard != NULL) {
         CHECK(w->heard->type == MESSAGE_INVOKE && w->heard->invoke.key == KEY + v->instance.low);
         CHECK(w->heard->invoke.index >= w->rights_index);
-        CHECK(!v->durable && v->depth == 0 && v->payload_bytes == 0);
+        CHECK(!v->durable && v->depth <= NESTED_DEPTH_MAX && v->payload_bytes == 0);
         CHECK(v->instance.low != SANDBOX && id_is_zero(v->hold));
     }
     *c = (struct running){.runs = true, .routed = w->heard != NULL, .instance = v->instance.low};

@@ -150,10 +150,10 @@ static void forward(struct core_world *w, unsigned credential, struct message m)
     }
     CHECK(credential != ANONYMOUS || m.type == MESSAGE_CALL || m.type == MESSAGE_CALL_CANCEL);
     if (m.type == MESSAGE_CALL || m.type == MESSAGE_SPAWN) {
-        right_check(
-            w,
-            &(struct permit_key){hash, m.type == MESSAGE_CALL ? m.call.function : m.spawn.function},
-            0);
+        right_check(w,
+                    &(struct permit_key){
+                        hash, m.type == MESSAGE_CALL ? m.call.function : m.spawn.function, ""},
+                    0);
     }
     core_world_admitted(w, peer, &m);
 }
@@ -252,8 +252,8 @@ static void step_call(struct core_world *w, uint8_t a, uint8_t b)
 
 static void step_permit(struct core_world *w, uint8_t a, uint8_t b)
 {
-    struct permit_key keys[] = {{hash_of(a % CREDENTIALS), function_of(a)},
-                                {hash_of(b % CREDENTIALS), function_of(b)}};
+    struct permit_key keys[] = {{hash_of(a % CREDENTIALS), function_of(a), ""},
+                                {hash_of(b % CREDENTIALS), function_of(b), ""}};
     gateway_says(w, &(struct message){.type = MESSAGE_PERMITS_GET,
                                       .request = ++w->request,
                                       .permits_get = {keys, 2}});

@@ -231,7 +231,7 @@ class DataPathTest(GatewayCase):
         self.assertEqual(seen["size"], 100_000)
         self.assertEqual({name: value for name, value in seen["headers"].items() if name.lower() != "connection"}, {
             "host": "site.localhost", "x-own": "kept", "content-length": "100000", "x-forwarded-for": "127.0.0.1", "x-forwarded-proto": "https",
-            "x-forwarded-host": "site.localhost"})
+            "x-forwarded-host": "site.localhost", "skep-caller": "user/token.dev"})
         self.assertEqual(response.headers.get_all("set-cookie"), [f"c{n}=1" for n in range(60)])
         self.assertIsNone(response.headers["cache-control"])
 

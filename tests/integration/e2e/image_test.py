@@ -399,6 +399,8 @@ class Images(ImageCase):
             self.cluster.deploy_python(name, IN_IMAGE, image="python", isolation=kind, resources="{cpu: 1, memory: 128Mi}")
             self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
             self.assertEqual(json.loads(self.cluster.call(name, '"x"')), ["x", "sha256", False])
+            self.cluster.deploy_python(name, IN_IMAGE, image="python", isolation=kind, resources="{cpu: 1, memory: 128Mi}", calls=f"[{name}]")
+            self.assertEqual(json.loads(self.cluster.call(name, '"x"')), ["x", "sha256", False])
 
     def test_an_import_leaves_no_temporary_file(self):
         folder = os.path.join(self.work, "tmp")

@@ -284,15 +284,18 @@ class BaseUrls(NestedCase):
 class Outages(NestedCase):
     SCHEDULERS = 3
 
+    def tried(self) -> float:
+        return self.cluster.metric("skep_calls_tried_total", self.cluster.elected())
+
     def test_streams_and_calls_outlast_all_schedulers(self) -> None:
         self.cluster.deploy_files("idle", {"main.py": CALLER}, runtime="python", handler="main.py:app", **SETTINGS, **WEB)
         idle = self.site("idle").wait_routed()  # It makes its first call during the outage.
-        wait_for(lambda: self.get(self.app, "square") == 9 and self.cluster.metric("skep_calls_tried_total") > 0, "the gateway routes")
+        wait_for(lambda: self.get(self.app, "square") == 9 and self.tried() > 0, "the gateway routes")
 
         def is_routed() -> bool:
-            before = self.cluster.metric("skep_calls_tried_total")
+            before = self.tried()
             self.get(self.app, "echo")
-            return wait_for(lambda: self.cluster.metric("skep_calls_tried_total") - before, "a record") >= 2
+            return wait_for(lambda: self.tried() - before, "a record") >= 2
         wait_for(is_routed, "nested calls pass the gateway")
         with self.app.open("GET", "/tokens?lasting") as response:
             self.assertEqual(response.readline(), b"token\n")

@@ -667,9 +667,10 @@ class WebTest(WebCase):
             return envelope("forward", 1, token, message)
 
         self.assertEqual(told(forward(viewer, envelope("query", 1, "functions")))[0], 0)
-        for kind, fields in (("admin", delete), ("call", ("hello",)), ("query", ("functions",)), ("logs", ("hello",)), ("metrics_query", ()),
-                             ("backup_get", ()), ("call_cancel", (1,)), ("ca_key", ()), ("raft", ()), ("join", ("user", "dev"))):
+        for kind, fields in (("admin", delete), ("query", ("functions",)), ("logs", ("hello",)), ("metrics_query", ()),
+                             ("backup_get", ()), ("ca_key", ()), ("raft", ()), ("join", ("user", "dev"))):
             self.assertEqual(told(envelope(kind, 1, *fields)), (CODE_DENIED, f"role web may not send {kind}"))
+        self.assertEqual(told(envelope("call", 1, "hello")), (CODE_DENIED, "an agent may ask only for a running invocation"))
         for credential in ("", "dev", "user/dev", "token.dev", NOBODY, self.file["token"][:-1]):
             self.assertEqual(told(forward(credential, envelope("admin", 1, *delete)))[0], CODE_DENIED)
         for inner in (envelope("admin", 1, *delete), forward(viewer, envelope("query", 1, "functions")), envelope("renew", 1, ""),

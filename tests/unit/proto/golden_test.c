@@ -124,6 +124,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.key = m.invoke.index = 0;
         m.invoke.assigned = m.invoke.resumes = false;
         m.invoke.user = "";
+        m.invoke.parent_count = 0;
         m.invoke.streamed_count = 0;
         m.invoke.lease_us = 0;
         m.invoke.hold = (struct id128){0};
