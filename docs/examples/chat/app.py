@@ -11,7 +11,8 @@ model = AsyncOpenAI()
 
 
 async def reply(question: str, tokens: int) -> AsyncIterator[str]:
-    stream = await model.chat.completions.create(model="llama", messages=[{"role": "user", "content": question}], max_tokens=tokens, stream=True)
+    messages = [{"role": "user", "content": question}]
+    stream = await model.chat.completions.create(model="llama", messages=messages, max_tokens=tokens, temperature=0, stream=True)
     async with stream:  # When the browser leaves, this closes the request to the model.
         async for chunk in stream:
             if chunk.choices and chunk.choices[0].delta.content:
