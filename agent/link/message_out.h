@@ -9,7 +9,7 @@
 #include "common/net/fair_queue.h"
 #include "proto/message.h"
 
-/* For an fair_queue_pool. Twice as much fits into a link's queue, so a fair queue can be
+/* For a fair_queue_pool. Twice as much fits into a link's queue, so a fair queue can be
  * flushed. */
 enum { MESSAGE_OUT_POOL_BYTES = 24 << 20 };
 

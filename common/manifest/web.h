@@ -30,11 +30,11 @@ const struct text *spec_web_paths(const struct function_spec *spec, size_t *coun
 /* Gives web.ready and web.connections their defaults, which an older cluster cannot store.
  * Revisions without these fields keep the test of the port, and count connections as slots. */
 void spec_web_defaults_add(struct function_spec *spec, bool concurrency_implied);
-/* Checks a value of web.ready. INVALID. */
 /* Whether a path in web.ready is also probed after readiness, and responses that time out before
  * their body count as failures. False for a revision from before cluster version 20, whose path may
  * be meant for one request only. */
 bool spec_health_lasts(const struct function_spec *spec);
+/* Checks a value of web.ready. INVALID. */
 NODISCARD struct status web_ready_check(const char *text, struct errmsg *msg);
 
 /* Writes the first label of a function's default host: NAME in the namespace default, else
