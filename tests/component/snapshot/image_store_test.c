@@ -13,7 +13,7 @@
 #include <sys/statvfs.h>
 #include <time.h>
 
-enum { QUESTIONS_MAX = 16 };
+enum { QUESTIONS_MAX = 2 * IMAGE_STORE_WINDOW };
 
 struct question {
     uint64_t ticket;
