@@ -137,6 +137,25 @@ static void a_leaf_preempts_with_the_priority_of_the_middle_function(void **stat
     assert_non_null(running("child"));
 }
 
+static void a_leaf_does_not_spare_a_minimum_to_wait_for_its_grandparent(void **state)
+{
+    (void)state;
+    node_add(2);
+    node_add(3);
+    DEPLOY("kept", .memory = 600, .min = 1, .priority = MEDIUM);
+    DEPLOY("leaf", .memory = 600, .priority = HIGH);
+    DEPLOY("middle", .memory = 600, .priority = MEDIUM, .calls = {{"leaf"}});
+    DEPLOY("parent", .memory = 600, .priority = MEDIUM, .calls = {{"middle"}});
+    settle();
+    user_calls("parent", NULL);
+    calls(running("parent"), "middle");
+    calls(running("middle"), "leaf");
+    settle_for(10000);
+    assert_non_null(running("leaf"));
+    assert_non_null(running("parent"));
+    assert_false(said("deadlock"));
+}
+
 static void parents_wait_for_a_leaf_of_another_namespace_only_if_it_can_preempt(void **state)
 {
     (void)state;
@@ -338,6 +357,7 @@ int main(void)
         TEST(a_minimum_with_calls_does_not_keep_the_first_parent_waiting),
         TEST(a_second_function_waits_for_the_first_tree),
         TEST(a_leaf_preempts_with_the_priority_of_the_middle_function),
+        TEST(a_leaf_does_not_spare_a_minimum_to_wait_for_its_grandparent),
         TEST(parents_wait_for_a_leaf_of_another_namespace_only_if_it_can_preempt),
         TEST(a_child_gets_capacity_or_the_error_once_its_cpu_quota_is_raised),
         TEST(a_parent_is_interrupted_after_the_child_has_grown),
