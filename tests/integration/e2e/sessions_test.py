@@ -84,4 +84,4 @@ class Sessions(ClusterCase):
         site = Site(self.cluster, "hangs").wait_routed()
         self.assertEqual(site.request("GET", "/hang").status, 504)
         site.wait_routed()
-        self.assertIn(b"invocations in a row failed there", self.cluster.skep("why", "hangs").stdout)
+        self.assertIn(b"is replaced: its responses keep timing out without a byte of body", self.cluster.skep("why", "hangs").stdout)
