@@ -10,6 +10,10 @@ foreach(unit skep-scheduler skep-agent skep-web skep-drain skep-instances skep-j
     list(APPEND CMAKE_INSTALL_MANIFEST_FILES \"\${unit}\")")
 endforeach()
 include(cmake/BundledWheels.cmake)
+# The Python package, with which `skep` runs applications that are one Python file.
+file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/lib/skep/python)
+file(CREATE_LINK ${CMAKE_SOURCE_DIR}/clients/python/skep ${CMAKE_BINARY_DIR}/lib/skep/python/skep SYMBOLIC)
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/clients/python/skep DESTINATION lib/skep/python PATTERN __pycache__ EXCLUDE)
 install(PROGRAMS systemd/instance-cgroups DESTINATION lib/skep)
 install(FILES systemd/skep-exercise@.timer DESTINATION lib/systemd/system)
 add_subdirectory(exercises)

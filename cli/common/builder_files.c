@@ -105,7 +105,7 @@ struct status builder_source_take(FILE *from, const char *folder, int copy, stru
                               : file_error(msg, "prepare", folder);
 }
 
-/* clients/python/skep_cli/archive.py has the same list. */
+/* clients/python/skep/_cli/archive.py has the same list. */
 bool builder_reads_ignored(const char *name)
 {
     static const char *const patterns[] = {".skepignore",

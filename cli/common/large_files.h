@@ -9,7 +9,7 @@
 
 #define LARGE_FILE_REFUSAL "is larger than a layer can be (32 GiB); use a volume"
 
-enum { LARGE_FILE_BYTES = 8 << 20 }; /* clients/python/skep_cli/archive.py has the same number. */
+enum { LARGE_FILE_BYTES = 8 << 20 }; /* clients/python/skep/_cli/archive.py has the same number. */
 
 /* Lock files and the like never count as large, since a deploy reads and writes them. */
 bool large_file_is(const struct package_entry *e);

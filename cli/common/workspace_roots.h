@@ -1,7 +1,7 @@
 /* The directories above a project that are roots of uv, npm, pnpm or Yarn workspaces. A remote
  * deploy sends their project files and the names of their lock files. The builder places them above
  * the directory, so it recognizes a member of a workspace with the code that a local deploy runs.
- * clients/python/skep_cli/archive.py collects the same files.
+ * clients/python/skep/_cli/archive.py collects the same files.
  *
  * Thread: one. */
 #ifndef CLI_COMMON_WORKSPACE_ROOTS_H

@@ -2,7 +2,7 @@
  *
  * The rules of .dockerignore are translated into those of .skepignore, so that a client neither
  * walks nor sends what they exclude. That may leave too much, such as empty directories, so
- * cli/build/programs/dockerfile.py applies the rules again. clients/python/skep_cli/ignore.py has
+ * cli/build/programs/dockerfile.py applies the rules again. clients/python/skep/_cli/ignore.py has
  * the same translation.
  *
  * Thread: one, blocking. */

@@ -1,7 +1,6 @@
 """The build backend (PEP 517) of the Python client, so that pip installs it from a checkout without fetching a build tool.
 
-The wheel has skep.py as skep/__init__.py: type checkers look for py.typed in packages alone. The distribution is skep-client, because an unrelated
-project is published under the name skep.
+The distribution is skep-client, because an unrelated project is published under the name skep.
 """
 
 from __future__ import annotations
@@ -15,18 +14,8 @@ import tarfile
 import zipfile
 
 HERE = pathlib.Path(__file__).resolve().parent
-SOURCE = (HERE / "skep.py").read_bytes()
-COMMANDS = {f"skep_cli/{path.name}": path.read_bytes() for path in sorted((HERE / "skep_cli").glob("*.py"))}
-MAIN = b"""import os
-import sys
-
-if sys.path[0] == os.getcwd():  # A project's own queue.py or http.py would hide the standard library's.
-    del sys.path[0]
-from skep_cli.main import main
-
-sys.exit(main(sys.argv[1:]))
-"""
-VERSION = re.findall(r'^__version__ = "(.+)"$', SOURCE.decode(), re.M)[0]
+PACKAGE = {path.relative_to(HERE).as_posix(): path.read_bytes() for path in sorted([*HERE.glob("skep/**/*.py"), HERE / "skep/py.typed"])}
+VERSION = re.findall(r'^__version__ = "(.+)"', PACKAGE["skep/_client.py"].decode(), re.M)[0]
 NAME = f"skep_client-{VERSION}"
 METADATA = f"""Metadata-Version: 2.1
 Name: skep-client
@@ -47,10 +36,8 @@ def licence() -> bytes:
 def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None) -> str:
     info = f"{NAME}.dist-info"
     files = {
-        "skep/__init__.py": SOURCE,
-        "skep/__main__.py": MAIN,
-        "skep/py.typed": b"",
-        **COMMANDS,
+        **PACKAGE,
+        f"{info}/entry_points.txt": b"[console_scripts]\nskep = skep._cli.script:run\n",
         f"{info}/LICENSE": licence(),
         f"{info}/METADATA": METADATA,
         f"{info}/WHEEL": b"Wheel-Version: 1.0\nGenerator: skep_build\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
@@ -67,10 +54,10 @@ def build_wheel(wheel_directory: str, config_settings: object = None, metadata_d
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
-    files = {path: (HERE / path).read_bytes() for path in ("pyproject.toml", "skep.py", "skep_build.py")}
+    files = {path: (HERE / path).read_bytes() for path in ("pyproject.toml", "skep_build.py")}
     name = f"{NAME}.tar.gz"
     with tarfile.open(pathlib.Path(sdist_directory, name), "w:gz") as archive:
-        for path, data in {**files, **COMMANDS, "LICENSE": licence(), "PKG-INFO": METADATA}.items():
+        for path, data in {**files, **PACKAGE, "LICENSE": licence(), "PKG-INFO": METADATA}.items():
             entry = tarfile.TarInfo(f"{NAME}/{path}")
             entry.size = len(data)
             archive.addfile(entry, io.BytesIO(data))

@@ -20,8 +20,8 @@ import selectors
 del selectors.PollSelector, selectors.EpollSelector
 selectors.DefaultSelector = selectors.SelectSelector
 asyncio.SelectorEventLoop.add_reader = asyncio.AbstractEventLoop.add_reader
-import skep_cli.archive
-skep_cli.archive.HAS_MODES = False
+import skep._cli.archive
+skep._cli.archive.HAS_MODES = False
 """
 
 

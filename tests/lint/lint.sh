@@ -11,7 +11,8 @@ general_linters() {
     tests/lint/format.sh || bad=1
     mapfile -t modules < <(tests/lint/files.sh python)
     flake8 "${modules[@]}" || bad=1
-    mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python proto/generate.py deploy/mkdocs_hooks.py cli/*/programs || bad=1
+    mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python/{skep,skep_build.py} \
+        proto/generate.py deploy/mkdocs_hooks.py cli/*/programs || bad=1
     mapfile -t scripts < <(tests/lint/files.sh shell)
     shellcheck --external-sources "${scripts[@]}" || bad=1
     return "$bad"

@@ -190,6 +190,9 @@ class Final(Exception):
     """Raised by a function's handler: the invocation has failed for good, so no further attempt is made."""
 
 
+for _class in (Error, *Error.__subclasses__(), Crashed, Final):
+    _class.__module__ = __name__.removesuffix("._client")  # Tracebacks show the public name.
+
 # In a function this module hides the runner's `skep`, and the runner knows only its own class.
 if getattr(getattr(sys.modules.get("__main__"), "Final", None), "__module__", None) == "skep":
     globals()["Final"] = sys.modules["__main__"].Final
@@ -2869,8 +2872,4 @@ class AsyncMap(_MapBase):
 
 
 if __name__ == "__main__":
-    try:
-        from skep_cli.main import main
-    except ModuleNotFoundError as missing:
-        sys.exit(f"{missing}: `python -m skep` needs the whole package skep-client; see docs/guides/clients.md")
-    sys.exit(main(sys.argv[1:]))
+    sys.exit("`python -m skep` found a copy of the client, skep.py, but needs the whole package skep-client; see docs/guides/clients.md")

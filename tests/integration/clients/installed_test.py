@@ -103,9 +103,12 @@ class Installed(ClusterCase):
         site = folder / "site"
         self.succeeds([sys.executable, "-m", "pip", "install", "--no-index", "--no-cache-dir", "--disable-pip-version-check", "--target", str(site),
                        f"git+file://{self.checkout}"], folder)
-        self.assertEqual(sorted(os.listdir(site)), ["skep", "skep_cli", f"skep_client-{self.version}.dist-info"])
+        self.assertEqual(sorted(os.listdir(site)), ["bin", "skep", f"skep_client-{self.version}.dist-info"])
         self.assertIn("\nName: skep-client\n", (site / f"skep_client-{self.version}.dist-info/METADATA").read_text())
         self.assertTrue((site / "skep/py.typed").exists())
+        script, programs = str(site / "bin/skep"), str(self.cluster.programs)
+        self.assertEqual(self.succeeds([script, "--version"], folder, PYTHONPATH=str(site), PATH=f"{site}/bin"), f"skep-client {self.version}\n")
+        self.assertRegex(self.succeeds([script, "--version"], folder, PYTHONPATH=str(site), PATH=f"{site}/bin:{programs}"), r"^skep \d")
         said = self.succeeds([sys.executable, "-c", "import skep; print(skep.function('hello').call('x'))"], folder, PYTHONPATH=str(site))
         self.assertEqual(said, "b'hello, x\\n'\n")
         failed, errors = self.succeeds([sys.executable, "-c", PYTHON], folder, PYTHONPATH=str(site)).splitlines()

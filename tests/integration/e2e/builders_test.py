@@ -123,7 +123,7 @@ class Authors(StepCase):
         self.assertNotEqual(self.deploy(folder, "--remote")[0], local)
         self.assertIn("top==2.0", (folder / "requirements.lock").read_text())
 
-        code = "import io, sys, tarfile, skep_cli.archive as a\n"
+        code = "import io, sys, tarfile, skep._cli.archive as a\n"
         code += "print(*tarfile.open(fileobj=io.BytesIO(a.Archive(sys.argv[1], True).data.partition(b'\\n')[2])).getnames(), sep='|')"
         sent = subprocess.run([sys.executable, "-c", code, folder], env=self.mac.environ, capture_output=True, text=True, check=True).stdout
         self.assertEqual([name for name in IGNORE_FILES if name in sent.strip().split("|")],

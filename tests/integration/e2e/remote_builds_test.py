@@ -136,7 +136,7 @@ class Packages(BuilderCase):
 
         for name, path, table in [("READ_IF_IGNORED", "common/builder_files", "patterns"), ("ROOT_PROJECTS", "common/workspace_roots", "projects"),
                                   ("ROOT_LOCKS", "common/workspace_roots", "locks")]:
-            self.assertEqual(strings("clients/python/skep_cli/archive.py", name), strings(f"cli/{path}.c", rf"{table}\[\]"))
+            self.assertEqual(strings("clients/python/skep/_cli/archive.py", name), strings(f"cli/{path}.c", rf"{table}\[\]"))
 
     def test_a_namespace_that_requires_gvisor_takes_layers_of_the_cluster(self):
         wait_for(lambda: self.cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor", 60)

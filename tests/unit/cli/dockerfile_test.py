@@ -116,7 +116,7 @@ class Planner(unittest.TestCase):
         self.assertLessEqual({"error", "stages"}, kinds)
 
     def test_the_python_client_sends_exactly_the_files_that_the_rules_keep(self) -> None:
-        from skep_cli.archive import Archive
+        from skep._cli.archive import Archive
         (self.folder / "skep.yaml").write_text("functions:\n  a: {image: ./Dockerfile}\n")
         for rules in "*.md\n/src/lib/", "*\n!src/lib", "src\n! **/*.py\n**/main.py", "**.txt\r\n  ./src/../README.md ", "#src\n*/*\n!*/*.sh", "**\n!**.py":
             kept = self.copied(".", rules)

@@ -8,7 +8,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).parents[3] / "clients/python"))
 
 import skep  # noqa: E402
-from skep_cli import manifest  # noqa: E402
+from skep._cli import manifest  # noqa: E402
 
 
 def namespace(text: str, given: str | None = None, function: str | None = None, encoding: str = "utf-8") -> str:

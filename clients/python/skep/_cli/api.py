@@ -6,7 +6,7 @@ import json
 import os
 from typing import Any
 
-import skep
+from .. import _client as skep
 
 
 def client() -> skep.Client:

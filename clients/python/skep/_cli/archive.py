@@ -14,8 +14,7 @@ import tarfile
 from collections.abc import Iterator
 from typing import Any
 
-import skep
-
+from .. import _client as skep
 from . import ignore, manifest
 
 BYTES_MAX = 256 << 20

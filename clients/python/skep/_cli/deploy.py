@@ -12,8 +12,7 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-import skep
-
+from .. import _client as skep
 from . import api, archive, console, manifest
 
 TEXT_OPTIONS = {"in": "namespace to use if the manifest names none", "function": "deploy only this function of the manifest",

@@ -8,7 +8,7 @@ import posixpath
 import re
 from typing import NamedTuple
 
-import skep
+from .. import _client as skep
 
 FILE = ".skepignore"
 ALWAYS = b".git\n.hg\n.svn\n.venv/\n__pycache__/\n.pytest_cache/\n.mypy_cache/\n.ruff_cache/\n.tox/\n.nox/\n.DS_Store\n.skepignore\n"

@@ -19,8 +19,7 @@ import webbrowser
 from collections.abc import Iterator
 from typing import Any
 
-import skep
-
+from .. import _client as skep
 from . import api, console
 
 _TOKEN = re.compile(r"skep_[0-9a-f]{64}")

@@ -10,8 +10,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-import skep
-
+from .. import _client as skep
 from . import api, console
 
 _BREAKS_MAX = 5  # without an event between them

@@ -12,8 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Mapping
 
-import skep
-
+from .. import _client as skep
 from . import api, console, deploy, login, logs, shell
 
 _SECRET_BYTES_MAX = 64 << 10

@@ -10,7 +10,7 @@ import pathlib
 import re
 from collections.abc import Iterator
 
-import skep
+from .. import _client as skep
 
 _QUOTED = r'''"(?:[^"\\]|\\[\s\S])*"|'(?:[^']|'')*\''''
 _SPACE = re.compile(r"(?:\s|#.*|(?<![^\n])(?:---(?!\S)|%.*)|[-?](?=\s))*")

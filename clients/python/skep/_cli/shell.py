@@ -14,8 +14,7 @@ import threading
 import time
 from collections.abc import Iterator
 
-import skep
-
+from .. import _client as skep
 from . import api, console, logs
 
 try:

@@ -1,0 +1,66 @@
+"""Skep for Python. docs/guides/clients.md is the manual.
+
+    _client.py   the client of the HTTPS API, which also works alone, as a copy named skep.py
+    _runner/     runs a function's handler in an instance, and gives it nested calls
+    app/         applications in one Python file
+    _cli/        `python -m skep`
+
+Every name is loaded at its first use, because each start of an instance imports this file.
+"""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+
+TYPE_CHECKING = False  # Importing typing would slow the start.
+
+__all__ = [  # noqa: F405
+    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Held",
+    "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Sandbox", "SandboxInfo", "Saved", "Stream", "Timeout", "Unknown",
+    "Unreachable", "attach", "function", "invocation",
+]
+_TYPE_ALIASES = ("Command", "Duration", "Output", "Trace")
+_CONSTRUCTORS = {"Function": ("from_name", "lookup"), "Sandbox": ("create", "from_id")}
+
+
+class _Constructor:
+    """Forwards to the class of the same name in skep.app."""
+
+    def __init__(self, owner: str, name: str) -> None:
+        self.owner, self.name = owner, name
+
+    def __get__(self, *_: object) -> object:
+        return getattr(getattr(importlib.import_module("skep.app"), self.owner), self.name)
+
+
+def _has_module(name: str) -> bool:
+    return name.isidentifier() and importlib.util.find_spec(f"skep.{name}") is not None
+
+
+def _find(name: str) -> object:
+    if name in __all__ or name in _TYPE_ALIASES or name == "__version__":
+        found = getattr(importlib.import_module("skep._client"), name)
+        for method in _CONSTRUCTORS.get(name, ()):
+            setattr(found, method, _Constructor(name, method))
+    elif not name.startswith("__") and _has_module(name):
+        found = importlib.import_module(f"skep.{name}")
+    elif not name.startswith("_") and _has_module("app"):
+        found = getattr(importlib.import_module("skep.app"), name)
+    elif name.startswith("_") and not name.startswith("__"):
+        return getattr(importlib.import_module("skep._client"), name)  # It may be a variable, so it is not kept.
+    else:
+        raise AttributeError(f"module 'skep' has no attribute {name!r}")
+    globals()[name] = found
+    return found
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})
+
+
+if TYPE_CHECKING:
+    from ._client import *  # noqa: F403
+    from ._client import Command as Command, Duration as Duration, Output as Output, Trace as Trace, __version__ as __version__  # noqa: F401
+else:
+    __getattr__ = _find
