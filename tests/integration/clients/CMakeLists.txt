@@ -12,3 +12,8 @@ set_tests_properties(clients_python PROPERTIES ENVIRONMENT "PYTHONPATH=${CMAKE_S
 set_tests_properties(clients_installed PROPERTIES
   LABELS "integration;e2e;sandbox"
   ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin;SKEP_EXAMPLES=${CMAKE_BINARY_DIR}/examples")
+
+# With the node's Python, which has numpy.
+add_test(NAME clients_values COMMAND /usr/bin/python3 -B -X dev -m unittest -v values_test WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+add_test(NAME clients_values_fuzz COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/values_fuzz.py)
+set_tests_properties(clients_values clients_values_fuzz PROPERTIES TIMEOUT 300 LABELS integration ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/clients/python")

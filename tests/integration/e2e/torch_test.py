@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import subprocess
 import unittest
 
 from cluster import wait_for
@@ -65,3 +66,10 @@ class Torch(ProjectCase):
             log = c.skep("logs", name, check=False).stdout
             self.assertIn(b"torch is loaded", log)
             self.assertNotRegex(log, b"skep refused the system call (?!io_uring_setup)")  # libuv tries it first.
+
+    def test_the_values_of_other_libraries_can_be_sent(self):
+        prefix, here = os.path.join(self.cluster.folder, "libraries"), os.path.dirname(os.path.abspath(__file__))
+        subprocess.run(["micromamba", "create", "--quiet", "--yes", "--root-prefix", os.path.join(self.cluster.folder, "mamba"), "--prefix", prefix,
+                        "--channel", "conda-forge", "python=3.12", *"pytorch-cpu numpy pandas polars pyarrow-core pillow pydantic cloudpickle".split()], check=True)
+        subprocess.run([os.path.join(prefix, "bin/python"), "-B", "-m", "unittest", "values_libraries_test"], cwd=os.path.join(here, "../clients"),
+                       env={**os.environ, "PYTHONPATH": os.path.join(here, "../../../clients/python")}, check=True)

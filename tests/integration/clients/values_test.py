@@ -1,0 +1,212 @@
+"""The messages of skep.app.values. values_libraries_test.py has the kinds that need other packages than numpy."""
+
+import collections
+import dataclasses
+import http
+import io
+import json
+import math
+import os
+import pickle
+import subprocess
+import sys
+import traceback
+import unittest
+from unittest import mock
+
+import numpy
+import skep
+from skep.app import values
+from skep.app.value_format import DEPTH_MAX, ERROR_BYTES_MAX
+from values_samples import SAMPLES, Jar, TooHeavy, message, tag
+
+ran = []
+
+
+class Plain:
+    def __init__(self):
+        ran.append("init")
+
+
+@dataclasses.dataclass
+class Finalized:
+    def __del__(self):
+        ran.append("del")
+
+
+@dataclasses.dataclass
+class Derived:
+    side: int
+
+    def __post_init__(self):
+        self.area = self.side ** 2
+
+
+def trip(value, **options):
+    return values.loads(values.dumps(value, **options), pickle=options.get("pickle", False))
+
+
+def nested(depth, wrap):
+    value = b""
+    for _ in range(depth):
+        value = wrap(value)
+    return value
+
+
+def raised(error):
+    try:
+        raise error
+    except BaseException as caught:
+        return caught
+
+
+class Values(unittest.TestCase):
+    def test_each_kind_arrives_unchanged(self):
+        for value in [*SAMPLES, SAMPLES]:
+            with self.subTest(value=ascii(value)[:80]):
+                self.assertEqual((trip(value), repr(trip(value))), (value, repr(value)))
+        self.assertTrue(math.isnan(trip(math.nan)))
+        self.assertTrue(trip([-7**20_000]) == [-7**20_000])
+        self.assertEqual(trip(io.BytesIO(b"abc")).read(), b"abc")
+        self.assertIs(trip(http.HTTPStatus.OK), http.HTTPStatus.OK)
+        self.assertEqual(trip(Derived(3)).area, 9)
+
+    def test_the_format_does_not_change(self):
+        golden = b'\xffSK1\x2b\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0{"$":["tuple",[{"a":1},{"$":["bytes",2]}]]}hi'
+        self.assertEqual((values.dumps(({"a": 1}, b"hi")), values.loads(golden)), (golden, ({"a": 1}, b"hi")))
+
+    def test_other_containers_arrive_as_built_in_types(self):
+        sent = [{"a": 1}.items(), collections.ChainMap({"a": 1}), collections.defaultdict(lambda: 0, a=1), os.terminal_size((1, 2))]
+        self.assertEqual(repr(trip(sent)), "[[('a', 1)], {'a': 1}, {'a': 1}, (1, 2)]")
+
+    def test_arrays_keep_dtype_and_shape_and_are_writable(self):
+        grid = numpy.arange(12).reshape(3, 4)
+        record = numpy.ones(2, numpy.dtype([("a", "u1"), ("b", "f8", (2,))], align=True))
+        for sent in [*(grid.astype(code) for code in "? i1 >u4 f2 g c16 S3 U2 M8[ms] m8[2D] O".split()), grid.T, grid[::2, ::-1], grid[0, ::2], grid[:0],
+                     numpy.array(1), record]:
+            with self.subTest(dtype=sent.dtype, shape=sent.shape):
+                back = trip(sent)
+                self.assertEqual((back.dtype.names or back.dtype, back.shape, back.flags.writeable), (sent.dtype.names or sent.dtype, sent.shape, True))
+                self.assertTrue((back == sent).all())
+        for sent in (numpy.float64(1), numpy.float32(1), numpy.bool_(True), numpy.str_(""), numpy.datetime64("2020-01-01")):
+            self.assertEqual((type(trip(sent)), trip(sent)), (type(sent), sent))
+        self.assertRaisesRegex(skep.Invalid, "mask", values.dumps, numpy.ma.array([1], mask=[True]))
+
+    def test_a_refusal_names_the_place(self):
+        with self.assertRaisesRegex(skep.Invalid, r"^input\['jars'\]\[1\]\.labels\[0\] is a values_test.Plain, .*pickle=True"):
+            values.dumps({"jars": (1, Jar(1, [Plain.__new__(Plain)]))}, what="input")
+
+    def test_a_result_that_cannot_be_sent_raises_when_used(self):
+        before, lost, after = trip([b"a", object(), b"b"], lenient=True)
+        self.assertEqual((before, after), (b"a", b"b"))
+        self.assertIn("object that was not sent", str(lost))
+        for use in (bool, len, list, lambda value: value.name, lambda value: value == 1):
+            self.assertRaisesRegex(skep.Invalid, "cannot leave its function", use, lost)
+
+    def test_depth_is_limited_on_both_sides(self):
+        for wrap in (lambda value: [value], lambda value: {1: value}, lambda value: Jar(value, None)):
+            self.assertEqual(trip(nested(DEPTH_MAX, wrap)), nested(DEPTH_MAX, wrap))
+            self.assertRaisesRegex(skep.Invalid, "levels", values.dumps, nested(DEPTH_MAX + 1, wrap))
+        self.assertEqual(trip(['\\"[' * 1000, "\\", "[" * 1000]), ['\\"[' * 1000, "\\", "[" * 1000])
+        self.assertRaisesRegex(skep.Invalid, "levels", values.loads, message(b'["\\\\",' + b"[" * 500 + b"]" * 501))
+        cycle = []
+        cycle += [cycle, cycle]
+        self.assertIn("contains itself", repr(trip(cycle, lenient=True)))
+        back = trip(cycle, pickle=True)
+        self.assertIs(back[0], back)
+
+    def test_pickle_needs_both_sides_and_is_the_last_resort(self):
+        data = values.dumps([Plain.__new__(Plain)], pickle=True)
+        self.assertIsInstance(values.loads(data, pickle=True)[0], Plain)
+        self.assertRaisesRegex(skep.Invalid, "both sides", values.loads, data)
+        self.assertEqual(values.dumps(SAMPLES, pickle=True), values.dumps(SAMPLES))
+
+    def test_a_script_and_its_imported_form_share_their_classes(self):
+        script = ("import dataclasses, sys; from skep.app import values; values.main_name = 'values_test'\n"
+                  "@dataclasses.dataclass\nclass Derived: side: int\nclass Plain: pass\n"
+                  "back = values.loads(sys.stdin.buffer.read(), pickle=True); assert list(map(type, back)) == [Derived, Plain]\n"
+                  "sys.stdout.buffer.write(values.dumps(back, pickle=True))")
+        sent = values.dumps([Derived(2), Plain.__new__(Plain)], pickle=True)
+        done = subprocess.run([sys.executable, "-B", "-c", script], input=sent, stdout=subprocess.PIPE, check=True)
+        self.assertEqual(list(map(type, values.loads(done.stdout, pickle=True))), [Derived, Plain])
+
+    def test_a_handle_is_rebuilt_by_its_registered_function(self):
+        kind = type("Ticket", (), {})
+        values.register("Ticket", kind, lambda ticket: ("id", 7), list)
+        self.assertEqual(trip({"a": kind()}), {"a": ["id", 7]})
+
+    def test_a_stream_may_be_cut_anywhere(self):
+        data = b"".join(values.frame(values.dumps(value)) for value in SAMPLES)
+        for size in (1, 19, 20, 21, 100, len(data)):
+            reader = values.Reader()
+            self.assertEqual([value for at in range(0, len(data), size) for value in reader.feed(data[at:at + size])], SAMPLES)
+            reader.close()
+        self.assertEqual(list(reader.feed(data[:21])), [])
+        self.assertRaisesRegex(skep.Invalid, "middle", reader.close)
+
+    def test_forged_messages_make_no_object_and_import_nothing(self):
+        def record(module, name, *fields):
+            return message(tag("record", "dataclass", module, name, fields, [0] * len(fields), []))
+
+        import pstats  # noqa: F401  It has a dataclass.
+        huge = tag("range", 0, 10**12, 1)
+        for name, data in {
+            "pickle": message(tag("pickle", None, 5), pickle.dumps(1)),
+            "a library's dataclass": record("pstats", "StatsProfile", "total_tt", "func_profiles"),
+            "a class through an own module": record(__name__, "subprocess.Popen"),
+            "a module that is not imported": record("this", "s"),
+            "a plain class": record(__name__, "Plain"),
+            "a finalizer": record(__name__, "Finalized"),
+            "an attribute that hides a method": record(__name__, "Derived", "side", "__post_init__"),
+            "a missing field": record(__name__, "Derived"),
+            "pointers": message(tag("ndarray", "|O", [1], "C", False, 8), bytes(8)),
+            "a shape without bytes": message(tag("ndarray", "|u1", [10**12], "C", False, 1), b"x"),
+            "a tuple of a range": message(tag("tuple", huge)),
+            "bytes used twice": message([tag("bytes", 1)] * 2, b"x"),
+            "bytes not used": message([], b"x"),
+            "colliding keys": message(tag("set", [n * sys.hash_info.modulus for n in range(1000)])),
+            "a long number": message(b"9" * 5000),
+            "a long fraction": message(tag("Fraction", 1, tag("int", "f" * 5000))),
+            "an unknown handle": message(tag("handle", "Client", "")),
+            "plain JSON": json.dumps(list(range(20))).encode(),
+            "a cut message": values.dumps(b"abc")[:-1],
+        }.items():
+            with self.subTest(name):
+                self.assertRaises(skep.Invalid, values.loads, data)
+        self.assertEqual((ran, "this" in sys.modules), ([], False))
+
+
+class Errors(unittest.TestCase):
+    def trip(self, error, **options):
+        data = values.dump_error(raised(error), **options)
+        self.assertLessEqual(len(data), ERROR_BYTES_MAX)
+        return values.load_error(data)
+
+    def test_class_text_and_attributes_arrive(self):
+        for error in (TooHeavy(9, limit=8), KeyError("a"), FileNotFoundError(2, "No such file", "a"), UnicodeDecodeError("utf-8", b"\xff", 0, 1, "bad"),
+                      subprocess.CalledProcessError(3, ["ls"], b"out"), json.JSONDecodeError("bad", "{", 1), skep.Busy("full")):
+            for back in (self.trip(error), trip(error)):
+                self.assertEqual((type(back), str(back), vars(back)), (type(error), str(error), vars(error)))
+
+    def test_the_traceback_is_the_cause_without_hidden_frames(self):
+        back = self.trip(ValueError("no"))
+        self.assertIn("in raised", "".join(traceback.format_exception(type(back), back, None)))
+        self.assertEqual(str(self.trip(ValueError("no"), hide=[os.path.dirname(__file__)]).__cause__).strip(), "ValueError: no")
+
+    def test_an_unknown_class_keeps_its_built_in_base(self):
+        data = values.dump_error(TooHeavy(9, limit=8))
+        with mock.patch.dict(sys.modules, values_samples=None):
+            back = values.load_error(data)
+        self.assertEqual((isinstance(back, ValueError), isinstance(back, values.RemoteError)), (True, True))
+        self.assertEqual(str(back), "values_samples.TooHeavy: 9 g exceed 8 g")
+
+    def test_no_exception_ends_the_receiver_or_makes_another_object(self):
+        self.assertIs(type(self.trip(SystemExit(1))), values.RemoteError)
+        self.assertIs(type(values.loads(message(tag("error", __name__, "Plain", "object", "", [], [], [])))), values.RemoteError)
+        self.assertRaises(skep.Invalid, values.load_error, values.dumps([1, 2, 3]))
+
+    def test_a_large_exception_is_cut_and_keeps_its_class(self):
+        back = self.trip(subprocess.CalledProcessError(3, ["ls"], bytes(1 << 20), list(range(10_000))))
+        self.assertEqual((back.returncode, back.cmd, type(back.stderr)), (3, ["ls"], values.NotSent))
+        for error in (ValueError("\0\U0001f600" * 100_000), ValueError(*range(10_000)), ValueError(object())):
+            self.assertIs(type(self.trip(error)), ValueError)
