@@ -1,0 +1,66 @@
+"""Applications in one Python file. docs/reference/python-apps.md is the manual.
+
+    application.py  marks.py  options.py  image.py  secret.py     what a program declares
+    function.py  classes.py  values.py                            how it calls functions
+    volume.py  dictionary.py  sandbox.py                          files, a key-value store, sandboxes
+    manifest.py  image_keys.py  local_files.py  callees.py        turn the declarations into a directory with skep.yaml
+    deploy_tool.py  session.py  output.py                         deploy that directory, and keep a run alive
+    instance.py  handlers.py  web.py                              run inside an instance
+
+A deploy adds this library to the revision's code, because an instance imports the program again. So it uses only the public names of the runner.
+Names are loaded at their first use.
+"""
+
+from __future__ import annotations
+
+import importlib
+
+TYPE_CHECKING = False
+
+_HOMES = {
+    "application": "App",
+    "classes": "Cls parameter",
+    "dictionary": "Dict",
+    "function": "Function FunctionCall",
+    "image": "Image",
+    "local_files": "FilePatternMatcher",
+    "marks": "asgi_app batched concurrent enter exit fastapi_endpoint method web_endpoint web_server wsgi_app",
+    "options": "Cron Period Retries",
+    "output": "enable_output",
+    "place": "is_local",
+    "sandbox": "Sandbox",
+    "secret": "Secret",
+    "volume": "Volume",
+}
+_REFUSED = {
+    "Queue": "use spawn or map",
+    "forward": "use web_server",
+    "Tunnel": "use web_server",
+    "CloudBucketMount": "use a Volume",
+    "NetworkFileSystem": "use a Volume",
+    "Mount": "use Image.add_local_dir",
+    "Proxy": "ask your operator for the nodes' addresses",
+    "Stub": "use App",
+    "build": "use Image.run_function",
+    "gpu": 'name the GPU in a string, as in gpu="A100"',
+    "clustered": "an instance cannot span machines",
+    "experimental": "an instance cannot span machines",
+    "interact": "use skep shell",
+    "current_input_id": "pass an ID as an argument",
+    "current_function_call_id": "pass an ID as an argument",
+}
+
+
+def _find(name: str) -> object:
+    for home, names in _HOMES.items():
+        if name in names.split():
+            return globals().setdefault(name, getattr(importlib.import_module(f"skep.app.{home}"), name))
+    if name in _REFUSED:
+        place = importlib.import_module("skep.app.place")
+        # `from skep import Queue` would replace the message of an AttributeError, and inspection calls hasattr only for other names.
+        place.refuse(name, _REFUSED[name])
+    raise AttributeError(f"module 'skep' has no attribute {name!r}")
+
+
+if not TYPE_CHECKING:
+    __getattr__ = _find

@@ -1,0 +1,128 @@
+"""A class of an application. Its methods, and its HTTP endpoints, are served by one function."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from . import marks, place
+from .function import Function
+
+if TYPE_CHECKING:
+    from .application import Unit
+
+REQUIRED: Any = object()
+
+
+class Parameter:
+    def __init__(self, default: Any, init: bool) -> None:
+        self.default, self.init = default, init
+
+    def __get__(self, *_: object) -> Any:
+        return self if self.default is REQUIRED else self.default
+
+
+def parameter(*, default: Any = REQUIRED, init: bool = True) -> Any:
+    """Declares a keyword of the class's constructor. Each set of values gets an object of its own in the instances."""
+    return Parameter(default, init)
+
+
+def settle(awaitable: Any) -> None:
+    """Waits for an async hook outside an event loop. The runner adopts the thread's loop, so the hook's tasks and connections stay usable."""
+    import asyncio
+    import warnings
+
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)
+        try:
+            loop = asyncio.get_event_loop()
+        except RuntimeError:
+            loop = None
+    if loop is None or loop.is_closed():
+        asyncio.set_event_loop(loop := asyncio.new_event_loop())
+    loop.run_until_complete(awaitable)
+
+
+class Obj:
+    """The class with values for its parameters. The program's own object is made only when a method runs in this process."""
+
+    def __init__(self, unit: Unit, given: dict[str, Any]) -> None:
+        if unit.raw is not None:
+            for name in given.keys() - unit.parameters.keys():
+                raise TypeError(f"{unit.tag} has no parameter {name}; declare it with skep.parameter()")
+            given = {**unit.parameters, **given}
+            for name in (name for name, value in given.items() if value is REQUIRED):
+                raise TypeError(f"{unit.tag} needs a value for its parameter {name}")
+        self._unit, self._parameters = unit, given
+        self._object: Any = None
+
+    def _hooks(self, *stages: str) -> Iterator[Any]:
+        """Runs the hooks of those stages, and yields what the caller must await."""
+        if self._object is None:
+            self._object = made = self._unit.raw()
+            vars(made).update(self._parameters)
+            vars(made).update({name: Function(self._unit, name, self) for name, raw in self._unit.members.items() if "hook" not in marks.of(raw)})
+        for stage in stages:
+            for raw in self._unit.members.values():
+                if marks.of(raw).get("hook") == stage and hasattr(result := raw(self._object), "__await__"):
+                    yield result
+
+    def _run_hooks(self, *stages: str) -> None:
+        for pending in self._hooks(*stages):
+            settle(pending)
+
+    def _local(self) -> Any:
+        if self._object is None:
+            try:
+                self._run_hooks("snap", "enter")
+            except BaseException:
+                self._object = None
+                raise
+        return self._object
+
+    def update_autoscaler(self, **bounds: Any) -> None:
+        Function(self._unit).update_autoscaler(**bounds)
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("__") or name in ("_unit", "_parameters", "_object"):
+            raise AttributeError(name)
+        unit = self._unit
+        if unit.raw is None or (name in unit.members and "hook" not in marks.of(unit.members[name])):
+            return Function(unit, name, self)
+        return self._parameters[name] if name in self._parameters else getattr(self._local(), name)
+
+
+class Cls:
+    def __init__(self, unit: Unit) -> None:
+        self._unit, self.__name__ = unit, unit.tag
+
+    def __repr__(self) -> str:
+        return f"<Cls {self._unit.tag}>"
+
+    @staticmethod
+    def from_name(app_name: str, name: str, *, environment_name: str | None = None, **rest: None) -> Cls:
+        """A class of a deployed application. Nothing is asked yet."""
+        from .application import Unit
+
+        place.refuse_keywords("from_name", rest)
+        return Cls(Unit.deployed(app_name, name, environment_name))
+
+    lookup = from_name
+
+    def __call__(self, /, **parameters: Any) -> Any:
+        return Obj(self._unit, parameters)
+
+    def hydrate(self) -> Cls:
+        Function(self._unit).hydrate()
+        return self
+
+    def with_options(self, **_: object) -> NoReturn:
+        place.refuse("with_options", "declare one function or class for each variant")
+
+    with_concurrency = with_batching = with_options
+
+    def __getattr__(self, name: str) -> Any:
+        """Class attributes and static methods stay reachable by the class's name."""
+        if name.startswith("__") or name == "_unit" or self._unit.raw is None:
+            raise AttributeError(name)
+        return getattr(self(), name) if name in self._unit.members else getattr(self._unit.raw, name)

@@ -1,0 +1,79 @@
+"""The cluster that the program uses: its client, the namespace, and what its nodes offer."""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+from typing import TYPE_CHECKING, Any
+
+import skep
+
+from . import place
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+NAMESPACE_VARIABLE = "SKEP_NAMESPACE"
+
+
+@functools.lru_cache(maxsize=None)
+def client() -> skep.Client:
+    from .._cli import api
+
+    return api.client()
+
+
+def caller() -> Any:
+    """What has `function` and `invocation` here: the client, or the runner's module."""
+    return client() if place.is_local() else skep
+
+
+def request(method: str, path: str, body: object = None) -> dict[str, Any]:
+    from .._cli import api
+
+    return api.request(client(), method, path, body=body)
+
+
+def query(what: str, **parameters: object) -> list[dict[str, Any]]:
+    from .._cli import api
+
+    return api.query(client(), what, parameters)
+
+
+@functools.lru_cache(maxsize=None)
+def namespace() -> str:
+    """That of --in or the variable. Otherwise `default`, unless all your roles are in one other namespace."""
+    if given := place.INSTANCE.get("namespace") or os.environ.get(NAMESPACE_VARIABLE):
+        return str(given)
+    scopes = set(re.findall(r"@([a-z0-9._-]+)", query("whoami")[0]["roles"]))
+    return str(scopes.pop()) if len(scopes) == 1 and "cluster" not in scopes else "default"
+
+
+def namespace_of(environment: str | None) -> str:
+    """Modal's environments are namespaces, and its default environment is the current namespace."""
+    return namespace() if environment in (None, "", "main") else str(environment)
+
+
+def qualified(name: str) -> str:
+    return place.Names(namespace(), "").qualified(name)
+
+
+@functools.lru_cache(maxsize=None)
+def offers() -> dict[str, Any]:
+    return query("offers", space=namespace())[0]
+
+
+def has_writable_root() -> bool:
+    return bool(offers()["writable_root"])
+
+
+def has_gvisor() -> bool:
+    return bool(offers()["gvisor"])
+
+
+def deploy(functions: dict[str, dict[str, Any]], stage: Path, *, lease: str | None, detached: bool = False, wait: bool = False) -> None:
+    """Deploys helper functions. `stage` is a directory with their code."""
+    from . import deploy_tool
+
+    deploy_tool.run(functions, stage, deploy_tool.lease_words(lease, detached) + ([] if wait else ["--at-once"]))

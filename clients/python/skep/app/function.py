@@ -1,0 +1,348 @@
+"""Calls a function of an application, or a method of its class.
+
+A payload is one message of values.py: [method, parameters of the class, args, kwargs, way]. The way tells the instance how the caller waits.
+"""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, Protocol, TypeVar, overload
+
+import skep
+
+from .. import exception
+from . import cluster, marks, place, values
+from .aio import END, Both, BothIter, P, R, Waits, dual, dual_static
+
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate
+
+    from .application import Unit
+    from .classes import Obj
+
+L = TypeVar("L")  # what a local call returns
+CALL, ITEMS, SPAWN = "call", "items", "spawn"
+WANTS_SPAWN = b"spawn"  # The reply to a call of a function with retries, which has not run.
+CALL_BYTES_MAX = 4 << 20
+RESULT_TTL = "168h"
+_PICKLE = [False]  # whether any App of this process has chosen it
+
+
+def _revive(error: skep.Error, pickle: bool) -> BaseException:
+    """The function's own exception, if the error has one."""
+    if output := getattr(error, "output", None):
+        with contextlib.suppress(skep.Invalid):  # A handler of another kind may attach anything.
+            return values.load_error(output, pickle=pickle)
+    if error.code == "NOT_FOUND" and isinstance(error, skep.Invalid):
+        return exception.NotFoundError(str(error))
+    return error
+
+
+def _load(data: bytes, pickle: bool) -> Any:
+    if not data.startswith(values.MAGIC):
+        raise skep.Invalid("the output is not that of a function which this library has called")
+    return values.loads(data, pickle=pickle)
+
+
+def _in_runner(target: object) -> dict[str, bool]:
+    """Unlike the client, the runner ties a child to its parent unless told otherwise."""
+    return {} if hasattr(target, "sandbox") else {"detach": True}
+
+
+class FunctionCall(Generic[R]):
+    """A spawned call. Any client or function of the application can follow it by its `object_id`."""
+
+    def __init__(self, object_id: str, pickle: bool | None = None) -> None:
+        self.object_id, self._pickle = object_id, _PICKLE[0] if pickle is None else pickle
+
+    def __repr__(self) -> str:
+        return f"<FunctionCall {self.object_id}>"
+
+    @dual_static
+    @staticmethod
+    async def from_id(_: Waits, function_call_id: str) -> FunctionCall[Any]:
+        return FunctionCall(function_call_id)
+
+    async def _output(self, waits: Waits, timeout: float | None = None) -> bytes:
+        try:
+            return await waits.call(cluster.caller().invocation(self.object_id, output="bytes"), "result", timeout)  # type: ignore[no-any-return]
+        except skep.NotEnded as error:
+            failure: BaseException = builtins.TimeoutError(str(error))
+        except skep.Error as error:
+            failure = _revive(error, self._pickle)
+        raise failure
+
+    async def _get(self, waits: Waits, timeout: float | None = None) -> Any:
+        return _load(await self._output(waits, timeout), self._pickle)
+
+    async def _cancel(self, waits: Waits, terminate_containers: bool = False) -> None:
+        if terminate_containers:
+            place.refuse("terminate_containers=", "an instance is replaced if it does not stop after the cancel")
+        await waits.call(cluster.caller().invocation(self.object_id), "cancel")
+
+    @property
+    def get(self) -> _Get[R]:
+        """Waits for the result. Raises the built-in TimeoutError after `timeout` seconds; 0 only looks."""
+        return Both(FunctionCall._get, self)
+
+    cancel = dual(_cancel)
+
+    @dual_static
+    @staticmethod
+    async def gather(waits: Waits, *function_calls: FunctionCall[Any]) -> list[Any]:
+        return [await call._get(waits) for call in function_calls]
+
+    def get_call_graph(self) -> NoReturn:
+        place.refuse("get_call_graph", "poll with get(timeout=0)")
+
+
+if TYPE_CHECKING:
+    R_co = TypeVar("R_co", covariant=True)
+
+    class _Get(Protocol[R_co]):
+        def __call__(self, timeout: float | None = None) -> R_co: ...
+        async def aio(self, timeout: float | None = None) -> R_co: ...
+
+    class _Map(Protocol[R_co]):
+        def __call__(self, *inputs: Any, kwargs: dict[str, Any] | None = None, order_outputs: bool = True, return_exceptions: bool = False,
+                     wrap_returned_exceptions: bool = False) -> Iterator[R_co]: ...
+
+        def aio(self, *inputs: Any, kwargs: dict[str, Any] | None = None, order_outputs: bool = True, return_exceptions: bool = False,
+                wrap_returned_exceptions: bool = False) -> AsyncIterator[R_co]: ...
+
+    class FunctionDecorator(Protocol):
+        @overload
+        def __call__(self, raw: Callable[P, Coroutine[Any, Any, R]], /) -> Function[P, R, Coroutine[Any, Any, R]]: ...  # type: ignore[misc]
+        @overload
+        def __call__(self, raw: Callable[P, R], /) -> Function[P, R, R]: ...
+
+    class MethodDecorator(Protocol):
+        @overload
+        def __call__(self, raw: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]], /) -> Function[P, R, Coroutine[Any, Any, R]]: ...  # type: ignore[misc]
+        @overload
+        def __call__(self, raw: Callable[Concatenate[Any, P], R], /) -> Function[P, R, R]: ...
+
+
+async def _zipped(columns: Iterable[Any]) -> AsyncGenerator[list[Any], None]:
+    sources = [column.__aiter__() if hasattr(column, "__aiter__") else iter(column) for column in columns]
+    while sources:
+        row = []
+        for source in sources:
+            row.append(await Waits(not hasattr(source, "__anext__")).next(source))
+            if row[-1] is END:
+                return
+        yield row
+
+
+class Function(Generic[P, R, L]):
+    """P are its parameters, and R is its result."""
+
+    def __init__(self, unit: Unit, member: str = "", owner: Obj | None = None) -> None:
+        self._unit, self._member, self._owner = unit, member, owner
+        self._raw: Any = unit.members.get(member) if member else unit.raw
+        self._marks = marks.of(self._raw)
+        self.__doc__, self.__name__ = getattr(self._raw, "__doc__", None), member or unit.tag
+
+    def __repr__(self) -> str:
+        return f"<Function {self._unit.tag}{self._member and '.'}{self._member}>"
+
+    def __call__(self, *_: NoReturn, **__: NoReturn) -> NoReturn:
+        raise TypeError(f"call {self.__name__}.remote(...) to run it in the cluster, or {self.__name__}.local(...) to run it here")
+
+    @staticmethod
+    def from_name(app_name: str, name: str, *, environment_name: str | None = None, **rest: None) -> Function[..., Any, Any]:
+        """A function of a deployed application. Nothing is asked yet."""
+        from .application import Unit
+        from .classes import Obj
+
+        place.refuse_keywords("from_name", rest)
+        tag, _, member = name.partition(".")
+        unit = Unit.deployed(app_name, tag, environment_name)
+        return Function(unit, member, Obj(unit, {}) if member else None)
+
+    lookup = from_name
+
+    def local(self, /, *args: P.args, **kwargs: P.kwargs) -> L:
+        """Runs it in this process."""
+        if self._raw is None:
+            raise skep.Invalid(f"{self!r} was found by its name, so its code is not here; use remote")
+        return self._raw(*([] if self._owner is None else [self._owner._local()]), *args, **kwargs)  # type: ignore[no-any-return]
+
+    def _target(self, wants_items: bool = False) -> Any:
+        if "web" in self._marks:
+            raise skep.Invalid(f"{self.__name__} serves HTTP: send requests to its URL")
+        if self._raw is not None and self._unit.yields(self._raw) != wants_items:
+            raise skep.Invalid(f"{self.__name__} is not a generator: use remote" if wants_items else f"{self.__name__} is a generator: use remote_gen")
+        return cluster.caller().function(self._unit.name(), output="bytes")
+
+    def _payload(self, args: Iterable[Any], kwargs: dict[str, Any], way: str) -> bytes:
+        parameters = {} if self._owner is None else self._owner._parameters
+        return values.dumps([self._member, parameters, list(args), kwargs, way], pickle=self._unit.pickle)
+
+    async def _spawned(self, waits: Waits, target: Any, payload: bytes, **options: Any) -> FunctionCall[Any]:
+        try:
+            return FunctionCall((await waits.call(target, "spawn", payload, **options)).id, self._unit.pickle)
+        except skep.Error as error:
+            raise _revive(error, False) from None
+
+    async def _durably(self, waits: Waits, target: Any, payload: bytes) -> bytes:
+        call = await self._spawned(waits, target, payload)
+        try:
+            return await call._output(waits)
+        except BaseException as error:
+            if not isinstance(error, Exception) and not self._unit.is_detached:  # an interrupt, or the cancel of a task
+                with contextlib.suppress(skep.Error):
+                    await call._cancel(waits)
+            raise
+
+    async def _pieces(self, waits: Waits, target: Any, payload: bytes) -> AsyncGenerator[bytes, None]:
+        stream = target.stream(payload) if waits.blocks else target.astream(payload)
+        try:
+            while (piece := await waits.next(stream)) is not END:
+                yield piece
+        finally:
+            stream.close()
+
+    async def _remote(self, waits: Waits, /, *args: Any, **kwargs: Any) -> Any:
+        """A call is fastest. Retries, a detached run, a large input and a full queue need a durable invocation."""
+        unit, target, data = self._unit, self._target(), WANTS_SPAWN
+        payload = self._payload(args, kwargs, SPAWN if (is_durable := unit.has_retries or unit.is_detached) else CALL)
+        if not is_durable and len(payload) <= CALL_BYTES_MAX:
+            failure = None
+            try:
+                data = b"".join([piece async for piece in self._pieces(waits, target, payload)])
+                unit.has_retries = data == WANTS_SPAWN
+            except skep.Error as error:
+                failure = None if isinstance(error, skep.Busy) and error.retry_after else _revive(error, unit.pickle)
+            if failure is not None:
+                raise failure
+        if data == WANTS_SPAWN:
+            data = await self._durably(waits, target, payload if is_durable else self._payload(args, kwargs, SPAWN))
+        return _load(data, unit.pickle)
+
+    async def _remote_gen(self, waits: Waits, /, *args: Any, **kwargs: Any) -> AsyncGenerator[Any, None]:
+        target, payload, reader = self._target(True), self._payload(args, kwargs, ITEMS), values.Reader(pickle=self._unit.pickle)
+        if len(payload) > CALL_BYTES_MAX:
+            for item in reader.feed(await self._durably(waits, target, payload)):
+                yield item
+            return reader.close()
+        pieces = self._pieces(waits, target, payload)
+        try:
+            async for piece in pieces:
+                for item in reader.feed(piece):
+                    yield item
+            return reader.close()
+        except skep.Error as error:
+            failure = _revive(error, self._unit.pickle)
+        finally:
+            await pieces.aclose()
+        raise failure
+
+    async def _spawn(self, waits: Waits, /, *args: Any, **kwargs: Any) -> FunctionCall[Any]:
+        target = self._target()
+        return await self._spawned(waits, target, self._payload(args, kwargs, SPAWN), ttl=RESULT_TTL, **_in_runner(target))
+
+    async def _starmap(self, waits: Waits, rows: Any, *, kwargs: dict[str, Any] | None = None, order_outputs: bool = True, return_exceptions: bool = False,
+                       wrap_returned_exceptions: bool = False) -> AsyncGenerator[Any, None]:
+        place.refuse_keywords("map", {"wrap_returned_exceptions": wrap_returned_exceptions})
+        target, pickle, options = self._target(), self._unit.pickle, {"ordered": order_outputs, "errors": "return"}
+
+        def encode(row: Iterable[Any]) -> bytes:
+            return self._payload(row, kwargs or {}, SPAWN)
+
+        if hasattr(rows, "__aiter__"):
+            if waits.blocks:
+                raise skep.Invalid("an async iterator as the input needs map.aio")
+            outputs = target.amap((encode(row) async for row in rows), **options)
+        else:
+            outputs = (target.map if waits.blocks else target.amap)(map(encode, rows), **options)
+        has_ended = False
+        try:
+            while True:
+                try:
+                    output = await waits.next(outputs)
+                except skep.Error as error:
+                    raise _revive(error, False) from None
+                if has_ended := output is END:
+                    return
+                if isinstance(output, skep.Error) and not return_exceptions:
+                    raise _revive(output, pickle)
+                yield _revive(output, pickle) if isinstance(output, skep.Error) else _load(output, pickle)
+        finally:
+            if not has_ended and not self._unit.is_detached and self._unit.is_running:  # Nobody can read the other results.
+                with contextlib.suppress(skep.Error):
+                    await waits.call(outputs, "cancel")
+
+    def _map(self, waits: Waits, *columns: Any, **options: Any) -> AsyncGenerator[Any, None]:
+        return self._starmap(waits, _zipped(columns) if any(hasattr(column, "__aiter__") for column in columns) else zip(*columns), **options)
+
+    @property
+    def remote(self) -> Both[P, R]:
+        """Runs it in the cluster, and returns its result or raises its exception."""
+        return Both(Function._remote, self)
+
+    @property
+    def spawn(self) -> Both[P, FunctionCall[R]]:
+        """Queues a durable call."""
+        return Both(Function._spawn, self)
+
+    @property
+    def remote_gen(self) -> BothIter[P, Any]:
+        """Yields the items of a generator as they come."""
+        return BothIter(Function._remote_gen, self)
+
+    @property
+    def map(self) -> _Map[R]:
+        """Runs it in parallel, with one argument from each iterable."""
+        return BothIter(Function._map, self)
+
+    @property
+    def starmap(self) -> _Map[R]:
+        """The same for one iterable of argument lists."""
+        return BothIter(Function._starmap, self)
+
+    @dual
+    async def for_each(self, waits: Waits, *inputs: Any, kwargs: dict[str, Any] | None = None, ignore_exceptions: bool = False) -> None:
+        """A map whose results are dropped."""
+        async for _ in self._map(waits, *inputs, kwargs=kwargs, order_outputs=False, return_exceptions=ignore_exceptions):
+            pass
+
+    @dual
+    async def spawn_map(self, waits: Waits, *inputs: Any, kwargs: dict[str, Any] | None = None) -> None:
+        """Spawns a call for each input, and waits for none."""
+        async for row in _zipped(inputs):
+            await self._spawn(waits, *row, **kwargs or {})
+
+    @dual
+    async def get_web_url(self, waits: Waits) -> str | None:
+        return await waits.thread(self._unit.url, self._member)
+
+    @property
+    def web_url(self) -> str | None:
+        return self.get_web_url()
+
+    @dual
+    async def hydrate(self, waits: Waits) -> Any:
+        """Raises NotFoundError unless the function is deployed. Inside a function, the first call does that."""
+        if place.is_local():
+            await waits.thread(self._unit.row, self._unit.name())
+        return self
+
+    @dual
+    async def update_autoscaler(self, waits: Waits, *, min_containers: int | None = None, max_containers: int | None = None, **rest: None) -> None:
+        place.refuse_keywords("update_autoscaler", rest)
+        if not place.is_local():
+            place.refuse("update_autoscaler inside a function", "call it from a client")
+        bounds = {key: value for key, value in (("min", min_containers), ("max", max_containers)) if value is not None}
+        await waits.thread(cluster.request, "POST", "/actions/function.scale", {"name": self._unit.name(), "args": bounds})
+
+    def with_options(self, **_: object) -> NoReturn:
+        place.refuse("with_options", "declare one function or class for each variant")
+
+    def get_raw_f(self) -> Callable[..., Any]:
+        return self._raw  # type: ignore[no-any-return]
+
+
+values.register("FunctionCall", FunctionCall, lambda call: call.object_id, FunctionCall)

@@ -1,0 +1,90 @@
+"""Where the code runs, what the cluster calls things, and how the library refuses what Skep lacks."""
+
+from __future__ import annotations
+
+import binascii
+import json
+import os
+import re
+import sys
+from collections.abc import Mapping
+from typing import Any, NoReturn
+
+import skep
+
+VARIABLE = "_SKEP_APP"  # In an instance or a build step: the JSON that manifest.py has written for it.
+INSTANCE: dict[str, Any] = json.loads(os.environ.get(VARIABLE) or "{}")
+LIBRARY = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+NAME_CHARS_MAX = 63  # with the namespace
+_ADVICE = {
+    "cloud": "use placement labels in manifest=",
+    "region": "use placement labels in manifest=",
+    "proxy": "ask your operator for the nodes' addresses",
+    "client": "choose the cluster with SKEP_URL or --context",
+    "max_inputs": "use a Sandbox for work that needs a new instance",
+    "single_use_containers": "use a Sandbox for work that needs a new instance",
+    "restrict_modal_access": "put the function into an App of its own",
+    "keep_warm": "use min_containers=",
+    "concurrency_limit": "use max_containers=",
+    "container_idle_timeout": "use scaledown_window=",
+    "allow_concurrent_inputs": "use @skep.concurrent",
+    "mounts": "use Image.add_local_dir",
+    "network_file_systems": "use volumes=",
+}
+_noted: set[str] = set()
+
+
+def is_local() -> bool:
+    """False inside a function of an application, and inside its build steps."""
+    return not INSTANCE
+
+
+def caller() -> str:
+    """The file and line of the program that has called the library."""
+    frame = sys._getframe()
+    while frame.f_back is not None and frame.f_globals.get("__name__", "").partition(".")[0] in ("skep", "importlib"):
+        frame = frame.f_back
+    return f"{os.path.basename(frame.f_code.co_filename)}:{frame.f_lineno}"
+
+
+def refuse(what: str, advice: str = "", at: str = "") -> NoReturn:
+    raise skep.Invalid(f"{at or caller()}: Skep does not support {what}" + (advice and f"; {advice}"))
+
+
+def refuse_keywords(what: str, rest: Mapping[str, object]) -> None:
+    """Refuses the first keyword that asks for something. None, False and empty values ask for nothing."""
+    for key, value in rest.items():
+        if value is not None and value is not False and value not in ("", (), [], {}):
+            refuse(f"{key}= in {what}", _ADVICE.get(key, ""))
+
+
+def note(text: str) -> None:
+    """Tells the author once."""
+    if is_local() and text not in _noted:
+        _noted.add(text)
+        print(f"skep: {text}", file=sys.stderr, flush=True)
+
+
+def slug(*parts: str, limit: int = NAME_CHARS_MAX) -> str:
+    """A name that is also valid in a host name. A long name ends in its checksum."""
+    whole = "-".join(parts).lower()
+    text = re.sub("[^a-z0-9]+", "-", whole).strip("-")
+    if text and len(text) <= limit and whole.isascii():
+        return text
+    return f"{text[:limit - 9].rstrip('-') or 'x'}-{binascii.crc32(whole.encode()):08x}"
+
+
+class Names:
+    """The names of one application's functions. A run adds a suffix."""
+
+    def __init__(self, namespace: str, app: str, suffix: str = "") -> None:
+        self.namespace, self.app, self.suffix = namespace, app, suffix
+
+    def of(self, *tags: str) -> str:
+        return self.exactly(self.app, *tags)
+
+    def exactly(self, *parts: str) -> str:
+        return slug(*parts, limit=NAME_CHARS_MAX - len(f"{self.namespace}/{self.suffix}")) + self.suffix
+
+    def qualified(self, name: str) -> str:
+        return name if self.namespace == "default" and is_local() else f"{self.namespace}/{name}"

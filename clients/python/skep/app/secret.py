@@ -1,0 +1,74 @@
+"""A secret is a set of environment variables. Its values are read only where the program is deployed."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Callable, Iterable, Mapping
+
+import skep
+
+from . import place
+
+
+def _dotenv_file(start: str, filename: str) -> str | None:
+    folder = os.path.abspath(start if os.path.isdir(start) else os.path.dirname(start))
+    while not os.path.isfile(path := os.path.join(folder, filename)):
+        if folder == (folder := os.path.dirname(folder)):
+            return None
+    return path
+
+
+def _as_json(variables: Mapping[str, str | None]) -> tuple[list[str], bytes]:
+    kept = {name: value for name, value in variables.items() if value is not None}
+    return sorted(kept), json.dumps(kept).encode() if kept else b""
+
+
+class Secret:
+    def __init__(self, name: str = "", read: Callable[[], tuple[list[str], bytes]] | None = None, required_keys: Iterable[str] = ()) -> None:
+        """`read` returns what identifies the secret without its values, and the bytes to store. Empty bytes are no secret."""
+        self.name, self.read, self.required_keys = name, read, list(required_keys)
+
+    @staticmethod
+    def from_name(name: str, *, environment_name: str | None = None, required_keys: Iterable[str] = (), **rest: None) -> Secret:
+        """What `skep secret set NAME --file .env` has stored. Names are in lower case."""
+        place.refuse_keywords("Secret.from_name", rest)
+        if environment_name not in (None, "main"):
+            place.refuse("a secret of another environment", "a function uses the secrets of its own namespace")
+        return Secret(name.lower(), required_keys=required_keys)
+
+    @staticmethod
+    def from_dict(env_dict: Mapping[str, str | None] | None = None) -> Secret:
+        variables = dict(env_dict or {})
+        for name, value in variables.items():
+            if not isinstance(name, str) or not (value is None or isinstance(value, str)):
+                raise skep.Invalid(f"{place.caller()}: the names and values of a secret are strings, but that of {name!r} is not")
+        return Secret(read=lambda: _as_json(variables))
+
+    @staticmethod
+    def from_local_environ(env_keys: Iterable[str]) -> Secret:
+        names = list(env_keys)
+        if place.is_local() and (missing := [name for name in names if name not in os.environ]):
+            raise skep.Invalid(f"{place.caller()}: the variable {missing[0]} is not set")
+        return Secret.from_dict({name: os.environ.get(name) for name in names})
+
+    @staticmethod
+    def from_dotenv(path: str | os.PathLike[str] | None = None, *, filename: str = ".env", **rest: None) -> Secret:
+        """The nearest file of that name at or above `path`, which defaults to the working directory and then to the program's."""
+        place.refuse_keywords("Secret.from_dotenv", rest)
+        starts, at = [os.fspath(path)] if path else [".", sys._getframe(1).f_globals.get("__file__", ".")], place.caller()
+
+        def read() -> tuple[list[str], bytes]:
+            found = next(filter(None, (_dotenv_file(start, filename) for start in starts)), None)
+            if found is None:
+                place.note(f"{at}: there is no file {filename}, so the secret is empty")
+                return [], b""
+            try:
+                import dotenv  # type: ignore[import, unused-ignore]
+            except ImportError:  # The cluster reads the same syntax, but expands no variables.
+                with open(found, "rb") as file:
+                    return [filename], file.read().strip()
+            return [filename], _as_json(dotenv.dotenv_values(found))[1]
+
+        return Secret(read=read)
