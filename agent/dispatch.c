@@ -631,7 +631,7 @@ static void start_take(struct agent *a, uint64_t peer, const struct message *m)
     if (is_leaders(a, peer, m)) {
         disk_budget_share(a->budget, m->start.disk_shared);
     }
-    if (a->gateways != NULL && (m->start.spec->web || m->start.spec->calls_count > 0) &&
+    if (a->gateways != NULL && (m->start.spec->web || nested_may_call(m->start.spec)) &&
         is_leaders(a, peer, m)) {
         gateway_links_dial(a->gateways);
     }

@@ -28,3 +28,20 @@ bool nested_names(const struct function_spec *spec, const char *function)
     }
     return false;
 }
+
+bool nested_share_application(const struct function_spec *a, const struct function_spec *b)
+{
+    if (!nested_has_application(a) || !nested_has_application(b) ||
+        strcmp(a->application, b->application) != 0) {
+        return false;
+    }
+    struct name x, y;
+    qname_namespace(a->name, &x);
+    qname_namespace(b->name, &y);
+    return strcmp(x.text, y.text) == 0;
+}
+
+bool nested_reaches(const struct function_spec *caller, const struct function_spec *callee)
+{
+    return nested_share_application(caller, callee) || nested_names(caller, callee->name);
+}

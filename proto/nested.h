@@ -61,6 +61,21 @@ NODISCARD struct status nested_callee(const char *own, const char *text, struct 
                                       struct errmsg *msg);
 /* Whether `calls` of the spec names that function. */
 bool nested_names(const struct function_spec *spec, const char *function);
+/* Whether both have the same `application` in the same namespace. */
+bool nested_share_application(const struct function_spec *a, const struct function_spec *b);
+/* Whether the caller's `calls` or `application` admits the callee. */
+bool nested_reaches(const struct function_spec *caller, const struct function_spec *callee);
+
+static inline bool nested_has_application(const struct function_spec *spec)
+{
+    return spec->application != NULL && spec->application[0] != '\0';
+}
+
+static inline bool nested_may_call(const struct function_spec *spec)
+{
+    return spec->calls_count > 0 || nested_has_application(spec);
+}
+
 /* Whether another function may send it HTTP requests. */
 static inline bool nested_takes_http(const struct function_spec *spec)
 {

@@ -19,6 +19,7 @@
 #include "common/runner/workstation.h"
 #include "common/units.h"
 #include "proto/builders.h"
+#include "proto/nested.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -214,13 +215,17 @@ static struct status apt_env_fill(struct spec_parts *p, struct errmsg *msg)
     return apt.proxy[0] != '\0' ? env_add(p, "SKEP_APT_PROXY", apt.proxy, msg) : status_ok();
 }
 
-/* The driver's state is saved only for process 1, so the handler must remain that process. */
+/* Whether a proxy serves the socket and the base URLs. A Python handler calls its application
+ * without one. The driver's state is saved only for process 1, so a handler with a GPU snapshot
+ * must remain that process. */
 static bool serves_calls(const struct start *s)
 {
     const struct function_spec *f = s->spec;
     const bool saves_gpus =
         s->gpus_count > 0 && f->snapshot != NULL && strcmp(f->snapshot, "memory") == 0;
-    return f->calls_count > 0 && (!saves_gpus || strcmp(f->runtime, "server") == 0);
+    const bool is_python = strcmp(f->runtime, "python") == 0;
+    return (is_python ? f->calls_count > 0 : nested_may_call(f)) &&
+           (!saves_gpus || strcmp(f->runtime, "server") == 0);
 }
 
 static struct status calls_env_fill(struct spec_parts *p, const struct function_spec *f,

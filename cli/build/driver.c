@@ -95,9 +95,9 @@ static struct status cache_add(struct driver *r, struct step_layer *l, const str
     TRY(digest_of(&(struct bytes){(const uint8_t *)id, strlen(id)}, 1, &digest));
     digest_format(&digest, name);
     name[DIGEST_BYTES] = '\0';
-    l->needs.volumes = list_new(r, 1, sizeof *l->needs.volumes);
-    l->needs.volumes->cache = r->deployment->spec.name;
-    l->needs.volumes_count = 1;
+    const size_t at = l->steps[l->count - 1].volumes_count; /* after the shared volumes */
+    l->needs.volumes[at].cache = r->deployment->spec.name;
+    l->needs.volumes_count = at + 1;
     return mount_add(r, l,
                      (struct hold_mount){.kind = HOLD_MOUNT_CACHE,
                                          .target = m->target,
@@ -166,6 +166,11 @@ static void command_needs_fill(const struct driver *r, const struct step *step,
     needs->egress_count = !step->offline;
     needs->memory_limit_bytes = (f->sizes_omitted & SIZE_MEMORY) == 0 ? spec_memory_limit(f) : 0;
     needs->secrets = list_new(r, step->mounts_count + 1, sizeof *needs->secrets);
+    needs->volumes = list_new(r, step->volumes_count + 1, sizeof *needs->volumes);
+    for (size_t i = 0; i < step->volumes_count; i++) {
+        needs->volumes[needs->volumes_count++] =
+            (struct volume_use){.path = step->volumes[i].key, .shared = step->volumes[i].value};
+    }
     needs->layers = list_new(r, f->layers_count + 1, sizeof *needs->layers);
     for (size_t i = 0; i < f->layers_count && step->packages; i++) {
         needs->layers[needs->layers_count] = f->layers[i];

@@ -190,6 +190,8 @@ static struct status run_add(struct step_writer *w, const char *where, const str
                            strlen(s->run + first_line) > 1 ? " ..." : "");
     step.workdir = s->code && s->workdir[0] == '\0' ? BUILD_CODE_FOLDER : step.workdir;
     step.packages = !s->before_packages;
+    step.volumes = s->volumes;
+    step.volumes_count = s->volumes_count;
     step.gpu = s->gpu;
     step.force = s->force;
     mounts_add(w, s, &step);

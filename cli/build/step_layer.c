@@ -13,7 +13,7 @@ size_t step_layer_span(const struct step *steps, size_t count)
 {
     size_t span = 1;
     while (span < count && steps[span - 1].kind == STEP_DIRECTORY &&
-           steps[span].mounts_count == 0 && !steps[span].packages) {
+           steps[span].mounts_count + steps[span].volumes_count == 0 && !steps[span].packages) {
         span++;
     }
     return span;
@@ -93,6 +93,10 @@ static void step_add(struct digester *d, const struct step *s)
     number_add(d, s->source.single);
     text_add(d, s->target);
     number_add(d, s->has_mode ? s->mode : UINT64_MAX);
+    for (size_t i = 0; i < s->volumes_count; i++) {
+        text_add(d, s->volumes[i].key);
+        text_add(d, s->volumes[i].value);
+    }
 }
 
 static void mount_add(struct digester *d, const struct hold_mount *m)

@@ -61,6 +61,8 @@ struct step {
     const char *workdir;   /* empty: / */
     const struct step_mount *mounts;
     size_t mounts_count;
+    const struct pair *volumes; /* names of shared volumes by their paths */
+    size_t volumes_count;
     bool gpu;      /* the function's resources.gpu, or else any one GPU */
     bool packages; /* mounts the function's package layers, and adds their variables */
     bool offline;

@@ -101,6 +101,9 @@ static int plan(struct deployment *d)
         deployment_select(d, i);
         code = function_plan(d, plans);
     }
+    if (code == CLI_DONE) {
+        application_plan(d, plans);
+    }
     if (code == CLI_DONE && !d->cli->json) {
         files_print(d);
     }
@@ -223,14 +226,20 @@ static int deploy(struct deployment *d, bool leaves_some)
     }
     (void)rows_print(d, rows);
     code = waits && !d->staged ? releases_wait(d, current) : code;
+    bool all_current = true;
     for (size_t i = 0; i < count; i++) {
         deployment_select(d, i);
+        all_current =
+            all_current && (current[i] || (!d->staged && d->spec.release_steps_count == 0));
         if (code == CLI_DONE && d->cli->options.no_wait != 0 &&
             (d->staged || d->spec.release_steps_count > 0)) {
             (void)fprintf(stderr, "skep: not waiting for the release; see skep release status %s\n",
                           d->spec.name);
         }
         code = current[i] ? first_failure(code, start_wait_for_deploy(d)) : code;
+    }
+    if (count > 0) {
+        application_prune(d, code == CLI_DONE && all_current);
     }
     return code;
 }

@@ -57,13 +57,16 @@ static bool is_in_manifest(const struct deployment *d, const char *name)
     return k < d->manifest.count;
 }
 
-static void left_warn(const char *name)
+/* why may be empty. */
+static void left_warn(const char *name, const char *why)
 {
     (void)fputs("warning: ", stderr);
     output_text(stderr, name);
-    (void)fputs(" is no longer in " MANIFEST_FILE ", but stays deployed, with its schedules; to "
-                "remove it, run skep function delete ",
+    (void)fputs(" is no longer in " MANIFEST_FILE ", but stays deployed, with its schedules",
                 stderr);
+    (void)fputs(why[0] != '\0' ? ": " : "", stderr);
+    output_text(stderr, why);
+    (void)fputs("; to remove it, run skep function delete ", stderr);
     output_text(stderr, name);
     (void)fputc('\n', stderr);
 }
@@ -78,13 +81,110 @@ static bool left_behind_warn(const struct deployment *d)
         char *rest = seen_add(&seen, own) ? application_others(d->client, own, &a) : NULL;
         for (const char *other; (other = application_next(&rest)) != NULL;) {
             if (seen_add(&seen, other) && !is_in_manifest(d, other)) {
-                left_warn(other);
                 some = true;
+                if (records_find(&d->dropped, "name", other) == NULL) {
+                    left_warn(other, "");
+                }
             }
         }
     }
     arena_close(&a);
     return some;
+}
+
+/* ---- What is deleted ---- */
+
+static bool is_dropped(const struct deployment *d, const struct record *row)
+{
+    const struct function_spec other = {.name = record_value(row, "name"),
+                                        .application = record_value(row, "application")};
+    size_t k = 0;
+    while (k < d->manifest.count && !nested_share_application(&d->manifest.specs[k], &other)) {
+        k++;
+    }
+    return k < d->manifest.count && !is_in_manifest(d, other.name);
+}
+
+static void dropped_find(struct deployment *d)
+{
+    size_t k = 0;
+    while (k < d->manifest.count && !nested_has_application(&d->manifest.specs[k])) {
+        k++;
+    }
+    if (k == d->manifest.count) {
+        return;
+    }
+    struct records all;
+    struct errmsg msg = {.text = ""};
+    if (!status_is_ok(cli_records_ask(d->client, "functions", "", &d->dropped_arena, &all, &msg))) {
+        (void)fputs("warning: functions that have left the application stay deployed: ", stderr);
+        output_text(stderr, msg.text);
+        (void)fputc('\n', stderr);
+        return;
+    }
+    d->dropped.rows = all.rows;
+    for (size_t i = 0; i < all.rows_count; i++) {
+        if (is_dropped(d, &all.rows[i])) {
+            d->dropped.rows[d->dropped.rows_count++] = all.rows[i];
+        }
+    }
+}
+
+static void dropped_print(FILE *out, const struct record *row, const char *what)
+{
+    output_text(out, record_value(row, "name"));
+    (void)fprintf(out, " %s: it has left the application ", what);
+    output_text(out, record_value(row, "application"));
+    (void)fputc('\n', out);
+}
+
+void application_plan(const struct deployment *d, json_t *plans)
+{
+    json_auto_t *names = mem_must(json_array());
+    for (size_t i = 0; i < d->dropped.rows_count; i++) {
+        (void)json_array_append_new(names, json_string(record_value(&d->dropped.rows[i], "name")));
+        if (!d->cli->json) {
+            dropped_print(stdout, &d->dropped.rows[i], "would be deleted");
+        }
+    }
+    if (d->dropped.rows_count > 0) {
+        (void)json_object_set(json_array_get(plans, 0), "deletes", names);
+    }
+}
+
+/* The index keeps a function that another deploy has changed meanwhile. */
+static struct status dropped_delete(const struct deployment *d, const struct record *row,
+                                    struct errmsg *msg)
+{
+    struct pair index = {.key = "if_index", .value = record_value(row, "index")};
+    const struct message ask = {.type = MESSAGE_ADMIN,
+                                .admin = {.action = "function.delete",
+                                          .name = record_value(row, "name"),
+                                          .args = &index,
+                                          .args_count = 1}};
+    struct arena a = {0};
+    struct message answer;
+    struct status s = client_ask(d->client, &ask, CLIENT_REQUEST_MS, &a, &answer, msg);
+    if (status_is_ok(s)) {
+        const char *text, *leader;
+        s = client_answer_status(&answer, &text, &leader);
+        s = s.code == STATUS_NOT_FOUND ? status_ok() : status_fail(msg, s.code, "%s", text);
+    }
+    arena_close(&a);
+    return s;
+}
+
+void application_prune(const struct deployment *d, bool current)
+{
+    for (size_t i = 0; i < d->dropped.rows_count; i++) {
+        const struct record *row = &d->dropped.rows[i];
+        struct errmsg msg = {.text = "the old revisions may still call it"};
+        if (current && status_is_ok(dropped_delete(d, row, &msg))) {
+            dropped_print(d->cli->json ? stderr : stdout, row, "is deleted");
+        } else {
+            left_warn(record_value(row, "name"), msg.text);
+        }
+    }
 }
 
 /* ---- One release ---- */
@@ -100,7 +200,7 @@ static bool has_same_steps(const struct function_spec *a, const struct function_
 
 static bool are_linked(const struct function_spec *a, const struct function_spec *b)
 {
-    return nested_names(a, b->name) || nested_names(b, a->name);
+    return nested_reaches(a, b) || nested_reaches(b, a);
 }
 
 /* A function cannot stay out of the release of a function that it calls, or that calls it. */
@@ -157,6 +257,7 @@ bool application_prepare(struct deployment *d)
     if (d->functions_count > 1 && !deployment_cluster_is_older(d, APPLICATION_VERSION)) {
         steps_unify(d);
     }
+    dropped_find(d);
     return left_behind_warn(d);
 }
 

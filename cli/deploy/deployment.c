@@ -390,6 +390,7 @@ void deployment_close(struct deployment *d)
         code_close(&d->codes[i]);
     }
     buffer_close(&d->omitted);
+    arena_close(&d->dropped_arena);
     arena_close(&d->arena);
     *d = (struct deployment){0};
 }

@@ -82,6 +82,8 @@ struct deployment {
     bool quiet;                /* the upload shows no progress */
     bool staged;               /* as in the message deploy, like the next: application.h */
     uint64_t application;
+    struct records dropped; /* the functions that the deploy deletes: application.h */
+    struct arena dropped_arena;
     struct buffer omitted; /* rules as in .skepignore */
     /* Without the omitted files, and with them. The second is packed only if a function has no
      * packages.npm, and may need the directory's node_modules. The third has no files, for

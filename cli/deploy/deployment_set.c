@@ -57,16 +57,19 @@ void deployment_sort(struct deployment *d)
 
 /* ---- Choosing ---- */
 
-static void function_add(struct deployment *d, size_t place, bool with_callees, bool *seen)
+static void function_add(struct deployment *d, size_t place, struct deployment_choice choice,
+                         bool *seen)
 {
     const struct manifest_functions *m = &d->manifest;
     if (seen[place]) {
         return;
     }
     seen[place] = true;
-    for (size_t i = 0; i < m->count && with_callees; i++) {
-        if (nested_names(&m->specs[place], m->specs[i].name)) {
-            function_add(d, i, true, seen);
+    for (size_t i = 0; i < m->count; i++) {
+        if (choice.to_call
+                ? nested_reaches(&m->specs[place], &m->specs[i])
+                : choice.function == NULL && nested_names(&m->specs[place], m->specs[i].name)) {
+            function_add(d, i, choice, seen);
         }
     }
     d->functions[d->functions_count++] =
@@ -128,7 +131,7 @@ struct status deployment_choose(struct deployment *d, struct deployment_choice c
     d->functions = mem_must(arena_zalloc(&d->arena, m->count, sizeof *d->functions));
     for (size_t i = 0; i < m->count; i++) {
         if (choice.function == NULL || i == d->named) {
-            function_add(d, i, choice.function == NULL || choice.to_call, seen);
+            function_add(d, i, choice, seen);
         }
     }
     selected_load(d, 0);

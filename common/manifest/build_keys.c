@@ -2,6 +2,8 @@
 
 #include "common/manifest/key_rows.h"
 #include "common/manifest/packages.h"
+#include "common/manifest/volumes.h"
+#include "proto/volumes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -91,6 +93,16 @@ static struct status variable_check(const char *key, const char *value, struct e
     return line_check(value, msg);
 }
 
+static struct status volume_check(const char *path, const char *name, struct errmsg *msg)
+{
+    if (strlen(path) > VOLUME_PATH_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "the path has more than %d bytes",
+                           VOLUME_PATH_BYTES_MAX);
+    }
+    TRY(volumes_path_check(path, msg));
+    return volumes_name_check(name, msg);
+}
+
 struct status build_keys_from_check(const char *text, struct errmsg *msg)
 {
     if (strncmp(text, BASE_IMAGE_PREFIX, strlen(BASE_IMAGE_PREFIX)) == 0 &&
@@ -116,6 +128,9 @@ const struct manifest_key build_keys_of_step[] = {
     {LIST("cache", TEXTS, cache, 0, CACHES_MAX), .bytes_max = PATH_BYTES_MAX, .check = cache_check,
      .expected = "a list of directories, such as [/root/.cache]",
      .help = "With `run`: directories that later builds reuse, and that stay out of the image."},
+    {LIST("volumes", PAIRS, volumes, 0, VOLUMES_MAX - 1), .bytes_max = NAME_BYTES_MAX,
+     .check_pair = volume_check,
+     .help = "With `run`: names of shared volumes, which the step may write to, by their paths."},
     {SWITCH("gpu", gpu), .help = "With `run`: uses `resources.gpu`, or else any one GPU."},
     {SWITCH("code", code),
      .help = "With `run`: runs in `/app` with the function's code, and again after each edit."},
@@ -170,6 +185,7 @@ static struct status step_rules(const struct manifest_checker *c, const struct s
         {"dockerfile", is_set(s->dockerfile), false, "dockerfile"},
         {"secrets", s->secrets_count > 0, false, "run"},
         {"cache", s->cache_count > 0, false, "run"},
+        {"volumes", s->volumes_count > 0, false, "run"},
         {"gpu", s->gpu, false, "run"},
         {"code", s->code, false, "run"},
         {"before_packages", s->before_packages, false, "run"},

@@ -215,6 +215,17 @@ static bool is_web(const struct function_spec *spec)
     return spec->web;
 }
 
+static bool has_sandbox_section(const struct function_spec *spec)
+{
+    return spec->sandbox_max != 0;
+}
+
+bool spec_admits_invokers(const struct function_spec *spec)
+{
+    return has_sandbox_section(spec) &&
+           (spec->sandbox_invokers == NULL || strcmp(spec->sandbox_invokers, "no") != 0);
+}
+
 static bool has_cpu_limit(const struct function_spec *spec)
 {
     return spec_cpu_limit(spec) != 0;
@@ -615,8 +626,11 @@ const struct manifest_key manifest_keys[] = {
     {NUMBER("sandbox.max", sandbox_max, COUNT, 1, MANIFEST_SCALE_MAX_MAX),
      .default_number = HOLD_MAX_DEFAULT,
      .flags = KEY_WITH_SECTION | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
-     .help = "Maximum number of [sandboxes](../guides/sandboxes.md) and shells. The section lets "
-             "invokers create them, and requires `isolation`."},
+     .help = "Maximum number of [sandboxes](../guides/sandboxes.md) and shells."},
+    {TEXT("sandbox.invokers", sandbox_invokers), WORDS("yes", "no"), .default_text = "yes",
+     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .shown_if = has_sandbox_section, .default_help = "`yes` with any `sandbox` section",
+     .help = "Lets invokers create sandboxes, and requires `isolation`. Deployers always can."},
     {NUMBER("sandbox.idle", sandbox_idle_ms, DURATION, 5 * SECOND, 24 * 3600 * SECOND),
      .default_number = HOLD_IDLE_MS_DEFAULT, .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
      .help = "A sandbox ends after this time without a call or a running command."},
@@ -651,6 +665,9 @@ const struct manifest_key manifest_keys[] = {
      .expected = "a mapping of paths to volumes, such as {/models: {cache: weights, size: 10Gi}}",
      .text_field = "volumes", .show_text = volumes_show,
      .help = "[Volumes](../guides/volumes.md) by their paths in the cell."},
+    {FIELD("application", MANIFEST_TEXT, application), .check = volumes_name_check,
+     .help = "Name of an [application](../guides/calling-functions.md#applications), whose "
+             "functions may call each other. A deploy deletes those that have left the manifest."},
     {LIST("calls", TEXTS, calls, 0, MANIFEST_CALLS_MAX), .flags = KEY_FIELD_OPTIONAL,
      .expected = "a list of function names, such as [square, shop/resize]", .check = callee_check,
      .text_field = "calls",

@@ -111,6 +111,9 @@ const void *manifest_list_get(const struct manifest_key *k, const void *record, 
 /* limits.rate: starts a second, in billionths; 0: no limit. */
 uint64_t spec_rate_nano(const struct function_spec *spec);
 
+/* Whether invokers may create sandboxes of the function. */
+bool spec_admits_invokers(const struct function_spec *spec);
+
 /* Whether an environment variable's name says that its value belongs in a secret: DB_PASSWORD. */
 bool variable_sounds_secret(const char *name);
 

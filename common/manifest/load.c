@@ -97,6 +97,10 @@ static struct status text_load(const struct loader *l, const struct manifest_key
 {
     char stored[MANIFEST_REWRITE_BYTES];
     TRY(scalar_check(l, n, k->kind != MANIFEST_TEXT));
+    bool on; /* A switch whose default is yes is stored as a text. */
+    if (k->words != NULL && strcmp(k->words[0], "yes") == 0 && yamldoc_bool(n->text, &on)) {
+        return text_copy(l->arena, on ? "yes" : "no", out);
+    }
     if (k->rewrite != NULL) {
         TRY(blame(l, n, k->rewrite(n->text, stored, l->msg)));
     }
@@ -486,7 +490,7 @@ static struct status image_resolve(const struct loader *l, struct function_spec 
 /* Invokers will run any code there, so the author must have thought about the sandbox type. */
 static struct status sandbox_resolve(const struct loader *l, const struct function_spec *spec)
 {
-    if (spec->sandbox_max == 0 || !is_omitted(l, "isolation")) {
+    if (!spec_admits_invokers(spec) || !is_omitted(l, "isolation")) {
         return status_ok();
     }
     return yamldoc_blame(l->doc, "sandbox",

@@ -8,6 +8,7 @@
 #include "common/manifest/sizes.h"
 #include "common/manifest/volumes.h"
 #include "common/manifest/web.h"
+#include "proto/nested.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -345,10 +346,10 @@ static struct status python_rules(const struct manifest_checker *c, const struct
         return REFUSE(c, batches ? "batch" : "arguments",
                       "cannot be combined with web: a web function gets HTTP requests");
     }
-    if (batches && s->calls_count > 0) {
+    if (batches && s->calls_count > 0 && !nested_has_application(s)) {
         return REFUSE(c, "batch",
                       "cannot be combined with calls: a child belongs to one invocation, and a "
-                      "batch has several");
+                      "batch has several; with the key application, its calls have no parent");
     }
     if (batches && s->batch_max == 0) {
         return REFUSE(c, "batch.max", "is missing");

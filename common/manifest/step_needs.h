@@ -8,7 +8,8 @@
  *     disk_bytes           the least size of the disk, or STEP_DISK_*; 0 for a small copy
  *     memory_limit_bytes   the least memory limit
  *     egress               any entry asks for the builders' egress
- *     volumes              one entry, whose `cache` is the function that has the cache directories
+ *     volumes              `path` and `shared` of each shared volume, and at most one entry whose
+ *                          `cache` is the function that has the cache directories
  *     secrets, layers, isolation, data_class, gpu_*, and with a GPU `require`
  *
  * A dry run creates nothing. The detail of its reply is the owner that the sender should use.

@@ -24,7 +24,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .fields[SHAPE_IS_OBJECTS] = "servers security"},
 
     [SHAPE_FUNCTION] = {.name = "Function",
-        TEXTS = "name runtime revision health?",
+        TEXTS = "name runtime revision health? application?",
         NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
                   "serving",
         BOOLS = "public?"},

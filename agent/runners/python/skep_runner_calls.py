@@ -29,7 +29,7 @@ Failed = _kind("Failed", "FAILED", "The function failed.")
 Crashed = _kind("Crashed", "CRASHED", "The function's instance ended.", Failed)
 Timeout = _kind("Timeout", "TIMEOUT", "The invocation's time was up.")
 NotEnded = _kind("NotEnded", "TIMEOUT", "The wait for a result is over, and the invocation goes on.")
-Gone = _kind("Gone", "NOT_FOUND", "The invocation is not known, or this function has not spawned it.")
+Gone = _kind("Gone", "NOT_FOUND", "The invocation is not known, or this function may not read it.")
 Canceled = _kind("Canceled", "CANCELED", "The invocation, or the invocation that waits for it, was canceled.")
 Busy = _kind("Busy", "LIMIT", "A limit is reached, or waiting parents keep the child from starting.")
 Denied = _kind("Denied", "DENIED", "The manifest does not allow the call.")
@@ -252,6 +252,8 @@ def parent_of(made_in: object, spawns: bool = False) -> Parent | Instance:
     spawns: a worker thread or task may do that for the only invocation, whose retry must find the same children."""
     if base.PARTS.get("pid") != os.getpid():
         raise errors.Invalid("a process that a handler has started cannot call functions; use a thread, or a `server` function")
+    if "SKEP_BATCH" in os.environ:  # The end of one member must not cancel the calls of its whole batch.
+        return INSTANCE
     context, runner = context_now(), base.PARTS.get("runner")
     if context is not None and has_failed(context):
         raise errors.Canceled("the calling invocation was canceled or has failed")

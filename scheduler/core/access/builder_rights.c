@@ -1,6 +1,7 @@
 #include "scheduler/core/access/builder_rights.h"
 
 #include "proto/builders.h"
+#include "proto/nested.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -82,6 +83,11 @@ static bool action_is_needed(const struct core *c, const struct admin *a, const 
     if (strcmp(a->action, "invocation.cancel") == 0) {
         return status_is_ok(id_parse(a->name, INVOCATION_PREFIX, &id, NULL)) &&
                is_build_hold(c, id, space);
+    }
+    if (strcmp(a->action, "function.delete") == 0) { /* It has left its application. */
+        const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
+        return is_in(a->name, space) &&
+               (f == NULL || nested_has_application(&catalog_current(f)->spec));
     }
     return strcmp(a->action, BUILDER_ACTION) == 0 && is_installer(a->name, space);
 }

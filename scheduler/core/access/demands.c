@@ -1,7 +1,9 @@
 #include "scheduler/core/access/demands.h"
 
+#include "common/manifest/keys.h"
 #include "proto/builders.h"
 #include "proto/nested.h"
+#include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/gateways.h"
@@ -28,18 +30,23 @@ bool asker_has_somewhere(const struct asker *k, uint32_t rights)
            access_somewhere(k->user, rights, k->now_ms);
 }
 
-bool invocation_is_own(const struct core *c, const struct peer *p, const struct job *j)
+bool invocation_is_of(const struct core *c, const char *user, const struct job *j)
 {
-    if (j->child != NULL || strcmp(j->tenant->name, p->who.name.text) != 0) {
+    if (j->child != NULL || strcmp(j->tenant->name, user) != 0) {
         return false;
     }
-    const struct access_token *k = access_token_find(&c->catalog.access, p->who.name.text);
+    const struct access_token *k = access_token_find(&c->catalog.access, user);
     if (k != NULL && j->created_ms < k->since_ms) {
         return false;
     }
-    const struct access_user *u = access_user_find(&c->catalog.access, p->who.name.text);
+    const struct access_user *u = access_user_find(&c->catalog.access, user);
     return u == NULL || j->created_ms >= u->since_ms ||
            catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == NULL;
+}
+
+bool invocation_is_own(const struct core *c, const struct peer *p, const struct job *j)
+{
+    return invocation_is_of(c, p->who.name.text, j);
 }
 
 bool invocation_is_own_builder(const struct core *c, const struct peer *p, const struct job *j)
@@ -81,12 +88,16 @@ static void demand_builder(const struct asker *k, const char *name, struct reque
     r->object = name;
 }
 
-/* A step's layer can become part of whatever its owner deploys, and may contain its secrets. */
+/* A step's layer can become part of whatever its owner deploys, and may contain its secrets. Its
+ * cache belongs to its owner, but a shared volume belongs to the namespace. */
 static void demand_step(const struct function_spec *builder, struct request *r)
 {
     const struct access_scope owner = access_scope_of(builder->builds_for);
     const struct access_scope space = access_scope_namespace(&owner);
-    const bool shared = builder_named(builder->builds_for) != BUILDER_NONE;
+    bool shared = builder_named(builder->builds_for) != BUILDER_NONE;
+    for (size_t i = 0; i < builder->volumes_count; i++) {
+        shared = shared || volume_is_shared(&builder->volumes[i]);
+    }
     demand(r, MAY(FUNCTION_DEPLOY), shared ? &space : &owner);
     if (builder->secrets_count > 0) {
         demand(r, MAY(SECRET_WRITE), &space);
@@ -215,15 +226,18 @@ static void demand_revision(const struct asker *k, struct request *r,
         demand(r, MAY(FUNCTION_PUBLISH), &r->demands[0].scope);
     }
     /* The whole namespace shares caches and directories, and a custom host's cookies and origin. */
-    if (to->volumes_count > 0 || to->web_hosts_count > 0) {
+    if (to->volumes_count > 0 || to->web_hosts_count > 0 || nested_has_application(to)) {
         demand(r, MAY(FUNCTION_DEPLOY), &space);
+    }
+    if (nested_has_application(to)) { /* Any function of the namespace may join it later. */
+        demand(r, MAY(FUNCTION_CALL), &space);
     }
     demand_callees(k, to, r);
 }
 
 /* A command in a held instance can do whatever a deployed program could. So a hold, and each call
  * to it, needs what deploying the instance's revision needs, unless that revision and the current
- * one both have a `sandbox` section. */
+ * one both admit invokers. */
 static void demand_hold(const struct core *c, const struct asker *k, const struct message *m,
                         struct request *r)
 {
@@ -239,7 +253,7 @@ static void demand_hold(const struct core *c, const struct asker *k, const struc
     const struct catalog_revision *runs = i == NULL || strcmp(i->function->name, f->name) != 0
                                               ? current
                                               : catalog_revision_find(f, &i->side->id);
-    if (runs != NULL && runs->spec.sandbox_max != 0 && current->spec.sandbox_max != 0) {
+    if (runs != NULL && spec_admits_invokers(&runs->spec) && spec_admits_invokers(&current->spec)) {
         return;
     }
     const struct access_scope space = access_scope_namespace(&r->demands[0].scope);

@@ -26,7 +26,7 @@ static inline uint32_t rights_in(const struct asker *k, const struct access_scop
                : access_rights_usable(k->access, k->user, scope, k->now_ms) & ~k->withheld;
 }
 
-enum { DEMANDS_MAX = 9 };
+enum { DEMANDS_MAX = 10 };
 
 /* One of those rights, in the scope or anywhere. */
 struct demand {
@@ -54,6 +54,8 @@ bool asker_has_somewhere(const struct asker *k, uint32_t rights);
 /* The invocations of a revoked former holder of the name are not the user's own. Those of a
  * restored backup are, although the user has joined this cluster after they were spawned. */
 bool invocation_is_own(const struct core *c, const struct peer *p, const struct job *j);
+/* The same for a user or a token of that name. */
+bool invocation_is_of(const struct core *c, const char *user, const struct job *j);
 /* Whether it is the user's own hold of a builder, which has neither an input nor an output. */
 bool invocation_is_own_builder(const struct core *c, const struct peer *p, const struct job *j);
 /* Whether a redrive would give another user's input to code that the asker may have written to

@@ -3,6 +3,7 @@
 #include "common/manifest/web.h"
 #include "common/retention.h"
 #include "common/runner/item_kind.h"
+#include "proto/nested.h"
 #include "proto/token_refusal.h"
 #include "scheduler/core/access/access_alerts.h"
 #include "scheduler/core/access/access_notes.h"
@@ -153,8 +154,9 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
     if (p == NULL) {
         return false;
     }
-    if (p->who.role == ROLE_AGENT) {
-        return j->child != NULL; /* core_admit_nested has checked whose child it is. */
+    if (p->who.role == ROLE_AGENT) { /* core_admit_nested has checked whose job it is. */
+        const struct catalog_function *f = catalog_function_find(&c->catalog, j->function->name);
+        return j->child != NULL || (f != NULL && nested_has_application(&catalog_current(f)->spec));
     }
     if (invocation_is_own_builder(c, p, j)) {
         return true;

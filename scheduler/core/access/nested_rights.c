@@ -1,10 +1,13 @@
 #include "scheduler/core/access/nested_rights.h"
 
 #include "proto/nested.h"
+#include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/access_callers.h"
+#include "scheduler/state/jobs_family.h"
+#include "scheduler/state/releases.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
@@ -36,6 +39,26 @@ static struct status unnamed(const struct nested_right *r, struct errmsg *msg)
                        prefix, own && slash != NULL ? slash + 1 : r->callee);
 }
 
+/* f may be NULL. A function that joins the application through a release counts at once. */
+static bool is_member(const struct catalog_function *f, const struct function_spec *of)
+{
+    return f != NULL &&
+           (nested_share_application(&catalog_current(f)->spec, of) ||
+            (catalog_canary(f) != NULL && nested_share_application(&catalog_canary(f)->spec, of)));
+}
+
+/* The deployer of an application has rights in its whole namespace, and so may learn that a name
+ * there does not exist. */
+static bool is_member_or_absent(const struct core *c, const char *name,
+                                const struct function_spec *of)
+{
+    if (!nested_has_application(of)) {
+        return false;
+    }
+    const struct catalog_function *f = catalog_function_find(&c->catalog, name);
+    return f != NULL ? is_member(f, of) : same_namespace(name, of->name);
+}
+
 struct status nested_rights_reach(const struct core *c, struct nested_right *r, struct errmsg *msg)
 {
     const struct nested_request request = {.from = r->revision,
@@ -43,7 +66,8 @@ struct status nested_rights_reach(const struct core *c, struct nested_right *r, 
                                            .rights = r->rights,
                                            .enforced = gate_enforces(c),
                                            .at_ms = core_rights_ms(c, c->gate.now)};
-    if (!nested_names(&r->revision->spec, r->callee)) {
+    if (!nested_names(&r->revision->spec, r->callee) &&
+        !is_member_or_absent(c, r->callee, &r->revision->spec)) {
         return unnamed(r, msg);
     }
     const struct status s = same_namespace(r->function, r->callee)
@@ -82,4 +106,51 @@ struct status nested_rights_call(const struct core *c, const char *function,
                ? nested_rights_check(c, &r, msg)
                : status_fail(msg, STATUS_DENIED, "the calling revision of %s is no longer stored",
                              function);
+}
+
+/* ---- Jobs ---- */
+
+static bool was_in_deploy(const struct catalog_function *f, uint64_t deploy)
+{
+    const struct catalog_revision *r = f->revisions;
+    while (r != NULL && r->application != deploy) {
+        r = r->next;
+    }
+    return deploy != 0 && (r != NULL || f->application == deploy);
+}
+
+/* Earlier deploys count too, because a deploy commits its functions one by one. Nobody can join
+ * another user's deploy, whose ID covers that user's name. */
+static bool share_manifest(const struct catalog_function *a, const struct catalog_function *b)
+{
+    bool shared = was_in_deploy(b, a->application);
+    for (const struct catalog_revision *r = a->revisions; r != NULL && !shared; r = r->next) {
+        shared = was_in_deploy(b, r->application);
+    }
+    return shared;
+}
+
+/* Other users' outputs need payload.read, which a deployer may lack. */
+static bool is_deployers(const struct core *c, const struct catalog_revision *r,
+                         const struct job *j)
+{
+    const char *slash = strchr(r->by, '/'); /* ROLE/NAME */
+    return slash != NULL && j->function->hold == HOLD_NONE && invocation_is_of(c, slash + 1, j);
+}
+
+bool nested_rights_own_job(const struct core *c, const struct catalog_revision *r,
+                           const struct job *j)
+{
+    const struct catalog *k = &c->catalog;
+    if (j->child == NULL) {
+        return is_member(catalog_function_find(k, j->function->name), &r->spec) &&
+               is_deployers(c, r, j);
+    }
+    const char *name = j->child->family->function.text;
+    if (strcmp(name, r->spec.name) == 0 || is_member_or_absent(c, name, &r->spec)) {
+        return true;
+    }
+    const struct catalog_function *own = catalog_function_find(k, r->spec.name);
+    const struct catalog_function *spawner = catalog_function_find(k, name);
+    return own != NULL && spawner != NULL && share_manifest(own, spawner);
 }

@@ -1,5 +1,6 @@
 #include "scheduler/core/access/revision_rights.h"
 
+#include "common/manifest/keys.h"
 #include "common/manifest/web.h"
 #include "proto/nested.h"
 #include "proto/volumes.h"
@@ -90,13 +91,16 @@ const char *revision_gain(const struct function_spec *to, const struct function_
             return "another function in calls";
         }
     }
+    if (nested_has_application(to) && !nested_share_application(to, current)) {
+        return "another application";
+    }
     if ((revision_rights(to, current) & MAY(PLACEMENT_PRIORITY)) != 0) {
         return "a higher priority";
     }
     if (spec_is_public(to) && !spec_is_public(current)) {
         return "public access";
     }
-    if (to->sandbox_max != 0 && current->sandbox_max == 0) {
+    if (spec_admits_invokers(to) && !spec_admits_invokers(current)) {
         return "sandboxes for invokers";
     }
     if (gains_route(to, current)) {

@@ -119,6 +119,7 @@ static const struct catalog_revision *revision_derive(struct function_state *f,
     if (f->hold == HOLD_EXEC) {
         s->timeout_ms = HOLD_EXEC_CALL_MS;
         s->calls_count = 0;
+        s->application = "";
         s->snapshot = "";
     }
     return f->derived;

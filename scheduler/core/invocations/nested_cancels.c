@@ -1,5 +1,6 @@
 #include "scheduler/core/invocations/nested_cancels.h"
 
+#include "proto/nested.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/model/functions.h"
@@ -83,7 +84,7 @@ void nested_cancels_call(struct core *c, struct core_time now, uint64_t peer,
     }
     const struct catalog_revision *current =
         instance_is_live(i) ? i->side->revision : i->function->current;
-    const bool may_spawn = current != NULL && current->spec.calls_count > 0 &&
+    const bool may_spawn = current != NULL && nested_may_call(&current->spec) &&
                            HASH_COUNT(nested_get(c)->cancels) < CALLS_KEPT_MAX;
     if (may_spawn || job_family_find(&c->catalog.jobs, r->invocation) != NULL) {
         cancel_add(c, r->invocation, now.mono_us + CALL_KEPT_US);

@@ -157,8 +157,7 @@ static struct status own_check(const struct core *c, struct asker *k, struct id1
                                struct errmsg *msg)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, id);
-    if (j == NULL || j->child == NULL ||
-        strcmp(j->child->family->function.text, k->function) != 0) {
+    if (j == NULL || !nested_rights_own_job(c, k->revision, j)) {
         return jobs_unknown(id, msg);
     }
     struct nested_right r = right_of(k, j->function->name, MAY(INVOCATION_SPAWN));

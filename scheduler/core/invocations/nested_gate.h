@@ -1,10 +1,10 @@
 /* Authorizes what agents ask on behalf of running invocations (proto/nested.h):
  *
- *     the caller runs on that node -> its revision names the callee in `calls` -> depth and bounds
+ *     the caller runs on that node -> its revision may reach the callee -> depth and bounds
  *     -> calls.c, spawns.c or outcomes.c, as for a user
  *
- * The deployer's permissions were checked when the revision became current (gate.c). A function
- * sees only the invocations that it has spawned itself. */
+ * The deployer's permissions were checked when the revision became current (gate.c).
+ * nested_rights.h decides which callees and jobs a function reaches. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_NESTED_GATE_H
 #define SCHEDULER_CORE_INVOCATIONS_NESTED_GATE_H
 

@@ -226,7 +226,8 @@ static void callee_note(struct core *c, struct core_time now, const struct neste
                         struct inheritance from, struct function_state *callee)
 {
     struct instance *parent = nested_parent_instance(c, p);
-    from.recursive = headroom_applies(callee) && ancestors_include(c, p->key.invocation, callee);
+    from.recursive =
+        nested_may_call(&callee->current->spec) && ancestors_include(c, p->key.invocation, callee);
     if (callee->space != parent->function->space && from.priority > MANIFEST_PRIORITY_DEFAULT) {
         from.priority = MANIFEST_PRIORITY_DEFAULT;
     }

@@ -1,6 +1,7 @@
 /* Questions about functions: what was deployed, and what became of it. */
 #include "common/manifest/show.h"
 #include "common/manifest/web.h"
+#include "proto/nested.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/revision_rights.h"
@@ -31,6 +32,11 @@ static void function_row(const struct core *c, struct table *t, const struct cat
     put_number(t, "serving", soft == NULL ? 0 : function_serving(soft));
     if (r->spec.web) {
         put_bool(t, "public", spec_is_public(&r->spec));
+    }
+    if (nested_has_application(&r->spec)) {
+        const struct access_scope scope = access_scope_of(f->name);
+        put(t, "application", VALUE_TEXT,
+            gate_reads_code(c, &scope) ? r->spec.application : "(private)");
     }
     put_health(c, t, soft);
 }

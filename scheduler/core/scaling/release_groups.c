@@ -124,12 +124,18 @@ bool release_group_is_newcomer(const struct function_state *f)
             f->current->order > old->order);
 }
 
+static bool reaches(const struct function_spec *caller, const struct function_state *callee)
+{
+    return callee->current != NULL ? nested_reaches(caller, &callee->current->spec)
+                                   : nested_names(caller, callee->name);
+}
+
 static bool calls_new_code(const struct function_state *f)
 {
-    const struct function_state *callee =
-        f->current == NULL || f->current->spec.calls_count == 0 ? NULL : f->release_group->members;
-    while (callee != NULL &&
-           !(callee->runs_new_code && nested_names(&f->current->spec, callee->name))) {
+    const struct function_state *callee = f->current == NULL || !nested_may_call(&f->current->spec)
+                                              ? NULL
+                                              : f->release_group->members;
+    while (callee != NULL && !(callee->runs_new_code && reaches(&f->current->spec, callee))) {
         callee = callee->member_next;
     }
     return callee != NULL;
@@ -161,9 +167,10 @@ bool release_group_is_bystander(const struct function_state *f)
 
 static bool calls_member(const struct release_group *g, const struct catalog_revision *r)
 {
-    for (const struct function_state *f = r == NULL || r->spec.calls_count == 0 ? NULL : g->members;
+    for (const struct function_state *f = r == NULL || !nested_may_call(&r->spec) ? NULL
+                                                                                  : g->members;
          f != NULL; f = f->member_next) {
-        if (nested_names(&r->spec, f->name)) {
+        if (reaches(&r->spec, f)) {
             return true;
         }
     }

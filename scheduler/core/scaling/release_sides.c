@@ -1,5 +1,6 @@
 #include "scheduler/core/scaling/release_sides.h"
 
+#include "proto/nested.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -83,7 +84,7 @@ bool release_trees_differ(const struct core *c, const struct catalog_function *k
 {
     const struct function_state *f = function_state_find(c, k->name);
     return release_tags_differ(k, a, b) ||
-           (f != NULL && catalog_current(k)->spec.calls_count > 0 &&
+           (f != NULL && nested_may_call(&catalog_current(k)->spec) &&
             (a.canary && release_tag_decides(f, a)) != (b.canary && release_tag_decides(f, b)));
 }
 

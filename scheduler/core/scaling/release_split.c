@@ -3,6 +3,7 @@
  * turn would give the canary the same kind of request from a caller that repeats a pattern. */
 #include "scheduler/core/scaling/release_split.h"
 
+#include "proto/nested.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
@@ -63,7 +64,7 @@ static bool window_is_open(const struct function_state *f)
     }
     for (const struct function_state *each = g->members; each != NULL && each->canary != NULL;
          each = each->member_next) {
-        if (each != f && is_unproven_and_full(each) && f->current->spec.calls_count > 0) {
+        if (each != f && is_unproven_and_full(each) && nested_may_call(&f->current->spec)) {
             return false;
         }
     }

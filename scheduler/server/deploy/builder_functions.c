@@ -8,6 +8,7 @@
 #include "common/mem.h"
 #include "common/store/digest.h"
 #include "proto/builders.h"
+#include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/model/reserved_nodes.h"
@@ -42,7 +43,7 @@ struct builder_template {
     struct function_spec spec;
     struct digest chunk;
     const struct function_spec *needs; /* of a BUILDER_STEP; otherwise NULL */
-    struct volume_use cache;
+    struct volume_use volumes[VOLUMES_MAX];
     struct name cache_name;
     struct pair label;
     struct setting_egress egress;
@@ -135,6 +136,39 @@ static void step_sizes_fill(const struct core *c, uint64_t usual_bytes, struct b
     instance_sizes_apply_quotas(c, f);
 }
 
+static int by_path(const void *a, const void *b)
+{
+    return strcmp(((const struct volume_use *)a)->path, ((const struct volume_use *)b)->path);
+}
+
+/* The step sees the cache only through its mounts, so the cache's path just has to be unused. */
+static struct status step_volumes_fill(uint64_t cache_bytes, struct builder_template *t,
+                                       struct errmsg *msg)
+{
+    const struct function_spec *needs = t->needs;
+    if (needs->volumes_count > VOLUMES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "a step has at most %d volumes", VOLUMES_MAX);
+    }
+    for (size_t i = 0; i < needs->volumes_count; i++) {
+        const struct volume_use *v = &needs->volumes[i];
+        if (volume_is_shared(v)) {
+            t->volumes[i] = (struct volume_use){
+                .path = v->path, .cache = "", .directory = "", .shared = v->shared, .write = true};
+            continue;
+        }
+        t->cache_name = step_needs_cache(needs->builds_for, v->cache);
+        t->volumes[i] = (struct volume_use){.path = "/.skep-cache",
+                                            .cache = t->cache_name.text,
+                                            .directory = "",
+                                            .bytes = cache_bytes,
+                                            .exec = true};
+    }
+    qsort(t->volumes, needs->volumes_count, sizeof t->volumes[0], by_path);
+    t->spec.volumes = t->volumes;
+    t->spec.volumes_count = needs->volumes_count;
+    return status_ok();
+}
+
 static struct status step_fill(const struct server *s, struct builder_template *t,
                                struct errmsg *msg)
 {
@@ -170,16 +204,7 @@ static struct status step_fill(const struct server *s, struct builder_template *
     f->gpu_memory_bytes = needs->gpu_memory_bytes;
     f->gpu_share_millis = needs->gpu_share_millis;
     f->disk_bytes = sizes.disk_bytes;
-    if (needs->volumes_count > 0) {
-        t->cache_name = step_needs_cache(needs->builds_for, needs->volumes->cache);
-        t->cache = (struct volume_use){.path = "/cache",
-                                       .cache = t->cache_name.text,
-                                       .directory = "",
-                                       .bytes = sizes.disk_bytes / 2,
-                                       .exec = true};
-        f->volumes = &t->cache;
-        f->volumes_count = 1;
-    }
+    TRY(step_volumes_fill(sizes.disk_bytes / 2, t, msg));
     step_sizes_fill(s->core, sizes.memory_limit_bytes, t);
     return status_ok();
 }

@@ -140,6 +140,17 @@ class Steps(StepCase):
             self.build(self.app(name, f"RUN --mount=type=cache,target=/usr/cache printf {word} >> /usr/cache/all; cp /usr/cache/all /seen\n"))
             self.assertEqual(self.shell(name, "cat /seen; test ! -e /usr/cache"), seen)
 
+    def test_a_step_writes_to_a_shared_volume(self) -> None:
+        def app(volume: str) -> pathlib.Path:
+            step = f"{{run: 'echo {volume[0]} >> /cache/w; ls /cache > /seen', cache: [/var/kept], volumes: {{/cache: {volume}}}}}"
+            return self.app("fetch", "", f"volumes: {{/w: {{shared: {volume}}}}}\nbuild: {{steps: [{step}]}}\n")
+
+        self.assertEqual([len(self.build(app(volume))) for volume in ("weights", "weights", "words")], [1, 0, 1])
+        self.assertEqual(self.shell("fetch", "cat /w/w /seen; test ! -e /cache"), "w\nw")
+        narrow = self.laptop().log_in(self.web, self.token("narrow", "developer", "default/fetch"))
+        folder = self.app("fetch", "", "build: {steps: [{run: 'rm /v/w', volumes: {/v: words}}]}\n")
+        self.refused(DENIED, folder, says="function.deploy", laptop=narrow)
+
     def test_a_step_has_a_gpu_and_the_packages(self) -> None:
         more = "packages: {python: [top]}\nbuild: {steps: [{run: 'echo $SKEP_GPUS > /gpu; ls /opt/packages > /seen', gpu: yes}]}\n"
         self.build(self.app("rich", "COPY --chmod=755 python /bin/python3\n", more, python="#!/bin/sh\necho 3.11.2\n"))

@@ -182,6 +182,12 @@ class Authors(StepCase):
         self.assertNotEqual(process.wait(COMMAND_SECONDS), 0)
         self.assertEqual(self.cluster.rows("function", "show", "lab/own")[0]["revision"], revision)
 
+    def test_a_remote_deploy_deletes_what_has_left_its_application(self) -> None:
+        for name in "earlier", "renamed":
+            _, said = self.remote(self.project(name, "{}", more="application: moving\n"))
+        self.assertIn("earlier is deleted: it has left the application moving", said)
+        self.assertEqual([row["name"] for row in self.cluster.rows("function", "list") if "application" in row], ["renamed"])
+
     def test_an_interrupt_ends_the_builder_and_its_installer(self):
         process = self.build_waits(self.mac, self.project("slow", "{python: [top]}"))
         process.send_signal(signal.SIGINT)

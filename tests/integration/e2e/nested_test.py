@@ -2,6 +2,8 @@
 
 import json
 import os
+import pathlib
+import tempfile
 import unittest
 
 from cluster import HOLD, ClusterCase, run, wait_for
@@ -91,6 +93,25 @@ def handle(p):
     return skep.function("square").spawn(3).result()
 """
 
+APPLICATION = """
+import os, skep
+def double(n): return 2 * n
+def count(n): yield from range(n)
+def batched(inputs): return [skep.function("double").call(n) for n in inputs]
+def poll(job): return skep.invocation(job).result()
+def front(n):
+    double = skep.function("double")
+    return [os.getpid(), double.call(n), list(double.map([1, 2])), len(list(skep.function("count").stream(3))), skep.function("batched").call(n),
+            skep.function("poll").call(double.spawn(n).id), skep.function("shell").call(b"")]
+"""
+APPLICATION_MANIFEST = """
+application: shop
+resources: {cpu: 50m, memory: 96Mi}
+functions:
+  shell: {command: [sh, -c, 'curl -s --unix-socket $SKEP_API_SOCKET -H "Content-Type: application/json" -d 4 http://localhost/api/v1/functions/double/call']}
+  batched: {runtime: python, handler: "main.py:batched", batch: {max: 4}}
+"""
+
 EVERYTHING = {
     "background": [9, True, 16, 25],
     "call": 9, "threads": [n * n for n in range(8)], "map": [9, 1, 4], "large": [True, True], "failed": "Failed: ValueError: as asked",
@@ -169,6 +190,34 @@ class Nested(ClusterCase):
         code = "import skep\ndef handle(p):\n    return skep.function('again').call(p)\n"
         self.cluster.deploy_python("again", code, calls="[again]", scaling="{max: 1}", timeout="10m")
         self.fails(1, "call", "again", says=r"skep.Busy: deadlock: again cannot start.*scaling.max.*: again \(v-")
+
+    def test_an_application_calls_itself_and_loses_the_functions_that_leave(self) -> None:
+        folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
+        (folder / "main.py").write_text(APPLICATION)
+
+        def deploy(names: str, *options: str) -> str:
+            entries = (f'  {name}: {{runtime: python, handler: "main.py:{name}"}}\n' for name in names.split())
+            (folder / "skep.yaml").write_text(APPLICATION_MANIFEST + "".join(entries))
+            done = self.cluster.skep("deploy", folder, *options)
+            return (done.stdout + done.stderr).decode()
+
+        def members() -> set[str]:
+            return {row["name"] for row in self.cluster.rows("function", "list") if row.get("application") == "shop"}
+
+        deploy("double count poll front", "--at-once")
+        self.assertEqual(json.loads(self.cluster.call("front", "3")), [1, 6, [2, 4], 3, 6, 6, 8])
+        self.assertEqual(self.cluster.call("poll", json.dumps(self.spawn("double", 5))), b"10")
+        self.cluster.skep("spawn", "count", "--data", "1", "--delay", "1h")
+        self.assertIn("front would be deleted: it has left the application shop", deploy("double poll", "--plan"))
+        deploy("double poll", "--function", "poll", "--at-once")
+        self.assertLessEqual({"front", "count"}, members())
+        said = deploy("double poll", "--at-once")
+        self.assertIn("front is deleted", said)
+        self.assertRegex(said, "warning: count .*have not finished.*skep function delete count")
+        self.assertEqual(members(), {"shell", "batched", "double", "poll", "count"})
+        self.cluster.skep("cancel", "--function", "count")
+        for name in members():
+            self.cluster.skep("function", "delete", name, "--yes")
 
     def test_a_cancel_reaches_the_children_that_are_not_detached(self):
         self.deploy()

@@ -2,6 +2,7 @@
  * tests/integration/bad_input the errors. */
 #include "common/function/labels.h"
 #include "common/manifest/check.h"
+#include "common/manifest/keys.h"
 #include "common/manifest/load.h"
 #include "common/manifest/sizes.h"
 #include "common/mem.h"
@@ -477,6 +478,10 @@ static void only_a_sandbox_section_opens_a_function_to_invokers(void **state)
 {
     (void)state;
     assert_int_equal(parsed("name: f\ncommand: [f]\n").sandbox_max, 0);
+    const struct function_spec own =
+        parsed("name: f\ncommand: [f]\nsandbox: {max: 50, invokers: false}\n");
+    assert_int_equal(own.sandbox_max, 50);
+    assert_false(spec_admits_invokers(&own));
     assert_int_equal(parsed("name: f\ncommand: [f]\nisolation: cell\nsandbox: {}\n").sandbox_max,
                      10);
     const struct function_spec m =

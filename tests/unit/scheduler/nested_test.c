@@ -595,6 +595,162 @@ static void a_deploy_and_a_rollback_need_the_right_to_call(void **state)
     said(w, "function.call");
 }
 
+/* ---- Applications ---- */
+
+/* deploy: the ID that the functions of one manifest share. */
+static void deploy_with(struct world *w, const char *name, unsigned revision, uint64_t deploy)
+{
+    w->spec.name = name;
+    apply(w, (struct command){.type = COMMAND_DEPLOY,
+                              .command_deploy = {.spec = &w->spec,
+                                                 .revision = world_revision(revision),
+                                                 .application = deploy}});
+}
+
+/* Later deploys join the application of `child`, and have no `calls`. */
+static struct world *in_application(void **state)
+{
+    struct world *w = *state;
+    w->spec.calls_count = 0;
+    w->spec.application = "app";
+    deploy_with(w, "child", 12, 0);
+    return w;
+}
+
+static void an_application_admits_only_its_functions_in_its_namespace(void **state)
+{
+    struct world *w = in_application(state);
+    world_deploy(w, "shop/child", 13);
+    parents_run(w, 1);
+    w->spec.application = "other";
+    world_deploy(w, "stranger", 14);
+    CALL(1, "child");
+    said(w, "a1 start i2 child");
+    CALL(1, "stranger");
+    said(w, "DENIED");
+    CALL(1, "f");
+    said(w, "DENIED");
+    CALL(1, "shop/child");
+    said(w, "DENIED");
+    CALL(1, "shop/absent");
+    said(w, "DENIED");
+    CALL(1, "absent");
+    said(w, "NOT_FOUND no function is named absent");
+    world_deploy(w, "child", 15);
+    SPAWN(1, "child", "k");
+    said(w, "DENIED");
+}
+
+static void an_application_reserves_nothing_and_its_stuck_trees_end(void **state)
+{
+    struct world *w = in_application(state);
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    parents_run(w, 2);
+    CALL(1, "child");
+    CALL(2, "child");
+    world_run(w, DEADLOCK_MS);
+    said(w, "deadlock: child cannot start");
+}
+
+static void the_calls_of_a_batch_can_be_a_deadlock(void **state)
+{
+    struct world *w = in_application(state);
+    w->spec.memory_bytes = WORLD_MEMORY;
+    w->spec.batch_max = w->spec.concurrency = 2;
+    parents_run(w, 1);
+    user_spawn(w, 1, 2, &(struct spawn){.function = "parent"});
+    struct caller batch = {.instance = instance_n(w, 1)};
+    ask(w, AGENT,
+        (struct message){.type = MESSAGE_CALL,
+                         .call = {.function = "child", .caller = &batch, .caller_count = 1}});
+    world_run(w, DEADLOCK_MS);
+    said(w, "deadlock: child cannot start, since parents that wait for children hold the capacity "
+            "that it needs: parent (i-");
+}
+
+static void an_application_needs_rights_in_its_whole_namespace(void **state)
+{
+    struct world *w = *state;
+    const struct message deploy = {.type = MESSAGE_DEPLOY, .deploy = {.spec = &w->spec}};
+    apply(w, (struct command){
+                 .type = COMMAND_BINDING_PUT,
+                 .command_binding_put = {
+                     .user = "user2", .role = "developer", .scope = "default/f", .reason = ""}});
+    w->spec.name = "f";
+    assert_true(core_admit(w->core, w->now, 2, &deploy));
+    w->spec.application = "app";
+    ask(w, 2, deploy);
+    said(w, "function.deploy");
+    w->spec.name = "shop/f";
+    assert_true(core_admit(w->core, w->now, 2, &deploy));
+}
+
+/* Whether the invocation n may read the job. */
+static bool reads(struct world *w, unsigned n, unsigned job)
+{
+    return core_admit_nested(
+        w->core, w->now, AGENT,
+        &(struct message){.type = MESSAGE_OUTCOME_QUERY,
+                          .outcome_query = {.invocation = invocation_n(w, job), FROM(n)}});
+}
+
+/* The invocation n runs on the instance n. */
+static void runs(struct world *w, unsigned n, const char *function)
+{
+    user_spawn(w, 1, n, &(struct spawn){.function = function});
+    world_run(w, 1100);
+    agent_ready(w, 1, n);
+    said(w, "invoke");
+}
+
+static void the_functions_of_a_manifest_share_their_jobs_across_deploys(void **state)
+{
+    struct world *w = *state;
+    deploy_with(w, "submit", 10, 1);
+    deploy_with(w, "poll", 11, 1);
+    deploy_with(w, "stranger", 12, 3);
+    w->spec.calls_count = 0;
+    deploy_with(w, "idle", 13, 1);
+    runs(w, 1, "submit");
+    runs(w, 2, "poll");
+    runs(w, 3, "stranger");
+    runs(w, 4, "idle");
+    SPAWN(1, "child", "k");
+    assert_true(reads(w, 2, 5));
+    assert_false(reads(w, 3, 5));
+    assert_false(reads(w, 4, 5));
+    deploy_with(w, "submit", 14, 5);
+    assert_true(reads(w, 2, 5));
+    const struct message cancel = {
+        .type = MESSAGE_CHILD_CHANGE,
+        .child_change = {
+            .change = CHILD_CANCEL, .invocation = invocation_n(w, 5), .reason = "", FROM(2)}};
+    ask(w, AGENT, cancel);
+    assert_int_equal(state_of(w, 5), INVOCATION_CANCELED);
+}
+
+static void an_application_reads_its_own_jobs_and_those_of_its_deployer(void **state)
+{
+    struct world *w = in_application(state);
+    deploy_with(w, "submit", 10, 0);
+    deploy_with(w, "poll", 11, 0);
+    runs(w, 1, "submit");
+    runs(w, 2, "poll");
+    SPAWN(1, "child", "k");
+    user_spawn(w, 1, 4, &(struct spawn){.function = "child"});
+    user_spawn(w, 2, 5, &(struct spawn){.function = "child"});
+    user_spawn(w, 1, 6, &(struct spawn){.function = "f"});
+    assert_true(reads(w, 2, 3));
+    assert_true(reads(w, 2, 4));
+    assert_false(reads(w, 2, 5));
+    assert_false(reads(w, 2, 6));
+    AWAIT(2, 4);
+    not_said(w, "NOT_FOUND");
+    world_run(w, DEADLOCK_MS);
+    user_on_invocation(w, 8, "invocation.cancel", 4);
+    said(w, "a1 outcome 7 v4 canceled");
+}
+
 /* ---- Through a gateway ---- */
 
 enum { GATEWAY = 10 };
@@ -719,6 +875,13 @@ int main(void)
         TEST(a_new_leader_cancels_the_spawns_of_a_stopped_call),
         TEST(a_new_leader_takes_the_depth_of_a_call_from_its_agent),
         TEST(the_children_of_a_parent_are_bounded),
+        TEST(an_application_admits_only_its_functions_in_its_namespace),
+        TEST(an_application_reserves_nothing_and_its_stuck_trees_end),
+        TEST(the_calls_of_a_batch_can_be_a_deadlock),
+        TEST(the_functions_of_a_manifest_share_their_jobs_across_deploys),
+        TEST(an_application_reads_its_own_jobs_and_those_of_its_deployer),
+        cmocka_unit_test_setup_teardown(an_application_needs_rights_in_its_whole_namespace,
+                                        setup_enforced, world_teardown),
         cmocka_unit_test_setup_teardown(a_deploy_and_a_rollback_need_the_right_to_call,
                                         setup_enforced, world_teardown),
     };

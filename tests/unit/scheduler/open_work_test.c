@@ -577,6 +577,18 @@ static void an_invoker_loses_its_sandbox_with_the_sandbox_section(void **state)
     expect_end(w, &works[SANDBOX], "lacks function.deploy");
 }
 
+static void an_invoker_loses_its_sandbox_when_the_section_excludes_invokers(void **state)
+{
+    struct world *w = world_for(state, &works[SANDBOX], VERSION_LATEST);
+    grant(w, "kim", "invoker", "shop");
+    certificate_open(w, LONG_MS);
+    work_open(w, &works[SANDBOX]);
+    w->spec.sandbox_invokers = "no";
+    world_deploy(w, "shop/f", 2);
+    run(w, RIGHTS_END_MS);
+    expect_end(w, &works[SANDBOX], "lacks function.deploy");
+}
+
 static void a_cancel_that_the_log_refuses_is_repeated(void **state)
 {
     struct world *w = with_token(state, SHELL);
@@ -728,6 +740,7 @@ int main(void)
         TEST(a_new_token_with_the_same_hash_is_another_owner),
         TEST(a_waiting_hold_gets_no_instance_after_its_right),
         TEST(an_invoker_loses_its_sandbox_with_the_sandbox_section),
+        TEST(an_invoker_loses_its_sandbox_when_the_section_excludes_invokers),
         TEST(a_cancel_that_the_log_refuses_is_repeated),
         TEST(more_holds_than_one_batch_end_without_a_pause),
         TEST(requests_cannot_block_the_periodic_check),
