@@ -320,6 +320,23 @@ static void the_layers_of_a_deleted_function_were_used_until_then(void **state)
     assert_string_equal(stored(), "145");
 }
 
+static void unused_layers_stay_while_there_is_space(void **state)
+{
+    (void)state;
+    assert_int_equal(put_on((struct image_spec){.name = "packages.python", .space = "a"}, 2, 0),
+                     STATUS_OK);
+    step(3, BASE);
+    assert_int_equal(deploy_on(3), STATUS_OK);
+    ALICE_DOES(w, FUNCTION_DELETE, function_delete, .name = "a/g");
+    uploads_store(w->core, 60 * KIB, 100 * KIB);
+    for (int hours = 0; hours < 48; hours++) {
+        world_tick(w, 3600 * 1000);
+        uploads_collect(w->core, w->now);
+        world_commit(w);
+    }
+    assert_string_equal(stored(), "123");
+}
+
 static void one_namespaces_cache_yields_its_count_to_another(void **state)
 {
     (void)state;
@@ -707,6 +724,7 @@ int main(void)
         WITH(setup_stacks, the_quota_evicts_the_least_recently_used_leaf),
         WITH(setup_stacks, a_deployers_lookup_by_digest_counts_as_a_use),
         WITH(setup_stacks, the_layers_of_a_deleted_function_were_used_until_then),
+        WITH(setup_stacks, unused_layers_stay_while_there_is_space),
         WITH(setup_stacks, one_namespaces_cache_yields_its_count_to_another),
         WITH(setup_stacks, a_full_store_evicts_steps_but_no_saved_sandbox),
         WITH(setup_stacks, a_running_step_keeps_its_mounts_and_the_recent_stages),
