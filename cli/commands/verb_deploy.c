@@ -244,6 +244,27 @@ static int deploy(struct deployment *d, bool leaves_some)
     return code;
 }
 
+/* An older leader would ignore the lease, and deploy for good. */
+static bool lease_take(struct deployment *d, int *code)
+{
+    const struct options *o = &d->cli->options;
+    struct errmsg msg = {.text = ""};
+    struct name name;
+    if (o->lease == NULL) {
+        *code = o->lease_detached != 0 ? cli_usage("--lease-detached needs --lease") : *code;
+        return o->lease_detached == 0;
+    }
+    struct status s = name_parse("--lease", o->lease, strlen(o->lease), &name, &msg);
+    if (status_is_ok(s) && deployment_cluster_is_older(d, DEPLOYMENT_LEASE_VERSION)) {
+        s = status_fail(&msg, STATUS_UNSUPPORTED, "--lease needs cluster version %d",
+                        DEPLOYMENT_LEASE_VERSION);
+    }
+    *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
+    d->lease = o->lease;
+    d->lease_detached = o->lease_detached != 0;
+    return status_is_ok(s);
+}
+
 static int deploy_here(struct deployment *d)
 {
     const struct options *o = &d->cli->options;
@@ -257,7 +278,8 @@ static int deploy_here(struct deployment *d)
     if (d->functions_count > 1 && o->check_index >= 0) {
         return cli_usage("--check-index is about one function; choose it with --function");
     }
-    if (!deployment_each(d, release_plan_take, &code) || !deployment_connect(d, &code)) {
+    if (!deployment_each(d, release_plan_take, &code) || !deployment_connect(d, &code) ||
+        !lease_take(d, &code)) {
         return code;
     }
     const bool built = deployment_each(d, function_build, &code);

@@ -131,3 +131,30 @@ int verb_function_delete(struct cli *cli)
     int code = function_exists(cli, cli_first_arg(cli));
     return code != CLI_DONE ? code : cli_forward(cli);
 }
+
+/* The leader accepts an unknown lease, because programs renew theirs before the first deploy. */
+int verb_lease(struct cli *cli)
+{
+    int code = CLI_DONE;
+    struct client *c = cli_connect(cli, &code);
+    if (c == NULL) {
+        return code;
+    }
+    struct arena a = {0};
+    struct message answer;
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = cli->request->action, .name = cli->args[0]}};
+    if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code) &&
+        answer.type == MESSAGE_REPLY) {
+        const char *said = answer.reply.message;
+        struct pair fields[] = {{.key = "action", .value = m.admin.action},
+                                {.key = "name", .value = m.admin.name},
+                                {.key = "message", .value = said}};
+        code = said[0] != '\0'
+                   ? output_done(cli, fields, 3, "%s", said)
+                   : cli_fail(status_of(STATUS_NOT_FOUND), "no such lease; see skep function list");
+    }
+    arena_close(&a);
+    client_close(c);
+    return code;
+}

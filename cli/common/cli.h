@@ -56,6 +56,8 @@ struct options {
     char *build_env;
     char *saved, *save_as, *subdirectory;
     char *canary, *revision;
+    char *lease;
+    int lease_detached;
     char *certificate, *preview_port;
 };
 
@@ -300,6 +302,7 @@ int verb_exercise_stop(struct cli *cli);
 int verb_function_delete(struct cli *cli);
 int verb_function_rollback(struct cli *cli);
 int verb_function_restart(struct cli *cli);
+int verb_lease(struct cli *cli);
 int verb_release_promote(struct cli *cli);
 int verb_release_status(struct cli *cli);
 int verb_function_show(struct cli *cli);

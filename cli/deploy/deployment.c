@@ -655,6 +655,8 @@ static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, 
                    .application = d->application,
                    .functions = d->at + 1 == d->functions_count ? (uint32_t)d->functions_count : 0,
                    .staged = d->staged,
+                   .lease = d->lease,
+                   .lease_detached = d->lease_detached,
                    .inventory = bytes_of(d->code->inventory.data, d->code->inventory.size)}};
     bool sent = cli_upload(d->client, upload, &sending, &m, CLIENT_REQUEST_MS, &a, &answer, code);
     if (sent && answer.type == MESSAGE_REPLY && answer.reply.detail.size == DIGEST_BYTES) {

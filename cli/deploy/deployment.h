@@ -18,6 +18,7 @@
 #include "common/store/chunks.h"
 
 enum { DEPLOYMENT_LAYERS_MAX = 1 + LAYER_KINDS, DEPLOYMENT_VARIABLES_MAX = 64 };
+enum { DEPLOYMENT_LEASE_VERSION = 20 }; /* of the cluster */
 
 /* A layer, or a root image, that was built from the manifest's packages. */
 struct deployment_layer {
@@ -82,6 +83,8 @@ struct deployment {
     bool quiet;                /* the upload shows no progress */
     bool staged;               /* as in the message deploy, like the next: application.h */
     uint64_t application;
+    const char *lease; /* as in the message deploy, like the next; NULL: none */
+    bool lease_detached;
     struct records dropped; /* the functions that the deploy deletes: application.h */
     struct arena dropped_arena;
     struct buffer omitted; /* rules as in .skepignore */

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 enum {
-    WORDS_MAX = 16 + DEPLOYMENT_VARIABLES_MAX,
+    WORDS_MAX = 24 + DEPLOYMENT_VARIABLES_MAX,
     RUNS_MAX = 20,
     INSTANCE_WAIT_MS = 10 * 60 * 1000
 };
@@ -91,12 +91,13 @@ static void words_fill(struct remote *r)
     const struct pair texts[] = {{.key = "in", .value = o->in},
                                  {.key = "function", .value = o->function},
                                  {.key = "canary", .value = o->canary},
+                                 {.key = "lease", .value = o->lease},
                                  {.key = "output", .value = o->output}};
     const char *const flags[] = {
         o->plan != 0 ? "plan" : NULL,         o->locked != 0 ? "locked" : NULL,
         o->rebuild != 0 ? "rebuild" : NULL,   o->hold != 0 ? "hold" : NULL,
         o->no_trial != 0 ? "no-trial" : NULL, o->at_once != 0 ? "at-once" : NULL,
-        o->no_wait != 0 ? "no-wait" : NULL};
+        o->no_wait != 0 ? "no-wait" : NULL,   o->lease_detached != 0 ? "lease-detached" : NULL};
     r->count = 0;
     word_add(r, "deploy");
     word_add(r, ".");

@@ -385,7 +385,11 @@ void alert_check_jobs(struct core *c, struct core_time now, const struct job_fun
     if (jobs->dead == 0) {
         return;
     }
-    bool deleted = catalog_function_find(&c->catalog, jobs->name) == NULL;
+    const struct catalog_function *f = catalog_function_find(&c->catalog, jobs->name);
+    const bool deleted = f == NULL;
+    if (!deleted && f->lease.text[0] != '\0') { /* They go with the lease. */
+        return;
+    }
     const struct alert_found dead = {.kind = ALERT_DEAD_LETTERS,
                                      .object = jobs->name,
                                      .count = jobs->dead,

@@ -13,6 +13,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/cluster/clock_record.h"
+#include "scheduler/core/cluster/deploy_leases.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/cluster/quotes.h"
@@ -136,6 +137,7 @@ void core_free(struct core *c)
     conflicts_clear(c);
     access_notes_close(&c->access_notes);
     namespace_deletions_close(c);
+    deploy_leases_close(c);
     uploads_close(c);
     restore_close(&c->restore);
     catalog_close(&c->catalog);
@@ -442,6 +444,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         pool_rounds_applied(c, now, cmd);
         exercise_runs_applied(c, now, cmd);
         encryption_applied(c, cmd);
+        deploy_leases_applied(c, now, cmd);
         gateways_applied(c, now); /* before the reply to a deploy, whose URL must work then */
     }
     if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
@@ -497,6 +500,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
         snapshot_orders_forget_peer(c, 0);
         nested_waits_forget(c, 0, 0);
         nested_cancels_clear(c);
+        deploy_leases_role_lost(c);
         instances_clear(c);
         function_states_clear(c);
         usage_role_lost(c);
@@ -558,6 +562,7 @@ void core_tick(struct core *c, struct core_time now)
     gateway_routes_tick(c, now);
     uploads_tick(c, now);
     step_builders_tick(c, now);
+    deploy_leases_tick(c, now);
 }
 
 /* ---- Statistics and lookups ---- */

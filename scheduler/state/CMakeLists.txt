@@ -27,6 +27,7 @@ skep_library(scheduler_state
     findings.c
     function_changes.c
     values/attempt_records.c
+    values/deploy_lease.c
     values/function_spec.c
     image_quota.c
     image_uses.c

@@ -280,6 +280,18 @@ static bool is_current(const struct catalog *c, const char *function, const stru
     return f != NULL && digest_compare(&f->current, revision) == 0 && catalog_canary(f) == NULL;
 }
 
+static bool keeps_lease(const struct catalog *c, const struct command_deploy *m)
+{
+    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, m->spec->name);
+    return f != NULL && strcmp(f->lease.text, m->lease == NULL ? "" : m->lease) == 0;
+}
+
+static bool is_deleting(const struct catalog *c, const char *function)
+{
+    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, function);
+    return f != NULL && f->deleting;
+}
+
 static void with_steps(struct audit_record *t, const struct command_deploy *m)
 {
     char steps[RELEASE_STEPS_TEXT_BYTES];
@@ -394,9 +406,10 @@ static void tell_exercise(struct audit_record *t, const struct catalog *c,
 
 /* clang-format off */
 ROW(command_deploy, tell(t, "function.deploy", m->spec->name),
-    with(t, "revision", digest(t, &m->revision)), with_steps(t, m),
-    t->redundant = is_current(c, m->spec->name, &m->revision))
-ROW(command_function_delete, tell(t, "function.delete", m->name))
+    with(t, "revision", digest(t, &m->revision)), with_steps(t, m), with(t, "lease", m->lease),
+    t->redundant = is_current(c, m->spec->name, &m->revision) && keeps_lease(c, m))
+ROW(command_function_delete, tell(t, "function.delete", m->name), with(t, "lease", m->lease),
+    t->redundant = is_deleting(c, m->name))
 ROW(command_function_rollback, tell(t, "function.rollback", m->name),
     with(t, "revision", digest(t, &m->revision)),
     with_number(t, "other_functions", m->others_count),
@@ -521,8 +534,8 @@ ROW(command_access_used, NO_RECORD) /* The uses have records or counts of their 
 ROW(command_domain_put, tell(t, "domain.add", m->host), with_domain(t, c, m->host, m->space),
     with_number(t, "expires_ms", m->expires_ms))
 ROW(command_domain_delete, tell(t, "domain.remove", m->host), with_domain(t, c, m->host, ""))
-ROW(command_secret_put, tell(t, "secret.set", m->name))
-ROW(command_secret_delete, tell(t, "secret.delete", m->name))
+ROW(command_secret_put, tell(t, "secret.set", m->name), with(t, "lease", m->lease))
+ROW(command_secret_delete, tell(t, "secret.delete", m->name), with(t, "lease", m->lease))
 /* clang-format on */
 
 void audit_record_of(const struct catalog *c, const struct command *cmd, struct audit_record *out)

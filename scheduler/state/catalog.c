@@ -397,7 +397,7 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
 static const struct function_spec *spec_of(const struct catalog *c, const char *name)
 {
     const struct catalog_function *f = catalog_function_find(c, name);
-    return f == NULL ? NULL : &catalog_current(f)->spec;
+    return f == NULL || f->deleting ? NULL : &catalog_current(f)->spec;
 }
 
 /* An image may have been deleted since the leader resolved it. */

@@ -84,6 +84,9 @@ struct catalog_function {
     /* Instances that were started before the first time are replaced. Those that were started
      * before the second get no new invocations. 0: there was no restart. */
     uint64_t restarted_ms, restart_finished_ms;
+    struct name lease; /* values/deploy_lease.h; empty: the function is permanent */
+    bool lease_detached;
+    bool deleting; /* It is temporary, takes no spawns, and goes once few invocations are left. */
     UT_hash_handle hh;
 };
 

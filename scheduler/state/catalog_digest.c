@@ -110,6 +110,9 @@ uint64_t catalog_digest(const struct catalog *c)
         const uint64_t restart[] = {f->restarted_ms, f->restart_finished_ms};
         h = f->restarted_ms == 0 ? h : state_hash(h, restart, sizeof restart);
         h = f->application == 0 ? h : state_hash(h, &f->application, sizeof f->application);
+        if (f->lease.text[0] != '\0') {
+            h = hash_count(hash_count(hash_text(h, f->lease.text), f->lease_detached), f->deleting);
+        }
         h = f->release == NULL ? h : digest_state_release(h, &f->release->record);
         struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {

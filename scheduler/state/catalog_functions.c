@@ -11,6 +11,7 @@
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
+#include "scheduler/state/values/deploy_lease.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <inttypes.h>
@@ -144,6 +145,25 @@ struct status catalog_spec_usable(const struct catalog *c, const struct function
     return domains_check_routes(c, spec, msg);
 }
 
+/* A lease deletes all invocations of its functions, so it must not inherit any. */
+static struct status lease_check(const struct catalog *c, const struct catalog_function *f,
+                                 const struct command_deploy *d, struct errmsg *msg)
+{
+    const char *name = d->spec->name;
+    TRY(deploy_lease_check("function", name, f != NULL ? &f->lease : NULL, d->lease, msg));
+    if (f != NULL && f->deleting) {
+        return status_fail(msg, STATUS_CONFLICT, "function %s is being deleted; try again", name);
+    }
+    if (f == NULL && deploy_lease_of(d->lease).text[0] != '\0' &&
+        jobs_function_count(&c->jobs, name) > 0) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "results or dead letters of a deleted function %s are still stored, so "
+                           "that name cannot get a lease; choose another name",
+                           name);
+    }
+    return status_ok();
+}
+
 struct status catalog_deploy_check(const struct catalog *c, const struct command_deploy *d,
                                    struct errmsg *msg)
 {
@@ -172,6 +192,7 @@ struct status catalog_deploy_check(const struct catalog *c, const struct command
         catalog_current(f)->spec.builder != d->spec->builder) {
         return status_fail(msg, STATUS_CONFLICT, "the name %s is taken", f->name);
     }
+    TRY(lease_check(c, f, d, msg));
     TRY(catalog_spec_usable(c, d->spec, msg));
     TRY(releases_check(c, f, d, msg));
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
@@ -210,6 +231,8 @@ struct status catalog_apply_deploy(struct catalog *c, const struct command *cmd,
         HASH_ADD_STR(c->functions, name, f);
     }
     f->application = d->application != 0 ? d->application : f->application;
+    f->lease = deploy_lease_of(d->lease);
+    f->lease_detached = d->lease_detached;
     (is_release ? releases_begin : deploy_at_once)(c, f, cmd);
     releases_complete(c, d);
     return status_ok();
@@ -237,9 +260,16 @@ static struct status index_check(const struct catalog_function *f, uint64_t chec
 struct status catalog_apply_function_delete(struct catalog *c, const struct command *cmd,
                                             struct errmsg *msg)
 {
+    const struct command_function_delete *d = &cmd->command_function_delete;
     struct catalog_function *f;
-    TRY(function_or_fail(c, cmd->command_function_delete.name, &f, msg));
-    TRY(index_check(f, cmd->command_function_delete.check_index, msg));
+    TRY(function_or_fail(c, d->name, &f, msg));
+    TRY(index_check(f, d->check_index, msg));
+    TRY(deploy_lease_match(&f->lease, d->lease, msg));
+    if (f->lease.text[0] != '\0' &&
+        !jobs_function_discard(&c->jobs, c->time_ms, f->name, d->invocations)) {
+        f->deleting = true; /* The leader goes on with the next batch. */
+        return status_ok();
+    }
     const struct job_function *jobs = jobs_function_find(&c->jobs, f->name);
     if (jobs != NULL && jobs->queued > 0) {
         return status_fail(msg, STATUS_CONFLICT,

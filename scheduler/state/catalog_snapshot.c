@@ -12,6 +12,7 @@
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
+#include "scheduler/state/values/deploy_lease.h"
 #include "scheduler/state/vulns.h"
 
 #include <stdio.h>
@@ -35,6 +36,9 @@ static struct status export_function(struct catalog_function *f, struct arena *a
     out->application = f->application;
     out->restarted_ms = f->restarted_ms;
     out->restart_finished_ms = f->restart_finished_ms;
+    out->lease = f->lease.text;
+    out->lease_detached = f->lease_detached;
+    out->deleting = f->deleting;
     out->overrides = f->overrides.items;
     out->overrides_count = f->overrides.count;
     out->changes = f->changes == NULL ? NULL : f->changes->items;
@@ -165,6 +169,7 @@ static struct status import_function(struct catalog *c, const struct state_funct
 {
     struct name name;
     TRY(qname_parse("function name", from->name, strlen(from->name), &name, msg));
+    TRY(deploy_lease_check("function", from->name, NULL, from->lease, msg));
     struct catalog_function *f = mem_must(mem_zalloc(1, sizeof *f));
     memcpy(f->name, name.text, sizeof f->name);
     f->current = from->current;
@@ -174,6 +179,9 @@ static struct status import_function(struct catalog *c, const struct state_funct
     f->application = from->application;
     f->restarted_ms = from->restarted_ms;
     f->restart_finished_ms = from->restart_finished_ms;
+    f->lease = deploy_lease_of(from->lease);
+    f->lease_detached = from->lease_detached;
+    f->deleting = from->deleting;
     HASH_ADD_STR(c->functions, name, f);
     if (!status_is_ok(
             scale_overrides_put(&f->overrides, from->overrides, from->overrides_count, NULL))) {

@@ -283,6 +283,15 @@ struct bytes jobs_finished_list(const struct job_table *t, const char *space,
                                 uint64_t words[2 * JOB_EXPIRE_MAX]);
 /* Deletes the jobs of such a list. Skips those that are unfinished or in another namespace. */
 void jobs_purge_list(struct job_table *t, const char *space, struct bytes ids);
+/* Counts all jobs of the function, also its holds. */
+uint64_t jobs_function_count(const struct job_table *t, const char *function);
+/* As jobs_finished_list, for all jobs of one function. The unfinished jobs come first. */
+struct bytes jobs_function_list(const struct job_table *t, const char *function,
+                                uint64_t words[2 * JOB_EXPIRE_MAX]);
+/* Cancels and deletes the listed jobs of the function, and all others if at most JOB_EXPIRE_MAX are
+ * left then. Returns whether the function has no jobs any more. */
+bool jobs_function_discard(struct job_table *t, uint64_t time_ms, const char *function,
+                           struct bytes ids);
 /* The invocation and its key stay until their time is over, so a repeated spawn does not run it
  * again. A repeated release is OK. CONFLICT: the invocation is not DONE. */
 struct status jobs_release_output(struct job_table *t, const struct command_release *r,

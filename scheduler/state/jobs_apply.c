@@ -734,6 +734,12 @@ static struct job *listed_find(const struct job_table *t, struct bytes ids, size
     return jobs_find(t, (struct id128){be64toh(words[0]), be64toh(words[1])});
 }
 
+static void listed_put(uint64_t *words, size_t at, const struct job *j)
+{
+    words[2 * at] = htobe64(j->id.high);
+    words[2 * at + 1] = htobe64(j->id.low);
+}
+
 struct bytes jobs_finished_list(const struct job_table *t, const char *space,
                                 uint64_t words[2 * JOB_EXPIRE_MAX])
 {
@@ -745,8 +751,7 @@ struct bytes jobs_finished_list(const struct job_table *t, const char *space,
         for (size_t list = JOB_LIST_QUEUED + 1; list < JOB_LISTS; list++) {
             for (const struct job *j = f->lists[list]; j != NULL && count < JOB_EXPIRE_MAX;
                  j = j->list_next, count++) {
-                words[2 * count] = htobe64(j->id.high);
-                words[2 * count + 1] = htobe64(j->id.low);
+                listed_put(words, count, j);
             }
         }
     }
@@ -762,6 +767,71 @@ void jobs_purge_list(struct job_table *t, const char *space, struct bytes ids)
             job_free(t, j);
         }
     }
+}
+
+/* The function's next entry for holds; NULL: there is none. */
+static const struct job_function *holds_next(const struct job_function *f)
+{
+    const struct job_function *next = jobs_function_next(f);
+    return next != NULL && next->base != NULL ? next : NULL;
+}
+
+uint64_t jobs_function_count(const struct job_table *t, const char *function)
+{
+    uint64_t count = 0;
+    for (const struct job_function *f = jobs_function_find(t, function); f != NULL;
+         f = holds_next(f)) {
+        count += f->jobs;
+    }
+    return count;
+}
+
+/* Each list is taken from its end, so that no waiting job gets the slot of a deleted job. */
+struct bytes jobs_function_list(const struct job_table *t, const char *function,
+                                uint64_t words[2 * JOB_EXPIRE_MAX])
+{
+    size_t count = 0;
+    for (size_t list = 0; list < JOB_LISTS; list++) {
+        for (const struct job_function *f = jobs_function_find(t, function); f != NULL;
+             f = holds_next(f)) {
+            const struct job *first = f->lists[list];
+            for (const struct job *j = first != NULL ? first->list_prev : NULL;
+                 j != NULL && count < JOB_EXPIRE_MAX; j = j != first ? j->list_prev : NULL) {
+                listed_put(words, count++, j);
+            }
+        }
+    }
+    return bytes_of(words, count * sizeof(struct id128));
+}
+
+static void discard_listed(struct job_table *t, uint64_t time_ms, const char *function,
+                           struct bytes ids)
+{
+    for (size_t i = 0; i < listed_count(ids); i++) {
+        struct job *j = listed_find(t, ids, i);
+        if (j == NULL || strcmp(j->function->name, function) != 0) {
+            continue;
+        }
+        if (j->state == INVOCATION_QUEUED) {
+            struct change c = change_begin(t, j);
+            end(&c, time_ms, INVOCATION_CANCELED, STATUS_CANCELED,
+                "canceled: its temporary function has ended");
+        }
+        job_free(t, j);
+    }
+}
+
+/* Replicas order their lists differently, so they choose only when they can take all jobs. */
+bool jobs_function_discard(struct job_table *t, uint64_t time_ms, const char *function,
+                           struct bytes ids)
+{
+    uint64_t words[2 * JOB_EXPIRE_MAX];
+    discard_listed(t, time_ms, function, ids);
+    if (jobs_function_count(t, function) > JOB_EXPIRE_MAX) {
+        return false;
+    }
+    discard_listed(t, time_ms, function, jobs_function_list(t, function, words));
+    return true;
 }
 
 struct status jobs_release_output(struct job_table *t, const struct command_release *r,

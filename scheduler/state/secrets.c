@@ -5,6 +5,7 @@
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/deploy_lease.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -36,8 +37,8 @@ static void qualify(const char *function, const char *name, char out[QUALIFIED_B
     (void)snprintf(out, QUALIFIED_BYTES, "%s%s%s", plain ? "" : space.text, plain ? "" : "/", name);
 }
 
-const struct secret *secrets_find_for(const struct secret_table *t, const char *function,
-                                      const char *name)
+struct secret *secrets_find_for(const struct secret_table *t, const char *function,
+                                const char *name)
 {
     char qualified[QUALIFIED_BYTES];
     qualify(function, name, qualified);
@@ -356,6 +357,7 @@ struct status secrets_put(struct catalog *c, const struct command *cmd, struct e
     struct secret_table *t = &c->secrets;
     TRY(secret_check(put->name, put->value, msg));
     struct secret *s = find(t, put->name);
+    TRY(deploy_lease_check("secret", put->name, s != NULL ? &s->lease : NULL, put->lease, msg));
     struct drops drops = {.bytes = 0};
     TRY(s == NULL ? first_check(c, put, msg) : next_check(c, s, put->value, &drops, msg));
     const struct state_secret_version made = {
@@ -369,7 +371,9 @@ struct status secrets_put(struct catalog *c, const struct command *cmd, struct e
             version_drop(t, s, i);
         }
     }
-    version_add(t, s != NULL ? s : secret_new(t, put->name), &made);
+    s = s != NULL ? s : secret_new(t, put->name);
+    s->lease = deploy_lease_of(put->lease);
+    version_add(t, s, &made);
     if (msg != NULL) {
         (void)snprintf(msg->text, sizeof msg->text, "%" PRIu32, made.version);
     }
@@ -383,6 +387,7 @@ struct status secrets_delete(struct catalog *c, const struct command *cmd, struc
     if (s == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "no secret is named %.80s", name);
     }
+    TRY(deploy_lease_match(&s->lease, cmd->command_secret_delete.lease, msg));
     const char *function = uses_of(c, s).function;
     if (function != NULL) {
         return status_fail(msg, STATUS_CONFLICT,
@@ -415,8 +420,8 @@ struct status secrets_export(const struct secret_table *t, struct arena *a, stru
                                                   .time_ms = v->time_ms,
                                                   .by = v->by};
         }
-        out->secrets[out->secrets_count++] =
-            (struct state_secret){.name = s->name, .versions = to, .versions_count = s->count};
+        out->secrets[out->secrets_count++] = (struct state_secret){
+            .name = s->name, .versions = to, .versions_count = s->count, .lease = s->lease.text};
     }
     return status_ok();
 }
@@ -434,7 +439,9 @@ static struct status import_one(struct secret_table *t, const struct state_secre
         return status_fail(msg, STATUS_CORRUPT,
                            "secret %.80s is listed twice, or has wrong versions", from->name);
     }
+    TRY(deploy_lease_check("secret", from->name, NULL, from->lease, msg));
     struct secret *s = secret_new(t, from->name);
+    s->lease = deploy_lease_of(from->lease);
     for (size_t i = 0; i < count; i++) {
         version_add(t, s, &from->versions[i]);
     }
@@ -453,6 +460,7 @@ uint64_t secrets_digest(const struct secret_table *t, uint64_t h)
 {
     for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {
         h = state_hash(h, s->name, strlen(s->name) + 1);
+        h = s->lease.text[0] == '\0' ? h : state_hash(h, s->lease.text, strlen(s->lease.text));
         for (size_t i = 0; i < s->count; i++) {
             const struct secret_version *v = &s->versions[i];
             const uint64_t numbers[] = {v->number, v->size, v->index, v->time_ms};

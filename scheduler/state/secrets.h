@@ -37,6 +37,8 @@ struct secret {
     char name[NAME_BYTES_MAX + 1];                               /* qualified */
     struct secret_version versions[CATALOG_SECRET_VERSIONS_MAX]; /* the oldest first */
     size_t count;                                                /* 1 or more */
+    struct name lease; /* values/deploy_lease.h; empty: the secret is permanent */
+    bool in_use;       /* scratch, for the leader's in_use_secrets_mark */
     UT_hash_handle hh;
 };
 
@@ -50,8 +52,8 @@ void secrets_close(struct secret_table *t);
 /* Finds a secret by its qualified name; NULL when there is none. */
 const struct secret *secrets_find(const struct secret_table *t, const char *name);
 /* Finds the secret that a function means by a name of its manifest; NULL when there is none. */
-const struct secret *secrets_find_for(const struct secret_table *t, const char *function,
-                                      const char *name);
+struct secret *secrets_find_for(const struct secret_table *t, const char *function,
+                                const char *name);
 /* Finds a version; number 0: the newest. NULL when it is not kept. */
 const struct secret_version *secret_version_find(const struct secret *s, uint32_t number);
 /* Whether the function names the secret by this entry of its manifest. */

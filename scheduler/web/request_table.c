@@ -31,6 +31,8 @@ static const struct pair arguments[] = {
     {.key = "function.rollback", .value = "revision if_index application=true"},
     {.key = "function.scale", .value = "min max buffer for reset=true"},
     {.key = "function.restart", .value = ""},
+    {.key = "lease.renew", .value = ""},
+    {.key = "lease.end", .value = ""},
     {.key = "schedule.run", .value = "schedule"},
     {.key = "builder.prepare", .value = ""},
     {.key = "release.promote", .value = "revision step=true"},

@@ -24,10 +24,10 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .fields[SHAPE_IS_OBJECTS] = "servers security"},
 
     [SHAPE_FUNCTION] = {.name = "Function",
-        TEXTS = "name runtime revision health? application?",
+        TEXTS = "name runtime revision health? application? lease?",
         NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
-                  "serving",
-        BOOLS = "public?"},
+                  "serving ends_in_ms?",
+        BOOLS = "public? lease_detached?"},
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
                 "trial? trial_why? failed_instance? scale_overrides? url? restart? "

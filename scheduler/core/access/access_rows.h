@@ -23,7 +23,7 @@
  *     PROMOTE      at the function, with what a deploy of its canary needs
  *     BUILDER      anywhere in the namespace of the builder that the request names. Holds of a
  *                  builder, and the requests about one's own holds, need the same
- *     CACHE        in the namespace of the cache that the request names
+ *     NAMESPACE    in the namespace of the cache or lease that the request names
  *     SCALE        at the function; a raised priority takes placement.priority, too
  *     INVOCATION   at the function of the stored invocation
  *     OWN          the same; for who spawned it, invocation.spawn is enough
@@ -170,6 +170,8 @@
     A("function.rollback", FUNCTION_DEPLOY, ROLLBACK, APPLIED, COMMAND(make_function_rollback))    \
     A("function.scale", FUNCTION_DEPLOY, SCALE, APPLIED, COMMAND(make_function_scale))             \
     A("function.restart", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_restart))         \
+    A("lease.renew", FUNCTION_DEPLOY, NAMESPACE, NONE, CORE(deploy_leases_renew))                  \
+    A("lease.end", FUNCTION_DEPLOY, NAMESPACE, APPLIED, CORE(deploy_leases_end))                   \
     A("schedule.run", FUNCTION_DEPLOY, NAMED, NOTED, CORE(schedules_run))                          \
     A("builder.prepare", FUNCTION_DEPLOY, BUILDER, APPLIED, SERVER(builder_functions_prepare))     \
     A("release.promote", FUNCTION_DEPLOY, PROMOTE, APPLIED, COMMAND(make_release_promote))         \
@@ -177,7 +179,7 @@
     A("snapshot.delete", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_delete))              \
     A("snapshot.verify", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_verify))              \
     A("snapshot.renew", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_renew))                \
-    A("cache.delete", FUNCTION_DEPLOY, CACHE, NOTED, CORE(node_volumes_delete))                    \
+    A("cache.delete", FUNCTION_DEPLOY, NAMESPACE, NOTED, CORE(node_volumes_delete))                \
     A("invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_cancel))                    \
     A("sandbox.url", INVOCATION_CHANGE, OWN, NONE, CORE(sandbox_links_create))                     \
     A("sandbox.renew", INVOCATION_CHANGE, OWN, COUNTED, CORE(admin_sandbox_renew))                 \
@@ -296,7 +298,7 @@ enum access_object {
     OBJECT_SPEC,
     OBJECT_IMAGE,
     OBJECT_BUILDER,
-    OBJECT_CACHE,
+    OBJECT_NAMESPACE,
     OBJECT_DOMAIN,
     OBJECT_ROLLBACK,
     OBJECT_PROMOTE,

@@ -122,7 +122,7 @@ static bool demand_builder_hold(const struct core *c, const struct asker *k, con
     return true;
 }
 
-static void demand_cache(struct request *r, const char *name)
+static void demand_namespace(struct request *r, const char *name)
 {
     const struct access_scope named = access_scope_of(name);
     const struct access_scope space = access_scope_namespace(&named);
@@ -540,6 +540,9 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         demand_named(r, rights, m->deploy.spec->name);
         demand_revision(k, r, m->deploy.spec, NULL);
         demand_root(c, m->deploy.spec, r);
+        if (m->deploy.lease != NULL && m->deploy.lease[0] != '\0') {
+            demand_namespace(r, m->deploy.spec->name); /* The whole namespace shares its leases. */
+        }
         break;
     case OBJECT_IMAGE:
         demand_image(k, m, r);
@@ -547,8 +550,8 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
     case OBJECT_BUILDER:
         demand_builder(k, m->admin.name, r);
         break;
-    case OBJECT_CACHE:
-        demand_cache(r, m->admin.name);
+    case OBJECT_NAMESPACE:
+        demand_namespace(r, m->admin.name);
         break;
     case OBJECT_DOMAIN:
         demand_domain(c, k, &m->admin, r);

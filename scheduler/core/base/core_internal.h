@@ -89,6 +89,7 @@ struct core {
     struct activities *activities;        /* activity.h */
     struct namespace_deletion *deletions; /* that wait for instances and snapshots to end */
     struct uploads *uploads;              /* NULL until the chunk store's size is known */
+    struct deploy_leases *deploy_leases;  /* NULL until the leader first needs them */
     bool leader;
     uint64_t term;
     uint64_t confirmed_us; /* when it made its last proposal that was committed; 0: never */

@@ -157,6 +157,30 @@ struct in_use_by in_use_cache(const struct core *c, struct core_time now, const 
     return user_find(c, now, names_cache, name);
 }
 
+static void revision_secrets_mark(struct secret_table *t, const struct function_spec *spec)
+{
+    for (size_t k = 0; k < spec->secrets_count; k++) {
+        struct secret *s = secrets_find_for(t, spec->name, spec->secrets[k].name);
+        if (s != NULL) {
+            s->in_use = true;
+        }
+    }
+}
+
+void in_use_secrets_mark(struct core *c, struct core_time now)
+{
+    for (struct secret *s = c->catalog.secrets.secrets; s != NULL; s = s->hh.next) {
+        s->in_use = false;
+    }
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+            if (r->spec.secrets_count > 0 && in_use_revision(c, now, f, r) != IN_USE_NO) {
+                revision_secrets_mark(&c->catalog.secrets, &r->spec);
+            }
+        }
+    }
+}
+
 /* ---- Deletions ---- */
 
 static struct status unused_check(struct in_use_by by, const char *kind, const char *name,

@@ -44,6 +44,8 @@ struct bytes in_use_list(const struct core *c, struct core_time now, const char 
 struct in_use_by in_use_image(const struct core *c, struct core_time now,
                               const struct catalog_image *image);
 struct in_use_by in_use_cache(const struct core *c, struct core_time now, const char *name);
+/* Sets in_use of all secrets. */
+void in_use_secrets_mark(struct core *c, struct core_time now);
 /* The name includes the namespace. */
 bool spec_mounts_cache(const struct function_spec *spec, const char *name);
 

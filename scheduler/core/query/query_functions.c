@@ -5,6 +5,7 @@
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/revision_rights.h"
+#include "scheduler/core/cluster/deploy_leases.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/query/query_internal.h"
@@ -37,6 +38,11 @@ static void function_row(const struct core *c, struct table *t, const struct cat
         const struct access_scope scope = access_scope_of(f->name);
         put(t, "application", VALUE_TEXT,
             gate_reads_code(c, &scope) ? r->spec.application : "(private)");
+    }
+    if (f->lease.text[0] != '\0') {
+        put(t, "lease", VALUE_TEXT, f->lease.text);
+        put_bool(t, "lease_detached", f->lease_detached);
+        put_number(t, "ends_in_ms", deploy_leases_left_ms(c, t->now, f));
     }
     put_health(c, t, soft);
 }

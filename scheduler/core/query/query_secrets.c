@@ -76,6 +76,9 @@ static void version_row(struct table *t, const struct secret *s, const struct se
     put(t, "set_by", VALUE_TEXT, v->by);
     put_number(t, "functions", u == NULL ? 0 : u->count);
     put(t, "used_by", VALUE_TEXT, u == NULL ? "" : u->first);
+    if (s->lease.text[0] != '\0') {
+        put(t, "lease", VALUE_TEXT, s->lease.text);
+    }
 }
 
 /* All secrets, or the versions of the named secret. */

@@ -3,6 +3,7 @@
 #include "common/dates.h"
 #include "common/manifest/root.h"
 #include "scheduler/core/access/function_names.h"
+#include "scheduler/core/cluster/deploy_leases.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/attempts.h"
@@ -49,6 +50,23 @@ static void why_held(const struct core *c, const char *name, struct table *t)
         put(t, "subject", VALUE_TEXT, name[0] == '\0' ? "cluster" : name);
         put(t, "decision", VALUE_TEXT, text);
     }
+}
+
+static void why_temporary(const struct core *c, const char *name, struct table *t)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, name);
+    char text[REASON_BYTES_MAX];
+    if (f == NULL || f->lease.text[0] == '\0') {
+        return;
+    }
+    (void)snprintf(text, sizeof text,
+                   "temporary: it is deleted in %llu s, unless a client%s renews the lease %s",
+                   (unsigned long long)(deploy_leases_left_ms(c, t->now, f) / 1000),
+                   f->lease_detached ? " or unfinished work" : "", f->lease.text);
+    row_begin(t);
+    put_number(t, "time_ms", t->now.unix_ms);
+    put(t, "subject", VALUE_TEXT, name);
+    put(t, "decision", VALUE_TEXT, f->deleting ? "its invocations are being deleted" : text);
 }
 
 /* Of a function or an invocation whose namespace cannot store outputs, or that waits for a
@@ -524,6 +542,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_exercise(c, q->name, t);
         why_calls_fail(c, q->name, t);
         why_code_lost(c, q->name, t);
+        why_temporary(c, q->name, t);
     }
     if (all) {
         why_pool(c, q->name, t);

@@ -53,9 +53,10 @@ void secret_updates_put(struct core *c, struct core_time now, uint64_t peer,
         send_reply(c, peer, m->request, s.code, msg.text);
         return;
     }
-    const struct command cmd = {.type = COMMAND_SECRET_PUT,
-                                .by = from->by,
-                                .command_secret_put = {.name = put->name, .value = put->value}};
+    const struct command cmd = {
+        .type = COMMAND_SECRET_PUT,
+        .by = from->by,
+        .command_secret_put = {.name = put->name, .value = put->value, .lease = put->lease}};
     admin_submit(c, now, peer, m->request, &cmd);
 }
 

@@ -159,6 +159,8 @@ struct deploy_job {
     struct release_step steps[RELEASE_STEPS_MAX]; /* as in command_deploy, like the next two */
     size_t steps_count;
     bool hold, staged;
+    struct name lease;
+    bool lease_detached;
     uint64_t application;
     uint32_t functions;
     uint64_t deadline_us;

@@ -34,6 +34,7 @@
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/releases.h"
+#include "scheduler/state/values/deploy_lease.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <endian.h>
@@ -106,7 +107,9 @@ static struct command_deploy deploy_command(struct deploy_job *job)
                                    .hold = job->hold,
                                    .application = job->application,
                                    .functions = job->functions,
-                                   .staged = job->staged};
+                                   .staged = job->staged,
+                                   .lease = job->lease.text,
+                                   .lease_detached = job->lease_detached};
 }
 
 void deploys_submit(struct server *s, struct deploy_job *job)
@@ -326,6 +329,9 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     job->hold = job->spec.release_hold;
     spec_release_clear(&job->spec);
     TRY(application_take(s, from, job, deploy));
+    TRY(deploy_lease_check("function", job->spec.name, NULL, deploy->lease, msg));
+    job->lease = deploy_lease_of(deploy->lease);
+    job->lease_detached = deploy->lease_detached && job->lease.text[0] != '\0';
     if (core_cluster_version(s->core) < RATE_REST_VERSION && job->spec.rate_milli > 0) {
         job->spec.rate_rest = 0; /* Its schedulers count in thousandths of a second's work. */
     }

@@ -114,7 +114,7 @@ function traits(f) {
   const cpuLimit = f.cpu_limit_millis > f.cpu_millis ? `, up to ${f.cpu_limit_millis}m` : "";
   const memoryLimit = f.memory_limit_bytes > f.memory_bytes ? `, up to ${format.bytes(f.memory_limit_bytes)}` : "";
   return [`revision ${format.short(f.revision)}`, f.runtime, `${f.cpu_millis}m CPU${cpuLimit}`, format.bytes(f.memory_bytes) + memoryLimit,
-    `timeout ${format.duration(f.timeout_ms * 1000)}`, f.application && `application ${f.application}`,
+    `timeout ${format.duration(f.timeout_ms * 1000)}`, f.application && `application ${f.application}`, f.lease && `temporary (lease ${f.lease})`,
     f.scale_overrides && `scaling overridden: ${f.scale_overrides}`, restart, url]
     .filter(Boolean).map((trait, i) => [i > 0 && " · ", trait]);
 }

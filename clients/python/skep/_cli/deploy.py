@@ -16,11 +16,13 @@ from .. import _client as skep
 from . import api, archive, console, manifest
 
 TEXT_OPTIONS = {"in": "namespace to use if the manifest names none", "function": "deploy only this function of the manifest",
-                "check-index": "fail unless the function has this index; 0: unless it is new"}
+                "check-index": "fail unless the function has this index; 0: unless it is new",
+                "lease": "delete the functions 60 s after the last renewal of this lease"}
 FLAGS = {"plan": "print what would change and list the files, without deploying", "locked": "fail if a lock file of packages is missing or out of date",
          "rebuild": "install packages and run build steps without the cache", "hold": "make a canary release that waits for skep release promote",
          "no-trial": "start no instance only to see whether the revision starts", "no-wait": "return after the commit, without waiting for instances",
          "at-once": "like --no-trial with --no-wait; also ignore the key release",
+         "lease-detached": "with --lease: unfinished work also renews the lease",
          "remote": "accepted as by skep deploy; this command always builds in the cluster"}
 _CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
 _RESULT_FILE = "/tmp/result.json"
