@@ -17,18 +17,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The rest of a name is hexadecimal: its time in seconds, and a random number. */
 #define NAME_PREFIX VOLUME_COMMAND_PREFIX
 #define DIGITS "0123456789abcdef"
 
 enum {
-    TIME_BYTES = 8,
-    ID_BYTES = TIME_BYTES + 6,
+    TIME_BYTES = 8, /* of an ID */
     FIRST_CALL_MS = 30 * 1000,
     CALL_MS = 5 * 60 * 1000,
     TRIES_MAX = 5,
     PAUSE_MS = 1000,
-    ABANDONED_S = 24 * 3600,
+    RENEW_MS = 15 * 1000,
 };
 
 static volatile sig_atomic_t interrupted;
@@ -65,15 +63,13 @@ static struct status random_text(char *out, size_t size)
     return status_ok();
 }
 
-static struct status files_write(struct volume_tool *t, const char *folder, struct errmsg *msg)
+static struct status files_write(const struct volume_tool *t, const char *folder,
+                                 struct errmsg *msg)
 {
-    char id[ID_BYTES + 1], hex[DIGEST_STRING_BYTES], manifest[1024], path[PATH_MAX + 16];
+    char hex[DIGEST_STRING_BYTES], manifest[1024], path[PATH_MAX + 16];
     const struct volume_access *a = &t->access;
     const char *node = a->node;
     struct digest digest;
-    (void)snprintf(id, sizeof id, "%08x", (unsigned)(clock_unix_ms(clock_real()) / 1000));
-    TRY(random_text(id + TIME_BYTES, ID_BYTES - TIME_BYTES));
-    TRY(random_text(t->key, sizeof t->key - 1));
     TRY(digest_of(&(struct bytes){(const uint8_t *)t->key, strlen(t->key)}, 1, &digest));
     digest_format(&digest, hex);
     (void)snprintf(
@@ -83,7 +79,7 @@ static struct status files_write(struct volume_tool *t, const char *folder, stru
         "resources: {cpu: 500m, memory: 256Mi}\n"
         "scaling: {max: 1, idle: 30s}\n"
         "volumes: {/volumes%s%s: {shared: '%s', write: %s}}\n%s%.63s%s",
-        id, hex, a->command, a->deleted != NULL ? a->deleted : "", a->volume != NULL ? "/" : "",
+        t->id, hex, a->command, a->deleted != NULL ? a->deleted : "", a->volume != NULL ? "/" : "",
         a->volume != NULL ? a->volume : "", a->volume != NULL ? a->volume : SHARED_ALL,
         a->write ? "yes" : "no", node != NULL ? "placement: {require: {node: '" : "",
         node != NULL ? node : "", node != NULL ? "'}}\n" : "");
@@ -94,11 +90,14 @@ static struct status files_write(struct volume_tool *t, const char *folder, stru
                         msg);
 }
 
-static bool deploy(struct volume_tool *t, struct cli *cli, const char *folder, int *code)
+/* The lease has the function's name. */
+static bool folder_deploy(struct volume_tool *t, const char *folder, uint64_t check_index,
+                          int *code)
 {
     struct deployment d;
     struct errmsg why;
-    if (!deployment_open(&d, cli, folder, (struct deployment_choice){0}, code)) {
+    char lease[sizeof NAME_PREFIX + VOLUME_ID_BYTES];
+    if (!deployment_open(&d, t->cli, folder, (struct deployment_choice){0}, code)) {
         return false;
     }
     d.quiet = true;
@@ -106,13 +105,37 @@ static bool deploy(struct volume_tool *t, struct cli *cli, const char *folder, i
     if (sent && deployment_is_denied(&d, &why) && strstr(why.text, "gvisor") != NULL) {
         d.spec.isolation = "gvisor";
     }
-    sent = sent && deployment_send(&d, CHECK_INDEX_NEW, code);
+    (void)snprintf(lease, sizeof lease, NAME_PREFIX "%s", t->id);
+    t->has_lease = sent && !deployment_cluster_is_older(&d, DEPLOYMENT_LEASE_VERSION);
+    t->renewed_ms = clock_unix_ms(clock_real());
+    d.lease = t->has_lease ? lease : NULL;
+    d.lease_detached = t->has_lease;
+    sent = sent && deployment_send(&d, check_index, code);
     if (sent) {
         (void)snprintf(t->function.text, sizeof t->function.text, "%s", d.spec.name);
-        t->id = t->function.text + strlen(t->function.text) - ID_BYTES;
     }
     deployment_close(&d);
     return sent;
+}
+
+static bool deploy(struct volume_tool *t, uint64_t check_index, int *code)
+{
+    const char *tmp = getenv("TMPDIR");
+    struct errmsg msg = {.text = ""};
+    char folder[PATH_MAX];
+    (void)snprintf(folder, sizeof folder, "%s/" NAME_PREFIX "XXXXXX",
+                   tmp != NULL && tmp[0] == '/' ? tmp : "/tmp");
+    if (mkdtemp(folder) == NULL) {
+        *code = cli_fail(file_error(&msg, "create", folder), msg.text);
+        return false;
+    }
+    const struct status written = files_write(t, folder, &msg);
+    if (!status_is_ok(written)) {
+        *code = cli_fail(written, msg.text);
+    }
+    const bool deployed = status_is_ok(written) && folder_deploy(t, folder, check_index, code);
+    (void)beneath_remove(AT_FDCWD, folder);
+    return deployed;
 }
 
 static void function_delete(struct client *client, const char *name)
@@ -131,27 +154,35 @@ static void function_delete(struct client *client, const char *name)
     arena_close(&a);
 }
 
-/* A command that was killed has left its function. */
-static void abandoned_delete(const struct volume_tool *t)
+/* Without an answer, the call that follows reports the failure. */
+static bool lease_has_ended(const struct volume_tool *t)
 {
     struct arena a = {0};
-    struct records r = {.rows_count = 0};
+    struct message answer;
     struct errmsg ignored;
-    (void)!status_is_ok(cli_records_ask(t->client, "functions", "", &a, &r, &ignored));
-    for (const struct record *row = r.rows; row != NULL && row < r.rows + r.rows_count; row++) {
-        const char *name = record_value(row, "name");
-        const size_t head = (size_t)(t->id - t->function.text);
-        char time[TIME_BYTES + 1];
-        if (strlen(name) != head + ID_BYTES || strncmp(name, t->function.text, head) != 0 ||
-            strspn(name + head, DIGITS) != ID_BYTES || !record_is(row, "instances", "0")) {
-            continue;
-        }
-        (void)snprintf(time, sizeof time, "%.*s", TIME_BYTES, name + head);
-        if (strtoull(time, NULL, 16) + ABANDONED_S < clock_unix_ms(clock_real()) / 1000) {
-            function_delete(t->client, name);
-        }
-    }
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = "lease.renew", .name = t->function.text}};
+    const bool ended =
+        status_is_ok(client_ask(t->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored)) &&
+        answer.type == MESSAGE_REPLY && answer.reply.code == STATUS_OK &&
+        answer.reply.message[0] == '\0';
     arena_close(&a);
+    return ended;
+}
+
+/* A call in progress renews the lease, but a long wait for a pipe lets it end. The function keeps
+ * nothing between calls, so it is then deployed again. */
+static struct status lease_keep(struct volume_tool *t, struct errmsg *msg)
+{
+    const uint64_t now_ms = clock_unix_ms(clock_real());
+    int code = CLI_DONE;
+    if (!t->has_lease || now_ms - t->renewed_ms < RENEW_MS) {
+        return status_ok();
+    }
+    t->renewed_ms = now_ms;
+    return !lease_has_ended(t) || deploy(t, 0, &code)
+               ? status_ok()
+               : status_fail(msg, STATUS_FAILED, "cannot deploy %s again", t->function.text);
 }
 
 const char *volume_root_ask(struct client *client, struct arena *keep)
@@ -171,10 +202,7 @@ bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *cli
                       struct volume_access access, int *code)
 {
     const struct sigaction once = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
-    const char *tmp = getenv("TMPDIR");
-    struct errmsg msg = {.text = ""};
-    char folder[PATH_MAX];
-    *t = (struct volume_tool){.access = access, .client = client};
+    *t = (struct volume_tool){.access = access, .cli = cli, .client = client};
     const char *root = volume_root_ask(client, &t->arena);
     if (root != NULL && root[0] == '\0') {
         *code = cli_fail(status_of(STATUS_FAILED),
@@ -183,22 +211,15 @@ bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *cli
     }
     (void)sigaction(SIGINT, &once, NULL);
     (void)sigaction(SIGTERM, &once, NULL);
-    (void)snprintf(folder, sizeof folder, "%s/" NAME_PREFIX "XXXXXX",
-                   tmp != NULL && tmp[0] == '/' ? tmp : "/tmp");
-    if (mkdtemp(folder) == NULL) {
-        *code = cli_fail(file_error(&msg, "create", folder), msg.text);
+    /* Older commands delete the functions whose IDs begin with a past time in seconds. */
+    (void)snprintf(t->id, sizeof t->id, "%08x", (unsigned)(clock_unix_ms(clock_real()) / 1000));
+    struct status s = random_text(t->id + TIME_BYTES, VOLUME_ID_BYTES - TIME_BYTES);
+    s = status_is_ok(s) ? random_text(t->key, sizeof t->key - 1) : s;
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, "cannot get random bytes");
         return false;
     }
-    const struct status written = files_write(t, folder, &msg);
-    if (!status_is_ok(written)) {
-        *code = cli_fail(written, msg.text);
-    }
-    const bool deployed = status_is_ok(written) && deploy(t, cli, folder, code);
-    (void)beneath_remove(AT_FDCWD, folder);
-    if (deployed) {
-        abandoned_delete(t);
-    }
-    return deployed;
+    return deploy(t, CHECK_INDEX_NEW, code);
 }
 
 void volume_tool_close(struct volume_tool *t)
@@ -245,6 +266,7 @@ static struct status call(struct volume_tool *t, struct bytes payload, struct by
         .call = {.function = t->function.text, .payload = payload, .timeout_ms = timeout_ms}};
     struct status s = status_of(STATUS_UNKNOWN);
     struct message answer;
+    TRY(lease_keep(t, msg));
     for (unsigned tries = 0;
          tries < TRIES_MAX && (s.code == STATUS_UNKNOWN || s.code == STATUS_CRASHED); tries++) {
         const char *text, *leader;

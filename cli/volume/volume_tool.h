@@ -1,6 +1,6 @@
 /* The function that does the work of `skep volume` (programs/volume_tool.py). A command deploys it
- * under a random name, calls it, and deletes it. So only deployers of the whole namespace reach its
- * volumes, and files travel as ordinary payloads.
+ * under a random name and with a lease, calls it, and deletes it. So only deployers of the whole
+ * namespace reach its volumes, and files travel as ordinary payloads.
  *
  * Thread: one, blocking. Handles SIGINT and SIGTERM while a tool is open. */
 #ifndef CLI_VOLUME_VOLUME_TOOL_H
@@ -11,7 +11,7 @@
 
 #include <jansson.h>
 
-enum { VOLUME_PIECE_BYTES = 3 << 20, VOLUME_KEY_BYTES = 33 };
+enum { VOLUME_PIECE_BYTES = 3 << 20, VOLUME_KEY_BYTES = 33, VOLUME_ID_BYTES = 14 };
 
 /* What the function mounts, and why. The audit log records it, so a command asks only for what
  * it needs. The texts are borrowed until the tool is closed. */
@@ -25,11 +25,14 @@ struct volume_access {
 
 struct volume_tool {
     struct volume_access access;
-    struct client *client; /* borrowed */
-    struct name function;  /* empty: it is not deployed */
+    struct cli *cli; /* borrowed, like the next */
+    struct client *client;
+    struct name function; /* empty: it is not deployed */
     char key[VOLUME_KEY_BYTES];
-    const char *id; /* random; the end of the function's name */
+    char id[VOLUME_ID_BYTES + 1]; /* random; the end of the function's name */
     bool answered;
+    bool has_lease;      /* false before cluster version 20 */
+    uint64_t renewed_ms; /* Unix */
     struct arena arena;
     struct bytes data; /* that the last answer has brought; in the arena */
 };
