@@ -94,8 +94,12 @@ static bool left_behind_warn(const struct deployment *d)
 
 /* ---- What is deleted ---- */
 
+/* A temporary deploy deletes only within its lease, and a permanent deploy nothing temporary. */
 static bool is_dropped(const struct deployment *d, const struct record *row)
 {
+    if (!record_is(row, "lease", d->lease != NULL ? d->lease : "")) {
+        return false;
+    }
     const struct function_spec other = {.name = record_value(row, "name"),
                                         .application = record_value(row, "application")};
     size_t k = 0;

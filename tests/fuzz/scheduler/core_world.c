@@ -202,6 +202,11 @@ static struct status deploy_submit(struct core_world *w, struct function_spec *s
     CHECK(status_is_ok(spec_release_steps(spec, steps, &c.command_deploy.steps_count, NULL)));
     c.command_deploy.steps = steps;
     c.command_deploy.hold = spec->release_hold;
+    if (strcmp(spec->name, "h") == 0 &&
+        catalog_cluster_version(core_catalog(w->core)) == VERSION_LATEST) {
+        c.command_deploy.lease = spec->name;
+        c.command_deploy.lease_detached = spec->scale_min == 0;
+    }
     spec_release_clear(spec);
     w->encoded.size = 0;
     CHECK(status_is_ok(function_spec_encode(spec, &w->encoded)));
@@ -564,7 +569,9 @@ static void step_admin(struct core_world *w, uint8_t a, uint8_t b)
                    {"setting.set", "value", "1"},
                    {"setting.set", "value", ""},
                    /* Seeds name rows by number: add new ones last. */
-                   {"function.restart", "", ""}};
+                   {"function.restart", "", ""},
+                   {"lease.renew", "", ""},
+                   {"lease.end", "", ""}};
     static const char *const settings[] = {"tenant.u1.running",      "tenant.u1.rate",
                                            "tenant.u2.queued",       "tenant.default.weight",
                                            "isolation.interval",     "namespace.default.cpu",
