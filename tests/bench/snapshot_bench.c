@@ -24,7 +24,7 @@ enum {
     INSTANCES_DEFAULT = 20,
     INSTANCES_MAX = 100,
     ANSWER_BYTES = 8192,
-    REHEARSALS = 10, /* REHEARSALS of skep_runner.py */
+    REHEARSALS = 10, /* REHEARSALS of _runner/snapshot.py */
     WORK_ROUNDS = 10,
 };
 

@@ -24,9 +24,8 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_FUZZ AND NOT SKEP_COVERAGE)
 endif()
 
 configure_file(skep_node_random.cjs ${SKEP_RUNNERS_FOLDER}/skep_node_random.cjs COPYONLY)
-configure_file(${CMAKE_SOURCE_DIR}/clients/python/skep/_client.py ${SKEP_RUNNERS_FOLDER}/clients/skep.py COPYONLY)
 configure_file(${CMAKE_SOURCE_DIR}/clients/node/skep.mjs ${SKEP_RUNNERS_FOLDER}/clients/skep.mjs COPYONLY)
 
 install(TARGETS skep-server-runner RUNTIME DESTINATION lib/skep/runners)
 install(FILES skep_node_random.cjs DESTINATION lib/skep/runners)
-install(FILES ${SKEP_RUNNERS_FOLDER}/clients/skep.py ${SKEP_RUNNERS_FOLDER}/clients/skep.mjs DESTINATION lib/skep/runners/clients)
+install(FILES ${CMAKE_SOURCE_DIR}/clients/node/skep.mjs DESTINATION lib/skep/runners/clients)

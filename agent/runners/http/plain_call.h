@@ -1,6 +1,6 @@
 /* A call, spawn or schedule of a server: the input becomes the body of `POST /`, or without input
  * `GET /`. The body of a 2xx response is the output, and any other status fails the invocation.
- * agent/runners/python/skep_runner_web.py does the same for WSGI and ASGI.
+ * clients/python/skep/_runner/web_http.py does the same for WSGI and ASGI.
  *
  * Thread: any; no shared state. */
 #ifndef AGENT_RUNNERS_HTTP_PLAIN_CALL_H

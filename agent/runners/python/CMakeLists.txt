@@ -1,17 +1,17 @@
 # Copied at build time, so that a build tree has the folder an agent mounts.
-set(files skep_runner.py skep_runner_calls.py skep_runner_parts.py skep_runner_snapshot.py skep_runner_streams.py
-  skep_runner_large.py skep_runner_handlers.py skep_runner_values.py skep_runner_web.py skep_runner_asgi.py)
+# `clients` is a link to clients/python. Servers have that directory on PYTHONPATH.
+file(GLOB modules CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} clients/skep/_runner/*.py)
+set(files skep_runner.py clients/skep/__init__.py clients/skep/_client.py ${modules})
 set(copies)
 foreach(file ${files})
   add_custom_command(OUTPUT ${SKEP_RUNNERS_FOLDER}/${file}
-    COMMAND ${CMAKE_COMMAND} -E make_directory ${SKEP_RUNNERS_FOLDER}
     COMMAND ${CMAKE_COMMAND} -E copy ${CMAKE_CURRENT_SOURCE_DIR}/${file} ${SKEP_RUNNERS_FOLDER}/${file}
     DEPENDS ${file})
   list(APPEND copies ${SKEP_RUNNERS_FOLDER}/${file})
+  get_filename_component(directory ${file} DIRECTORY)
+  install(FILES ${file} DESTINATION lib/skep/runners/${directory})
 endforeach()
 add_custom_target(skep_runner_python ALL DEPENDS ${copies})
-
-install(FILES ${files} DESTINATION lib/skep/runners)
 
 configure_file(sitecustomize.py ${SKEP_RUNNERS_FOLDER}/site/sitecustomize.py COPYONLY)
 configure_file(skep_site.py ${SKEP_RUNNERS_FOLDER}/site/skep_site.py COPYONLY)

@@ -10,15 +10,17 @@
 #include "common/seal/seal.h"
 #include "common/store/chunks.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { SHORT_HEX = 12, PATH_BYTES = 4096 };
+enum { SHORT_HEX = 12, PATH_BYTES = 4096, MODULES_MAX = 64, MODULE_PATH_BYTES = 64 + NAME_MAX };
 
 static void digest_short(const struct digest *digest, char out[SHORT_HEX + 1])
 {
@@ -56,27 +58,49 @@ static struct status files_sum(const char *folder, const char *const *names,
     return s;
 }
 
+#define MODULES "clients/skep/_runner"
+
+static int is_module(const struct dirent *entry)
+{
+    const char *end = strrchr(entry->d_name, '.');
+    return end != NULL && strcmp(end, ".py") == 0;
+}
+
+/* The same for the files that the Python runner reads at its start. */
+static struct status python_sum(const char *runners, char out[SHORT_HEX + 1], struct errmsg *msg)
+{
+    char path[PATH_BYTES];
+    char modules[MODULES_MAX][MODULE_PATH_BYTES];
+    const char *names[MODULES_MAX + 3] = {"skep_runner.py", "clients/skep/__init__.py"};
+    struct dirent **entries;
+    (void)snprintf(path, sizeof path, "%s/" MODULES, runners);
+    const int count = scandir(path, &entries, is_module, alphasort);
+    if (count < 0) {
+        return file_error(msg, "read", path);
+    }
+    for (int i = 0; i < count; i++) {
+        if (i < MODULES_MAX) {
+            (void)snprintf(modules[i], sizeof modules[i], MODULES "/%s", entries[i]->d_name);
+            names[i + 2] = modules[i];
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return count <= MODULES_MAX
+               ? files_sum(runners, names, out, msg)
+               : status_fail(msg, STATUS_LIMIT, MODULES ": more than %d modules", MODULES_MAX);
+}
+
 struct status snapshot_node_look(const char *runners, const char *root, struct snapshot_key *key,
                                  struct errmsg *msg)
 {
-    static const char *const python_files[] = {"skep_runner.py",
-                                               "skep_runner_parts.py",
-                                               "skep_runner_snapshot.py",
-                                               "skep_runner_values.py",
-                                               "skep_runner_calls.py",
-                                               "skep_runner_streams.py",
-                                               "skep_runner_web.py",
-                                               "skep_runner_asgi.py",
-                                               "skep_runner_handlers.py",
-                                               "skep_runner_large.py",
-                                               NULL};
     static const char *const restorer_files[] = {"skep-restore", "skep-server-runner",
                                                  "skep_node_random.cjs", NULL};
     char python[SHORT_HEX + 1];
     char restorer[SHORT_HEX + 1];
     char programs[SHORT_HEX + 1];
     struct digest sum;
-    TRY(files_sum(runners, python_files, python, msg));
+    TRY(python_sum(runners, python, msg));
     TRY(files_sum(runners, restorer_files, restorer, msg));
     TRY(programs_sum(root, PROGRAMS_FILES_MAX, &sum, msg));
     digest_short(&sum, programs);

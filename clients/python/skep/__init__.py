@@ -16,11 +16,24 @@ import importlib.util
 TYPE_CHECKING = False  # Importing typing would slow the start.
 
 __all__ = [  # noqa: F405
-    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Held",
-    "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Sandbox", "SandboxInfo", "Saved", "Stream", "Timeout", "Unknown",
-    "Unreachable", "attach", "function", "invocation",
+    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Context", "Crashed", "Denied", "Error", "Failed", "File", "Final", "Function",
+    "Gone", "Held", "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Response", "Sandbox", "SandboxInfo", "Saved", "Stream",
+    "Timeout", "Unknown", "Unreachable", "attach", "function", "invocation",
 ]
 _TYPE_ALIASES = ("Command", "Duration", "Output", "Trace")
+_RUNNER_NAMES = {
+    "api": "AsyncMap Function Invocation Map Progress function invocation",
+    "base": "Final",
+    "errors": "Busy Canceled Crashed Denied Error Failed Gone Invalid NotEnded Timeout Unknown Unreachable",
+    "files": "File Response",
+    "handler": "Context",
+    "items": "AsyncStream Stream",
+}
+_IN_RUNNER = getattr(globals()["__spec__"], "loader_state", None) == "runner"  # set by _runner/imports.py
+_HOMES = dict.fromkeys([*__all__, *_TYPE_ALIASES, "__version__"], "skep._client")
+if _IN_RUNNER:
+    _HOMES.update({name: f"skep_runner.{module}" for module, names in _RUNNER_NAMES.items() for name in names.split()})
+    globals()["__all__"] = [name for name in __all__ if _HOMES[name] != "skep._client"]  # The client takes long to load.
 _CONSTRUCTORS = {"Function": ("from_name", "lookup"), "Sandbox": ("create", "from_id")}
 
 
@@ -39,15 +52,15 @@ def _has_module(name: str) -> bool:
 
 
 def _find(name: str) -> object:
-    if name in __all__ or name in _TYPE_ALIASES or name == "__version__":
-        found = getattr(importlib.import_module("skep._client"), name)
+    if name in _HOMES and not (name == "Sandbox" and _IN_RUNNER and _has_module("app")):
+        found = getattr(importlib.import_module(_HOMES[name]), name)
         for method in _CONSTRUCTORS.get(name, ()):
             setattr(found, method, _Constructor(name, method))
     elif not name.startswith("__") and _has_module(name):
         found = importlib.import_module(f"skep.{name}")
     elif not name.startswith("_") and _has_module("app"):
         found = getattr(importlib.import_module("skep.app"), name)
-    elif name.startswith("_") and not name.startswith("__"):
+    elif name.startswith("_") and not name.startswith("__") and not _IN_RUNNER:
         return getattr(importlib.import_module("skep._client"), name)  # It may be a variable, so it is not kept.
     else:
         raise AttributeError(f"module 'skep' has no attribute {name!r}")

@@ -48,9 +48,9 @@ if TYPE_CHECKING:
 
 __version__ = "0.2.0"
 __all__ = [
-    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Held",
-    "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Sandbox", "SandboxInfo", "Saved", "Stream", "Timeout", "Unknown",
-    "Unreachable", "attach", "function", "invocation",
+    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Context", "Crashed", "Denied", "Error", "Failed", "File", "Final", "Function",
+    "Gone", "Held", "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Response", "Sandbox", "SandboxInfo", "Saved", "Stream",
+    "Timeout", "Unknown", "Unreachable", "attach", "function", "invocation",
 ]
 
 Duration = Union[float, str, datetime.timedelta]  # seconds, or a string such as "1h30m"
@@ -196,6 +196,9 @@ for _class in (Error, *Error.__subclasses__(), Crashed, Final):
 # In a function this module hides the runner's `skep`, and the runner knows only its own class.
 if getattr(getattr(sys.modules.get("__main__"), "Final", None), "__module__", None) == "skep":
     globals()["Final"] = sys.modules["__main__"].Final
+# In a function, `except skep.Failed` must catch the errors of nested calls and of a Client.
+if __name__ == "skep._client" and sys.modules["skep"]._IN_RUNNER:
+    globals().update({name: getattr(sys.modules["skep"], name) for name in sys.modules["skep"]._RUNNER_NAMES["errors"].split()})
 
 _OF_WORK: dict[str, type[Error]] = {"FAILED": Failed, "CRASHED": Crashed, "TIMEOUT": Timeout, "CANCELED": Canceled}
 _OF_REQUEST: dict[str, type[Error]] = {
@@ -233,6 +236,41 @@ def _in_doubt(error: Error) -> Error:
     doubt = Unknown(f"an answer was lost, and then: {error}")
     doubt.__cause__ = error
     return doubt
+
+
+# ---- For handlers, so that type checkers and unit tests need no runner ----
+
+
+class Context(Protocol):
+    """The second parameter of a handler; see docs/reference/runtime-environment.md."""
+
+    attempt: int | None
+    deadline: float | None
+    invocation_id: str | None
+    remaining_ms: int | None
+    canceled: bool
+    trace: dict[str, str]
+    queue_us: int | None
+    cold: bool | None
+    http: Any
+
+
+class Response:
+    """The result of a web function's handler, with a status and headers."""
+
+    is_skep_response = True  # for the runner
+
+    def __init__(self, body: object = None, status: int = 200, headers: Mapping[str, object] | Iterable[tuple[str, object]] = ()) -> None:
+        self.body, self.status = body, status
+        self.headers = list(headers.items() if isinstance(headers, Mapping) else headers)
+
+
+def File(path: str | os.PathLike[str], *, delete: bool = False) -> IO[bytes]:
+    """The content of the file at `path`, as a handler's result. With `delete`, the file's space is freed once it is sent."""
+    file = open(path, "rb")
+    if delete:
+        os.unlink(path)
+    return file
 
 
 # ---- Values ----

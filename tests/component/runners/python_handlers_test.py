@@ -2,6 +2,8 @@
 
 import json
 import os
+import re
+import shutil
 import socket
 import struct
 import subprocess
@@ -39,6 +41,8 @@ HELD = {"plain": "def h(xs):\n    hold(xs)\n    return xs", "async": "async def 
 
 
 class RunnerCase(unittest.TestCase):
+    runner = RUNNER
+
     def launch(self, code, handler="h", **environ):
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
@@ -48,7 +52,7 @@ class RunnerCase(unittest.TestCase):
         self.log, self.begun = tempfile.TemporaryFile(), []
         with channel, gate:
             self.process = subprocess.Popen(
-                ["sh", "-c", 'exec "$@" 3<&0 </dev/null', "sh", os.environ.get("SKEP_TEST_PYTHON", sys.executable), "-I", "-B", RUNNER,
+                ["sh", "-c", 'exec "$@" 3<&0 </dev/null', "sh", os.environ.get("SKEP_TEST_PYTHON", sys.executable), "-I", "-B", self.runner,
                  folder.name, f"m.py:{handler}"],
                 stdin=channel, stderr=self.log, pass_fds=[gate.fileno()], env={**environ, "GATE": str(gate.fileno())})
         for end in (self.log.close, self.channel.close, self.gate.close, self.process.wait, self.process.kill):
@@ -649,6 +653,52 @@ async def app(scope, receive, send):
                 while (frame := self.receive())[0] != RESULT:
                     pass
                 self.assertEqual(frame[1:3], (CANCELED, 1))
+
+
+class Package(RunnerCase):
+    """What `import skep` finds."""
+
+    def copy(self, source, name):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        return shutil.copytree(os.path.join(os.path.dirname(RUNNER), source), f"{folder.name}/{name}")
+
+    def test_the_runner_has_the_names_of_the_client(self):
+        self.start("""
+def h(_):
+    import skep._client as client
+    def public(value):
+        return {name for name in dir(value) if name[0] != "_" and callable(getattr(value, name))}
+    lacking = [method for name in skep.__all__ for method in public(getattr(client, name)) - public(getattr(skep, name))]
+    lacking += set(client.Context.__annotations__) - set(dir(skep.Context))
+    return sorted(set(client.__all__) ^ set(skep.__all__)), lacking, client.Failed is skep.Failed
+""")
+        of_client, lacking, same_errors = self.answers(None)[0]
+        self.assertEqual(of_client, ["Client", "Completed", "Held", "Notice", "Process", "Sandbox", "SandboxInfo", "Saved", "attach"])
+        self.assertEqual([name for name in lacking if not re.search("sandbox|hold|save", name)], [])
+        self.assertTrue(same_errors)
+
+    def test_an_installed_client_wins_only_with_an_address_and_own_files_always_win(self):
+        code = "def h(_):\n    return skep.Function.__module__"
+        installed, own = self.copy("clients", "site-packages"), self.copy("clients", "src")
+        for environ, module in (({"PYTHONPATH": installed}, "skep_runner.api"), ({"PYTHONPATH": installed, "SKEP_URL": "https://skep.test"}, "skep._client"),
+                                ({"PYTHONPATH": own}, "skep._client")):
+            self.start(code, **environ)
+            self.assertEqual(self.answers(None), [module])
+
+    def test_other_names_come_from_the_library_of_the_revision(self):
+        library = os.path.dirname(self.copy("clients/skep/_cli", "app"))
+        with open(f"{library}/app/__init__.py", "w", encoding="utf-8") as file:
+            file.write("App = Sandbox = 1\nclass Function:\n    from_name = 2")
+        self.start(f"skep.__path__.insert(0, {library!r})\ndef h(_):\n    return skep.App, skep.Sandbox, skep.Function.from_name")
+        self.assertEqual(self.answers(None), [[1, 1, 2]])
+
+    def test_an_upgrade_does_not_reach_a_running_runner(self):
+        files = self.copy(".", "runners")
+        self.runner = f"{files}/skep_runner.py"
+        self.start("def h(_):\n    return {skep.function('f').name}")
+        shutil.rmtree(files)
+        self.assertEqual(self.answers(None), [["f"]])
 
 
 if __name__ == "__main__":

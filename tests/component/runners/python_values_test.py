@@ -8,10 +8,10 @@ import datetime
 import decimal
 import enum
 import functools
-import importlib.util
 import json
 import os
 import pathlib
+import runpy
 import subprocess
 import sys
 import types
@@ -23,26 +23,24 @@ import numpy
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 RUNNER = os.path.join(HERE, "../../../agent/runners/python/skep_runner.py")
-spec = importlib.util.spec_from_file_location("skep_runner", RUNNER)
-runner = sys.modules["skep_runner"] = importlib.util.module_from_spec(spec)
-spec.loader.exec_module(runner)
-runner.PARTS.update(runner.read_parts())
+lazy = runpy.run_path(RUNNER)["lazy"]
+base = lazy.base
 
 CONTEXT = "the context"
 
 
 def handler_of(function):
-    return runner.Handler(function, HERE, sys.modules[__name__], "h")
+    return lazy.handler.Handler(function, HERE, sys.modules[__name__], "h")
 
 
 def answer(function):
     handler = handler_of(function)
 
     async def on_loop():
-        return await runner.Runner._await(handler.call(b"7", CONTEXT))
+        return await lazy.runner.Runner._await(handler.call(b"7", CONTEXT))
 
     value = on_loop() if handler.is_async else handler.call(b"7", CONTEXT)
-    return asyncio.run(value) if runner.is_awaitable(value) else value
+    return asyncio.run(value) if base.is_awaitable(value) else value
 
 
 def around(inner, outer):
@@ -152,7 +150,7 @@ class Handlers(unittest.TestCase):
         async def dotted(payload):
             return Dotted(a=payload)
 
-        self.assertEqual(runner.encode(answer(dotted)), (runner.OK, b'{"a":7}'))
+        self.assertEqual(base.encode(answer(dotted)), (base.OK, b'{"a":7}'))
 
     def test_a_wrapper_with_an_optional_context_passes_bytes_on(self):
         def inner(data: bytes):
@@ -167,7 +165,7 @@ class Handlers(unittest.TestCase):
         self.assertEqual(answer(around(raw, lambda event: event)), 7)
 
     def test_a_dotted_name_may_be_a_method_of_a_class(self):
-        find = functools.partial(runner.part("signature").find, sys.modules[__name__])
+        find = functools.partial(lazy.signature.find, sys.modules[__name__])
         self.assertEqual(answer(find("Model.predict")), [7, CONTEXT])
         self.assertEqual(answer(find("Model.build")), [7])
         self.assertIsNone(find("Model.absent.more"))
@@ -183,11 +181,11 @@ class Handlers(unittest.TestCase):
                 handler_of(function)
 
     def test_a_doubtful_signature_is_named_at_load_and_in_errors(self):
-        with mock.patch.object(runner, "log") as log:
+        with mock.patch.object(base, "log") as log:
             handler = handler_of(lambda text, n: 0)
             handler_of(forwarding(short))
         log.assert_called_once_with("the parameter n of h gets the context; the whole input is in text, unless the manifest has arguments: named")
-        self.assertIn(b"the parameter n of h gets the context", handler.describe(TypeError()))
+        self.assertIn(b"the parameter n of h gets the context", lazy.failure.describe(handler, TypeError()))
 
 
 class Color(enum.Enum):
@@ -219,7 +217,7 @@ class Results(unittest.TestCase):
             ({1: 0, "2": 0, None: 0}, '{"1":0,"2":0,"null":0}'),
         ):
             with self.subTest(text):
-                self.assertEqual(runner.encode(value), (runner.OK, text.encode()))
+                self.assertEqual(base.encode(value), (base.OK, text.encode()))
 
     def test_an_error_names_the_place(self):
         loop = {"next": []}
@@ -242,8 +240,8 @@ class Results(unittest.TestCase):
             (deep, "result is nested too deeply"),
         ):
             with self.subTest(text):
-                status, error = runner.encode(value)
-                self.assertEqual(status, runner.FAILED)
+                status, error = base.encode(value)
+                self.assertEqual(status, base.FAILED)
                 self.assertIn(text, error.decode())
 
 
@@ -252,9 +250,9 @@ class Threads(unittest.TestCase):
         import threading
 
         channel, go = mock.Mock(), threading.Event()
-        serving = runner.Runner(channel, handler_of(lambda payload: go.wait()), 8)
+        serving = lazy.runner.Runner(channel, handler_of(lambda payload: go.wait()), 8)
         no_thread = mock.patch.object(threading.Thread, "start", side_effect=RuntimeError("can't start new thread"))
-        with mock.patch.object(runner, "log"):
+        with mock.patch.object(base, "log"):
             with no_thread:
                 serving.on_invoke(1, None, 0, b"", 1)
             serving.on_invoke(2, None, 0, b"", 1)
@@ -262,7 +260,7 @@ class Threads(unittest.TestCase):
                 serving.on_invoke(3, None, 0, b"", 1)
         go.set()
         serving.pool.executor.shutdown()
-        self.assertEqual([(call.args[1], call.args[3]) for call in channel.send.call_args_list], [(1, runner.LIMIT), (2, runner.OK), (3, runner.OK)])
+        self.assertEqual([(call.args[1], call.args[3]) for call in channel.send.call_args_list], [(1, base.LIMIT), (2, base.OK), (3, base.OK)])
 
 
 class Generators(unittest.TestCase):

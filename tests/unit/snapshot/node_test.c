@@ -50,16 +50,12 @@ static void only_other_programs_make_another_key(void **state)
     folder_open(&f);
     folder_put(&f, "runners");
     text_put(&f, "runners/skep_runner.py", "a runner");
-    text_put(&f, "runners/skep_runner_parts.py", "its parts");
-    text_put(&f, "runners/skep_runner_snapshot.py", "more parts");
-    text_put(&f, "runners/skep_runner_handlers.py", "more parts");
-    text_put(&f, "runners/skep_runner_values.py", "more parts");
-    text_put(&f, "runners/skep_runner_calls.py", "more parts");
-    text_put(&f, "runners/skep_runner_large.py", "more parts");
-    text_put(&f, "runners/skep_runner_streams.py", "more parts");
+    folder_put(&f, "runners/clients");
+    folder_put(&f, "runners/clients/skep");
+    folder_put(&f, "runners/clients/skep/_runner");
+    text_put(&f, "runners/clients/skep/__init__.py", "its package");
+    text_put(&f, "runners/clients/skep/_runner/base.py", "a module");
     text_put(&f, "runners/skep-restore", "a restorer");
-    text_put(&f, "runners/skep_runner_web.py", "for web functions");
-    text_put(&f, "runners/skep_runner_asgi.py", "for web functions");
     text_put(&f, "runners/skep-server-runner", "for web functions");
     text_put(&f, "runners/skep_node_random.cjs", "for web functions");
     root_put(&f, "one", 7, PACKAGED_S);
@@ -77,6 +73,9 @@ static void only_other_programs_make_another_key(void **state)
     one = key_at(&f, "one", &image);
     newer = key_at(&f, "newer", &image);
     assert_false(snapshot_key_differs(&one, &newer, &msg));
+    text_put(&f, "runners/clients/skep/_runner/more.py", "another module");
+    newer = key_at(&f, "newer", &image);
+    assert_true(snapshot_key_differs(&one, &newer, &msg));
     folder_close(&f);
 }
 

@@ -2,16 +2,14 @@
 
 import copy
 import ctypes
-import importlib.util
+import importlib
 import json
 import os
+import runpy
 import sys
 
-spec = importlib.util.spec_from_file_location("skep_runner", sys.argv[1])
-runner = sys.modules["skep_runner"] = importlib.util.module_from_spec(spec)
-spec.loader.exec_module(runner)
-runner.PARTS.update(runner.read_parts())
-reseed = runner.part("reseed")
+runpy.run_path(sys.argv[1])
+reseed = importlib.import_module("skep_runner.snapshot_reseed")
 reseed.watch()
 sys.path.insert(0, os.path.dirname(__file__))
 

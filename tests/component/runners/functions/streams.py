@@ -1,8 +1,6 @@
 """Handlers that stream. The payload is a word, as for function.c and command.sh."""
 
-import sys
-
-base = sys.modules["__main__"]
+from skep_runner import base, lazy
 
 
 def values(word):
@@ -43,7 +41,7 @@ def returns_looping(word: bytes):
 
 async def tunnel(_, context):
     """Sends its input back, as a server does after an HTTP upgrade."""
-    stream = base.part("stream").of(context)
+    stream = lazy.stream.of(context)
     await stream.asend(b"101", base.KIND_HTTP)
     while data := await stream.areceive():
         await stream.asend(data, base.KIND_HTTP)

@@ -1,75 +1,3 @@
-"""Parts of skep_runner.py (see read_parts there) for the manifest's other ways to call a handler."""
-
-# ==== named
-"""`arguments: named`: the input is a JSON object, and its keys are the handler's parameters."""
-
-import inspect
-import json
-import re
-
-Parameter = inspect.Parameter
-KEY_CHARS_MAX = 60
-JSON_KINDS = {list: "an array", str: "a string", bool: "a boolean", bytes: "not JSON"}
-
-
-class ArgumentError(base.Final, TypeError):
-    """The input does not fit the handler's parameters, so no retry can succeed."""
-
-    __module__ = "skep"
-
-
-def parameters_of(function: object) -> list:
-    """The outermost signature counts, unless it passes keywords on to a function that it wraps."""
-    own = inspect.signature(function, follow_wrapped=False).parameters.values()
-    if any(p.kind is Parameter.VAR_KEYWORD for p in own):
-        return list(inspect.signature(function).parameters.values())
-    return list(own)
-
-
-def is_context(parameter: Parameter) -> bool:
-    """`context: str` and `context: QAContext` are ordinary parameters, as in question answering."""
-    annotation = parameter.annotation
-    return parameter.name == "context" and (annotation in (Parameter.empty, object, "object") or bool(re.search(r"\bContext\b", str(annotation))))
-
-
-class NamedHandler(base.Handler):
-    def read_signature(self, name: str) -> None:
-        signature = base.part("signature")
-        parameters = parameters_of(self.function)
-        for p in parameters:
-            if p.kind is Parameter.POSITIONAL_ONLY and p.default is Parameter.empty:
-                raise TypeError(f"the parameter {p.name} of {name} is positional-only, but the manifest has arguments: named")
-        by_name = [p for p in parameters if p.kind in (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)]
-        self.name = name
-        self.defaults = {p.name: p.default for p in by_name if not is_context(p)}
-        self.takes_any = any(p.kind is Parameter.VAR_KEYWORD for p in parameters)
-        self.payload_as, self.context_as = base.BY_POSITION, "context" if any(map(is_context, by_name)) else None
-        self.is_async, self.wants_bytes = signature.is_async(signature.layers_of(self.function)), False
-
-    def keywords_of(self, data: bytes) -> dict:
-        given = self.decode(data)
-        given = {} if given is None else given
-        takes = f"{self.name} takes a JSON object with {', '.join(self.defaults) or ('any keys' if self.takes_any else 'no keys')}"
-        if not isinstance(given, dict):
-            raise ArgumentError(f"the input is {JSON_KINDS.get(type(given), 'a number')}; {takes}")
-        if self.context_as in given:
-            raise ArgumentError(f'the parameter context of {self.name} gets the invocation\'s context; to get the input\'s "context", '
-                                "annotate the parameter with a type that is not named Context")
-        for key in given:
-            if key not in self.defaults and not self.takes_any:
-                raise ArgumentError(f"the input has the unknown key {json.dumps(key[:KEY_CHARS_MAX])}; {takes}")
-        if missing := [key for key, default in self.defaults.items() if default is Parameter.empty and key not in given]:
-            raise ArgumentError(f"the input lacks {', '.join(missing)}; {takes}")
-        return given
-
-    def apply(self, keywords: dict, context: object) -> object:
-        return self.function(**keywords, context=context) if self.context_as else self.function(**keywords)
-
-    def call(self, data: bytes, context: object) -> object:
-        return self.apply(self.keywords_of(data), context)
-
-
-# ==== batch
 """`batch`: the handler gets a list of inputs, and returns a list of results.
 
 Each invocation is a task on the event loop, as for an async handler, so it is canceled and answered on its own. It joins the
@@ -86,6 +14,8 @@ A crash or a timeout cannot be traced to an input either, so a later attempt run
 of it: BEGUN tells the agent whom a crash concerns, and an attempt that waits too long is handed back.
 """
 
+from __future__ import annotations
+
 import asyncio
 import collections
 import contextvars
@@ -97,6 +27,9 @@ import struct
 import threading
 from collections import abc
 from concurrent.futures import Future
+
+from . import base, lazy
+from .async_runner import AsyncRunner
 
 LIST_OF = re.compile(r"(?:\w+\.)*(?:list|List|Sequence|Iterable)\[(.*)\]")
 BEGUN, UNKNOWN = 14, 9  # a type of frame, and a status
@@ -156,7 +89,7 @@ class Batcher:
 
     def value_of(self, data: bytes, context: object) -> object:
         if self.handler.wants_file:
-            return base.part("large").input_of(self.handler, context, data)
+            return lazy.large.input_of(self.handler, context, data)
         return self.handler.keywords_of(data) if self.named else self.handler.decode(data)
 
     async def join(self, data: bytes, context: object) -> object:
@@ -233,7 +166,7 @@ class Batcher:
 
         for member in batch.members:
             member.batch = batch
-        base.PARTS["channel"].send(BEGUN, data=b"".join(struct.pack("<Q", member.context._ident) for member in batch.members))
+        base.state.channel.send(BEGUN, data=b"".join(struct.pack("<Q", member.context._ident) for member in batch.members))
         self.running.add(batch)
         batch.task = asyncio.get_running_loop().create_task(self.run(batch.members))
         batch.task.add_done_callback(done)
@@ -271,7 +204,7 @@ class Batcher:
                 member.settle(error)
             else:  # Nothing is retried, so the flag only tells the leader that the instance is not at fault.
                 member.settle(Verdict(base.FAILED, SHARED_TEXT, base.ARG_FINAL if isinstance(error, base.Final) else 0))
-        base.print_error(error)
+        lazy.failure.print_error(error)
         base.log(f"{len(members)} inputs of a batch share this error; {len(again)} of them run again in smaller batches")
         middle = len(again) // 2
         self.halves.extendleft((again[middle:], again[:middle]))
@@ -297,18 +230,18 @@ class Batcher:
     def attempt_on_thread(self, members: list) -> list:
         try:
             value = self.apply(members)
-            return self.outcome(base.part("loop").run(resolve(value)) if base.is_awaitable(value) else value, len(members))
+            return self.outcome(lazy.loop.run(resolve(value)) if base.is_awaitable(value) else value, len(members))
         except BaseException as error:
             return self.failure(error, len(members))
 
     def failure(self, error: BaseException, count: int) -> list:
         if os.getpid() != self.pid:
-            base.part("children").leave_child(error)
+            lazy.children.leave_child(error)
         return [error] * count
 
     def outcome(self, value: object, count: int) -> list:
         if os.getpid() != self.pid:
-            base.part("children").leave_child(None)
+            lazy.children.leave_child(None)
         kind = type(value)
         if not hasattr(kind, "__len__") or hasattr(kind, "keys") or issubclass(kind, (str, bytes, bytearray, memoryview, abc.Set)):
             raise misfit(TypeError(f"{self.name} returned {kind.__name__}; with batch, return a list with one result for each input"))
@@ -339,11 +272,11 @@ class MainThread:
         self.jobs.put(None)
 
 
-class Runner(base.part("async").AsyncRunner):
+class BatchRunner(AsyncRunner):
     async def input_of(self, context: object, data: bytes) -> object:
         """The Batcher opens a file for each run. A large input can exhaust the memory before its batch begins, so it counts as begun."""
         if context._flags & base.FLAG_INPUT_IN_PARTS:
-            base.PARTS["channel"].send(BEGUN, data=struct.pack("<Q", context._ident))
+            base.state.channel.send(BEGUN, data=struct.pack("<Q", context._ident))
         return data if self.handler.wants_file else await super().input_of(context, data)
 
     def finish(self, ident: int, context: object, value: object = None, error: BaseException | None = None, data: bytes = b"") -> None:
@@ -358,12 +291,12 @@ class Runner(base.part("async").AsyncRunner):
             super().serve()
             return
         if self.is_parked:
-            base.part("snapshot").wait_until_restored(self)
+            lazy.snapshot.wait_until_restored(self)
         if batcher.slots == 1:
             self.serve_beside(batcher)
             return
         settings = contextvars.copy_context()
-        batcher.new_executor = lambda: settings.run(base.part("threads").executor_for, self.handler, batcher.slots, "batch")
+        batcher.new_executor = lambda: settings.run(lazy.threads.executor_for, self.handler, batcher.slots, "batch")
         asyncio.run(self.main())
 
     def serve_beside(self, batcher: Batcher) -> None:
@@ -397,43 +330,9 @@ def install(handler: object, name: str, setting: str) -> None:
         raise TypeError(f"{name} has no parameter for its inputs; with batch, it gets them as a list")
     if batcher.named:
         handler.takes_any = False
-    elif layers := [layer for layer in base.part("signature").layers_of(handler.function) if layer.open]:
+    elif layers := [layer for layer in lazy.signature.layers_of(handler.function) if layer.open]:
         annotation = getattr(layers[-1].function, "__annotations__", {}).get(layers[-1].open[0])
         element = LIST_OF.fullmatch(str(annotation))
         handler.read_annotation(element[1] if element else None)
-    handler.batcher, handler.runner_kind = batcher, Runner
+    handler.batcher, handler.runner_kind = batcher, BatchRunner
     handler.call, handler.is_async = batcher.join, True
-
-
-# ==== timeout
-"""asyncio.timeout for Python 3.10, as far as the runner uses it."""
-
-import asyncio
-
-
-class Timeout:
-    def __init__(self, seconds: float | None) -> None:
-        self.seconds, self.timer, self.fired = seconds, None, False
-
-    def expired(self) -> bool:
-        return self.fired
-
-    def reschedule(self, _: None) -> None:
-        """Only turns the timeout off."""
-        if self.timer is not None:
-            self.timer.cancel()
-
-    def fire(self, task: asyncio.Task) -> None:
-        self.fired = True
-        task.cancel()
-
-    async def __aenter__(self) -> "Timeout":
-        if self.seconds is not None:
-            self.timer = asyncio.get_running_loop().call_later(self.seconds, self.fire, asyncio.current_task())
-        return self
-
-    async def __aexit__(self, kind: type | None, *_: object) -> None:
-        if self.timer is not None:
-            self.timer.cancel()
-        if self.fired and kind is asyncio.CancelledError:
-            raise TimeoutError

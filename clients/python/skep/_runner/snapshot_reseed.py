@@ -1,166 +1,11 @@
-"""Parts of skep_runner.py (see read_parts there) for memory snapshots."""
-
-# ==== snapshot
-"""A process that was made from a memory snapshot."""
-
-import os
-import signal
-import struct
-import sys
-import time
-
-GVISOR_RELEASE = "4.4.0"  # No node has that kernel.
-REHEARSALS = 10  # CPython adapts a function after eight calls.
-
-generators = base.part("reseed")
-
-
-def expect() -> None:
-    """Called before the function's code is loaded."""
-    Family.expect()
-    generators.watch()
-
-
-def on_restored(runner, ident, unix_us, data, asks_features):
-    """data: entropy, and behind it the id of the instance that this process is now, its GPUs, and its node."""
-    begun = time.perf_counter_ns()
-    status, text = base.OK, b""
-    entropy, instance = data[: base.ENTROPY_BYTES], data[base.ENTROPY_BYTES :]
-    if len(entropy) != base.ENTROPY_BYTES:
-        base.log(f"RESTORED without {base.ENTROPY_BYTES} bytes of entropy")
-        status = base.INVALID
-    else:
-        try:
-            if instance:
-                who, _, node = instance.decode("ascii").partition("\0")
-                rename(*who.partition(" ")[::2], node)
-            generators.reseed(entropy)
-            generators.restored()
-            Family.tell()
-            if runner.handler.restored is not None:
-                runner.handler.restored(entropy, unix_us)
-            runner.handler.hook("after_restore")
-            base.PARTS["restored"] = True  # The hook also runs in the instance that checks a snapshot, which cannot call.
-        except BaseException as error:
-            base.print_error(error)
-            status, text = base.FAILED, base.cut(f"{type(error).__name__}: {error}")
-    base.flush()
-    took = struct.pack("<Q", (time.perf_counter_ns() - begun) // 1000)
-    took += struct.pack("<H", base.FEATURES) if asks_features else b""
-    runner.channel.send(base.RESTORED, ident, runner.concurrency, status, text if status != base.OK else took)
-
-
-def rehearse(runner, ident=0):
-    """Does once, for nobody, what RESTORED and an invocation will do."""
-    generators.reseed(os.urandom(base.ENTROPY_BYTES))
-    os.environ["SKEP_INSTANCE"] = os.environ.get("SKEP_INSTANCE", "")
-    context = runner.begin(ident, (0, 0), 1000)
-    if context is not None:
-        runner.handler.decode(b'{"warm": [1, 2.5, "text"]}')
-        base.encode({"warm": [1, 2.5, "text"], "left": context.remaining_ms})
-        with runner.lock:
-            del runner.running[ident]
-    base.flush()
-
-
-def on_warm(runner, ident):
-    """Each page that taking up will write to is copied now."""
-    rehearse(runner, ident)
-    runner.channel.send(base.WARM, ident)
-
-
-def park(runner):
-    """Says that a snapshot can be made, or, with FAILED and a text, that none should be."""
-    status, text = base.OK, b""
-    try:
-        runner.handler.hook("before_snapshot")
-        generators.prepare()
-        # What is made at first use (OpenSSL's generator, code that CPython adapts) is in the snapshot then,
-        # and not made by every clone, at a fault for each page.
-        for _ in range(REHEARSALS):
-            rehearse(runner)
-    except BaseException as error:
-        base.print_error(error)
-        status, text = base.FAILED, runner.handler.describe(error)
-    base.reap(True)
-    # Clones share this memory until they write to it, and a collection would write to every object.
-    import gc
-
-    gc.collect()
-    gc.freeze()
-    base.flush()
-    runner.channel.send(base.PARK, 0, 0, status, text)
-
-
-def wait_until_restored(runner: object) -> None:
-    """Serves a parked runner without its event loop, so that nothing of the function runs before the snapshot or before after_restore.
-    A frame that is not about the restore is left for the loop."""
-    runner.is_parked = False
-    while (frame := runner.channel.receive()) is not None and frame[0] == base.WARM:
-        runner.dispatch(frame)
-    if frame is not None and frame[0] == base.RESTORED:
-        runner.dispatch(frame)
-    else:
-        runner.ahead.append(frame)
-
-
-def wait_under_gvisor(channel: object) -> None:
-    """Waits for the first frame, before an event loop watches the channel: in a sandbox that Debian 12's runsc has restored, an epoll
-    set gets no more events from the channel. Under gVisor, a parked runner goes on only as a restored runner, so the frame comes."""
-    if os.uname().release == GVISOR_RELEASE:
-        import select
-
-        select.select([channel.sock], [], [])
-
-
-def rename(instance, gpus, node):
-    """Has the environment speak of the instance that this clone is."""
-    os.environ["SKEP_INSTANCE"] = instance
-    if node:
-        os.environ["SKEP_NODE"] = node
-    if gpus:
-        if os.environ.get("NVIDIA_VISIBLE_DEVICES") == os.environ.get("SKEP_GPUS"):
-            os.environ["NVIDIA_VISIBLE_DEVICES"] = gpus
-        os.environ["SKEP_GPUS"] = gpus
-
-
-class Family:
-    """Python processes that the function forks, or starts by multiprocessing: each is a clone as much as this one, and
-    draws anew when this one does.
-
-    They are told by a signal that means nothing to programs that do not know it. Whoever has a use of its own for it
-    keeps that.
-    """
-
-    SIGNAL = signal.SIGURG
-
-    @classmethod
-    def expect(cls):
-        os.register_at_fork(after_in_child=cls.listen)
-
-    @classmethod
-    def listen(cls):
-        if signal.getsignal(cls.SIGNAL) is signal.SIG_DFL:
-            signal.signal(cls.SIGNAL, lambda *_: generators.reseed_child())
-            signal.siginterrupt(cls.SIGNAL, False)  # Native code may not know how to begin again.
-
-    @classmethod
-    def tell(cls):
-        """Before they get any work of this process's: signals come first."""
-        if os.getpid() == 1 or (os.getppid() == 1 and "SKEP_PROXIED" in os.environ):
-            try:
-                os.kill(-1, cls.SIGNAL)  # All of this pid namespace but this one (kill(2)).
-            except ProcessLookupError:
-                pass  # There are none.
-
-
-# ==== reseed
 """Makes the random numbers and ids of a restored process as distinct as those of a cold one.
 
     watch, before the code loads -> prepare, before the snapshot -> reseed, also as a rehearsal -> restored
 
 prepare does all the searching, so that a restore pays only for the libraries that the function uses.
 """
+
+from __future__ import annotations
 
 import functools
 import gc
@@ -172,6 +17,8 @@ import types
 import weakref
 from collections import deque
 from collections.abc import Callable, Iterator
+
+from . import base, lazy
 
 TORCH_CHOSEN_SEED_MAX = 1 << 32  # PyTorch's own seeds have 64 random bits.
 NUMPY_GENERATORS_MAX = 4096  # the newest ones; a handler may make a generator for each invocation
@@ -191,8 +38,8 @@ def number(size: int) -> int:
 def watch() -> None:
     watch_fork_hooks()
     watch_random()
-    base.part("imports").Finder("numpy.random", watch_numpy)
-    base.part("imports").Finder("torch", watch_torch)
+    lazy.imports.Finder("numpy.random", watch_numpy)
+    lazy.imports.Finder("torch", watch_torch)
 
 
 def watch_fork_hooks() -> None:
@@ -405,4 +252,4 @@ def restored() -> None:
             if hook is not None:
                 hook()
         except Exception as error:  # A fork goes on as well.
-            base.print_error(error)
+            lazy.failure.print_error(error)

@@ -1,244 +1,6 @@
-"""Parts of skep_runner.py (see read_parts there) for ASGI applications: HTTP, lifespan and WebSockets."""
-
-# ==== asgi
-"""ASGI 3. One event loop runs the lifespan and all requests.
-
-An invocation ends with its response, or at once when it is canceled. The application's task may go on: for background work
-after a response, and for DISCONNECT_GRACE_S after a cancel, so that it can act on `http.disconnect`.
-"""
-
-import asyncio
-import os
-import sys
-from collections.abc import Callable
-
-http = base.part("http")
-current = base.part("current").invocation
-
-DISCONNECT_GRACE_S = 2.0
-VERSION = {"version": "3.0", "spec_version": "2.3"}
-
-
-class Lifespan:
-    """An application that raises or returns before it answers the startup has no lifespan."""
-
-    def __init__(self, application: Callable) -> None:
-        self.state, self.events, self.answers = {}, asyncio.Queue(), asyncio.Queue()
-        self.application, self.task = application, None
-
-    async def run(self) -> None:
-        try:
-            await self.application({"type": "lifespan", "asgi": VERSION, "state": self.state}, self.events.get, self.answers.put)
-        except Exception as error:
-            self.answers.put_nowait({"type": "raised", "error": error})
-        else:
-            self.answers.put_nowait({"type": "returned"})
-
-    async def start(self) -> None:
-        self.task = asyncio.create_task(self.run())
-        self.events.put_nowait({"type": "lifespan.startup"})
-        answer = await self.answers.get()
-        if answer["type"] == "lifespan.startup.failed":
-            raise RuntimeError(f"the application's startup failed: {answer.get('message', '').strip()}")
-        if answer["type"] != "lifespan.startup.complete":
-            self.task.cancel()
-            self.task = None
-        if answer["type"] == "raised":
-            base.log(f"the application runs without a lifespan: {answer['error']!r}")
-
-    async def stop(self) -> None:
-        if self.task is not None:
-            self.events.put_nowait({"type": "lifespan.shutdown"})
-            answer = await self.answers.get()
-            if answer["type"] in ("lifespan.shutdown.failed", "raised"):
-                base.log(f"the application's shutdown failed: {answer.get('message') or repr(answer.get('error'))}")
-
-
-def wants_relative_path() -> bool:
-    """In ASGI, `path` includes `root_path`. Starlette routes by the whole `path` before version 0.33."""
-    major, _, rest = getattr(sys.modules.get("starlette"), "__version__", "").partition(".")
-    minor = rest.partition(".")[0]
-    return major == "0" and minor.isdecimal() and int(minor) < 33
-
-
-def scope_of(request: object, context: object, state: dict) -> dict:
-    scheme, host, port, client = http.origin_of(request)
-    root = http.root_of(request)
-    return {
-        "type": "http",
-        "asgi": VERSION,
-        "http_version": "1.1",
-        "method": request.method,
-        "scheme": scheme,
-        "path": (request.path[len(root) :] or "/") if root and wants_relative_path() else request.path,
-        "raw_path": request.raw_path,
-        "query_string": request.raw_query,
-        "root_path": root,
-        "headers": request.raw_headers,
-        "client": (client, 0),
-        "server": (host, port),
-        "state": state.copy(),
-        "skep.context": context,
-    }
-
-
-class Connection:
-    """What HTTP and WebSocket connections share. Subclasses have receive, send, and end for when the application has returned."""
-
-    def __init__(self, runner: object, request: object, context: object) -> None:
-        self.runner, self.context, self.reply = runner, context, http.Reply(request, context)
-        self.over = asyncio.Event()  # the invocation has its result
-
-    def finish(self, value: object = None, error: BaseException | None = None) -> None:
-        if not self.over.is_set():
-            self.over.set()
-            self.runner.finish(self.context._ident, self.context, value, error)
-
-    def disconnect(self) -> None:
-        self.over.set()
-
-    def fail(self, error: BaseException) -> None:
-        try:
-            self.finish(self.reply.server_error(error))
-        except BaseException:
-            self.finish(error=error)
-
-
-class HttpConnection(Connection):
-    received = False
-
-    async def receive(self) -> dict:
-        if not self.received and not self.over.is_set():
-            if (upload := self.context._http.upload) is not None:
-                return await self.receive_part(upload)
-            self.received = True
-            return {"type": "http.request", "body": self.context._http.body, "more_body": False}
-        await self.over.wait()
-        return {"type": "http.disconnect"}
-
-    async def receive_part(self, upload: object) -> dict:
-        try:
-            data = await upload.aread()
-        except base.part("stream").Closed:
-            return {"type": "http.disconnect"}
-        self.received = not data
-        return {"type": "http.request", "body": data, "more_body": bool(data)}
-
-    async def send(self, message: dict) -> None:
-        kind, reply = message["type"], self.reply
-        if self.over.is_set():
-            await asyncio.sleep(0)  # A loop that only sends must not keep its cancel out.
-        elif kind == "http.response.start" and reply.status is None:
-            reply.start(message["status"], message.get("headers", ()))
-            if reply.has_type(b"text/event-stream"):  # A browser's EventSource opens with the head, and the first event may be far off.
-                await self.send_body(b"", True)
-        elif kind == "http.response.body" and reply.status is not None:
-            await self.send_body(bytes(message.get("body", b"")), message.get("more_body", False))
-        else:
-            raise RuntimeError(f"unexpected ASGI message {kind!r}")
-
-    async def send_body(self, data: bytes, more: bool) -> None:
-        try:
-            if not more:
-                self.finish(await self.reply.aend(self.context, data))
-                return
-            await self.reply.asend(self.context, data)
-            if not self.reply.has_body:
-                self.runner.abandon(self.context._ident)
-                self.finish(base.Output(b"", self.reply.kind))
-        except http.StatusError as error:
-            self.finish(error=error)
-        except OSError:
-            if self.context._stream is None or not self.context._stream.is_closed():
-                raise
-            if not self.over.is_set():
-                self.runner.abandon(self.context._ident)
-                self.finish(base.Output(b"", self.reply.kind))  # The stream's failure is the result.
-
-    async def end(self, error: BaseException | None) -> None:
-        self.fail(error or RuntimeError("the ASGI application returned without a complete response"))
-
-
-class Runner(base.part("async").AsyncRunner):
-    def __init__(self, channel: object, handler: object, concurrency: int) -> None:
-        super().__init__(channel, handler, concurrency)
-        self.connections = {}
-
-    def connect(self, context: object, data: bytes) -> tuple[Connection, dict]:
-        request = context._http = http.Request(data, context)
-        scope = scope_of(request, context, self.handler.lifespan.state)
-        if not any(name == b"upgrade" and value.lower() == b"websocket" for name, value in request.raw_headers):
-            return HttpConnection(self, request, context), scope
-        connection = base.part("websocket").WebSocket(self, request, context)
-        return connection, connection.scope_from(scope)
-
-    async def run_async(self, ident: int, context: object, data: bytes) -> None:
-        current.set((ident, context))
-        connection = error = None
-        try:
-            if context._flags & base.FLAGS_UPLOAD == base.FLAG_INPUT_IN_PARTS:
-                data = await base.part("large").ainput_of(self.handler, context, data)
-            connection, scope = self.connect(context, data)
-            self.connections[ident] = connection
-            await self.handler.function(scope, connection.receive, connection.send)
-        except BaseException as raised:
-            error = raised
-        if os.getpid() != self.pid:
-            base.part("children").leave_child(error)
-        try:
-            if connection is None and context.canceled:
-                self.end(ident, base.CANCELED, b"canceled")
-            elif connection is None:
-                self.finish(ident, context, error=error)
-            elif not connection.over.is_set():
-                await connection.end(error)
-            elif error is not None and not isinstance(error, (asyncio.CancelledError, base.part("stream").Closed)):
-                base.print_error(error)
-        finally:
-            self.connections.pop(ident, None)
-
-    def abandon(self, ident: int) -> None:
-        """Nobody takes the rest of the response."""
-        self.loop.call_later(DISCONNECT_GRACE_S, self.tasks[ident].cancel)
-
-    def on_cancel(self, ident: int) -> None:
-        connection = self.connections.get(ident)
-        if connection is None:
-            super().on_cancel(ident)
-        elif not connection.over.is_set():
-            connection.context._canceled = True
-            connection.disconnect()
-            self.abandon(ident)
-            self.end(ident, base.CANCELED, b"canceled")
-
-    def stop_reading(self) -> None:
-        super().stop_reading()
-        for ident, connection in self.connections.items():
-            if connection.context._canceled:
-                self.tasks[ident].cancel()
-
-    def serve(self) -> None:
-        loop = self.handler.loop
-        loop.run_until_complete(self.main())
-        loop.run_until_complete(self.handler.lifespan.stop())
-
-
-class Handler(base.part("web").Application):
-    """Starts the lifespan while the function loads, so that a memory snapshot contains its work."""
-
-    runner_kind = Runner
-
-    def __init__(self, function: Callable, folder: str, module: object, name: str) -> None:
-        super().__init__(function, folder, module, name)
-        self.is_async, self.loop = True, base.part("loop").adopt()
-        self.lifespan = Lifespan(function)
-        self.loop.run_until_complete(self.lifespan.start())
-        if os.environ.get("SKEP_SNAPSHOT") == "memory":
-            base.part("websocket")
-
-
-# ==== websocket
 """WebSockets (RFC 6455) over the items of an upgraded request, without extensions."""
+
+from __future__ import annotations
 
 import asyncio
 import base64
@@ -248,8 +10,8 @@ import struct
 import time
 from collections.abc import Callable
 
-http = base.part("http")
-streams = base.part("stream")
+from . import base, lazy, stream as streams, web_http as http
+from .web_asgi import Connection
 
 CONTINUATION, TEXT, BINARY, CLOSE, PING, PONG = 0, 1, 2, 8, 9, 10
 NORMAL, PROTOCOL_ERROR, NO_CODE, ABNORMAL, BAD_TEXT, TOO_BIG, SERVER_ERROR = 1000, 1002, 1005, 1006, 1007, 1009, 1011
@@ -324,7 +86,7 @@ class KeepAlive:
         self.timer.cancel()
 
 
-class WebSocket(base.part("asgi").Connection):
+class WebSocket(Connection):
     """A task reads the client's frames from the handshake on, so pings are answered while the application is busy."""
 
     def __init__(self, runner: object, request: object, context: object) -> None:
@@ -505,7 +267,7 @@ class WebSocket(base.part("asgi").Connection):
             self.refuse(403) if error is None else self.fail(error)
             return
         if error is not None and not isinstance(error, streams.Closed):
-            base.print_error(error)
+            lazy.failure.print_error(error)
         try:
             await self.close(NORMAL if error is None else SERVER_ERROR)
             await asyncio.wait([self.reader], timeout=CLOSE_WAIT_S)

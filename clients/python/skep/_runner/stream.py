@@ -1,12 +1,13 @@
-"""Parts of skep_runner.py (see read_parts there) by which a handler's output leaves while the handler runs."""
-
-# ==== stream
 """The items of one invocation, in both directions. common/runner/item_kind.h has the flow control."""
+
+from __future__ import annotations
 
 import collections
 import threading
 import time
 from collections.abc import AsyncGenerator, Callable, Generator
+
+from . import base, lazy
 
 DATA_MAX = 32 << 10
 OVERHEAD_BYTES = 128
@@ -32,7 +33,7 @@ def of(context: object) -> "Stream":
 def on_frame(frame: tuple) -> None:
     """Takes an ITEM or a CREDIT, on the thread that reads the channel."""
     kind, status, ident, arg, data, _ = frame
-    stream = getattr(base.PARTS["runner"].running.get(ident), "_stream", None)
+    stream = getattr(base.state.serving().running.get(ident), "_stream", None)
     if stream is None:
         return
     if kind == base.CREDIT:
@@ -59,7 +60,7 @@ class Stream:
 
     def __init__(self, context: object) -> None:
         self.context = context
-        self.runner = base.PARTS["runner"]
+        self.runner = base.state.serving()
         self.joined = None if context._flags & base.FLAG_ITEMS else bytearray()
         self.large = None  # takes the joined items of a spawn once they exceed a frame
         self.kinds = set()  # of the joined items
@@ -146,7 +147,7 @@ class Stream:
     def _join(self, data: bytes, kind: int) -> None:
         is_over = len(self.joined) + len(data) > base.FRAME_BYTES_MAX
         if is_over and self.large is None and self.context._flags & base.FLAG_OUTPUT_IN_PARTS:
-            self.large = base.part("large").Output(self.context)
+            self.large = lazy.large.Output(self.context)
             self.large.write(self.joined)
             self.joined.clear()
         if self.large is not None:
@@ -162,7 +163,7 @@ class Stream:
 
     async def _wait(self, how: str, is_ready: Callable[[], object]) -> bool:
         """False: the stream has closed, or what it waits for cannot arrive."""
-        waiter = getattr(base.part("asks"), how)()
+        waiter = getattr(lazy.asks, how)()
         self.waiters.add(waiter)
         try:
             while not self.is_closed():
@@ -179,7 +180,7 @@ class Stream:
 
     async def _add(self, how: str, data: bytes, kind: int) -> None:
         if self.fills_a_part(data):
-            await base.part("large").waiting(getattr(base.part("asks"), how), self._join, data, kind)
+            await lazy.large.waiting(getattr(lazy.asks, how), self._join, data, kind)
         else:
             self._join(data, kind)
         if self.failure is not None:

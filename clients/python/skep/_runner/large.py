@@ -1,24 +1,9 @@
-"""Parts of skep_runner.py (see read_parts there) for files as input and result, and for payloads over 4 MiB."""
-
-# ==== files
-"""Files that handlers return."""
-
-from collections.abc import Iterator
-
-
-def pieces_of(file: object, size: int) -> Iterator:
-    """A file that is open for writing is read from its start, and any other file from its position."""
-    if all(getattr(file, name, bool)() for name in ("writable", "seekable")):
-        file.seek(0)
-    while data := file.read(size):
-        yield data
-
-
-# ==== large
 """A large payload travels in parts, which the runner asks for or sends one by one (docs/reference/runner-protocol.md).
 
 The waits block, so an event loop leaves them to a thread. They end at the invocation's cancel, timeout or end.
 """
+
+from __future__ import annotations
 
 import collections
 import io
@@ -26,7 +11,7 @@ import os
 import struct
 import threading
 
-asks, errors = base.part("asks"), base.part("errors")
+from . import asks, base, errors, lazy
 
 PART_BYTES = base.FRAME_BYTES_MAX
 SIZE = struct.Struct("<Q")
@@ -106,7 +91,7 @@ class Parts(io.RawIOBase):
         if len(data) != min(PART_BYTES, self.size - (number - 1) * PART_BYTES):
             raise errors.Error(f"part {number} of the payload has the wrong size")
         self.number, self.data = number, memoryview(data)
-        if in_order and number * PART_BYTES < self.size and getattr(base.PARTS.get("runner"), "concurrency", 1) == 1:
+        if in_order and number * PART_BYTES < self.size and getattr(base.state.runner, "concurrency", 1) == 1:
             self.ahead = self.request(number + 1)
 
     def readinto(self, buffer: object) -> int:
@@ -228,7 +213,7 @@ class Output:
 
 
 def copy(file: object, to: Output) -> None:
-    for data in base.part("files").pieces_of(file, 1 << 20):
+    for data in lazy.files.pieces_of(file, 1 << 20):
         to.write(data.encode() if isinstance(data, str) else data)
         if to.failure:
             return
