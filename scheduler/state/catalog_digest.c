@@ -91,6 +91,14 @@ static uint64_t hash_pools(uint64_t h, const struct catalog *c)
     return h;
 }
 
+static uint64_t hash_lease(uint64_t h, const struct catalog_function *f)
+{
+    if (f->lease.text[0] == '\0') {
+        return h;
+    }
+    return hash_count(hash_count(hash_text(h, f->lease.text), f->lease_detached), f->deleting);
+}
+
 /* Field by field: struct padding is not part of the state. */
 uint64_t catalog_digest(const struct catalog *c)
 {
@@ -110,9 +118,7 @@ uint64_t catalog_digest(const struct catalog *c)
         const uint64_t restart[] = {f->restarted_ms, f->restart_finished_ms};
         h = f->restarted_ms == 0 ? h : state_hash(h, restart, sizeof restart);
         h = f->application == 0 ? h : state_hash(h, &f->application, sizeof f->application);
-        if (f->lease.text[0] != '\0') {
-            h = hash_count(hash_count(hash_text(h, f->lease.text), f->lease_detached), f->deleting);
-        }
+        h = hash_lease(h, f);
         h = f->release == NULL ? h : digest_state_release(h, &f->release->record);
         struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {
