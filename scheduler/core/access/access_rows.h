@@ -117,6 +117,7 @@
     A("image", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_image))                                   \
     A("saved", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_saved))                                   \
     A("pythons", SOME, SOMEWHERE, NONE, QUERY(ask_pythons))                                        \
+    A("offers", SOME, SOMEWHERE, NONE, QUERY(ask_offers))                                          \
     A("nodes", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_nodes))                                      \
     A("node", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_node))                                        \
     A("drain", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_drain))                                      \

@@ -1,9 +1,10 @@
 /* Whether a function that is not deployed yet would fit a node or a pool, for `skep deploy
- * --plan`. */
+ * --plan` and for clients that write manifests. */
 #include "common/function/layer_kind.h"
 #include "common/function/manifest_limits.h"
 #include "common/hex.h"
 #include "proto/codec.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/reserved_nodes.h"
@@ -12,6 +13,7 @@
 #include "scheduler/core/scaling/pool_fit.h"
 #include "scheduler/state/image_quota.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { SPEC_BYTES_MAX = 32 << 10 };
@@ -36,16 +38,39 @@ static struct status spec_read(const char *text, struct arena *a, struct functio
     return status_ok();
 }
 
-static void fit_put(const struct core *c, const struct function_state *f, struct table *t)
+/* A function that exists only for one query. It points into itself. */
+struct candidate {
+    struct catalog_revision revision;
+    struct revision_state side;
+    struct function_state state;
+};
+
+/* k->revision.spec is set. The caller frees k->state.group. */
+static void candidate_init(struct candidate *k, const struct core *c, const char *name)
+{
+    k->side = (struct revision_state){.revision = &k->revision};
+    k->state = (struct function_state){
+        .current = &k->revision, .next = &k->side, .group = fleet_group_new(c->fleet, name)};
+    fleet_group_reach(k->state.group, reserved_nodes_reach(&c->catalog, name));
+    fleet_group_ask(c->fleet, k->state.group, &k->revision.spec, &k->revision.id, NULL);
+}
+
+/* guess: a node that has not yet registered with this leader fits. */
+static bool fits_a_node(const struct core *c, const struct function_state *f, bool guess)
 {
     const struct node *n = c->nodes;
-    while (n != NULL && obstacles_lasting(n, f) != 0) {
+    while (n != NULL && (obstacles_lasting(n, f) != 0 || (!guess && n->cpu_millis == 0))) {
         n = n->hh.next;
     }
+    return n != NULL;
+}
+
+static void fit_put(const struct core *c, const struct function_state *f, struct table *t)
+{
     const struct pool_prospect pools = pool_prospect_of(c, f);
     row_begin(t);
     put(t, "fits", VALUE_TEXT,
-        n != NULL                        ? "node"
+        fits_a_node(c, f, true)          ? "node"
         : pools.fits                     ? "pool"
         : c->nodes != NULL || pools.some ? "never"
                                          : "unknown");
@@ -116,22 +141,52 @@ static const char *layers_obstacle(const struct core *c, const char *function, u
 struct status ask_function_fit(const struct core *c, const struct query *q, struct table *t,
                                struct errmsg *msg)
 {
-    struct catalog_revision revision = {.index = 0};
-    TRY(spec_read(q->after, &t->arena, &revision.spec, msg));
-    const bool by_builder = revision.spec.builder != 0;
-    revision.spec.builder = 0;
-    revision.spec.anti_affinity_count = 0;
-    struct revision_state side = {.revision = &revision};
-    const struct function_state f = {
-        .current = &revision, .next = &side, .group = fleet_group_new(c->fleet, q->name)};
-    fleet_group_reach(f.group, reserved_nodes_reach(&c->catalog, q->name));
-    fleet_group_ask(c->fleet, f.group, &revision.spec, &revision.id, NULL);
-    fit_put(c, &f, t);
-    read_only_root_put(c, &f, t);
-    if (revision.spec.package_bytes > 0) {
+    struct candidate k = {.revision = {.index = 0}};
+    struct function_spec *spec = &k.revision.spec;
+    TRY(spec_read(q->after, &t->arena, spec, msg));
+    const bool by_builder = spec->builder != 0;
+    spec->builder = 0;
+    spec->anti_affinity_count = 0;
+    candidate_init(&k, c, q->name);
+    fit_put(c, &k.state, t);
+    read_only_root_put(c, &k.state, t);
+    if (spec->package_bytes > 0) {
         put(t, "layers_obstacle", VALUE_TEXT,
-            layers_obstacle(c, q->name, revision.spec.package_bytes, by_builder));
+            layers_obstacle(c, q->name, spec->package_bytes, by_builder));
     }
-    fleet_group_free(c->fleet, f.group);
+    fleet_group_free(c->fleet, k.state.group);
+    return status_ok();
+}
+
+/* Whether a node or a pool fits the smallest function with those keys. */
+static bool is_offered(const struct core *c, const char *name, struct function_spec keys)
+{
+    struct candidate k = {.revision = {.spec = keys}};
+    k.revision.spec.name = name;
+    k.revision.spec.cpu_millis = 1;
+    k.revision.spec.memory_bytes = 1;
+    candidate_init(&k, c, name);
+    const bool fits = fits_a_node(c, &k.state, false) || pool_prospect_of(c, &k.state).fits;
+    fleet_group_free(c->fleet, k.state.group);
+    return fits;
+}
+
+/* What the nodes and pools offer to q->space, for deployers who may not read the nodes. */
+struct status ask_offers(const struct core *c, const struct query *q, struct table *t,
+                         struct errmsg *msg)
+{
+    const char *space = query_has(q->space) ? q->space : "default";
+    char qualified[2 * sizeof(struct name)];
+    TRY(query_selection_check(c, q, msg));
+    if (!gate_deploys_within(c, space)) {
+        return status_fail(msg, STATUS_DENIED, "you may not deploy in the namespace %s", space);
+    }
+    (void)snprintf(qualified, sizeof qualified, "%s/f", space);
+    const char *name = qname_strip_default(qualified);
+    row_begin(t);
+    put_bool(t, "writable_root", is_offered(c, name, (struct function_spec){.root = "writable"}));
+    put_bool(t, "gvisor", is_offered(c, name, (struct function_spec){.isolation = "gvisor"}));
+    put(t, "python", VALUE_TEXT, nodes_usual_python(c));
+    put_gateway(c, t);
     return status_ok();
 }

@@ -86,9 +86,14 @@ void why_directories(const struct core *c, struct line *l, const struct node *n,
                      const struct function_spec *spec, bool down);
 void why_disk(struct line *l, const struct node *n, bool share);
 
+/* query_nodes.c: the version of Python that most nodes have, or "". Borrowed from a node. */
+const char *nodes_usual_python(const struct core *c);
+
 /* query_web.c: the field url of a web function, which is empty without a URL; and rows of `why` for
  * a missing URL and for hosts that are not served. */
 void put_url(const struct core *c, struct table *t, const struct function_spec *spec, bool whole);
+/* The field gateway: the URL of skep-web's API, or empty. */
+void put_gateway(const struct core *c, struct table *t);
 void why_web(const struct core *c, const char *function, struct table *t);
 
 /* query_functions.c: the alert calls_fail, for those who may not read alerts. f may be NULL. */

@@ -422,15 +422,13 @@ struct status ask_drain(const struct core *c, const struct query *q, struct tabl
     return status_ok();
 }
 
-/* The nodes' versions of Python, the most common first. A deploy installs packages for them. */
-struct status ask_pythons(const struct core *c, const struct query *q, struct table *t,
-                          struct errmsg *msg)
+enum { VERSIONS_MAX = 16 };
+
+/* The nodes' versions of Python, the most common first. Returns their number. */
+static size_t pythons_list(const struct core *c, const char *out[VERSIONS_MAX])
 {
-    enum { VERSIONS_MAX = 16 };
     const char *versions[VERSIONS_MAX];
     size_t nodes[VERSIONS_MAX] = {0}, count = 0;
-    (void)q;
-    (void)msg;
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         size_t i = 0;
         while (i < count && strcmp(versions[i], n->python) != 0) {
@@ -450,9 +448,29 @@ struct status ask_pythons(const struct core *c, const struct query *q, struct ta
                 best = i;
             }
         }
-        row_begin(t);
-        put(t, "python", VALUE_TEXT, versions[best]);
+        out[row] = versions[best];
         nodes[best] = 0;
+    }
+    return count;
+}
+
+const char *nodes_usual_python(const struct core *c)
+{
+    const char *versions[VERSIONS_MAX];
+    return pythons_list(c, versions) > 0 ? versions[0] : "";
+}
+
+/* A deploy installs packages for these versions. */
+struct status ask_pythons(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg)
+{
+    const char *versions[VERSIONS_MAX];
+    const size_t count = pythons_list(c, versions);
+    (void)q;
+    (void)msg;
+    for (size_t i = 0; i < count; i++) {
+        row_begin(t);
+        put(t, "python", VALUE_TEXT, versions[i]);
     }
     return status_ok();
 }

@@ -30,6 +30,12 @@ static const struct gateway *gateway_for_urls(const struct core *c)
     return g != NULL ? g : c->gateways;
 }
 
+/* Whether the skep-web belongs to a development cluster. */
+static bool is_local(const struct core *c, const struct gateway *g)
+{
+    return g->said.local_port != 0 && web_host_is_within(gateway_domain(c, g), "localhost");
+}
+
 /* A custom host comes first, but on a development cluster, whose default hosts need no DNS. */
 static void url_say(const struct core *c, const struct function_spec *spec, struct line *l)
 {
@@ -40,7 +46,7 @@ static void url_say(const struct core *c, const struct function_spec *spec, stru
     }
     const struct web_gateway *said = &g->said;
     const char *domain = gateway_domain(c, g);
-    const bool local = said->local_port != 0 && web_host_is_within(domain, "localhost");
+    const bool local = is_local(c, g);
     for (size_t i = 0; i < spec->web_hosts_count && l->used == 0 && !local; i++) {
         if (host_is_served(c, spec->name, spec->web_hosts[i].text)) {
             line_say(l, "https://%s", spec->web_hosts[i].text);
@@ -66,6 +72,35 @@ void put_url(const struct core *c, struct table *t, const struct function_spec *
         url_say(c, spec, &url);
         put(t, "url", VALUE_TEXT, whole ? url.text : "(private)");
     }
+}
+
+/* NULL: none is known. The first host is the name of the skep-web, which need not be in DNS. */
+static const char *api_host(const struct core *c, const struct gateway *g)
+{
+    const struct text *hosts = g->said.hosts;
+    for (size_t i = 1; i < g->said.hosts_count; i++) {
+        if (hosts[i].text[0] != '*') {
+            return hosts[i].text;
+        }
+    }
+    if (g->said.hosts_count > 0 && strchr(hosts[0].text, '.') != NULL) {
+        return hosts[0].text;
+    }
+    return is_local(c, g) ? "127.0.0.1" : NULL;
+}
+
+void put_gateway(const struct core *c, struct table *t)
+{
+    const struct gateway *g = gateway_for_urls(c);
+    const char *host = g != NULL ? api_host(c, g) : NULL;
+    struct line url = {.used = 0};
+    if (host != NULL) {
+        line_say(&url, "https://%s", host);
+    }
+    if (host != NULL && g->said.port != HTTPS_PORT) {
+        line_say(&url, ":%u", g->said.port);
+    }
+    put(t, "gateway", VALUE_TEXT, url.text);
 }
 
 /* ---- Why ---- */

@@ -81,6 +81,15 @@ class Owners(ClusterCase):
         self.cluster.skep("namespace", "set", "bank", "--gvisor", "yes")
         self.assertIn(b"namespace bank requires gVisor", self.cluster.deploy_files("bank/f", {}, check=False, command="[/bin/cat]").stderr)
 
+    def test_3_a_developer_learns_what_the_nodes_offer(self):
+        said = self.cluster.skep("token", "create", "ci", "--role", "developer", "--in", "bank").stdout.decode()
+        token, node = re.search(r"skep_[0-9a-f]{64}", said)[0], self.api.ok("GET", "/queries/node?name=n1")["items"][0]
+        [offers] = self.api.ok("GET", "/queries/offers?space=bank", token=token)["items"]
+        self.assertEqual((offers["writable_root"], offers["python"]), (node["writable_root"], node["python"]))
+        with open(os.path.join(os.path.dirname(self.cluster.contexts), "web.json"), encoding="utf-8") as f:
+            self.assertEqual(offers["gateway"], json.load(f)["url"])
+        self.assertEqual(self.api.ask("GET", "/api/v1/queries/offers?space=clinic", token=token).status, 403)
+
     def test_4_without_enforce_root_still_has_to_come_in_openly(self):
         self.cluster.leave_enforce()
         self.root_reads_nothing()

@@ -125,6 +125,37 @@ static void the_key_waits_for_a_capable_node(void **state)
     expect_start(w, "a2 start i1 f\n");
 }
 
+static void expect_offers(struct world *w, const char *space, const char *row)
+{
+    const struct message m = {.type = MESSAGE_QUERY,
+                              .request = 9,
+                              .query = {.what = "offers", .name = "", .space = space}};
+    core_receive(w->core, w->now, 1, &m);
+    expect_records(w, row);
+}
+
+static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
+{
+    struct world *w = *state;
+    expect_offers(w, "", "writable_root=false gvisor=false python= gateway=");
+    agent_open(w, 2);
+    agent_register(
+        w, 2,
+        &(struct node_register){.writable_root = true, .gvisor = "systrap", .python = "3.12"});
+    expect_offers(w, "", "writable_root=true gvisor=true python=3.12 gateway=");
+    const struct command create = {.type = COMMAND_NAMESPACE_PUT,
+                                   .by = "",
+                                   .command_namespace_put = {.name = "lab", .owner = "one"}};
+    const struct command reserve = {
+        .type = COMMAND_SETTING,
+        .by = "",
+        .command_setting = {.key = "namespace.lab.nodes", .value = "n2"}};
+    assert_int_equal(world_apply(w, &create).code, STATUS_OK);
+    assert_int_equal(world_apply(w, &reserve).code, STATUS_OK);
+    expect_offers(w, "default", "writable_root=false gvisor=false");
+    expect_offers(w, "lab", "writable_root=true gvisor=true");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -132,6 +163,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_default_runs_on_another_node_and_says_so, setup,
                                         world_teardown),
         cmocka_unit_test_setup_teardown(a_burst_waits_for_the_capable_node, setup, world_teardown),
+        cmocka_unit_test_setup_teardown(offers_come_from_the_nodes_that_a_namespace_may_use, setup,
+                                        world_teardown),
         cmocka_unit_test_setup_teardown(the_key_waits_for_a_capable_node, setup, world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
