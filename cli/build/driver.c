@@ -164,7 +164,10 @@ static void command_needs_fill(const struct driver *r, const struct step *step,
     const struct function_spec *f = &r->deployment->spec;
     needs->egress = &any_host;
     needs->egress_count = !step->offline;
-    needs->memory_limit_bytes = (f->sizes_omitted & SIZE_MEMORY) == 0 ? spec_memory_limit(f) : 0;
+    const uint32_t by_default = SIZE_MEMORY | SIZE_MEMORY_LIMIT;
+    const uint64_t stated = (f->sizes_omitted & SIZE_MEMORY) == 0 ? f->memory_bytes : 0;
+    needs->memory_limit_bytes =
+        (f->sizes_omitted & by_default) == 0 ? spec_memory_limit(f) : stated;
     needs->secrets = list_new(r, step->mounts_count + 1, sizeof *needs->secrets);
     needs->volumes = list_new(r, step->volumes_count + 1, sizeof *needs->volumes);
     for (size_t i = 0; i < step->volumes_count; i++) {

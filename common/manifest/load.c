@@ -215,7 +215,15 @@ static struct status key_load(const struct loader *l, const struct manifest_key 
     return n == NULL ? status_ok() : list_load(l, k, n, record);
 }
 
-/* Loads a row with KEY_HAS_LIMIT, and the next. A limit that equals the request is stored as 0. */
+/* n is NULL, or the value of a key with KEY_HAS_LIMIT. */
+static bool limit_is_auto(const struct yamlnode *n)
+{
+    return n != NULL && n->kind == YAMLNODE_LIST && n->count == 2 &&
+           n->last->kind == YAMLNODE_SCALAR && strcmp(n->last->text, "auto") == 0;
+}
+
+/* Loads a row with KEY_HAS_LIMIT, and the next. A limit that equals the request is stored as 0. So
+ * is `auto`, until the deploy sets the defaults. */
 static struct status size_load(const struct loader *l, const struct manifest_key *k,
                                const struct yamlnode *n, void *record)
 {
@@ -227,7 +235,7 @@ static struct status size_load(const struct loader *l, const struct manifest_key
                       k->unit == UNIT_CPU ? "[500m, 2]" : "[1Gi, 8Gi]");
     }
     TRY(number_load(l, k, n->first, record));
-    TRY(number_load(l, k + 1, n->last, record));
+    TRY(number_load(l, k + 1, limit_is_auto(n) ? NULL : n->last, record));
     if (manifest_number_get(k + 1, record) == manifest_number_get(k, record)) {
         manifest_number_set(k + 1, record, 0);
     }
@@ -335,6 +343,9 @@ static uint32_t sizes_omitted(const struct loader *l)
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         omitted |= is_omitted(l, keys[i].path) ? keys[i].bit : 0;
     }
+    omitted |= limit_is_auto(yamlkeys_value(l->doc->root, "resources.cpu")) ? SIZE_CPU : 0;
+    omitted |=
+        limit_is_auto(yamlkeys_value(l->doc->root, "resources.memory")) ? SIZE_MEMORY_LIMIT : 0;
     return omitted;
 }
 

@@ -13,6 +13,11 @@ static bool omits(const struct function_spec *spec, enum size_key key)
     return (spec->sizes_omitted & key) != 0;
 }
 
+static bool has_default_memory_limit(const struct function_spec *spec)
+{
+    return omits(spec, SIZE_MEMORY) || omits(spec, SIZE_MEMORY_LIMIT);
+}
+
 static uint64_t clamp(uint64_t value, uint64_t min, uint64_t max)
 {
     return value < min ? min : value > max ? max : value;
@@ -25,9 +30,12 @@ uint64_t spec_memory_limit(const struct function_spec *spec)
 
 uint64_t spec_memory_limit_on(const struct function_spec *spec, uint64_t node_bytes)
 {
-    return omits(spec, SIZE_MEMORY) && node_bytes != 0
-               ? clamp(node_bytes / 2 >> 20 << 20, spec->memory_bytes, spec_memory_limit(spec))
-               : spec_memory_limit(spec);
+    if (!has_default_memory_limit(spec) || node_bytes == 0) {
+        return spec_memory_limit(spec);
+    }
+    const uint64_t least = omits(spec, SIZE_MEMORY) ? 0 : 2 * spec->memory_bytes;
+    const uint64_t bytes = clamp(least, node_bytes / 2, node_bytes) >> 20 << 20;
+    return clamp(bytes, spec->memory_bytes, spec_memory_limit(spec));
 }
 
 uint64_t spec_tmp_bytes_on(const struct function_spec *spec, uint64_t node_bytes)
@@ -62,6 +70,10 @@ void spec_sizes_default(struct function_spec *spec, uint32_t omitted)
     if (omits(spec, SIZE_MEMORY) && spec->memory_bytes < MEMORY_LIMIT_BYTES_DEFAULT) {
         spec->memory_limit_bytes = MEMORY_LIMIT_BYTES_DEFAULT;
     }
+    if (omits(spec, SIZE_MEMORY_LIMIT)) {
+        spec->memory_limit_bytes =
+            clamp(2 * spec->memory_bytes, MEMORY_LIMIT_BYTES_DEFAULT, MANIFEST_MEMORY_BYTES_MAX);
+    }
     if (omits(spec, SIZE_CPU)) {
         spec->cpu_limit_millis = CPU_LIMIT_NONE;
     }
@@ -82,7 +94,7 @@ uint32_t spec_sizes_fix(struct function_spec *spec, uint32_t resources)
     uint32_t changed = 0;
     if ((resources & SIZE_MEMORY) != 0 && spec->memory_limit_bytes != 0) {
         spec->memory_bytes =
-            omits(spec, SIZE_MEMORY) ? spec->memory_bytes : spec->memory_limit_bytes;
+            has_default_memory_limit(spec) ? spec->memory_bytes : spec->memory_limit_bytes;
         spec->memory_limit_bytes = 0;
         spec->tmp_bytes = spec_tmp_bytes_on(spec, 0);
         changed |= SIZE_MEMORY;

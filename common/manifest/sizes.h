@@ -14,15 +14,16 @@ enum { SIZES_VERSION = 20 }; /* of the cluster and of an agent */
 /* The bits of function_spec.sizes_omitted. */
 enum size_key {
     SIZE_MEMORY = 1 << 0,
-    SIZE_CPU = 1 << 1,
+    SIZE_CPU = 1 << 1, /* also set by [REQUEST, auto] */
     SIZE_TMP = 1 << 2,
     SIZE_TMP_EXEC = 1 << 3,
     SIZE_PROCESSES = 1 << 4,
     SIZE_STARTUP = 1 << 5,
-    SIZE_ROOT = 1 << 6,   /* common/manifest/root.h */
-    SIZE_CODE = 1 << 7,   /* The function has an image, and its project has no code. */
-    SIZE_HEALTH = 1 << 8, /* spec_health_lasts of common/manifest/web.h */
-    SIZE_ALL = (1 << 9) - 1,
+    SIZE_ROOT = 1 << 6,         /* common/manifest/root.h */
+    SIZE_CODE = 1 << 7,         /* The function has an image, and its project has no code. */
+    SIZE_HEALTH = 1 << 8,       /* spec_health_lasts of common/manifest/web.h */
+    SIZE_MEMORY_LIMIT = 1 << 9, /* resources.memory is [REQUEST, auto]. */
+    SIZE_ALL = (1 << 10) - 1,
 };
 
 enum { CPU_LIMIT_NONE = 1024000 }; /* as cpu_limit_millis: the instance has no CPU quota */
@@ -30,7 +31,8 @@ enum { CPU_LIMIT_NONE = 1024000 }; /* as cpu_limit_millis: the instance has no C
 /* omitted: bits of enum size_key. */
 void spec_sizes_default(struct function_spec *spec, uint32_t omitted);
 /* Makes request and limit equal, for the resources (SIZE_MEMORY, SIZE_CPU) of which the namespace
- * has a quota. An omitted size keeps its request, and a pair its limit. Returns those changed. */
+ * has a quota. A default limit becomes the request, and a stated limit stays. Returns those
+ * changed. */
 uint32_t spec_sizes_fix(struct function_spec *spec, uint32_t resources);
 /* Removes the defaults that an older agent may ignore. It then takes each request as the limit. */
 void spec_sizes_clear_optional(struct function_spec *spec);

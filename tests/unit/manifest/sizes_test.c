@@ -62,6 +62,23 @@ static void a_stated_size_keeps_its_meaning(void **state)
     assert_int_equal(deployed("resources: {gpu: {count: 1}}").processes_max, 4096);
 }
 
+static void auto_is_the_default_limit_for_a_stated_request(void **state)
+{
+    (void)state;
+    struct function_spec s =
+        deployed("resources: {cpu: [2, auto], memory: [512Mi, auto], gpu: {count: 1}}");
+    assert_true(s.cpu_millis == 2000 && spec_cpu_limit(&s) == 0 && s.memory_bytes == 512 * MIB);
+    assert_int_equal(spec_memory_limit_on(&s, 64 * GIB), 4 * GIB);
+    assert_int_equal(spec_memory_limit_on(&s, 6 * GIB), 3 * GIB);
+    assert_int_equal(spec_sizes_fix(&s, SIZE_MEMORY | SIZE_CPU), SIZE_MEMORY | SIZE_CPU);
+    assert_true(spec_cpu_limit(&s) == 2000 && s.memory_bytes == 512 * MIB);
+    assert_int_equal(spec_memory_limit_on(&s, 64 * GIB), 512 * MIB);
+    s = deployed("resources: {memory: [8Gi, auto]}");
+    assert_int_equal(spec_memory_limit_on(&s, 64 * GIB), 16 * GIB);
+    assert_int_equal(spec_memory_limit_on(&s, 20 * GIB), 16 * GIB);
+    assert_int_equal(spec_memory_limit_on(&s, 10 * GIB), 10 * GIB);
+}
+
 static void packages_and_images_may_run_programs_from_tmp(void **state)
 {
     (void)state;
@@ -91,6 +108,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_omitted_size_is_a_request_with_a_higher_limit),
         cmocka_unit_test(a_stated_size_keeps_its_meaning),
+        cmocka_unit_test(auto_is_the_default_limit_for_a_stated_request),
         cmocka_unit_test(packages_and_images_may_run_programs_from_tmp),
         cmocka_unit_test(a_quota_makes_request_and_limit_equal),
     };
