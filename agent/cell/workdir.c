@@ -5,6 +5,7 @@
 #include "agent/cell/id_map.h"
 #include "agent/cell/mount_staging.h"
 #include "common/cleanup.h"
+#include "common/function/layer_kind.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,8 +17,6 @@
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#define TARGET "/app"
 
 /* Small code is copied, because file calls are slower in an overlay. Without root, an overlay also
  * cannot rename a lower directory. */
@@ -39,8 +38,11 @@ struct workdir {
 const struct cell_mount *workdir_find(const struct cell_spec *spec)
 {
     for (size_t i = 0; spec->workstation != 0 && i < spec->mounts_count; i++) {
-        if (spec->mounts[i].volume == 0 && strcmp(spec->mounts[i].target, TARGET) == 0) {
-            return &spec->mounts[i];
+        const struct cell_mount *m = &spec->mounts[i];
+        if (m->volume == 0 &&
+            (strcmp(m->target, LAYER_FILES_FOLDER) == 0 ||
+             (spec->writable_root == 0 && strcmp(m->target, CODE_APART_FOLDER) == 0))) {
+            return m;
         }
     }
     return NULL;
@@ -199,7 +201,7 @@ int workdir_open(const struct cell_spec *spec, uint32_t uid, uint32_t gid,
     struct workdir w = {
         .spec = spec, .sources = {code->source}, .count = 1, .uid = uid, .gid = gid};
     for (size_t i = 0; i < spec->layers_count; i++) {
-        if (strcmp(spec->layers[i].target, TARGET) == 0) {
+        if (strcmp(spec->layers[i].target, code->target) == 0) {
             w.sources[w.count++] = spec->layers[i].source;
         }
     }

@@ -1,5 +1,8 @@
 /* Makes a workstation's /app: the function's code and its layers, writable and private.
  *
+ * Code at /opt/code is treated like /app, but only on a read-only root. A writable root has its own
+ * /app then, and a save has no place for a second directory.
+ *
  * Changes share the storage, and so the size limit, of /tmp or of the writable root. The supervisor
  * calls this module if it is root, and process 1 otherwise.
  *

@@ -59,7 +59,7 @@ static bool runs_only_image(const struct start *s)
 /* A program may also write into an /app that is empty at first. */
 bool image_settings_keep_app(const struct start *s, bool writable_root)
 {
-    if (!runs_only_image(s)) {
+    if (!runs_only_image(s) || spec_code_is_apart(s->spec)) {
         return false;
     }
     const bool may_write =
@@ -67,12 +67,21 @@ bool image_settings_keep_app(const struct start *s, bool writable_root)
     return s->image_run->has_app || (writable_root && may_write && !has_code(s));
 }
 
+/* Beside a writable root, /opt/code is read-only even for an exec hold (agent/cell/workdir.h). */
+static bool works_beside_code(const struct start *s, bool writable_root)
+{
+    return spec_code_is_apart(s->spec) && writable_root && s->hold == HOLD_EXEC;
+}
+
 /* On a read-only root, the code's mount is the only writable working directory of an exec hold. */
 static const char *program_workdir(const struct start *s, const struct instance_place *place)
 {
-    const bool stays = s->hold == HOLD_EXEC && !place->writable_root && !s->image_run->has_app;
-    return !stays && s->image_workdir[0] == '/' && s->image_workdir[1] != '\0' ? s->image_workdir
-                                                                               : RUNNER_APP_FOLDER;
+    if (s->hold == HOLD_EXEC && !place->writable_root &&
+        (spec_code_is_apart(s->spec) || !s->image_run->has_app)) {
+        return spec_code_folder(s->spec);
+    }
+    const char *path = s->image_workdir != NULL ? s->image_workdir : "";
+    return path[0] == '/' && path[1] != '\0' ? path : RUNNER_APP_FOLDER;
 }
 
 /* ---- Variables ---- */
@@ -113,7 +122,7 @@ void image_settings_variables(const struct start *s, const struct instance_place
         variable_add(out, "HOME", home[0] != '\0' ? home : s->image_run->home);
         variable_add(out, "PATH", PATH_WITH_SBIN);
     }
-    if (!runs_only_image(s)) {
+    if (!runs_only_image(s) && !works_beside_code(s, place->writable_root)) {
         return;
     }
     variable_add(out, IMAGE_WORKDIR_VARIABLE, runs_as_built(s) ? "" : program_workdir(s, place));
@@ -133,11 +142,11 @@ void image_settings_variables(const struct start *s, const struct instance_place
 
 /* ---- Directories ---- */
 
-static void app_mounts_remove(struct cell_mount *mounts, size_t *count)
+static void mounts_remove(const char *target, struct cell_mount *mounts, size_t *count)
 {
     size_t kept = 0;
     for (size_t i = 0; i < *count; i++) {
-        if (strcmp(mounts[i].target, RUNNER_APP_FOLDER) != 0) {
+        if (strcmp(mounts[i].target, target) != 0) {
             memmove(&mounts[kept++], &mounts[i], sizeof *mounts);
         }
     }
@@ -179,13 +188,17 @@ struct status image_settings_apply(const struct start *s, const struct instance_
     }
     const bool keeps_app = is_step || (s->saved_workdir_count == 0 &&
                                        image_settings_keep_app(s, place->writable_root));
-    const bool root_has_app = keeps_app || (s->image_run_count > 0 && s->image_run->saved_app);
-    TRY(keeps_app ? workdir_fill(spec->workdir, "/", msg) : status_ok());
+    const bool root_has_app = keeps_app || (s->image_run_count > 0 && s->image_run->saved_app &&
+                                            !spec_code_is_apart(s->spec));
+    const char *code = spec_code_folder(s->spec);
+    TRY(keeps_app || works_beside_code(s, place->writable_root)
+            ? workdir_fill(spec->workdir, "/", msg)
+            : status_ok());
     if (root_has_app) {
-        app_mounts_remove(spec->mounts, &spec->mounts_count);
+        mounts_remove(code, spec->mounts, &spec->mounts_count);
     }
     if (root_has_app || s->saved_workdir_count > 0) {
-        app_mounts_remove(spec->layers, &spec->layers_count);
+        mounts_remove(code, spec->layers, &spec->layers_count);
     }
     return runs_as_built(s) ? workdir_fill(spec->workdir, s->image_workdir, msg) : status_ok();
 }

@@ -22,7 +22,7 @@ void image_settings_variables(const struct start *s, const struct instance_place
 /* Sets only the user, the group and the groups, which must be zero before. */
 void image_settings_user(const struct start *s, bool writable_root, struct cell_spec *spec);
 
-/* Whether /app is the image's directory, so that the function's code is not mounted. */
+/* Whether the image's /app takes the place of the function's code, which is then not mounted. */
 bool image_settings_keep_app(const struct start *s, bool writable_root);
 
 /* Sets the cell's user and working directory, and removes the mounts that would hide the image's

@@ -11,6 +11,7 @@
 #include "common/cleanup.h"
 #include "common/function/manifest_limits.h"
 #include "common/host_programs.h"
+#include "common/manifest/root.h"
 #include "common/manifest/sizes.h"
 #include "common/manifest/web.h"
 #include "common/mem.h"
@@ -394,13 +395,14 @@ static struct status layer_add(struct cell_spec *spec, const char *source, const
 }
 
 /* After env_fill. */
-static struct status layers_fill(struct spec_parts *p, const struct instance_place *place,
-                                 struct errmsg *msg)
+static struct status layers_fill(struct spec_parts *p, const struct function_spec *f,
+                                 const struct instance_place *place, struct errmsg *msg)
 {
     for (enum layer_kind kind = LAYER_KINDS; kind-- > 0;) {
+        const char *folder = kind == LAYER_FILES ? spec_code_folder(f) : layer_places[kind].folder;
         for (size_t k = 0; k < place->layers_count; k++) {
             if (layer_kind_find(place->layers[k].key) == kind) {
-                TRY(layer_add(&p->spec, place->layers[k].value, layer_places[kind].folder, msg));
+                TRY(layer_add(&p->spec, place->layers[k].value, folder, msg));
             }
         }
         if (has_layer(place, kind) && layer_places[kind].programs != NULL) {
@@ -570,13 +572,13 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     TRY(text_fill(spec->etc, sizeof spec->etc, place->etc == NULL ? "" : place->etc, "cells.etc",
                   msg));
     TRY(text_fill(p->mounts[0].source, CELL_STRING_BYTES_MAX, place->code, "the code's path", msg));
-    TRY(text_fill(p->mounts[0].target, CELL_STRING_BYTES_MAX, RUNNER_APP_FOLDER,
+    TRY(text_fill(p->mounts[0].target, CELL_STRING_BYTES_MAX, spec_code_folder(f),
                   "the code's target", msg));
     TRY(text_fill(p->mounts[1].source, CELL_STRING_BYTES_MAX, place->runners, "the runners' path",
                   msg));
     TRY(text_fill(p->mounts[1].target, CELL_STRING_BYTES_MAX, RUNNER_FILES_FOLDER,
                   "the runners' target", msg));
-    TRY(text_fill(spec->workdir, sizeof spec->workdir, RUNNER_APP_FOLDER, "the working directory",
+    TRY(text_fill(spec->workdir, sizeof spec->workdir, spec_code_folder(f), "the working directory",
                   msg));
     TRY(text_fill(spec->cgroup, sizeof spec->cgroup, place->cgroup, "the cgroup's path", msg));
     TRY(net_fill(p, place, msg));
@@ -607,7 +609,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     spec->gpu_simulated = s->gpus_count > 0 && spec->gpu == 0;
     TRY(volumes_fill(p, place, msg));
     TRY(env_fill(p, s, place, msg));
-    TRY(builder_runs_skep(f->builder) ? builder_fill(p, f, msg) : layers_fill(p, place, msg));
+    TRY(builder_runs_skep(f->builder) ? builder_fill(p, f, msg) : layers_fill(p, f, place, msg));
     TRY(image_settings_apply(s, place, spec, msg));
     TRY(python_env_fill(p, f, place, msg));
     if (spec->build_step != 0) {
@@ -685,6 +687,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
         .handler = s->spec->handler,
         .command = program.count > 0 ? words : NULL,
         .command_count = program.count,
+        .code = spec_code_folder(s->spec),
         .workdir = program.workdir != NULL ? program.workdir : p->spec.workdir,
         .python = python_of(s->spec, place, python),
         .has_calls = serves_calls(s),

@@ -31,6 +31,7 @@ struct instance_meta {
     uint32_t concurrency;
     uint32_t cpu_millis;
     uint32_t cpu_limit_millis; /* as in function_spec */
+    bool code_apart;           /* spec_code_is_apart */
     bool tmp_exec;             /* only for advice, and not in meta.json */
     uint64_t memory_bytes;
     uint64_t timeout_ms;

@@ -6,6 +6,7 @@
 #include "common/function/image_ref.h"
 #include "common/function/manifest_limits.h"
 #include "common/json_buffer.h"
+#include "common/manifest/root.h"
 
 #include <jansson.h>
 #include <stdio.h>
@@ -19,6 +20,7 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
         .concurrency = s->spec->concurrency + s->spec->web_connections,
         .cpu_millis = s->spec->cpu_millis,
         .cpu_limit_millis = s->spec->cpu_limit_millis,
+        .code_apart = spec_code_is_apart(s->spec),
         .tmp_exec = s->spec->tmp_exec,
         .memory_bytes = s->spec->memory_bytes,
         .timeout_ms = s->spec->timeout_ms,
@@ -117,6 +119,7 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
     if (root != NULL &&
         (!unusual_put(root, "stop_grace_ms", m->stop_grace_ms, MANIFEST_STOP_GRACE_MS_DEFAULT) ||
          !unusual_put(root, "cpu_limit_millis", m->cpu_limit_millis, 0) ||
+         !unusual_put(root, "code_apart", m->code_apart, 0) ||
          !unusual_put(root, "gpu_share_millis", m->gpu_share_millis, 0) ||
          !unusual_put(root, "hold", m->hold, 0) || !unusual_put(root, "idle_ms", m->idle_ms, 0) ||
          !layers_put(root, m) || !volumes_put(root, &m->volumes))) {
@@ -134,7 +137,7 @@ struct meta_texts {
     const char *image; /* NULL: written by an agent that had none */
     const json_t *layers[LAYER_KINDS];
     json_int_t concurrency, cpu_millis, memory_bytes, timeout_ms, uid, stop_grace_ms,
-        gpu_share_millis, hold, idle_ms, cpu_limit_millis;
+        gpu_share_millis, hold, idle_ms, cpu_limit_millis, code_apart;
     const json_t *gpus;    /* NULL: an agent of before wrote it */
     const json_t *volumes; /* NULL: none */
     int restored;
@@ -197,6 +200,7 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
         .uid = (uint32_t)t->uid,
         .gpu_share_millis = (uint32_t)t->gpu_share_millis,
         .restored = t->restored != 0,
+        .code_apart = t->code_apart != 0,
         .hold = (uint32_t)t->hold,
         .idle_ms = (uint64_t)t->idle_ms,
     };
@@ -235,7 +239,7 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
     if (root == NULL ||
         json_unpack_ex(root, &error, JSON_STRICT,
                        "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I "
-                       "s?o s?o s?o s?o s?o s?o s?I s?I s?I}",
+                       "s?o s?o s?o s?o s?o s?o s?I s?I s?I s?I}",
                        "instance", &t.instance, "revision", &t.revision, "function", &t.function,
                        "concurrency", &t.concurrency, "cpu_millis", &t.cpu_millis, "memory_bytes",
                        &t.memory_bytes, "timeout_ms", &t.timeout_ms, "cgroup", &t.cgroup, "uid",
@@ -244,7 +248,8 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
                        "python", &t.layers[LAYER_PYTHON], "npm", &t.layers[LAYER_NPM], "conda",
                        &t.layers[LAYER_CONDA], "models", &t.layers[LAYER_MODELS], "files",
                        &t.layers[LAYER_FILES], "volumes", &t.volumes, "hold", &t.hold, "idle_ms",
-                       &t.idle_ms, "cpu_limit_millis", &t.cpu_limit_millis) != 0) {
+                       &t.idle_ms, "cpu_limit_millis", &t.cpu_limit_millis, "code_apart",
+                       &t.code_apart) != 0) {
         json_decref(root);
         return status_fail(msg, STATUS_CORRUPT, "meta.json: %.200s", error.text);
     }

@@ -13,6 +13,7 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/function/manifest_limits.h"
+#include "common/manifest/root.h"
 #include "common/manifest/sizes.h"
 
 #include <fcntl.h>
@@ -236,9 +237,10 @@ static struct status place_choose(struct instance *i, const struct start *s, con
                                       .has_net = has_net,
                                       .writable_root = i->writable_root};
     /* A snapshot adds a layer to a writable root, and the root of a check is temporary. A read-only
-     * pre-warmed cell has covered the image's /app. */
-    const bool root_fits =
-        i->writable_root ? !i->own && !i->restoring : !image_settings_keep_app(s, false);
+     * pre-warmed cell has covered the image's /app, and has no other place for code. */
+    const bool root_fits = i->writable_root
+                               ? !i->own && !i->restoring
+                               : !image_settings_keep_app(s, false) && !spec_code_is_apart(s->spec);
     if (root_fits && !i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
         s->spec->layers_count == 0 && s->image_below_count == 0 && !spec_has_volumes(s->spec) &&
         s->spec->builder == 0 && !i->gpu_files &&

@@ -7,9 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *const python_head[] = {
-    RUNNER_PYTHON, "-I", "-B", RUNNER_FILES_FOLDER "/skep_runner.py", RUNNER_APP_FOLDER,
-};
+static const char *const python_head[] = {RUNNER_PYTHON, "-I", "-B",
+                                          RUNNER_FILES_FOLDER "/skep_runner.py"};
 static const char *const command_head[] = {RUNNER_FILES_FOLDER "/skep-command-runner", "--"};
 
 enum {
@@ -40,6 +39,11 @@ static struct status args_add(struct runner_args *args, const char *word, struct
 static bool text_empty(const char *text)
 {
     return text == NULL || text[0] == '\0';
+}
+
+static const char *code_of(const struct runner_recipe *r)
+{
+    return r->code != NULL ? r->code : RUNNER_APP_FOLDER;
 }
 
 /* A path relative to the code that stays inside it. */
@@ -125,20 +129,22 @@ static struct status check_handler(const struct runner_recipe *r, struct errmsg 
         return status_fail(msg, STATUS_INVALID, "handler: missing");
     }
     /* What stands before it in the path of a C program needs room too. */
-    if (strlen(r->handler) + sizeof RUNNER_APP_FOLDER "/" > RUNNER_ARG_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "handler: over the limit of %d bytes",
-                           RUNNER_ARG_BYTES_MAX - (int)sizeof RUNNER_APP_FOLDER "/");
+    const size_t most = RUNNER_ARG_BYTES_MAX - strlen(code_of(r)) - sizeof "/";
+    if (strlen(r->handler) > most) {
+        return status_fail(msg, STATUS_LIMIT, "handler: over the limit of %zu bytes", most);
     }
     return strcmp(r->runtime, "c") == 0 ? check_c(r->handler, msg) : check_python(r->handler, msg);
 }
 
-static struct status fill_c(const char *handler, struct runner_args *args, struct errmsg *msg)
+static struct status fill_c(const struct runner_recipe *r, struct runner_args *args,
+                            struct errmsg *msg)
 {
+    const char *handler = r->handler;
     while (handler[0] == '.' && handler[1] == '/') {
         handler += 2;
     }
     char path[RUNNER_ARG_BYTES_MAX];
-    int size = snprintf(path, sizeof path, RUNNER_APP_FOLDER "/%s", handler);
+    int size = snprintf(path, sizeof path, "%s/%s", code_of(r), handler);
     CHECK(size > 0);
     CHECK((size_t)size < sizeof path);
     return args_add(args, path, msg);
@@ -154,17 +160,17 @@ static struct status fill(const struct runner_recipe *r, struct runner_args *arg
         TRY(args_add(args, RUNNER_CALLS_OPTION, msg));
     }
     if (strcmp(r->runtime, "c") == 0) {
-        return fill_c(r->handler, args, msg);
+        return fill_c(r, args, msg);
     }
     if (strcmp(r->runtime, "python") == 0) {
         for (size_t i = 0; i < PYTHON_HEAD_COUNT; i++) {
             TRY(args_add(args, i == 0 && r->python != NULL ? r->python : python_head[i], msg));
         }
+        TRY(args_add(args, code_of(r), msg));
         return args_add(args, r->handler, msg);
     }
-    const char *const server_head[COMMAND_HEAD_COUNT] = {RUNNER_FILES_FOLDER "/skep-server-runner",
-                                                         r->workdir != NULL ? r->workdir
-                                                                            : RUNNER_APP_FOLDER};
+    const char *const server_head[COMMAND_HEAD_COUNT] = {
+        RUNNER_FILES_FOLDER "/skep-server-runner", r->workdir != NULL ? r->workdir : code_of(r)};
     const char *const *head = strcmp(r->runtime, "server") == 0 ? server_head : command_head;
     for (size_t i = 0; i < COMMAND_HEAD_COUNT; i++) {
         TRY(args_add(args, head[i], msg));

@@ -7,11 +7,11 @@
  *
  * With `calls`, the first three follow /opt/skep/skep-server-runner --calls.
  *
- * The code is at RUNNER_APP_FOLDER (also the working folder), the runners are at
- * RUNNER_FILES_FOLDER, both read-only. Python runs isolated (-I: no PYTHON* variables, no user
- * site, no implicit folder in sys.path; the runner itself adds /app, then what PYTHONPATH names)
- * and writes no byte code. A command's first word with a slash in it is relative to /app; without
- * one it is looked for in PATH.
+ * The code is at RUNNER_APP_FOLDER (also the working folder) unless the recipe names another, the
+ * runners are at RUNNER_FILES_FOLDER, both read-only. Python runs isolated (-I: no PYTHON*
+ * variables, no user site, no implicit folder in sys.path; the runner itself adds /app, then what
+ * PYTHONPATH names) and writes no byte code. A command's first word with a slash in it is relative
+ * to /app; without one it is looked for in PATH.
  *
  * Thread: any; no shared state. */
 #ifndef AGENT_RUNNERS_RUNNER_ARGS_H
@@ -45,7 +45,8 @@ struct runner_recipe {
         handler; /* python: FILE.py:FUNCTION; c: a path below the code; NULL or empty for command */
     const char *const *command; /* command, server: its words; NULL for the others */
     size_t command_count;
-    const char *workdir; /* of a server; NULL: RUNNER_APP_FOLDER */
+    const char *code;    /* NULL: RUNNER_APP_FOLDER */
+    const char *workdir; /* of a server; NULL: the code's directory */
     const char *python;  /* the interpreter; NULL: RUNNER_PYTHON */
     bool has_calls;
 };

@@ -34,12 +34,13 @@ static struct status kept_open(const struct save_source *s, int number, int *out
     return *out >= 0 || errno == ENOENT ? status_ok() : file_error(msg, "open", path);
 }
 
-/* Without root, process 1 has mounted /app. */
+/* Without root, process 1 has mounted the working directory. */
 static int inner_app_open(const struct instance *i)
 {
     char path[PATH_BYTES];
     struct statvfs fs;
-    (void)snprintf(path, sizeof path, "/proc/%d/root" LAYER_FILES_FOLDER, i->runner_pid);
+    (void)snprintf(path, sizeof path, "/proc/%d/root%s", i->runner_pid,
+                   i->meta.code_apart ? CODE_APART_FOLDER : LAYER_FILES_FOLDER);
     AUTO_CLOSE int fd = open(path, DIRECTORY | O_NOFOLLOW);
     return fd >= 0 && fstatvfs(fd, &fs) == 0 && (fs.f_flag & ST_RDONLY) == 0 ? fd_steal(&fd) : -1;
 }

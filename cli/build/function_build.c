@@ -128,8 +128,10 @@ static struct status after_layers(void *data)
     TRY(steps_build(f, manifest_steps_early(&d->spec), d->spec.build_steps_count));
     driver_image_use(d, f->image);
     if (f->image->run_count > 0 && f->image->run->has_app && !spec_has_dockerfile(&d->spec) &&
-        !spec_runs_image_as_built(&d->spec)) {
-        (void)fprintf(stderr, "note: %s: the function's code hides the image's files in /app\n",
+        !spec_runs_image_as_built(&d->spec) && !spec_code_is_apart(&d->spec)) {
+        (void)fprintf(stderr,
+                      "note: %s: the function's code hides the image's files in /app; code: "
+                      "/opt/code keeps them\n",
                       d->spec.name);
     }
     return status_ok();

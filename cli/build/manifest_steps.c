@@ -5,6 +5,7 @@
 #include "cli/build/dockerfile.h"
 #include "cli/common/programs.h"
 #include "cli/deploy/deployment.h"
+#include "common/manifest/root.h"
 #include "common/mem.h"
 
 #include <string.h>
@@ -149,7 +150,7 @@ static struct step_mount code_mount(struct step_writer *w)
         }
     }
     return (struct step_mount){.kind = STEP_MOUNT_BIND,
-                               .target = BUILD_CODE_FOLDER,
+                               .target = spec_code_folder(&w->planning.deployment->spec),
                                .writable = true,
                                .source = {.files = files, .files_count = count}};
 }
@@ -188,7 +189,9 @@ static struct status run_add(struct step_writer *w, const char *where, const str
     struct step step = step_writer_command(w, where, command);
     step.text = build_text(&w->build, "RUN %.*s%s", first_line, s->run,
                            strlen(s->run + first_line) > 1 ? " ..." : "");
-    step.workdir = s->code && s->workdir[0] == '\0' ? BUILD_CODE_FOLDER : step.workdir;
+    step.workdir = s->code && s->workdir[0] == '\0'
+                       ? spec_code_folder(&w->planning.deployment->spec)
+                       : step.workdir;
     step.packages = !s->before_packages;
     step.volumes = s->volumes;
     step.volumes_count = s->volumes_count;

@@ -5,6 +5,7 @@
 #include "common/json_buffer.h"
 #include "common/manifest/build_keys.h"
 #include "common/manifest/packages.h"
+#include "common/manifest/root.h"
 #include "common/mem.h"
 
 #include <unistd.h>
@@ -14,8 +15,8 @@
 
 bool build_context_replaces_code(const struct function_spec *spec)
 {
-    bool replaces =
-        spec_has_dockerfile(spec) && spec->handler[0] == '\0' && spec->packages_npm_count == 0;
+    bool replaces = spec_has_dockerfile(spec) && spec->handler[0] == '\0' &&
+                    spec->packages_npm_count == 0 && !spec_code_is_apart(spec);
     for (size_t i = 0, size; i < spec->packages_models_count && replaces; i++) {
         replaces = packages_model_folder(spec->packages_models[i].text, &size) == NULL;
     }

@@ -61,7 +61,8 @@ static bool port_is_set(const struct function_spec *f, const char *image_env)
 static void entrypoint_tell(const struct deployment *d, const struct record *image)
 {
     const char *ports = record_value(image, "ports");
-    if (record_is(image, "has_app", "true") && !spec_has_dockerfile(&d->spec)) {
+    if (record_is(image, "has_app", "true") && !spec_has_dockerfile(&d->spec) &&
+        !spec_code_is_apart(&d->spec)) {
         (void)fprintf(stderr, "%s: /app comes from the image, not from this project's files\n",
                       d->spec.name);
     }

@@ -15,7 +15,6 @@
 #include <jansson.h>
 
 #define CUDA_VARIABLE "CONDA_OVERRIDE_CUDA"
-#define BUILD_CODE_FOLDER "/app" /* in the instance */
 #define BUILD_NOT_SENT                                                                             \
     "the cluster gets nothing that is outside the directory, or that .skepignore excludes"
 

@@ -3,6 +3,7 @@
 
 #include "cli/common/builder_files.h"
 #include "common/formats/yamldoc.h"
+#include "common/manifest/root.h"
 #include "common/mem.h"
 
 #include <fnmatch.h>
@@ -373,5 +374,8 @@ struct status node_project_read(struct build *b)
     }
     n->manifest = text;
     build_input(b, text);
+    if (spec_code_is_apart(b->project->spec)) { /* The layer has links to the code. */
+        build_variant(b, b->project->spec->code);
+    }
     return locals_find(b, "", manifest);
 }

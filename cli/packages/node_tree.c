@@ -3,6 +3,7 @@
 
 #include "cli/image/beneath.h"
 #include "common/folders.h"
+#include "common/manifest/root.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -180,7 +181,8 @@ static struct status links_retarget(struct build *b, const char *copy)
                                "%s is a link to code outside the function's directory",
                                names.items[i]);
         }
-        const char *target = build_text(b, BUILD_CODE_FOLDER "/%s.%s", n->home, real + strlen(top));
+        const char *target = build_text(b, "%s/%s.%s", spec_code_folder(b->project->spec), n->home,
+                                        real + strlen(top));
         if (unlink(link) != 0 || symlink(target, link) != 0) {
             return build_file_fail(b, link);
         }

@@ -5,6 +5,7 @@
 
 #include "common/function/layer_kind.h"
 #include "common/manifest/build_keys.h"
+#include "common/manifest/root.h"
 #include "common/mem.h"
 
 #include <stdio.h>
@@ -41,7 +42,8 @@ static void own_package_note(struct build *b, const json_t *package)
     const bool has_src = access(build_path(b, build_text(b, "%ssrc/.", home)), F_OK) == 0;
     p->package = build_json_text(b, package);
     if (has_src || (home[0] != '\0' && json_is_object(package))) {
-        p->place = build_text(b, BUILD_CODE_FOLDER "/%s%s", home, has_src ? "src" : "");
+        p->place = build_text(b, "%s/%s%s", spec_code_folder(b->project->spec), home,
+                              has_src ? "src" : "");
     }
     build_variant(b, p->package);
     build_variant(b, p->place);

@@ -20,6 +20,7 @@
 #define LAYER_PYTHON_FOLDER "/opt/packages"
 #define LAYER_MODELS_FOLDER "/opt/models" /* in the layout of the Hugging Face cache */
 #define LAYER_FILES_FOLDER "/app"         /* stacked with the function's code */
+#define CODE_APART_FOLDER "/opt/code"     /* replaces that directory if the key `code` says so */
 
 enum { LAYERS_VERSION = 8 }; /* of the cluster: layers, and images of a namespace */
 enum {

@@ -1,5 +1,7 @@
 #include "common/manifest/build_keys.h"
 
+#include "common/folders.h"
+#include "common/function/layer_kind.h"
 #include "common/manifest/key_rows.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/volumes.h"
@@ -100,6 +102,11 @@ static struct status volume_check(const char *path, const char *name, struct err
                            VOLUME_PATH_BYTES_MAX);
     }
     TRY(volumes_path_check(path, msg));
+    if (path_is_within(path, LAYER_FILES_FOLDER) || path_is_within(path, CODE_APART_FOLDER)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "a step needs " LAYER_FILES_FOLDER " and " CODE_APART_FOLDER
+                           " for code; choose another path, such as /data");
+    }
     return volumes_name_check(name, msg);
 }
 

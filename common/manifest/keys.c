@@ -501,7 +501,7 @@ const struct manifest_key manifest_keys[] = {
      .default_number = MANIFEST_CPU_MILLIS_DEFAULT, .flags = KEY_HAS_LIMIT,
      .default_help = "request 500m, no limit",
      .help = "CPUs of an instance: `[REQUEST, LIMIT]`, or one value for both, such as `500m` or "
-             "`1.5`. See [CPU and memory](../guides/resources.md)."},
+             "`1.5`. LIMIT may be `auto`. See [CPU and memory](../guides/resources.md)."},
     {NUMBER("resources.cpu.limit", cpu_limit_millis, CPU, 10, CPU_LIMIT_NONE),
      .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
      .shown_if = has_cpu_limit, .show_number = spec_cpu_limit, .show_text = cpu_limit_show},
@@ -509,7 +509,8 @@ const struct manifest_key manifest_keys[] = {
             MANIFEST_MEMORY_BYTES_MAX), .default_number = MANIFEST_MEMORY_BYTES_DEFAULT,
      .flags = KEY_HAS_LIMIT,
      .default_help = "request 256Mi, limit 4Gi or half of a smaller node; 4Gi with a GPU",
-     .help = "Memory of the whole cell: `[REQUEST, LIMIT]`, or one value for both."},
+     .help = "Memory of the whole cell: `[REQUEST, LIMIT]`, or one value for both. LIMIT may be "
+             "`auto`."},
     {NUMBER("resources.memory.limit", memory_limit_bytes, BYTES, MANIFEST_MEMORY_BYTES_MIN,
             MANIFEST_MEMORY_BYTES_MAX),
      .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
@@ -646,6 +647,10 @@ const struct manifest_key manifest_keys[] = {
      .help = "`writable` lets each instance change its own copy of the image, with the image's "
              "users. It also excludes nodes that cannot mount such a root, which the default "
              "only avoids."},
+    {TEXT("code", code), WORDS("/app", "/opt/code"), .default_text = "/app",
+     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL, .shown_if = spec_code_is_apart,
+     .help = "Where the function's directory is mounted. `/opt/code` "
+             "[leaves `/app` to the image](../guides/images.md#keep-the-images-app)."},
     {TEXT("snapshot", snapshot), WORDS("none", "memory"), .default_text = "none",
      .flags = KEY_ZERO_IS_DEFAULT | KEY_MAY_BE_OFF,
      .help = "`memory` starts instances from a [memory snapshot](../guides/cold-starts.md). Not "

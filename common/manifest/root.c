@@ -1,5 +1,6 @@
 #include "common/manifest/root.h"
 
+#include "common/function/layer_kind.h"
 #include "common/manifest/build_keys.h"
 #include "common/manifest/sizes.h"
 
@@ -38,4 +39,14 @@ bool spec_runs_image_as_built(const struct function_spec *spec)
 bool spec_has_workstations(const struct function_spec *spec)
 {
     return has_root_or_default(spec);
+}
+
+bool spec_code_is_apart(const struct function_spec *spec)
+{
+    return is_set(spec->code) && strcmp(spec->code, CODE_APART_FOLDER) == 0;
+}
+
+const char *spec_code_folder(const struct function_spec *spec)
+{
+    return spec_code_is_apart(spec) ? CODE_APART_FOLDER : LAYER_FILES_FOLDER;
 }

@@ -1,7 +1,7 @@
-/* Which root file system a function's instances get.
+/* Which root file system a function's instances get, and where their code is in it.
  *
  * A revision from before cluster version 20 has neither the key `root` nor its default, and nor
- * has a builder. Every function here returns false for them.
+ * has a builder. Every predicate here returns false for them.
  *
  * Thread: any; no state. */
 #ifndef COMMON_MANIFEST_ROOT_H
@@ -17,5 +17,9 @@ bool spec_root_wants_writable(const struct function_spec *spec);
 bool spec_runs_image_as_built(const struct function_spec *spec);
 /* The function's exec holds get a writable working directory, and may run their own programs. */
 bool spec_has_workstations(const struct function_spec *spec);
+/* The manifest says `code: /opt/code`, so /app belongs to the image. */
+bool spec_code_is_apart(const struct function_spec *spec);
+/* Where the code and the layers of its large files are mounted. */
+const char *spec_code_folder(const struct function_spec *spec);
 
 #endif

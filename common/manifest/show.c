@@ -131,7 +131,8 @@ static struct status record_list(struct lister *l, const struct manifest_key *ke
 {
     for (const struct manifest_key *k = keys; k->path != NULL; k++) {
         char path[MANIFEST_KEY_BYTES];
-        (void)snprintf(path, sizeof path, "%s%s", prefix, k->path);
+        const bool is_taken = keys == manifest_keys && strcmp(k->path, MANIFEST_SETTING_CODE) == 0;
+        (void)snprintf(path, sizeof path, "%s%s%s", prefix, k->path, is_taken ? ".path" : "");
         if ((strncmp(path, "web.", strlen("web.")) == 0 && !l->spec->web) ||
             strncmp(path, "release.", strlen("release.")) == 0) {
             continue;

@@ -15,7 +15,7 @@ uint64_t manifest_number_show(const struct manifest_key *k, const void *record);
 NODISCARD struct status manifest_text_show(const struct manifest_key *k, const void *record,
                                            struct buffer *out);
 
-/* The setting that stands for the package. */
+/* The setting that stands for the package. The key of that name is listed as code.path. */
 #define MANIFEST_SETTING_CODE "code"
 
 /* One value of a revision, by its path: "timeout", "env.MODE", "schedules[0].cron". */

@@ -2,6 +2,7 @@
 
 #include "common/folders.h"
 #include "common/function/layer_kind.h"
+#include "common/manifest/root.h"
 #include "common/units.h"
 
 #include <stdio.h>
@@ -35,8 +36,8 @@ static bool is_plain(const char *path)
 static const char *reserved_by(const char *path)
 {
     static const char *const reserved[] = {
-        "/app", "/bin",  "/dev", "/etc", "/lib", "/lib32",    "/lib64",     "/libx32",
-        "/run", "/sbin", "/sys", "/tmp", "/usr", "/opt/skep", SCRATCH_PATH, "/proc",
+        "/bin",  "/dev", "/etc", "/lib", "/lib32",    "/lib64",     "/libx32", "/run",
+        "/sbin", "/sys", "/tmp", "/usr", "/opt/skep", SCRATCH_PATH, "/proc",
     };
     for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
         if (overlap(path, reserved[i])) {
@@ -44,7 +45,8 @@ static const char *reserved_by(const char *path)
         }
     }
     for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
-        if (kind != LAYER_MODELS && overlap(path, layer_places[kind].folder)) {
+        if (kind != LAYER_MODELS && kind != LAYER_FILES &&
+            overlap(path, layer_places[kind].folder)) {
             return layer_places[kind].folder;
         }
     }
@@ -134,6 +136,12 @@ static struct status entry_rules(const struct function_spec *s, size_t at, struc
     if (cache && v->write) {
         return status_fail(msg, STATUS_INVALID,
                            "write belongs with directory; a cache is always writable");
+    }
+    if (overlap(v->path, spec_code_folder(s))) {
+        return status_fail(msg, STATUS_INVALID,
+                           "the function's code is at %s; choose another path, such as /data%s",
+                           spec_code_folder(s),
+                           spec_code_is_apart(s) ? "" : ", or set code: " CODE_APART_FOLDER);
     }
     if (overlap(v->path, LAYER_MODELS_FOLDER) && has_models(s)) {
         return status_fail(msg, STATUS_INVALID,

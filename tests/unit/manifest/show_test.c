@@ -60,6 +60,7 @@ static void each_changed_key_has_its_old_and_new_value(void **state)
     (void)state;
     static const char *const rows[][3] = {
         {"", "timeout: 5m\nstop_grace: 2s\nsnapshot: off", ""},
+        {"", "code: /opt/code", "code.path: /app -> /opt/code;"},
         {"timeout: 10s", "timeout: 20s", "timeout: 10s -> 20s;"},
         {"", "stop_grace: 3s\nisolation: gvisor",
          "stop_grace: 2s -> 3s;isolation: cell -> gvisor;"},

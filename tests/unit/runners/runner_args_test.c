@@ -109,16 +109,17 @@ static void refuses_what_does_not_go_together(void **state)
     (void)state;
     static const char *const command[] = {"x"};
     static const char *const empty[] = {""};
-    expect_refused(&(struct runner_recipe){"python", "a.py:f", command, 1, NULL, NULL, false},
+    expect_refused(&(struct runner_recipe){"python", "a.py:f", command, 1, NULL, NULL, NULL, false},
                    STATUS_INVALID, "command: not allowed with runtime python");
-    expect_refused(&(struct runner_recipe){"command", "a.py:f", command, 1, NULL, NULL, false},
-                   STATUS_INVALID, "handler: not allowed with a command");
-    expect_refused(&(struct runner_recipe){"command", "", empty, 1, NULL, NULL, false},
+    expect_refused(
+        &(struct runner_recipe){"command", "a.py:f", command, 1, NULL, NULL, NULL, false},
+        STATUS_INVALID, "handler: not allowed with a command");
+    expect_refused(&(struct runner_recipe){"command", "", empty, 1, NULL, NULL, NULL, false},
                    STATUS_INVALID, "command: missing");
-    expect_refused(&(struct runner_recipe){"command", NULL, NULL, 0, NULL, NULL, false},
+    expect_refused(&(struct runner_recipe){"command", NULL, NULL, 0, NULL, NULL, NULL, false},
                    STATUS_INVALID, "command: missing");
-    expect_refused(&(struct runner_recipe){"c", NULL, NULL, 0, NULL, NULL, false}, STATUS_INVALID,
-                   "handler: missing");
+    expect_refused(&(struct runner_recipe){"c", NULL, NULL, 0, NULL, NULL, NULL, false},
+                   STATUS_INVALID, "handler: missing");
 }
 
 static void words_are_limited(void **state)
@@ -128,7 +129,8 @@ static void words_are_limited(void **state)
     for (size_t i = 0; i < RUNNER_ARGS_MAX; i++) {
         command[i] = "x";
     }
-    struct runner_recipe r = {"command", NULL, command, RUNNER_ARGS_MAX - 2, NULL, NULL, false};
+    struct runner_recipe r = {"command", NULL, command, RUNNER_ARGS_MAX - 2,
+                              NULL,      NULL, NULL,    false};
     struct runner_args args;
     assert_true(status_is_ok(runner_args_make(&r, &args, NULL)));
     assert_int_equal(args.count, RUNNER_ARGS_MAX);
@@ -146,7 +148,7 @@ static void words_are_limited(void **state)
     assert_true(status_is_ok(runner_args_make(&r, &args, NULL)));
     runner_args_close(&args);
 
-    struct runner_recipe c = {"c", longest, NULL, 0, NULL, NULL, false};
+    struct runner_recipe c = {"c", longest, NULL, 0, NULL, NULL, NULL, false};
     assert_int_equal(runner_args_make(&c, &args, NULL).code, STATUS_LIMIT);
     longest[RUNNER_ARG_BYTES_MAX - sizeof "/app/"] = '\0';
     assert_true(status_is_ok(runner_args_make(&c, &args, NULL)));

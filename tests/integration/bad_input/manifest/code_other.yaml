@@ -1,0 +1,5 @@
+# FILE:5: code: "/srv" is not /app or /opt/code
+name: f
+runtime: python
+handler: f.py:run
+code: /srv
