@@ -20,6 +20,7 @@ struct core_request {
     bool takes_parts; /* of a result that is not to be small */
     bool waits;       /* its parent does, for a child to finish */
     bool streams;
+    bool takes_failure_output;
     struct asker asker;
     struct id128 invocation; /* of the call; zero until it has sent items or credit */
     struct item_flow output, input;

@@ -78,6 +78,7 @@ static struct core_request *request_new(struct agent_core *c, struct asker k, ui
         .call = call,
         .streams = call && (ask->flags & RUNNER_ASK_STREAM) != 0,
         .takes_parts = ask->kind == RUNNER_ASK_RESULT && (ask->flags & RUNNER_ASK_SMALL) == 0,
+        .takes_failure_output = ask->priority == RUNNER_ASK_TAKES_FAILURE_OUTPUT,
         .waits =
             k.parent != NULL && (call || (ask->kind == RUNNER_ASK_RESULT && ask->timeout_ms > 0)),
         .asker = k};
@@ -415,10 +416,20 @@ static struct runner_answer answer_of(const struct message *m)
     }
 }
 
+static struct bytes failure_output_of(const struct message *m)
+{
+    if (m->type == MESSAGE_CALL_REPLY && m->call_reply.code == STATUS_FAILED) {
+        return m->call_reply.output;
+    }
+    return m->type == MESSAGE_OUTCOME && m->outcome.state == INVOCATION_DEAD ? m->outcome.output
+                                                                             : bytes_of(NULL, 0);
+}
+
 static void answer_pass(struct agent_core *c, struct core_request *r, const struct message *m)
 {
     struct runner_answer answer = answer_of(m);
     answer.id = r->id;
+    answer.failure_output = r->takes_failure_output ? failure_output_of(m) : bytes_of(NULL, 0);
     const uint64_t size = m->type == MESSAGE_OUTCOME ? htole64(m->outcome.output_bytes) : 0;
     if (r->takes_parts && answer.flags == RUNNER_ANSWER_OMITTED &&
         payload_is_large(le64toh(size))) {

@@ -48,7 +48,7 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
         .code = (uint32_t)code,
         .message = message,
         .output = output,
-        .final = code != STATUS_OK && arg == RUNNER_ARG_FINAL,
+        .final = code != STATUS_OK && (arg & RUNNER_KIND_MASK) == RUNNER_ARG_FINAL,
         .upload_bytes = in_parts ? arg >> RUNNER_KIND_BITS : 0,
         .kind = has_items ? arg & RUNNER_KIND_MASK : 0,
         .offset = has_items ? arg >> RUNNER_KIND_BITS : 0,
@@ -142,12 +142,15 @@ static void result_take(struct instance *i, const struct runner_frame *f)
         return;
     }
     char text[RUNNER_ERROR_BYTES_MAX + 1];
-    instance_secrets_hide(i, f->data, text);
+    struct bytes error = f->data;
+    const struct bytes output = runner_failure_output_take(&error, f->arg >> RUNNER_KIND_BITS);
+    const bool keeps = code == STATUS_FAILED && output.size <= RUNNER_FAILURE_OUTPUT_BYTES_MAX;
+    instance_secrets_hide(i, error, text);
     if (i->meta.hold != HOLD_EXEC) {
         remedy_add(text, sizeof text, instance_remedy_find(i, bytes_of(text, strlen(text))));
     }
-    result_tell(i, f->id, code, text[0] != '\0' ? text : status_text(code), (struct bytes){0},
-                f->arg);
+    result_tell(i, f->id, code, text[0] != '\0' ? text : status_text(code),
+                keeps ? output : bytes_of(NULL, 0), f->arg);
 }
 
 /* The parts add up to the whole; all but the first begin where the one before ends. */

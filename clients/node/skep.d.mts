@@ -18,7 +18,10 @@ export class SkepError extends Error {
   retryAfter?: number;
 }
 /** The function failed. */
-export class Failed extends SkepError {}
+export class Failed extends SkepError {
+  /** What the handler attached to the failure. */
+  output?: Uint8Array;
+}
 /** The function's instance ended. */
 export class Crashed extends Failed {}
 /** The invocation's time was up. */

@@ -126,6 +126,7 @@ function errorOf(Kind, fields) {
   error.code = fields.code ?? Kind.code;
   if (fields.invocation) error.invocation = fields.invocation;
   if (fields.retry_after_ms) error.retryAfter = fields.retry_after_ms;
+  if (error instanceof Failed && fields.output_base64) error.output = Buffer.from(fields.output_base64, "base64");
   return error;
 }
 

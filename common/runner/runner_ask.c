@@ -125,6 +125,7 @@ struct runner_answer runner_answer_decode(const struct runner_frame *f)
     a.flags = reader_u8(&r);
     a.result_code = reader_u16(&r);
     a.data = r.failed ? bytes_of(NULL, 0) : r.rest;
+    a.failure_output = runner_failure_output_take(&a.data, f->arg >> 32);
     return a;
 }
 
@@ -138,10 +139,11 @@ struct status runner_answer_encode(const struct runner_answer *a, struct buffer 
     TRY(buffer_put_u8(data, a->flags));
     TRY(buffer_put_u16(data, a->result_code));
     TRY(buffer_append(data, a->data.data, a->data.size));
+    TRY(buffer_append(data, a->failure_output.data, a->failure_output.size));
     *out = (struct runner_frame){.type = RUNNER_ANSWER,
                                  .status = (uint16_t)a->code,
                                  .id = a->id,
-                                 .arg = a->retry_after_ms,
+                                 .arg = (uint64_t)a->failure_output.size << 32 | a->retry_after_ms,
                                  .data = bytes_of(data->data, data->size)};
     return status_ok();
 }

@@ -57,6 +57,9 @@ enum {
     RUNNER_ASK_HTTP = 32,   /* the payload is an HTTP request, and the output its response */
     RUNNER_ASK_UPLOAD = 64, /* with both: the payload is only the request's head (upload.h) */
     RUNNER_ASK_FLAGS = 127,
+    /* The priority of a call or result whose runner takes a failure's output. It is no flag,
+     * because older agents refuse unknown flags. */
+    RUNNER_ASK_TAKES_FAILURE_OUTPUT = 1,
     RUNNER_SMALL_OUTPUT_BYTES = 4096,
     RUNNER_ANSWER_EXISTING = 1, /* the spawn's key was known */
     RUNNER_ANSWER_RAN = 2,      /* the status is of the call's work, not of the request */
@@ -92,6 +95,7 @@ struct runner_answer {
     uint8_t flags;
     uint16_t result_code; /* of a result */
     struct bytes data;    /* the output, or an error text */
+    struct bytes failure_output;
 };
 
 /* Decodes an ASK, which comes from a function's process. The payload and the trace borrow from

@@ -32,7 +32,8 @@
  *     version is 1 or more
  *     RESULT    runner -> agent   id as in INVOKE, status: wire number of enum status_code (0 ok,
  *     FAILED for an error of the function), arg: RUNNER_ARG_FINAL when another attempt would fail
- *     as well, of a success runner_result_arg, else 0; data: output or error text
+ *     as well, of a success runner_result_arg, else 0; data: output or error text. With FAILED, the
+ *     data may end with an output, whose size is in arg above RUNNER_KIND_BITS
  *     CANCEL    agent -> runner   id: best effort
  *     PARK      runner -> agent   ready for a snapshot; with another status than 0: none should be
  *     made, data says why
@@ -83,6 +84,7 @@ enum {
     RUNNER_PACKET_BYTES_MAX = RUNNER_HEADER_BYTES + RUNNER_PACKET_DATA_MAX,
     RUNNER_FRAME_BYTES_MAX = 4 << 20,
     RUNNER_ASK_EXTRA_BYTES = 9 << 10, /* that an ASK or ANSWER may have beyond that */
+    RUNNER_FAILURE_OUTPUT_BYTES_MAX = 16 << 10,
 };
 
 enum runner_frame_type {
@@ -138,6 +140,17 @@ static inline bool runner_flags_are_upload(uint8_t flags)
 static inline uint64_t runner_result_arg(enum item_kind kind, uint64_t offset)
 {
     return offset << RUNNER_KIND_BITS | kind;
+}
+
+/* Takes a failure's output of that size off the end of *data, which leaves the error text. Returns
+ * nothing, and leaves *data unchanged, if *data is too short. */
+static inline struct bytes runner_failure_output_take(struct bytes *data, uint64_t size)
+{
+    if (size == 0 || size > data->size) {
+        return bytes_of(NULL, 0);
+    }
+    data->size -= (size_t)size;
+    return bytes_of(data->data + data->size, (size_t)size);
 }
 
 struct runner_header {

@@ -398,6 +398,8 @@ static void end(struct change *c, uint64_t time_ms, enum invocation_state state,
 
 /* ---- Attempts ---- */
 
+enum { FAILURE_OUTPUT_VERSION = 20 }; /* of the cluster */
+
 /* backoff * factor^(n-1), at most cap: n is how many have failed. */
 static uint64_t backoff_ms(const struct function_spec *spec, uint32_t n)
 {
@@ -432,6 +434,29 @@ static void again(struct change *c, uint64_t time_ms, uint64_t wait_ms)
     }
 }
 
+/* Replaces the job's output by that of the attempt. parts: of a large output. */
+static void output_put(struct change *c, const struct command_finish *f, struct bytes parts)
+{
+    struct state_job *s = &c->content;
+    struct job_table *t = c->table;
+    struct job_namespace *space = c->job->function->space;
+    jobs_payload_ref(t, space, &f->output_ref, f->output_bytes, false);
+    jobs_parts_ref(t, space, parts, false);
+    jobs_payload_unref(t, space, &s->output_ref); /* A restored one may have had another. */
+    jobs_parts_unref(t, space, s->output_parts);
+    s->output_parts = parts;
+    s->output = f->output;
+    s->output_ref = f->output_ref;
+    s->output_bytes = parts.size > 0                   ? f->upload_bytes
+                      : digest_is_zero(&f->output_ref) ? f->output.size
+                                                       : f->output_bytes;
+}
+
+static void output_drop(struct change *c)
+{
+    output_put(c, &(struct command_finish){.code = STATUS_OK}, bytes_of(NULL, 0));
+}
+
 static void failed(struct change *c, uint64_t time_ms, const struct command_finish *f,
                    const struct function_spec *spec)
 {
@@ -459,6 +484,9 @@ static void failed(struct change *c, uint64_t time_ms, const struct command_fini
             again(c, time_ms, backoff_ms(spec, s->crashes));
         }
     } else if (++s->failures > spec->retries_max || f->final) {
+        if (c->table->cluster_version >= FAILURE_OUTPUT_VERSION) {
+            output_put(c, f, bytes_of(NULL, 0));
+        }
         end(c, time_ms, INVOCATION_DEAD, f->code, f->message);
     } else {
         again(c, time_ms, backoff_ms(spec, s->failures));
@@ -553,16 +581,7 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
         failed(&c, time_ms, f, spec);
         return status_ok();
     }
-    jobs_payload_ref(t, space, &f->output_ref, f->output_bytes, false);
-    jobs_parts_ref(t, space, parts, false);
-    jobs_payload_unref(t, space, &s->output_ref); /* A restored one may have had another. */
-    jobs_parts_unref(t, space, s->output_parts);
-    s->output_parts = parts;
-    s->output = f->output;
-    s->output_ref = f->output_ref;
-    s->output_bytes = parts.size > 0                   ? f->upload_bytes
-                      : digest_is_zero(&f->output_ref) ? f->output.size
-                                                       : f->output_bytes;
+    output_put(&c, f, parts);
     end(&c, time_ms, INVOCATION_DONE, STATUS_OK, "");
     return status_ok();
 }
@@ -694,6 +713,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     struct change c = change_begin(t, j);
     struct state_job *s = &c.content;
     uint64_t end_ms = time_ms + (s->patience_ms == 0 ? s->ttl_ms : s->patience_ms);
+    output_drop(&c);
     s->crashes = 0;
     s->failures = 0;
     s->not_before_ms = time_ms; /* What limits.queue_age counts from. */
@@ -855,12 +875,7 @@ struct status jobs_release_output(struct job_table *t, const struct command_rele
     struct change c = change_begin(t, j);
     c.content.release = wanted;
     if (wanted == OUTPUT_DELETED) {
-        jobs_payload_unref(t, j->function->space, &c.content.output_ref);
-        jobs_parts_unref(t, j->function->space, c.content.output_parts);
-        c.content.output_parts = bytes_of(NULL, 0);
-        c.content.output = bytes_of(NULL, 0);
-        c.content.output_ref = (struct digest){{0}};
-        c.content.output_bytes = 0;
+        output_drop(&c);
     }
     change_end(&c, INVOCATION_DONE, j->end_ms);
     return status_ok();

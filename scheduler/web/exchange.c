@@ -225,6 +225,9 @@ void problem_write(struct json_out *o, const struct problem *p)
     if (!id_is_zero(p->invocation)) {
         json_out_id(o, "invocation", p->invocation, INVOCATION_PREFIX);
     }
+    if (p->output.size > 0) {
+        json_out_base64(o, "output_base64", p->output);
+    }
     if (p->key != NULL) {
         json_out_text(o, "key", p->key);
     }

@@ -112,6 +112,7 @@ struct problem {
     struct verdict verdict;
     unsigned status;         /* 0: as the code says */
     struct id128 invocation; /* zero: none */
+    struct bytes output;     /* of a failed call; may be empty */
     const char *key;         /* of a spawn; may be NULL */
     const char *allow;       /* the methods of the path, with 405 */
     bool of_function;        /* with 401, a browser is to ask for the token as a password */

@@ -69,7 +69,7 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     if (payload_is_large(r->output_bytes)) {
         json_out_null(o, "output");
         json_out_number(o, "output_parts", payload_parts_count(r->output_bytes));
-    } else if (json_is_text(r->output)) {
+    } else if (r->output.size == 0 || (r->state != INVOCATION_DEAD && json_is_text(r->output))) {
         json_out_string(o, "output", r->output);
     } else {
         json_out_null(o, "output");

@@ -111,6 +111,7 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     struct streamed *s = x->part;
     struct problem p = {.verdict = call_stream_take(&s->stream, m)};
     p.invocation = s->stream.invocation;
+    p.output = verdict_failure_output(m);
     if (p.verdict.code == STATUS_OK) {
         p.verdict.code = output_send(x, m).code;
     }

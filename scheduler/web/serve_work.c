@@ -25,6 +25,7 @@ static void on_call(struct upstream_request *e, const struct message *m)
     struct problem p = {.verdict = verdict_of(m, MESSAGE_CALL_REPLY)};
     if (p.verdict.code != STATUS_OK) {
         p.invocation = m->type == MESSAGE_CALL_REPLY ? r->invocation : (struct id128){0};
+        p.output = verdict_failure_output(m);
         exchange_problem(x, &p);
         return;
     }

@@ -12,7 +12,8 @@
 /* clang-format off */
 const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_PROBLEM] = {.name = "Problem",
-        TEXTS = "title code detail invocation? key?", NUMBERS = "status retry_after_ms?"},
+        TEXTS = "title code detail invocation? key? output_base64?",
+        NUMBERS = "status retry_after_ms?"},
     [SHAPE_CHANGE] = {.name = "Change", NUMBERS = "index", TEXTS = "revision? warning?"},
     [SHAPE_RECORDS] = {.name = "Records", TEXTS = "message", NUMBERS = "pages",
         .fields[SHAPE_IS_OBJECTS] = "items"},

@@ -41,6 +41,13 @@ struct verdict verdict_of(const struct message *answer, enum message_type expect
     return v;
 }
 
+struct bytes verdict_failure_output(const struct message *answer)
+{
+    return answer->type == MESSAGE_CALL_REPLY && answer->call_reply.code == STATUS_FAILED
+               ? answer->call_reply.output
+               : bytes_of(NULL, 0);
+}
+
 uint32_t verdict_retry_ms(const struct verdict *v)
 {
     return v->retry_after_ms != 0 ? v->retry_after_ms : RETRY_AFTER_MS_DEFAULT;

@@ -14,6 +14,8 @@ struct verdict {
 };
 /* expected: the type that a success has; one of another is INTERNAL. */
 struct verdict verdict_of(const struct message *answer, enum message_type expected);
+/* The output of a call that has failed, borrowed; empty for any other answer. */
+struct bytes verdict_failure_output(const struct message *answer);
 /* When to ask again: as the leader says, else in a second. */
 uint32_t verdict_retry_ms(const struct verdict *v);
 

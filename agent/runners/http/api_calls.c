@@ -91,6 +91,9 @@ static void step_send(struct api_step *s)
     do {
         s->ask->id = ++all->id_last;
     } while (all->sent[s->ask->id % API_SENT_MAX] != NULL);
+    if (s->ask->kind == RUNNER_ASK_CALL || s->ask->kind == RUNNER_ASK_RESULT) {
+        s->ask->priority = RUNNER_ASK_TAKES_FAILURE_OUTPUT;
+    }
     if (status_is_ok(runner_ask_encode(s->ask, &data, &frame))) {
         all->send(all->data, &frame);
         step_move(s, STEP_SENT, API_CHECK_MS);

@@ -46,6 +46,23 @@ static json_t *message_json(struct bytes message)
     return json_text(text);
 }
 
+static json_t *base64_json(struct bytes data)
+{
+    struct buffer encoded = {0};
+    json_t *text = status_is_ok(base64_encode(data, &encoded))
+                       ? json_stringn_nocheck((const char *)encoded.data, encoded.size)
+                       : NULL;
+    buffer_close(&encoded);
+    return text;
+}
+
+static json_t *with_failure_output(json_t *failure, const struct runner_answer *a)
+{
+    return a->failure_output.size > 0
+               ? with(failure, "output_base64", base64_json(a->failure_output))
+               : failure;
+}
+
 static json_t *error_json(const struct runner_answer *a, const char *text_key)
 {
     json_t *error = with(json_object(), "code", json_string(status_name(a->code)));
@@ -69,12 +86,7 @@ static json_t *with_output(json_t *outcome, const struct runner_answer *a)
     if (text != NULL) {
         return with(outcome, "output", text);
     }
-    struct buffer encoded = {0};
-    if (status_is_ok(base64_encode(a->data, &encoded))) {
-        text = json_stringn_nocheck((const char *)encoded.data, encoded.size);
-    }
-    buffer_close(&encoded);
-    return with(with(outcome, "output", json_null()), "output_base64", text);
+    return with(with(outcome, "output", json_null()), "output_base64", base64_json(a->data));
 }
 
 static json_t *outcome_json(struct id128 invocation, const struct runner_answer *a)
@@ -86,8 +98,9 @@ static json_t *outcome_json(struct id128 invocation, const struct runner_answer 
     json_t *outcome = with(json_object(), "invocation", id_json(invocation));
     outcome = with(outcome, "state", json_string(state));
     outcome = with(outcome, "code", json_string(status_name(status_from_wire(a->result_code))));
-    return a->state == STATE_DONE ? with_output(outcome, a)
-                                  : with(outcome, "message", message_json(a->data));
+    return a->state == STATE_DONE
+               ? with_output(outcome, a)
+               : with_failure_output(with(outcome, "message", message_json(a->data)), a);
 }
 
 json_t *api_response_item(const struct runner_ask *ask, const struct runner_answer *a)
@@ -130,7 +143,7 @@ static void json_respond(struct http_request *r, unsigned status, json_t *body)
 static json_t *problem_json(unsigned status, const struct runner_answer *a)
 {
     json_t *problem = with(error_json(a, "detail"), "title", json_string(status_text(a->code)));
-    problem = with(problem, "status", json_integer(status));
+    problem = with_failure_output(with(problem, "status", json_integer(status)), a);
     /* To the clients, LIMIT with an invocation means that the function has run. */
     const bool names = !id_is_zero(a->invocation) &&
                        (a->code != STATUS_LIMIT || (a->flags & RUNNER_ANSWER_RAN) != 0);

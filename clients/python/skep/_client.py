@@ -121,9 +121,10 @@ class Error(Exception):
 
 
 class Failed(Error):
-    """The function failed."""
+    """The function failed. `output` is what its handler attached to the failure, if anything."""
 
     code = "FAILED"
+    output: bytes | None = None
 
 
 class Crashed(Failed):
@@ -214,6 +215,8 @@ def _error(kind: type[Error], fields: dict[str, Any]) -> Error:
     error.invocation = fields.get("invocation") or None
     if fields.get("retry_after_ms"):
         error.retry_after = fields["retry_after_ms"] / 1000
+    if isinstance(error, Failed) and fields.get("output_base64"):
+        error.output = base64.b64decode(fields["output_base64"])
     return error
 
 

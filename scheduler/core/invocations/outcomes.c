@@ -60,11 +60,12 @@ static bool outcome_refuse(struct core *c, const struct outcome_asker *to, const
     return false;
 }
 
-/* Leaves out an output that is larger than the asker takes, and all that comes again with it. */
+/* Leaves out an output that is larger than the asker takes, and all that comes again with it. A
+ * failure's output is small, and nobody asks again for a failure. */
 static void outcome_shorten(struct outcome *o, uint32_t output_max)
 {
     uint64_t bytes = o->output.size > o->output_bytes ? o->output.size : o->output_bytes;
-    if (output_max != 0 && bytes > output_max) {
+    if (output_max != 0 && bytes > output_max && o->state != INVOCATION_DEAD) {
         *o = (struct outcome){.function = o->function, .state = o->state, .output_bytes = bytes};
     }
 }

@@ -3,10 +3,14 @@
 import json
 import os
 import pathlib
+import sys
 import tempfile
 import unittest
 
 from cluster import HOLD, ClusterCase, run, wait_for
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients" / "python"))
+import skep  # noqa: E402
 
 RUNSC = "/usr/bin/runsc"
 CHILD = HOLD + """
@@ -287,6 +291,63 @@ class Preemption(ClusterCase):
             self.assertEqual(cluster.rows("invocation", "show", parent)[0]["attempts"], 1)
         wait_for(lambda: cluster.ps("team/kept"), "the minimum returns without a call")
         self.assertNotEqual(cluster.call_json("team/kept", "2")["instance"], old)
+
+
+FAILING = """
+def fail(size):
+    error = ValueError("as asked")
+    error.skep_output, error.skep_final = b"\\xff" * abs(size), True
+    raise error
+
+def items(size):
+    yield 1
+    fail(size)
+
+def handle(size):
+    return items(size) if size < 0 else fail(size)
+"""
+
+OUTPUTS = """
+import json, skep
+def outputs(failing):
+    def caught(work):
+        try:
+            work()
+        except skep.Failed as error:
+            return [str(error).splitlines()[0], error.output and [error.output.count(255), len(error.output)], "\\ufffd" in str(error)]
+    works = (failing.call, lambda n: list(failing.stream(n)), lambda n: list(failing.stream(-n)), lambda n: failing.spawn(n).result(),
+             lambda n: list(failing.map([n])))
+    return [caught(lambda: work(size)) for size in (16384, 16385) for work in works]
+
+def handle():
+    return outputs(skep.function("failing"))
+
+if __name__ == "__main__":
+    import os, wsgiref.simple_server as simple
+    simple.make_server("", int(os.environ["PORT"]), lambda _, start: start("200 OK", []) and [json.dumps(handle()).encode()]).serve_forever()
+"""
+
+
+class Outcomes(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 1
+
+    def setUp(self) -> None:
+        self.client = self.enterContext(skep.Client(**json.loads(pathlib.Path(self.cluster.contexts).with_name("web.json").read_text())))
+
+    def test_a_failures_output_reaches_every_caller(self) -> None:
+        expected = [["ValueError: as asked", output, False] for output in ([16384, 16384], None) for _ in range(5)]
+        small = {"resources": "{cpu: 250m}", "calls": "[failing]"}
+        self.cluster.deploy_python("failing", FAILING, retries="{max: 3, backoff: 1m}", resources="{cpu: 250m}")
+        self.cluster.deploy_python("handler", OUTPUTS, **small)
+        self.cluster.deploy_files("server", {"main.py": OUTPUTS}, server="[/usr/bin/python3, main.py]", web="{ready: port}", **small)
+        for caller in ("handler", "server"):
+            self.assertEqual(json.loads(self.cluster.call(caller)), expected, caller)
+        program = {"__name__": "outputs"}
+        exec(OUTPUTS, program)
+        self.assertEqual(program["outputs"](self.client.function("failing")), expected)
+        self.assertEqual({row["attempts"] for row in self.cluster.rows("dead", "list", "failing")}, {1})
+        self.cluster.deploy_python("sensitive", FAILING, data_class="phi", resources="{cpu: 250m}")
+        self.assertEqual([error.output for error in self.client.function("sensitive").map([3], errors="return")], [b"\xff" * 3])
 
 
 if __name__ == "__main__":

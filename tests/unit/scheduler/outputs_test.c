@@ -276,6 +276,42 @@ static void a_functions_outputs_are_released_together(void **state)
     expect(w, "dropped 03\ndropped 04\ndropped 05\ndropped 02\nu1 reply 9 OK 4 done, 0 failed\n");
 }
 
+static void failure_send(struct world *w, uint32_t attempt, struct result r)
+{
+    r.attempt = attempt;
+    r.code = STATUS_FAILED;
+    r.message = "no, ";
+    core_receive(w->core, w->now, 101, &(struct message){.type = MESSAGE_RESULT, .result = r});
+    world_commit(w);
+}
+
+static void a_dead_letter_keeps_its_output_until_it_is_redriven(void **state)
+{
+    struct world *w = latest(state);
+    user_spawn(w, 1, 7, &(struct spawn){0});
+    struct result small = large(w, 2);
+    small.output_ref = (struct digest){{0}};
+    small.output = bytes_of("because", 7);
+    failure_send(w, 1, small);
+    forget_lines(w);
+    user_outcome(w, 1, 8, 2, 0);
+    expect(w, "u1 outcome 8 v2 dead FAILED no, \n"); /* Older replicas would not keep it. */
+    version(w, 20);
+    user_on_invocation(w, 9, "dead.redrive", 2);
+    failure_send(w, 2, small);
+    forget_lines(w);
+    user_outcome(w, 1, 8, 2, 0);
+    expect(w, "u1 outcome 8 v2 dead FAILED no, because\n");
+    user_on_invocation(w, 9, "dead.redrive", 2);
+    forget_lines(w);
+    user_outcome(w, 1, 8, 2, 0);
+    expect(w, "u1 outcome 8 v2 queued FAILED no, \n");
+    failure_send(w, 3, large(w, 2));
+    assert_null(strstr(w->text, "dropped"));
+    user_on_invocation(w, 9, "dead.redrive", 2);
+    assert_non_null(strstr(w->text, "dropped 02"));
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -292,6 +328,7 @@ int main(void)
         LED(another_namespace_evicts_only_from_full_stores),
         LED(releases_survive_a_snapshot),
         LED(a_functions_outputs_are_released_together),
+        LED(a_dead_letter_keeps_its_output_until_it_is_redriven),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -19,6 +19,7 @@ CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT, _, CREDIT
 DETACH, SMALL, IN_PARTS, TRACED, STREAM = 1, 2, 4, 8, 16
 EXISTING, RAN, OMITTED, OUTPUT_IN_PARTS, ITEM, MORE = 1, 2, 4, 8, 16, 64
 ANSWER_FLAGS_AT = 17
+TAKES_FAILURE_OUTPUT = 1  # in place of a priority
 QUEUED, DONE, DEAD, CANCELED = range(1, 5)
 ASK_HEAD = struct.Struct("<IBBBBQQQQQQ")
 FLAGS_AT = 4
@@ -209,14 +210,18 @@ def parent_of(made_in: object, spawns: bool = False) -> Parent | Instance:
 
 class Answer:
     def __init__(self, frame: tuple) -> None:
-        _, status, _, retry_ms, data, _ = frame
+        _, status, _, arg, data, _ = frame
+        output_bytes, retry_ms = divmod(arg, 1 << 32)
+        end = len(data) - output_bytes
+        self.failure_output = bytes(data[end:])
         high, low, self.state, self.flags, result = ANSWER_HEAD.unpack_from(data)
         self.code, self.result_code = errors.code_name(status), errors.code_name(result)
-        self.invocation, self.data, self.retry_after = id_text(high, low), data[ANSWER_HEAD.size:], retry_ms / 1000 or None
+        self.invocation, self.data, self.retry_after = id_text(high, low), data[ANSWER_HEAD.size:end], retry_ms / 1000 or None
 
     def error(self, kind: type, code: str) -> Exception:
         text = self.data.decode(errors="replace") or code
-        return errors.make(kind, text, code=code, invocation=self.invocation, retry_after=self.retry_after)
+        more = {"output": self.failure_output} if self.failure_output else {}
+        return errors.make(kind, text, code=code, invocation=self.invocation, retry_after=self.retry_after, **more)
 
 
 class Request:
@@ -227,6 +232,7 @@ class Request:
                  deadline_ms: int = 0, ttl_ms: int = 0, trace: bytes = b"") -> None:
         parent.check()
         drop_abandoned()
+        priority = TAKES_FAILURE_OUTPUT if kind in (CALL, RESULT) else priority
         try:
             names = function.encode(), text.encode()
             head = ASK_HEAD.pack(timeout_ms, flags | (TRACED if trace else 0), priority, *map(len, names), delay_ms, at_ms, deadline_ms, ttl_ms,

@@ -30,6 +30,7 @@ OK, INVALID, LIMIT, TIMEOUT, CANCELED, FAILED = 0, 1, 4, 7, 8, 14
 SITE_FOLDER = "/opt/skep/site"  # on PYTHONPATH if the function has Python packages, or hides the node's
 RUNNER_FD = 3
 ARG_FINAL = 1  # of a RESULT that is an error: another attempt would fail as well
+KIND_BITS = 8  # of the arg of a RESULT; above them is an offset, or the size of a failure's output
 HEADER = struct.Struct("<BBHIQQ")
 NAME = struct.Struct("<QQ")
 TRACE_HEAD = struct.Struct("<HQB")  # the size of what follows it; queue_us; flags

@@ -203,7 +203,7 @@ class Batcher:
             elif "skep_is_misfit" in vars(error):
                 member.settle(error)
             else:  # Nothing is retried, so the flag only tells the leader that the instance is not at fault.
-                member.settle(Verdict(base.FAILED, SHARED_TEXT, base.ARG_FINAL if isinstance(error, base.Final) else 0))
+                member.settle(Verdict(base.FAILED, SHARED_TEXT, lazy.failure.final_arg(error)))
         lazy.failure.print_error(error)
         base.log(f"{len(members)} inputs of a batch share this error; {len(again)} of them run again in smaller batches")
         middle = len(again) // 2

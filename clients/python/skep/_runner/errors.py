@@ -16,7 +16,8 @@ def _kind(name: str, code: str, meaning: str, parent: type = Error) -> type:
     return type(name, (parent,), {"code": code, "__doc__": meaning, "__module__": "skep"})
 
 
-Failed = _kind("Failed", "FAILED", "The function failed.")
+Failed = _kind("Failed", "FAILED", "The function failed. `output` is what its handler attached to the failure, if anything.")
+Failed.output = None
 Crashed = _kind("Crashed", "CRASHED", "The function's instance ended.", Failed)
 Timeout = _kind("Timeout", "TIMEOUT", "The invocation's time was up.")
 NotEnded = _kind("NotEnded", "TIMEOUT", "The wait for a result is over, and the invocation goes on.")

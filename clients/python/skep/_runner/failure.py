@@ -6,9 +6,30 @@ import os
 import sys
 import traceback
 
-from .base import ERROR_LINES_MAX, cut, log
+from .base import ARG_FINAL, ERROR_LINES_MAX, Final, cut, log
 
 RUNNER_FILES = os.path.dirname(os.path.dirname(__file__)) + "/"
+OUTPUT_BYTES_MAX = 16 << 10
+
+
+def attribute_of(error: BaseException, name: str) -> object:
+    try:
+        return getattr(error, name)
+    except Exception:  # A class with __getattr__ may raise anything.
+        return None
+
+
+def final_arg(error: BaseException) -> int:
+    return ARG_FINAL if isinstance(error, Final) or attribute_of(error, "skep_final") is True else 0
+
+
+def output_of(error: BaseException) -> bytes:
+    output = attribute_of(error, "skep_output")
+    if isinstance(output, bytes) and len(output) <= OUTPUT_BYTES_MAX:
+        return output
+    if output is not None:
+        log(f"the exception's skep_output is dropped: it must be bytes, and at most {OUTPUT_BYTES_MAX} of them")
+    return b""
 
 
 def advised(text: str) -> str:

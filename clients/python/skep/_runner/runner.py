@@ -9,9 +9,9 @@ import threading
 
 from . import lazy
 from .base import (
-    ARG_FINAL, ASYNC_GENERATOR, BINARY, CANCEL, CANCELED, FAILED, FINISHED, FLAGS_UPLOAD, FLAG_INPUT_IN_PARTS, FLAG_OUTPUT_IN_PARTS, FRAME_BYTES_MAX, Final,
-    GENERATOR, GENERATORS, INVOKE, KIND_BYTES, KIND_JSON, LARGE_BYTES_MAX, LIMIT, OK, Output, RESTORED, RESULT, SPAWN_ADVICE, STOP, TIMEOUT, WARM, cut, encode,
-    flush, is_awaitable, is_readable, leave, log, reap,
+    ARG_FINAL, ASYNC_GENERATOR, BINARY, CANCEL, CANCELED, FAILED, FINISHED, FLAGS_UPLOAD, FLAG_INPUT_IN_PARTS, FLAG_OUTPUT_IN_PARTS, FRAME_BYTES_MAX,
+    GENERATOR, GENERATORS, INVOKE, KIND_BITS, KIND_BYTES, KIND_JSON, LARGE_BYTES_MAX, LIMIT, OK, Output, RESTORED, RESULT, SPAWN_ADVICE, STOP, TIMEOUT, WARM,
+    cut, encode, flush, is_awaitable, is_readable, leave, log, reap,
 )
 from .handler import Context
 
@@ -58,7 +58,8 @@ class Runner:
                 status, text = FAILED, lazy.failure.describe(self.handler, error, lazy.inputs.blame(self.handler, data))
             except Exception as second:
                 status, text = FAILED, cut(f"{type(error).__name__} (no text: {second!r})")
-            arg = ARG_FINAL if isinstance(error, Final) else 0
+            output = lazy.failure.output_of(error)
+            text, arg = text + output, len(output) << KIND_BITS | lazy.failure.final_arg(error)
         if large is not None:
             self.answer_after(ident, context, lazy.large.result_of, context, large, arg)
         elif stream is None:

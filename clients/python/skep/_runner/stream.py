@@ -13,7 +13,6 @@ DATA_MAX = 32 << 10
 OVERHEAD_BYTES = 128
 WINDOW_BYTES = 64 << 10
 MORE = 0x100
-KIND_BITS = 8
 PAUSE_S = 60.0
 
 creating = threading.Lock()
@@ -126,7 +125,7 @@ class Stream:
             return status, data, arg
         if self.failure:
             return *self.failure, base.ARG_FINAL if self.failure[0] == base.LIMIT else 0
-        return status, data, self.offset << KIND_BITS | arg
+        return status, data, self.offset << base.KIND_BITS | arg
 
     def fills_a_part(self, data: bytes) -> bool:
         """Whether joining the data sends a part of a spawn's output, which blocks."""
