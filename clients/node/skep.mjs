@@ -1047,6 +1047,15 @@ class Link {
   }
 }
 
+const stallsShown = new Set(); // of kinds, by function
+
+// fields: of an outcome, or of a batch of outcomes.
+function noteStall(name, { stalled, stalled_why: why }) {
+  if (!stalled || stallsShown.has(`${stalled} ${name}`)) return;
+  stallsShown.add(`${stalled} ${name}`);
+  process.emitWarning(`still waiting: ${why}`);
+}
+
 // The outcome of an invocation, after a "wait" for its end or at once for a "poll".
 async function outcomeOf(link, id, lane, { until = Infinity, grace = GRACE_MS, signal }) {
   const request = { method: "GET", path: `/invocations/${id}/result`, lane, waits: lane === "wait" ? LONG_WAIT_MS : 0, needs: ["state"], ids: [id] };
@@ -1237,6 +1246,7 @@ class Invocation {
         throw error?.[EXPIRED] ? errorOf(NotEnded, { message: `the state of ${this.id} is not known: ${error.message}`, invocation: this.id }) : error;
       });
       if (outcome.state !== "queued") return outcome;
+      noteStall(outcome.function, outcome);
       if (now() >= until) throw errorOf(NotEnded, { message: `${this.id} has not finished yet`, invocation: this.id });
     }
   }
@@ -2064,6 +2074,7 @@ class Outputs {
     // To the back: the others have their turn.
     for (const [id, index] of asked) if (this.#pending.delete(id)) this.#pending.set(id, index);
     this.#noteBlocked(fields.blocked, fields.items.length + fields.errors.length > 0);
+    noteStall(this.#of.name, fields);
   }
 
   // Confirms the error of a wait: older schedulers answer NOT_FOUND when the token ends meanwhile.

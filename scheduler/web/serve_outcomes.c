@@ -31,6 +31,15 @@ static struct verdict outcome_verdict(const struct exchange *x, const struct mes
     return v;
 }
 
+/* kind: empty or NULL if the invocation is not stalled. */
+static void stall_write(struct json_out *o, const char *kind, const char *why)
+{
+    if (kind != NULL && kind[0] != '\0') {
+        json_out_text(o, "stalled", kind);
+        json_out_text(o, "stalled_why", why);
+    }
+}
+
 static void outcome_write(struct json_out *o, const struct outcome *r)
 {
     static const char *const states[] = {"unknown", "queued", "done", "dead", "canceled"};
@@ -66,6 +75,7 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     if (r->blocked[0] != '\0') {
         json_out_text(o, "blocked", r->blocked);
     }
+    stall_write(o, r->stalled, r->stalled_why);
     if (payload_is_large(r->output_bytes)) {
         json_out_null(o, "output");
         json_out_number(o, "output_parts", payload_parts_count(r->output_bytes));
@@ -138,6 +148,7 @@ struct gathering {
     struct json_out errors; /* members of that list; x->json has those of `items` */
     struct verdict failure; /* the last one that may pass */
     const char *blocked;    /* why a pending invocation cannot finish; NULL: none is blocked */
+    const char *stalled, *stalled_why; /* of a pending invocation; NULL: none is stalled */
     struct wanted wanted[];
 };
 
@@ -158,6 +169,7 @@ static void gathering_answer(struct exchange *x)
     if (g->blocked != NULL) {
         json_out_text(&x->json, "blocked", g->blocked);
     }
+    stall_write(&x->json, g->stalled, g->stalled_why);
     json_out_end(&x->json, '}');
     x->json.failed = x->json.failed || g->errors.failed;
     exchange_json(x, NULL, 0);
@@ -258,6 +270,11 @@ static void wanted_take(struct exchange *x, struct wanted *w, const struct messa
         w->told = true;
     } else if (g->blocked == NULL && m->outcome.blocked[0] != '\0') {
         g->blocked = arena_text(&x->arena, m->outcome.blocked, strlen(m->outcome.blocked));
+    } else if (g->stalled == NULL && m->outcome.stalled[0] != '\0') {
+        const struct outcome *o = &m->outcome;
+        g->stalled_why = arena_text(&x->arena, o->stalled_why, strlen(o->stalled_why));
+        g->stalled =
+            g->stalled_why == NULL ? NULL : arena_text(&x->arena, o->stalled, strlen(o->stalled));
     }
     g->told += w->told;
     if (w->told && g->told == 1 && g->wait_ms > 0) {

@@ -33,6 +33,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
                 "trial? trial_why? failed_instance? scale_overrides? url? restart? "
                 "start_notice? snapshot_state? snapshot_why? "
+                "stalled? stalled_why? "
                 "restart_why? canary_revision? canary_share? deployed_with? " CALLS_FAIL_TEXTS,
         BOOLS = "calls_fail?",
         NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer? "
@@ -69,7 +70,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "own"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
-                "output_base64? sandbox? instance? notice?",
+                "output_base64? sandbox? instance? notice? stalled? stalled_why?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
                   "expires_ms run_us output_bytes output_parts? ends_in_ms?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},
@@ -86,7 +87,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_OUTCOME_ERROR] = {.name = "OutcomeError", TEXTS = "invocation code message"},
     [SHAPE_OUTCOMES_ANSWER] = {.name = "OutcomesAnswer", .fields[SHAPE_IS_TEXTS] = "pending",
         .lists = {{"items", SHAPE_OUTCOME}, {"errors", SHAPE_OUTCOME_ERROR}},
-        TEXTS = "blocked?"},
+        TEXTS = "blocked? stalled? stalled_why?"},
     [SHAPE_RELEASES] = {.name = "Releases", .fields[SHAPE_IS_TEXTS] = "ids"},
     [SHAPE_RELEASES_ANSWER] = {.name = "ReleasesAnswer",
         .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},

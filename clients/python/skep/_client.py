@@ -58,6 +58,7 @@ Output = Literal["auto", "bytes", "text", "json"]
 Trace = Union[str, "_Headers"]  # a W3C traceparent, or headers with traceparent and tracestate
 Command = Union[str, Sequence[Union[str, "os.PathLike[str]"]]]  # a line for sh, or a program and its arguments
 _T = TypeVar("_T")
+_Check = Callable[["_Waiter"], Coroutine[Any, Any, None]]
 _H = TypeVar("_H", bound="_Hold")
 
 # The API's limits.
@@ -94,6 +95,7 @@ _WAIT_GRACE_S = 0.2  # the same for a wait for a result, where a missed answer d
 _RECONNECT_S = 10.0  # for a server that restarts, where `patience` does not apply
 _RESTART_S = 30.0  # the same for a server that was reached before: it gives running calls 20 s before it restarts
 _LONG_WAIT_S = 20.0
+_FIRST_WAIT_S = 3.0  # Waits double from here, since the reason for a wait arrives at its end.
 _EXEC_WAIT_S = 5.0  # A sandbox's notice arrives with a response.
 _NOTICE_NEAR_S = 10.0
 _SHARED_WAIT_S = 1.0  # on a connection that other waits may need
@@ -615,8 +617,14 @@ class _Connection:
         self.unread = bytearray()
         self.pid = os.getpid()
         self.idle_since: float | None = None  # None: it cannot be used again
+        self.when_late: _Check | None = None  # runs once, if the answer has not begun after _FIRST_WAIT_S
 
     async def wait(self, write: bool) -> None:
+        if self.when_late and not write and _silence_s(self.limit, self.deadline, self.due) > _FIRST_WAIT_S:
+            if await self.waiter.ready(self.sock, write, _FIRST_WAIT_S):
+                return
+            check, self.when_late = self.when_late, None
+            await check(self.waiter)
         left = _silence_s(self.limit, self.deadline, self.due)
         if not await self.waiter.ready(self.sock, write, left if left < _TIMER_S_MAX else None):
             raise TimeoutError("no answer in time")
@@ -726,6 +734,7 @@ class _Connection:
 
     async def answer(self, stream: bool) -> _Answer:
         version, status, headers = await self.head()
+        self.when_late = None
         if stream and status == 200 and headers.get("content-type", "").startswith((_ITEMS_TYPE, "text/event-stream")):
             return _Answer(status, headers, b"", source=self)
         self.due = 0.0
@@ -1142,6 +1151,7 @@ class _Request:
     delayed: bool = False  # it has spent some of its timeout in the queue or on earlier tries
     stream: bool = False  # it asks for the output item by item
     trace: str = ""  # header lines
+    when_late: _Check | None = None
 
     def fitted(self, ticket: _Ticket) -> _Request:
         """What to send now: the server gets the time that is left, and the ids of the riders."""
@@ -1165,7 +1175,12 @@ class Client:
     ca: a PEM file with the authority of the server's certificate; without one the system's authorities count.
     proxy: http://USER:PASSWORD@HOST:PORT, or False to connect directly.
     patience: for how long a request that may be repeated is repeated.
+
+    on_wait(reason, kind), if you set that attribute, is called while work waits for an instance that does not come. `kind` is "start_failed" or
+    "no_fit". An exception ends the wait. Without it, results and maps print each reason once.
     """
+
+    on_wait: Callable[[str, str], object] | None = None
 
     def __init__(self, url: str | None = None, token: str | None = None, *, token_file: str | os.PathLike[str] | None = None,
                  ca: str | os.PathLike[str] | None = None, proxy: str | Literal[False] | None = None, patience: Duration = 60) -> None:
@@ -1188,6 +1203,7 @@ class Client:
         self._base = parts.path.rstrip("/") + "/api/v1"
         self._headers = f"Host: {parts.netloc}\r\nUser-Agent: skep.py/{__version__}\r\nSkep-Parts: 1\r\n"
         self._owner = object()  # marks this client's connections in the pool, which must not keep the client alive
+        self._printed: dict[str, str] = {}  # the last kind of stall, by function
         self._reached_at = -math.inf  # when the server last answered
         self._failed_at, self._failure = -math.inf, ""  # the last attempt to connect that failed
         weakref.finalize(self, _close_idle, self._owner)
@@ -1229,6 +1245,15 @@ class Client:
 
     def __repr__(self) -> str:
         return f"<skep.Client {self.url}>"
+
+    def _note_stall(self, function: str, fields: dict[str, Any]) -> None:
+        """fields: of an outcome, a batch of outcomes, or a function."""
+        kind = fields.get("stalled")
+        if kind and self.on_wait:
+            self.on_wait(fields["stalled_why"], kind)
+        elif kind and self._printed.get(function) != kind:
+            self._printed[function] = kind
+            print(f"skep: still waiting: {fields['stalled_why']}", file=sys.stderr, flush=True)
 
     async def _dial(self, waiter: _Waiter, deadline: _Deadline, proxy: _Proxy | None, limit: float = _CONNECT_S) -> _Connection:
         host, port = (proxy.host, proxy.port) if proxy else (self._host, self._port)
@@ -1312,7 +1337,7 @@ class Client:
         authorization = f"Authorization: Bearer {token}\r\n" if token else ""
         head = (f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n{self._headers}{authorization}{key}{accept}"
                 f"{request.trace}Content-Length: {len(request.body)}\r\n\r\n")
-        connection.waiter, connection.deadline = waiter, _Deadline(request.until, request.grace)
+        connection.waiter, connection.deadline, connection.when_late = waiter, _Deadline(request.until, request.grace), request.when_late
         try:
             answer = await connection.exchange(head.encode() + request.body, request.waits, request.stream)
         except (OSError, ValueError) as error:
@@ -1599,9 +1624,9 @@ class Invocation:
             error.invocation = self.id
             raise
 
-    async def _outcome(self, waiter: _Waiter, lane: str, until: float = math.inf, grace: float = _GRACE_S) -> dict[str, Any]:
-        request = _Request("GET", f"/invocations/{self.id}/result", lane, waits=_LONG_WAIT_S if lane == "wait" else 0.0, until=until, needs=("state",),
-                           not_found=Gone, ids=[self.id], grace=grace)
+    async def _outcome(self, waiter: _Waiter, lane: str, until: float = math.inf, grace: float = _GRACE_S, waits: float = 0.0) -> dict[str, Any]:
+        request = _Request("GET", f"/invocations/{self.id}/result", lane, waits=waits, until=until, needs=("state",), not_found=Gone, ids=[self.id],
+                           grace=grace)
         try:
             return await self._ask(waiter, request)
         except Error as error:
@@ -1631,8 +1656,11 @@ class Invocation:
     async def _end(self, waiter: _Waiter, timeout: Duration | None) -> dict[str, Any]:
         seconds = math.inf if timeout is None else _seconds("timeout", timeout)
         until, grace = time.monotonic() + seconds, max(_WAIT_GRACE_S, _GRACE_S - seconds)  # A short timeout still allows a round trip.
+        waits = _FIRST_WAIT_S if seconds else 0.0
         try:
-            while (outcome := await self._outcome(waiter, "wait" if seconds else "poll", until, grace))["state"] == "queued":
+            while (outcome := await self._outcome(waiter, "wait" if seconds else "poll", until, grace, waits))["state"] == "queued":
+                self._client._note_stall(outcome.get("function", ""), outcome)
+                waits = min(2 * waits, _LONG_WAIT_S)
                 if time.monotonic() >= until:
                     raise _error(NotEnded, {"message": f"{self.id} has not finished yet", "invocation": self.id})
         except Error as error:
@@ -1787,6 +1815,8 @@ class Function:
 
     def _call_request(self, payload: object, timeout: Duration | None, again: bool, trace: Trace | None, revision: str | None) -> _Request:
         request = _Request("POST", self._path + "/call", "call", body=_encode(payload), waits=math.inf, repeatable=again, trace=_trace_headers(trace))
+        if self._client.on_wait:
+            request.when_late = self._check_fit
         if revision is not None:
             request.parameters["revision"] = revision
         if timeout is not None:
@@ -1794,6 +1824,16 @@ class Function:
             request.waits = _seconds("timeout", timeout)
             request.until = time.monotonic() + request.waits
         return request
+
+    async def _check_fit(self, waiter: _Waiter) -> None:
+        """A call fails when starts fail, but it waits until its timeout for a node that fits."""
+        try:
+            request = _Request("GET", self._path, "cancel", until=time.monotonic() + _GRACE_S, needs=("name",), repeatable=False)
+            fields = (await self._client._request(waiter, request)).json
+        except Error:
+            return
+        if fields.get("stalled") == "no_fit":
+            self._client._note_stall(self.name, fields)
 
     async def _call(self, waiter: _Waiter, payload: object, timeout: Duration | None, again: bool, trace: Trace | None, revision: str | None) -> Any:
         answer = await self._client._request(waiter, self._call_request(payload, timeout, again, trace, revision))
@@ -2749,6 +2789,7 @@ class _Mapper:
             if asked in self.pending:  # to the back: the others have their turn
                 self.pending[asked] = self.pending.pop(asked)
         self.note_blocked(fields.get("blocked"), bool(fields["items"] or fields["errors"]))
+        self.client._note_stall(self.function.name, fields)
 
     async def is_refused(self, invocation_id: str) -> bool:
         """Confirms the error of a wait: older schedulers answer NOT_FOUND when the token ends meanwhile."""

@@ -173,6 +173,17 @@ bool gate_reads_words(const struct core *c, const char *function)
     return gate_may(c, MAY(PAYLOAD_READ) | MAY(LOG_READ), &scope);
 }
 
+bool gate_peer_reads_words(const struct core *c, uint64_t peer, const char *function)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL || p->who.role == ROLE_AGENT) {
+        return false;
+    }
+    const struct asker k = asker_of(c, p);
+    const struct access_scope scope = access_scope_of(function);
+    return (allowed_in(&k, &scope) & (MAY(PAYLOAD_READ) | MAY(LOG_READ))) != 0;
+}
+
 const char *gate_error_shown(const struct core *c, const char *function, const char *text)
 {
     if (c->gate.asker != NULL && text != NULL && text[0] != '\0') {

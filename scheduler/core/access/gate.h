@@ -50,6 +50,8 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
 bool gate_reads_error(const struct core *c, const struct job *j);
 /* The same of a function's own words: errors and lines of its log that other texts quote. */
 bool gate_reads_words(const struct core *c, const char *function);
+/* The same for a peer that is answered later. */
+bool gate_peer_reads_words(const struct core *c, uint64_t peer, const char *function);
 /* Records that the user whose message is being handled gets an error text of the function. Returns
  * the text. */
 const char *gate_error_shown(const struct core *c, const char *function, const char *text);

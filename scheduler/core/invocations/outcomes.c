@@ -158,6 +158,12 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
         trial_obstacle(c, j->function->state, obstacle, sizeof obstacle);
         m.outcome.result_message = obstacle;
     }
+    char stall[2 * REASON_BYTES_MAX];
+    if (j->lane != NULL && j->function->state != NULL) {
+        const bool reads = gate_peer_reads_words(c, to->peer, j->function->name);
+        m.outcome.stalled = trial_stall(c, j->function->state, reads, stall, sizeof stall);
+        m.outcome.stalled_why = stall;
+    }
     outcome_shorten(&m.outcome, to->output_max);
     if (s.output_parts.size > 0 && to->output_max == 0) {
         outcome_fail(c, to->peer, to->request, STATUS_UNSUPPORTED,

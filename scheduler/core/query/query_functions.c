@@ -61,12 +61,18 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     char obstacle[REASON_BYTES_MAX];
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
+    char stall[2 * REASON_BYTES_MAX];
+    const char *stalled = trial_stall(c, f, gate_reads_words(c, name), stall, sizeof stall);
     const char *trial = trial_start_text(f);
     put(t, "trial", VALUE_TEXT, trial);
     if (strcmp(trial, "skipped") == 0) {
         put(t, "trial_why", VALUE_TEXT, f->pending_why);
     }
     put(t, "rollout", VALUE_TEXT, rollout_state(c, t->now, f));
+    if (stalled[0] != '\0') {
+        put(t, "stalled", VALUE_TEXT, stalled);
+        put(t, "stalled_why", VALUE_TEXT, stall);
+    }
     if (f->restart.began_ms != 0) {
         put(t, "restart", VALUE_TEXT, restart_state(c, t->now, f));
         put_number(t, "restarted_ms", f->restart.began_ms);

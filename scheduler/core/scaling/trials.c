@@ -299,10 +299,14 @@ void trial_tick(struct core *c, struct core_time now, struct function_state *f)
 
 /* ---- For people ---- */
 
+static const char *words_of(const struct function_state *f, bool reads_words)
+{
+    return reads_words ? f->trial.words : "the reason requires the log.read permission";
+}
+
 const char *trial_words(const struct core *c, const struct function_state *f)
 {
-    return gate_reads_words(c, f->name) ? f->trial.words
-                                        : "the reason requires the log.read permission";
+    return words_of(f, gate_reads_words(c, f->name));
 }
 
 bool trial_withheld(const struct core *c, const struct function_state *f,
@@ -390,6 +394,26 @@ bool trial_fails(const struct core *c, struct core_time now, const struct functi
     }
     bool trying = f->side->starting > 0 || now.mono_us < f->side->backoff_until_us + TRYING_US;
     return trial_is_lost(f) && trying;
+}
+
+const char *trial_stall(const struct core *c, const struct function_state *f, bool reads_words,
+                        char *out, size_t out_size)
+{
+    out[0] = '\0';
+    if (f->current == NULL || function_serving(f) > 0) {
+        return "";
+    }
+    if (f->pending_us != 0 && f->obstacles.never) {
+        (void)snprintf(out, out_size, "%s %s: %s", f->name,
+                       f->obstacles.quota ? "exceeds its quota" : "fits on no node",
+                       f->pending_why);
+        return "no_fit";
+    }
+    if (trial_state(c, c->gate.now, f) == TRIAL_FAILED && !trial_goes_on(c, f)) {
+        (void)snprintf(out, out_size, "%s does not start: %s", f->name, words_of(f, reads_words));
+        return "start_failed";
+    }
+    return "";
 }
 
 void trial_verdict(const struct core *c, const struct function_state *f, char out[REASON_BYTES_MAX])

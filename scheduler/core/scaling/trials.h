@@ -48,6 +48,10 @@ enum trial_state { TRIAL_IDLE, TRIAL_STARTING, TRIAL_WAITING, TRIAL_READY, TRIAL
 /* Why no instance has started lately; empty: nothing has kept one from it. */
 void trial_obstacle(const struct core *c, const struct function_state *f, char *out,
                     size_t out_size);
+/* Returns "start_failed" or "no_fit", with the reason in `out`, if the function has no instance and
+ * will get none without a change. Otherwise both are empty. reads_words: as gate_reads_words. */
+const char *trial_stall(const struct core *c, const struct function_state *f, bool reads_words,
+                        char *out, size_t out_size);
 struct trial_withheld {
     char why[128], command[128];
 };

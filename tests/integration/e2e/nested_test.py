@@ -1,5 +1,6 @@
 """Functions call functions: `calls` in the manifest, and `import skep` in the handler."""
 
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -348,6 +349,17 @@ class Outcomes(ClusterCase):
         self.assertEqual({row["attempts"] for row in self.cluster.rows("dead", "list", "failing")}, {1})
         self.cluster.deploy_python("sensitive", FAILING, data_class="phi", resources="{cpu: 250m}")
         self.assertEqual([error.output for error in self.client.function("sensitive").map([3], errors="return")], [b"\xff" * 3])
+
+    def test_a_hook_ends_each_wait_for_a_function_that_fits_nowhere(self) -> None:
+        def give_up(reason: str, kind: str) -> None:
+            raise RuntimeError(kind, reason)
+
+        self.cluster.deploy_python("huge", FAILING, resources="{memory: 900Gi}")
+        self.client.on_wait, huge = give_up, self.client.function("huge")
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            waits = [pool.submit(work) for work in (huge.call, lambda: list(huge.stream()), lambda: huge.spawn().result(), lambda: list(huge.map([1])))]
+        for wait in waits:
+            self.assertRaisesRegex(RuntimeError, "no_fit.*huge fits on no node.*memory", wait.result)
 
 
 if __name__ == "__main__":

@@ -182,6 +182,30 @@ static void a_new_leader_must_be_asked_again(void **state)
     expect(w, "a1 start i1 g\n");
 }
 
+static void an_outcome_says_when_starts_keep_failing(void **state)
+{
+    struct world *w = *state;
+    world_deploy(w, "g", 2);
+    user_spawn(w, 1, 7, &(struct spawn){.function = "g"});
+    user_outcome(w, 1, 8, 1, 0);
+    assert_non_null(strstr(w->text, "outcome 8 v1 queued"));
+    fail_three_starts(w, 1);
+    user_outcome(w, 1, 8, 1, 0);
+    assert_non_null(strstr(w->text, "(start_failed: g does not start: exit code 1: no module)"));
+}
+
+static void an_outcome_says_when_no_node_can_ever_fit(void **state)
+{
+    struct world *w = *state;
+    w->spec.gpu_count = 1;
+    world_deploy(w, "g", 2);
+    user_spawn(w, 1, 7, &(struct spawn){.function = "g"});
+    world_run(w, 100);
+    user_outcome(w, 1, 8, 1, 0);
+    assert_non_null(strstr(w->text, "(no_fit: g fits on no node: 1 node"));
+    expect_function(w, "g", "stalled=no_fit");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -197,6 +221,8 @@ int main(void)
         TEST(without_free_capacity_nothing_is_preempted),
         TEST(a_node_that_keeps_refusing_ends_the_trial),
         TEST(a_new_leader_must_be_asked_again),
+        TEST(an_outcome_says_when_starts_keep_failing),
+        TEST(an_outcome_says_when_no_node_can_ever_fit),
     };
     return cmocka_run_group_tests_name("trial_starts", tests, NULL, NULL);
 }

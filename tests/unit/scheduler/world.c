@@ -123,6 +123,9 @@ static void note_outcome(struct world *w, const struct message *m)
              (unsigned long long)o->output_bytes);
         return;
     }
+    if (o->stalled != NULL && o->stalled[0] != '\0') {
+        note(w, " (%s: %s)", o->stalled, o->stalled_why);
+    }
     note(w, " v%u %s %s %s%.*s\n", number_of(&w->invocations, o->invocation), states[o->state],
          status_name((enum status_code)o->result_code), o->result_message, (int)o->output.size,
          o->output.size > 0 ? (const char *)o->output.data : "");
