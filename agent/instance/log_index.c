@@ -10,6 +10,7 @@
 #include <string.h>
 
 enum { SPANS_LOOKS = 16 }; /* what a search for an invocation's spans counts as */
+enum { LIGHT_LOOKS_MAX = 64 };
 
 /* A running instance, as it was last reported. */
 struct watched {
@@ -243,6 +244,11 @@ bool log_index_tick(struct log_index *x)
         }
     }
     return x->count > 0;
+}
+
+bool log_index_is_light(const struct log_index *x)
+{
+    return x->looks <= LIGHT_LOOKS_MAX;
 }
 
 struct log_index *log_index_new(const struct instance_table *instances,

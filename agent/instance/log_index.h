@@ -30,5 +30,7 @@ void log_index_receive(struct log_index *x, uint64_t peer, const struct message 
 void log_index_stop(struct log_index *x, uint64_t peer, uint64_t request);
 /* Reports changes. False: nobody follows. */
 bool log_index_tick(struct log_index *x);
+/* Whether the last tick did so little that ticks may be frequent. */
+bool log_index_is_light(const struct log_index *x);
 
 #endif

@@ -178,6 +178,8 @@ static void on_tick(uv_timer_t *timer)
     if (!log_index_tick(l->index) && l->followers == NULL) {
         (void)uv_timer_stop(&l->tick);
     }
+    const bool is_light = l->followers == NULL && log_index_is_light(l->index);
+    uv_timer_set_repeat(&l->tick, is_light ? LOGS_LIGHT_TICK_MS : LOGS_TICK_MS);
 }
 
 static void logs_stop(struct log_server *l, uint64_t peer, uint64_t request)
@@ -199,7 +201,7 @@ void log_server_receive(struct log_server *l, uint64_t peer, const struct messag
         return;
     }
     if (!uv_is_active((uv_handle_t *)&l->tick)) {
-        (void)uv_timer_start(&l->tick, on_tick, LOGS_TICK_MS, LOGS_TICK_MS);
+        (void)uv_timer_start(&l->tick, on_tick, LOGS_LIGHT_TICK_MS, LOGS_LIGHT_TICK_MS);
     }
     if (m->logs.list || m->logs.max_bytes != 0) {
         log_index_receive(l->index, peer, m);

@@ -17,6 +17,7 @@ enum {
     LOGS_CHUNK_BYTES = 64 << 10,
     LOGS_MARKS_MAX = 4 << 10, /* of a chunk */
     LOGS_TICK_MS = 100,
+    LOGS_LIGHT_TICK_MS = 20,        /* while few logs are followed */
     LOGS_CHUNKS_TICK_MAX = 16,      /* sent to one follower at a tick */
     LOGS_QUEUE_BYTES_MAX = 4 << 20, /* a peer with more than this waiting gets nothing new */
 };

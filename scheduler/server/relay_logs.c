@@ -493,14 +493,20 @@ static void relay_tick(struct server *s, struct relay *r)
         relay_end(s, r, STATUS_DENIED, msg.text);
         return;
     }
-    if (l->request.follow && !l->over && !goes_on(s, r)) {
-        last_lists_ask(s, l);
-    }
     if (l->old_agents && l->request.follow && is_of_function(&l->request)) {
         old_agents_ask(s, l);
     }
     log_stream_tick(l->stream, now_ms(s));
     relay_settle(s, r);
+}
+
+void relays_finish(struct server *s)
+{
+    for (struct relay *r = s->relays; r != NULL && core_is_leader(s->core); r = r->hh.next) {
+        if (r->logs != NULL && r->logs->request.follow && !r->logs->over && !goes_on(s, r)) {
+            last_lists_ask(s, r->logs);
+        }
+    }
 }
 
 void relays_tick(struct server *s)

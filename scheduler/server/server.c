@@ -40,6 +40,7 @@ static void on_tick(uv_timer_t *timer)
     struct server *s = timer->data;
     core_tick(s->core, server_now(s));
     payloads_tick(s->payloads);
+    relays_finish(s);
     if (s->stopping && stopping_step(s)) {
         close_now(s);
     }

@@ -72,7 +72,8 @@ static void text_add(struct tail *t, const char *time, const char *source, struc
 }
 
 /* time: empty if it is not known. */
-static void line_event_add(struct exchange *x, const struct log_place *s, const char *time)
+static void line_event_add(struct exchange *x, const struct log_place *s, const char *time,
+                           bool redrawn)
 {
     struct tail *t = x->part;
     char id[LOG_EVENT_ID_BYTES];
@@ -86,6 +87,9 @@ static void line_event_add(struct exchange *x, const struct log_place *s, const 
     json_out_id(&x->json, "instance", s->instance, INSTANCE_PREFIX);
     json_out_text(&x->json, "node", s->node.text);
     json_out_string(&x->json, "text", bytes_of(s->line.data, s->line.size));
+    if (redrawn) {
+        json_out_text(&x->json, "end", "\r");
+    }
     if (s->attempt != 0) {
         json_out_number(&x->json, "attempt", s->attempt);
     }
@@ -103,8 +107,8 @@ static bool is_wanted(const struct exchange *x, const struct log_place *s)
            log_search_matches(&t->search, bytes_of(s->line.data, s->line.size));
 }
 
-/* end: the offset behind the line. */
-static void line_end(struct exchange *x, struct log_place *s, uint64_t end)
+/* end: the offset behind the line. redrawn: it ends with a carriage return instead of a newline. */
+static void line_end(struct exchange *x, struct log_place *s, uint64_t end, bool redrawn)
 {
     struct tail *t = x->part;
     char date[DATE_STRING_BYTES], time[DATE_STRING_BYTES + 4] = "", id[ID_STRING_BYTES];
@@ -123,7 +127,7 @@ static void line_end(struct exchange *x, struct log_place *s, uint64_t end)
         text_add(t, s->time_ms == 0 ? "-" : time, id, bytes_of(s->line.data, s->line.size));
     } else {
         log_event_id_advance(&t->id, (struct log_position){s->instance, end}, s->time_ms);
-        line_event_add(x, s, time);
+        line_event_add(x, s, time, redrawn);
     }
     if (t->last.count_max > 0 && t->events.size > before) {
         const struct bytes match = bytes_of(t->events.data + before, t->events.size - before);
@@ -136,7 +140,7 @@ static void line_end(struct exchange *x, struct log_place *s, uint64_t end)
 static void partial_end(struct exchange *x, struct log_place *s, uint64_t end)
 {
     if (s->line.size > 0) {
-        line_end(x, s, end);
+        line_end(x, s, end, false);
     }
 }
 
@@ -183,6 +187,10 @@ static void lines_add(struct exchange *x, struct log_place *s, const struct log_
             at += (size_t)(last + 1 - from);
             continue;
         }
+        /* A follower gets a progress bar as it moves: an unfinished line up to its last return. */
+        if (end == NULL && t->request.follow && t->search.size == 0) {
+            end = memrchr(from, '\r', d->data.size - at);
+        }
         size_t size = end == NULL ? d->data.size - at : (size_t)(end - from);
         size_t room = LINE_BYTES_MAX - s->line.size, taken = size < room ? size : room;
         if (s->line.size == 0) {
@@ -193,7 +201,7 @@ static void lines_add(struct exchange *x, struct log_place *s, const struct log_
         t->partial_bytes += appended ? taken : 0;
         at += taken + (taken == size && end != NULL);
         if (taken < size || end != NULL) {
-            line_end(x, s, d->offset + at);
+            line_end(x, s, d->offset + at, taken == size && *end == '\r');
         }
     }
 }

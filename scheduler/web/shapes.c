@@ -235,7 +235,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "until_ms"},
 
     [SHAPE_LINE] = {.name = "Line",
-        TEXTS = "instance node text", NUMBERS = "attempt?",
+        TEXTS = "instance node text end?", NUMBERS = "attempt?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "time"},
     [SHAPE_EVENT] = {.name = "Event", TEXTS = "code", BOOLS = "reset more",
         .fields[SHAPE_IS_OBJECTS] = "put", .fields[SHAPE_IS_TEXTS] = "gone"},

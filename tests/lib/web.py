@@ -89,8 +89,8 @@ class Api:
         assert answer.status < 300, f"{method} {path}: {answer.status} {answer.body[:500]!r}"
         return answer.json
 
-    def events(self, path: str, token: str | None = None) -> Events:
-        return Events(self, f"/api/v1{path}", token)
+    def events(self, path: str, token: str | None = None, **headers: str) -> Events:
+        return Events(self, f"/api/v1{path}", token, **headers)
 
     def operations(self) -> Iterator[tuple[str, str, Any]]:
         for path, methods in self.document["paths"].items():
@@ -120,8 +120,9 @@ class Api:
 class Events:
     """A stream that is open, as pairs of an event's name and its data."""
 
-    def __init__(self, api: Api, path: str, token: str | None) -> None:
-        self.api, self.connection = api, api.send("GET", path, token=token)
+    def __init__(self, api: Api, path: str, token: str | None, **headers: str) -> None:
+        self.api, self.connection = api, api.send("GET", path, token=token, **headers)
+        self.last_id = ""
         self.response = self.connection.getresponse()
         assert self.response.status == 200, f"{path}: {self.response.status} {self.response.read()!r}"
         self.schema = api.described("GET", path, 200, self.response.headers)["x-event-data"]
@@ -141,6 +142,8 @@ class Events:
             assert comments < 4, "the stream says nothing"
             if field == "event":
                 name = value
+            elif field == "id":
+                self.last_id = value
             elif field == "data":
                 data = json.loads(value)
                 if name not in ("end", "missed"):

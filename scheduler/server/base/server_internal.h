@@ -425,6 +425,8 @@ void relays_agent_registered(struct server *s, const struct session *agent);
 void relays_cancel(struct server *s, uint64_t client, uint64_t request);
 /* Goes on with the logs, and ends those whose readers have lost the permission. */
 void relays_tick(struct server *s);
+/* Begins to end the followed logs of deleted functions and of finished invocations. */
+void relays_finish(struct server *s);
 
 /* relay_metrics.c */
 void metrics_receive(struct server *s, struct session *from, const struct message *m);

@@ -28,9 +28,13 @@ function takeNote(own, { message, instance }) {
 function takeLine(own, seen, line) {
   if (!seen.has(line.instance)) own.lines = own.lines.filter((old) => old.instance !== line.instance);
   seen.add(line.instance);
+  // A progress bar: text after a carriage return replaces the text before it.
+  const redrawn = own.lines.findLast((old) => old.end && old.instance === line.instance);
+  const text = line.text.split("\r").findLast(Boolean) ?? redrawn?.text ?? "";
+  if (redrawn) return Object.assign(redrawn, { text, end: line.end });
   const time = line.time ?? ""; // The oldest lines of a log may have none.
   const place = own.lines.findLastIndex((old) => old.time <= time) + 1;
-  own.lines.splice(place, 0, { ...line, time, number: own.count++ });
+  own.lines.splice(place, 0, { ...line, text, time, number: own.count++ });
   if (own.lines.length > LINES_MAX) own.lines.shift();
 }
 

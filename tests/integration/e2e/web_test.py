@@ -509,12 +509,20 @@ class WebTest(WebCase):
         with self.api.events("/functions/hello/logs?follow=true&tail_bytes=100", self.token("reader", "developer", "default")) as lines:
             texts = (data["text"] for _, data in lines)
             self.assertIn("before", texts)  # A stream may begin before the node follows.
-            self.call(b"say \xff\r\x00event: end")
-            self.call(b"say <img src=x>\n" + b"y" * 70000 + b"\n")
+            self.call(b"say \xff")
+            self.call(b"say \r\x00event: end<img src=x>\n" + b"y" * 70000 + b"\n")
             self.assertEqual(next(text for text in texts if "img" in text), "\ufffd\r\0event: end<img src=x>")
             self.assertEqual([len(next(texts)), len(next(texts))], [65536, 70000 - 65536])
             self.cluster.skep("token", "end", "reader")
             self.assertEqual([data["code"] for name, data in lines if name == "end"], ["DENIED"])
+
+    def test_a_follower_gets_a_progress_bar_as_it_moves_and_resumes_inside_it(self):
+        path = f"/instances/{self.cluster.call_json('hello', 'say 1%' + chr(13) + '2%')['instance']}/logs?follow=true"
+        with self.api.events(path) as lines:
+            self.assertEqual(next(data["text"] for _, data in lines if data.get("end") == "\r"), "1%")
+        self.call(b"say \r3%\r\n")
+        with self.api.events(path, Last_Event_ID=lines.last_id) as lines:
+            self.assertEqual(next((data["text"], data.get("end")) for _, data in lines), ("2%\r3%\r", None))
 
     def test_an_invocations_log_resumes_behind_the_last_event(self):
         invocation = self.cluster.call_json("hello", "say one\nGrüße\nthree\n")["invocation"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import json
 import re
 import sys
@@ -55,11 +56,37 @@ def _path(client: skep.Client, name: str) -> str:
     return client.function(api.plain_name(name))._path + "/logs"
 
 
-def _line(fields: dict[str, Any]) -> str:
-    return f"{fields['time'] or '-'} {fields['instance']} {fields['text']}"
+class _Lines:
+    """Shows the last state of a line with carriage returns. A terminal redraws such a line, and a file gets a line for each state."""
+
+    def __init__(self) -> None:
+        self._output, self._controls = console.Output(sys.stdout, "data"), console.Output(sys.stdout, "terminal")
+        self._open = ""  # the instance whose line the terminal may redraw
+        self._redrawn: set[str] = set()  # instances whose last text ended with a carriage return
+
+    def show(self, fields: dict[str, Any]) -> None:
+        instance, text, goes_on = fields["instance"], fields["text"], "end" in fields
+        if goes_on or instance in self._redrawn:
+            (self._redrawn.add if goes_on else self._redrawn.discard)(instance)
+            text = text.rstrip("\r").rpartition("\r")[2]
+            if not text:
+                return None if goes_on else self.close()
+        if self._open:
+            self._controls.write(b"\r\x1b[K" if self._open == instance else b"\n")
+        self._open = instance if goes_on and sys.stdout.isatty() else ""
+        self._output.write(f"{fields['time'] or '-'} {instance} {text}".encode(errors="replace") + (b"" if self._open else b"\n"))
+
+    def close(self) -> None:
+        self._output.write(b"\n" if self._open else b"")
+        self._open = ""
 
 
 def run(args: argparse.Namespace) -> int:
+    with contextlib.closing(_Lines()) as lines:
+        return _print(args, lines)
+
+
+def _print(args: argparse.Namespace, lines: _Lines) -> int:
     client, output = api.client(), console.Output(sys.stdout, "data")
     since_ms = args.since and round((time.time() - skep._seconds("--since", args.since)) * 1000)
     given = {"follow": "true" if args.follow else None, "tail_lines": args.lines, "grep": args.grep, "since_ms": since_ms, "tail_bytes": since_ms and 0}
@@ -67,8 +94,10 @@ def run(args: argparse.Namespace) -> int:
     while breaks < _BREAKS_MAX:
         for event in _events(client, _path(client, args.name), parameters, last_id):
             fields, last_id, breaks = json.loads(event.get("data", "{}")), event.get("id", last_id), 0
-            if event.get("event") == "line":
-                output.write((json.dumps(fields) if args.output == "json" else _line(fields)).encode(errors="replace") + b"\n")
+            if event.get("event") == "line" and args.output == "json":
+                output.write(json.dumps(fields).encode() + b"\n")
+            elif event.get("event") == "line":
+                lines.show(fields)
             elif event.get("event") == "missed":
                 console.warn("skep: " + (fields.get("message") or f"{fields.get('bytes')} bytes of the log are no longer available"))
             elif event.get("event") == "end" and fields["code"] == "OK":
