@@ -269,25 +269,26 @@ function toJson(payload) {
   }
 }
 
-function checkSize(bytes) {
-  if (bytes > PAYLOAD_BYTES_MAX) throw new Invalid(`the payload has ${bytes} bytes, at most ${PAYLOAD_BYTES_MAX} are allowed; spawn takes 1 GiB`);
+function checkSize(bytes, limit) {
+  if (bytes > LARGE_BYTES_MAX && limit === LARGE_BYTES_MAX) throw tooLarge();
+  if (bytes > limit) throw new Invalid(`the payload has ${bytes} bytes, at most ${PAYLOAD_BYTES_MAX} are allowed; spawn takes 1 GiB`);
 }
 
 // A Buffer, or for a promise or a Blob a promise of it. Bytes are copied: the caller may reuse them while the request is queued.
-function encode(payload) {
+function encode(payload, limit = PAYLOAD_BYTES_MAX) {
   if (payload === undefined || payload === null) return Buffer.alloc(0);
-  if (isBlob(payload)) checkSize(payload.size);
+  if (isBlob(payload)) checkSize(payload.size, limit);
   if (isPromise(payload) || isBlob(payload)) {
-    return Promise.resolve(isBlob(payload) ? payload.arrayBuffer() : payload).then(encode, (cause) => {
+    return Promise.resolve(isBlob(payload) ? payload.arrayBuffer() : payload).then((value) => encode(value, limit), (cause) => {
       throw new Invalid(`the payload could not be read: ${cause?.message ?? cause}`, { cause });
     });
   }
   if (isBytes(payload)) {
-    checkSize(payload.byteLength);
+    checkSize(payload.byteLength, limit);
     return Buffer.from(ArrayBuffer.isView(payload) ? new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength) : new Uint8Array(payload));
   }
   const data = Buffer.from(toJson(payload));
-  checkSize(data.length);
+  checkSize(data.length, limit);
   return data;
 }
 
@@ -1877,7 +1878,7 @@ function encoded(next) {
   if (isPromise(next)) return Promise.resolve(next).then(encoded);
   if (next.done) return next;
   try {
-    const data = encode(next.value);
+    const data = encode(next.value, LARGE_BYTES_MAX);
     return isPromise(data) ? data.catch((error) => error).then((found) => ({ data: found })) : { data };
   } catch (error) {
     return { data: error };
@@ -1924,7 +1925,7 @@ class Outputs {
   #of;
   #inputs;
   #plan;
-  #unsent = new Map(); // payloads in base64, by index
+  #unsent = new Map(); // payloads by index; only the last can be over the limit of a batch's item
   #doubtful = new Set(); // of the unsent: a try may have been done
   #pending = new Map(); // indexes by id
   #ended = new Map(); // values and errors, by index
@@ -1990,8 +1991,8 @@ class Outputs {
       }
       const index = this.#taken++;
       if (Buffer.isBuffer(next.data)) {
-        this.#unsent.set(index, next.data.toString("base64"));
-        size += this.#unsent.get(index).length;
+        this.#unsent.set(index, next.data);
+        size += (next.data.length * 4) / 3; // in base64
       } else if (next.data instanceof SkepError) this.#end(index, next.data);
       else throw next.data;
       if (now() > until) {
@@ -2003,12 +2004,13 @@ class Outputs {
     return false;
   }
 
-  // The indexes of the unsent inputs that fit into a body, at least one, and that body.
+  // The indexes of the unsent inputs that fit into a body, and that body. There are none if the first input is large.
   #nextBatch() {
     const items = new Map();
     let size = 0;
     for (const [index, payload] of this.#unsent) {
-      const item = JSON.stringify({ ...this.#plan.options, payload_base64: payload, key: `${this.key}-${index + 1}` });
+      if (payload.length > PAYLOAD_BYTES_MAX) break;
+      const item = JSON.stringify({ ...this.#plan.options, payload_base64: payload.toString("base64"), key: `${this.key}-${index + 1}` });
       size += item.length + 1;
       if (items.size > 0 && size > this.#bodyBytesMax) break;
       items.set(index, item);
@@ -2016,8 +2018,26 @@ class Outputs {
     return [[...items.keys()], Buffer.from(`{"items":[${[...items.values()].join()}]}`)];
   }
 
+  async #sendLarge([index, payload]) {
+    const { options: parameters, signal, trace } = this.#plan, { link, path } = this.#of;
+    const request = { method: "POST", path: `${path}/spawn`, lane: "spawn", parameters, key: `${this.key}-${index + 1}`, needs: ["invocation"], signal, trace };
+    try {
+      this.#pending.set((await sendSpawn(link, path, request, payload)).fields.invocation, index);
+      this.#spawned++;
+    } catch (error) {
+      if (!(error instanceof Busy || error instanceof Invalid)) throw error;
+      if (error instanceof Busy && this.#pending.size > 0) {
+        this.#sendAt = now() + MAP_WAIT_MS; // This map's own work frees its space.
+        return;
+      }
+      this.#end(index, error);
+    }
+    this.#unsent.delete(index);
+  }
+
   async #send() {
     const [indexes, body] = this.#nextBatch();
+    if (indexes.length === 0) return await this.#sendLarge(this.#unsent.entries().next().value);
     let fields, doubted;
     try {
       const { signal, trace } = this.#plan;

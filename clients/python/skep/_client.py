@@ -390,6 +390,16 @@ def _json_fault(value: object) -> str | None:
     return f" has the type {type(value).__name__}, which JSON cannot hold: convert it, or pass bytes as the whole payload"
 
 
+def _converted(payload: object) -> object:
+    """Converts arrays, dataclasses and other types by the rules of a handler's result. A copy of this file lacks those rules."""
+    from ._runner import encoding
+
+    try:
+        return encoding.plain(payload, "payload")
+    except ValueError as error:
+        raise Invalid(str(error)) from None
+
+
 def _encode(payload: object, limit: int = _PAYLOAD_BYTES_MAX) -> bytes:
     if payload is None:
         return b""
@@ -398,7 +408,9 @@ def _encode(payload: object, limit: int = _PAYLOAD_BYTES_MAX) -> bytes:
     else:
         try:
             if fault := _json_fault(payload):
-                raise Invalid(f"payload{fault}")
+                if __name__ != "skep._client" or isinstance(payload, os.PathLike):  # A spawn sends the content of a path.
+                    raise Invalid(f"payload{fault}")
+                payload = _converted(payload)
             # Python's escape for a lone surrogate is also JSON's.
             data = json.dumps(payload, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode(errors="backslashreplace")
         except RecursionError:
@@ -2656,7 +2668,7 @@ class _Mapper:
         self.options, self.trace = _spawn_options(plan.options), _trace_headers(plan.options["trace"])
         self.report = _ProgressLine(of.name) if plan.progress is True else plan.progress or None
         self.reported: Progress | None = None
-        self.unsent: dict[int, str] = {}  # payloads in base64, by index
+        self.unsent: dict[int, bytes] = {}  # payloads by index; only the last can be over the limit of a batch's item
         self.doubtful: set[int] = set()  # of the unsent: a try may have been done
         self.pending: dict[str, int] = {}  # indexes by id
         self.ended: dict[int, Any] = {}  # values and errors
@@ -2700,8 +2712,8 @@ class _Mapper:
                 self.exhausted, self.total = True, self.taken
                 break
             try:
-                self.unsent[self.taken] = text = base64.b64encode(_encode(payload)).decode()
-                size += len(text)
+                self.unsent[self.taken] = data = _encode(payload, _LARGE_BYTES_MAX)
+                size += len(data) * 4 // 3  # in base64
             except Invalid as error:
                 self.end(self.taken, error)
             self.taken += 1
@@ -2715,19 +2727,34 @@ class _Mapper:
         return False
 
     def next_batch(self) -> tuple[list[int], bytes]:
-        """The indexes of the unsent inputs that fit into a body, at least one, and that body."""
+        """The indexes of the unsent inputs that fit into a body, and that body. There are none if the first input is large."""
         items: dict[int, str] = {}
         size = 0
         for index, payload in self.unsent.items():
-            item = json.dumps({**self.options, "payload_base64": payload, "key": f"{self.key}-{index + 1}"})
+            if len(payload) > _PAYLOAD_BYTES_MAX:
+                break
+            item = json.dumps({**self.options, "payload_base64": base64.b64encode(payload).decode(), "key": f"{self.key}-{index + 1}"})
             size += len(item) + 1
             if items and size > self.body_bytes_max:
                 break
             items[index] = item
         return list(items), f'{{"items":[{",".join(items.values())}]}}'.encode()
 
+    async def send_large(self, index: int) -> None:
+        try:
+            self.pending[(await self.function._spawn(self.waiter, self.unsent[index], f"{self.key}-{index + 1}", self.plan.options)).id] = index
+            self.spawned += 1
+        except (Busy, Invalid) as error:
+            if isinstance(error, Busy) and self.pending:  # This map's own work frees its space.
+                self.send_at = time.monotonic() + _MAP_WAIT_S
+                return
+            self.end(index, error)
+        del self.unsent[index]
+
     async def send(self) -> None:
         indexes, body = self.next_batch()
+        if not indexes:
+            return await self.send_large(next(iter(self.unsent)))
         request = _Request("POST", self.function._path + "/spawns", "spawn", body=body, needs=("items",), trace=self.trace)
         try:
             answer = await self.client._request(self.waiter, request)

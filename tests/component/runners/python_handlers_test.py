@@ -666,9 +666,9 @@ class Package(RunnerCase):
     def test_the_runner_has_the_names_of_the_client(self):
         self.start("""
 def h(_):
-    import skep._client as client
+    import inspect, skep._client as client
     def public(value):
-        return {name for name in dir(value) if name[0] != "_" and callable(getattr(value, name))}
+        return {name for name in dir(value) if name[0] != "_" and callable(inspect.getattr_static(value, name))}
     lacking = [method for name in skep.__all__ for method in public(getattr(client, name)) - public(getattr(skep, name))]
     lacking += set(client.Context.__annotations__) - set(dir(skep.Context))
     return sorted(set(client.__all__) ^ set(skep.__all__)), lacking, client.Failed is skep.Failed

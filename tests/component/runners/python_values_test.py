@@ -235,7 +235,7 @@ class Results(unittest.TestCase):
             ([{(1, 2): 3}], "result[0] has a key of the type tuple"),
             ([b"x"], "result[0] is bytes"),
             (["\ud800"], "result[0] cannot be encoded: UnicodeEncodeError"),
-            (iter([1]), "result has the type list_iterator; return a list"),
+            (iter([1]), "result has the type list_iterator; make it a list"),
             (loop, "result['next'][0] contains itself"),
             (deep, "result is nested too deeply"),
         ):

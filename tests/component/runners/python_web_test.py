@@ -57,6 +57,17 @@ class Handlers(Case):
             self.assertEqual((result.arg, json.loads(result.data)[:2]), (KIND_JSON, ["GET", "/"]))
             self.check_all_kinds(runner)
 
+    def test_an_application_with_skep_call_gets_calls_there(self):
+        for name in ("wsgi_and_calls", "asgi_and_calls"):
+            runner = self.app(name)
+            self.assertEqual(json.loads(runner.http("POST", "/", b"text").body)[0], "POST")
+            self.assertEqual([runner.call(payload).data for payload in (b"[1, a]", b"", b"each")], [b"[1, A]", b"", b"ab"])
+            failed = runner.call(b"fail")
+            self.assertEqual((failed.status, failed.arg, failed.data.splitlines()[0]), (FAILED, 1, b"skep.Final: no good"))
+        ident = runner.invoke(b"wait", 0)
+        runner.send(CANCEL, ident)
+        self.assertEqual(runner.rest(ident).status, CANCELED)
+
     def check_all_kinds(self, runner):
         self.assertEqual(len(runner.http("GET", "/big").body), 5 << 20)
         refused = runner.call(b"missing")

@@ -10,6 +10,7 @@ import io
 import itertools
 import json
 import os
+import pathlib
 import pickle
 import shutil
 import socket
@@ -180,7 +181,7 @@ class Calls(Case):
     def test_a_value_that_json_would_change_is_refused_with_its_place(self) -> None:
         f = self.function()
         keys = ({1: "a", "1": "b"}, {"null": 1, None: 1}, {(1,): 1}, {b"a": 1})
-        for value in (*keys, float("nan"), float("-inf"), {1}, b"a", datetime.date.min, iter([]), chr(0xD83D) + chr(0xDE00)):
+        for value in (*keys, float("nan"), float("-inf"), b"a", iter([]), chr(0xD83D) + chr(0xDE00)):
             self.assertRegex(str(self.raised(skep.Invalid, f.call, {"a": (1, value)})), r"^payload\['a'\]\[1\] ")
         cycle: list[object] = []
         cycle.append(cycle)
@@ -189,6 +190,12 @@ class Calls(Case):
         self.assertEqual(self.facts["answers"], 0)
         for value in (2**70 + 1, {"\ud800": "\\\udfff"}, b"[1e999]"):
             self.assertEqual(f.call(value), value)
+
+    def test_a_payload_is_converted_like_a_result(self) -> None:
+        f = self.function()
+        payload = [{2, 1}, datetime.date.min, skep.Progress(1, 2, 3, None), pathlib.Path("a")]
+        self.assertEqual(f.call(payload), [[1, 2], "0001-01-01", {"spawned": 1, "ended": 2, "failed": 3, "total": None}, "a"])
+        self.raised(skep.Invalid, f.call, pathlib.Path("a"))
 
     def test_keys_become_strings_as_in_json_dumps(self) -> None:
         self.assertEqual(self.function().call({2: "a", None: {1.5: 0, True: 1}}), {"2": "a", "null": {"1.5": 0, "true": 1}})

@@ -34,6 +34,8 @@ def handle(p: BinaryIO):
         return (piece for piece in iter(lambda: p.read(1 << 20), b""))
     if do == b"nest":
         return skep.function("reverse", output="bytes").spawn(p.read()).result()
+    if do == b"many":
+        return b"".join(skep.function("reverse", output="bytes").map([b"ab", data := p.read(), b"cd", data[::-1]]))
     if do == b"redo":
         child = skep.function("reverse", output="bytes").spawn(data := p.read())
         if not child.existing:
@@ -75,7 +77,7 @@ import { createReadStream } from "node:fs";
 const { Client } = await import(process.argv[1]);
 const f = new Client(JSON.parse(process.argv[2])).fn("cat", { output: "bytes" });
 const job = await f.spawn(createReadStream(process.argv[3]));
-console.log(await job.save(process.argv[4]), (await job.result()).length);
+console.log(await job.save(process.argv[4]), (await job.result()).length, ...(await f.map([1, Buffer.alloc(5 << 20), 22]).toArray()).map((out) => out.length));
 """
 
 
@@ -144,6 +146,7 @@ class LargePayloads(ClusterCase):
         self.same(self.through("files", b"path" + data), data[-3:] * 2_000_000)
         self.same(self.through("files", b"each" + data), data)
         self.same(self.through("files", b"nest" + data), data[::-1])
+        self.same(self.through("files", b"many" + data[: PART + 1]), b"ba" + data[PART::-1] + b"dc" + data[: PART + 1])
 
     def test_a_reader_may_stop_early(self):
         invocation = self.cluster.skep("spawn", "files", "--data", "pathabc").stdout.decode().strip()
@@ -196,6 +199,7 @@ class LargePayloads(ClusterCase):
             self.assertEqual(job.save(target), LARGE)
             self.same(target.read_bytes(), data)
             self.assertEqual(cat.spawn(io.BytesIO(data), key="once").id, job.id)
+            self.same(b"".join(cat.map([b"a", data, b"b"])), b"a" + data + b"b")
             (mapped,) = client.function("files", output="bytes").map([b"pathabc"])
             self.same(mapped, b"abc" * 2_000_000)
         self.same(self.get(f"/invocations/{job.id}/output"), data)
@@ -205,5 +209,5 @@ class LargePayloads(ClusterCase):
             self.assertIn(b"the output is over 4 MiB", answer.read())
         target.unlink()
         done = run(["node", "--input-type=module", "-e", NODE, ROOT / "clients/node/skep.mjs", json.dumps(self.web), source, target])
-        self.assertEqual((done.stdout, done.stderr), (f"{LARGE} {LARGE}\n".encode(), b""))
+        self.assertEqual((done.stdout, done.stderr), (f"{LARGE} {LARGE} 1 {5 << 20} 2\n".encode(), b""))
         self.same(target.read_bytes(), data)

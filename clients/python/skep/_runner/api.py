@@ -18,6 +18,7 @@ KEY_BYTES_MAX = 128
 GRACE_S = 1.0  # for the leader's own answer that a timeout has passed
 MAP_SPAWNS_MAX, MAP_WAITS_MAX = 64, 192  # open requests of one map
 PROGRESS_S = 10.0
+LOOK_S = 0.005  # for outputs, between two uploads
 UNIT_S = {"ms": 0.001, "s": 1, "min": 60, "m": 60, "h": 3600, "d": 86400}
 AMOUNT = r"(\d+(?:\.\d+)?) ?(ms|s|min|m|h|d)"
 END = object()
@@ -235,9 +236,12 @@ class Function:
 
     async def _spawn(self, how: type, payload: object, key: str | None, options: dict, trace: object) -> Invocation:
         parent, data = asks.parent_of(self._made_in, True), encode(payload, base.LARGE_BYTES_MAX)
-        repeats = key is None and parent.context is not None and (parent.context.attempt or 1) > 1  # A derived key covers the input.
-        key = parent.key_of(self.name, data) if key is None else key_check(key)
-        options["trace"] = traces.encode(trace, parent.context)
+        is_derived, key = key is None, parent.key_of(self.name, data) if key is None else key_check(key)
+        return await self._submit(how, parent, data, key, is_derived, {**options, "trace": traces.encode(trace, parent.context)})
+
+    async def _submit(self, how: type, parent: object, data: bytes, key: str, is_derived: bool, options: dict) -> Invocation:
+        """is_derived: the key covers the input."""
+        repeats = is_derived and parent.context is not None and (parent.context.attempt or 1) > 1
         try:
             if len(data) > base.FRAME_BYTES_MAX:
                 if repeats and (child := await self._find_large(how, parent, key, len(data), options)) is not None:
@@ -278,6 +282,7 @@ class MapBase:
         self._total = inputs.__length_hint__() if hasattr(inputs, "__length_hint__") else None
         self._prefix, self._reported, self._printed = None, None, time.monotonic()
         self._taken = self._spawned = self._finished = self._failed = self._given = 0
+        self._large: tuple[int, bytes, str] | None = None  # the index, data and key of the input that is being uploaded
         # An input moves through these four, by its index.
         self._spawning = {}  # (Request, key)
         self._queued = {}  # Invocation
@@ -307,20 +312,34 @@ class MapBase:
         self._finished += 1
         self._failed += isinstance(outcome, errors.Error) or outcome.state != asks.DONE
 
-    async def _spawn_more(self) -> None:
-        while self._inputs is not None and self._taken - self._given < self._window and len(self._spawning) < MAP_SPAWNS_MAX:
+    async def _spawn_more(self, how: type) -> bool:
+        """Returns True after a large input, so that outputs are read between the uploads."""
+        while not self._large and self._inputs is not None and self._taken - self._given < self._window and len(self._spawning) < MAP_SPAWNS_MAX:
             payload = await anext(self._inputs, END) if hasattr(self._inputs, "__anext__") else next(self._inputs, END)
             if payload is END:
                 self._inputs, self._total = None, self._taken
-                return
+                break
             index, self._taken = self._taken, self._taken + 1
             try:
-                data = encode(payload)
+                data = encode(payload, base.LARGE_BYTES_MAX)
             except errors.Invalid as error:
                 self._end(index, error, None)
                 continue
             key = self._key(index, data)
-            self._spawning[index] = asks.Request(self._parent, asks.SPAWN, function=self._callee.name, text=key, payload=data, **self._options), key
+            if len(data) > base.FRAME_BYTES_MAX:
+                self._large = index, data, key
+            else:
+                self._spawning[index] = asks.Request(self._parent, asks.SPAWN, function=self._callee.name, text=key, payload=data, **self._options), key
+        if not self._large:
+            return False
+        index, data, key = self._large
+        try:
+            self._queued[index] = await self._callee._submit(how, self._parent, data, key, self.key is None, self._options)
+        except errors.Error as error:
+            error.index = index
+            raise
+        self._large, self._spawned = None, self._spawned + 1
+        return True
 
     def _collect(self) -> None:
         """An error of a request, unlike the failure of an invocation, ends the whole map."""
@@ -356,10 +375,10 @@ class MapBase:
 
     async def _next(self, how: type) -> tuple[int, object] | None:
         while (index := self._given if self._ordered else next(iter(self._ended), None)) not in self._ended:
-            await self._spawn_more()
+            has_more = await self._spawn_more(how)
             requests = [request for request, _ in (*self._spawning.values(), *self._waiting.values())]
             if requests:
-                await asks.wait_any(how, requests)
+                await asks.wait_any(how, requests, time.monotonic() + LOOK_S if has_more else math.inf)
             elif not self._ended and not self._queued:
                 return None
             self._collect()
@@ -377,7 +396,7 @@ class MapBase:
             return index, error
 
     async def _cancel(self, how: type, reason: str) -> int:
-        self._inputs = None
+        self._inputs = self._large = None
         children = list(self._queued.values())
         for request, child in self._waiting.values():
             request.drop()

@@ -146,7 +146,7 @@ def encode(value, limit=FRAME_BYTES_MAX):
             value = json_text(value).encode("utf-8")
         except Exception:
             try:
-                value = lazy.encoding.encode(value)
+                value = ENCODER.encode(lazy.encoding.plain(value, "result")).encode("utf-8")
             except Exception as error:
                 return FAILED, cut(f"the result is neither bytes nor JSON: {error}")
     if len(value) > limit:

@@ -1,4 +1,7 @@
-"""Results that are more than JSON's own types. A value is encoded exactly, or the error names its place in the result."""
+"""Results and payloads that are more than JSON's own types. A value is encoded exactly, or the error names its place.
+
+The client also imports this module, so it needs only Python 3.9 and nothing of the runner.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +73,7 @@ def convert(value: object) -> object:
     if isinstance(value, os.PathLike):
         return os.fspath(value)
     if isinstance(value, (bytes, bytearray, memoryview)):
-        raise Unfit("is bytes, which can only be the whole result; decode it, or encode it with base64")
+        raise Unfit("is bytes, which can only be the whole value; decode it, or encode it with base64")
     if hasattr(type(value), "__dataclass_fields__"):
         return {field.name: getattr(value, field.name) for field in sys.modules["dataclasses"].fields(value)}
     if hasattr(type(value), "__attrs_attrs__"):
@@ -98,9 +101,9 @@ def from_collection(value: object) -> object:
         return str(value)
     if isinstance(value, (abc.Sequence, abc.MappingView)):
         if len(value) > ITEMS_MAX:
-            raise Unfit(f"has {len(value)} items, which is over the limit of an output")
+            raise Unfit(f"has {len(value)} items, which is over the limit of a payload")
         return list(value)
-    advice = "; return a list" if isinstance(value, (abc.Iterator, abc.AsyncIterator)) else ""
+    advice = "; make it a list" if isinstance(value, (abc.Iterator, abc.AsyncIterator)) else ""
     raise Unfit(f"has the type {type(value).__qualname__}{advice}")
 
 
@@ -167,14 +170,14 @@ class Walk:
         return value
 
 
-def encode(value: object) -> bytes:
-    """The slow way, after json has failed. ValueError names the place."""
+def plain(value: object, name: str) -> object:
+    """The value in JSON's own types. ValueError names the place, which starts with `name`."""
     walk = Walk()
     try:
-        return json.dumps(walk.plain(value), ensure_ascii=False, separators=(",", ":")).encode("utf-8")
+        return walk.plain(value)
     except RecursionError:
-        raise ValueError("result is nested too deeply") from None
+        raise ValueError(f"{name} is nested too deeply") from None
     except Exception as error:
         place = "".join(f"[{repr(key)[:PLACE_KEY_CHARS_MAX]}]" for key in walk.place)
         why = error if isinstance(error, Unfit) else f"cannot be encoded: {type(error).__name__}: {error}"
-        raise ValueError(f"result{place} {why}") from None
+        raise ValueError(f"{name}{place} {why}") from None

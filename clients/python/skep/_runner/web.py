@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
+from typing import Any
 
 from . import base, lazy
-from .handler import Handler
+from .handler import Context, Handler
 
 KINDS = {"wsgi": ("a WSGI application", "environ, start_response"), "asgi": ("an ASGI application", "scope, receive, send")}
 START_RESPONSE_NAMES = ("start", "start_resp", "start_fn", "respond", "sr")
@@ -21,6 +22,14 @@ class Application(Handler):
     def __init__(self, function: Callable, folder: str, module: object, name: str) -> None:
         super().__init__(lambda payload: None, folder, module, name)
         self.function, self.wants_bytes = function, True
+        self.plain_call: Any = getattr(function, "skep_call", None)
+
+    def is_plain(self, context: Context) -> bool:
+        """Whether the invocation goes to the application's `skep_call`, instead of counting as a request."""
+        return self.plain_call is not None and not context._flags & base.FLAG_HTTP
+
+    def call(self, data: bytes, context: Context) -> object:
+        return self.plain_call(data)
 
 
 def kind_of(layers: list) -> str | None:

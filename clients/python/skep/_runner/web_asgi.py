@@ -174,6 +174,8 @@ class AsgiRunner(AsyncRunner):
         return connection, connection.scope_from(scope)
 
     async def run_async(self, ident: int, context: object, data: bytes) -> None:
+        if self.handler.is_plain(context):
+            return await super().run_async(ident, context, data)
         current.set((ident, context))
         connection = error = None
         try:

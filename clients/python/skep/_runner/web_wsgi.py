@@ -86,6 +86,8 @@ class Exchange:
 
 class WsgiHandler(Application):
     def call(self, data: bytes, context: object) -> object:
+        if self.is_plain(context):
+            return super().call(data, context)
         request = context._http = http.Request(data, context)
         exchange = Exchange(request, context)
         try:

@@ -135,3 +135,26 @@ async def mounted(scope: dict, receive: Callable, send: Callable) -> None:
     assert scope["type"] == "http"
     await send({"type": "http.response.start", "status": 200})
     await send({"type": "http.response.body", "body": json.dumps([scope["root_path"], scope["path"]]).encode()})
+
+
+def pieces(payload):
+    if payload == b"fail":
+        raise skep.Final("no good")
+    return (word for word in (b"a", b"b")) if payload == b"each" else payload.upper()
+
+
+def wsgi_and_calls(environ, start_response):
+    return unchecked(environ, start_response)
+
+
+async def asgi_and_calls(scope, receive, send):
+    await asgi(scope, receive, send)
+
+
+async def async_pieces(payload):
+    if payload == b"wait":
+        await asyncio.Event().wait()
+    return pieces(payload)
+
+
+wsgi_and_calls.skep_call, asgi_and_calls.skep_call = pieces, async_pieces
