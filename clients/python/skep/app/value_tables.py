@@ -25,14 +25,22 @@ _FORMS: dict[str, tuple[Callable[[Any, Any], Any], Callable[[Any], object]]] = {
                             lambda table: _arrow().RecordBatch.from_arrays([column.combine_chunks() for column in table.columns], schema=table.schema)),
     "pyarrow.ChunkedArray": (lambda arrow, value: arrow.table([value], [""]), lambda table: table.column(0)),
     "pyarrow.Array": (lambda arrow, value: arrow.table([value], [""]), lambda table: table.column(0).combine_chunks()),
-    "polars.DataFrame": (lambda arrow, value: value.to_arrow(), lambda table: library("polars", "a DataFrame").DataFrame(table)),
+    "polars.DataFrame": (lambda arrow, value: value.to_arrow(), lambda table: _to_polars(table)),
     "polars.Series": (lambda arrow, value: value.to_frame("_" + value.name).to_arrow(),  # polars renames a column without a name.
-                      lambda table: library("polars", "a Series").DataFrame(table).to_series().alias(table.column_names[0][1:])),
+                      lambda table: _to_polars(table).to_series().alias(table.column_names[0][1:])),
 }
 
 
 def _arrow() -> Any:
     return library("pyarrow", "a table")
+
+
+def _to_polars(table: Any) -> Any:
+    polars = library("polars", "a DataFrame or Series")
+    try:
+        return polars.DataFrame(table)
+    except polars.exceptions.PanicException as panic:  # It is not an Exception.
+        raise ValueError(str(panic)) from None
 
 
 def _write_table(writer: Writer, form: str, table: Any) -> object:

@@ -1,0 +1,141 @@
+"""Volume, Dict and Sandbox of the Python library, from a client and inside a function."""
+
+import asyncio
+import io
+import json
+import os
+import pathlib
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+from cluster import ClusterCase, wait_for
+
+LIBRARY = pathlib.Path(__file__).resolve().parents[3] / "clients/python"
+sys.path.insert(0, str(LIBRARY))
+import skep  # noqa: E402
+from skep.app import cluster as library_cluster, file_calls, volume_sandbox  # noqa: E402
+from skep.stream_type import StreamType  # noqa: E402
+
+# Functions and sandboxes use the node's root, since building a base image needs a package registry.
+NODE_ROOT = "import skep.app.cluster; skep.app.cluster.offers()['writable_root'] = False"
+PROGRAM = f"""
+import io
+import skep
+app = skep.App("store")
+notes, seen = skep.Volume.from_name("notes"), skep.Dict.from_name("seen")
+
+@app.function(volumes={{"/notes": notes}})
+def work(given):
+    given["answer"] = seen.pop((1.0, frozenset("abc"))), [entry.path for entry in notes.listdir("/")], open("/notes/a").read()
+    try:
+        skep.Sandbox.create()
+    except skep.Invalid as error:
+        return str(error)
+
+if __name__ == "__main__":
+    {NODE_ROOT}
+    seen[1, frozenset("cba")] = b"value"
+    with notes.batch_upload() as batch:
+        batch.put_file(io.BytesIO(b"text"), "a")
+    with app.run(), skep.Dict.ephemeral() as given:
+        assert "inside a function" in work.remote(given)
+        assert given["answer"] == (b"value", ["a"], "text"), given["answer"]
+"""
+
+
+class Store(ClusterCase):
+    AGENTS = 1
+
+    @classmethod
+    def prepare(cls):
+        web = json.loads(pathlib.Path(cls.cluster.contexts).with_name("web.json").read_text())
+        variables = {f"SKEP_{key.upper()}": web[key] for key in ("url", "ca", "token")}
+        cls.enterClassContext(mock.patch.dict(os.environ, variables, PYTHONPATH=str(LIBRARY), XDG_CACHE_HOME=os.path.join(cls.cluster.folder, "cache")))
+        library_cluster.offers()["writable_root"] = False
+        cls.addClassCleanup(volume_sandbox._close_all)
+
+    def test_a_client_changes_the_files_of_a_volume(self):
+        large = os.urandom(file_calls.PIECE_BYTES + 1)
+        with skep.Volume.ephemeral() as volume:
+            with volume.batch_upload() as batch:
+                batch.put_file(io.BytesIO(large), "/d/large")
+                batch.put_file(io.BytesIO(), "d/e/empty")
+                batch.put_directory(LIBRARY / "skep/app", "code")
+            self.assertTrue(b"".join(volume.read_file("d/large")) == large)
+            self.assertIn("code/volume.py", [entry.path for entry in volume.listdir("code")])
+            with self.assertRaisesRegex(FileExistsError, "force=True.*d/large"), volume.batch_upload() as batch:
+                batch.put_file(io.BytesIO(b"new"), "d/large")
+            volume.copy_files(["d/e"], "copy", recursive=True)
+            volume.remove_file("code", recursive=True)
+            volume.remove_file("d/e/empty")
+            self.assertEqual([(entry.path, entry.type.name) for entry in volume.iterdir("/")],
+                             [("copy", "DIRECTORY"), ("copy/empty", "FILE"), ("d", "DIRECTORY"), ("d/e", "DIRECTORY"), ("d/large", "FILE")])
+            self.assertRaises(FileNotFoundError, list, volume.read_file("none"))
+            self.assertRaises(skep.exception.NotFoundError, volume.listdir, "none")
+            self.assertRaisesRegex(skep.Invalid, "not a path in the volume", volume.listdir, "d/../../etc")
+            self.assertRaisesRegex(skep.Invalid, "read-only", volume.read_only().remove_file, "d/large")
+        self.assertEqual(list(pathlib.Path(self.cluster.data).glob(f"shared-volumes/*/{volume.name}")), [])
+
+    def test_only_one_caller_claims_or_pops_a_key(self):
+        async def claim(made):
+            return await asyncio.gather(*(made.put.aio("claim", n, skip_if_exists=True) for n in range(5))), [item async for item in made.items.aio()]
+
+        made = skep.Dict.from_name("Claims")
+        won, items = asyncio.run(claim(made))
+        self.assertEqual((won.count(True), items), (1, [("claim", won.index(True))]))
+        with ThreadPoolExecutor(5) as pool:
+            self.assertEqual(list(pool.map(lambda _: made.pop("claim", None), range(5))).count(None), 4)
+        made.update({1: None}, b={2})
+        self.assertEqual((made.len(), set(made.keys()), True in made, made["b"], made.get("c", 3)), (2, {1, "b"}, True, {2}, 3))
+        made.clear()
+        self.assertRaises(KeyError, made.pop, "b")
+
+    def test_a_function_and_its_client_see_the_same_entries_and_files(self):
+        program = pathlib.Path(self.cluster.folder, "program/store.py")
+        program.parent.mkdir()
+        program.write_text(PROGRAM)
+        subprocess.run([sys.executable, "-B", program], check=True)
+
+    def test_a_sandbox_runs_commands_and_keeps_files(self):
+        async def both_streams(box):
+            process = await box.exec.aio("sh", "-c", "echo out; echo err >&2; exit 3")
+            return await asyncio.gather(process.stdout.read.aio(), process.stderr.read.aio(), process.wait.aio())
+
+        box = skep.Sandbox.create(workdir="/tmp/work", env={"A": "a"}, secrets=[skep.Secret.from_dict({"B": "b"})])
+        self.addCleanup(box.terminate)
+        self.assertEqual(asyncio.run(both_streams(box)), ["out\n", "err\n", 3])
+        cat, large = box.exec("cat", text=False), os.urandom(10 << 20)  # more than the sandbox buffers
+        cat.stdin.write(large)
+        cat.stdin.write_eof()
+        cat.stdin.drain()
+        self.assertTrue(cat.stdout.read() == large)
+        self.assertEqual(box.exec("sleep", "600", timeout=0.1, stdout=StreamType.DEVNULL).wait(), -1)
+        for mode in "wa":
+            with box.open("d/file", mode) as file:
+                file.write(f"{mode}\n")
+        same = skep.Sandbox.from_id(box.object_id)
+        self.assertEqual(list(same.exec("sh", "-c", "cat d/file; printf $A$B$C", env={"C": "é"}, bufsize=1).stdout), ["w\n", "a\n", "abé"])
+        self.assertEqual((same.ls("d"), same.filesystem.stat("/tmp/work/d/file").size), (["file"], 4))
+        same.rm("d", recursive=True)
+        self.assertRaises(FileNotFoundError, box.ls, "d")
+        self.assertEqual((box.poll(), same.terminate(wait=True), box.poll()), (None, 137, 137))
+        self.assertRaises(skep.exception.SandboxTerminatedError, box.wait)
+        self.assertRaises(skep.Gone, box.exec, "true")
+        with self.assertRaisesRegex(skep.Invalid, r"python_store_test.py:\d+: Skep does not support region="):
+            skep.Sandbox.create(region="eu")
+
+    def test_a_sandbox_outlives_its_client_and_ends_with_its_entry_point(self):
+        script = f"{NODE_ROOT}; print(skep.Sandbox.create('sh', '-c', 'read line; echo got $line; exit 5').object_id)"
+        created = subprocess.run([sys.executable, "-B", "-c", script], check=True, stdout=subprocess.PIPE)
+        box = skep.Sandbox.from_id(created.stdout.decode().strip())
+        box.stdin.write("it\n")
+        box.stdin.drain()
+        box.wait()
+        self.assertEqual((box.stdout.read(), box.returncode, skep.Sandbox.from_id(box.object_id).poll()), ("got it\n", 5, 5))
+        wait_for(lambda: not [row for row in self.cluster.ps() if row.get("sandbox") == box.object_id], "its instance ends")
+        box = skep.Sandbox.create("sleep", "600")
+        skep.attach(box.object_id).renew(0.1)
+        self.assertRaises(skep.exception.SandboxTimeoutError, box.wait)
+        self.assertEqual(box.returncode, 124)
