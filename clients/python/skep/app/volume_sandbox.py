@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import copy
 import errno
 import hashlib
 import os
@@ -19,6 +20,7 @@ from .aio import Waits
 
 ROOT = "/volume"
 _IDLE_S = 30
+_CLOSE_S = 1.0  # An unreachable cluster must not delay the program's exit.
 _TIMEOUT_S = 12 * 3600
 _REPEATABLE = ("read", "names", "entries", "exists", "get", "get_many", "clear", "discard")
 _CODE_DIGEST = hashlib.sha256(Path(file_calls.__file__).read_bytes()).hexdigest()
@@ -87,7 +89,9 @@ class VolumeSandbox:
         box, self._box = self._box, None
         if box is not None and self._pid == os.getpid():
             with contextlib.suppress(skep.Error):  # Otherwise it ends when it is idle.
-                box.close()
+                client = copy.copy(cluster.client())
+                client._patience = _CLOSE_S
+                client.invocation(box.id).cancel("its client has finished")
                 if for_good:
                     leased.end(self._name())
 
