@@ -5,9 +5,12 @@
 The runner's package is imported as skep_runner, because the name skep may belong to a module of the function.
 """
 
+from __future__ import annotations
+
 import importlib.util
 import os
 import sys
+from types import ModuleType
 
 if sys.version_info < (3, 10):
     sys.exit("skep-runner: %s is Python %d.%d, but functions need 3.10 or later" % (sys.executable, *sys.version_info[:2]))
@@ -19,32 +22,32 @@ OPTIONAL = {"web": "SKEP_WEB", "snapshot": "SKEP_SNAPSHOT", "batch": "SKEP_BATCH
 class Importer:
     """Reads the sources at once, so that a runner never meets a module of another version after an upgrade."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         unused = tuple(start for start, variable in OPTIONAL.items() if variable not in os.environ)
-        self.sources = {}
+        self.sources: dict[str, tuple[str, bytes]] = {}  # the path and text of each module
         self.read("skep", f"{PACKAGE}/__init__.py")
         for file in os.listdir(f"{PACKAGE}/_runner"):
             if file.endswith(".py") and not file.startswith(unused):
                 self.read(f"skep_runner.{file[:-3]}".removesuffix(".__init__"), f"{PACKAGE}/_runner/{file}")
 
-    def read(self, name, path):
+    def read(self, name: str, path: str) -> None:
         fd = os.open(path, os.O_RDONLY)
         self.sources[name] = path, b"".join(iter(lambda: os.read(fd, 1 << 16), b""))
         os.close(fd)
 
-    def find_spec(self, name, path=None, target=None):
+    def find_spec(self, name: str, path: object = None, target: object = None) -> object:
         if name not in self.sources:
             return None
         spec = importlib.util.spec_from_file_location(name, self.sources[name][0], loader=self)
         return importlib.import_module("skep_runner.imports").choose_skep(spec) if name == "skep" else spec
 
-    def is_package(self, name):
+    def is_package(self, name: str) -> bool:
         return "." not in name
 
-    def create_module(self, spec):
+    def create_module(self, spec: object) -> None:
         return None
 
-    def exec_module(self, module):
+    def exec_module(self, module: ModuleType) -> None:
         path, source = self.sources[module.__name__]
         exec(compile(source, path, "exec", dont_inherit=True), module.__dict__)
 

@@ -37,7 +37,7 @@ def answer(function):
     handler = handler_of(function)
 
     async def on_loop():
-        return await lazy.runner.Runner._await(handler.call(b"7", CONTEXT))
+        return await lazy.runner.Runner._await(handler.call(b"7", CONTEXT), CONTEXT)
 
     value = on_loop() if handler.is_async else handler.call(b"7", CONTEXT)
     return asyncio.run(value) if base.is_awaitable(value) else value

@@ -12,7 +12,13 @@ import time
 from collections.abc import AsyncIterator, Iterator
 
 from . import asks, base, errors, lazy, traces
-from .errors import Invalid
+from .errors import Error, Invalid
+
+if base.TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from .base import T
 
 KEY_BYTES_MAX = 128
 GRACE_S = 1.0  # for the leader's own answer that a timeout has passed
@@ -26,7 +32,7 @@ END = object()
 Progress = collections.namedtuple("Progress", "spawned ended failed total")
 
 
-def seconds_of(name: str, value: object) -> float:
+def seconds_of(name: str, value: Any) -> float:
     if hasattr(value, "total_seconds"):
         value = value.total_seconds()
     if isinstance(value, str) and re.fullmatch(f"(?:{AMOUNT})+", value):
@@ -36,7 +42,7 @@ def seconds_of(name: str, value: object) -> float:
     raise errors.Invalid(f'{name}: {value!r} is not a duration: give seconds, a timedelta, or a string such as "1h30m"')
 
 
-def options_of(priority: int | None = None, at: object = None, detach: bool = False, **durations: object) -> dict:
+def options_of(priority: int | None = None, at: Any = None, detach: bool = False, **durations: object) -> dict[str, Any]:
     """The arguments of asks.Request. A duration is at least 1 ms, since 0 means "not given"."""
     options = {f"{name}_ms": max(1, round(seconds_of(name, value) * 1000)) for name, value in durations.items() if value is not None}
     if at is not None:
@@ -71,7 +77,7 @@ def finite(text: str) -> float:
     return number
 
 
-def decode(answer: object, output: str) -> object:
+def decode(answer: asks.Answer, output: str) -> Any:
     if output == "bytes":
         return answer.data
     try:
@@ -85,7 +91,7 @@ def decode(answer: object, output: str) -> object:
         raise errors.make(errors.Failed, f"the output is not valid {output}: {error}", invocation=answer.invocation) from None
 
 
-def value_of(outcome: object, output: str) -> object:
+def value_of(outcome: asks.Answer, output: str) -> Any:
     """Of an invocation that has ended; raises what it ended with."""
     if outcome.state != asks.DONE:
         code = "CANCELED" if outcome.state == asks.CANCELED else outcome.result_code
@@ -98,16 +104,17 @@ class Invocation:
 
     def __init__(self, invocation_id: str, output: str = "auto") -> None:
         self.id, self._output, self._made_in = asks.id_text(*asks.id_parts(invocation_id)), output_check(output), asks.context_now()
-        self.key, self.existing = None, False
+        self.key: str | None = None
+        self.existing = False
 
     def __repr__(self) -> str:
         return f"<skep.Invocation {self.id}>"
 
-    def result(self, timeout: object = None) -> object:
+    def result(self, timeout: object = None) -> Any:
         """Waits for the end and returns the output, or raises what it ended with. NotEnded after `timeout`; 0 only looks."""
         return asks.run(self._result(asks.Blocking, timeout))
 
-    async def aresult(self, timeout: object = None) -> object:
+    async def aresult(self, timeout: object = None) -> Any:
         return await self._result(asks.Looping, timeout)
 
     def cancel(self, reason: str = "") -> bool:
@@ -124,24 +131,24 @@ class Invocation:
     async def arelease(self) -> None:
         await self._ask(asks.Looping, asks.RELEASE)
 
-    def _request(self, kind: int, **fields: object) -> object:
+    def _request(self, kind: int, **fields: Any) -> asks.Request:
         if kind == asks.RESULT:
             fields["flags"] = fields.get("flags", 0) | asks.IN_PARTS
         return asks.Request(asks.parent_of(self._made_in), kind, invocation=self.id, **fields)
 
-    async def _ask(self, how: type, kind: int, until: float = math.inf, **fields: object) -> object:
+    async def _ask(self, how: asks.How, kind: int, until: float = math.inf, **fields: Any) -> Any:
         try:
-            answer = await asks.answer_of(how, self._request(kind, **fields), until)
+            answer = await asks.answer_by(how, self._request(kind, **fields), until)
             if answer is not None and answer.flags & asks.OUTPUT_IN_PARTS:
                 large = lazy.large
-                parts = large.Parts(asks.parent_of(self._made_in), *large.SIZE.unpack(answer.data), self.id)
+                parts = large.Parts(asks.parent_of(self._made_in), large.SIZE.unpack(answer.data)[0], self.id)
                 answer.data = await large.waiting(how, parts.readall)
             return answer
         except errors.Error as error:
             error.invocation = self.id
             raise
 
-    async def _result(self, how: type, timeout: object) -> object:
+    async def _result(self, how: asks.How, timeout: object) -> Any:
         seconds = math.inf if timeout is None else seconds_of("timeout", timeout)
         outcome = await self._ask(how, asks.RESULT, time.monotonic() + seconds, timeout_ms=int(asks.WAIT_S * 1000)) if seconds else None
         outcome = outcome or await self._ask(how, asks.RESULT, time.monotonic() + GRACE_S)
@@ -149,13 +156,13 @@ class Invocation:
             raise errors.make(errors.NotEnded, f"{self.id} has not finished yet", invocation=self.id)
         return value_of(outcome, self._output)
 
-    async def _cancel(self, how: type, reason: str) -> bool:
+    async def _cancel(self, how: asks.How, reason: str) -> bool:
         try:
             await self._ask(how, asks.CANCEL, text=" ".join(reason.split()).encode()[:200].decode(errors="ignore"))
         except errors.Invalid as error:
             if error.code != "CONFLICT":
                 raise
-            return (await self._ask(how, asks.RESULT, flags=asks.SMALL)).state == asks.CANCELED
+            return bool((await self._ask(how, asks.RESULT, flags=asks.SMALL)).state == asks.CANCELED)
         return True
 
 
@@ -170,59 +177,59 @@ class Function:
     def __repr__(self) -> str:
         return f"<skep.Function {self.name}>"
 
-    def call(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> object:
+    def call(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> Any:
         """Runs it and returns the output. The call is sent once, unless `again` says that twice is harmless."""
         return asks.run(self._call(asks.Blocking, payload, timeout, again, trace))
 
-    async def acall(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> object:
+    async def acall(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> Any:
         return await self._call(asks.Looping, payload, timeout, again, trace)
 
-    def stream(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> Iterator:
+    def stream(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> Iterator[Any]:
         """Iterates over the output as the function sends it. The call begins with the first read, and closing the iterator cancels it."""
         return self._stream(lazy.items.Stream, payload, timeout, again, trace)
 
-    def astream(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> AsyncIterator:
+    def astream(self, payload: object = None, *, timeout: object = None, again: bool = False, trace: object = None) -> AsyncIterator[Any]:
         return self._stream(lazy.items.AsyncStream, payload, timeout, again, trace)
 
-    def spawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: object = None, at: object = None,
+    def spawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: object = None, at: Any = None,
               deadline: object = None, ttl: object = None, timeout: object = None, detach: bool = False, trace: object = None) -> Invocation:
         """Returns once the cluster has promised to run it. With `detach`, a cancel or timeout of this invocation does not reach it."""
         options = options_of(priority, at, detach, delay=delay, deadline=deadline, ttl=ttl, timeout=timeout)
         return asks.run(self._spawn(asks.Blocking, payload, key, options, trace))
 
-    async def aspawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: object = None, at: object = None,
+    async def aspawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: object = None, at: Any = None,
                      deadline: object = None, ttl: object = None, timeout: object = None, detach: bool = False, trace: object = None) -> Invocation:
         return await self._spawn(asks.Looping, payload, key, options_of(priority, at, detach, delay=delay, deadline=deadline, ttl=ttl, timeout=timeout), trace)
 
-    def map(self, inputs: object, **options: object) -> "Map":
+    def map(self, inputs: Any, **options: Any) -> Map:
         """One durable invocation an input, and an iterator over their outputs. MapBase has the options."""
         return Map(self, iter(inputs), **options)
 
-    def amap(self, inputs: object, **options: object) -> "AsyncMap":
+    def amap(self, inputs: Any, **options: Any) -> AsyncMap:
         return AsyncMap(self, aiter(inputs) if hasattr(inputs, "__aiter__") else iter(inputs), **options)
 
-    def _request(self, data: bytes, timeout: object, again: bool, trace: object, flags: int = 0) -> object:
-        parent = asks.parent_of(self._made_in)
-        return asks.Request(parent, asks.CALL, function=self.name, payload=data, repeatable=again, trace=traces.encode(trace, parent.context),
-                            **{**options_of(timeout=timeout), "flags": flags})
+    def _request(self, data: bytes, timeout: object, again: bool, trace: object, flags: int = 0) -> asks.Request:
+        parent, options = asks.parent_of(self._made_in), options_of(timeout=timeout)
+        options.update(flags=flags, trace=traces.encode(trace, parent.context))
+        return asks.Request(parent, asks.CALL, function=self.name, payload=data, repeatable=again, **options)
 
-    def _stream(self, kind: type, payload: object, timeout: object, again: bool, trace: object) -> object:
+    def _stream(self, kind: Callable[..., T], payload: object, timeout: object, again: bool, trace: object) -> T:
         data, seconds = encode(payload), math.inf if timeout is None else seconds_of("timeout", timeout) + GRACE_S
         return kind(lambda: self._request(data, timeout, again, trace, asks.STREAM), decode, self._output, seconds)
 
-    async def _call(self, how: type, payload: object, timeout: object, again: bool, trace: object) -> object:
+    async def _call(self, how: asks.How, payload: object, timeout: object, again: bool, trace: object) -> Any:
         until = math.inf if timeout is None else time.monotonic() + seconds_of("timeout", timeout) + GRACE_S
-        answer = await asks.answer_of(how, self._request(encode(payload), timeout, again, trace), until)
+        answer = await asks.answer_by(how, self._request(encode(payload), timeout, again, trace), until)
         if answer is None:
             raise errors.Timeout(f"the call of {self.name} was not answered within its timeout")
         return decode(answer, self._output)
 
-    def _spawned(self, parent: object, answer: object, key: str) -> Invocation:
-        spawned = Invocation(answer.invocation, self._output)
+    def _spawned(self, parent: asks.Asker, answer: asks.Answer, key: str) -> Invocation:
+        spawned = Invocation(answer.invocation or "", self._output)
         spawned.key, spawned.existing, spawned._made_in = key, bool(answer.flags & asks.EXISTING), parent.context
         return spawned
 
-    async def _find_large(self, how: type, parent: object, key: str, size: int, options: dict) -> Invocation | None:
+    async def _find_large(self, how: asks.How, parent: asks.Asker, key: str, size: int, options: dict[str, Any]) -> Invocation | None:
         """The child of an earlier attempt, unless it has failed. To upload its input again could fail, because the outputs that this
         attempt must read may fill the store. A spawn of an unknown upload compares only the key and the size."""
         payload = lazy.large.SIZE.pack(size) + os.urandom(16).hex().encode()
@@ -234,12 +241,12 @@ class Function:
         except (errors.Invalid, errors.Gone):
             return None
 
-    async def _spawn(self, how: type, payload: object, key: str | None, options: dict, trace: object) -> Invocation:
+    async def _spawn(self, how: asks.How, payload: object, key: str | None, options: dict[str, Any], trace: object) -> Invocation:
         parent, data = asks.parent_of(self._made_in, True), encode(payload, base.LARGE_BYTES_MAX)
         is_derived, key = key is None, parent.key_of(self.name, data) if key is None else key_check(key)
         return await self._submit(how, parent, data, key, is_derived, {**options, "trace": traces.encode(trace, parent.context)})
 
-    async def _submit(self, how: type, parent: object, data: bytes, key: str, is_derived: bool, options: dict) -> Invocation:
+    async def _submit(self, how: asks.How, parent: asks.Asker, data: bytes, key: str, is_derived: bool, options: dict[str, Any]) -> Invocation:
         """is_derived: the key covers the input."""
         repeats = is_derived and parent.context is not None and (parent.context.attempt or 1) > 1
         try:
@@ -268,8 +275,8 @@ class MapBase:
     """A map works while it is read. At most `window` inputs are spawned and not yet read, and a large output is fetched when it is read.
     Outputs are kept for a retry of the parent, unless `release` is true."""
 
-    def __init__(self, callee: Function, inputs: object, *, ordered: bool = True, errors: str = "raise", window: int = 1000, key: str | None = None,
-                 progress: object = False, priority: int | None = None, deadline: object = None, ttl: object = None, timeout: object = None,
+    def __init__(self, callee: Function, inputs: Any, *, ordered: bool = True, errors: str = "raise", window: int = 1000, key: str | None = None,
+                 progress: Any = False, priority: int | None = None, deadline: object = None, ttl: object = None, timeout: object = None,
                  release: bool | None = None, detach: bool = False, trace: object = None) -> None:
         if errors not in ("raise", "return") or not isinstance(window, int) or window < 1:
             raise Invalid('errors must be "raise" or "return", and window at least 1')
@@ -280,14 +287,15 @@ class MapBase:
         self._options["trace"] = traces.encode(trace, self._parent.context)
         self._report = progress if callable(progress) else self._print if progress else None
         self._total = inputs.__length_hint__() if hasattr(inputs, "__length_hint__") else None
-        self._prefix, self._reported, self._printed = None, None, time.monotonic()
+        self._reported: Progress | None = None
+        self._prefix, self._printed = "", time.monotonic()
         self._taken = self._spawned = self._finished = self._failed = self._given = 0
         self._large: tuple[int, bytes, str] | None = None  # the index, data and key of the input that is being uploaded
         # An input moves through these four, by its index.
-        self._spawning = {}  # (Request, key)
-        self._queued = {}  # Invocation
-        self._waiting = {}  # (Request, Invocation)
-        self._ended = {}  # (outcome or Error, Invocation)
+        self._spawning: dict[int, tuple[asks.Request, str]] = {}  # with the key
+        self._queued: dict[int, Invocation] = {}
+        self._waiting: dict[int, tuple[asks.Request, Invocation]] = {}
+        self._ended: dict[int, tuple[asks.Answer | Error, Invocation | None]] = {}
 
     @property
     def progress(self) -> Progress:
@@ -307,12 +315,12 @@ class MapBase:
         self._prefix = self._prefix or self._parent.key_of(self._callee.name, data)
         return f"{self._prefix}.{index}.{asks.input_tag(self._prefix, data)}"
 
-    def _end(self, index: int, outcome: object, child: Invocation | None) -> None:
+    def _end(self, index: int, outcome: asks.Answer | Error, child: Invocation | None) -> None:
         self._ended[index] = outcome, child
         self._finished += 1
         self._failed += isinstance(outcome, errors.Error) or outcome.state != asks.DONE
 
-    async def _spawn_more(self, how: type) -> bool:
+    async def _spawn_more(self, how: asks.How) -> bool:
         """Returns True after a large input, so that outputs are read between the uploads."""
         while not self._large and self._inputs is not None and self._taken - self._given < self._window and len(self._spawning) < MAP_SPAWNS_MAX:
             payload = await anext(self._inputs, END) if hasattr(self._inputs, "__anext__") else next(self._inputs, END)
@@ -355,9 +363,9 @@ class MapBase:
             if request.error is not None and not isinstance(request.error, errors.Gone):
                 request.error.index = index
                 raise request.error
-            if request.answer is not None or request.error is not None:
+            if (outcome := request.answer or request.error) is not None:
                 del self._waiting[index]
-                self._end(index, request.answer or request.error, child)
+                self._end(index, outcome, child)
                 for spawn, _ in self._spawning.values():
                     spawn.failing_since = None  # A full queue empties.
         while self._queued and len(self._waiting) < MAP_WAITS_MAX:
@@ -365,16 +373,17 @@ class MapBase:
             self._waiting[index] = self._queued[index]._request(asks.RESULT, flags=asks.SMALL, timeout_ms=int(asks.WAIT_S * 1000)), self._queued[index]
             del self._queued[index]
 
-    async def _read(self, how: type, outcome: object, child: Invocation | None) -> object:
+    async def _read(self, how: asks.How, outcome: asks.Answer | Error, child: Invocation | None) -> Any:
         if isinstance(outcome, errors.Error):
             raise outcome
+        assert child is not None
         value = value_of(await child._ask(how, asks.RESULT) if outcome.flags & asks.OMITTED else outcome, child._output)
         if self._release and outcome.flags & asks.OMITTED:
             await child._ask(how, asks.RELEASE)
         return value
 
-    async def _next(self, how: type) -> tuple[int, object] | None:
-        while (index := self._given if self._ordered else next(iter(self._ended), None)) not in self._ended:
+    async def _next(self, how: asks.How) -> tuple[int, Any] | None:
+        while (index := self._given if self._ordered else next(iter(self._ended), -1)) not in self._ended:
             has_more = await self._spawn_more(how)
             requests = [request for request, _ in (*self._spawning.values(), *self._waiting.values())]
             if requests:
@@ -390,12 +399,12 @@ class MapBase:
         try:
             return index, await self._read(how, outcome, child)
         except errors.Error as error:
-            error.index, error.key = index, child and child.key
+            error.index, error.key = index, child.key if child else None
             if self._raises:
                 raise
             return index, error
 
-    async def _cancel(self, how: type, reason: str) -> int:
+    async def _cancel(self, how: asks.How, reason: str) -> int:
         self._inputs = self._large = None
         children = list(self._queued.values())
         for request, child in self._waiting.values():
@@ -411,16 +420,16 @@ class MapBase:
 class Map(MapBase):
     """The outputs of Function.map. What is spawned goes on when the reader stops."""
 
-    def __iter__(self) -> "Map":
+    def __iter__(self) -> Map:
         return self
 
-    def __next__(self) -> object:
+    def __next__(self) -> Any:
         found = asks.run(self._next(asks.Blocking))
         if found is None:
             raise StopIteration
         return found[1]
 
-    def numbered(self) -> Iterator[tuple[int, object]]:
+    def numbered(self) -> Iterator[tuple[int, Any]]:
         """The outputs, each with the index of its input."""
         while (found := asks.run(self._next(asks.Blocking))) is not None:
             yield found
@@ -433,16 +442,16 @@ class Map(MapBase):
 class AsyncMap(MapBase):
     """The outputs of Function.amap, for one task at a time."""
 
-    def __aiter__(self) -> "AsyncMap":
+    def __aiter__(self) -> AsyncMap:
         return self
 
-    async def __anext__(self) -> object:
+    async def __anext__(self) -> Any:
         found = await self._next(asks.Looping)
         if found is None:
             raise StopAsyncIteration
         return found[1]
 
-    async def numbered(self) -> AsyncIterator[tuple[int, object]]:
+    async def numbered(self) -> AsyncIterator[tuple[int, Any]]:
         while (found := await self._next(asks.Looping)) is not None:
             yield found
 

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+import _socket
 import collections
 import itertools
 import math
 import os
 import select
-import socket
 import struct
 import threading
 import time
 
 from . import base, errors, lazy
 from .handler import Context
+
+if base.TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine, Iterator
+    from typing import Any
+
+    from .base import Frame, T
+    from .runner import Runner
 
 CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT, _, CREDIT = range(1, 12)
 DETACH, SMALL, IN_PARTS, TRACED, STREAM = 1, 2, 4, 8, 16
@@ -34,11 +41,11 @@ POOL_MODULES = ("concurrent.futures.thread", "multiprocessing.pool")  # Their th
 SNAPSHOT_TEXT = "an instance that prepares a memory snapshot cannot call functions; call on first use"
 
 numbers = itertools.count(1)
-sent = {}  # id -> Request
-abandoned = collections.deque()  # to be dropped later: a finalizer's thread may hold the channel's lock
+sent: dict[int, Request] = {}  # by id
+abandoned: collections.deque[Request] = collections.deque()  # to be dropped later: a finalizer's thread may hold the channel's lock
 
 
-def on_answer(frame: tuple) -> None:
+def on_answer(frame: Frame) -> None:
     """Called by the thread that reads the channel."""
     is_item = frame[1] == base.OK and frame[4][ANSWER_FLAGS_AT] & ITEM
     request = sent.get(frame[2]) if is_item else sent.pop(frame[2], None)
@@ -57,7 +64,7 @@ def take_answers() -> None:
     if not channel.reading.acquire(blocking=False):
         return
     try:
-        while (kind := channel.sock.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)) == bytes([base.ANSWER]):
+        while (kind := channel.sock.recv(1, _socket.MSG_PEEK | _socket.MSG_DONTWAIT)) == bytes([base.ANSWER]):
             if frame := channel.frames.take(memoryview(channel.sock.recv(len(channel.packet)))):
                 on_answer(frame)
         INSTANCE.is_stopping |= kind in (b"", bytes([base.STOP]))
@@ -123,9 +130,9 @@ def input_tag(prefix: str, data: bytes) -> str:
 class Parent:
     """The invocation that asks."""
 
-    def __init__(self, ident: int, context: object) -> None:
+    def __init__(self, ident: int, context: Context) -> None:
         self.ident, self.context = ident, context
-        self.counters = {}
+        self.counters: dict[str, Iterator[int]] = {}
         self.timed_out = False
 
     def check(self) -> None:
@@ -147,26 +154,27 @@ class Parent:
         return f"{own}.{tag}.{next(self.counters.setdefault(tag, itertools.count()))}"
 
 
+Asker = Parent | Instance
 parents_lock = threading.Lock()
 
 
-def parent_for(context: object) -> Parent:
+def parent_for(context: Context) -> Parent:
     with parents_lock:
         if not hasattr(context, "_parent"):
             context._parent = Parent(context._ident, context)
         return context._parent
 
 
-def is_running(context: object) -> bool:
+def is_running(context: Context) -> bool:
     return base.state.serving().running.get(context._ident) is context
 
 
-def is_open(context: object) -> bool:
+def is_open(context: Context) -> bool:
     """The task of a canceled ASGI request goes on after its result, and must not start new work."""
     return is_running(context) or (context._canceled and context._ident in getattr(base.state.serving(), "tasks", ()))
 
 
-def works_for(runner: object, ident: int) -> bool:
+def works_for(runner: Runner, ident: int) -> bool:
     """Whether this thread counts as part of the only invocation, though no context variable says so."""
     thread = threading.current_thread()
     if thread is threading.main_thread():
@@ -175,7 +183,7 @@ def works_for(runner: object, ident: int) -> bool:
     return is_pooled or ident in getattr(thread, "_skep_during", (ident,))
 
 
-def context_now() -> object:
+def context_now() -> Context | None:
     """The Context of the invocation that the calling code belongs to, which may have ended. None for background code."""
     runner = base.state.runner
     if runner is None:
@@ -186,12 +194,12 @@ def context_now() -> object:
     return only[0] if only and works_for(runner, only[0]._ident) else None
 
 
-def has_failed(context: object) -> bool:
+def has_failed(context: Context) -> bool:
     """What a failed invocation has left running must start no work, which its retry would start again. A web app's tasks serve later requests."""
     return hasattr(context, "_failed") and "SKEP_WEB" not in os.environ
 
 
-def parent_of(made_in: object, spawns: bool = False) -> Parent | Instance:
+def parent_of(made_in: Context | None, spawns: bool = False) -> Asker:
     """made_in: the Context in which the asking object was made. A handler's thread has no other when several invocations run.
     spawns: a worker thread or task may do that for the only invocation, whose retry must find the same children."""
     if base.state.pid != os.getpid():
@@ -209,7 +217,7 @@ def parent_of(made_in: object, spawns: bool = False) -> Parent | Instance:
 
 
 class Answer:
-    def __init__(self, frame: tuple) -> None:
+    def __init__(self, frame: Frame) -> None:
         _, status, _, arg, data, _ = frame
         output_bytes, retry_ms = divmod(arg, 1 << 32)
         end = len(data) - output_bytes
@@ -218,7 +226,7 @@ class Answer:
         self.code, self.result_code = errors.code_name(status), errors.code_name(result)
         self.invocation, self.data, self.retry_after = id_text(high, low), data[ANSWER_HEAD.size:end], retry_ms / 1000 or None
 
-    def error(self, kind: type, code: str) -> Exception:
+    def error(self, kind: type[errors.Error], code: str) -> errors.Error:
         text = self.data.decode(errors="replace") or code
         more = {"output": self.failure_output} if self.failure_output else {}
         return errors.make(kind, text, code=code, invocation=self.invocation, retry_after=self.retry_after, **more)
@@ -227,7 +235,7 @@ class Answer:
 class Request:
     """One request with its repeats. It has ended when `answer` or `error` is set."""
 
-    def __init__(self, parent: Parent | Instance, kind: int, *, function: str = "", text: str = "", payload: bytes = b"", invocation: str | None = None,
+    def __init__(self, parent: Asker, kind: int, *, function: str = "", text: str = "", payload: bytes = b"", invocation: str | None = None,
                  flags: int = 0, repeatable: bool = True, timeout_ms: int = 0, priority: int = 0, delay_ms: int = 0, at_ms: int = 0,
                  deadline_ms: int = 0, ttl_ms: int = 0, trace: bytes = b"") -> None:
         parent.check()
@@ -243,9 +251,13 @@ class Request:
         self.parent, self.kind, self.data = parent, kind, b"".join((front, trace, payload))
         self.trace = slice(len(front), len(front) + len(trace)) if trace else None  # its place in the data
         self.repeatable, self.waits = repeatable, kind == RESULT and timeout_ms > 0
-        self.frame = self.answer = self.error = self.failing_since = None
-        self.items = collections.deque() if flags & STREAM else ()  # the frames that precede the last answer
-        self.wake = lambda: None
+        self.number = 0  # while it is not sent
+        self.frame: Frame | None = None
+        self.answer: Answer | None = None
+        self.error: errors.Error | None = None
+        self.failing_since: float | None = None
+        self.items: Any = collections.deque() if flags & STREAM else ()  # the frames that precede the last answer
+        self.wake: Callable[[], None] = lambda: None
         self.is_output = kind == PART_PUT and not function
         self.outlives_parent = repeatable and bool(function or invocation) and not flags & STREAM
         self.backoff, self.in_doubt, self.has_streamed = BACKOFF_S, False, False
@@ -264,18 +276,18 @@ class Request:
             self.tell(DROP)
 
     def repeat(self, now: float, least: float = 0.0) -> None:
-        self.number, self.due = None, now + max(self.backoff, least)
+        self.number, self.due = 0, now + max(self.backoff, least)
         self.backoff = min(2 * self.backoff, BACKOFF_S_MAX)
 
-    def drop_trace(self) -> None:
+    def drop_trace(self, place: slice) -> None:
         data = bytearray(self.data)
-        del data[self.trace]
+        del data[place]
         data[FLAGS_AT] &= ~TRACED
         self.data, self.trace = bytes(data), None
 
     def take(self, answer: Answer, now: float) -> None:
         if answer.code == "INVALID" and self.trace is not None and not answer.flags & RAN:
-            self.drop_trace()  # An older agent refuses the flag. Any other reason comes again.
+            self.drop_trace(self.trace)  # An older agent refuses the flag. Any other reason comes again.
             self.send()
             return
         if answer.code == "CANCELED" and not answer.flags & RAN and self.outlives_parent and self.parent.has_returned():
@@ -318,7 +330,7 @@ class Request:
             self.take(Answer(frame), now)
         if self.answer is not None or self.error is not None:
             return True
-        if now >= self.due and self.number is None:
+        if now >= self.due and not self.number:
             self.send()
         elif now >= self.due:
             self.due = now + CHECK_S
@@ -335,33 +347,34 @@ def is_read_by_waiters() -> bool:
 def may_be_unread() -> bool:
     """Whether the runner may be in set-up or in a hook."""
     runner = base.state.runner
-    return runner is None or (runner.loop is None if runner.handler.is_async else not runner.running)
+    return runner is None or (getattr(runner, "loop") is None if runner.handler.is_async else not runner.running)
 
 
 class Blocking:
     """Waits without ever suspending its coroutine, so `run` takes that to its end in one step."""
 
     reading = threading.Lock()
-    others = set()  # the events of threads that wait while another reads
+    others: set[threading.Event] = set()  # the events of threads that wait while another reads
 
     def __init__(self) -> None:
         self.event = threading.Event()
         self.wake = self.event.set
 
     @staticmethod
-    def read(seconds: float, take: object) -> None:
+    def read(seconds: float, take: Callable[[], object]) -> None:
         poller = select.poll()
         poller.register(base.state.channel.sock, select.POLLIN)
         if poller.poll(min(seconds, READ_S) * 1000):
             take()
 
     async def pause(self, seconds: float) -> None:
-        runner, is_main = base.state.runner, threading.current_thread() is threading.main_thread()
+        runner: Any = base.state.runner
+        is_main = threading.current_thread() is threading.main_thread()
         if may_be_unread():
             if is_main:
                 self.read(min(seconds, LOOP_S), take_answers)
-            else:
-                self.event.wait(min(seconds, LOOP_S)) or take_answers()
+            elif not self.event.wait(min(seconds, LOOP_S)):
+                take_answers()
         elif runner.handler.is_async and threading.get_ident() == getattr(runner, "loop_thread", threading.main_thread().ident):
             self.read(seconds, runner.read_ahead)
         elif runner.handler.is_async:
@@ -388,7 +401,7 @@ class Blocking:
 class Looping:
     """Waits on the running event loop."""
 
-    readers = {}  # loop -> how many wait on it
+    readers: dict[object, int] = {}  # how many wait on each loop
 
     def __init__(self) -> None:
         import asyncio
@@ -424,15 +437,18 @@ class Looping:
                 self.loop.remove_reader(base.RUNNER_FD)
 
 
-def run(coroutine: object) -> object:
+How = type[Blocking] | type[Looping]
+
+
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
     try:
         coroutine.send(None)
     except StopIteration as stop:
-        return stop.value
+        return stop.value  # type: ignore[no-any-return]
     raise RuntimeError("a blocking wait was suspended")
 
 
-async def wait_any(how: type, requests: list, until: float = math.inf) -> None:
+async def wait_any(how: How, requests: list[Request], until: float = math.inf) -> None:
     """Returns when one of the requests has ended, or at `until`."""
     waiter = how()
     try:
@@ -445,7 +461,7 @@ async def wait_any(how: type, requests: list, until: float = math.inf) -> None:
         waiter.close()
 
 
-async def answer_of(how: type, request: Request, until: float = math.inf) -> Answer | None:
+async def answer_by(how: How, request: Request, until: float) -> Answer | None:
     """None: `until` has come. That, or an interrupt, drops the request."""
     try:
         await wait_any(how, [request], until)
@@ -454,3 +470,9 @@ async def answer_of(how: type, request: Request, until: float = math.inf) -> Ans
     if request.error is not None:
         raise request.error
     return request.answer
+
+
+async def answer_of(how: How, request: Request) -> Answer:
+    answer = await answer_by(how, request, math.inf)
+    assert answer is not None
+    return answer

@@ -2,31 +2,38 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import socket
 import threading
 import time
 
-from . import base, lazy
+from . import base, lazy, loop as loops
 from .current import invocation as current
 from .runner import Runner
+
+if base.TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from .base import Name, Outcome
+    from .channel import Channel
+    from .handler import Context, Handler
 
 
 class AsyncRunner(Runner):
     """Runs `async def` handlers on one event loop, on the main thread."""
 
-    def __init__(self, channel, handler, concurrency):
+    def __init__(self, channel: Channel, handler: Handler, concurrency: int) -> None:
         super().__init__(channel, handler, concurrency)
-        self.tasks = {}
-        self.senders = {}  # Context -> the thread that sends its output and then answers
-        self.stopped = self.loop = None
+        self.tasks: dict[int, asyncio.Task[None]] = {}
+        self.senders: dict[Context, threading.Thread] = {}  # Each thread sends an output, and then answers.
+        self.stopped: Any = None  # These two are set once the loop runs.
+        self.loop: Any = None
         self.reading = threading.Lock()
         self.is_parked = os.environ.get("SKEP_SNAPSHOT") == "memory"  # and no frame has been read yet
-        self.loops = lazy.loop  # Loaded now, so that a memory snapshot has it.
 
-    def on_invoke(self, ident, name, left_ms, data, attempt):
-        import asyncio
-
+    def on_invoke(self, ident: int, name: Name | None, left_ms: int, data: bytes, attempt: int) -> None:
         context = self.begin(ident, name, left_ms, attempt)
         if context is None or self.refuse(ident, context):
             return
@@ -36,15 +43,15 @@ class AsyncRunner(Runner):
             return
         task = asyncio.get_running_loop().create_task(self.run_async(ident, context, data))
         self.tasks[ident] = task
-        task.add_done_callback(lambda _: self.on_done(ident, context, task))
+        task.add_done_callback(lambda _: self.on_done(ident, context, task))  # type: ignore[arg-type]
 
-    def on_done(self, ident, context, task):
+    def on_done(self, ident: int, context: Context, task: asyncio.Task[None]) -> None:
         if self.tasks.get(ident) is task:
             del self.tasks[ident]
         if context not in self.senders and self.running.get(ident) is context:  # canceled before its first step
             self.end(ident, base.CANCELED, b"canceled before it began")
 
-    def answer_after(self, ident: int, context: object, transfer: object, *args: object) -> None:
+    def answer_after(self, ident: int, context: Context, transfer: Callable[..., Outcome], *args: Any) -> None:
         def send() -> None:
             try:
                 outcome = transfer(*args)
@@ -57,12 +64,10 @@ class AsyncRunner(Runner):
         thread = self.senders[context] = threading.Thread(target=send, name="transfer")
         lazy.large.start(thread)
 
-    async def input_of(self, context: object, data: bytes) -> object:
+    async def input_of(self, context: Context, data: bytes) -> Any:
         return await lazy.large.ainput_of(self.handler, context, data)
 
-    async def run_async(self, ident, context, data):
-        import asyncio
-
+    async def run_async(self, ident: int, context: Context, data: bytes) -> None:
         current.set((ident, context))
         try:
             left = None if context.deadline is None else context.deadline - time.monotonic()
@@ -87,7 +92,7 @@ class AsyncRunner(Runner):
         else:
             self.finish(ident, context, value)
 
-    def end(self, ident, status, text):
+    def end(self, ident: int, status: int, text: bytes) -> None:
         context = self.running.pop(ident, None)
         if context is not None:
             context._failed = True
@@ -95,15 +100,13 @@ class AsyncRunner(Runner):
                 context._stream.end(status, text, 0)
         self.result(ident, status, text)
 
-    def on_cancel(self, ident):
+    def on_cancel(self, ident: int) -> None:
         super().on_cancel(ident)
         task = self.tasks.get(ident)
         if task is not None:
             task.cancel()
 
-    def on_readable(self):
-        import asyncio
-
+    def on_readable(self) -> None:
         try:
             with self.reading:
                 frame = self.ahead.pop(0) if self.ahead else self.channel.receive(socket.MSG_DONTWAIT)
@@ -123,9 +126,7 @@ class AsyncRunner(Runner):
                 return
         self.loop.call_soon_threadsafe(self.on_readable)
 
-    async def main(self):
-        import asyncio
-
+    async def main(self) -> None:
         self.stopped, self.loop, self.loop_thread = asyncio.Event(), asyncio.get_running_loop(), threading.get_ident()
         if self.is_parked:
             lazy.snapshot.wait_under_gvisor(self.channel)
@@ -139,13 +140,11 @@ class AsyncRunner(Runner):
         for thread in list(self.senders.values()):
             thread.join()
 
-    def serve(self):
-        import asyncio
-
-        loop = self.loops.adopt()
+    def serve(self) -> None:
+        loop = loops.adopt()
         if self.is_parked and asyncio.all_tasks(loop):
-            with self.loops.entered(loop):
+            with loops.entered(loop):
                 lazy.snapshot.wait_until_restored(self)
-        self.loops.complete(loop, self.main(), set())
+        loops.complete(loop, self.main(), set())
         loop.run_until_complete(loop.shutdown_asyncgens())
         loop.run_until_complete(loop.shutdown_default_executor())

@@ -13,8 +13,16 @@ from . import lazy
 
 TYPE_CHECKING = False  # Importing typing would slow the start.
 if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from typing import Any, NoReturn, TypeVar
+
     from .channel import Channel
     from .runner import Runner
+
+    T = TypeVar("T")
+    Name = tuple[Any, ...]  # of an invocation; see Frames.take
+    Frame = tuple[int, int, int, int, bytes, Name | None]  # type, status, id, arg, data, name
+    Outcome = tuple[int, bytes, int]  # the status, data and arg of a RESULT
 
 READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, ASK, ANSWER, ITEM, CREDIT = range(1, 13)
 INVOKE_TRACED = 0x42
@@ -52,7 +60,8 @@ EXIT_STOPPED, EXIT_CHANNEL, EXIT_USAGE, EXIT_LOAD = 0, 1, 2, 3
 BASE32 = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's, as common/ids.c has it
 
 CO_VARARGS, CO_VARKEYWORDS, CO_ASYNC = 0x04, 0x08, 0x80 | 0x200  # a coroutine, or an async generator
-GENERATORS = GENERATOR, ASYNC_GENERATOR = types.GeneratorType, types.AsyncGeneratorType
+GENERATOR, ASYNC_GENERATOR = types.GeneratorType, types.AsyncGeneratorType
+GENERATORS = GENERATOR, ASYNC_GENERATOR
 BINARY = (bytes, bytearray, memoryview)
 FINISHED = frozenset((*BINARY, dict, list, str, int, float, bool, type(None)))  # the usual results, which need no closer look
 BY_POSITION = ""  # in place of a parameter's name
@@ -77,7 +86,7 @@ class State:
 state = State()
 
 
-def log(text):
+def log(text: str) -> None:
     """One line on standard error, which is the instance's log."""
     try:
         sys.stderr.write(f"skep-runner: {text}\n")
@@ -115,7 +124,7 @@ def is_readable(value: object) -> bool:
     return hasattr(type(value), "read") or (hasattr(type(value), "__enter__") and hasattr(value, "read"))
 
 
-def cut(text):
+def cut(text: str) -> bytes:
     """The text's bytes, at most ERROR_BYTES_MAX."""
     data = text.encode("utf-8", "backslashreplace")
     if len(data) <= ERROR_BYTES_MAX:
@@ -137,7 +146,7 @@ ENCODER = json.JSONEncoder(
 CONVERTED_KEY = re.compile(r'"(?:[-0-9][-+.0-9e]*|true|false|null)":')  # may equal a key that was a string
 
 
-def encode(value, limit=FRAME_BYTES_MAX):
+def encode(value: Any, limit: int = FRAME_BYTES_MAX) -> tuple[int, bytes]:
     """The output's bytes, or an error (status, text)."""
     if isinstance(value, memoryview):
         value = value.tobytes()
@@ -154,7 +163,7 @@ def encode(value, limit=FRAME_BYTES_MAX):
     return OK, value
 
 
-def flush():
+def flush() -> None:
     for stream in (sys.stdout, sys.stderr):
         try:
             stream.flush()
@@ -162,7 +171,7 @@ def flush():
             pass
 
 
-def reap(idle):
+def reap(idle: bool) -> None:
     """Waits for what has lost its parent in the cell, when there is anything."""
     if os.getpid() == 1:
         try:
@@ -173,7 +182,7 @@ def reap(idle):
             lazy.children.Orphans.reap(idle)
 
 
-def set_up(step: object) -> tuple[object, bool]:
+def set_up(step: Callable[[], T]) -> tuple[T, bool]:
     """What step() returns, and whether it had to be repeated in a running event loop."""
     try:
         return step(), False
@@ -184,7 +193,7 @@ def set_up(step: object) -> tuple[object, bool]:
     return lazy.loop.repeat(step, failed), True
 
 
-def concurrency_of(environ):
+def concurrency_of(environ: Mapping[str, str]) -> int:
     try:
         wanted = int(environ.get("SKEP_CONCURRENCY", "1")) + int(environ.get("SKEP_CONNECTIONS", "0"))
     except ValueError:
@@ -192,7 +201,7 @@ def concurrency_of(environ):
     return min(max(wanted, 1), CONCURRENCY_MAX)
 
 
-def leave(code):
+def leave(code: int) -> NoReturn:
     """Ends without waiting for threads that a function left behind."""
     import atexit
 

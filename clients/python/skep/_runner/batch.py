@@ -31,6 +31,11 @@ from concurrent.futures import Future
 from . import base, lazy
 from .async_runner import AsyncRunner
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .handler import Context
+
 LIST_OF = re.compile(r"(?:\w+\.)*(?:list|List|Sequence|Iterable)\[(.*)\]")
 BEGUN, UNKNOWN = 14, 9  # a type of frame, and a status
 PATIENCE = 0.25  # the part of its time for which a later attempt waits
@@ -44,11 +49,11 @@ class Verdict(Exception):
 
 
 class Member:
-    def __init__(self, data: bytes, value: object, context: object, due: float) -> None:
+    def __init__(self, data: bytes, value: Any, context: Context, due: float) -> None:
         """due: when its batch starts without being full, or when a later attempt is handed back."""
         self.data, self.value, self.context, self.due = data, value, context, due
         self.outcome = asyncio.get_running_loop().create_future()  # (result, error, its traceback)
-        self.batch = None
+        self.batch: Batch | None = None
 
     def settle(self, result: object) -> None:
         if not self.outcome.done():
@@ -56,46 +61,48 @@ class Member:
 
 
 class Batch:
-    def __init__(self, members: list) -> None:
+    def __init__(self, members: list[Member]) -> None:
         self.members, self.waiting = members, len(members)
-        self.task = None
+        self.task: asyncio.Task[None]
 
 
-def is_durable(context: object) -> bool:
+def is_durable(context: Context) -> bool:
     return bool(context._flags & base.FLAG_OUTPUT_IN_PARTS)
 
 
 def misfit(error: Exception) -> Exception:
     """Marks an error about the shape of the results, which quotes no input."""
-    error.skep_is_misfit = True
+    vars(error)["skep_is_misfit"] = True
     return error
 
 
 class Batcher:
     """Takes the place of a Handler's `call`."""
 
-    def __init__(self, handler: object, name: str, size: int, wait_ms: int, concurrency: int) -> None:
+    def __init__(self, handler: Any, name: str, size: int, wait_ms: int, concurrency: int) -> None:
         self.handler, self.name, self.size, self.wait = handler, name, size, wait_ms / 1000
         self.is_async, self.named = handler.is_async, hasattr(handler, "keywords_of")
         self.has_retries = os.environ.get("SKEP_RETRIES", "0") != "0"
         self.slots = max(concurrency // size, 1)
-        self.queue, self.retries = [], []  # Members: first attempts, and later ones
-        self.halves = collections.deque()  # lists of Members, from failed batches
-        self.running = set()
+        self.queue: list[Member] = []  # first attempts
+        self.retries: list[Member] = []  # later attempts
+        self.halves: collections.deque[list[Member]] = collections.deque()  # from failed batches
+        self.running: set[Batch] = set()
         self.retry_was_last = False
-        self.timer = self.executor = None
-        self.new_executor = None  # set by the Runner of a plain handler
+        self.timer: asyncio.TimerHandle | None = None
+        self.executor: Any = None
+        self.new_executor: Any = None  # set by the Runner of a plain handler
         self.pid = os.getpid()
 
-    def value_of(self, data: bytes, context: object) -> object:
+    def value_of(self, data: bytes, context: Context) -> Any:
         if self.handler.wants_file:
             return lazy.large.input_of(self.handler, context, data)
         return self.handler.keywords_of(data) if self.named else self.handler.decode(data)
 
-    async def join(self, data: bytes, context: object) -> object:
+    async def join(self, data: bytes, context: Context) -> Any:
         is_retry, wait = is_durable(context) and (context.attempt or 1) > 1, self.wait
         if is_retry:
-            wait = math.inf if context.deadline is None or context._flags & base.FLAG_INPUT_IN_PARTS else PATIENCE * context.remaining_ms / 1000
+            wait = math.inf if context.deadline is None or context._flags & base.FLAG_INPUT_IN_PARTS else PATIENCE * (context.remaining_ms or 0) / 1000
         member = Member(data, self.value_of(data, context), context, asyncio.get_running_loop().time() + wait)
         (self.retries if is_retry else self.queue).append(member)
         self.advance()
@@ -126,7 +133,7 @@ class Batcher:
             except asyncio.CancelledError:
                 pass  # The timeout has followed the cancel.
 
-    def take_due(self, now: float) -> list | None:
+    def take_due(self, now: float) -> list[Any] | None:
         """The members of the next batch. Later attempts take turns with first attempts, so that neither starve."""
         if self.halves:
             return self.halves.popleft()
@@ -171,7 +178,7 @@ class Batcher:
         batch.task = asyncio.get_running_loop().create_task(self.run(batch.members))
         batch.task.add_done_callback(done)
 
-    async def run(self, members: list) -> None:
+    async def run(self, members: list[Member]) -> None:
         try:
             if self.is_async:
                 results = await self.attempt(members)
@@ -184,7 +191,7 @@ class Batcher:
                 member.settle(failure)
             return
         counts = collections.Counter(id(result) for result in results if isinstance(result, BaseException))
-        sharing = {}  # id of an exception -> (that, its Members)
+        sharing: dict[int, tuple[BaseException, list[Member]]] = {}  # by the exception's id
         for member, result in zip(members, results):
             if counts[id(result)] < 2:
                 member.settle(result)
@@ -193,7 +200,7 @@ class Batcher:
         for error, sharers in sharing.values():
             self.separate(error, sharers)
 
-    def separate(self, error: BaseException, members: list) -> None:
+    def separate(self, error: BaseException, members: list[Member]) -> None:
         """Queues the members of a shared exception again, or fails them without its text."""
         again = []
         for member in members:
@@ -209,37 +216,37 @@ class Batcher:
         middle = len(again) // 2
         self.halves.extendleft((again[middle:], again[:middle]))
 
-    def take_value(self, member: Member) -> object:
+    def take_value(self, member: Member) -> Any:
         """The handler may change or close what it gets, so each run decodes the input again."""
         value, member.value = member.value, SPENT
         return self.value_of(member.data, member.context) if value is SPENT else value
 
-    def apply(self, members: list) -> object:
+    def apply(self, members: list[Member]) -> Any:
         handler, values, contexts = self.handler, [self.take_value(member) for member in members], [member.context for member in members]
         if self.named:
             return handler.apply({key: [value.get(key, default) for value in values] for key, default in handler.defaults.items()}, contexts)
         return handler.apply(values, contexts)
 
-    async def attempt(self, members: list) -> list:
+    async def attempt(self, members: list[Member]) -> list[Any]:
         """A result or an exception for each member."""
         try:
             return self.outcome(await resolve(self.apply(members)), len(members))
         except BaseException as error:
             return self.failure(error, len(members))
 
-    def attempt_on_thread(self, members: list) -> list:
+    def attempt_on_thread(self, members: list[Member]) -> list[Any]:
         try:
             value = self.apply(members)
             return self.outcome(lazy.loop.run(resolve(value)) if base.is_awaitable(value) else value, len(members))
         except BaseException as error:
             return self.failure(error, len(members))
 
-    def failure(self, error: BaseException, count: int) -> list:
+    def failure(self, error: BaseException, count: int) -> list[Any]:
         if os.getpid() != self.pid:
             lazy.children.leave_child(error)
         return [error] * count
 
-    def outcome(self, value: object, count: int) -> list:
+    def outcome(self, value: Any, count: int) -> list[Any]:
         if os.getpid() != self.pid:
             lazy.children.leave_child(None)
         kind = type(value)
@@ -255,10 +262,10 @@ class MainThread:
     """An executor whose only thread is the one that calls `work`."""
 
     def __init__(self) -> None:
-        self.jobs = queue.SimpleQueue()
+        self.jobs: queue.SimpleQueue[abc.Callable[[], None] | None] = queue.SimpleQueue()
 
-    def submit(self, function: abc.Callable, *args: object) -> Future:
-        future = Future()
+    def submit(self, function: abc.Callable[..., Any], *args: Any) -> Future[Any]:
+        future: Future[Any] = Future()
         future.set_running_or_notify_cancel()
         self.jobs.put(lambda: future.set_result(function(*args)))
         return future
@@ -273,13 +280,15 @@ class MainThread:
 
 
 class BatchRunner(AsyncRunner):
-    async def input_of(self, context: object, data: bytes) -> object:
+    handler: Any  # with the attributes that `install` adds
+
+    async def input_of(self, context: Context, data: bytes) -> Any:
         """The Batcher opens a file for each run. A large input can exhaust the memory before its batch begins, so it counts as begun."""
         if context._flags & base.FLAG_INPUT_IN_PARTS:
             base.state.channel.send(BEGUN, data=struct.pack("<Q", context._ident))
         return data if self.handler.wants_file else await super().input_of(context, data)
 
-    def finish(self, ident: int, context: object, value: object = None, error: BaseException | None = None, data: bytes = b"") -> None:
+    def finish(self, ident: int, context: Context, value: Any = None, error: BaseException | None = None, data: bytes = b"") -> None:
         if type(error) is Verdict:
             self.answer(ident, context, *error.args)
         else:
@@ -301,7 +310,8 @@ class BatchRunner(AsyncRunner):
 
     def serve_beside(self, batcher: Batcher) -> None:
         """Leaves the main thread, and the set-up's event loop, to the handler."""
-        main, ended = MainThread(), Future()
+        main = MainThread()
+        ended: Future[None] = Future()
 
         def run_loop() -> None:
             try:
@@ -316,13 +326,13 @@ class BatchRunner(AsyncRunner):
         ended.result()
 
 
-async def resolve(value: object) -> object:
+async def resolve(value: Any) -> Any:
     while base.is_awaitable(value):
         value = await value
     return value
 
 
-def install(handler: object, name: str, setting: str) -> None:
+def install(handler: Any, name: str, setting: str) -> None:
     """setting: SKEP_BATCH, which is "MAX WAIT_MS"."""
     size, wait_ms = map(int, setting.split())
     batcher = Batcher(handler, name, size, wait_ms, base.concurrency_of(os.environ))

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import socket
+import _socket  # The module socket would slow each start.
+import os
 import threading
 
 from . import lazy
@@ -11,8 +12,14 @@ from .base import (
     PACKET_DATA_MAX, ProtocolError, READY, TRACE_HEAD, TRACE_PARENT_BYTES, log,
 )
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
-def take_trace(name: tuple | None, data: memoryview) -> tuple[tuple, memoryview]:
+    from .base import Frame, Name
+
+
+def take_trace(name: Name | None, data: memoryview) -> tuple[tuple[Any, ...], memoryview]:
     """Moves the trace (common/runner/runner_trace.h) from the data to the name."""
     size, queue_us, flags = TRACE_HEAD.unpack_from(data) if len(data) >= TRACE_HEAD.size else (0, 0, 0)
     if name is None or not TRACE_HEAD.size + TRACE_PARENT_BYTES <= 2 + size <= len(data):
@@ -23,10 +30,10 @@ def take_trace(name: tuple | None, data: memoryview) -> tuple[tuple, memoryview]
 class Frames:
     """Assembles frames from packets: the twin of common/runner/runner_frames.c."""
 
-    def __init__(self):
-        self.open = {}  # (type, id) -> [status, arg, bytearray, name]; oldest first
+    def __init__(self) -> None:
+        self.open: dict[tuple[int, int], list[Any]] = {}  # (type, id) -> [status, arg, bytearray, name]; oldest first
 
-    def take(self, packet):
+    def take(self, packet: memoryview) -> Frame | None:
         """Takes one packet; (type, status, id, arg, data, name) when it ends a frame, else None.
 
         The status of an INVOKE has its INVOKE_FLAGS above its own 16 bits. Its name is the two halves of the invocation's ID, and
@@ -73,26 +80,26 @@ class Frames:
         del self.open[key]
         return kind, frame[0], ident, frame[1], bytes(frame[2]), frame[3]
 
-    def drop(self, kind, ident):
+    def drop(self, kind: int, ident: int) -> bool:
         return self.open.pop((kind, ident), None) is not None
 
 
 class Channel:
     """Whole frames in and out of descriptor 3. One thread at a time receives; any may send."""
 
-    def __init__(self, fd):
-        self.sock = socket.socket(fileno=fd)
-        if self.sock.type != socket.SOCK_SEQPACKET:
+    def __init__(self, fd: int) -> None:
+        self.sock = _socket.socket(fileno=fd)
+        if self.sock.type != _socket.SOCK_SEQPACKET:
             raise OSError(f"descriptor {fd} is not a SOCK_SEQPACKET socket")
         self.sock.setblocking(True)
-        self.sock.set_inheritable(False)
+        os.set_inheritable(fd, False)
         self.frames = Frames()
         self.lock = threading.Lock()
         self.reading = threading.RLock()
         # One byte more than a packet may have, so that a longer one shows.
         self.packet = memoryview(bytearray(HEADER.size + PACKET_DATA_MAX + 1))
 
-    def _ended(self):
+    def _ended(self) -> bool:
         """An empty packet and the end of the channel look alike to recv."""
         import select
 
@@ -100,7 +107,7 @@ class Channel:
         poller.register(self.sock, select.POLLRDHUP)
         return bool(poller.poll(0))
 
-    def receive(self, flags=0):
+    def receive(self, flags: int = 0) -> Frame | None:
         """The next frame; None at the end of the channel.
 
         With MSG_DONTWAIT, BlockingIOError when there is none.
@@ -125,7 +132,7 @@ class Channel:
                 else:
                     lazy.stream.on_frame(frame)
 
-    def send(self, kind, ident=0, arg=0, status=OK, data=b""):
+    def send(self, kind: int, ident: int = 0, arg: int = 0, status: int = OK, data: bytes | memoryview = b"") -> None:
         with self.lock:
             if len(data) <= PACKET_DATA_MAX:
                 header = HEADER.pack(kind, FLAG_FIRST, status, len(data), ident, arg)
@@ -139,15 +146,15 @@ class Channel:
                     flags |= FLAG_MORE
                 self._send_packet(HEADER.pack(kind, flags, status, len(part), ident, arg), part)
 
-    def _send_packet(self, header, data):
+    def _send_packet(self, header: bytes, data: bytes | memoryview) -> None:
         try:
             self.sock.sendmsg((header, data))
         except (BrokenPipeError, ConnectionError):
             self.interrupt()
 
-    def interrupt(self):
+    def interrupt(self) -> None:
         """Makes receive answer None once what had arrived is read."""
         try:
-            self.sock.shutdown(socket.SHUT_RD)
+            self.sock.shutdown(_socket.SHUT_RD)
         except OSError:
             pass

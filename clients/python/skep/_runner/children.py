@@ -11,6 +11,10 @@ import time
 
 from . import base, lazy
 
+if base.TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any, NoReturn
+
 SIGTERM_WAIT_S = 1  # for the signal that follows a STOP
 OWN_CHILDREN = 64  # from so many on those are looked for that have been waited for
 ORPHANS_LOOK_S = 1
@@ -21,13 +25,13 @@ class Orphans:
     waited for it. Whom the function has started itself is left to whoever waits for it there.
     """
 
-    own = set()  # process numbers
-    starting = set()  # threads that are about to learn one
-    seen = set()  # at the last look while an invocation ran
+    own: set[int] = set()  # process numbers
+    starting: set[int] = set()  # threads that are about to learn one
+    seen: set[int] = set()  # at the last look while an invocation ran
     looked = 0.0
 
     @classmethod
-    def note(cls, start, pid_of, args, kwargs):
+    def note(cls, start: Callable[..., Any], pid_of: Callable[[Any], int], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         thread = threading.get_ident()
         cls.starting.add(thread)
         try:
@@ -45,14 +49,14 @@ class Orphans:
         return started
 
     @classmethod
-    def _own(cls, pid):
+    def _own(cls, pid: int) -> None:
         if len(cls.own) >= OWN_CHILDREN:
             cls.own = {old for old in cls.own if cls._ended(old) is not None}
         if pid > 0:
             cls.own.add(pid)
 
     @staticmethod
-    def _ended(pid):
+    def _ended(pid: int) -> bool | None:
         """Whether a child has ended and is not waited for yet; None: there is no such child."""
         try:
             return os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
@@ -60,7 +64,7 @@ class Orphans:
             return None
 
     @classmethod
-    def _zombies(cls):
+    def _zombies(cls) -> set[int]:
         """Those that have ended and are not the function's."""
         try:
             if os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is None:
@@ -71,7 +75,7 @@ class Orphans:
         return {pid for pid in there - cls.own if cls._ended(pid)}
 
     @classmethod
-    def reap(cls, idle):
+    def reap(cls, idle: bool) -> int:
         """Returns how many are gone. While an invocation runs a library may wait for a process that it has started
         past Python: then only those go that were there a while ago.
         """
@@ -93,45 +97,42 @@ class Orphans:
         return len(gone)
 
 
-def begin(start, pid_of, args, kwargs):
+def begin(start: Callable[..., Any], pid_of: Callable[[Any], int], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
     """Starts a process by a function of the standard library."""
     return Orphans.note(start, pid_of, args, kwargs)
 
 
-def end_by_default(number):
+def end_by_default(number: int) -> None:
     """Lets the signal do what it does to any program."""
     signal.signal(number, signal.SIG_DFL)
     os.kill(os.getpid(), number)
 
 
-def part_at_fork():
+def part_at_fork() -> None:
     """Has processes that the function forks begin without the channel, and with usual signals in place of handlers."""
     masks = {}  # of the threads that fork: no signal is to meet a child before it is ready
 
-    def before():
+    def before() -> None:
         masks[threading.get_ident()] = signal.pthread_sigmask(
             signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGINT)
         )
 
-    def after():
+    def after() -> None:
         signal.pthread_sigmask(signal.SIG_SETMASK, masks.pop(threading.get_ident()))
 
-    def in_child():
-        for number, usual in (
-            (signal.SIGTERM, signal.SIG_DFL),
-            (signal.SIGINT, signal.default_int_handler),
-        ):
+    def in_child() -> None:
+        for number in (signal.SIGTERM, signal.SIGINT):
             if signal.getsignal(number) in base.state.signal_handlers:
-                signal.signal(number, usual)
+                signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)
         base.state.channel.sock.close()
         after()
 
     os.register_at_fork(before=before, after_in_parent=after, after_in_child=in_child)
 
 
-def leave_child(error):
+def leave_child(error: BaseException | None) -> NoReturn:
     """Ends a process that the function has forked and that came back from the handler: the answer is its parent's."""
-    code = 0
+    code: Any = 0
     if isinstance(error, SystemExit):
         code = error.code
         if code is not None and not isinstance(code, int):
@@ -143,7 +144,7 @@ def leave_child(error):
     base.leave((code or 0) & 0xFF)
 
 
-def hear_sigterm():
+def hear_sigterm() -> None:
     """The agent says STOP, then sends the signal: a function's own handler is called before the end."""
     handler = signal.getsignal(signal.SIGTERM)
     if callable(handler) and handler not in base.state.signal_handlers:

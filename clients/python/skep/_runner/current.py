@@ -4,4 +4,8 @@ from __future__ import annotations
 
 import contextvars
 
-invocation = contextvars.ContextVar("skep invocation", default=None)  # (id, Context)
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from .handler import Context
+
+invocation: contextvars.ContextVar[tuple[int, Context] | None] = contextvars.ContextVar("skep invocation", default=None)

@@ -11,6 +11,10 @@ import os
 import sys
 from collections import abc
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
 PLACE_KEY_CHARS_MAX = 60
 ITEMS_MAX = 4 << 20
 
@@ -19,20 +23,20 @@ class Unfit(Exception):
     """A value that JSON cannot hold. The text continues a sentence that begins with the value's place."""
 
 
-def is_a(value: object, module: str, *names: str) -> bool:
+def is_a(value: Any, module: str, *names: str) -> bool:
     """isinstance without an import: no value is of a module that is not loaded."""
     kinds = (getattr(sys.modules.get(module), name, None) for name in names)
     return any(isinstance(kind, type) and isinstance(value, kind) for kind in kinds)
 
 
-def duration(value: object) -> str:
+def duration(value: Any) -> str:
     """A timedelta as ISO 8601 writes it."""
     size = abs(value)
     fraction = f".{size.microseconds:06}".rstrip("0") if size.microseconds else ""
     return f"{'-' if value.days < 0 else ''}PT{size.days * 86400 + size.seconds}{fraction}S"
 
 
-def from_numpy(value: object) -> object:
+def from_numpy(value: Any) -> Any:
     kind = value.dtype.kind
     if kind not in "MmV" and (kind != "f" or value.dtype.itemsize <= 8):
         return value.tolist()
@@ -52,7 +56,7 @@ def from_numpy(value: object) -> object:
     raise Unfit(f"has the type {value.dtype}, which JSON cannot hold exactly")
 
 
-def convert(value: object) -> object:
+def convert(value: Any) -> Any:
     """Takes one step from a value that json does not know to a value that it knows."""
     if is_a(value, "numpy", "ndarray", "generic"):
         return from_numpy(value)
@@ -89,7 +93,7 @@ def convert(value: object) -> object:
     return from_collection(value)
 
 
-def from_collection(value: object) -> object:
+def from_collection(value: Any) -> Any:
     if isinstance(value, abc.Mapping):
         return dict(value)
     if isinstance(value, abc.Set) and not isinstance(value, abc.MappingView):
@@ -99,7 +103,7 @@ def from_collection(value: object) -> object:
             return sorted(value, key=repr)
     if is_a(value, "collections", "UserString"):
         return str(value)
-    if isinstance(value, (abc.Sequence, abc.MappingView)):
+    if isinstance(value, (abc.Sequence, abc.KeysView, abc.ValuesView, abc.ItemsView)):
         if len(value) > ITEMS_MAX:
             raise Unfit(f"has {len(value)} items, which is over the limit of a payload")
         return list(value)
@@ -110,7 +114,7 @@ def from_collection(value: object) -> object:
 def check_keys(text: str) -> None:
     """Raises if an object of that JSON has a key twice, as {1: ..., "1": ...} has. Readers would drop a value."""
 
-    def check(pairs: list) -> None:
+    def check(pairs: list[Any]) -> None:
         if len(dict(pairs)) < len(pairs):
             raise Unfit("has a key twice")
 
@@ -121,10 +125,10 @@ class Walk:
     """Converts a whole result, keys too. After an exception, `place` leads to the value that caused it."""
 
     def __init__(self) -> None:
-        self.place = []
-        self.around = set()  # ids of the values that contain the current one
+        self.place: list[object] = []
+        self.around: set[int] = set()  # ids of the values that contain the current one
 
-    def plain(self, value: object) -> object:
+    def plain(self, value: Any) -> Any:
         if isinstance(value, str):
             value.encode("utf-8")
         elif isinstance(value, float):
@@ -141,7 +145,7 @@ class Walk:
             return inside
         return value
 
-    def inside(self, value: object) -> object:
+    def inside(self, value: Any) -> Any:
         if isinstance(value, (list, tuple)):
             return [self.at(index, item) for index, item in enumerate(value)]
         if not isinstance(value, dict):
@@ -163,14 +167,14 @@ class Walk:
             raise Unfit(f"has a key of the type {type(key).__qualname__}; JSON's keys are strings")
         return text if isinstance(text, str) else json.dumps(text)
 
-    def at(self, key: object, value: object) -> object:
+    def at(self, key: object, value: Any) -> Any:
         self.place.append(key)
         value = self.plain(value)
         self.place.pop()
         return value
 
 
-def plain(value: object, name: str) -> object:
+def plain(value: Any, name: str) -> Any:
     """The value in JSON's own types. ValueError names the place, which starts with `name`."""
     walk = Walk()
     try:

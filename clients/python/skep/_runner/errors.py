@@ -6,34 +6,89 @@ from __future__ import annotations
 class Error(Exception):
     """All errors of this module. `code` is the status name, as `skep` prints it; the other fields are None where they do not apply."""
 
-    __module__ = "skep"
     code = "INTERNAL"
-    invocation = key = index = retry_after = None
+    invocation: str | None = None
+    key: str | None = None
+    index: int | None = None
+    retry_after: float | None = None
     _status, _unsent, _expired = 0, False, False  # for skep.Client, which raises these classes in a function
 
 
-def _kind(name: str, code: str, meaning: str, parent: type = Error) -> type:
-    return type(name, (parent,), {"code": code, "__doc__": meaning, "__module__": "skep"})
+class Failed(Error):
+    """The function failed. `output` is what its handler attached to the failure, if anything."""
+
+    code = "FAILED"
+    output: bytes | None = None
 
 
-Failed = _kind("Failed", "FAILED", "The function failed. `output` is what its handler attached to the failure, if anything.")
-Failed.output = None
-Crashed = _kind("Crashed", "CRASHED", "The function's instance ended.", Failed)
-Timeout = _kind("Timeout", "TIMEOUT", "The invocation's time was up.")
-NotEnded = _kind("NotEnded", "TIMEOUT", "The wait for a result is over, and the invocation goes on.")
-Gone = _kind("Gone", "NOT_FOUND", "The invocation is not known, or this function may not read it.")
-Canceled = _kind("Canceled", "CANCELED", "The invocation, or the invocation that waits for it, was canceled.")
-Busy = _kind("Busy", "LIMIT", "A limit is reached, or waiting parents keep the child from starting.")
-Denied = _kind("Denied", "DENIED", "The manifest does not allow the call.")
-Invalid = _kind("Invalid", "INVALID", "The request is wrong, or there is no such function.")
-Unreachable = _kind("Unreachable", "UNAVAILABLE", "The leader was not reached, and nothing was done.")
-Unknown = _kind("Unknown", "UNKNOWN", "The answer was lost: it may have been done.")
+class Crashed(Failed):
+    """The function's instance ended."""
+
+    code = "CRASHED"
+
+
+class Timeout(Error):
+    """The invocation's time was up."""
+
+    code = "TIMEOUT"
+
+
+class NotEnded(Error):
+    """The wait for a result is over, and the invocation goes on."""
+
+    code = "TIMEOUT"
+
+
+class Gone(Error):
+    """The invocation is not known, or this function may not read it."""
+
+    code = "NOT_FOUND"
+
+
+class Canceled(Error):
+    """The invocation, or the invocation that waits for it, was canceled."""
+
+    code = "CANCELED"
+
+
+class Busy(Error):
+    """A limit is reached, or waiting parents keep the child from starting."""
+
+    code = "LIMIT"
+
+
+class Denied(Error):
+    """The manifest does not allow the call."""
+
+    code = "DENIED"
+
+
+class Invalid(Error):
+    """The request is wrong, or there is no such function."""
+
+    code = "INVALID"
+
+
+class Unreachable(Error):
+    """The leader was not reached, and nothing was done."""
+
+    code = "UNAVAILABLE"
+
+
+class Unknown(Error):
+    """The answer was lost: it may have been done."""
+
+    code = "UNKNOWN"
+
+
+for _class in (Error, *Error.__subclasses__(), Crashed):
+    _class.__module__ = "skep"
 
 # By wire number (common/status.h).
 CODES = ("OK INVALID NOT_FOUND EXISTS LIMIT DENIED UNAVAILABLE TIMEOUT CANCELED UNKNOWN IO NOMEM CORRUPT NOT_LEADER FAILED CRASHED "
          "UNSUPPORTED CONFLICT INTERNAL").split()
-OF_WORK = {"FAILED": Failed, "CRASHED": Crashed, "TIMEOUT": Timeout, "CANCELED": Canceled}
-OF_REQUEST = {
+OF_WORK: dict[str, type[Error]] = {"FAILED": Failed, "CRASHED": Crashed, "TIMEOUT": Timeout, "CANCELED": Canceled}
+OF_REQUEST: dict[str, type[Error]] = {
     **OF_WORK, "LIMIT": Busy, "DENIED": Denied, "UNAVAILABLE": Unreachable, "NOT_LEADER": Unreachable, "UNKNOWN": Unknown,
     **dict.fromkeys(("INVALID", "NOT_FOUND", "EXISTS", "CONFLICT", "UNSUPPORTED"), Invalid),
 }
@@ -43,7 +98,7 @@ def code_name(number: int) -> str:
     return CODES[number] if number < len(CODES) else "INTERNAL"
 
 
-def make(kind: type, text: str, **fields: object) -> Error:
+def make(kind: type[Error], text: str, **fields: object) -> Error:
     error = kind(text)
     error.__dict__.update(fields)
     return error

@@ -8,11 +8,17 @@ import traceback
 
 from .base import ARG_FINAL, ERROR_LINES_MAX, Final, cut, log
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+    from .handler import Handler
+
 RUNNER_FILES = os.path.dirname(os.path.dirname(__file__)) + "/"
 OUTPUT_BYTES_MAX = 16 << 10
 
 
-def attribute_of(error: BaseException, name: str) -> object:
+def attribute_of(error: BaseException, name: str) -> Any:
     try:
         return getattr(error, name)
     except Exception:  # A class with __getattr__ may raise anything.
@@ -40,7 +46,7 @@ def advised(text: str) -> str:
     return text
 
 
-def print_error(error):
+def print_error(error: BaseException) -> None:
     try:
         whole = traceback.TracebackException.from_exception(error)
         parts = [whole]
@@ -54,9 +60,9 @@ def print_error(error):
         log(f"the traceback cannot be printed: {second!r}")
 
 
-def describe(handler, error, more=""):
+def describe(handler: Handler, error: BaseException, more: str = "") -> bytes:
     """The error text: type and message, the innermost lines of the function's own code, and more."""
-    text = "".join(traceback.format_exception_only(error)).strip()
+    text = "".join(traceback.format_exception_only(type(error), error)).strip()
     frames = [
         f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(RUNNER_FILES)
     ]

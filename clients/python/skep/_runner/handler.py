@@ -12,15 +12,29 @@ import types
 from . import lazy
 from .base import BASE32, BY_POSITION, CO_ASYNC, CO_VARARGS, TRACE_PARENT_BYTES, set_up, state
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from .base import Name
+    from .stream import Stream
+    from . import asks
+
 
 class Context:
     """What a handler may know about its invocation."""
 
     __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent", "_ident", "_flags", "_stream", "_http", "_limit", "_failed")
+    _parent: asks.Parent  # These four are set when they are needed.
+    _http: Any
+    _limit: Any
+    _failed: bool
 
-    def __init__(self, name, left_ms, attempt=0, look=None, ident=0):
+    def __init__(self, name: Name | None, left_ms: int, attempt: int = 0, look: Callable[[], None] | None = None, ident: int = 0) -> None:
         self._name = name
-        self._ident, self._flags, self._stream = ident, attempt >> 16, None
+        self._ident, self._flags = ident, attempt >> 16
+        self._stream: Stream | None = None
         # 1 for the first try, 2 for the one after that; None when the agent is of a version that does not tell.
         self.attempt = attempt & 0xFFFF or None
         self._look = look
@@ -29,7 +43,7 @@ class Context:
         self._canceled = False
 
     @property
-    def invocation_id(self):
+    def invocation_id(self) -> str | None:
         """As `skep why` takes it, and the same in all attempts; None when the agent is of a version that does not tell."""
         if self._name is None:
             return None
@@ -39,29 +53,26 @@ class Context:
     @property
     def trace(self) -> dict[str, str]:
         """The caller's W3C trace context as headers, for opentelemetry.propagate.extract; empty without one."""
-        text = self._traced(2) or ""
+        text = self._name[2] if self._name and self._name[2:] else ""
         return {key: value for key, value in (("traceparent", text[:TRACE_PARENT_BYTES]), ("tracestate", text[TRACE_PARENT_BYTES:])) if value}
 
     @property
     def queue_us(self) -> int | None:
         """How long this attempt has waited for an instance; None without a trace context."""
-        return self._traced(3)
+        return self._name[3] if self._name and self._name[3:] else None
 
     @property
     def cold(self) -> bool | None:
         """Whether that instance had to start; None without a trace context."""
-        return self._traced(4)
-
-    def _traced(self, at: int) -> object:
-        return self._name[at] if len(self._name or ()) > at else None
+        return self._name[4] if self._name and self._name[4:] else None
 
     @property
-    def http(self) -> object:
+    def http(self) -> Any:
         """The request of a web function; None in other functions."""
         return getattr(self, "_http", None)
 
     @property
-    def remaining_ms(self):
+    def remaining_ms(self) -> int | None:
         """Milliseconds left, 0 when the timeout has passed; None without one."""
         if self.deadline is None:
             return None
@@ -69,7 +80,7 @@ class Context:
         return int(left * 1000) if left > 0 else 0
 
     @property
-    def canceled(self):
+    def canceled(self) -> bool:
         """True once the caller has given up, or the time is over. Handlers that run long may ask now and then."""
         if not self._canceled and self._look is not None:
             self._look()
@@ -88,26 +99,28 @@ def is_file(annotation: object) -> bool:
 class Handler:
     """The user's function and how to call it."""
 
+    # How each argument is passed: BY_POSITION, by a keyword, or None for not at all.
+    payload_as: str | None
+    context_as: str | None
     wants_file = False
     inherits_settings = True  # Its threads begin with what the set-up has set for the main thread.
 
-    def __init__(self, function, folder, module, name):
+    def __init__(self, function: Any, folder: str, module: object, name: str) -> None:
         self.function = function
         self.folder = folder
         self.module = module
-        home = sys.modules.get(getattr(function, "__module__", None))
+        home = sys.modules.get(getattr(function, "__module__", ""))
         self.restored = getattr(home, "skep_restored", None) or getattr(module, "skep_restored", None)
         self.warning = ""  # about its signature; added to each error
         self.read_signature(name)
 
-    def read_signature(self, name):
+    def read_signature(self, name: str) -> None:
         function = self.function
         code = function.__code__ if type(function) is type(load) and not function.__dict__ else None
         names = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount] if code else ()
         if not code or code.co_kwonlyargcount or code.co_flags & CO_VARARGS or names[1:] not in ((), ("context",), ("ctx",)):
             lazy.signature.read(self, name)
             return
-        # How each argument is passed: BY_POSITION, by a keyword, or None for not at all.
         self.payload_as, self.context_as = BY_POSITION if names else None, None
         if names[1:] == ("context",) or (names[1:] and not function.__defaults__):
             self.context_as = BY_POSITION
@@ -119,7 +132,7 @@ class Handler:
         self.wants_file = is_file(annotation)
         self.wants_bytes = self.wants_file or is_bytes(annotation)
 
-    def hook(self, name):
+    def hook(self, name: str) -> None:
         """Calls the hooks of that name. The module's hooks run around those of the instance that the runner has made."""
         owners = (self.module, state.instance)
         for owner in reversed(owners) if name == "before_snapshot" else owners:
@@ -127,7 +140,7 @@ class Handler:
             if function is not None and hasattr(function(), "__await__"):
                 raise TypeError(f"{name} is async; hooks must be synchronous functions")
 
-    def decode(self, data):
+    def decode(self, data: bytes) -> Any:
         if self.wants_bytes:
             return data
         if not data:
@@ -137,11 +150,11 @@ class Handler:
         except (ValueError, RecursionError):  # UnicodeDecodeError is a ValueError
             return lazy.inputs.decode_marked(data)
 
-    def call(self, data, context):
+    def call(self, data: bytes, context: Context) -> Any:
         """What the function returns: a coroutine when it is async."""
         return self.apply(None if self.payload_as is None else self.decode(data), context)
 
-    def apply(self, payload, context):
+    def apply(self, payload: Any, context: Context) -> Any:
         if self.payload_as == BY_POSITION and self.context_as is None:  # The usual call needs no list and no dictionary.
             return self.function(payload)
         args, keywords = [], {}
@@ -157,13 +170,13 @@ class Handler:
 
 
 def import_file(name: str, path: str) -> types.ModuleType:
-    spec = importlib.util.spec_from_file_location(name, path)
+    spec: Any = importlib.util.spec_from_file_location(name, path)
     module = sys.modules[name] = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
     return module
 
 
-def load(folder, spec):
+def load(folder: str, spec: str) -> Handler:
     """Imports FILE.py from folder and returns the Handler of FUNCTION (which may have dots).
 
     The module's name is the file's own, unless the standard library has it.

@@ -9,6 +9,10 @@ import types
 from collections.abc import Callable
 from importlib.machinery import ModuleSpec, PathFinder
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
 INSTALLED = ("-packages", "/opt/packages", "/opt/skep/clients")  # the ends of such entries of sys.path
 
 
@@ -25,22 +29,22 @@ def choose_skep(built_in: ModuleSpec) -> ModuleSpec:
     return built_in
 
 
-def find_spec(name: str, change: Callable) -> object:
+def find_spec(name: str, change: Callable[..., Any]) -> ModuleSpec | None:
     spec = importlib.util.find_spec(name)
     if spec is not None and spec.loader is not None:
-        spec.loader = Loader(spec.loader, change)
+        spec.loader = Loader(spec.loader, change)  # type: ignore[assignment]
     return spec
 
 
 class Loader:
-    def __init__(self, loader: object, change: Callable) -> None:
+    def __init__(self, loader: Any, change: Callable[..., Any]) -> None:
         self.loader = loader
         self.change = change
 
-    def __getattr__(self, name: str) -> object:
+    def __getattr__(self, name: str) -> Any:
         return getattr(self.loader, name)
 
-    def exec_module(self, module: types.ModuleType) -> None:
+    def exec_module(self, module: Any) -> None:
         module.__spec__.loader = module.__loader__ = self.loader
         self.loader.exec_module(module)
         self.change(module)
@@ -49,13 +53,13 @@ class Loader:
 class Finder:
     """Calls change(module) after the import of a module. Libraries also ask for its spec without importing it."""
 
-    def __init__(self, name: str, change: Callable) -> None:
+    def __init__(self, name: str, change: Callable[..., Any]) -> None:
         self.name = name
         self.change = change
         self.busy = False
         sys.meta_path.insert(0, self)
 
-    def find_spec(self, name: str, path: object = None, target: object = None) -> object:
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if name != self.name or self.busy or name in sys.modules:
             return None
         self.busy = True

@@ -4,8 +4,14 @@ from __future__ import annotations
 
 import json
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
-def decode_marked(data):
+    from .handler import Handler
+
+
+def decode_marked(data: bytes) -> Any:
     """The value of JSON with a byte-order mark, or in UTF-16, as editors and shells of Windows write it; else data.
 
     Without a mark UTF-16 is believed only of a list or an object: two bytes may be anything.
@@ -21,7 +27,7 @@ def decode_marked(data):
     return value if marked or isinstance(value, (dict, list)) else data
 
 
-def blame(handler, data):
+def blame(handler: Handler, data: bytes) -> str:
     """A line for the error of a handler that got bytes where JSON was probably meant; else ""."""
     if handler.wants_bytes or handler.payload_as is None or data.lstrip()[:1] not in (b"{", b"[", b'"'):
         return ""
@@ -32,9 +38,9 @@ def blame(handler, data):
         why = f"line {len(lines)}, column {len(lines[-1]) + 1}: byte {data[error.start]:#x} is not UTF-8"
     except json.JSONDecodeError as error:
         before = error.doc[: error.pos].rstrip()
-        if error.doc[error.pos : error.pos + 1] in ("}", "]") and before.endswith(","):
-            error = json.JSONDecodeError("trailing comma", error.doc, len(before) - 1)
-        why = f"line {error.lineno}, column {error.colno}: {error.msg}"
+        has_comma = error.doc[error.pos : error.pos + 1] in ("}", "]") and before.endswith(",")
+        fault = json.JSONDecodeError("trailing comma", error.doc, len(before) - 1) if has_comma else error
+        why = f"line {fault.lineno}, column {fault.colno}: {fault.msg}"
     except (ValueError, RecursionError) as error:
         why = str(error)
     else:

@@ -8,17 +8,22 @@ import time
 
 from . import asks, base, errors
 
+if base.TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
 OVERHEAD_BYTES, WINDOW_BYTES = 128, 64 << 10
 OUTPUTS = {base.KIND_JSON: "json", base.KIND_TEXT: "text", base.KIND_NONE: "auto"}
 
 
 class StreamBase:
-    def __init__(self, begin: object, decode: object, output: str, seconds: float) -> None:
+    def __init__(self, begin: Callable[[], asks.Request], decode: Callable[[asks.Answer, str], Any], output: str, seconds: float) -> None:
         self._begin, self._decode, self._output, self._seconds = begin, decode, output, seconds
-        self._request, self._is_closed, self._until = None, False, math.inf
+        self._request: asks.Request | None = None
+        self._is_closed, self._until = False, math.inf
         self._offset = self._credited = 0
         self._text = codecs.getincrementaldecoder("utf-8")()  # A command's output is cut anywhere.
-        self.invocation = None  # the id of the call, once its first item has come
+        self.invocation: str | None = None  # the id of the call, once its first item has come
 
     def close(self) -> None:
         """Cancels the call, unless it has ended."""
@@ -32,7 +37,7 @@ class StreamBase:
             if not base.state.channel.lock.locked():
                 asks.drop_abandoned()
 
-    async def _answer(self, how: type) -> object:
+    async def _answer(self, how: asks.How) -> asks.Answer:
         if self._request is None:
             self._request, self._until = self._begin(), time.monotonic() + self._seconds
         request = self._request
@@ -49,7 +54,7 @@ class StreamBase:
             request.tell(asks.CREDIT, asks.ASK_HEAD.pack(0, 0, 0, 0, 0, self._offset + WINDOW_BYTES, 0, 0, 0, 0, 0))
         return answer
 
-    async def _read(self, how: type) -> list:
+    async def _read(self, how: asks.How) -> list[Any]:
         pieces = []
         while (answer := await self._answer(how)).flags & asks.MORE:
             pieces.append(answer.data)
@@ -63,7 +68,7 @@ class StreamBase:
             raise errors.make(errors.Failed, f"the output is not valid text: {error}", invocation=self.invocation) from None
         return [text] if text or not self._is_closed else []
 
-    async def _next(self, how: type) -> list:
+    async def _next(self, how: asks.How) -> list[Any]:
         """The next value, or none at the end. Any exception, such as an interrupt, cancels the call."""
         try:
             return [] if self._is_closed else await self._read(how)
@@ -75,15 +80,15 @@ class StreamBase:
 class Stream(StreamBase):
     """The items of Function.stream. A stream that breaks off raises an error after the items that arrived."""
 
-    def __iter__(self) -> "Stream":
+    def __iter__(self) -> Stream:
         return self
 
-    def __next__(self) -> object:
+    def __next__(self) -> Any:
         for value in asks.run(self._next(asks.Blocking)):
             return value
         raise StopIteration
 
-    def __enter__(self) -> "Stream":
+    def __enter__(self) -> Stream:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -93,10 +98,10 @@ class Stream(StreamBase):
 class AsyncStream(StreamBase):
     """The items of Function.astream, for one task at a time."""
 
-    def __aiter__(self) -> "AsyncStream":
+    def __aiter__(self) -> AsyncStream:
         return self
 
-    async def __anext__(self) -> object:
+    async def __anext__(self) -> Any:
         for value in await self._next(asks.Looping):
             return value
         raise StopAsyncIteration
@@ -104,7 +109,7 @@ class AsyncStream(StreamBase):
     async def aclose(self) -> None:
         self.close()
 
-    async def __aenter__(self) -> "AsyncStream":
+    async def __aenter__(self) -> AsyncStream:
         return self
 
     async def __aexit__(self, *_: object) -> None:

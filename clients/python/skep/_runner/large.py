@@ -13,6 +13,13 @@ import threading
 
 from . import asks, base, errors, lazy
 
+if base.TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from .base import T
+    from .handler import Context, Handler
+
 PART_BYTES = base.FRAME_BYTES_MAX
 SIZE = struct.Struct("<Q")
 PUTS_MAX = 2  # in flight, of one payload
@@ -20,7 +27,7 @@ PUTS_MAX = 2  # in flight, of one payload
 getting = threading.BoundedSemaphore(2)  # The agent queues only a few parts for one runner.
 
 
-def answer_of(request: object) -> object:
+def answer_of(request: asks.Request) -> asks.Answer:
     return asks.run(asks.answer_of(asks.Blocking, request))
 
 
@@ -32,7 +39,7 @@ def start(thread: threading.Thread) -> None:
         thread.run()
 
 
-async def waiting(how: type, transfer: object, *args: object) -> object:
+async def waiting(how: asks.How, transfer: Callable[..., T], *args: Any) -> T:
     """Returns transfer(*args). how: asks.Blocking or asks.Looping."""
     if how is asks.Blocking:
         return transfer(*args)
@@ -45,7 +52,7 @@ async def waiting(how: type, transfer: object, *args: object) -> object:
         except BaseException as error:
             future.set_exception(error)
 
-    future = Future()
+    future: Future[T] = Future()
     future.set_running_or_notify_cancel()
     start(threading.Thread(target=work, name="transfer"))
     return await asyncio.wrap_future(future)
@@ -54,10 +61,10 @@ async def waiting(how: type, transfer: object, *args: object) -> object:
 class Parts(io.RawIOBase):
     """A large payload as a file. It holds one part, and fetches the next part ahead if no other invocation runs."""
 
-    def __init__(self, parent: object, size: int, invocation: str | None = None) -> None:
+    def __init__(self, parent: asks.Asker, size: int, invocation: str | None = None) -> None:
         self.parent, self.size, self.invocation = parent, size, invocation
         self.at, self.number, self.data = 0, 0, memoryview(b"")
-        self.ahead = None  # the request for the part behind `number`
+        self.ahead: asks.Request | None = None  # the request for the part behind `number`
 
     def readable(self) -> bool:
         return True
@@ -72,7 +79,7 @@ class Parts(io.RawIOBase):
         self.at = at
         return at
 
-    def request(self, number: int) -> object:
+    def request(self, number: int) -> asks.Request:
         return asks.Request(self.parent, asks.PART_GET, timeout_ms=number, invocation=self.invocation)
 
     def drop_ahead(self) -> None:
@@ -94,7 +101,7 @@ class Parts(io.RawIOBase):
         if in_order and number * PART_BYTES < self.size and getattr(base.state.runner, "concurrency", 1) == 1:
             self.ahead = self.request(number + 1)
 
-    def readinto(self, buffer: object) -> int:
+    def readinto(self, buffer: Any) -> int:
         if self.at >= self.size:
             return 0
         index, offset = divmod(self.at, PART_BYTES)
@@ -119,28 +126,28 @@ class Parts(io.RawIOBase):
         super().close()
 
 
-def input_of(handler: object, context: object, data: bytes) -> object:
+def input_of(handler: Handler, context: Context, data: bytes) -> Any:
     """What the handler decodes, given the data of an INVOKE: bytes, or a file if the handler wants a file."""
     if not context._flags & base.FLAG_INPUT_IN_PARTS:
-        return io.BufferedReader(io.BytesIO(data))
+        return lazy.files.reader_of(data)
     parts = Parts(asks.parent_for(context), *SIZE.unpack(data))
     if handler.wants_file:
         return io.BufferedReader(parts, 64 << 10)
     return b"" if handler.payload_as is None else parts.readall()
 
 
-async def ainput_of(handler: object, context: object, data: bytes) -> object:
+async def ainput_of(handler: Handler, context: Context, data: bytes) -> Any:
     return await waiting(asks.Blocking if handler.wants_file else asks.Looping, input_of, handler, context, data)
 
 
 class Writer:
     """Sends a payload as its parts fill. Without a function, the payload is the output of the parent."""
 
-    def __init__(self, parent: object, function: str = "", upload: str = "") -> None:
+    def __init__(self, parent: asks.Asker, function: str = "", upload: str = "") -> None:
         self.parent, self.function, self.upload = parent, function, upload
         self.size = self.parts = 0
         self.held = bytearray()
-        self.open = collections.deque()
+        self.open: collections.deque[asks.Request] = collections.deque()
 
     def write(self, data: bytes) -> None:
         view = memoryview(data).cast("B")
@@ -174,7 +181,7 @@ class Writer:
         asks.abandoned.extend(self.open)
 
 
-def upload(parent: object, function: str, data: bytes) -> bytes:
+def upload(parent: asks.Asker, function: str, data: bytes) -> bytes:
     """Stores the large input of a child. Returns what its SPAWN has in place of the payload."""
     writer = Writer(parent, function, os.urandom(16).hex())
     writer.write(data)
@@ -185,12 +192,12 @@ def upload(parent: object, function: str, data: bytes) -> bytes:
 class Output:
     """An invocation's output, of any size that its caller takes. A failure is kept for `end`."""
 
-    def __init__(self, context: object) -> None:
+    def __init__(self, context: Context) -> None:
         self.writer = Writer(asks.parent_for(context))
         self.is_spawned = bool(context._flags & base.FLAG_OUTPUT_IN_PARTS)
-        self.failure = None  # (status, text)
+        self.failure: tuple[int, bytes] | None = None  # (status, text)
 
-    def attempt(self, step: object, *args: object) -> object:
+    def attempt(self, step: Callable[..., T], *args: Any) -> T | None:
         try:
             return None if self.failure else step(*args)
         except errors.Error as error:
@@ -212,14 +219,14 @@ class Output:
         return (base.OK, data, kind) if data is not None else (base.OK, b"", self.writer.size << 8 | base.KIND_IN_PARTS)
 
 
-def copy(file: object, to: Output) -> None:
+def copy(file: Any, to: Output) -> None:
     for data in lazy.files.pieces_of(file, 1 << 20):
         to.write(data.encode() if isinstance(data, str) else data)
         if to.failure:
             return
 
 
-def result_of(context: object, value: object, kind: int) -> tuple[int, bytes, int]:
+def result_of(context: Context, value: Any, kind: int) -> tuple[int, bytes, int]:
     """The status, data and arg of the RESULT for large bytes, or for a file, which is closed."""
     output = Output(context)
     if isinstance(value, base.BINARY):

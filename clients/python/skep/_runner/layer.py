@@ -27,8 +27,8 @@ def pass_on_variables() -> None:
     """Libraries start their helper processes with this interpreter's flags, and -I would keep PYTHONPATH from them."""
     import subprocess
 
-    flags = subprocess._args_from_interpreter_flags
-    subprocess._args_from_interpreter_flags = lambda: ["-s" if flag == "-I" else flag for flag in flags()]
+    flags = subprocess._args_from_interpreter_flags  # type: ignore[attr-defined]
+    subprocess._args_from_interpreter_flags = lambda: ["-s" if flag == "-I" else flag for flag in flags()]  # type: ignore[attr-defined]
 
 
 def mismatch(built: str, compiled: list[str]) -> str:

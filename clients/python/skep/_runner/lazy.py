@@ -1,5 +1,7 @@
 """`lazy.NAME` imports that module of the runner at its first use. The runner has no bytecode, so each start would pay for compiling it."""
 
+# mypy: implicit-reexport
+
 import importlib.util
 
 TYPE_CHECKING = False
@@ -9,7 +11,7 @@ if TYPE_CHECKING:
         snapshot, stream, threads, timeout, web, web_asgi, web_plain, web_socket, web_upload, web_wsgi,
     )
 else:
-    def __getattr__(name):
+    def __getattr__(name: str) -> object:
         if name.startswith("_") or importlib.util.find_spec(f".{name}", __package__) is None:  # Libraries probe all loaded modules.
             raise AttributeError(name)
         module = globals()[name] = importlib.import_module(f".{name}", __package__)

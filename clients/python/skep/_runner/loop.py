@@ -16,13 +16,18 @@ from collections.abc import Callable, Coroutine, Iterator
 
 from . import base, lazy
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .base import T
+
 NEEDING_NAMES = {"create_task", "get_running_loop"}
 COPING_NAMES = {"get_event_loop", "new_event_loop", "RuntimeError", "Exception"}
 
-known = None  # asyncio.run makes the thread forget its loop.
+known: asyncio.AbstractEventLoop | None = None  # asyncio.run makes the thread forget its loop.
 
 
-def names_of(function: object) -> set:
+def names_of(function: Any) -> set[Any]:
     return set(getattr(getattr(function, "__code__", None), "co_names", ()))
 
 
@@ -73,9 +78,9 @@ def provide() -> asyncio.AbstractEventLoop:
 def adopt() -> asyncio.AbstractEventLoop:
     """The same once the set-up is over. The failure of a task is logged, since asyncio is silent while an object holds the task."""
 
-    def report(task: asyncio.Task) -> None:
-        if not task.cancelled() and task.exception() is not None:
-            lazy.failure.print_error(task.exception())
+    def report(task: asyncio.Task[Any]) -> None:
+        if not task.cancelled() and (error := task.exception()) is not None:
+            lazy.failure.print_error(error)
             base.log("a task of the set-up has failed")
 
     loop = provide()
@@ -94,7 +99,7 @@ def entered(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
         asyncio._set_running_loop(None)
 
 
-def repeat(step: Callable, failed: list) -> object:
+def repeat(step: Callable[[], T], failed: list[Any]) -> T:
     """failed: holds the first run's error, and through its traceback whatever that run has loaded."""
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "coroutine .* was never awaited")
@@ -105,7 +110,7 @@ def repeat(step: Callable, failed: list) -> object:
         return step()
 
 
-def construct(kind: type) -> object:
+def construct(kind: type[Any]) -> Any:
     """Makes the instance of an async handler's class. A constructor that plainly needs a running loop is spared the first run."""
     loop, names = provide(), names_of(kind.__init__)
     if "asyncio" in names and names & NEEDING_NAMES and not names & COPING_NAMES and not lazy.signature.runs_a_loop(kind.__init__, set()):
@@ -113,7 +118,7 @@ def construct(kind: type) -> object:
             return kind()
     older = asyncio.all_tasks(loop)
 
-    def step() -> object:
+    def step() -> Any:
         for task in asyncio.all_tasks(loop) - older:  # of a first run
             task.cancel()
         return kind()
@@ -121,7 +126,7 @@ def construct(kind: type) -> object:
     return base.set_up(step)[0]
 
 
-def complete(loop: asyncio.AbstractEventLoop, coroutine: Coroutine, spared: set) -> object:
+def complete(loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T], spared: set[Any]) -> T:
     """Runs the coroutine, and then cancels the tasks that are not spared, as asyncio.run does."""
     try:
         return loop.run_until_complete(coroutine)
@@ -132,7 +137,7 @@ def complete(loop: asyncio.AbstractEventLoop, coroutine: Coroutine, spared: set)
             loop.run_until_complete(asyncio.wait(tasks))
 
 
-def run(coroutine: Coroutine) -> object:
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs what a plain handler has returned. Only the main thread can use the set-up's loop."""
     loop = find() if threading.current_thread() is threading.main_thread() else None
     return asyncio.run(coroutine) if loop is None else complete(loop, coroutine, asyncio.all_tasks(loop))

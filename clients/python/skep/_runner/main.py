@@ -13,18 +13,24 @@ from .channel import Channel
 from .handler import load
 from .runner import Runner
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from importlib.machinery import ModuleSpec
+    from typing import Any
 
-def starter(start, pid_of=lambda started: started):
+
+def starter(start: Callable[..., Any], pid_of: Callable[[Any], Any] = lambda started: started) -> Callable[..., Any]:
     """Has a function that starts a process go through children.py."""
 
-    def begin(*args, **kwargs):
+    def begin(*args: Any, **kwargs: Any) -> Any:
         return lazy.children.begin(start, pid_of, args, kwargs)
 
     begin.__name__, begin.__doc__ = start.__name__, start.__doc__
     return begin
 
 
-def expect_children():
+def expect_children() -> None:
     """Before the function's code is loaded, subprocess above all."""
     import _posixsubprocess
 
@@ -40,27 +46,27 @@ def expect_threads() -> None:
     plain = threading.Thread.start
 
     def start(thread: threading.Thread) -> None:
-        thread._skep_during = tuple(getattr(state.runner, "running", ()))[:1]
+        thread._skep_during = tuple(getattr(state.runner, "running", ()))[:1]  # type: ignore[attr-defined]
         plain(thread)
 
     start.__doc__ = plain.__doc__
-    threading.Thread.start = start
+    threading.Thread.start = start  # type: ignore[assignment]
 
 
 class LoggingFinder:
     @classmethod
-    def find_spec(cls, name, path=None, target=None):
+    def find_spec(cls, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if name != "logging":
             return None
         sys.meta_path.remove(cls)
         return lazy.imports.find_spec(name, lazy.imports.show_info)
 
 
-def open_log():
+def open_log() -> None:
     """Lines go to the log at once, whatever they hold."""
     for stream in (sys.stdout, sys.stderr):
         if stream is not None:
-            stream.reconfigure(encoding="utf-8", errors="backslashreplace", line_buffering=True)
+            stream.reconfigure(encoding="utf-8", errors="backslashreplace", line_buffering=True)  # type: ignore[attr-defined]
     import faulthandler
 
     try:
@@ -69,7 +75,7 @@ def open_log():
         pass  # without a standard error there is nobody to tell
 
 
-def main(argv):
+def main(argv: list[str]) -> int:
     open_log()
     if len(argv) != 3:
         log("usage: skep_runner.py DIR FILE.py:FUNCTION")
@@ -84,13 +90,13 @@ def main(argv):
     sys.argv = [os.path.join(folder, argv[2].rpartition(":")[0])]
     pid = os.getpid()
 
-    def interrupt(*_):
+    def interrupt(*_: object) -> None:
         channel.interrupt()
 
     # Process 1 of a pid namespace gets no signal that it has no handler for.
     signal.signal(signal.SIGTERM, interrupt)
     signal.signal(signal.SIGINT, interrupt)
-    handlers = [interrupt]
+    handlers: list[object] = [interrupt]
     state.channel, state.signal_handlers, state.pid = channel, handlers, pid
     expect_children()
     expect_threads()
@@ -110,7 +116,7 @@ def main(argv):
     if os.getpid() != pid:
         lazy.children.leave_child(None)
     concurrency = concurrency_of(os.environ)
-    kind = getattr(handler, "runner_kind", lazy.async_runner.AsyncRunner) if handler.is_async else Runner
+    kind: Any = getattr(handler, "runner_kind", lazy.async_runner.AsyncRunner) if handler.is_async else Runner
     runner = state.runner = kind(channel, handler, concurrency)
     handlers.append(runner.on_sigterm)
     if signal.getsignal(signal.SIGTERM) is interrupt:

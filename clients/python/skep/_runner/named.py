@@ -9,6 +9,11 @@ import re
 from . import base, lazy
 from .handler import Handler
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .handler import Context
+
 Parameter = inspect.Parameter
 KEY_CHARS_MAX = 60
 JSON_KINDS = {list: "an array", str: "a string", bool: "a boolean", bytes: "not JSON"}
@@ -20,7 +25,7 @@ class ArgumentError(base.Final, TypeError):
     __module__ = "skep"
 
 
-def parameters_of(function: object) -> list:
+def parameters_of(function: Any) -> list[Any]:
     """The outermost signature counts, unless it passes keywords on to a function that it wraps."""
     own = inspect.signature(function, follow_wrapped=False).parameters.values()
     if any(p.kind is Parameter.VAR_KEYWORD for p in own):
@@ -47,7 +52,7 @@ class NamedHandler(Handler):
         self.payload_as, self.context_as = base.BY_POSITION, "context" if any(map(is_context, by_name)) else None
         self.is_async, self.wants_bytes = lazy.signature.is_async(lazy.signature.layers_of(self.function)), False
 
-    def keywords_of(self, data: bytes) -> dict:
+    def keywords_of(self, data: bytes) -> dict[str, Any]:
         given = self.decode(data)
         given = {} if given is None else given
         takes = f"{self.name} takes a JSON object with {', '.join(self.defaults) or ('any keys' if self.takes_any else 'no keys')}"
@@ -63,8 +68,8 @@ class NamedHandler(Handler):
             raise ArgumentError(f"the input lacks {', '.join(missing)}; {takes}")
         return given
 
-    def apply(self, keywords: dict, context: object) -> object:
+    def apply(self, keywords: dict[str, Any], context: Context) -> Any:
         return self.function(**keywords, context=context) if self.context_as else self.function(**keywords)
 
-    def call(self, data: bytes, context: object) -> object:
+    def call(self, data: bytes, context: Context) -> Any:
         return self.apply(self.keywords_of(data), context)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import _socket
 import os
 import signal
-import socket
 import threading
 
 from . import lazy
@@ -15,26 +15,36 @@ from .base import (
 )
 from .handler import Context
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from .base import Frame, Name, Outcome
+    from .channel import Channel
+    from .handler import Handler
+    from .threads import Pool
+
 
 class Runner:
-    def __init__(self, channel, handler, concurrency):
+    def __init__(self, channel: Channel, handler: Handler, concurrency: int) -> None:
         self.channel = channel
         self.handler = handler
         self.concurrency = concurrency
-        self.running = {}  # id -> Context
+        self.running: dict[int, Context] = {}  # by id
         self.lock = threading.Lock()
-        self.pool = None
+        self.pool: Pool | None = None
         self.pid = os.getpid()
         self.stopped_by_agent = False
         self.handling = False  # the main thread is in the handler, and reads no frames
-        self.ahead = []  # frames that were read meanwhile
+        self.ahead: list[Frame | None] = []  # frames that were read meanwhile
 
-    def result(self, ident, status, data=b"", arg=0):
+    def result(self, ident: int, status: int, data: bytes = b"", arg: int = 0) -> None:
         flush()
         self.channel.send(RESULT, ident, arg, status, data)
         reap(not self.running)
 
-    def finish(self, ident, context, value=None, error=None, data=b""):
+    def finish(self, ident: int, context: Context, value: Any = None, error: BaseException | None = None, data: bytes = b"") -> None:
         """Answers: a result on success, the error's text otherwise. data: the input."""
         if os.getpid() != self.pid:
             lazy.children.leave_child(error)
@@ -69,7 +79,7 @@ class Runner:
         else:
             self.answer(ident, context, *stream.end(status, text, arg))
 
-    def answer_after(self, ident: int, context: Context, transfer: object, *args: object) -> None:
+    def answer_after(self, ident: int, context: Context, transfer: Callable[..., Outcome], *args: Any) -> None:
         """transfer(*args) blocks while it sends the output's parts, and returns the status, data and arg of the RESULT."""
         self.answer(ident, context, *transfer(*args))
 
@@ -81,7 +91,7 @@ class Runner:
                 del self.running[ident]
         self.result(ident, status, text, arg)
 
-    def look(self):
+    def look(self) -> None:
         """Reads what has arrived while the main thread is in the handler, for the sake of a CANCEL."""
         if not self.lock.acquire(blocking=False):
             return
@@ -89,7 +99,7 @@ class Runner:
             known = len(self.ahead)
             while self.handling and None not in self.ahead and os.getpid() == self.pid:
                 try:
-                    self.ahead.append(self.channel.receive(socket.MSG_DONTWAIT))
+                    self.ahead.append(self.channel.receive(_socket.MSG_DONTWAIT))
                 except BlockingIOError:
                     break
             for frame in self.ahead:
@@ -100,7 +110,7 @@ class Runner:
         finally:
             self.lock.release()
 
-    def on_sigterm(self, *_):
+    def on_sigterm(self, *_: object) -> None:
         """Takes no more; ends a handler that goes on though its invocation is over."""
         if os.getpid() != self.pid:
             lazy.children.end_by_default(signal.SIGTERM)
@@ -113,7 +123,7 @@ class Runner:
                 leave(128 + signal.SIGTERM)  # Threads cannot be ended one by one.
             raise SystemExit("the invocation is over and the instance is stopping")
 
-    def begin(self, ident, name, left_ms, attempt=0):
+    def begin(self, ident: int, name: Name | None, left_ms: int, attempt: int = 0) -> Context | None:
         """The invocation's Context, or None when it is running already."""
         context = Context(name, left_ms, attempt, self.look if self.concurrency == 1 else None, ident)
         with self.lock:
@@ -123,7 +133,7 @@ class Runner:
             self.running[ident] = context
         return context
 
-    def refuse(self, ident, context):
+    def refuse(self, ident: int, context: Context) -> bool:
         """Answers an invocation that need not begin; False when it must run."""
         if context._canceled:
             status, text = CANCELED, b"canceled before it began"
@@ -136,7 +146,7 @@ class Runner:
         self.result(ident, status, text)
         return True
 
-    def run_sync(self, ident, context, data):
+    def run_sync(self, ident: int, context: Context, data: bytes) -> None:
         """Runs one invocation on the calling thread."""
         if self.refuse(ident, context):
             return
@@ -151,19 +161,19 @@ class Runner:
         else:
             self.finish(ident, context, value)
 
-    def _complete(self, value: object, context: Context) -> object:
+    def _complete(self, value: Any, context: Context) -> Any:
         """Runs a coroutine or a generator that the handler has returned."""
         if is_awaitable(value) or type(value) is ASYNC_GENERATOR:
             return lazy.loop.run(self._await(value, context))
         return lazy.stream.drain(context, value) if type(value) is GENERATOR else value
 
     @staticmethod
-    async def _await(value, context=None):
+    async def _await(value: Any, context: Context) -> Any:
         while is_awaitable(value):
             value = await value
         return await lazy.stream.adrain(context, value) if type(value) in GENERATORS else value
 
-    def on_invoke(self, ident, name, left_ms, data, attempt):
+    def on_invoke(self, ident: int, name: Name | None, left_ms: int, data: bytes, attempt: int) -> None:
         context = self.begin(ident, name, left_ms, attempt)
         if context is None:
             return
@@ -182,7 +192,7 @@ class Runner:
             return
         self.pool.submit(ident, context, data)
 
-    def on_cancel(self, ident):
+    def on_cancel(self, ident: int) -> None:
         if self.channel.frames.drop(INVOKE, ident):
             self.result(ident, CANCELED, b"canceled before it began")
             return
@@ -203,7 +213,7 @@ class Runner:
             if context._stream is not None:
                 context._stream.wake()
 
-    def dispatch(self, frame):
+    def dispatch(self, frame: Frame) -> bool:
         """Handles one frame; False when it says stop."""
         kind, status, ident, arg, data, name = frame
         if kind == INVOKE:
@@ -221,7 +231,7 @@ class Runner:
             log(f"frame of type {kind} ignored")
         return True
 
-    def serve(self):
+    def serve(self) -> None:
         while True:
             frame = self.ahead.pop(0) if self.ahead else self.channel.receive()
             if frame is None or not self.dispatch(frame):

@@ -11,16 +11,22 @@ import types
 
 from . import base, lazy
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .handler import Handler
+
 LAYERS_MAX = 100
 HELPER_DEPTH_MAX = 2  # how far a wrapper's calls are followed in search of an event loop
 LOOP_LIBRARIES = {"asyncio", "anyio", "trio", "uvloop"}
 EXPECTED = "a handler takes (), (payload) or (payload, context)"
 NAMED = "the manifest has arguments: named"
+Shape = tuple[str | None, str | None]  # payload_as, context_as
 
 
-def find(module: types.ModuleType, name: str) -> object:
+def find(module: types.ModuleType, name: str) -> Any:
     """Follows a dotted name; None if it names nothing. CLASS.METHOD is the method of a new instance."""
-    found = module
+    found: Any = module
     for word in name.split("."):
         owner, found = found, getattr(found, word, None)
     if isinstance(owner, type) and hasattr(type(found), "__get__"):
@@ -34,7 +40,7 @@ def find(module: types.ModuleType, name: str) -> object:
 class Layer:
     """The parameters of one Python function that are still open after `bound` arguments and the `given` keywords."""
 
-    def __init__(self, function: types.FunctionType, bound: int, given: frozenset) -> None:
+    def __init__(self, function: types.FunctionType, bound: int, given: frozenset[str]) -> None:
         code = function.__code__
         names = code.co_varnames[: code.co_argcount]
         keywords = code.co_varnames[code.co_argcount : code.co_argcount + code.co_kwonlyargcount]
@@ -52,7 +58,7 @@ class Layer:
     def passing(self, name: str) -> str:
         return base.BY_POSITION if name in self.positional else name
 
-    def own_shape(self) -> tuple:
+    def own_shape(self) -> Shape:
         """(payload_as, context_as) by its own parameters."""
         payload = self.passing(self.open[0]) if self.open else base.BY_POSITION if self.more_positional else None
         if "context" in self.by_name and self.open[:1] != ["context"]:
@@ -61,7 +67,7 @@ class Layer:
             return payload, self.passing(self.open[1])
         return payload, None
 
-    def shape_around(self, inner_payload: str | None, inner_context: str | None) -> tuple:
+    def shape_around(self, inner_payload: str | None, inner_context: str | None) -> Shape:
         """The same for a wrapper, given the shape of the function that it wraps."""
         payload, context = self.own_shape()
         if not self.open and (self.more_keywords if inner_payload else self.more_positional or inner_payload is None):
@@ -76,7 +82,7 @@ class Layer:
             fits = self.more_positional and payload == base.BY_POSITION
         return payload, base.BY_POSITION if fits else None
 
-    def missing(self, shape: tuple) -> list:
+    def missing(self, shape: Shape) -> list[Any]:
         """The required parameters that a call of that shape leaves without a value."""
         filled = {*self.positional[: shape.count(base.BY_POSITION)], *shape}
         return [name for name in self.required if name not in filled]
@@ -86,9 +92,10 @@ def is_context_name(name: str) -> bool:
     return name == "c" or name.startswith("_") or "context" in name.lower() or "ctx" in name.lower()
 
 
-def layers_of(target: object) -> list:
+def layers_of(target: Any) -> list[Layer]:
     """The Python functions of a callable, outermost first."""
-    layers, bound, given = [], 0, frozenset()
+    given: frozenset[str] = frozenset()
+    layers, bound = [], 0
     for _ in range(LAYERS_MAX):
         if isinstance(target, types.MethodType):
             target, bound = target.__func__, bound + 1
@@ -109,9 +116,10 @@ def layers_of(target: object) -> list:
     return layers
 
 
-def runs_a_loop(function: types.FunctionType, wrapped: set, depth: int = 0) -> bool:
+def runs_a_loop(function: types.FunctionType, wrapped: set[Any], depth: int = 0) -> bool:
     """Whether a synchronous wrapper, or a helper of it, waits for a coroutine itself. It must not run on an event loop then."""
-    names, codes = set(), [function.__code__]
+    names: set[str] = set()
+    codes = [function.__code__]
     for code in codes:
         names.update(code.co_names)
         codes += [const for const in code.co_consts if isinstance(const, types.CodeType)]
@@ -135,7 +143,7 @@ def runs_a_loop(function: types.FunctionType, wrapped: set, depth: int = 0) -> b
     return False
 
 
-def is_async(layers: list) -> bool:
+def is_async(layers: list[Layer]) -> bool:
     """Whether invocations share one event loop. A plain function may block, so it gets threads under an async wrapper too."""
     if not layers or not layers[-1].is_async:
         return False
@@ -144,7 +152,7 @@ def is_async(layers: list) -> bool:
     return not any(runs_a_loop(outer.function, wrapped) for outer in layers[:first])
 
 
-def payload_annotation(layers: list, shape: tuple) -> object:
+def payload_annotation(layers: list[Layer], shape: Shape) -> Any:
     """functools.wraps replaces a wrapper's annotations, so the innermost function's count if its arguments suit the wrapper."""
     named = [layer for layer in layers if layer.open]
     if not named:
@@ -155,7 +163,7 @@ def payload_annotation(layers: list, shape: tuple) -> object:
     return getattr(layer.function, "__annotations__", {}).get(layer.open[0])
 
 
-def check(name: str, layers: list, shape: tuple) -> str:
+def check(name: str, layers: list[Layer], shape: Shape) -> str:
     """Raises TypeError if no call can succeed. Returns a warning if the signature is probably a mistake, else ""."""
     layer = next((layer for layer in layers if layer.open or not layer.more_positional), layers[-1])
     if layer.open[:3] == ["scope", "receive", "send"]:
@@ -173,7 +181,7 @@ def check(name: str, layers: list, shape: tuple) -> str:
     return f"unless a decorator supplies the arguments, {problem}"
 
 
-def read(handler: object, name: str) -> None:
+def read(handler: Handler, name: str) -> None:
     """Sets the fields of a Handler that say how to call its function."""
     layers = layers_of(handler.function)
     if layers[1:] and layers[-1].positional[:1] == ["self"]:  # A decorator holds the instance.

@@ -9,6 +9,11 @@ import time
 
 from . import base, lazy, snapshot_reseed as generators
 
+if base.TYPE_CHECKING:
+    from .async_runner import AsyncRunner
+    from .channel import Channel
+    from .runner import Runner
+
 GVISOR_RELEASE = "4.4.0"  # No node has that kernel.
 REHEARSALS = 10  # CPython adapts a function after eight calls.
 
@@ -19,7 +24,7 @@ def expect() -> None:
     generators.watch()
 
 
-def on_restored(runner, ident, unix_us, data, asks_features):
+def on_restored(runner: Runner, ident: int, unix_us: int, data: bytes, asks_features: int) -> None:
     """data: entropy, and behind it the id of the instance that this process is now, its GPUs, and its node."""
     begun = time.perf_counter_ns()
     status, text = base.OK, b""
@@ -48,7 +53,7 @@ def on_restored(runner, ident, unix_us, data, asks_features):
     runner.channel.send(base.RESTORED, ident, runner.concurrency, status, text if status != base.OK else took)
 
 
-def rehearse(runner, ident=0):
+def rehearse(runner: Runner, ident: int = 0) -> None:
     """Does once, for nobody, what RESTORED and an invocation will do."""
     generators.reseed(os.urandom(base.ENTROPY_BYTES))
     os.environ["SKEP_INSTANCE"] = os.environ.get("SKEP_INSTANCE", "")
@@ -61,13 +66,13 @@ def rehearse(runner, ident=0):
     base.flush()
 
 
-def on_warm(runner, ident):
+def on_warm(runner: Runner, ident: int) -> None:
     """Each page that taking up will write to is copied now."""
     rehearse(runner, ident)
     runner.channel.send(base.WARM, ident)
 
 
-def park(runner):
+def park(runner: Runner) -> None:
     """Says that a snapshot can be made, or, with FAILED and a text, that none should be."""
     status, text = base.OK, b""
     try:
@@ -90,7 +95,7 @@ def park(runner):
     runner.channel.send(base.PARK, 0, 0, status, text)
 
 
-def wait_until_restored(runner: object) -> None:
+def wait_until_restored(runner: AsyncRunner) -> None:
     """Serves a parked runner without its event loop, so that nothing of the function runs before the snapshot or before after_restore.
     A frame that is not about the restore is left for the loop."""
     runner.is_parked = False
@@ -102,7 +107,7 @@ def wait_until_restored(runner: object) -> None:
         runner.ahead.append(frame)
 
 
-def wait_under_gvisor(channel: object) -> None:
+def wait_under_gvisor(channel: Channel) -> None:
     """Waits for the first frame, before an event loop watches the channel: in a sandbox that Debian 12's runsc has restored, an epoll
     set gets no more events from the channel. Under gVisor, a parked runner goes on only as a restored runner, so the frame comes."""
     if os.uname().release == GVISOR_RELEASE:
@@ -111,7 +116,7 @@ def wait_under_gvisor(channel: object) -> None:
         select.select([channel.sock], [], [])
 
 
-def rename(instance, gpus, node):
+def rename(instance: str, gpus: str, node: str) -> None:
     """Has the environment speak of the instance that this clone is."""
     os.environ["SKEP_INSTANCE"] = instance
     if node:
@@ -133,17 +138,17 @@ class Family:
     SIGNAL = signal.SIGURG
 
     @classmethod
-    def expect(cls):
+    def expect(cls) -> None:
         os.register_at_fork(after_in_child=cls.listen)
 
     @classmethod
-    def listen(cls):
+    def listen(cls) -> None:
         if signal.getsignal(cls.SIGNAL) is signal.SIG_DFL:
             signal.signal(cls.SIGNAL, lambda *_: generators.reseed_child())
             signal.siginterrupt(cls.SIGNAL, False)  # Native code may not know how to begin again.
 
     @classmethod
-    def tell(cls):
+    def tell(cls) -> None:
         """Before they get any work of this process's: signals come first."""
         if os.getpid() == 1 or (os.getppid() == 1 and "SKEP_PROXIED" in os.environ):
             try:

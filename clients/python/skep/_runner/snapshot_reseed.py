@@ -20,15 +20,18 @@ from collections.abc import Callable, Iterator
 
 from . import base, lazy
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
 TORCH_CHOSEN_SEED_MAX = 1 << 32  # PyTorch's own seeds have 64 random bits.
 NUMPY_GENERATORS_MAX = 4096  # the newest ones; a handler may make a generator for each invocation
 SQLITE_MODULES = ("_sqlite3", "pysqlite3._sqlite3", "apsw")
 
-fork_hooks = []  # (before, after_in_child) of code outside the standard library
-unseeded = weakref.WeakValueDictionary()  # id -> a random.Random that the system has seeded
-numpy_entropy = deque(maxlen=NUMPY_GENERATORS_MAX)  # what numpy has drawn from the system for generators without a seed
-torch_seeds = []  # the last argument of torch.manual_seed
-steps = []  # of reseed, for this process's libraries
+fork_hooks: list[tuple[Any, Any]] = []  # (before, after_in_child) of code outside the standard library
+unseeded: weakref.WeakValueDictionary[int, random.Random] = weakref.WeakValueDictionary()  # id -> a random.Random that the system has seeded
+numpy_entropy: deque[int] = deque(maxlen=NUMPY_GENERATORS_MAX)  # what numpy has drawn from the system for generators without a seed
+torch_seeds: list[int] = []  # the last argument of torch.manual_seed
+steps: list[Callable[[], object]] = []  # of reseed, for this process's libraries
 
 
 def number(size: int) -> int:
@@ -47,21 +50,21 @@ def watch_fork_hooks() -> None:
     register = os.register_at_fork
 
     @functools.wraps(register)
-    def register_at_fork(**hooks: Callable) -> None:
+    def register_at_fork(**hooks: Callable[..., Any]) -> None:
         register(**hooks)
         caller = sys._getframe(1).f_globals.get("__name__", "").partition(".")[0]
         parent_only = "after_in_parent" in hooks and "after_in_child" not in hooks
         if caller not in sys.stdlib_module_names and not caller.startswith("skep_runner") and not parent_only:
             fork_hooks.append((hooks.get("before"), hooks.get("after_in_child")))
 
-    os.register_at_fork = register_at_fork
+    os.register_at_fork = register_at_fork  # type: ignore[assignment]
 
 
 def watch_random() -> None:
     plain_seed, plain_setstate = random.Random.seed, random.Random.setstate
 
     @functools.wraps(plain_seed)
-    def seed(self: random.Random, a: object = None, version: int = 2) -> None:
+    def seed(self: random.Random, a: Any = None, version: int = 2) -> None:
         plain_seed(self, a, version)
         if a is None:
             unseeded[id(self)] = self
@@ -69,18 +72,18 @@ def watch_random() -> None:
             unseeded.pop(id(self), None)
 
     @functools.wraps(plain_setstate)
-    def setstate(self: random.Random, state: tuple) -> None:
+    def setstate(self: random.Random, state: tuple[Any, ...]) -> None:
         plain_setstate(self, state)
         unseeded.pop(id(self), None)
 
-    random.Random.seed, random.Random.setstate = seed, setstate
+    random.Random.seed, random.Random.setstate = seed, setstate  # type: ignore[assignment]
 
 
 def watch_numpy(module: types.ModuleType) -> None:
-    draw = getattr(getattr(module, "bit_generator", None), "randbits", None)
+    draw: Any = getattr(getattr(module, "bit_generator", None), "randbits", None)
 
     def randbits(bits: int) -> int:
-        entropy = draw(bits)
+        entropy: int = draw(bits)
         # A copied or unpickled generator gets its state afterwards.
         if sys._getframe(1).f_globals.get("__name__") not in ("numpy.random._pickle", __name__):
             numpy_entropy.append(entropy)
@@ -91,20 +94,20 @@ def watch_numpy(module: types.ModuleType) -> None:
 
 
 def watch_torch(torch: types.ModuleType) -> None:
-    plain = getattr(torch, "manual_seed", None)
+    plain: Any = getattr(torch, "manual_seed", None)
 
     @functools.wraps(plain)
-    def manual_seed(seed: int) -> object:
+    def manual_seed(seed: int) -> Any:
         generator = plain(seed)
         torch_seeds[:] = [int(seed) % (1 << 64)]
         return generator
 
     for module in (torch, sys.modules.get("torch.random")):
         if plain is not None and module is not None:
-            module.manual_seed = manual_seed
+            setattr(module, "manual_seed", manual_seed)
 
 
-def instances(kind: type | tuple) -> list:
+def instances(kind: type | tuple[Any, ...]) -> list[Any]:
     """All objects of that class, also those that the garbage collector does not track."""
     found, seen, holders = {}, set(), gc.get_objects()
     for holder in holders:
@@ -117,7 +120,7 @@ def instances(kind: type | tuple) -> list:
     return list(found.values())
 
 
-def numpy_steps() -> Iterator[Callable]:
+def numpy_steps() -> Iterator[Callable[..., Any]]:
     """Generators that were made without a seed. The global one is older than the watch: reseed handles it."""
     if not numpy_entropy:
         return
@@ -130,8 +133,8 @@ def numpy_steps() -> Iterator[Callable]:
             yield generator.__init__
 
 
-def torch_steps() -> Iterator[Callable]:
-    torch = sys.modules.get("torch")
+def torch_steps() -> Iterator[Callable[..., Any]]:
+    torch: Any = sys.modules.get("torch")
     if not hasattr(torch, "default_generator"):
         return
     if hasattr(torch, "initial_seed"):
@@ -146,7 +149,7 @@ def reseed_torch() -> None:
     sys.modules["torch"].default_generator.manual_seed(number(8))
 
 
-def native_steps() -> Iterator[Callable]:
+def native_steps() -> Iterator[Callable[..., Any]]:
     """SQLite's generator, and the C library's where ctypes is loaded anyway: each library slows a restore."""
     modules = [sys.modules[name] for name in SQLITE_MODULES if name in sys.modules]
     if not modules and "ctypes" not in sys.modules:
@@ -166,8 +169,8 @@ def native_steps() -> Iterator[Callable]:
             base.log(f"{module.__name__} is not reseeded after a restore: it does not export sqlite3_randomness")
 
 
-def id_steps() -> Iterator[Callable]:
-    object_id = getattr(sys.modules.get("bson.objectid"), "ObjectId", None)
+def id_steps() -> Iterator[Callable[..., Any]]:
+    object_id: Any = getattr(sys.modules.get("bson.objectid"), "ObjectId", None)
 
     def reseed_bson() -> None:
         object_id._pid = None  # bson draws its five random bytes again when the pid differs.
@@ -175,7 +178,7 @@ def id_steps() -> Iterator[Callable]:
 
     if object_id is not None:
         yield reseed_bson
-    uuid = sys.modules.get("uuid")
+    uuid: Any = sys.modules.get("uuid")
 
     def reseed_uuid1() -> None:
         uuid._generate_time_safe = None  # libuuid keeps its random node and clock sequence.
@@ -185,13 +188,13 @@ def id_steps() -> Iterator[Callable]:
         yield reseed_uuid1
 
 
-def duckdb_steps() -> Iterator[Callable]:
+def duckdb_steps() -> Iterator[Callable[..., Any]]:
     """Each connection has a generator."""
-    duckdb = sys.modules.get("duckdb")
+    duckdb: Any = sys.modules.get("duckdb")
     if not hasattr(duckdb, "DuckDBPyConnection"):
         return
 
-    def reseed_connection(reference: weakref.ref) -> None:
+    def reseed_connection(reference: weakref.ref[Any]) -> None:
         if (connection := reference()) is not None:
             try:
                 connection.execute(f"select setseed({random.uniform(-1, 1)!r})").fetchall()
@@ -205,9 +208,9 @@ def duckdb_steps() -> Iterator[Callable]:
         yield functools.partial(reseed_connection, weakref.ref(connection))
 
 
-def authkey_steps() -> Iterator[Callable]:
+def authkey_steps() -> Iterator[Callable[..., Any]]:
     """Running children of multiprocessing know the old key, and need it."""
-    process = sys.modules.get("multiprocessing.process")
+    process: Any = sys.modules.get("multiprocessing.process")
     if process is not None and not process._children:
         yield lambda: setattr(process.current_process(), "authkey", os.urandom(32))
 
@@ -228,7 +231,7 @@ def reseed(entropy: bytes) -> None:
     if numpy_random is not None:
         # As seed() would, with a third of the pages touched: a Mersenne twister's whole state, at its end.
         numpy_random.set_state(("MT19937", struct.unpack("<624I", os.urandom(2496)), 624))
-    tempfile = sys.modules.get("tempfile")
+    tempfile: Any = sys.modules.get("tempfile")
     if tempfile is not None:
         tempfile._name_sequence = None  # The generator of names is made anew when it is needed.
     for step in steps:

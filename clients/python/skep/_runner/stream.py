@@ -9,6 +9,14 @@ from collections.abc import AsyncGenerator, Callable, Generator
 
 from . import base, lazy
 
+if base.TYPE_CHECKING:
+    from collections.abc import Coroutine
+    from typing import Any
+
+    from .base import Frame, T
+    from .handler import Context
+    from . import asks
+
 DATA_MAX = 32 << 10
 OVERHEAD_BYTES = 128
 WINDOW_BYTES = 64 << 10
@@ -22,14 +30,14 @@ class Closed(BrokenPipeError):
     """The invocation takes no more output. It fails, even if the handler catches this error."""
 
 
-def of(context: object) -> "Stream":
+def of(context: Context) -> Stream:
     with creating:
         if context._stream is None:
             context._stream = Stream(context)
     return context._stream
 
 
-def on_frame(frame: tuple) -> None:
+def on_frame(frame: Frame) -> None:
     """Takes an ITEM or a CREDIT, on the thread that reads the channel."""
     kind, status, ident, arg, data, _ = frame
     stream = getattr(base.state.serving().running.get(ident), "_stream", None)
@@ -45,33 +53,33 @@ def on_frame(frame: tuple) -> None:
     stream.wake()
 
 
-def complete(coroutine: object) -> object:
+def complete(coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine whose waits all block."""
     try:
         coroutine.send(None)
     except StopIteration as stop:
-        return stop.value
+        return stop.value  # type: ignore[no-any-return]
     raise RuntimeError("a blocking wait was suspended")
 
 
 class Stream:
     """Any thread or task may use it. Each send is whole: the items of two sends do not interleave."""
 
-    def __init__(self, context: object) -> None:
+    def __init__(self, context: Context) -> None:
         self.context = context
         self.runner = base.state.serving()
-        self.joined = None if context._flags & base.FLAG_ITEMS else bytearray()
-        self.large = None  # takes the joined items of a spawn once they exceed a frame
-        self.kinds = set()  # of the joined items
+        self.joined: Any = None if context._flags & base.FLAG_ITEMS else bytearray()
+        self.large: lazy.large.Output | None = None  # takes the joined items of a spawn once they exceed a frame
+        self.kinds: set[int] = set()  # of the joined items
         self.offset, self.until = 0, WINDOW_BYTES
-        self.senders = collections.deque()  # the first has its turn
-        self.input = collections.deque()  # (data, the offset behind it)
+        self.senders: collections.deque[object] = collections.deque()  # the first has its turn
+        self.input: collections.deque[tuple[bytes, int]] = collections.deque()  # (data, the offset behind it)
         self.input_ended = False
         self.credited = 0  # the offset of the input for which credit was last given
         self.sent_at = self.received_at = 0.0  # of the last item, on time.monotonic()'s clock
-        self.failure = None  # (status, text) once output was lost
+        self.failure: tuple[int, bytes] | None = None  # (status, text) once output was lost
         self.ended = False  # the RESULT is made
-        self.waiters = set()
+        self.waiters: set[asks.Blocking | asks.Looping] = set()
 
     def send(self, data: bytes, kind: int) -> None:
         """Sends one item of any size, and blocks while the caller is behind. Raises Closed."""
@@ -233,7 +241,7 @@ class Stream:
                 return data
 
 
-def item_of(stream: Stream, value: object) -> tuple[bytes, int]:
+def item_of(stream: Stream, value: Any) -> tuple[bytes, int]:
     """The data and kind of what a handler has yielded."""
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value), base.KIND_BYTES
@@ -245,7 +253,7 @@ def item_of(stream: Stream, value: object) -> tuple[bytes, int]:
     return data + b"\n", base.KIND_JSON
 
 
-def drain(context: object, generator: Generator) -> object:
+def drain(context: Context, generator: Generator[Any, Any, Any]) -> base.Output:
     """Sends what the generator yields, and closes it however that ends, so that its `finally` runs."""
     stream = of(context)
     try:
@@ -259,13 +267,13 @@ def drain(context: object, generator: Generator) -> object:
     return base.Output(b"", base.KIND_NONE)
 
 
-async def adrain(context: object, generator: Generator | AsyncGenerator) -> object:
+async def adrain(context: Context, generator: Generator[Any, Any, Any] | AsyncGenerator[Any, Any]) -> base.Output:
     """The same on an event loop."""
     import asyncio
 
     stream = of(context)
 
-    async def send(value: object) -> None:
+    async def send(value: Any) -> None:
         await stream.asend(*item_of(stream, value))
         await asyncio.sleep(0)  # A generator that never awaits would keep the loop from other invocations, and from a CANCEL.
 

@@ -9,13 +9,20 @@ from concurrent.futures import ThreadPoolExecutor
 from . import base
 from .current import invocation as current
 
+if base.TYPE_CHECKING:
+    from typing import Any
 
-def executor_for(handler: object, count: int, name: str) -> ThreadPoolExecutor:
+    from .handler import Context, Handler
+    from .runner import Runner
+
+
+def executor_for(handler: Handler, count: int, name: str) -> ThreadPoolExecutor:
     """Its threads begin with the calling thread's decimal context, gradient mode of PyTorch, and context variables that hold plain values.
     An object, such as a connection, may belong to its thread."""
     if not handler.inherits_settings:
         return ThreadPoolExecutor(count, name)
-    decimal, torch = sys.modules.get("decimal"), sys.modules.get("torch")
+    decimal: Any = sys.modules.get("decimal")
+    torch: Any = sys.modules.get("torch")
     arithmetic = decimal.getcontext() if hasattr(decimal, "getcontext") else None
     without_gradients = hasattr(torch, "is_grad_enabled") and not torch.is_grad_enabled()
     variables = contextvars.copy_context()
@@ -33,17 +40,17 @@ def executor_for(handler: object, count: int, name: str) -> ThreadPoolExecutor:
 
 
 class Pool:
-    def __init__(self, runner: object) -> None:
+    def __init__(self, runner: Runner) -> None:
         self.runner = runner
         self.executor = executor_for(runner.handler, runner.concurrency, "invocation")
         self.has_thread = False
         self.warned = False
 
-    def run(self, ident: int, context: object, data: bytes) -> None:
+    def run(self, ident: int, context: Context, data: bytes) -> None:
         current.set((ident, context))
         self.runner.run_sync(ident, context, data)
 
-    def submit(self, ident: int, context: object, data: bytes) -> None:
+    def submit(self, ident: int, context: Context, data: bytes) -> None:
         """Where a limit allows no further thread, the invocation waits for a busy thread. Without any thread it fails."""
         try:
             self.executor.submit(self.run, ident, context, data)

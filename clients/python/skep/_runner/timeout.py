@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import asyncio
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
 
 class Timeout:
     def __init__(self, seconds: float | None) -> None:
-        self.seconds, self.timer, self.fired = seconds, None, False
+        self.seconds, self.fired = seconds, False
+        self.timer: asyncio.TimerHandle | None = None
 
     def expired(self) -> bool:
         return self.fired
@@ -17,11 +22,11 @@ class Timeout:
         if self.timer is not None:
             self.timer.cancel()
 
-    def fire(self, task: asyncio.Task) -> None:
+    def fire(self, task: asyncio.Task[Any]) -> None:
         self.fired = True
         task.cancel()
 
-    async def __aenter__(self) -> "Timeout":
+    async def __aenter__(self) -> Timeout:
         if self.seconds is not None:
             self.timer = asyncio.get_running_loop().call_later(self.seconds, self.fire, asyncio.current_task())
         return self

@@ -6,12 +6,17 @@ import sys
 
 from . import base, errors
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .handler import Context
+
 STATE_CHARS_MAX = 4096  # The agent validates the context, and shortens it further.
 
 
 def of_current_span() -> dict[str, str]:
     """Empty unless the function has loaded OpenTelemetry and has a span."""
-    library = sys.modules.get("opentelemetry.trace")
+    library: Any = sys.modules.get("opentelemetry.trace")
     span = library.get_current_span().get_span_context() if hasattr(library, "get_current_span") else None
     if span is None or not span.is_valid:
         return {}
@@ -19,11 +24,11 @@ def of_current_span() -> dict[str, str]:
             "tracestate": span.trace_state.to_header() if span.trace_state else ""}
 
 
-def header_of(carrier: object, name: str) -> str:
+def header_of(carrier: Any, name: str) -> str:
     return ",".join(str(value) for key, value in carrier.items() if value and str(key).lower() == name).strip()
 
 
-def encode(given: object, context: object) -> bytes:
+def encode(given: object, context: Context | None) -> bytes:
     """given: the option `trace`; context: of the invocation that asks, or None."""
     carrier = of_current_span() or getattr(context, "trace", {}) if given is None else {"traceparent": given} if isinstance(given, str) else given
     if not hasattr(carrier, "items"):  # The headers of Flask are not a Mapping.

@@ -16,6 +16,13 @@ from .async_runner import AsyncRunner
 from .current import invocation as current
 from .web import Application
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .channel import Channel
+    from .handler import Context
+    from .web_upload import Upload
+
 DISCONNECT_GRACE_S = 2.0
 VERSION = {"version": "3.0", "spec_version": "2.3"}
 
@@ -23,9 +30,12 @@ VERSION = {"version": "3.0", "spec_version": "2.3"}
 class Lifespan:
     """An application that raises or returns before it answers the startup has no lifespan."""
 
-    def __init__(self, application: Callable) -> None:
-        self.state, self.events, self.answers = {}, asyncio.Queue(), asyncio.Queue()
-        self.application, self.task = application, None
+    def __init__(self, application: Callable[..., Any]) -> None:
+        self.application = application
+        self.state: dict[str, Any] = {}
+        self.events: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
+        self.answers: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
+        self.task: asyncio.Task[None] | None = None
 
     async def run(self) -> None:
         try:
@@ -62,7 +72,7 @@ def wants_relative_path() -> bool:
     return major == "0" and minor.isdecimal() and int(minor) < 33
 
 
-def scope_of(request: object, context: object, state: dict) -> dict:
+def scope_of(request: http.Request, context: Context, state: dict[str, Any]) -> dict[str, Any]:
     scheme, host, port, client = http.origin_of(request)
     root = http.root_of(request)
     return {
@@ -86,11 +96,11 @@ def scope_of(request: object, context: object, state: dict) -> dict:
 class Connection:
     """What HTTP and WebSocket connections share. Subclasses have receive, send, and end for when the application has returned."""
 
-    def __init__(self, runner: object, request: object, context: object) -> None:
+    def __init__(self, runner: AsgiRunner, request: http.Request, context: Context) -> None:
         self.runner, self.context, self.reply = runner, context, http.Reply(request, context)
         self.over = asyncio.Event()  # the invocation has its result
 
-    def finish(self, value: object = None, error: BaseException | None = None) -> None:
+    def finish(self, value: Any = None, error: BaseException | None = None) -> None:
         if not self.over.is_set():
             self.over.set()
             self.runner.finish(self.context._ident, self.context, value, error)
@@ -108,7 +118,7 @@ class Connection:
 class HttpConnection(Connection):
     received = False
 
-    async def receive(self) -> dict:
+    async def receive(self) -> dict[str, Any]:
         if not self.received and not self.over.is_set():
             if (upload := self.context._http.upload) is not None:
                 return await self.receive_part(upload)
@@ -117,7 +127,7 @@ class HttpConnection(Connection):
         await self.over.wait()
         return {"type": "http.disconnect"}
 
-    async def receive_part(self, upload: object) -> dict:
+    async def receive_part(self, upload: Upload) -> dict[str, Any]:
         try:
             data = await upload.aread()
         except lazy.stream.Closed:
@@ -125,7 +135,7 @@ class HttpConnection(Connection):
         self.received = not data
         return {"type": "http.request", "body": data, "more_body": bool(data)}
 
-    async def send(self, message: dict) -> None:
+    async def send(self, message: dict[str, Any]) -> None:
         kind, reply = message["type"], self.reply
         if self.over.is_set():
             await asyncio.sleep(0)  # A loop that only sends must not keep its cancel out.
@@ -161,11 +171,13 @@ class HttpConnection(Connection):
 
 
 class AsgiRunner(AsyncRunner):
-    def __init__(self, channel: object, handler: object, concurrency: int) -> None:
-        super().__init__(channel, handler, concurrency)
-        self.connections = {}
+    handler: AsgiHandler
 
-    def connect(self, context: object, data: bytes) -> tuple[Connection, dict]:
+    def __init__(self, channel: Channel, handler: AsgiHandler, concurrency: int) -> None:
+        super().__init__(channel, handler, concurrency)
+        self.connections: dict[int, Connection] = {}
+
+    def connect(self, context: Context, data: bytes) -> tuple[HttpConnection | lazy.web_socket.WebSocket, dict[str, Any]]:
         request = context._http = http.Request(data, context)
         scope = scope_of(request, context, self.handler.lifespan.state)
         if not any(name == b"upgrade" and value.lower() == b"websocket" for name, value in request.raw_headers):
@@ -173,7 +185,7 @@ class AsgiRunner(AsyncRunner):
         connection = lazy.web_socket.WebSocket(self, request, context)
         return connection, connection.scope_from(scope)
 
-    async def run_async(self, ident: int, context: object, data: bytes) -> None:
+    async def run_async(self, ident: int, context: Context, data: bytes) -> None:
         if self.handler.is_plain(context):
             return await super().run_async(ident, context, data)
         current.set((ident, context))
@@ -231,7 +243,7 @@ class AsgiHandler(Application):
 
     runner_kind = AsgiRunner
 
-    def __init__(self, function: Callable, folder: str, module: object, name: str) -> None:
+    def __init__(self, function: Callable[..., Any], folder: str, module: object, name: str) -> None:
         super().__init__(function, folder, module, name)
         self.is_async, self.loop = True, lazy.loop.adopt()
         self.lifespan = Lifespan(function)

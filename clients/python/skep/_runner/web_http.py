@@ -9,6 +9,12 @@ from urllib.parse import parse_qsl, unquote
 
 from . import base, lazy
 
+if base.TYPE_CHECKING:
+    from collections.abc import Iterable
+    from typing import Any
+
+    from .handler import Context
+
 RESULT_BYTES_MAX = 32 << 10  # More leaves as items, under flow control.
 BODY_QUOTED_BYTES_MAX = 512
 CONNECTION_SECONDS_MAX = 24 * 3600
@@ -35,8 +41,8 @@ class Request:
 
     __slots__ = ("method", "body", "raw_path", "raw_query", "raw_headers", "_headers", "upload")
 
-    def __init__(self, data: bytes, context: object) -> None:
-        self._headers = None
+    def __init__(self, data: bytes, context: Context) -> None:
+        self._headers: dict[str, str] | None = None
         self.upload = lazy.web_upload.Upload(context) if context._flags & base.FLAGS_UPLOAD == base.FLAGS_UPLOAD else None
         if not context._flags & base.FLAG_HTTP:
             self.method, self.body, self.raw_path, self.raw_query = "POST" if data else "GET", data, b"/", b""
@@ -65,10 +71,11 @@ class Request:
     def headers(self) -> dict[str, str]:
         """Names are in lower case, and the values of a repeated header are joined."""
         if self._headers is None:
-            self._headers = joined = {}
+            joined: dict[str, str] = {}
             for raw_name, raw_value in self.raw_headers:
                 name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1")
                 joined[name] = f"{joined[name]}{'; ' if name == 'cookie' else ', '}{value}" if name in joined else value
+            self._headers = joined
         return self._headers
 
 
@@ -94,7 +101,7 @@ def head_of(lines: list[bytes]) -> bytes:
     return head + b"\r\n\r\n"
 
 
-def timeout_lift(context: object) -> None:
+def timeout_lift(context: Context) -> None:
     """The function's timeout does not apply to a WebSocket, or to an event stream from a GET."""
     context.deadline = time.monotonic() + CONNECTION_SECONDS_MAX
     if hasattr(context, "_limit"):
@@ -112,15 +119,17 @@ class Reply:
 
     __slots__ = ("is_http", "has_body", "kind", "status", "length", "lines", "begun", "quoted", "get_context")
 
-    def __init__(self, request: Request, context: object) -> None:
+    def __init__(self, request: Request, context: Context) -> None:
         self.is_http, self.has_body = bool(context._flags & base.FLAG_HTTP), request.method != "HEAD"
         self.kind = base.KIND_HTTP if self.is_http else base.KIND_BYTES
-        self.status = self.length = self.lines = None
+        self.status: Any = None  # a number from `start` on
+        self.length: int | None = None
+        self.lines: list[bytes] = []
         self.begun = False  # `more` has been called, so the head is final
         self.quoted = b""
         self.get_context = context if request.method == "GET" else None
 
-    def start(self, status: int, headers: object) -> None:
+    def start(self, status: int, headers: Iterable[tuple[bytes, bytes]]) -> None:
         """headers: pairs of bytes."""
         if not isinstance(status, int) or not 200 <= status <= 599:
             raise ValueError(f"the status {status!r} is not a number from 200 to 599")
@@ -166,15 +175,15 @@ class Reply:
             )
         return data
 
-    def send(self, context: object, data: bytes) -> None:
+    def send(self, context: Context, data: bytes) -> None:
         if data := self.more(data):
             lazy.stream.of(context).send(data, self.kind)
 
-    async def asend(self, context: object, data: bytes) -> None:
+    async def asend(self, context: Context, data: bytes) -> None:
         if data := self.more(data):
             await lazy.stream.of(context).asend(data, self.kind)
 
-    def end(self, context: object, data: bytes) -> object:
+    def end(self, context: Context, data: bytes) -> base.Output:
         """Returns the invocation's result."""
         data = self.last(data)
         if len(data) <= RESULT_BYTES_MAX:
@@ -182,14 +191,14 @@ class Reply:
         lazy.stream.of(context).send(data, self.kind)
         return base.Output(b"", self.kind)
 
-    async def aend(self, context: object, data: bytes) -> object:
+    async def aend(self, context: Context, data: bytes) -> base.Output:
         data = self.last(data)
         if len(data) <= RESULT_BYTES_MAX:
             return base.Output(data, self.kind)
         await lazy.stream.of(context).asend(data, self.kind)
         return base.Output(b"", self.kind)
 
-    def server_error(self, error: BaseException) -> object:
+    def server_error(self, error: BaseException) -> base.Output:
         """The result for an application's exception, which a client is not to read. Raises it where a 500 is no longer possible."""
         if self.begun or not self.is_http:
             raise error

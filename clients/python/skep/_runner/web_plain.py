@@ -2,29 +2,34 @@
 
 from __future__ import annotations
 
-import io
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from . import base, lazy, web_http as http
-from .files import Response, pieces_of
+from .files import Response, pieces_of, reader_of
+
+if base.TYPE_CHECKING:
+    from collections.abc import AsyncIterator
+    from typing import Any
+
+    from .handler import Context, Handler
 
 TYPES = {base.KIND_BYTES: b"application/octet-stream", base.KIND_TEXT: http.TEXT_PLAIN, base.KIND_JSON: b"application/json"}
 STREAM_TYPES = {**TYPES, base.KIND_JSON: b"application/x-ndjson"}
 LINE_END = re.compile(rb"\r\n|\r|\n")
 
 
-def is_response(value: object) -> bool:
+def is_response(value: Any) -> bool:
     return hasattr(type(value), "is_skep_response")
 
 
-def read_and_close(file: object) -> Iterator:
+def read_and_close(file: Any) -> Iterator[Any]:
     with file:
         yield from pieces_of(file, http.RESULT_BYTES_MAX)
 
 
 class Exchange:
-    def __init__(self, context: object, value: object) -> None:
+    def __init__(self, context: Context, value: Any) -> None:
         self.context, self.reply = context, http.Reply(context._http, context)
         self.explicit = is_response(value)
         response = value if self.explicit else Response(value)
@@ -41,7 +46,7 @@ class Exchange:
     def whole(self) -> bytes:
         """Starts the reply for a body that is no generator. A bare str or None is JSON, as in a call."""
         if self.explicit and self.body is None:
-            data, kind = b"", None
+            data, kind = b"", base.KIND_NONE
         elif self.explicit and isinstance(self.body, str):
             data, kind = self.body.encode("utf-8"), base.KIND_TEXT
         elif isinstance(self.body, base.BINARY):
@@ -53,7 +58,7 @@ class Exchange:
         self.start(TYPES.get(kind))
         return data
 
-    def piece(self, value: object) -> bytes:
+    def piece(self, value: Any) -> bytes:
         """The first item starts the reply, so an earlier exception can still be an error status."""
         stream = lazy.stream
         data, kind = stream.item_of(stream.of(self.context), value)
@@ -68,7 +73,7 @@ class Exchange:
             self.start(b"text/event-stream" if self.as_events else None)
         return b""
 
-    def run(self) -> object:
+    def run(self) -> Any:
         if not isinstance(self.body, Iterator):
             return self.reply.end(self.context, self.whole())
         try:
@@ -83,7 +88,7 @@ class Exchange:
             getattr(self.body, "close", lambda: None)()
         return self.reply.end(self.context, self.rest())
 
-    async def values(self) -> object:
+    async def values(self) -> AsyncIterator[Any]:
         if isinstance(self.body, Iterator):
             for value in self.body:
                 yield value
@@ -91,7 +96,7 @@ class Exchange:
             async for value in self.body:
                 yield value
 
-    async def arun(self) -> object:
+    async def arun(self) -> Any:
         if not isinstance(self.body, (Iterator, base.ASYNC_GENERATOR)):
             return await self.reply.aend(self.context, self.whole())
         try:
@@ -110,11 +115,11 @@ class Exchange:
         return await self.reply.aend(self.context, self.rest())
 
 
-def needs_response(value: object, context: object) -> bool:
+def needs_response(value: Any, context: Context) -> bool:
     return bool(context._flags & base.FLAG_HTTP) or is_response(value)
 
 
-async def resolve(value: object, context: object) -> object:
+async def resolve(value: Any, context: Context) -> Any:
     while base.is_awaitable(value):
         value = await value
     return await Exchange(context, value).arun() if needs_response(value, context) else value
@@ -126,11 +131,11 @@ def too_large(status: int) -> Response:
                     "which is a quarter of the function's resources.memory\n", status)
 
 
-def adapt(handler: object) -> object:
-    inner: Callable = handler.call
+def adapt(handler: Handler) -> Handler:
+    inner = handler.call
     wants_file, handler.wants_file = handler.wants_file, False  # The file is the request's body, not the whole input.
 
-    def call(data: bytes, context: object) -> object:
+    def call(data: bytes, context: Context) -> Any:
         context._http = http.Request(data, context)
         if context._http.upload is None:
             return respond(context, apply(context))
@@ -139,18 +144,19 @@ def adapt(handler: object) -> object:
         refusal = lazy.stream.complete(lazy.web_upload.gather(context._http, blocking=True))
         return respond(context, too_large(refusal) if refusal else apply(context))
 
-    async def after_upload(context: object) -> object:
+    async def after_upload(context: Context) -> Any:
         refusal = await lazy.web_upload.gather(context._http, blocking=False)
         return await resolve(too_large(refusal) if refusal else apply(context), context)
 
-    def apply(context: object) -> object:
-        return inner(io.BufferedReader(io.BytesIO(context._http.body)) if wants_file else context._http.body, context)
+    def apply(context: Context) -> Any:
+        body: Any = context._http.body
+        return inner(reader_of(body) if wants_file else body, context)
 
-    def respond(context: object, value: object) -> object:
+    def respond(context: Context, value: Any) -> Any:
         body = value.body if is_response(value) else value
         if handler.is_async or base.is_awaitable(value) or type(body) is base.ASYNC_GENERATOR:
             return resolve(value, context)
         return Exchange(context, value).run() if needs_response(value, context) else value
 
-    handler.call = call
+    handler.call = call  # type: ignore[assignment]
     return handler

@@ -13,6 +13,12 @@ from collections.abc import Callable
 from . import base, lazy, stream as streams, web_http as http
 from .web_asgi import Connection
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .handler import Context
+    from .web_asgi import AsgiRunner
+
 CONTINUATION, TEXT, BINARY, CLOSE, PING, PONG = 0, 1, 2, 8, 9, 10
 NORMAL, PROTOCOL_ERROR, NO_CODE, ABNORMAL, BAD_TEXT, TOO_BIG, SERVER_ERROR = 1000, 1002, 1005, 1006, 1007, 1009, 1011
 ACCEPT_SUFFIX = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
@@ -60,9 +66,9 @@ class KeepAlive:
     """Sends a ping after a third of web.idle without output. skep-web counts pings as traffic, so the limit is applied here instead:
     `expire` is called after web.idle without input, and without output other than pings."""
 
-    def __init__(self, stream: object, expire: Callable[[], None]) -> None:
+    def __init__(self, stream: streams.Stream, expire: Callable[[], None]) -> None:
         self.stream, self.expire = stream, expire
-        self.active_at, self.pinged_at = stream.sent_at, None
+        self.active_at, self.pinged_at = stream.sent_at, -1.0
         self.timer = asyncio.get_running_loop().call_later(IDLE_S / 3, self.check)
 
     def check(self) -> None:
@@ -89,18 +95,19 @@ class KeepAlive:
 class WebSocket(Connection):
     """A task reads the client's frames from the handshake on, so pings are answered while the application is busy."""
 
-    def __init__(self, runner: object, request: object, context: object) -> None:
+    def __init__(self, runner: AsgiRunner, request: http.Request, context: Context) -> None:
         super().__init__(runner, request, context)
         self.request, self.stream = request, streams.of(context)
         self.input = bytearray()
-        self.messages = asyncio.Queue()  # (event, its size)
+        self.messages: asyncio.Queue[tuple[dict[str, Any], int]] = asyncio.Queue()  # (event, its size)
         self.messages.put_nowait(({"type": "websocket.connect"}, 0))
         self.unread_bytes, self.taken = 0, asyncio.Event()
-        self.reader = self.farewell = None  # the task; the disconnect event
+        self.reader: asyncio.Task[None] | None = None
+        self.farewell: dict[str, Any] | None = None  # the disconnect event
         self.close_sent = False
-        self.keep_alive = None
+        self.keep_alive: KeepAlive  # from the handshake on
 
-    def scope_from(self, scope: dict) -> dict:
+    def scope_from(self, scope: dict[str, Any]) -> dict[str, Any]:
         offered = self.request.headers.get("sec-websocket-protocol", "").split(",")
         del scope["method"]
         scheme = "wss" if scope["scheme"] == "https" else "ws"
@@ -153,7 +160,7 @@ class WebSocket(Connection):
                 kind, message = None, bytearray()
 
     async def deliver(self, kind: int, data: bytes) -> None:
-        event = {"type": "websocket.receive", "text": text_of(data)} if kind == TEXT else {"type": "websocket.receive", "bytes": data}
+        event: dict[str, Any] = {"type": "websocket.receive", "text": text_of(data)} if kind == TEXT else {"type": "websocket.receive", "bytes": data}
         if not self.close_sent:
             self.messages.put_nowait((event, len(data)))
             self.unread_bytes += len(data)
@@ -185,7 +192,7 @@ class WebSocket(Connection):
         if self.reader is not None:
             self.reader.cancel()
 
-    async def receive(self) -> dict:
+    async def receive(self) -> dict[str, Any]:
         if self.farewell is not None and self.messages.empty():
             return self.farewell
         event, size = await self.messages.get()
@@ -203,7 +210,7 @@ class WebSocket(Connection):
             text = reason.encode("utf-8")[: CONTROL_BYTES_MAX - 2].decode("utf-8", "ignore").encode("utf-8")
             await self.stream.asend(frame_of(CLOSE, b"" if code == NO_CODE else struct.pack("!H", code) + text), base.KIND_HTTP)
 
-    def refuse(self, status: int, headers: tuple = ()) -> None:
+    def refuse(self, status: int, headers: tuple[Any, ...] = ()) -> None:
         self.reply.start(status, headers)
         self.finish(base.Output(self.reply.last(b""), base.KIND_HTTP))
         self.say_farewell(ABNORMAL)
@@ -216,7 +223,7 @@ class WebSocket(Connection):
             self.finish(await self.reply.aend(self.context, data))
             self.say_farewell(ABNORMAL)
 
-    async def accept(self, message: dict) -> None:
+    async def accept(self, message: dict[str, Any]) -> None:
         key = self.request.headers.get("sec-websocket-key")
         if key is None or self.request.headers.get("sec-websocket-version") != "13":
             self.refuse(400, ((b"sec-websocket-version", b"13"),))
@@ -239,7 +246,7 @@ class WebSocket(Connection):
         self.disconnect()
         self.runner.abandon(self.context._ident)
 
-    async def send(self, message: dict) -> None:
+    async def send(self, message: dict[str, Any]) -> None:
         kind, undecided = message["type"], self.reader is None and self.reply.status is None
         if self.over.is_set() or self.close_sent:
             if kind != "websocket.close":

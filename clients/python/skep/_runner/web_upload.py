@@ -7,6 +7,11 @@ import os
 
 from . import base, stream as streams
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .handler import Context
+
 # Of all bodies of a plain handler together, which the runner holds in memory and may decode into copies.
 WHOLE_BYTES_MAX = int(os.environ.get("SKEP_MEMORY") or 4 * base.LARGE_BYTES_MAX) // 4
 
@@ -14,7 +19,7 @@ WHOLE_BYTES_MAX = int(os.environ.get("SKEP_MEMORY") or 4 * base.LARGE_BYTES_MAX)
 class Upload(io.RawIOBase):
     """A read raises streams.Closed if the body breaks off. The invocation then fails, even if the application catches the error."""
 
-    def __init__(self, context: object) -> None:
+    def __init__(self, context: Context) -> None:
         self.context, self.stream = context, streams.of(context)
         self.asked = False
         self.gathered = 0  # bytes, for a plain handler
@@ -43,7 +48,7 @@ class Upload(io.RawIOBase):
     def readable(self) -> bool:
         return True
 
-    def readinto(self, buffer: memoryview) -> int:
+    def readinto(self, buffer: Any) -> int:
         if not self.rest:
             self.rest = memoryview(self.next())
         size = min(len(buffer), len(self.rest))
@@ -65,7 +70,7 @@ def gathered_bytes() -> int:
     return sum(request.upload.gathered for request in requests if request is not None and request.upload is not None)
 
 
-async def gather(request: object, blocking: bool) -> int:
+async def gather(request: Any, blocking: bool) -> int:
     """Reads the upload into request.body. Returns 0, or the status that refuses the request."""
     upload = request.upload
     if int(request.headers.get("content-length", 0)) > WHOLE_BYTES_MAX:

@@ -11,6 +11,11 @@ from urllib.parse import unquote_to_bytes
 from . import base, web_http as http
 from .web import Application
 
+if base.TYPE_CHECKING:
+    from typing import Any
+
+    from .handler import Context
+
 CONSTANTS = {
     "SERVER_PROTOCOL": "HTTP/1.1",
     "wsgi.version": (1, 0),
@@ -22,7 +27,7 @@ CONSTANTS = {
 KEYS = {"content-type": "CONTENT_TYPE", "content-length": "CONTENT_LENGTH"}
 
 
-def environ_of(request: object, context: object) -> dict:
+def environ_of(request: http.Request, context: Context) -> dict[str, Any]:
     scheme, host, port, client = http.origin_of(request)
     root = http.root_of(request).encode().decode("latin-1")
     environ = {
@@ -46,12 +51,12 @@ def environ_of(request: object, context: object) -> dict:
 
 
 class Exchange:
-    def __init__(self, request: object, context: object) -> None:
+    def __init__(self, request: http.Request, context: Context) -> None:
         self.context, self.reply = context, http.Reply(request, context)
-        self.whole = None  # the body, if one part is all of it
+        self.whole: bytes | None = None  # the body, if one part is all of it
         self.is_single = False
 
-    def start_response(self, status: str, headers: list, exc_info: tuple | None = None) -> Callable:
+    def start_response(self, status: str, headers: list[Any], exc_info: tuple[Any, ...] | None = None) -> Callable[..., Any]:
         if exc_info is not None and self.reply.begun:
             raise exc_info[1].with_traceback(exc_info[2])
         self.reply.start(int(status[:3]), [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers])
@@ -68,7 +73,7 @@ class Exchange:
         elif data and self.whole is None:
             self.reply.send(self.context, bytes(data))
 
-    def run(self, application: Callable, environ: dict) -> object:
+    def run(self, application: Callable[..., Any], environ: dict[str, Any]) -> Any:
         body = application(environ, self.start_response)
         try:
             self.is_single = type(body) in (list, tuple) and len(body) == 1
@@ -85,7 +90,7 @@ class Exchange:
 
 
 class WsgiHandler(Application):
-    def call(self, data: bytes, context: object) -> object:
+    def call(self, data: bytes, context: Context) -> Any:
         if self.is_plain(context):
             return super().call(data, context)
         request = context._http = http.Request(data, context)
