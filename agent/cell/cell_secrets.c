@@ -4,8 +4,10 @@
 #include "agent/cell/step_mounts.h"
 #include "common/file.h"
 #include "common/mem.h"
+#include "common/runner/runner_variables.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/capability.h>
 #include <stdio.h>
 #include <string.h>
@@ -74,6 +76,16 @@ static struct status file_put(int folder_fd, const struct secret_entry *e, mode_
                        strerror(errno));
 }
 
+static struct status variables_file_put(const struct cell_secrets *s, struct errmsg *msg)
+{
+    const struct secret_entry e = {.name = {RUNNER_VARIABLES_NAME},
+                                   .value = bytes_of(s->variables.data, s->variables.size)};
+    return !s->has_variables || s->of_step ||
+                   faccessat(s->folder_fd, e.name.text, F_OK, AT_EACCESS) == 0
+               ? status_ok()
+               : file_put(s->folder_fd, &e, s->mode, msg);
+}
+
 /* links_fd: -1, or the socket of secret_links.h, whose placeholders replace the files. */
 static struct status files_put(const struct cell_secrets *s, const struct secret_set *set,
                                int links_fd, struct errmsg *msg)
@@ -91,7 +103,7 @@ static struct status files_put(const struct cell_secrets *s, const struct secret
         }
         TRY(file_has(s->folder_fd, e) ? status_ok() : file_put(s->folder_fd, e, s->mode, msg));
     }
-    return status_ok();
+    return variables_file_put(s, msg);
 }
 
 /* The way back to root wakes capabilities that are to sleep (confine.h), and may let others dump
@@ -117,10 +129,15 @@ static struct status files_put_as_cell(const struct cell_secrets *s, const struc
     return status;
 }
 
+/* The first values that have a set of variables decide. A standby gets them in an update. */
 static struct status set_put(struct cell_secrets *s, const struct secret_set *set,
                              struct errmsg *msg)
 {
     TRY(secret_set_hide(set, &s->mask));
+    for (size_t i = 0; i < set->count && !s->has_variables; i++) {
+        s->has_variables = set->entries[i].is_set;
+        TRY(s->has_variables ? secret_set_variables(set, &s->variables, msg) : status_ok());
+    }
     return files_put_as_cell(s, set, -1, msg);
 }
 
@@ -174,16 +191,17 @@ static bool variable_has(const struct cell_secrets *s, const struct secret_entry
 
 /* Gives the value to each mount of a build step that names the secret. */
 static struct status step_put(struct cell_spec *spec, const struct secret_entry *e,
-                              struct errmsg *msg)
+                              struct bytes variables, struct errmsg *msg)
 {
     for (size_t i = 0; i < spec->step_mounts_count; i++) {
         const struct cell_mount *m = &spec->step_mounts[i];
         if (m->step.kind != CELL_STEP_SECRET || strcmp(m->source, e->name.text) != 0) {
             continue;
         }
+        const bool is_merged = strcmp(m->target, RUNNER_VARIABLES_FILE) == 0;
         if (m->target[0] != '/') {
             TRY(variable_put(spec, m->target, e));
-        } else if (!step_mounts_write(i, e->value)) {
+        } else if (!step_mounts_write(i, is_merged ? variables : e->value)) {
             return file_error(msg, "write", m->target);
         }
     }
@@ -195,15 +213,15 @@ struct status cell_secrets_begin(struct cell_secrets *s, int fd, int watch_fd,
 {
     s->of_step = spec->build_step != 0;
     TRY(secret_set_read(fd, &s->first_text, &s->first, msg));
-    for (size_t i = 0; i < s->first.count; i++) {
-        const struct secret_entry *e = &s->first.entries[i];
-        TRY(e->variable[0] == '\0' ? status_ok() : variable_put(spec, e->variable, e));
-        TRY(step_put(spec, e, msg));
-    }
     if (spec->secrets_watched != 0 && isfdtype(watch_fd, S_IFSOCK) == 1) {
         return files_put_as_cell(s, &s->first, watch_fd, msg);
     }
     TRY(set_put(s, &s->first, msg));
+    for (size_t i = 0; i < s->first.count; i++) {
+        const struct secret_entry *e = &s->first.entries[i];
+        TRY(e->variable[0] == '\0' ? status_ok() : variable_put(spec, e->variable, e));
+        TRY(step_put(spec, e, bytes_of(s->variables.data, s->variables.size), msg));
+    }
     return spec->secrets_watched != 0 ? files_watch(s, watch_fd, msg) : status_ok();
 }
 
@@ -218,7 +236,14 @@ static struct status update(struct cell_secrets *s, const struct secret_set *set
                                e->variable);
         }
     }
-    return status_ok();
+    struct buffer now = {0};
+    const struct status parsed = secret_set_variables(set, &now, msg);
+    const bool same =
+        bytes_equal(bytes_of(now.data, now.size), bytes_of(s->variables.data, s->variables.size));
+    secret_set_wipe(&now);
+    TRY(parsed);
+    return same ? status_ok()
+                : status_fail(msg, STATUS_CONFLICT, "the variables of a secret have changed");
 }
 
 struct cell_event cell_secrets_update(void *data, int fd)
@@ -244,6 +269,7 @@ void cell_secrets_close(struct cell_secrets *s)
         (void)close(s->folder_fd);
     }
     secret_set_wipe(&s->first_text);
+    secret_set_wipe(&s->variables);
     logmask_close(&s->mask);
     *s = (struct cell_secrets){.has_folder = false};
 }

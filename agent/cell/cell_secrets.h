@@ -24,6 +24,8 @@ struct cell_secrets {
     gid_t gid;
     struct secret_set first; /* what process 1 began with; borrows from first_text */
     struct buffer first_text;
+    bool has_variables;      /* the cell has got RUNNER_VARIABLES_FILE */
+    struct buffer variables; /* its content */
     struct logmask mask;
 };
 

@@ -16,6 +16,7 @@
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "common/runner/probe_result.h"
+#include "common/runner/runner_variables.h"
 #include "common/runner/step_sandbox.h"
 #include "common/runner/workstation.h"
 #include "common/units.h"
@@ -208,6 +209,17 @@ static struct status handler_env_fill(struct spec_parts *p, const struct functio
     return env_add(p, "SKEP_BATCH", batch, msg);
 }
 
+static struct status secrets_env_fill(struct spec_parts *p, const struct function_spec *f,
+                                      struct errmsg *msg)
+{
+    const struct pair variables = {.key = RUNNER_VARIABLES_VARIABLE,
+                                   .value = RUNNER_VARIABLES_FILE};
+    for (size_t i = 0; i < f->secrets_count; i++) {
+        TRY(env_add_missing(p, &variables, f->secrets[i].variables ? 1 : 0, msg));
+    }
+    return status_ok();
+}
+
 static struct status apt_env_fill(struct spec_parts *p, struct errmsg *msg)
 {
     struct apt_settings apt;
@@ -296,6 +308,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         TRY(env_add(p, "SKEP_SNAPSHOT", "memory", msg));
     }
     TRY(handler_env_fill(p, f, msg));
+    TRY(secrets_env_fill(p, f, msg));
     TRY(f->builder != BUILDER_NONE && f->egress_count > 0 ? apt_env_fill(p, msg) : status_ok());
     if (!is_step && f->stop_grace_ms != 0 && strcmp(f->runtime, "command") == 0) {
         char grace[24];

@@ -16,6 +16,7 @@ add_library(probe_runner OBJECT
   ../runners/c/skep_runner.c
   ../runners/channel.c
   ../runners/part_transfer.c
+  ../runners/variables.c
   ${CMAKE_SOURCE_DIR}/common/buffer.c
   ${CMAKE_SOURCE_DIR}/common/check.c
   ${CMAKE_SOURCE_DIR}/common/hex.c

@@ -8,6 +8,7 @@ skep_library(agent_runners_channel
   SOURCES
     channel.c
     part_transfer.c
+    variables.c
   LINK skep_runner_protocol skep_common)
 
 add_subdirectory(c)

@@ -12,6 +12,7 @@
 #include "common/manifest/step_needs.h"
 #include "common/mem.h"
 #include "common/readable.h"
+#include "common/runner/runner_variables.h"
 #include "common/store/digest.h"
 
 #include <string.h>
@@ -126,6 +127,21 @@ static struct status secret_find(const struct driver *r, const char *id)
                              plain, plain);
 }
 
+/* The cell writes the variables of all the step's secrets to one file. */
+static struct status variables_add(struct driver *r, struct step_layer *l, struct secret_use *use)
+{
+    bool mounted = false;
+    for (size_t i = 0; i < l->needs.secrets_count; i++) {
+        mounted = mounted || l->needs.secrets[i].variables;
+    }
+    use->variables = true;
+    const struct hold_mount mount = {.kind = HOLD_MOUNT_SECRET,
+                                     .target = RUNNER_VARIABLES_FILE,
+                                     .source = use->name,
+                                     .mode = 0444};
+    return mounted ? status_ok() : mount_add(r, l, mount);
+}
+
 static struct status secret_add(struct driver *r, struct step_layer *l, const struct step_mount *m)
 {
     const struct status found = secret_find(r, m->id);
@@ -140,6 +156,7 @@ static struct status secret_add(struct driver *r, struct step_layer *l, const st
     }
     l->needs.secrets[i].name = m->id;
     l->needs.secrets_count += i == l->needs.secrets_count;
+    TRY(m->variables ? variables_add(r, l, &l->needs.secrets[i]) : status_ok());
     struct hold_mount mount = {.kind = HOLD_MOUNT_SECRET,
                                .target = text_or(m->target, NULL),
                                .source = m->id,

@@ -170,6 +170,7 @@ static void mounts_add(struct step_writer *w, const struct step_spec *s, struct 
                 use->env[0] == '\0' ? build_text(&w->build, "/run/secrets/%s", use->name) : "",
             .id = use->name,
             .env = use->env,
+            .variables = use->variables,
             .required = true,
             .mode = 0444};
     }

@@ -126,6 +126,11 @@ struct digest step_layer_key(const struct step_layer *l)
     for (size_t i = 0; i < l->mounts_count; i++) {
         mount_add(&d, &l->mounts[i]);
     }
+    for (size_t i = 0; i < l->needs.secrets_count; i++) {
+        if (l->needs.secrets[i].variables) {
+            text_add(&d, l->needs.secrets[i].name);
+        }
+    }
     number_add(&d, l->needs.gpu_count);
     text_add(&d, l->needs.gpu_model);
     for (size_t i = 0; i < l->needs.layers_count; i++) {

@@ -40,6 +40,7 @@ struct step_mount {
     const char *target;        /* empty for a secret that is only a variable */
     const char *id;            /* of a cache (empty: the target), or the name of a secret */
     const char *env;           /* the variable that gets the secret */
+    bool variables;            /* the secret is also a set of variables */
     bool required;             /* otherwise a missing secret is left out */
     bool writable;             /* of a bind mount; the changes are discarded */
     struct step_source source; /* of a bind mount; without files, an empty directory */

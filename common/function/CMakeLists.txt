@@ -7,6 +7,7 @@ skep_library(skep_function
     labels.c
     layer_kind.c
     remedy.c
+    variable_set.c
     web_address.c
     zone.c
   LINK skep_common)

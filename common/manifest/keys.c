@@ -314,8 +314,8 @@ static struct status secrets_show(const struct function_spec *spec, struct buffe
 {
     for (size_t i = 0; i < spec->secrets_count; i++) {
         const struct secret_use *use = &spec->secrets[i];
-        TRY(buffer_printf(out, "%s%s%s%s", i == 0 ? "" : " ", use->env,
-                          use->env[0] == '\0' ? "" : "=", use->name));
+        TRY(buffer_printf(out, "%s%s%s%s", i == 0 ? "" : " ", use->variables ? "*" : use->env,
+                          use->env[0] != '\0' || use->variables ? "=" : "", use->name));
         TRY(use->version == 0 ? status_ok() : buffer_printf(out, "@%u", use->version));
     }
     return status_ok();
@@ -387,6 +387,9 @@ static const struct manifest_key secret_keys[] = {
     {TEXT("env", env), .check = variable_check,
      .help = "Environment variable that receives the value instead of a file. Not with "
              "`snapshot: memory` or gVisor."},
+    {SWITCH("variables", variables),
+     .help = "The secret is a `.env` file or a flat JSON object, whose variables are set in the "
+             "environment."},
     {0},
 };
 const struct manifest_key manifest_step_secret_keys[] = {
@@ -394,6 +397,9 @@ const struct manifest_key manifest_step_secret_keys[] = {
      .help = "Name of the secret."},
     {TEXT("env", env), .check = variable_check,
      .help = "Environment variable that receives the value instead of a file."},
+    {SWITCH("variables", variables),
+     .help = "The secret is a `.env` file or a flat JSON object, whose variables are set in the "
+             "environment."},
     {0},
 };
 #undef RECORD

@@ -182,6 +182,15 @@ static struct status secret_rules(const struct function_spec *s, size_t at, stru
 {
     const struct secret_use *use = &s->secrets[at];
     bool file = is(use->env, ""), twice = false;
+    if (use->variables && !file) {
+        return status_fail(msg, STATUS_INVALID, "variables cannot be combined with env");
+    }
+    if (use->variables && is(s->snapshot, "memory") && is(s->runtime, "server")) {
+        return status_fail(msg, STATUS_INVALID,
+                           "variables cannot be combined with server and snapshot memory: the "
+                           "server starts before the snapshot, which must not store the values; "
+                           "omit one of them");
+    }
     if (!file && (is(s->snapshot, "memory") || is(s->isolation, "gvisor"))) {
         return status_fail(msg, STATUS_INVALID,
                            "env cannot be combined with %s would store the value; omit env and "

@@ -1,6 +1,7 @@
 #include "scheduler/state/secrets.h"
 
 #include "common/function/manifest_limits.h"
+#include "common/function/variable_set.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/revision_history.h"
@@ -81,6 +82,13 @@ static bool fits_variable(struct bytes value)
     return value.size <= SECRET_VARIABLE_BYTES_MAX && memchr(value.data, 0, value.size) == NULL;
 }
 
+static struct status variables_check(const char *name, struct bytes value, struct errmsg *msg)
+{
+    size_t size;
+    return status_prefix(msg, variable_set_parse(value, NULL, &size, msg),
+                         "secret %s is not a .env file or a flat JSON object", name);
+}
+
 static struct status resolve(const struct secret_table *t, const char *function,
                              const struct secret_use *use, struct secret_value *out,
                              struct errmsg *msg)
@@ -99,8 +107,10 @@ static struct status resolve(const struct secret_table *t, const char *function,
                            "secret %s has no version %" PRIu32 "; see skep secret list %s", name,
                            use->version, name);
     }
-    *out = (struct secret_value){
-        .name = use->name, .env = use->env, .value = bytes_of(v->value, v->size)};
+    *out = (struct secret_value){.name = use->name,
+                                 .env = use->variables ? VARIABLE_SET_MARK : use->env,
+                                 .value = bytes_of(v->value, v->size)};
+    TRY(use->variables ? variables_check(name, out->value, msg) : status_ok());
     if (use->env[0] != '\0' && !fits_variable(out->value)) {
         return status_fail(msg, STATUS_INVALID,
                            "secret %s cannot be an environment variable, which holds at most %d "
@@ -134,6 +144,7 @@ struct status secrets_are_there(const struct secret_table *t, const struct funct
 struct uses {
     const char *function; /* the first that does; NULL: none does */
     const char *variable; /* the first that has the newest version as a variable */
+    const char *set;      /* the first that has it as a set of variables */
     bool pinned[CATALOG_SECRET_VERSIONS_MAX];
 };
 
@@ -146,6 +157,8 @@ static void use_note(struct uses *u, const struct secret *s, const char *functio
         u->pinned[v - s->versions] = true;
     } else if (use->version == 0 && use->env[0] != '\0' && u->variable == NULL) {
         u->variable = function;
+    } else if (use->version == 0 && use->variables && u->set == NULL) {
+        u->set = function;
     }
 }
 
@@ -314,6 +327,10 @@ static struct status next_check(const struct catalog *c, const struct secret *s,
                            "function %s uses the secret as an environment variable, which holds at "
                            "most %d bytes and no NUL",
                            u.variable, SECRET_VARIABLE_BYTES_MAX);
+    }
+    if (u.set != NULL) {
+        TRY(status_prefix(msg, variables_check(s->name, value, msg), "function %s needs variables",
+                          u.set));
     }
     if (s->versions[s->count - 1].number == UINT32_MAX) {
         return status_fail(msg, STATUS_LIMIT, "secret %s has reached the highest version number",

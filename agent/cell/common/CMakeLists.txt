@@ -23,7 +23,7 @@ skep_library(cell_parts
     secret_links.c
     secret_set.c
     unescape.c
-  LINK skep_common ${NETTLE_ARCHIVE})
+  LINK skep_function skep_common ${NETTLE_ARCHIVE})
 
 # For the agent; no loop in it.
 skep_library(agent_cell

@@ -1,6 +1,5 @@
 #include "agent/cell/common/line_set.h"
 
-#include "common/check.h"
 #include "common/mem.h"
 
 #include <string.h>
@@ -41,8 +40,11 @@ static uint16_t next_of(const struct line_set *s, uint16_t node, uint8_t byte, s
     return child;
 }
 
-static void line_add(struct line_set *s, struct bytes line)
+void line_set_add(struct line_set *s, struct bytes line)
 {
+    if (line.size > s->capacity - s->count) {
+        return;
+    }
     uint16_t node = 0;
     size_t steps = 0;
     for (size_t k = 0; k < line.size; k++) {
@@ -76,28 +78,38 @@ static void fallbacks_set(struct line_set *s, uint16_t *queue)
     }
 }
 
-struct line_set *line_set_new(struct bytes text)
+struct line_set *line_set_new(size_t bytes)
 {
-    CHECK(text.size <= LINE_SET_TEXT_BYTES_MAX);
-    struct line_set *s = mem_zalloc(1, sizeof *s + (text.size + 1) * sizeof s->nodes[0]);
-    uint16_t *queue = mem_zalloc(text.size + 1, sizeof *queue);
-    if (s == NULL || queue == NULL) {
-        mem_free(s);
-        mem_free(queue);
-        return NULL;
+    const size_t capacity = 1 + (bytes < LINE_SET_TEXT_BYTES_MAX ? bytes : LINE_SET_TEXT_BYTES_MAX);
+    struct line_set *s = mem_zalloc(1, sizeof *s + capacity * sizeof s->nodes[0]);
+    if (s != NULL) {
+        s->count = 1;
+        s->capacity = capacity;
     }
-    s->count = 1;
+    return s;
+}
+
+void line_set_add_lines(struct line_set *s, struct bytes text)
+{
     for (size_t at = 0, size; at < text.size; at += size + 1) {
         const uint8_t *end = memchr(text.data + at, '\n', text.size - at);
         size = end == NULL ? text.size - at : (size_t)(end - text.data) - at;
         const struct bytes line = line_trimmed(bytes_of(text.data + at, size));
         if (line.size >= LINE_SET_LINE_BYTES_MIN) {
-            line_add(s, line);
+            line_set_add(s, line);
         }
+    }
+}
+
+bool line_set_finish(struct line_set *s)
+{
+    uint16_t *queue = mem_zalloc(s->count, sizeof *queue);
+    if (queue == NULL) {
+        return false;
     }
     fallbacks_set(s, queue);
     mem_free(queue);
-    return s;
+    return true;
 }
 
 void line_set_free(struct line_set *s)

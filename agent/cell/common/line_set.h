@@ -26,12 +26,19 @@ struct line_node {
 struct line_set {
     uint16_t first[UINT8_MAX + 1]; /* the children of node 0, by byte */
     uint16_t at;                   /* the longest beginning that the stream ends with */
-    size_t count;
+    size_t count, capacity;
     struct line_node nodes[];
 };
 
-/* NULL when out of memory. */
-struct line_set *line_set_new(struct bytes text);
+/* An empty set for lines of so many bytes together, at most LINE_SET_TEXT_BYTES_MAX. NULL when out
+ * of memory. */
+struct line_set *line_set_new(size_t bytes);
+/* Adds the long lines of the text. */
+void line_set_add_lines(struct line_set *s, struct bytes text);
+/* Adds one line, which may be short or have any bytes. A line that may not fit is left out. */
+void line_set_add(struct line_set *s, struct bytes line);
+/* Ends the additions, before the first line_set_take. False when out of memory. */
+bool line_set_finish(struct line_set *s);
 /* Wipes and frees. Safe on NULL. */
 void line_set_free(struct line_set *s);
 /* Takes the next byte of the stream, and returns the node that the stream is at. Adds the number of

@@ -2,6 +2,7 @@
 
 #include "agent/cell/common/line_set.h"
 #include "common/check.h"
+#include "common/function/variable_set.h"
 #include "common/mem.h"
 
 #include <string.h>
@@ -32,11 +33,13 @@ struct sought {
     bool base64;
 };
 
+enum { SET_LINES, SET_VARIABLES, SETS };
+
 struct logmask_value {
     struct sought texts[TEXTS_MAX]; /* the value itself first */
     size_t count;
-    struct sought normal;   /* of size 0: the normal form is too short */
-    struct line_set *lines; /* of the normal form; NULL: it has a single line */
+    struct sought normal;        /* of size 0: the normal form is too short */
+    struct line_set *sets[SETS]; /* of the normal form; NULL: it has one line, or no variables */
 };
 
 /* ---- What is looked for ---- */
@@ -136,8 +139,82 @@ static struct status normal_fill(struct logmask_value *v, struct bytes value, ui
     if (memchr(normal.data, '\n', normal.size) == NULL) {
         return status_ok();
     }
-    v->lines = line_set_new(normal);
-    return status_of(v->lines != NULL ? STATUS_OK : STATUS_NOMEM);
+    struct line_set *lines = v->sets[SET_LINES] = line_set_new(normal.size);
+    if (lines == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    line_set_add_lines(lines, normal);
+    return status_of(line_set_finish(lines) ? STATUS_OK : STATUS_NOMEM);
+}
+
+/* The forms of a variable's value, the most important first: only those fit for a large secret. */
+enum variable_form { FORM_WHOLE, FORM_LINES, FORM_BASE64, FORM_BASE64_URL, FORMS };
+
+static void variable_add(struct line_set *s, struct bytes value, enum variable_form form,
+                         uint8_t *room)
+{
+    if (form == FORM_WHOLE || form == FORM_LINES) {
+        const struct bytes normal = normal_of(value, room);
+        if (form == FORM_LINES) {
+            line_set_add_lines(s, normal);
+        } else if (normal.size >= NORMAL_BYTES_MIN) {
+            line_set_add(s, normal);
+        }
+        return;
+    }
+    for (size_t before = 0; before < 3; before++) {
+        const struct bytes text = base64_of(value, before, 0, room);
+        for (size_t i = 0; form == FORM_BASE64_URL && i < text.size; i++) {
+            room[i] = room[i] == '+' ? '-' : room[i] == '/' ? '_' : room[i];
+        }
+        if (text.size <= LOGMASK_VALUE_BYTES_MAX) { /* the size of the ring of starts */
+            line_set_add(s, text);
+        }
+    }
+}
+
+/* variables: as variable_set_parse writes them. */
+static struct status variables_add(struct logmask_value *v, struct bytes variables, uint8_t *room)
+{
+    enum { BYTES_PER_BYTE = 10 }; /* of all forms together */
+    struct line_set *s = v->sets[SET_VARIABLES] = line_set_new(BYTES_PER_BYTE * variables.size);
+    if (s == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    const char *const first = (const char *)variables.data;
+    for (enum variable_form form = FORM_WHOLE; form < FORMS; form++) {
+        for (const char *at = first; at < first + variables.size; at += strlen(at) + 1) {
+            const char *text = strchr(at, '=') + 1;
+            const struct bytes value = line_trimmed(bytes_of(text, strlen(text)));
+            if (value.size >= LOGMASK_VALUE_BYTES_MIN) {
+                variable_add(s, value, form, room);
+            }
+        }
+    }
+    return status_of(line_set_finish(s) ? STATUS_OK : STATUS_NOMEM);
+}
+
+static void wipe_free(void *p, size_t size)
+{
+    if (p != NULL) {
+        mem_wipe(p, size);
+    }
+    mem_free(p);
+}
+
+/* A mistake in the secret does not keep its other variables from being hidden. */
+static struct status variables_fill(struct logmask_value *v, struct bytes value, uint8_t *room)
+{
+    size_t size = 0;
+    uint8_t *variables = mem_alloc(value.size + 1);
+    if (variables == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    (void)!status_is_ok(variable_set_parse(value, variables, &size, NULL));
+    const struct status s =
+        size > 0 ? variables_add(v, bytes_of(variables, size), room) : status_ok();
+    wipe_free(variables, value.size + 1);
+    return s;
 }
 
 static struct status value_fill(struct logmask_value *v, struct bytes value, uint8_t *room)
@@ -152,15 +229,8 @@ static struct status value_fill(struct logmask_value *v, struct bytes value, uin
          i++) {
         TRY(sought_add(v, base64_of(value, 0, widths[i], room), true));
     }
+    TRY(variables_fill(v, value, room));
     return normal_fill(v, text, room);
-}
-
-static void wipe_free(void *p, size_t size)
-{
-    if (p != NULL) {
-        mem_wipe(p, size);
-    }
-    mem_free(p);
 }
 
 static void sought_close(struct sought *s)
@@ -178,7 +248,9 @@ static void value_free(struct logmask_value *v)
         sought_close(&v->texts[i]);
     }
     sought_close(&v->normal);
-    line_set_free(v->lines);
+    for (size_t k = 0; k < SETS; k++) {
+        line_set_free(v->sets[k]);
+    }
     mem_free(v);
 }
 
@@ -229,8 +301,10 @@ static void begins_add(struct logmask *m, const struct logmask_value *v)
     if (v->normal.size > 0) {
         m->normal.begins[v->normal.text[0]] = true;
     }
-    for (size_t byte = 0; v->lines != NULL && byte <= UINT8_MAX; byte++) {
-        m->normal.begins[byte] |= v->lines->first[byte] != 0;
+    for (size_t k = 0; k < SETS; k++) {
+        for (size_t byte = 0; v->sets[k] != NULL && byte <= UINT8_MAX; byte++) {
+            m->normal.begins[byte] |= v->sets[k]->first[byte] != 0;
+        }
     }
 }
 
@@ -416,16 +490,18 @@ static size_t value_step(struct logmask_normal *n, struct logmask_value *v, uint
 {
     struct sought *s = &v->normal;
     size_t found = 0;
-    if (v->lines != NULL) {
-        const struct line_node *node = line_set_take(v->lines, byte, steps);
-        found = node->found;
-        n->open = node->size > n->open ? node->size : n->open;
+    for (size_t k = 0; k < SETS; k++) {
+        if (v->sets[k] != NULL) {
+            const struct line_node *node = line_set_take(v->sets[k], byte, steps);
+            found = node->found > found ? node->found : found;
+            n->open = node->size > n->open ? node->size : n->open;
+        }
     }
     if (s->size > 0) {
         ++*steps;
         s->matched = step(s, s->matched, byte);
         if (s->matched == s->size) {
-            found = s->size;
+            found = s->size > found ? s->size : found;
             s->matched = s->border[s->size - 1];
         }
         n->open = s->matched > n->open ? s->matched : n->open;
@@ -464,8 +540,10 @@ static void normal_reset(struct logmask *m)
     m->normal.unescape = (struct unescape){.pending = 0};
     for (size_t i = 0; i < m->count; i++) {
         m->values[i]->normal.matched = 0;
-        if (m->values[i]->lines != NULL) {
-            m->values[i]->lines->at = 0;
+        for (size_t k = 0; k < SETS; k++) {
+            if (m->values[i]->sets[k] != NULL) {
+                m->values[i]->sets[k]->at = 0;
+            }
         }
     }
 }

@@ -5,7 +5,8 @@
  *   - in base64, wherever it lies in what was encoded, in both alphabets, and in lines of 64 or 76
  *     characters when it is at the beginning;
  *   - with backslash escapes (unescape.h), and without its byte order mark;
- *   - line by line, for its long lines (line_set.h), also with escapes.
+ *   - line by line, for its long lines (line_set.h), also with escapes;
+ *   - variable by variable, if it has any (common/function/variable_set.h).
  *
  * Blanks and newlines at its end are no part of it.
  *

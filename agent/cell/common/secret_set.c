@@ -1,6 +1,7 @@
 #include "agent/cell/common/secret_set.h"
 
 #include "common/file.h"
+#include "common/function/variable_set.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -22,7 +23,9 @@ static bool holds(struct bytes b, uint8_t byte)
 struct status secret_set_add(struct secret_set *s, struct bytes name, struct bytes variable,
                              struct bytes value, struct errmsg *msg)
 {
-    struct secret_entry e = {.value = value};
+    const struct bytes mark = bytes_of(VARIABLE_SET_MARK, strlen(VARIABLE_SET_MARK));
+    struct secret_entry e = {.is_set = bytes_equal(variable, mark), .value = value};
+    variable.size = e.is_set ? 0 : variable.size;
     TRY(name_parse("secret name", (const char *)name.data, name.size, &e.name, msg));
     if (s->count == MANIFEST_SECRETS_MAX || variable.size >= sizeof e.variable ||
         value.size > (variable.size > 0 ? SECRET_VARIABLE_BYTES_MAX : SECRET_BYTES_MAX)) {
@@ -54,7 +57,8 @@ static struct status encode(const struct secret_set *s, struct buffer *out)
     for (size_t i = 0; i < s->count; i++) {
         const struct secret_entry *e = &s->entries[i];
         TRY(buffer_put_blob(out, bytes_of(e->name.text, strlen(e->name.text))));
-        TRY(buffer_put_blob(out, bytes_of(e->variable, strlen(e->variable))));
+        const char *variable = e->is_set ? VARIABLE_SET_MARK : e->variable;
+        TRY(buffer_put_blob(out, bytes_of(variable, strlen(variable))));
         TRY(buffer_put_blob(out, e->value));
     }
     return status_ok();
@@ -117,6 +121,25 @@ struct status secret_set_read(int fd, struct buffer *text, struct secret_set *ou
 {
     TRY(memory_read(fd, TEXT_BYTES_MAX, text, msg));
     return secret_set_decode(bytes_of(text->data, text->size), out, msg);
+}
+
+struct status secret_set_variables(const struct secret_set *s, struct buffer *out,
+                                   struct errmsg *msg)
+{
+    size_t size = 1;
+    for (size_t i = 0; i < s->count; i++) {
+        size += s->entries[i].is_set ? s->entries[i].value.size + 1 : 0;
+    }
+    TRY(buffer_reserve(out, size));
+    for (const struct secret_entry *e = s->entries; e < s->entries + s->count; e++) {
+        if (e->is_set) {
+            const struct status parsed =
+                variable_set_parse(e->value, out->data + out->size, &size, msg);
+            out->size += size;
+            TRY(status_prefix(msg, parsed, "secret %s", e->name.text));
+        }
+    }
+    return status_ok();
 }
 
 struct status secret_set_hide(const struct secret_set *s, struct logmask *m)

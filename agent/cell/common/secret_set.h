@@ -14,6 +14,7 @@
 struct secret_entry {
     struct name name;
     char variable[MANIFEST_ENV_KEY_BYTES_MAX + 1]; /* empty: it is a file of that name */
+    bool is_set;                                   /* that file is also a set of variables */
     struct bytes value;                            /* borrowed */
 };
 
@@ -23,8 +24,8 @@ struct secret_set {
     size_t count;
 };
 
-/* Adds a secret. INVALID for a name that no file may have and for what no variable can be, LIMIT;
- * the set is unchanged then. */
+/* Adds a secret. variable may be VARIABLE_SET_MARK. INVALID for a name that no file may have and
+ * for what no variable can be, LIMIT; the set is unchanged then. */
 NODISCARD struct status secret_set_add(struct secret_set *s, struct bytes name,
                                        struct bytes variable, struct bytes value,
                                        struct errmsg *msg);
@@ -38,6 +39,10 @@ NODISCARD struct status secret_set_read(int fd, struct buffer *text, struct secr
 /* Bounded. As secret_set_add; CORRUPT. */
 NODISCARD struct status secret_set_decode(struct bytes text, struct secret_set *out,
                                           struct errmsg *msg);
+/* Fills *out, which is empty, with the variables of all sets, as variable_set_parse writes them.
+ * The caller ends it with secret_set_wipe in any case. INVALID, NOMEM. */
+NODISCARD struct status secret_set_variables(const struct secret_set *s, struct buffer *out,
+                                             struct errmsg *msg);
 /* Adds the values to the mask. Those of the first set stay there for good. NOMEM. */
 NODISCARD struct status secret_set_hide(const struct secret_set *s, struct logmask *m);
 

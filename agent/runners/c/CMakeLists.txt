@@ -9,6 +9,7 @@ add_library(skep_runner_objects OBJECT
   skep_runner.c
   ../channel.c
   ../part_transfer.c
+  ../variables.c
   ${CMAKE_SOURCE_DIR}/common/buffer.c
   ${CMAKE_SOURCE_DIR}/common/check.c
   ${CMAKE_SOURCE_DIR}/common/hex.c

@@ -6,6 +6,7 @@
 
 #include "agent/runners/c/orphans.h"
 #include "agent/runners/c/workers.h"
+#include "agent/runners/variables.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -113,7 +114,12 @@ static void on_restored(struct loop *l, const struct runner_frame *frame)
         instance_rename(
             bytes_of(frame->data.data + SKEP_ENTROPY_BYTES, frame->data.size - SKEP_ENTROPY_BYTES));
         const struct skep_runner *r = l->runner;
-        if (r->restored != NULL && r->restored(frame->data.data, frame->arg, r->context) != 0) {
+        struct errmsg msg = {0};
+        if (!status_is_ok(variables_load(&msg))) {
+            channel_log("skep-runner: %s", msg.text);
+            answer.status = STATUS_FAILED;
+        } else if (r->restored != NULL &&
+                   r->restored(frame->data.data, frame->arg, r->context) != 0) {
             answer.status = STATUS_FAILED;
         }
     }
@@ -274,7 +280,8 @@ int skep_run(const struct skep_runner *runner)
     struct loop l = {.runner = runner, .concurrency = concurrency_of(runner)};
     l.threads = l.concurrency > 1 && (runner->flags & SKEP_RUNNER_INLINE) == 0;
     struct errmsg msg = {0};
-    struct status s = channel_open(&l.channel, RUNNER_FD, &msg);
+    struct status s = variables_load_at_start(&msg);
+    s = status_is_ok(s) ? channel_open(&l.channel, RUNNER_FD, &msg) : s;
     if (!status_is_ok(s)) {
         channel_log("skep-runner: %s", msg.text);
         return EXIT_USAGE;

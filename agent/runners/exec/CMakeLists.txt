@@ -5,7 +5,7 @@ skep_library(agent_runners_steps
     copier.c
     copy_target.c
     ../../../common/function/ignore.c
-  LINK skep_rootfs skep_runner_protocol skep_common)
+  LINK agent_runners_channel skep_rootfs skep_runner_protocol skep_common)
 
 add_executable(skep-exec-runner
   deployer.c

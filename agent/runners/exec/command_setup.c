@@ -1,6 +1,7 @@
 #include "agent/runners/exec/command_setup.h"
 
 #include "agent/runners/exec/copy_target.h"
+#include "agent/runners/variables.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/rootfs/accounts.h"
@@ -105,6 +106,7 @@ struct status command_setup(const struct exec_message *m, struct errmsg *msg)
     struct account account = {0};
     TRY(has_user ? account_prepare(m, is_step, &account, msg) : status_ok());
     environment_set(m);
+    TRY(is_step ? variables_load(msg) : status_ok());
     if (m->cwd[0] != '\0' && chdir(m->cwd) != 0) {
         return fail("cannot change to", m->cwd, msg);
     }

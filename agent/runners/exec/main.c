@@ -11,6 +11,7 @@
 #include "agent/runners/exec/transfers.h"
 #include "agent/runners/exec/visits.h"
 #include "agent/runners/image_workdir.h"
+#include "agent/runners/variables.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/runner/step_sandbox.h"
@@ -423,7 +424,9 @@ int main(int argc, char **argv)
         channel_log("skep-runner: cannot reach the supervisor: %s", strerror(errno));
         return EXIT_USAGE;
     }
-    if (!status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
+    /* A step's command sets the variables itself, after those of its image. */
+    if ((getenv(STEP_VARIABLE) == NULL && !status_is_ok(variables_load(&msg))) ||
+        !status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
         channel_log("skep-runner: %s", msg.text);
         return EXIT_USAGE;
     }

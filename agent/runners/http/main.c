@@ -17,6 +17,7 @@
 #include "agent/runners/http/readiness.h"
 #include "agent/runners/http/relays.h"
 #include "agent/runners/runner_args.h"
+#include "agent/runners/variables.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 
@@ -501,7 +502,8 @@ int main(int argc, char **argv)
     if (strcmp(argv[1], RUNNER_CALLS_OPTION) == 0) {
         return call_proxy_run(argv + 2);
     }
-    if (!status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
+    if (!status_is_ok(variables_load_at_start(&msg)) ||
+        !status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
         channel_log("skep-runner: %s", msg.text);
         return EXIT_USAGE;
     }

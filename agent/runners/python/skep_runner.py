@@ -16,7 +16,8 @@ if sys.version_info < (3, 10):
     sys.exit("skep-runner: %s is Python %d.%d, but functions need 3.10 or later" % (sys.executable, *sys.version_info[:2]))
 
 PACKAGE = os.path.dirname(os.path.abspath(__file__)) + "/clients/skep"
-OPTIONAL = {"web": "SKEP_WEB", "snapshot": "SKEP_SNAPSHOT", "batch": "SKEP_BATCH"}  # Modules whose names start so are read only with that variable.
+# Modules whose names start so are read only with that variable.
+OPTIONAL = {"web": "SKEP_WEB", "snapshot": "SKEP_SNAPSHOT", "batch": "SKEP_BATCH", "variables": "SKEP_VARIABLES"}
 
 
 class Importer:

@@ -216,6 +216,48 @@ class Secrets(ClusterCase):
         self.fails(FAILED, "call", "team/sandbox", "--data", '"raise"', says=BOTH_HIDDEN)
         self.assertEqual(holding(cluster), [])
 
+    def test_a_set_of_variables_reaches_each_runtime(self) -> None:
+        cluster = self.cluster
+        keys = "[{name: keys, variables: yes}]"
+        set_secret(cluster, "keys", f"# the shop\r\nexport DATABASE_URL='{value(9)}'\r\n")
+        isolations = ["cell"] + ["gvisor"] * os.path.exists(RUNSC)
+        wait_for(lambda: len(isolations) == 1 or cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor", DEADLINE)
+        for isolation in isolations:
+            with self.subTest(isolation=isolation):
+                cluster.deploy_files("job", {}, command="[printenv, DATABASE_URL]", secrets=keys, isolation=isolation, **KEPT)
+                self.assertEqual(cluster.skep("call", "job").stdout.decode().strip(), value(9))
+                self.assertEqual(cluster.skep("exec", "job", "--", "printenv", "DATABASE_URL").stdout.decode().strip(), value(9))
+                self.assertEqual(holding(cluster), [])
+                cluster.skep("function", "delete", "job", "--yes")
+        cluster.deploy_files("site", {}, server="[sh, -c, 'echo got $DATABASE_URL; exec python3 -m http.server $PORT']", secrets=keys,
+                             trial=True, **KEPT)
+        wait_for(lambda: b"got ***" in cluster.skep("logs", "site").stdout, "the masked value", DEADLINE)
+        cluster.skep("function", "delete", "site", "--yes")
+        self.deploy("plain", keys)
+        self.assertEqual(self.ask("plain")[0]["variable"], value(9))
+        self.fails(USAGE, "secret", "set", "keys", "--file", "-", input=b"A=1\nB='2\n", says="function plain needs variables: .*line 2: a quote")
+        set_secret(cluster, "keys", json.dumps({"DATABASE_URL": value(10)}))
+        wait_for(lambda: self.ask("plain")[0]["variable"] == value(10), "an instance with the new value", DEADLINE)
+
+    def test_variables_are_set_after_a_restore(self) -> None:
+        cluster = self.cluster
+        set_secret(cluster, "later", f"KEY={value(11)}\n")
+        settings = {"secrets": "[{name: later, variables: yes}]", "snapshot": "memory", "resources": "{cpu: 1, memory: 96Mi}"}
+        hook = "import os\nKEY = None\ndef after_restore():\n    global KEY\n    KEY = os.environ['KEY']\ndef handle(p):\n    return KEY\n"
+        cluster.deploy_python("late", hook, scaling="{idle: 200ms}", **settings)
+        cluster.deploy_python("eager", "import os\nKEY = os.getenv('KEY')\ndef handle(p):\n    return KEY\n", **settings)
+        for name in "late", "eager":
+            self.addCleanup(cluster.skep, "function", "delete", name, "--yes")
+
+        def restored() -> Any:
+            wait_for(lambda: not cluster.ps("late"), "no instance", DEADLINE)
+            answer, call = self.ask("late")
+            return call["origin"] != "cold" and [answer]
+
+        self.assertEqual(wait_for(restored, "a restored instance", DEADLINE), [value(11)])
+        self.assertEqual(self.ask("eager")[0], value(11))
+        wait_for(lambda: b"reads the variable KEY" in cluster.skep("why", "eager").stdout, "the reason for cold starts", DEADLINE)
+
     def test_what_cannot_be_is_refused(self) -> None:
         cluster = self.cluster
         files = {"main.py": READS}

@@ -246,8 +246,10 @@ static void each_long_line_is_hidden(void **state)
     expect_one(value, "1 0123456789abcdef\n2 0123456789abcde\n", "1 ***\n2 0123456789abcde\n");
     expect_one(value, "xx0123456789abcdefy. xx0123456789abcdefyy key:.", "xx***y. *** key:.");
     /* A key inside a JSON file, printed after the file was parsed. */
-    expect_one("{\"key\": \"BEGIN\\nQk9EWS1PRi1USEUt\\/S0VZ\\nEND\"}",
+    expect_one("{\"keys\": [\"BEGIN\\nQk9EWS1PRi1USEUt\\/S0VZ\\nEND\"]}",
                "BEGIN\nQk9EWS1PRi1USEUt/S0VZ\nEND\n", "BEGIN\n***\nEND\n");
+    expect_one("{\"key\": \"BEGIN\\nQk9EWS1PRi1USEUt\\/S0VZ\\nEND\"}",
+               "BEGIN\nQk9EWS1PRi1USEUt/S0VZ\nEND\n", "***\n");
 }
 
 static void the_work_does_not_grow_with_the_number_of_lines(void **state)
@@ -358,6 +360,31 @@ static void a_match_is_not_mistaken_for_one_4_gib_earlier(void **state)
     logmask_close(&m);
 }
 
+static void each_long_variable_is_hidden(void **state)
+{
+    (void)state;
+    const char *env =
+        "USER=shop\nexport KEY='made-up?~'\nnot a variable\nTWO=\"first-of-two-lines\\nb\"\n";
+    expect_one(env, "shop made-up?~.", "shop ***.");
+    expect_one(env, "'first-of-two-lines\\nb' first-of-two-lines", "'***' ***");
+    expect_one(env, "bWFkZS11cD9+ bWFkZS11cD9-", "*** ***");
+    expect_one("{\"KEY\": \"made\\u002dup\\\"1\", \"B\": \"1234567\"}", "made-up\"1 1234567",
+               "*** 1234567");
+}
+
+static void all_variables_of_the_largest_secret_are_hidden(void **state)
+{
+    (void)state;
+    enum { LINE_BYTES = 64, LINES = LOGMASK_VALUE_BYTES_MAX / LINE_BYTES };
+    static char env[LOGMASK_VALUE_BYTES_MAX + 1];
+    for (int i = 0; i < LINES; i++) {
+        (void)snprintf(env + (size_t)i * LINE_BYTES, LINE_BYTES + 1, "K=%03d%058d\n", i, 0);
+    }
+    char last[LINE_BYTES];
+    (void)snprintf(last, sizeof last, "%03d%058d", LINES - 1, 0);
+    expect_one(env, last, "***");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -377,6 +404,8 @@ int main(void)
         cmocka_unit_test(escapes_of_other_characters_than_ascii_are_hidden),
         cmocka_unit_test(a_byte_order_mark_is_no_part_of_it),
         cmocka_unit_test(each_long_line_is_hidden),
+        cmocka_unit_test(each_long_variable_is_hidden),
+        cmocka_unit_test(all_variables_of_the_largest_secret_are_hidden),
         cmocka_unit_test(the_work_does_not_grow_with_the_number_of_lines),
         cmocka_unit_test(the_largest_value_is_hidden_with_the_longest_escapes),
         cmocka_unit_test(endless_backslashes_do_not_wait_for_ever),

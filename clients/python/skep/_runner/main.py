@@ -102,6 +102,8 @@ def main(argv: list[str]) -> int:
     expect_threads()
     if os.environ.get("SKEP_SNAPSHOT") == "memory":
         lazy.snapshot.expect()
+    elif "SKEP_VARIABLES" in os.environ:
+        lazy.variables.load()
     sys.meta_path.insert(0, LoggingFinder)
     try:
         notice = lazy.layer.enter() if SITE_FOLDER in sys.path else ""

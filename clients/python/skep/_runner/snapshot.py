@@ -22,6 +22,13 @@ def expect() -> None:
     """Called before the function's code is loaded."""
     Family.expect()
     generators.watch()
+    if "SKEP_VARIABLES" in os.environ:
+        lazy.variables.watch()
+
+
+def load_variables() -> list[str]:
+    """Returns the names of those that the code has read before the snapshot."""
+    return lazy.variables.load() if "SKEP_VARIABLES" in os.environ else []
 
 
 def on_restored(runner: Runner, ident: int, unix_us: int, data: bytes, asks_features: int) -> None:
@@ -37,6 +44,8 @@ def on_restored(runner: Runner, ident: int, unix_us: int, data: bytes, asks_feat
             if instance:
                 who, _, node = instance.decode("ascii").partition("\0")
                 rename(*who.partition(" ")[::2], node)
+            if early := load_variables():  # This fails the check of a new snapshot, so instances start cold.
+                raise RuntimeError(f"the code reads the variable {early[0]} before the snapshot, which has no secrets; read it in after_restore or the handler")
             generators.reseed(entropy)
             generators.restored()
             Family.tell()
@@ -144,8 +153,13 @@ class Family:
     @classmethod
     def listen(cls) -> None:
         if signal.getsignal(cls.SIGNAL) is signal.SIG_DFL:
-            signal.signal(cls.SIGNAL, lambda *_: generators.reseed_child())
+            signal.signal(cls.SIGNAL, cls.on_signal)
             signal.siginterrupt(cls.SIGNAL, False)  # Native code may not know how to begin again.
+
+    @staticmethod
+    def on_signal(*_: object) -> None:
+        generators.reseed_child()
+        load_variables()
 
     @classmethod
     def tell(cls) -> None:

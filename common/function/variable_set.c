@@ -1,0 +1,306 @@
+#include "common/function/variable_set.h"
+
+#include "common/check.h"
+#include "common/function/manifest_limits.h"
+
+#include <ctype.h>
+#include <string.h>
+
+enum { END = -1 };
+
+#define RESERVED_PREFIX "SKEP_"
+#define NAME_MISTAKE "a name has up to 127 letters, digits, '_', '.' and '-'"
+#define OPEN_QUOTE_MISTAKE "a quote is not closed"
+_Static_assert(MANIFEST_ENV_KEY_BYTES_MAX == 127, "as NAME_MISTAKE says");
+
+struct parser {
+    struct bytes text;
+    size_t at;
+    uint8_t *out;
+    size_t size, count;
+    const char *mistake; /* the first; or NULL */
+    size_t mistake_at;
+};
+
+static int peek(const struct parser *p)
+{
+    return p->at < p->text.size ? p->text.data[p->at] : END;
+}
+
+static bool next_is_among(const struct parser *p, const char *bytes)
+{
+    return peek(p) > 0 && strchr(bytes, peek(p)) != NULL;
+}
+
+static bool looks_at(const struct parser *p, const char *word)
+{
+    const size_t size = strlen(word);
+    return size <= p->text.size - p->at && memcmp(p->text.data + p->at, word, size) == 0;
+}
+
+static bool take(struct parser *p, const char *word)
+{
+    const bool there = looks_at(p, word);
+    p->at += there ? strlen(word) : 0;
+    return there;
+}
+
+static void skip(struct parser *p, const char *bytes)
+{
+    while (next_is_among(p, bytes)) {
+        p->at++;
+    }
+}
+
+static bool at_line_end(const struct parser *p)
+{
+    return peek(p) == END || next_is_among(p, "\r\n");
+}
+
+static void put(struct parser *p, int byte)
+{
+    CHECK(p->size <= p->text.size);
+    if (p->out != NULL) {
+        p->out[p->size] = (uint8_t)byte;
+    }
+    p->size++;
+}
+
+/* Returns false. */
+static bool fail(struct parser *p, size_t at, const char *mistake)
+{
+    if (p->mistake == NULL) {
+        p->mistake = mistake;
+        p->mistake_at = at;
+    }
+    return false;
+}
+
+static bool name_read(struct parser *p)
+{
+    const size_t from = p->at;
+    if (looks_at(p, RESERVED_PREFIX)) {
+        (void)fail(p, from, "names that start with " RESERVED_PREFIX " are set by the agent");
+    }
+    if (++p->count > VARIABLE_SET_MAX) {
+        _Static_assert(VARIABLE_SET_MAX == 512, "as the message says");
+        (void)fail(p, from, "a secret has at most 512 variables");
+    }
+    while ((peek(p) > 0 && peek(p) < 0x80 && isalnum(peek(p)) != 0) || next_is_among(p, "_.-")) {
+        put(p, p->text.data[p->at++]);
+    }
+    return (p->at > from && p->at - from <= MANIFEST_ENV_KEY_BYTES_MAX) ||
+           fail(p, from, NAME_MISTAKE);
+}
+
+/* Reads the letter behind a backslash, if it is one of these. */
+static bool escape_read(struct parser *p, const char *letters)
+{
+    static const char controls[] = "b\bf\fn\nr\rt\t";
+    if (!next_is_among(p, letters)) {
+        return false;
+    }
+    const int letter = p->text.data[p->at++];
+    const char *control = strchr(controls, letter);
+    put(p, control != NULL ? control[1] : letter);
+    return true;
+}
+
+/* ---- .env ---- */
+
+static bool quoted_read(struct parser *p)
+{
+    const size_t from = p->at;
+    const int quote = p->text.data[p->at++];
+    while (peek(p) != quote) {
+        if (peek(p) == END) {
+            p->at = from;
+            return fail(p, from, OPEN_QUOTE_MISTAKE);
+        }
+        p->at += looks_at(p, "\r\n");
+        const int byte = p->text.data[p->at++];
+        if (byte != '\\' || quote != '"' || !escape_read(p, "nrt\"\\$")) {
+            put(p, byte);
+        }
+    }
+    p->at++;
+    skip(p, " \t");
+    return at_line_end(p) || peek(p) == '#' || fail(p, p->at, "text follows the closing quote");
+}
+
+/* A # begins a comment only after a blank. */
+static void unquoted_read(struct parser *p)
+{
+    size_t end = p->size;
+    while (!at_line_end(p) && (peek(p) != '#' || isblank(p->text.data[p->at - 1]) == 0)) {
+        const int byte = p->text.data[p->at++];
+        put(p, byte);
+        end = isblank(byte) != 0 ? end : p->size;
+    }
+    p->size = end;
+}
+
+static bool assignment_read(struct parser *p)
+{
+    const size_t from = p->at;
+    if (take(p, "export ") || take(p, "export\t")) {
+        skip(p, " \t");
+    }
+    if (!name_read(p)) {
+        return false;
+    }
+    skip(p, " \t");
+    if (!take(p, "=")) {
+        return fail(p, from, "expected NAME=VALUE; " NAME_MISTAKE);
+    }
+    put(p, '=');
+    skip(p, " \t");
+    if (next_is_among(p, "\"'")) {
+        return quoted_read(p);
+    }
+    unquoted_read(p);
+    return true;
+}
+
+static void lines_read(struct parser *p)
+{
+    while (peek(p) != END) {
+        const size_t size = p->size;
+        if (peek(p) != '#' && assignment_read(p)) {
+            put(p, '\0');
+        } else {
+            p->size = size;
+        }
+        while (!at_line_end(p)) {
+            p->at++;
+        }
+        skip(p, " \t\r\n");
+    }
+}
+
+/* ---- JSON ---- */
+
+/* Reads uXXXX. 0: it is not there. */
+static uint32_t code_unit_read(struct parser *p)
+{
+    uint32_t unit = 0;
+    bool valid = take(p, "u");
+    for (int i = 0; i < 4 && valid; i++) {
+        valid = next_is_among(p, "0123456789abcdefABCDEF");
+        const int digit = valid ? tolower(p->text.data[p->at++]) : '0';
+        unit = unit * 16 + (uint32_t)(digit <= '9' ? digit - '0' : digit - 'a' + 10);
+    }
+    return valid ? unit : 0;
+}
+
+/* Reads an escaped character as UTF-8. */
+static bool character_read(struct parser *p)
+{
+    uint32_t code = code_unit_read(p);
+    if (code >> 10 == 0xD800 >> 10 && take(p, "\\")) {
+        const uint32_t low = code_unit_read(p);
+        code = low >> 10 == 0xDC00 >> 10 ? 0x10000 + ((code & 0x3FF) << 10 | (low & 0x3FF)) : 0;
+    }
+    if (code == 0 || code >> 11 == 0xD800 >> 11) {
+        return fail(p, p->at, "an escape is invalid, or stands for NUL");
+    }
+    static const uint8_t leads[] = {0x00, 0xC0, 0xE0, 0xF0};
+    int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+    put(p, (int)(leads[more] | code >> (6 * more)));
+    while (more-- > 0) {
+        put(p, (int)(0x80 | (code >> (6 * more) & 0x3F)));
+    }
+    return true;
+}
+
+static bool string_read(struct parser *p)
+{
+    while (!take(p, "\"")) {
+        if (at_line_end(p)) {
+            return fail(p, p->at, OPEN_QUOTE_MISTAKE);
+        }
+        const int byte = p->text.data[p->at++];
+        if (byte != '\\') {
+            put(p, byte);
+        } else if (!escape_read(p, "bfnrt\"\\/") && !character_read(p)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A number, true or false becomes its text. */
+static bool json_value_read(struct parser *p)
+{
+    const size_t from = p->at;
+    if (take(p, "\"")) {
+        return string_read(p);
+    }
+    if (!take(p, "true") && !take(p, "false") && next_is_among(p, "-0123456789")) {
+        skip(p, "+-.0123456789eE");
+    }
+    for (size_t i = from; i < p->at; i++) {
+        put(p, p->text.data[i]);
+    }
+    return p->at > from || fail(p, from, "a value is not a string, a number, true or false");
+}
+
+static bool token_read(struct parser *p, const char *token, const char *mistake)
+{
+    skip(p, " \t\r\n");
+    return take(p, token) || fail(p, p->at, mistake);
+}
+
+static bool member_read(struct parser *p)
+{
+    if (!token_read(p, "\"", "expected a name in double quotes") || !name_read(p) ||
+        !(take(p, "\"") || fail(p, p->at, NAME_MISTAKE)) || !token_read(p, ":", "expected ':'")) {
+        return false;
+    }
+    put(p, '=');
+    skip(p, " \t\r\n");
+    return json_value_read(p);
+}
+
+static void object_read(struct parser *p)
+{
+    skip(p, " \t\r\n");
+    for (bool more = peek(p) != '}'; more; more = take(p, ",")) {
+        const size_t size = p->size;
+        if (!member_read(p)) {
+            p->size = size;
+            return;
+        }
+        put(p, '\0');
+        skip(p, " \t\r\n");
+    }
+    if (token_read(p, "}", "expected ',' or '}'")) {
+        skip(p, " \t\r\n");
+        (void)(peek(p) == END || fail(p, p->at, "text follows the JSON object"));
+    }
+}
+
+/* ---- Both ---- */
+
+struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size, struct errmsg *msg)
+{
+    struct parser p = {.text = text};
+    p.out = out;
+    const uint8_t *nul = text.size > 0 ? memchr(text.data, '\0', text.size) : NULL;
+    (void)take(&p, "\xEF\xBB\xBF");
+    skip(&p, " \t\r\n");
+    if (nul != NULL) {
+        (void)fail(&p, (size_t)(nul - text.data), "it has a NUL byte; save the file as UTF-8");
+    } else if (take(&p, "{")) {
+        object_read(&p);
+    } else {
+        lines_read(&p);
+    }
+    *size = p.size;
+    size_t line = 1;
+    for (size_t i = 0; i < p.mistake_at; i++) {
+        line += text.data[i] == '\n';
+    }
+    return p.mistake == NULL ? status_ok()
+                             : status_fail(msg, STATUS_INVALID, "line %zu: %s", line, p.mistake);
+}

@@ -1,0 +1,28 @@
+/* Reads a secret that is a set of environment variables: a .env file, or a flat JSON object.
+ *
+ *     # a comment                         {"USER": "shop", "PORT": 5432}
+ *     export USER=shop # another
+ *     KEY="two\nlines"
+ *
+ * Both kinds of quotes may span lines, and only double quotes have escapes. Nothing is expanded.
+ *
+ * Thread: any; no shared state, and no allocation. */
+#ifndef COMMON_FUNCTION_VARIABLE_SET_H
+#define COMMON_FUNCTION_VARIABLE_SET_H
+
+#include "common/buffer.h"
+
+enum { VARIABLE_SET_MAX = 512 }; /* variables of one secret */
+
+/* In place of a variable's name, between the leader and a cell: the secret is such a set. */
+#define VARIABLE_SET_MARK "*"
+
+/* Writes NAME=VALUE and a NUL for each variable to out, and sets *size. out has text.size + 1
+ * bytes, or is NULL for a mere check.
+ *
+ * INVALID for the first mistake; the message has its line, and no part of the text. out then has
+ * the variables that could be read, since their values must still be masked. */
+NODISCARD struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size,
+                                           struct errmsg *msg);
+
+#endif
