@@ -135,6 +135,7 @@ skep_library(skep_cli
     deploy/chunk_upload.c
     deploy/code_split.c
     deploy/deploy_plan.c
+    deploy/deploy_settings.c
     deploy/deploy_sizes.c
     deploy/deploy_warnings.c
     deploy/deployment.c

@@ -15,7 +15,7 @@
 #include <assert.h>
 #include <string.h>
 
-enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
+enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15, DEFAULT_EGRESS_SINCE = 20 };
 
 /* The versions of the settings that do harm if a leader of an earlier build ignores them. */
 /* clang-format off */
@@ -26,12 +26,13 @@ enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
     S("access.review_every", 8) S("namespaces.images", 8) S("vuln.critical", 8) S("vuln.high", 8)  \
     S("vuln.medium", 8) S("vuln.low", 8) S("vuln.scan_every", 8) S("functions.domain", 11) \
     S("calls.offline_for", 16) S("namespaces.logs", 16) S("volumes.shared", 17) \
-    S("images.builder", 19) S("sandboxes.domain", 20)
+    S("images.builder", 19) S("sandboxes.domain", 20) S("namespaces.egress", 20) S("gpu.names", 20)
 /* The same for the last word of namespace.NAME.WORD. */
 #define SINCE_NAMESPACE_SETTINGS(S)                                                                \
     S(".weight", 7, QUOTA) S(".cpu", 7, QUOTA) S(".memory", 7, QUOTA) S(".gpus", 7, QUOTA)         \
     S(".images", 8, QUOTA) S(".logs", 16, "a log setting of a namespace")                          \
-    S(".nodes", 20, "a reservation of nodes") S(".confined", 20, "a confined namespace")
+    S(".nodes", 20, "a reservation of nodes") S(".confined", 20, "a confined namespace")           \
+    S(".egress", 20, "a ceiling for egress")
 #define QUOTA "a weight or quota of a namespace"
 /* clang-format on */
 
@@ -83,13 +84,16 @@ static inline void need_name(enum part part, const void *m, struct need *n)
     }
 }
 
-/* An earlier build refuses this word among the egress rules. */
+/* An earlier build refuses these words among the egress rules. */
 static inline void need_egress(enum part part, const void *m, struct need *n)
 {
     const struct function_spec *spec = part == PART_function_spec ? m : NULL;
     for (size_t i = 0; spec != NULL && i < spec->egress_count; i++) {
         if (IS_SET_STR(spec->egress[i].text) && strcmp(spec->egress[i].text, "internet") == 0) {
             note(n, INTERNET_SINCE, "egress: internet");
+        } else if (IS_SET_STR(spec->egress[i].text) &&
+                   strcmp(spec->egress[i].text, "default") == 0) {
+            note(n, DEFAULT_EGRESS_SINCE, "egress: default");
         }
     }
 }

@@ -4,6 +4,7 @@
 #include "cli/build/step_sandbox.h"
 #include "cli/common/builder_files.h"
 #include "cli/deploy/deploy_plan.h"
+#include "cli/deploy/deploy_settings.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/deploy/step_outcomes.h"
 #include "common/clock.h"
@@ -197,10 +198,6 @@ static void command_needs_fill(const struct driver *r, const struct step *step,
         needs->layers_count += layer_kind_find(f->layers[i].key) != LAYER_FILES;
     }
     if (step->gpu) {
-        needs->gpu_count = f->gpu_count > 0 ? f->gpu_count : 1;
-        needs->gpu_model = f->gpu_model;
-        needs->gpu_memory_bytes = f->gpu_memory_bytes;
-        needs->gpu_share_millis = f->gpu_share_millis;
         needs->require = f->require;
         needs->require_count = f->gpu_count > 0 ? f->require_count : 0;
     }
@@ -216,6 +213,8 @@ static struct status command_resolve(struct driver *r, struct step_layer *l,
         [STEP_MOUNT_SECRET] = secret_add,
         [STEP_MOUNT_TMPFS] = tmpfs_add};
     command_needs_fill(r, step, &l->needs);
+    TRY(step->gpu ? deploy_settings_step_gpus(r->deployment, &l->needs, r->planning->msg)
+                  : status_ok());
     TRY(mount_add(r, l, (struct hold_mount){.kind = HOLD_MOUNT_ETC}));
     for (size_t i = 0; i < step->mounts_count; i++) {
         TRY(adders[step->mounts[i].kind](r, l, &step->mounts[i]));

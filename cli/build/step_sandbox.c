@@ -87,7 +87,9 @@ static struct exec_message request_make(const struct step_sandbox *b, const stru
 
 static void output_show(struct step_sandbox *b, const uint8_t *text, size_t size)
 {
-    static const char network[] = "; the setting builder.egress says which hosts a step can reach";
+    static const char network[] =
+        "; the setting builder.egress says which hosts a step can reach, within the "
+        "namespace's setting for egress";
     static const struct pair signs[] = {{.key = "o space left on device", .value = disk_advice},
                                         {.key = "enough free space", .value = disk_advice},
                                         {.key = "Temporary failure", .value = network},

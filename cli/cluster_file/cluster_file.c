@@ -18,10 +18,10 @@
 
 enum { FILE_BYTES_MAX = 4 << 20, FILE_NODES_MAX = 1 << 16, ENTRY_KEYS_MAX = 64 };
 
-static const char *const namespace_settings[] = {"cpu",         "gpus",   "images",
-                                                 "logs",        "memory", "queued",
-                                                 "running",     "weight", RESERVED_NODES_WORD,
-                                                 CONFINED_WORD, NULL};
+static const char *const namespace_settings[] = {"cpu",         "gpus",      "images",
+                                                 "logs",        "memory",    "queued",
+                                                 "running",     "weight",    RESERVED_NODES_WORD,
+                                                 CONFINED_WORD, EGRESS_WORD, NULL};
 
 /* ---- Nodes ---- */
 

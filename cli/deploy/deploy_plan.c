@@ -4,6 +4,7 @@
 #include "cli/deploy/deploy_plan.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/deploy/deploy_settings.h"
 #include "cli/deploy/release_plan.h"
 #include "cli/deploy/step_outcomes.h"
 #include "common/function/image_ref.h"
@@ -223,27 +224,20 @@ static void fit_find(struct plan *p)
                                   .root = s->root,
                                   .egress = s->egress,
                                   .egress_count = s->egress_count,
+                                  .egress_optional = s->egress_optional,
                                   .require = s->require,
                                   .require_count = s->require_count};
     needs.package_bytes = p->layer_bytes;
     needs.builder = p->layer_bytes > 0 ? builder_own() : BUILDER_NONE;
-    const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &needs}};
-    struct buffer encoded = {0};
-    struct records answer;
+    const struct record *row;
     struct errmsg ignored = {.text = ""};
     p->fits = "unknown";
-    if (status_is_ok(command_encode(&cmd, &encoded))) {
-        char *text = mem_must(arena_alloc(&p->arena, 2 * encoded.size + 1));
-        hex_format(bytes_of(encoded.data, encoded.size), text);
-        const struct query query = {.what = "function_fit", .name = s->name, .after = text};
-        if (status_is_ok(ask(p, query, &answer, &ignored))) {
-            p->fits = value_keep(p, answer.rows, "fits");
-            p->pools = value_keep(p, answer.rows, "pools");
-            p->read_only = value_keep(p, answer.rows, "writable_root_why");
-            p->obstacle = value_keep(p, answer.rows, "layers_obstacle");
-        }
+    if (status_is_ok(deploy_settings_ask(p->deployment, needs, &p->answer, &row, &ignored))) {
+        p->fits = value_keep(p, row, "fits");
+        p->pools = value_keep(p, row, "pools");
+        p->read_only = value_keep(p, row, "writable_root_why");
+        p->obstacle = value_keep(p, row, "layers_obstacle");
     }
-    buffer_close(&encoded);
 }
 
 static void fit_tell(const struct plan *p)

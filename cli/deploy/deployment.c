@@ -5,6 +5,7 @@
 #include "cli/deploy/build_context.h"
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/code_split.h"
+#include "cli/deploy/deploy_settings.h"
 #include "cli/deploy/deploy_sizes.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/layer_upload.h"
@@ -515,6 +516,12 @@ static bool leader_knows(const struct deployment *d, int *code)
 
 static bool spec_fit(struct deployment *d, int *code)
 {
+    struct errmsg msg = {.text = ""};
+    const struct status applied = deploy_settings_apply(d, &msg);
+    if (!status_is_ok(applied)) {
+        *code = cli_fail(applied, msg.text);
+        return false;
+    }
     zones_fit(d);
     deploy_sizes_choose(d);
     if (d->spec.web && !deployment_cluster_is_older(d, WEB_DEFAULTS_VERSION)) {

@@ -81,6 +81,7 @@ struct deployment {
     bool keeps_large_files;    /* in the code: cli/packages/file_layers.h */
     bool trial;                /* deployment_send requests a trial instance */
     bool quiet;                /* the upload shows no progress */
+    bool told_of_egress;       /* deploy_settings.c has printed the default egress */
     bool staged;               /* as in the message deploy, like the next: application.h */
     uint64_t application;
     const char *lease; /* as in the message deploy, like the next; NULL: none */

@@ -272,22 +272,39 @@ void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES]
                    r->to.v6 ? "]" : "", r->to.bits, ports, r->udp ? "udp" : "tcp");
 }
 
-bool egress_rule_opens(const struct egress_rule *r, const struct ip_range *address, uint16_t port,
-                       bool udp)
+static bool touches_private_range(const struct ip_range *r)
 {
-    if (r->udp != udp || !ip_range_holds(&r->to, address)) {
-        return false;
-    }
-    if (!r->internet) {
-        return r->port_first <= port && port <= r->port_last;
-    }
     for (size_t i = 0; egress_private_range_at(i) != NULL; i++) {
         struct ip_range range;
         struct status s = ip_range_parse(egress_private_range_at(i), &range, NULL);
         CHECK(status_is_ok(s));
-        if (ip_range_holds(&range, address)) {
-            return false;
+        if (ip_range_holds(&range, r) || ip_range_holds(r, &range)) {
+            return true;
         }
     }
-    return port == HTTP_PORT || port == HTTPS_PORT;
+    return false;
+}
+
+bool egress_rule_holds(const struct egress_rule *outer, const struct egress_rule *inner)
+{
+    if (inner->internet) {
+        return outer->internet;
+    }
+    if (outer->udp != inner->udp || !ip_range_holds(&outer->to, &inner->to)) {
+        return false;
+    }
+    if (!outer->internet) {
+        return outer->port_first <= inner->port_first && inner->port_last <= outer->port_last;
+    }
+    return inner->port_first == inner->port_last &&
+           (inner->port_first == HTTP_PORT || inner->port_first == HTTPS_PORT) &&
+           !touches_private_range(&inner->to);
+}
+
+bool egress_rule_opens(const struct egress_rule *r, const struct ip_range *address, uint16_t port,
+                       bool udp)
+{
+    const struct egress_rule connection = {
+        .to = *address, .port_first = port, .port_last = port, .udp = udp};
+    return egress_rule_holds(r, &connection);
 }

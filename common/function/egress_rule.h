@@ -24,6 +24,8 @@ enum {
 };
 
 #define EGRESS_INTERNET "internet"
+/* In a manifest, in place of all rules. The deploy replaces it: scheduler/state/egress_ceiling.h */
+#define EGRESS_DEFAULT "default"
 
 /* Addresses that share their first bits; an IPv4 address has the first four bytes. */
 struct ip_range {
@@ -59,6 +61,10 @@ void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES]
 /* Whether the rule lets a connection begin; what is always refused apart. */
 bool egress_rule_opens(const struct egress_rule *r, const struct ip_range *address, uint16_t port,
                        bool udp);
+
+/* Whether outer opens all that inner opens. Only "internet" holds "internet", which includes
+ * DNS. */
+bool egress_rule_holds(const struct egress_rule *outer, const struct egress_rule *inner);
 
 /* What the rule "internet" leaves closed: range i, or NULL behind the last. */
 const char *egress_private_range_at(size_t i);

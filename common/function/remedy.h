@@ -13,8 +13,9 @@ enum remedy_fact {
     REMEDY_TMP_NOEXEC = 1 << 1,
     REMEDY_HAS_VOLUMES = 1 << 2,
     REMEDY_NO_GPU = 1 << 3,
-    REMEDY_MIXED_PACKAGES = 1 << 4, /* It has its own Python packages on the node's root. */
-    REMEDY_ROOT_FELL_BACK = 1 << 5, /* Its node lacks the writable root that is its default. */
+    REMEDY_MIXED_PACKAGES = 1 << 4,   /* It has its own Python packages on the node's root. */
+    REMEDY_ROOT_FELL_BACK = 1 << 5,   /* Its node lacks the writable root that is its default. */
+    REMEDY_EGRESS_FELL_BACK = 1 << 6, /* Its node lacks the egress that it has as an option. */
 };
 
 #define REMEDY_WRITABLE_ROOT                                                                       \

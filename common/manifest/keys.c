@@ -83,6 +83,9 @@ static struct status zone_exceptions_check(const char *text, struct errmsg *msg)
 static struct status egress_check(const char *text, struct errmsg *msg)
 {
     struct egress_rule rule;
+    if (strcmp(text, EGRESS_DEFAULT) == 0) {
+        return status_ok();
+    }
     TRY(egress_rule_parse(text, &rule, msg));
     return egress_rule_check_use(&rule, msg);
 }
@@ -165,6 +168,10 @@ _Static_assert((int)MANIFEST_REWRITE_BYTES > (int)CRON_TEXT_BYTES_MAX &&
 static struct status egress_rewrite(const char *text, char *out, struct errmsg *msg)
 {
     struct egress_rule rule;
+    if (strcmp(text, EGRESS_DEFAULT) == 0) {
+        memcpy(out, EGRESS_DEFAULT, sizeof EGRESS_DEFAULT);
+        return status_ok();
+    }
     TRY(egress_rule_parse(text, &rule, msg));
     egress_rule_format(&rule, out);
     return status_ok();
@@ -546,7 +553,8 @@ const struct manifest_key manifest_keys[] = {
      .help = "[GPUs](../guides/gpus.md) per instance. Not with gVisor."},
     {TEXT("resources.gpu.model", gpu_model), .bytes_max = MANIFEST_GPU_MODEL_BYTES_MAX,
      .check = ascii_check, .shown_if = has_gpus, .default_help = "any",
-     .help = "GPU model, such as `H100`, or a MIG profile."},
+     .help = "GPU model, such as `H100`, a MIG profile, or alternatives: `\"H100,A100-80GB\"`. The "
+             "setting `gpu.names` may replace it."},
     {NUMBER("resources.gpu.memory", gpu_memory_bytes, BYTES, MIB, 16 * TIB),
      .stored = {0, 16 * TIB}, .flags = KEY_ZERO_IS_UNSET, .shown_if = has_gpus,
      .default_help = "any",
@@ -685,11 +693,16 @@ const struct manifest_key manifest_keys[] = {
      .help = "[Functions that this function may call](../guides/calling-functions.md). A name "
              "without a namespace is in the function's own."},
     {LIST("network.egress", TEXTS, egress, 0, MANIFEST_EGRESS_MAX), .default_text = "none",
-     .flags = KEY_MAY_BE_OFF, .single = EGRESS_INTERNET,
+     .flags = KEY_MAY_BE_OFF,
+     .singles = (const char *const[]){EGRESS_INTERNET, EGRESS_DEFAULT, NULL},
      .expected = "none or a list of rules, such as [\"10.0.0.0/8:443\"], or internet",
      .rewrite = egress_rewrite, .check = egress_check, .text_field = "egress",
      .help = "[Destinations](../guides/egress.md) that the function may reach: `internet`, or "
-             "`RANGE:PORT[-PORT][/tcp\\|/udp]`."},
+             "`RANGE:PORT[-PORT][/tcp\\|/udp]`. `default` stands for the namespace's rules, and "
+             "sets `network.optional`."},
+    {SWITCH("network.optional", egress_optional),
+     .help = "Lets instances run without egress on nodes that cannot provide it. Other nodes are "
+             "preferred."},
     {SWITCH("network.interfaces", interfaces),
      .help = "Lets the function list its network interfaces, as `torch.distributed` does. "
              "Functions with GPUs always can."},

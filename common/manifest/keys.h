@@ -72,7 +72,7 @@ struct manifest_key {
     size_t bytes_max;             /* of each text; 0: `check` or `words` bounds it */
     const char *const *words;     /* the only texts allowed, NULL-terminated */
     const char *expected;         /* for errors: what a number or list looks like */
-    const char *single;           /* an entry that may be written in place of its list */
+    const char *const *singles;   /* entries that may replace their list, NULL-terminated */
     struct status (*check)(const char *text, struct errmsg *msg);
     struct status (*check_pair)(const char *key, const char *value, struct errmsg *msg);
     /* Turns a text of the file into the form that is stored. */

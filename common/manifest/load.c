@@ -155,7 +155,10 @@ static struct status list_load(const struct loader *l, const struct manifest_key
                                const struct yamlnode *n, void *record)
 {
     bool pairs = k->kind == MANIFEST_PAIRS, keyed = (k->flags & KEY_KEYED) != 0;
-    bool one = n->kind == YAMLNODE_SCALAR && k->single != NULL && strcmp(n->text, k->single) == 0;
+    bool one = false;
+    for (const char *const *word = k->singles; word != NULL && *word != NULL; word++) {
+        one = one || (n->kind == YAMLNODE_SCALAR && strcmp(n->text, *word) == 0);
+    }
     if (n->kind == YAMLNODE_SCALAR && (k->flags & KEY_MAY_BE_FILE) != 0) {
         return file_load(l, k, n, record);
     }

@@ -381,6 +381,12 @@ static struct status egress_rules(const struct manifest_checker *c, const struct
         struct egress_rule rule;
         char text[EGRESS_RULE_BYTES];
         blame(c, "network.egress[%zu]", i);
+        if (is(s->egress[i].text, EGRESS_DEFAULT)) {
+            return s->egress_count == 1
+                       ? status_ok()
+                       : status_fail(c->msg, STATUS_INVALID,
+                                     EGRESS_DEFAULT " cannot be combined with other rules");
+        }
         TRY(egress_rule_parse(s->egress[i].text, &rule, c->msg));
         egress_rule_format(&rule, text);
         if (!is(s->egress[i].text, text)) {

@@ -124,7 +124,7 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
     struct ask a = {.shape = shape_of(t, spec),
                     .version = function_spec_need(&read).version,
                     .revision = *revision};
-    a.able = (spec->egress_count > 0 ? ABLE_EGRESS : 0) |
+    a.able = (spec->egress_count > 0 && !spec->egress_optional ? ABLE_EGRESS : 0) |
              (isolation_is_gvisor(spec) ? ABLE_GVISOR : 0) |
              (spec_is_sensitive(spec) ? ABLE_PHI : 0) |
              (is_set(spec->image) && spec->gpu_count > 0 ? ABLE_CDI : 0) |
@@ -137,6 +137,9 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
     a.image = image == NULL ? NULL : tags_hold(t, TAG_IMAGE, image, sizeof *image);
     a.require = list_of_labels(t, spec->require, spec->require_count);
     a.prefer = list_of_labels(t, spec->prefer, spec->prefer_count);
+    if (spec->egress_count > 0 && spec->egress_optional) {
+        list_append(&a.prefer, tags_hold_text(t, TAG_EGRESS, ""));
+    }
     /* A stack of images needs the same overlay mounts, even as a read-only root. */
     const bool stacked = layer_pin_is_step(spec->image);
     if (stacked || spec_root_wants_writable(spec)) {

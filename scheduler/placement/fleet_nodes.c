@@ -104,12 +104,11 @@ static void reservation_put(struct fleet *f, struct fleet_node *n, const char *s
     }
 }
 
-static void writable_root_put(struct fleet *f, struct fleet_node *n, bool offered)
+static void offer_put(struct fleet *f, struct fleet_node *n, enum tag_sort kind, bool offered)
 {
-    struct tag *tag = tags_hold_text(&f->tags, TAG_WRITABLE_ROOT, "");
+    struct tag *tag = tags_hold_text(&f->tags, kind, "");
     (void)(offered ? tag_set_add(&n->tags, tag) : tag_set_remove(&n->tags, &f->tags, tag));
     tags_release(&f->tags, tag);
-    n->writable_root = offered;
 }
 
 static void devices_put(struct fleet *f, struct fleet_node *n, const struct gpu_inventory *gpus)
@@ -157,7 +156,10 @@ void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fle
         reservation_put(f, n, space);
     }
     if (!same_root) {
-        writable_root_put(f, n, facts->writable_root);
+        offer_put(f, n, TAG_WRITABLE_ROOT, facts->writable_root);
+    }
+    if (((n->able ^ able) & ABLE_EGRESS) != 0) {
+        offer_put(f, n, TAG_EGRESS, facts->egress);
     }
     if (!same_devices) {
         devices_put(f, n, facts->gpus);
@@ -165,6 +167,7 @@ void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fle
     n->ready = facts->ready;
     n->normal = normal;
     n->able = able;
+    n->writable_root = facts->writable_root;
     n->encrypted_only = facts->encrypted_only;
     n->reads = reads;
     n->cpu_millis = facts->cpu_millis;

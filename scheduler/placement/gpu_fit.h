@@ -11,8 +11,9 @@
 #include "proto/message.h"
 
 /* Whether the device is of the kind that the function asks for. The model is asked for by words of
- * its name, case aside ("H100", "H100 80GB"); a MIG instance by its profile ("1g.10gb", "H100
- * 1g.10gb" when the model's name ends so), or by memory alone. */
+ * its name, case aside ("H100", "H100 80GB", "A100-80GB"); a MIG instance by its profile
+ * ("1g.10gb", "H100 1g.10gb" when the model's name ends so), or by memory alone. Commas separate
+ * alternatives. */
 bool gpu_is_of_kind(const struct gpu_report *g, const struct function_spec *spec);
 
 #endif

@@ -20,6 +20,7 @@ enum tag_sort {
     TAG_DIRECTORY,
     TAG_NAMESPACE, /* its reserved nodes carry it */
     TAG_WRITABLE_ROOT,
+    TAG_EGRESS,
     TAG_TAKEN,  /* by a group that spreads over nodes: it has an instance there */
     TAG_OPENED, /* by a group: a device there has room for another of its shares */
 };

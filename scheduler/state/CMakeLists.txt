@@ -23,6 +23,7 @@ skep_library(scheduler_state
     catalog_functions.c
     catalog_snapshot.c
     domains.c
+    egress_ceiling.c
     exercises.c
     findings.c
     function_changes.c

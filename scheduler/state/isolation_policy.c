@@ -3,6 +3,7 @@
 #include "proto/builders.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/image_quota.h"
 
 #include <stdio.h>
@@ -33,12 +34,12 @@ struct status isolation_start_check(const struct catalog *c, const struct functi
 struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,
                               const char *tenant, struct errmsg *msg)
 {
-    TRY(isolation_gvisor_check(c, spec, tenant, msg));
+    TRY(isolation_settings_check(c, spec, tenant, msg));
     return isolation_start_check(c, spec, msg);
 }
 
-struct status isolation_gvisor_check(const struct catalog *c, const struct function_spec *spec,
-                                     const char *tenant, struct errmsg *msg)
+struct status isolation_settings_check(const struct catalog *c, const struct function_spec *spec,
+                                       const char *tenant, struct errmsg *msg)
 {
     char own[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(own, sizeof own, TENANT_PREFIX "%s" TENANT_SUFFIX, tenant);
@@ -60,6 +61,8 @@ struct status isolation_gvisor_check(const struct catalog *c, const struct funct
             msg, STATUS_DENIED,
             "isolation: gvisor is required (setting %s), and the function asks for cell", setting);
     }
+    const struct egress_ceiling ceiling = egress_ceiling_of(c, spec->name, NULL);
+    TRY(egress_ceiling_check(&ceiling, spec, msg));
     return access_gvisor_check(&c->access, spec, msg);
 }
 

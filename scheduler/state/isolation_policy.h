@@ -22,9 +22,9 @@ bool isolation_meets_gvisor(const struct function_spec *spec);
 NODISCARD struct status isolation_start_check(const struct catalog *c,
                                               const struct function_spec *spec, struct errmsg *msg);
 /* isolation_allow without the setting images.builder. */
-NODISCARD struct status isolation_gvisor_check(const struct catalog *c,
-                                               const struct function_spec *spec, const char *tenant,
-                                               struct errmsg *msg);
+NODISCARD struct status isolation_settings_check(const struct catalog *c,
+                                                 const struct function_spec *spec,
+                                                 const char *tenant, struct errmsg *msg);
 /* Checks what the settings demand of the tenant, and the namespace of its functions. DENIED, naming
  * the setting or namespace, when they demand more than the spec asks for. */
 NODISCARD struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,

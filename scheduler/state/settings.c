@@ -3,12 +3,14 @@
 #include "common/check.h"
 #include "common/dates.h"
 #include "common/function/egress_rule.h"
+#include "common/function/gpu_names.h"
 #include "common/function/labels.h"
 #include "common/function/manifest_limits.h"
 #include "common/function/web_address.h"
 #include "common/ids.h"
 #include "common/manifest/rules.h"
 #include "common/manifest/volumes.h"
+#include "common/mem.h"
 #include "common/retention.h"
 #include "common/units.h"
 #include "common/utf8.h"
@@ -252,6 +254,25 @@ struct status setting_egress_parse(const char *value, struct setting_egress *out
     return status_ok();
 }
 
+bool setting_egress_is_wanted(const struct function_spec *spec)
+{
+    return spec->egress_count == 1 && strcmp(spec->egress->text, EGRESS_DEFAULT) == 0;
+}
+
+struct status setting_egress_apply(const char *value, struct arena *a, struct function_spec *spec,
+                                   struct errmsg *msg)
+{
+    struct setting_egress *egress = mem_must(arena_alloc(a, sizeof *egress));
+    TRY(setting_egress_parse(value, egress, msg));
+    spec->egress = mem_must(arena_zalloc(a, egress->count + 1, sizeof *spec->egress));
+    for (size_t i = 0; i < egress->count; i++) {
+        spec->egress[i].text = egress->rules[i];
+    }
+    spec->egress_count = egress->count;
+    spec->egress_optional = egress->count > 0;
+    return status_ok();
+}
+
 static struct status egress_check(const char *value, struct errmsg *msg)
 {
     struct setting_egress egress;
@@ -307,12 +328,14 @@ static const struct {
     {"cluster.finalize_after", duration_check, UNIT_DURATION, "24h"},
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT, "yes"},
     {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT, ""},
+    {GPU_NAMES_SETTING, gpu_names_check, UNIT_COUNT, ""},
     {BUILT_IMAGES_SETTING, required_check, UNIT_COUNT, "optional"},
     {"isolation.interval", duration_check, UNIT_DURATION, "10m"},
     {"isolation.metadata", yes_or_no_check, UNIT_COUNT, "no"},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT, "cell"},
     {NAMESPACE_ANY "confined", yes_or_no_check, UNIT_COUNT, "no"},
     {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU, "unlimited"},
+    {NAMESPACE_ANY EGRESS_WORD, egress_check, UNIT_COUNT, ""},
     {NAMESPACE_ANY "gpus", count_check, UNIT_COUNT, "unlimited"},
     {NAMESPACE_ANY "images", bytes_check, UNIT_BYTES, ""},
     {NAMESPACE_ANY "logs", logs_check, UNIT_COUNT, ""},
@@ -321,6 +344,7 @@ static const struct {
     {NAMESPACE_ANY "queued", count_check, UNIT_COUNT, ""},
     {NAMESPACE_ANY "running", count_check, UNIT_COUNT, ""},
     {NAMESPACE_ANY "weight", weight_check, UNIT_COUNT, "1"},
+    {NAMESPACES_SETTINGS EGRESS_WORD, egress_check, UNIT_COUNT, "unlimited"},
     {NAMESPACES_SETTINGS "images", bytes_check, UNIT_BYTES, "64Gi"},
     {LOGS_SETTING, logs_check, UNIT_COUNT, "node"},
     {NAMESPACES_SETTINGS "queued", count_check, UNIT_COUNT, "unlimited"},
@@ -388,11 +412,12 @@ static bool shares_first_word(const char *row, const char *key)
 }
 
 /* The keys that begin with the same word are listed as tenant.NAME.queued|rate. Other subjects
- * with several keys are shortened to audit.*, because all keys do not fit into a message. */
-static struct status unknown(const char *key, struct errmsg *msg)
+ * with several keys are shortened to audit.*, because all keys do not fit into a message. brief:
+ * so are those with one key. Returns the length. */
+static size_t keys_list(const char *key, bool brief, char all[ERRMSG_BYTES_MAX])
 {
-    char all[ERRMSG_BYTES_MAX] = "", quoted[QUOTE_STRING_BYTES];
-    for (size_t i = 0, used = 0; i < SETTINGS; i++) {
+    size_t used = 0;
+    for (size_t i = 0; i < SETTINGS; i++) {
         const char *row = settings[i].key;
         const size_t head = subject_length(row);
         const bool joins = i > 0 && strncmp(row, settings[i - 1].key, head) == 0;
@@ -402,14 +427,25 @@ static struct status unknown(const char *key, struct errmsg *msg)
             continue;
         }
         if (!joins) {
-            used += (size_t)snprintf(all + used, sizeof all - used, "%s%.*s%s", i == 0 ? "" : ", ",
-                                     (int)head, row, near || last ? row + head : "*");
+            used += (size_t)snprintf(all + used, ERRMSG_BYTES_MAX - used, "%s%.*s%s",
+                                     i == 0 ? "" : ", ", (int)head, row,
+                                     near || (last && !brief) ? row + head : "*");
         } else if (near) {
-            used += (size_t)snprintf(all + used, sizeof all - used, "|%s", row + head);
+            used += (size_t)snprintf(all + used, ERRMSG_BYTES_MAX - used, "|%s", row + head);
         }
-        CHECK(used < sizeof all);
+        CHECK(used < ERRMSG_BYTES_MAX);
     }
+    return used;
+}
+
+static struct status unknown(const char *key, struct errmsg *msg)
+{
+    char all[ERRMSG_BYTES_MAX], quoted[QUOTE_STRING_BYTES];
     text_quote(key, strlen(key), quoted);
+    const size_t head = sizeof "no setting is named \"\"; there are " + strlen(quoted);
+    if (head + keys_list(key, false, all) > sizeof all) {
+        (void)keys_list(key, true, all);
+    }
     return status_fail(msg, STATUS_INVALID, "no setting is named \"%s\"; there are %s", quoted,
                        all);
 }

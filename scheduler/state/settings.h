@@ -51,6 +51,9 @@ bool setting_of_namespace(const char *key, const char *word, struct name *space)
 /* Whether the key is namespace.NAME.nodes or .confined. A change also takes node.change. */
 bool setting_reserves_nodes(const char *key);
 
+/* The last word of namespace.NAME.egress and namespaces.egress: egress_ceiling.h. */
+#define EGRESS_WORD "egress"
+
 /* journal or node: whether logs also go to the nodes' journals (log_export.h). */
 #define LOGS_SETTING "namespaces.logs"
 /* Whether the key is namespace.NAME.logs, and the name. */
@@ -113,12 +116,20 @@ uint64_t setting_duration_ms(const char *value);
 /* Reads a tenant's number, or a rate a second; 0 for any other text. */
 double setting_number(const char *value);
 
+struct arena;
+struct function_spec;
+
 struct setting_egress {
     char rules[MANIFEST_EGRESS_MAX][EGRESS_RULE_BYTES]; /* in their canonical form */
     size_t count;
 };
-/* The value of builder.egress: none, or rules between commas or spaces. INVALID. */
+/* The value of a setting for egress: none, or rules between commas or spaces. INVALID. */
 NODISCARD struct status setting_egress_parse(const char *value, struct setting_egress *out,
                                              struct errmsg *msg);
+/* Whether the function has `network.egress: default`. */
+bool setting_egress_is_wanted(const struct function_spec *spec);
+/* Replaces that word with the rules of such a value, which are put into the arena. INVALID. */
+NODISCARD struct status setting_egress_apply(const char *value, struct arena *a,
+                                             struct function_spec *spec, struct errmsg *msg);
 
 #endif

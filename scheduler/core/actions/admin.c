@@ -17,6 +17,7 @@
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/scaling/drain.h"
+#include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/releases.h"
@@ -213,6 +214,33 @@ static struct status functions_are_built(const struct core *c, struct errmsg *ms
     return status_ok();
 }
 
+/* Names the functions whose current rules are outside the ceiling that the change leaves. */
+static void egress_excess_tell(const struct catalog *c, const struct command_setting *change,
+                               struct errmsg *msg)
+{
+    enum { NAMES_BYTES_MAX = 60 };
+    char names[NAMES_BYTES_MAX + sizeof ", " + NAME_BYTES_MAX + 1];
+    size_t used = 0, count = 0;
+    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+        const struct function_spec *spec = &catalog_current(f)->spec;
+        const struct egress_ceiling ceiling = egress_ceiling_of(c, f->name, change);
+        if (spec->builder != 0 || status_is_ok(egress_ceiling_check(&ceiling, spec, NULL)) ||
+            (change->value[0] != '\0' && strcmp(ceiling.setting, change->key) != 0)) {
+            continue;
+        }
+        if (count++ == 0 || used < NAMES_BYTES_MAX) {
+            used += (size_t)snprintf(names + used, sizeof names - used, "%s%s",
+                                     count == 1 ? "" : ", ", f->name);
+        }
+    }
+    if (count > 0) {
+        (void)snprintf(msg->text, sizeof msg->text,
+                       "warning: %zu function%s wider egress until the next deploy: %s%s", count,
+                       count == 1 ? " keeps" : "s keep", names,
+                       used >= NAMES_BYTES_MAX && count > 1 ? ", ..." : "");
+    }
+}
+
 struct status make_setting_set(const struct action *a, struct command *out)
 {
     if (a->admin->name[0] == '\0') {
@@ -245,6 +273,10 @@ struct status make_setting_set(const struct action *a, struct command *out)
     }
     out->type = COMMAND_SETTING;
     out->command_setting = (struct command_setting){.key = a->admin->name, .value = value};
+    if (setting_of_namespace(a->admin->name, EGRESS_WORD, &space) ||
+        strcmp(a->admin->name, NAMESPACES_SETTINGS EGRESS_WORD) == 0) {
+        egress_excess_tell(&a->core->catalog, &out->command_setting, a->msg);
+    }
     return setting_reserves_nodes(a->admin->name)
                ? reservation_change_check(a->core, &out->command_setting,
                                           strcmp(arg_find(a->admin, "force"), "yes") == 0, a->msg)

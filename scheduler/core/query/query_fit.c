@@ -1,5 +1,6 @@
-/* Whether a function that is not deployed yet would fit a node or a pool, for `skep deploy
- * --plan` and for clients that write manifests. */
+/* Whether a function that is not deployed yet would fit a node or a pool, and what the settings
+ * make of its egress and its GPU, for `skep deploy` and for clients that write manifests. */
+#include "common/function/gpu_names.h"
 #include "common/function/layer_kind.h"
 #include "common/function/manifest_limits.h"
 #include "common/hex.h"
@@ -11,6 +12,8 @@
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/builder_sizes.h"
 #include "scheduler/core/scaling/pool_fit.h"
+#include "scheduler/placement/gpu_fit.h"
+#include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/image_quota.h"
 
 #include <stdio.h>
@@ -97,6 +100,114 @@ static void read_only_root_put(const struct core *c, const struct function_state
     }
 }
 
+/* Says why, if all nodes that fit lack egress. */
+static void no_egress_put(const struct core *c, const struct function_state *f, struct table *t)
+{
+    bool some = false;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (n->registered && obstacles_lasting(n, f) == 0) {
+            if (n->egress) {
+                return;
+            }
+            some = true;
+        }
+    }
+    if (some) {
+        put(t, "egress_why", VALUE_TEXT, NODE_NO_EGRESS_TEXT);
+    }
+}
+
+/* ---- GPUs ---- */
+
+enum { GPU_KINDS_MAX = 64, GPU_KINDS_SHOWN = 12 };
+
+/* The kinds of devices of the nodes and pools that a function may use. */
+struct gpu_kinds {
+    struct gpu_report all[GPU_KINDS_MAX];
+    size_t count;
+};
+
+static void kind_add(struct gpu_kinds *kinds, const struct gpu_report *g)
+{
+    bool known = g->mig || kinds->count == GPU_KINDS_MAX;
+    for (const struct gpu_report *k = kinds->all; k < kinds->all + kinds->count && !known; k++) {
+        known = strcmp(k->model, g->model) == 0 && strcmp(k->profile, g->profile) == 0 &&
+                k->memory_bytes == g->memory_bytes;
+    }
+    if (!known) {
+        kinds->all[kinds->count++] = *g;
+    }
+}
+
+static void kinds_find(const struct core *c, const char *function, struct gpu_kinds *kinds)
+{
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        for (size_t i = 0; i < n->gpu.gpus_count; i++) {
+            if (reserved_nodes_admit(&c->catalog, n, function)) {
+                kind_add(kinds, &n->gpu.gpus[i]);
+            }
+        }
+    }
+    struct name space;
+    qname_namespace(function, &space);
+    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+        const struct machine_size *size = pool_size(p);
+        const struct name owner = reserved_nodes_pool_owner(c->reservations, p);
+        const bool admits = owner.text[0] != '\0'
+                                ? strcmp(owner.text, space.text) == 0
+                                : !reserved_nodes_confine(&c->catalog, space.text);
+        if (size->gpu_count > 0 && pool_machines_max(p) > 0 && admits) {
+            kind_add(kinds, &(struct gpu_report){.model = size->gpu_model,
+                                                 .profile = "",
+                                                 .parent = "",
+                                                 .memory_bytes = size->gpu_memory_bytes});
+        }
+    }
+}
+
+static bool kinds_have(const void *data, const char *name)
+{
+    const struct gpu_kinds *kinds = data;
+    size_t i = 0;
+    while (i < kinds->count &&
+           !gpu_is_of_kind(&kinds->all[i], &(struct function_spec){.gpu_model = name})) {
+        i++;
+    }
+    return i < kinds->count;
+}
+
+static void kinds_put(const struct gpu_kinds *kinds, struct table *t)
+{
+    struct line l = {.text = ""};
+    for (size_t i = 0; i < kinds->count && i < GPU_KINDS_SHOWN; i++) {
+        const struct gpu_report *g = &kinds->all[i];
+        line_say(&l, "%s%.64s%s%.32s", i == 0 ? "" : ", ",
+                 g->model[0] != '\0' ? g->model : "a pool's unknown model",
+                 g->profile[0] != '\0' ? " " : "", g->profile);
+    }
+    line_say(&l, "%s", kinds->count > GPU_KINDS_SHOWN ? ", and more" : "");
+    put(t, "gpu_models", VALUE_TEXT, l.text);
+}
+
+/* A new leader has not heard of all nodes yet, so it cannot tell that a model is missing. */
+static struct status gpus_put(const struct core *c, const char *function, const char *model,
+                              struct table *t, struct errmsg *msg)
+{
+    struct gpu_kinds kinds = {.count = 0};
+    struct gpu_name mapped;
+    kinds_find(c, function, &kinds);
+    const struct gpu_names names = {catalog_setting_find(&c->catalog, GPU_NAMES_SETTING, ""),
+                                    kinds_have, &kinds};
+    TRY(gpu_names_map(&names, model, &mapped, msg));
+    put(t, "gpu_model", VALUE_TEXT, mapped.text);
+    kinds_put(&kinds, t);
+    put_bool(t, "nodes_known",
+             core_settled(c, t->now) || HASH_COUNT(c->catalog.nodes) == c->nodes_admitted);
+    return status_ok();
+}
+
+/* ---- Layers ---- */
+
 /* A builder holds the files and their layers, beside the directory and its archive. */
 static bool builder_can_pack(const struct core *c, const char *function, uint64_t bytes)
 {
@@ -154,8 +265,12 @@ struct status ask_function_fit(const struct core *c, const struct query *q, stru
         put(t, "layers_obstacle", VALUE_TEXT,
             layers_obstacle(c, q->name, spec->package_bytes, by_builder));
     }
+    const struct egress_ceiling ceiling = egress_ceiling_of(&c->catalog, q->name, NULL);
+    put(t, "egress_default", VALUE_TEXT, egress_ceiling_default(&ceiling));
+    put(t, "egress_setting", VALUE_TEXT, ceiling.value != NULL ? ceiling.setting : "");
+    no_egress_put(c, &k.state, t);
     fleet_group_free(c->fleet, k.state.group);
-    return status_ok();
+    return spec->gpu_count > 0 ? gpus_put(c, q->name, spec->gpu_model, t, msg) : status_ok();
 }
 
 /* Whether a node or a pool fits the smallest function with those keys. */

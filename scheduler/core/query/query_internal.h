@@ -132,4 +132,6 @@ NODISCARD struct status alerts_list(const struct core *c, const struct query *q,
 /* Adds rows of `why` for the alerts of that object, as the last pass found them. */
 void alerts_explain(const struct core *c, const char *object, struct table *t);
 
+#define NODE_NO_EGRESS_TEXT "egress needs a root agent with nft, and without network.egress: off"
+
 #endif

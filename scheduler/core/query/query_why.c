@@ -25,6 +25,7 @@
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/isolation_policy.h"
 
 #include <ctype.h>
@@ -254,6 +255,14 @@ static bool read_only_root_explain(const struct instance *i, char out[REASON_BYT
                     i->node->writable_root_why) > 0;
 }
 
+static bool no_egress_explain(const struct instance *i, char out[REASON_BYTES_MAX])
+{
+    const struct catalog_revision *r = i->side->revision;
+    return r != NULL && r->spec.egress_count > 0 && !i->node->egress &&
+           snprintf(out, REASON_BYTES_MAX, "instances have no network on %s: " NODE_NO_EGRESS_TEXT,
+                    i->node->name) > 0;
+}
+
 /* Of a node, or of each silent node that has an instance of the function. */
 static void why_silent(const struct core *c, const char *name, bool of_nodes, struct table *t)
 {
@@ -282,6 +291,14 @@ static void why_starts(const struct core *c, const struct function_state *f, con
     struct errmsg isolation;
     if (!status_is_ok(isolation_start_check(&c->catalog, &f->current->spec, &isolation))) {
         (void)snprintf(text, sizeof text, "no instance starts: %s", isolation.text);
+        row_now(t, name, text);
+    }
+    const struct egress_ceiling ceiling = egress_ceiling_of(&c->catalog, name, NULL);
+    if (!status_is_ok(egress_ceiling_check(&ceiling, &f->current->spec, &isolation))) {
+        (void)snprintf(text, sizeof text,
+                       "%s; the function keeps that rule until its next deploy, but gets no new "
+                       "sandbox or shell",
+                       isolation.text);
         row_now(t, name, text);
     }
     trial_verdict(c, f, verdict);
@@ -526,6 +543,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_of_instance(c, q->name, t, instance_size_explain);
         why_of_instance(c, q->name, t, instance_throttling_explain);
         why_of_instance(c, q->name, t, read_only_root_explain);
+        why_of_instance(c, q->name, t, no_egress_explain);
     }
     if (all) {
         why_draining(c, q->name, t);

@@ -25,6 +25,9 @@ static struct function_spec spec_to_start(const struct instance *i)
         spec.snapshot = "";
         spec.terminal = true;
     }
+    if (spec.egress_optional && !i->node->egress) {
+        spec.egress_count = 0;
+    }
     return spec;
 }
 

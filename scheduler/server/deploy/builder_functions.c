@@ -15,6 +15,7 @@
 #include "scheduler/core/scaling/builder_sizes.h"
 #include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
 
@@ -95,6 +96,10 @@ static struct status installer_fill(const struct catalog *c, const struct builde
     const char *egress =
         catalog_setting_find(c, BUILDER_SETTINGS "egress", sizes->egress ? "internet" : "none");
     TRY(setting_egress_parse(egress, &t->egress, msg));
+    if (t->needs != NULL) {
+        const struct egress_ceiling ceiling = egress_ceiling_of(c, t->spec.name, NULL);
+        egress_ceiling_narrow(&ceiling, &t->egress);
+    }
     for (size_t i = 0; i < t->egress.count; i++) {
         t->rules[i].text = t->egress.rules[i];
     }

@@ -31,6 +31,7 @@
 #include "scheduler/server/deploy/image_proof.h"
 #include "scheduler/server/deploy/open_uploads.h"
 #include "scheduler/server/deploy/save_jobs.h"
+#include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/releases.h"
@@ -317,12 +318,17 @@ static struct status deploy_fill(struct server *s, const struct session *from,
                                  struct errmsg *msg)
 {
     TRY(function_spec_check(deploy->spec, MANIFEST_NEW, msg));
+    const struct catalog *c = core_catalog(s->core);
+    TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
+    if (setting_egress_is_wanted(&job->spec)) {
+        const struct egress_ceiling ceiling = egress_ceiling_of(c, job->spec.name, NULL);
+        TRY(setting_egress_apply(egress_ceiling_default(&ceiling), &job->arena, &job->spec, msg));
+    }
     /* A builder puts its layers after the dry run. A client may have put the same files before. */
     TRY(deploy->dry_run && !id_is_zero(from->builder)
-            ? isolation_gvisor_check(core_catalog(s->core), deploy->spec, from->who.name.text, msg)
-            : isolation_allow(core_catalog(s->core), deploy->spec, from->who.name.text, msg));
+            ? isolation_settings_check(c, &job->spec, from->who.name.text, msg)
+            : isolation_allow(c, &job->spec, from->who.name.text, msg));
     TRY(spec_is_sensitive(deploy->spec) ? encryption_admit_code(s->core, msg) : status_ok());
-    TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
     instance_sizes_apply_quotas(s->core, &job->spec);
     TRY(core_quota_check(s->core, &job->spec, msg));
     TRY(spec_release_steps(&job->spec, job->steps, &job->steps_count, msg));

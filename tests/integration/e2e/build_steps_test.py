@@ -127,6 +127,16 @@ class Steps(StepCase):
         self.refused(DENIED, folder, says="Dockerfile:2", laptop=self.laptop().log_in(self.web, self.token("narrow", "developer", "vault/app")))
         wait_for(lambda: self.cluster.skep("secret", "delete", "vault/token", "--yes", check=False).returncode == 0, "the idle builder is deleted")
 
+    def test_a_step_gets_sets_of_variables_and_mapped_gpus(self) -> None:
+        self.cluster.skep("secret", "set", "one", "--file", "-", input=b"A=a\nB=a\n")
+        self.cluster.skep("secret", "set", "two", "--file", "-", input=b'{"B": "b"}')
+        self.cluster.skep("setting", "set", "gpu.names", "any=none")
+        self.addCleanup(self.cluster.skep, "setting", "set", "gpu.names", "")
+        secrets = "[{name: one, variables: yes}, {name: two, variables: yes}]"
+        self.build(self.app("sets", "ENV A=image\n", f"build: {{steps: [{{run: 'echo $A$B$SKEP_GPUS > /seen', gpu: yes, secrets: {secrets}}}]}}\n"))
+        self.assertIn("a build step of sets asks for GPU any and gets no GPU", self.said)
+        self.assertEqual(self.shell("sets", "cat /seen; ls -A /run/secrets; echo $A$B"), "ab\nimage")
+
     def test_steps_serve_only_those_who_trust_their_author(self) -> None:
         for space in "one", "two":
             self.cluster.skep("namespace", "create", space)

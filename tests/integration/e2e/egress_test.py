@@ -14,7 +14,7 @@ import subprocess
 import threading
 import unittest
 
-from cluster import ClusterCase, wait_for
+from cluster import DENIED, ClusterCase, wait_for
 
 CLONE_NEWNS, CLONE_NEWNET = 0x00020000, 0x40000000
 MS_REC, MS_PRIVATE = 0x4000, 0x40000
@@ -251,6 +251,21 @@ class Egress(ClusterCase):
         self.assertEqual(shown["egress"], f"{WORLD}/32:4430/tcp,0.0.0.0/0:4432/tcp")
         wait_for(lambda: self.cluster.metric("skep_agent_egress_refused_packets", "n1") >= 2, "refused packets are counted")
         self.assertEqual(self.cluster.metric("skep_agent_egress_cells", "n1"), 1)
+
+    def test_a_setting_is_the_default_and_the_ceiling(self):
+        cluster = self.cluster
+        self.deploy("capped", egress=["0.0.0.0/0:4430-4431"])
+        lowered = cluster.skep("setting", "set", "namespace.default.egress", f"{WORLD}:4430")
+        self.addCleanup(cluster.skep, "setting", "set", "namespace.default.egress", "")
+        self.assertIn(b"1 function keeps wider egress until the next deploy: capped", lowered.stdout + lowered.stderr)
+        self.assertEqual(self.answers("capped", (WORLD, 4431)), ["x"])
+        outside = "is outside the setting namespace.default.egress"
+        refused = cluster.deploy_files("wide", {}, command="[env]", network="{egress: internet}", check=False)
+        self.assertEqual((refused.returncode, outside in refused.stderr.decode()), (DENIED, True), refused.stderr)
+        self.fails(DENIED, "exec", "capped", "--", "true", says=outside)
+        self.deploy("capped", network="{egress: default}")
+        wait_for(lambda: self.answers("capped", (WORLD, 4430), (WORLD, 4431)) == ["x", "EHOSTUNREACH"], "the new revision")
+        self.fails(DENIED, "function", "rollback", "capped", says=outside)
 
     def test_where_the_host_has_a_firewall_the_fix_is_named(self):
         def why():

@@ -105,6 +105,29 @@ class Gpu(TwoNodes):
         cluster.restart("n1")
         self.showing("n1", lambda r: r["gpu_count"] == 3, "they are back")
 
+    def test_a_setting_maps_the_names_of_gpus(self):
+        cluster = self.cluster
+        self.configure("n1", SIMULATE)
+        self.showing("n1", lambda r: r["gpu_count"] == 3, "three simulated GPUs")
+
+        def deploy(model, **more):
+            return cluster.deploy_files("named", {}, command="[sh, -c, 'echo $SKEP_GPUS']", resources=f'{{memory: 64Mi, gpu: {{model: "{model}"}}}}', **more)
+
+        lack = rb"1 GPU of model A10G; the cluster has H100, T4; .* gpu.names"
+        wait_for(lambda: re.search(b"warning: .*" + lack, deploy("A10G").stderr), "a leader that knows its nodes")
+        self.addCleanup(self.undeploy, "named")
+        refused = deploy("A10G", application="shop", check=False)
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertRegex(refused.stderr, lack)
+        cluster.skep("setting", "set", "gpu.names", "a10g=T4,*=none")
+        self.addCleanup(cluster.skep, "setting", "set", "gpu.names", "")
+        self.assertIn(b"named asks for GPU A10G and gets T4 (setting gpu.names)", deploy("A10G", application="shop").stderr)
+        self.assertEqual(cluster.call("named").strip(), b"SIM-n1-2")
+        self.assertIn(b"gets no GPU", deploy("B200").stderr)
+        wait_for(lambda: cluster.call("named").strip() == b"", "an instance without a GPU")
+        self.assertNotIn(b"gpu.names", deploy("B200,H100-80GB").stderr)
+        wait_for(lambda: cluster.call("named").strip() in (b"SIM-n1-0", b"SIM-n1-1"), "an instance with an H100")
+
     def test_a_node_without_a_driver_says_so(self):
         self.configure("n1", "gpu: {library: /nonexistent/libnvidia-ml.so.1}\n")
         # The agent before said "none" too, of another library.

@@ -144,7 +144,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
         (void)snprintf(why, sizeof why,
                        "no setting is named \"%s\"; there are access.review_every, audit.*, "
                        "backup.since, builder.*, calls.offline_for, cluster.finalize_after, "
-                       "exercises.allowed, functions.domain, images.builder, "
+                       "exercises.allowed, functions.domain, gpu.names, images.builder, "
                        "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "
                        "pools.replace_before, retention.payloads, sandboxes.domain, "
                        "schedulers.%s, seal.required, "
@@ -158,8 +158,9 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
     const char *long_key = "namespace.machine-learning-research-and-development.memroy";
     assert_int_equal(setting_check(long_key, "1", &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "named \"namespace.machine"));
-    assert_non_null(strstr(msg.text, "namespace.NAME.confined|cpu|gpus|images|logs|memory|"));
-    assert_non_null(strstr(msg.text, ", work.hold"));
+    assert_non_null(
+        strstr(msg.text, "namespace.NAME.confined|cpu|egress|gpus|images|logs|memory|"));
+    assert_non_null(strstr(msg.text, ", vuln.*, work.*"));
 }
 
 static void whatever_is_set_can_be_removed(void **state)
