@@ -71,6 +71,7 @@ struct instance {
     } mounts[VOLUMES_MAX];
     uint64_t namespace_ms; /* as in its start, if it has volumes */
     struct egress_wait net_wait;
+    bool egress_fell_back; /* the leader has left out its optional egress */
     bool net_waiting;
     bool has_net;     /* asked for, or made */
     bool left_behind; /* its code and images may be in a directory that the stores have left */

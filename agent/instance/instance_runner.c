@@ -113,10 +113,8 @@ const char *instance_remedy_find(const struct instance *i, struct bytes text)
 {
     const bool mixed = digest_is_zero(&i->meta.image) &&
                        memchr(i->meta.layer_kinds, LAYER_PYTHON, i->meta.layers_count) != NULL;
-    const bool egress_fell_back =
-        !i->has_net && i->start.spec != NULL && i->start.spec->egress_optional;
     return remedy_find(text, (i->has_net ? 0U : REMEDY_NO_EGRESS) |
-                                 (egress_fell_back ? REMEDY_EGRESS_FELL_BACK : 0U) |
+                                 (i->egress_fell_back ? REMEDY_EGRESS_FELL_BACK : 0U) |
                                  (mixed ? REMEDY_MIXED_PACKAGES : 0U) |
                                  (i->meta.tmp_exec || i->writable_root ? 0U : REMEDY_TMP_NOEXEC) |
                                  (i->root_fell_back ? REMEDY_ROOT_FELL_BACK : 0U) |

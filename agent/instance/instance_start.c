@@ -64,6 +64,7 @@ static struct status net_begin(struct instance *i, const struct function_spec *s
                                struct errmsg *msg)
 {
     if (spec->egress_count == 0) {
+        i->egress_fell_back = spec->egress_optional;
         return status_ok();
     }
     if (i->table->config.egress == NULL) {

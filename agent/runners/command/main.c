@@ -200,17 +200,11 @@ static void on_answer(struct runner *r, const struct runner_frame *frame)
 static void on_restored(struct runner *r, const struct runner_frame *frame)
 {
     uint8_t data[RUNNER_RESTORED_BYTES_MAX];
-    struct errmsg msg = {0};
-    const struct status loaded = variables_load(&msg);
-    environment_close(&r->environment);
-    environment_init(&r->environment, environ);
-    const struct runner_frame answer = {
-        .type = RUNNER_RESTORED,
-        .status = status_is_ok(loaded) ? STATUS_OK : STATUS_FAILED,
-        .id = frame->id,
-        .arg = r->jobs_max,
-        .data = status_is_ok(loaded) ? channel_restored_data(frame, 0, RUNNER_FEATURES, data)
-                                     : bytes_of(msg.text, strlen(msg.text))};
+    const struct runner_frame answer = {.type = RUNNER_RESTORED,
+                                        .id = frame->id,
+                                        .arg = r->jobs_max,
+                                        .data =
+                                            channel_restored_data(frame, 0, RUNNER_FEATURES, data)};
     runner_send(r, &answer);
 }
 
@@ -491,7 +485,7 @@ int main(int argc, char **argv)
     descriptors_open();
     struct runner r = {.argv = argv + 2};
     struct errmsg msg = {0};
-    if (!status_is_ok(variables_load_at_start(&msg)) ||
+    if (!status_is_ok(variables_load(&msg)) ||
         !status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
         channel_log("skep-runner: %s", msg.text);
         return EXIT_USAGE;

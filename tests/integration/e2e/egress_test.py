@@ -14,7 +14,7 @@ import subprocess
 import threading
 import unittest
 
-from cluster import DENIED, ClusterCase, wait_for
+from cluster import DENIED, FAILED, ClusterCase, wait_for
 
 CLONE_NEWNS, CLONE_NEWNET = 0x00020000, 0x40000000
 MS_REC, MS_PRIVATE = 0x4000, 0x40000
@@ -436,6 +436,13 @@ class Egress(ClusterCase):
         refused = self.cluster.skep("call", "nowhere", "--data", "[]", "--timeout", "1s", check=False)
         self.assertNotEqual(refused.returncode, 0)
         self.assertIn("1 without network egress", self.cluster.skep("why", "nowhere").stdout.decode())
+
+    def test_the_default_runs_on_a_node_without_egress_and_says_so(self):
+        self.configure("network: {egress: off}\n")
+        wait_for(lambda: not self.cluster.rows("node", "show", "n1")[0]["egress"], "a node without egress")
+        self.deploy("anyway", "def handle(p):\n    raise OSError('Network is unreachable')\n", network="{egress: default}")
+        self.fails(FAILED, "call", "anyway", says="this node cannot give instances a network")
+        self.assertIn(b"functions have no network", self.cluster.skep("deploy", f"{self.cluster.folder}/code/anyway", "--plan").stderr)
 
     def test_names_are_asked_of_the_configured_resolver(self):
         self.configure(f"network: {{resolver: {WORLD}, pool: 100.66.0.0/24}}\n")
