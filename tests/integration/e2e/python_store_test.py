@@ -89,6 +89,8 @@ class Store(ClusterCase):
             self.assertEqual(list(pool.map(lambda _: made.pop("claim", None), range(5))).count(None), 4)
         made.update({1: None}, b={2})
         self.assertEqual((made.len(), set(made.keys()), True in made, made["b"], made.get("c", 3)), (2, {1, "b"}, True, {2}, 3))
+        made["large"] = large = os.urandom(4 << 20)  # more than one read returns
+        self.assertEqual((made["large"] == large, "none" in made), (True, False))
         made.clear()
         self.assertRaises(KeyError, made.pop, "b")
 

@@ -129,7 +129,7 @@ class Dict:
     @dual
     async def hydrate(self, waits: Waits) -> Dict:
         """Connects now, and not at the first use."""
-        await self._call(waits, "exists", self._files().path(self.name))
+        await self._call(waits, "exists", self._path(None))
         return self
 
     @dual

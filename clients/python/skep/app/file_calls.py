@@ -119,7 +119,9 @@ def copy(recursive: bytes, target: bytes, *sources: bytes) -> list[bytes]:
 
 
 def exists(path: bytes) -> list[bytes]:
-    return [b""] if os.path.lexists(path) else []
+    """Raises FileNotFoundError otherwise."""
+    os.lstat(path)
+    return [b""]
 
 
 def get(path: bytes) -> list[bytes]:

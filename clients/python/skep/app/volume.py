@@ -191,7 +191,7 @@ class Volume:
     async def hydrate(self, waits: Waits) -> Volume:
         """Creates the volume now."""
         files = self._files()
-        await files.call(waits, "exists", files.path("/"))
+        await files.call(waits, "names", files.path("/"))
         return self
 
     @dual

@@ -17,10 +17,12 @@ import skep
 
 from . import cluster, file_calls, leased
 from .aio import Waits
+from .process import waiter
 
 ROOT = "/volume"
 _IDLE_S = 30
 _CLOSE_S = 1.0  # An unreachable cluster must not delay the program's exit.
+_COMMANDS_MAX = 8
 _TIMEOUT_S = 12 * 3600
 _REPEATABLE = ("read", "names", "entries", "exists", "get", "get_many", "clear", "discard")
 _CODE_DIGEST = hashlib.sha256(Path(file_calls.__file__).read_bytes()).hexdigest()
@@ -33,12 +35,13 @@ class VolumeSandbox:
         self._box: skep.Sandbox | None = None
         self._opened = self._used = 0.0
         self._pid = os.getpid()
+        self._running: list[None] = []  # a count that threads can change without a lock
 
     def _name(self) -> str:
         return leased.function_name(self._digest, "skep-files", self._volume)
 
     def _deploy(self) -> None:
-        keys = {**leased.function_keys(_IDLE_S), "resources": {"cpu": ["100m", "2"]}, "volumes": {ROOT: {"shared": self._volume}}}
+        keys = {**leased.function_keys(_IDLE_S), "resources": {"cpu": ["250m", "2"]}, "volumes": {ROOT: {"shared": self._volume}}}
         with tempfile.TemporaryDirectory(prefix="skep-") as stage:
             shutil.copyfile(file_calls.__file__, os.path.join(stage, "file_calls.py"))
             try:
@@ -56,33 +59,44 @@ class VolumeSandbox:
         self._used = time.time()
         return box
 
-    async def _run(self, waits: Waits, operation: str, request: bytes) -> skep.Completed:
-        while True:
-            try:
-                done: skep.Completed = await waits.call(await self._open(waits), "run", ["python3", "-ISB", "file_calls.py", operation], stdin=request)
-                return done
-            except OSError as error:
-                if error.errno != errno.EAGAIN:  # The sandbox runs its most commands already.
-                    raise skep.Failed(f"the volume {self._volume} needs python3 on the node: {error}") from None
-                await waits.sleep(0.1)
-            except skep.Gone:
-                self._box = None
-                raise
-
-    async def call(self, waits: Waits, operation: str, arguments: list[bytes]) -> list[bytes]:
-        request = file_calls.pack(arguments)
+    async def _run(self, waits: Waits, box: skep.Sandbox, operation: str, request: bytes) -> skep.Completed:
+        while not waits.blocks and len(self._running) >= _COMMANDS_MAX:  # A blocking caller could keep the loop from finishing them.
+            await waits.sleep(0.05)
+        self._running.append(None)
         try:
-            done = await self._run(waits, operation, request)
-        except skep.Gone:
-            if operation not in _REPEATABLE:
-                raise
-            done = await self._run(waits, operation, request)
+            while True:
+                try:
+                    done: skep.Completed = await waits.call(box, "run", ["python3", "-ISB", "file_calls.py", operation], stdin=request)
+                    return done
+                except OSError as error:
+                    if error.errno != errno.EAGAIN:  # The sandbox refuses more commands at once.
+                        raise skep.Failed(f"the volume {self._volume} needs python3 on the node: {error}") from None
+                    await waits.sleep(0.1)
+        finally:
+            self._running.pop()
+
+    async def _try(self, waits: Waits, operation: str, arguments: list[bytes]) -> list[bytes]:
+        box = await self._open(waits)
+        if operation in ("get", "exists"):  # A read needs no command, but only a single request is atomic.
+            part = await box._ask(waiter(waits), [("op", "read"), ("path", os.fsdecode(arguments[0]))])
+            if operation == "exists" or part["eof"]:
+                return [b""] if operation == "exists" else file_calls.unpack(part.data)
+        done = await self._run(waits, box, operation, file_calls.pack(arguments))
         if done.code != 0:
             raise skep.Failed(f"{operation} in the volume {self._volume} failed: {done.out_of_memory or done.stderr[-500:].decode(errors='replace')}")
         number, text, path, *results = file_calls.unpack(done.stdout)
         if text:
             raise OSError(int(number), os.fsdecode(text), path)
         return results
+
+    async def call(self, waits: Waits, operation: str, arguments: list[bytes]) -> list[bytes]:
+        try:
+            return await self._try(waits, operation, arguments)
+        except skep.Gone:
+            self._box = None
+            if operation not in _REPEATABLE:
+                raise
+        return await self._try(waits, operation, arguments)
 
     def close(self, *, for_good: bool = False) -> None:
         """`for_good` also ends the function at once, which is right only if no other client uses it."""
