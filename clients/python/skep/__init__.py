@@ -54,8 +54,8 @@ def _has_module(name: str) -> bool:
 def _find(name: str) -> object:
     if name in _HOMES and not (name == "Sandbox" and _IN_RUNNER and _has_module("app")):
         found = getattr(importlib.import_module(_HOMES[name]), name)
-        for method in _CONSTRUCTORS.get(name, ()):
-            setattr(found, method, _Constructor(name, method))
+        for each in _CONSTRUCTORS.get(name, ()):
+            setattr(found, each, _Constructor(name, each))
     elif not name.startswith("__") and _has_module(name):
         found = importlib.import_module(f"skep.{name}")
     elif not name.startswith("_") and _has_module("app"):
@@ -74,6 +74,22 @@ def __dir__() -> list[str]:
 
 if TYPE_CHECKING:
     from ._client import *  # noqa: F403
+    from .app.application import App as App  # noqa: F401
+    from .app.classes import Cls as Cls, parameter as parameter  # noqa: F401
+    from .app.dictionary import Dict as Dict  # noqa: F401
+    from .app.function import FunctionCall as FunctionCall  # noqa: F401
+    from .app.image import Image as Image  # noqa: F401
+    from .app.local_files import FilePatternMatcher as FilePatternMatcher  # noqa: F401
+    from .app.marks import (  # noqa: F401
+        asgi_app as asgi_app, batched as batched, concurrent as concurrent, enter as enter, exit as exit, fastapi_endpoint as fastapi_endpoint,
+        method as method, web_endpoint as web_endpoint, web_server as web_server, wsgi_app as wsgi_app,
+    )
+    from .app.options import Cron as Cron, Period as Period, Retries as Retries  # noqa: F401
+    from .app.output import enable_output as enable_output  # noqa: F401
+    from .app.place import is_local as is_local  # noqa: F401
+    from .app.secret import Secret as Secret  # noqa: F401
+    from .app.volume import Volume as Volume  # noqa: F401
+    from . import exception as exception  # noqa: F401
     from ._client import Command as Command, Duration as Duration, Output as Output, Trace as Trace, __version__ as __version__  # noqa: F401
 else:
     __getattr__ = _find

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from .handler import Handler
 
 RUNNER_FILES = os.path.dirname(os.path.dirname(__file__)) + "/"
+HIDDEN_FILES = (RUNNER_FILES, "/app/_skep_", "/opt/code/_skep_")  # also the library of an application in one file
 OUTPUT_BYTES_MAX = 16 << 10
 
 
@@ -51,7 +52,7 @@ def print_error(error: BaseException) -> None:
         whole = traceback.TracebackException.from_exception(error)
         parts = [whole]
         for part in parts:
-            own = [f for f in part.stack if not f.filename.startswith((RUNNER_FILES, "<frozen importlib")) and f.name != "import_module"]
+            own = [f for f in part.stack if not f.filename.startswith((*HIDDEN_FILES, "<frozen importlib")) and f.name != "import_module"]
             if own or isinstance(error, (ImportError, SyntaxError)):  # Otherwise the runner itself may be at fault.
                 part.stack[:] = own
             parts += filter(None, (part.__cause__, part.__context__, *(getattr(part, "exceptions", None) or ())))
@@ -64,7 +65,7 @@ def describe(handler: Handler, error: BaseException, more: str = "") -> bytes:
     """The error text: type and message, the innermost lines of the function's own code, and more."""
     text = "".join(traceback.format_exception_only(type(error), error)).strip()
     frames = [
-        f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(RUNNER_FILES)
+        f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(HIDDEN_FILES)
     ]
     own = [f for f in frames if f.filename.startswith(handler.folder + "/")] or frames
     lines = [

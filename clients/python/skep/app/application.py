@@ -55,7 +55,7 @@ class Unit:
 
     @property
     def pickle(self) -> bool:
-        return function._PICKLE[0] if self.raw is None else self.app._top().pickle and self.options.get("allow_pickle", True)
+        return place.pickle_allowed() if self.raw is None else self.app._top().pickle and self.options.get("allow_pickle", True)
 
     @property
     def is_detached(self) -> bool:
@@ -128,7 +128,7 @@ class App:
         """`pickle` lets any object travel. Every caller can then run code in the functions, and the functions in their callers."""
         place.refuse_keywords("App", rest)
         self.name, self.image, self.secrets, self.volumes = name, image or Image.debian_slim(), list(secrets or ()), dict(volumes or {})
-        self.include_source, self.pickle = include_source, pickle
+        self.include_source, self.pickle, self._has_image = include_source, pickle, image is not None
         self.registered_entrypoints: dict[str, Callable[..., Any]] = {}
         self._units: dict[str, Unit] = {}
         self._host: App | None = None  # has included this App
@@ -140,7 +140,8 @@ class App:
         self._file: str = frame.f_globals.get("__file__") or ""
         if not frame.f_globals.get("__name__", "").startswith("skep."):
             APPS.append(self)
-        function._PICKLE[0] |= pickle
+        if pickle:
+            place.allow_pickle()
 
     def __repr__(self) -> str:
         return f"<App {self._title()}>"
@@ -173,7 +174,7 @@ class App:
 
     @dual_static
     @staticmethod
-    async def lookup(waits: Waits, name: str, *, create_if_missing: bool = False, environment_name: str | None = None, **rest: None) -> App:
+    async def lookup(waits: Waits, /, name: str, *, create_if_missing: bool = False, environment_name: str | None = None, **rest: None) -> App:
         """An application exists through its functions, so there is nothing to create."""
         place.refuse_keywords("App.lookup", rest)
         app = App._deployed(name, environment_name)
@@ -260,7 +261,7 @@ class App:
         return BothScope(self._running)
 
     @dual
-    async def deploy(self, waits: Waits, name: str | None = None, *, environment_name: str | None = None, **rest: None) -> App:
+    async def deploy(self, waits: Waits, /, name: str | None = None, *, environment_name: str | None = None, **rest: None) -> App:
         """Deploys the functions, and deletes those that the application no longer has."""
         from . import session
 

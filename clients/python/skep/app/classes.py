@@ -53,7 +53,8 @@ class Obj:
             given = {**unit.parameters, **given}
             for name in (name for name, value in given.items() if value is REQUIRED):
                 raise TypeError(f"{unit.tag} needs a value for its parameter {name}")
-        self._unit, self._parameters = unit, given
+        self._unit: Unit = unit
+        self._parameters: dict[str, Any] = given
         self._object: Any = None
 
     def _hooks(self, *stages: str) -> Iterator[Any]:

@@ -27,7 +27,6 @@ CALL, ITEMS, SPAWN = "call", "items", "spawn"
 WANTS_SPAWN = b"spawn"  # The reply to a call of a function with retries, which has not run.
 CALL_BYTES_MAX = 4 << 20
 RESULT_TTL = "168h"
-_PICKLE = [False]  # whether any App of this process has chosen it
 
 
 def _revive(error: skep.Error, pickle: bool) -> BaseException:
@@ -55,7 +54,7 @@ class FunctionCall(Generic[R]):
     """A spawned call. Any client or function of the application can follow it by its `object_id`."""
 
     def __init__(self, object_id: str, pickle: bool | None = None) -> None:
-        self.object_id, self._pickle = object_id, _PICKLE[0] if pickle is None else pickle
+        self.object_id, self._pickle = object_id, place.pickle_allowed() if pickle is None else pickle
 
     def __repr__(self) -> str:
         return f"<FunctionCall {self.object_id}>"
@@ -85,7 +84,7 @@ class FunctionCall(Generic[R]):
     @property
     def get(self) -> _Get[R]:
         """Waits for the result. Raises the built-in TimeoutError after `timeout` seconds; 0 only looks."""
-        return Both(FunctionCall._get, self)
+        return Both(FunctionCall._get, self)  # type: ignore[return-value]
 
     cancel = dual(_cancel)
 
@@ -227,13 +226,15 @@ class Function(Generic[P, R, L]):
         if len(payload) > CALL_BYTES_MAX:
             for item in reader.feed(await self._durably(waits, target, payload)):
                 yield item
-            return reader.close()
+            reader.close()
+            return
         pieces = self._pieces(waits, target, payload)
         try:
             async for piece in pieces:
                 for item in reader.feed(piece):
                     yield item
-            return reader.close()
+            reader.close()
+            return
         except skep.Error as error:
             failure = _revive(error, self._unit.pickle)
         finally:
@@ -296,12 +297,12 @@ class Function(Generic[P, R, L]):
     @property
     def map(self) -> _Map[R]:
         """Runs it in parallel, with one argument from each iterable."""
-        return BothIter(Function._map, self)
+        return BothIter(Function._map, self)  # type: ignore[return-value]
 
     @property
     def starmap(self) -> _Map[R]:
         """The same for one iterable of argument lists."""
-        return BothIter(Function._starmap, self)
+        return BothIter(Function._starmap, self)  # type: ignore[return-value]
 
     @dual
     async def for_each(self, waits: Waits, *inputs: Any, kwargs: dict[str, Any] | None = None, ignore_exceptions: bool = False) -> None:
@@ -331,7 +332,7 @@ class Function(Generic[P, R, L]):
         return self
 
     @dual
-    async def update_autoscaler(self, waits: Waits, *, min_containers: int | None = None, max_containers: int | None = None, **rest: None) -> None:
+    async def update_autoscaler(self, waits: Waits, /, *, min_containers: int | None = None, max_containers: int | None = None, **rest: None) -> None:
         place.refuse_keywords("update_autoscaler", rest)
         if not place.is_local():
             place.refuse("update_autoscaler inside a function", "call it from a client")

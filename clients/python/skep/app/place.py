@@ -31,12 +31,23 @@ _ADVICE = {
     "mounts": "use Image.add_local_dir",
     "network_file_systems": "use volumes=",
 }
+_pickle = bool(INSTANCE.get("pickle"))
 _noted: set[str] = set()
 
 
 def is_local() -> bool:
     """False inside a function of an application, and inside its build steps."""
     return not INSTANCE
+
+
+def pickle_allowed() -> bool:
+    return _pickle
+
+
+def allow_pickle() -> None:
+    """For values that belong to no App, such as those of a Dict. An instance follows only its own function."""
+    global _pickle
+    _pickle = _pickle or is_local()
 
 
 def caller() -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import json
 import os
 import sys
@@ -65,7 +66,7 @@ class Secret:
                 place.note(f"{at}: there is no file {filename}, so the secret is empty")
                 return [], b""
             try:
-                import dotenv  # type: ignore[import, unused-ignore]
+                dotenv = importlib.import_module("dotenv")
             except ImportError:  # The cluster reads the same syntax, but expands no variables.
                 with open(found, "rb") as file:
                     return [filename], file.read().strip()

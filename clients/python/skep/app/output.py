@@ -1,0 +1,87 @@
+"""Prints what the functions of a run print."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import re
+import sys
+import threading
+import time
+from collections.abc import Iterable
+from typing import TextIO
+
+import skep
+
+from . import cluster, place
+
+# All control characters but those of colors and progress bars, since a function must not be able to type into a terminal.
+_CONTROLS = re.compile("\x1b\\[[0-9;]*[mKA]|[\t\n\r\b]|([\x00-\x1f\x7f-\x9f])")
+_BREAKS_MAX = 30
+is_enabled = False
+
+
+class enable_output:
+    """Shows the functions' output during `app.run()`. With `with`, only inside the block. `skep run` does that by itself."""
+
+    def __init__(self) -> None:
+        global is_enabled
+        self._before, is_enabled = is_enabled, True
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, *_: object) -> None:
+        global is_enabled
+        is_enabled = self._before
+
+
+def show(stream: TextIO, text: str) -> None:
+    if stream.isatty():
+        text = _CONTROLS.sub(lambda found: "?" if found[1] else found[0], text)
+    encoding = stream.encoding or "utf-8"
+    stream.write(text.encode(encoding, "replace").decode(encoding))
+    stream.flush()
+
+
+def _follow(name: str) -> None:
+    from .._cli import logs
+
+    client, last_id, breaks = cluster.client(), "", 0
+    while breaks < _BREAKS_MAX:
+        for event in logs.events(client, client.function(name)._path + "/logs", {"follow": "true", "tail_bytes": 0}, last_id):
+            fields, last_id, breaks = json.loads(event.get("data", "{}")), event.get("id", last_id), 0
+            if event.get("event") == "line":
+                show(sys.stdout, fields["text"] + fields.get("end", "\n"))
+            elif event.get("event") == "missed":
+                print(f"skep: some output of {name} is no longer available", file=sys.stderr)
+            elif event.get("event") == "end" and fields["code"] not in ("UNAVAILABLE", "NOT_LEADER", "UNKNOWN"):
+                return
+        breaks += 1
+        time.sleep(min(0.1 * breaks, 2))
+
+
+class Followers:
+    def __init__(self) -> None:
+        self._threads: dict[str, threading.Thread] = {}
+
+    @staticmethod
+    def _run(name: str) -> None:
+        try:
+            with contextlib.suppress(OSError, ValueError):  # The standard output is closed.
+                _follow(name)
+        except skep.Error as error:
+            if error.code != "NOT_FOUND":
+                place.note(f"the output of {name} is not shown: {error}")
+
+    def follow(self, names: Iterable[str]) -> None:
+        for name in names:
+            if name not in self._threads or not self._threads[name].is_alive():
+                self._threads[name] = threading.Thread(target=self._run, args=(name,), daemon=True)
+                self._threads[name].start()
+
+    def wait(self, seconds: float) -> None:
+        """A log ends once its function is deleted and the instances have stopped."""
+        until = time.monotonic() + seconds
+        for thread in self._threads.values():
+            thread.join(max(0.0, until - time.monotonic()))
