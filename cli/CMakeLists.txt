@@ -31,6 +31,7 @@ skep_library(skep_cli
     help.c
     manual.c
     parse.c
+    python_app.c
     spellings.c
     syntax.c
     syntax_fields.c

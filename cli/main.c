@@ -4,6 +4,7 @@
 #include "cli/common/renewal.h"
 #include "cli/common/standard_output.h"
 #include "cli/parse.h"
+#include "cli/python_app.h"
 
 #include "cli/builder_main.h"
 #include "cli/common/builder_files.h"
@@ -113,6 +114,9 @@ static bool context_settle(const struct verb_row *verb, struct cli *cli, struct 
 
 static int run(int argc, char **argv)
 {
+    if (python_app_is_meant(argc, argv)) {
+        return python_app_exec(argc, argv);
+    }
     struct parsed p;
     struct name context;
     int code = parse_open(&p, argc, argv);

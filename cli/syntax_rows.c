@@ -73,7 +73,9 @@ static const struct verb_row verbs[] = {
 {"run", NULL, "DIR [-]", 0, "Deploy and call a function on a private cluster",
  "./greet --data '\"Ada\"' --watch", .run = verb_run_folder,
  .details = "The cluster starts on this machine on demand and has its own contexts file. Logs go "
-            "to stderr and the result to stdout. With -, the payload is read from stdin.",
+            "to stderr and the result to stdout. With -, the payload is read from stdin. Given "
+            "FILE.py[::NAME] instead of DIR, it runs that application in your current cluster; "
+            "skep run --help FILE.py lists those options.",
  OPTIONS(PAYLOAD, OPT("timeout", "TIME", "Time limit of the call (default: the function's)"),
          OPT("function", "NAME", "The function to call, if the manifest has several"),
          OPT("watch", NULL, "Run again when an uploaded file or --file changes, until Ctrl-C"),
@@ -82,6 +84,10 @@ static const struct verb_row verbs[] = {
          OPT("port", "N", "Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port",
              .field = "preview-port"),
          OPT("idle", "TIME", "Stop the cluster after this idle time (default 10m)"))},
+{"serve", NULL, "FILE.py", TAKES_CONTEXT, "Serve a Python application, and reload it after each edit",
+ "app.py", .run = verb_serve,
+ .details = "Its functions get temporary names, and end with this command. skep serve --help "
+            "FILE.py lists the options."},
 {"deploy", NULL, "DIR", ASKS, "Deploy a directory as a new revision of its functions",
  "./greet --in shop", .run = verb_deploy,
  .details = "Prints the function's index and URL, starts an instance if there is capacity, and "

@@ -55,6 +55,13 @@ bool dev_web_token_file(const struct context *k, char out[CONFIG_PATH_BYTES_MAX 
            dev_file_find(k->ca, "user/" DEV_HEADER_FILE, out) && access(out, R_OK) == 0;
 }
 
+bool dev_web_file_read(const struct context *k, struct web_file *out)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    return dev_web_token_file(k, path) && dev_file_find(k->ca, "user/" WEB_FILE, path) &&
+           status_is_ok(web_file_read(path, out, NULL));
+}
+
 /* Also of one whose folder was removed by hand. Other clusters' users have such folders too. */
 static bool is_of_dev(const char *ca)
 {

@@ -20,6 +20,8 @@ void dev_web_print(const struct dev *d, const struct daemon *k);
 /* Writes the path of the file with the token. False: the context is not that of a development
  * cluster with a skep-web. */
 bool dev_web_token_file(const struct context *k, char out[CONFIG_PATH_BYTES_MAX + 1]);
+/* Reads that cluster's URL and token; false in the same cases. The caller wipes out->token. */
+bool dev_web_file_read(const struct context *k, struct web_file *out);
 /* Removes web.json if it leads to this cluster. That of another development cluster among the
  * contexts takes its place, or else the former one. */
 void dev_web_forget(const struct dev *d, const struct context_config *c);

@@ -18,7 +18,7 @@ _BREAKS_MAX = 5  # without an event between them
 _EVENT_BYTES_MAX = 1 << 20
 
 
-def _events(client: skep.Client, path: str, parameters: dict[str, Any], last_id: str) -> Iterator[dict[str, str]]:
+def events(client: skep.Client, path: str, parameters: dict[str, Any], last_id: str) -> Iterator[dict[str, str]]:
     """The fields of each server-sent event, until the stream ends or breaks."""
     request = skep._Request("GET", path, "call", parameters, stream=True, trace=f"Last-Event-ID: {last_id}\r\n" if last_id else "")
     answer = skep._run(client._request(skep._BLOCKING, request))
@@ -92,7 +92,7 @@ def _print(args: argparse.Namespace, lines: _Lines) -> int:
     given = {"follow": "true" if args.follow else None, "tail_lines": args.lines, "grep": args.grep, "since_ms": since_ms, "tail_bytes": since_ms and 0}
     parameters, last_id, breaks = {name: value for name, value in given.items() if value is not None}, "", 0
     while breaks < _BREAKS_MAX:
-        for event in _events(client, _path(client, args.name), parameters, last_id):
+        for event in events(client, _path(client, args.name), parameters, last_id):
             fields, last_id, breaks = json.loads(event.get("data", "{}")), event.get("id", last_id), 0
             if event.get("event") == "line" and args.output == "json":
                 output.write(json.dumps(fields).encode() + b"\n")

@@ -107,7 +107,10 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     add("--no-browser", action="store_true", help="only print the address at which to sign in")
     add("--timeout", metavar="TIME", type=_duration, default="10m", help="how long to wait for the sign-in")
 
-    add = command("deploy", deploy.run, "deploy a directory, and build its packages in the cluster", named=False)
+    for name, summary in (("run", "run an application in a Python file"), ("serve", "serve such an application, and reload it after each edit")):
+        command(name, _needs_python_file, summary, named=False)("file", metavar="FILE.py", help="with the file, --help lists all options")
+
+    add = command("deploy", deploy.run, "deploy a directory or a Python file, and build its packages in the cluster", named=False)
     add("directory", metavar="DIR", nargs="?", default=".")
     for name, text in deploy.TEXT_OPTIONS.items():
         add(f"--{name}", dest=name, help=text)
@@ -170,12 +173,31 @@ def _parse(words: list[str]) -> argparse.Namespace:
     return args
 
 
+def _application_at(words: list[str]) -> int | None:
+    """The position of a Python file or module among the words of run, serve or deploy."""
+    for at, word in enumerate(words[1:] if words[:1] in (["run"], ["serve"], ["deploy"]) else (), 1):
+        if words[at - 1] == "-m" or (word.partition("::")[0].endswith(".py") and not word.startswith("-") and not os.path.isdir(word)):
+            return at
+    return None
+
+
+def _run_application(words: list[str], at: int) -> int:
+    from . import apps
+
+    return apps.run(words, at)
+
+
+def _needs_python_file(args: argparse.Namespace) -> int:
+    raise skep.Invalid(f"{args.file} is not a Python file; to deploy a directory, use python -m skep deploy")
+
+
 def _exit_by(number: int, _: object) -> None:
     raise SystemExit(128 + number)
 
 
 def main(words: list[str]) -> int:
-    args = _parse(words)
+    at = _application_at(words)
+    args = _parse(words) if at is None else argparse.Namespace(run=lambda _: _run_application(words, at))
     for name in ("SIGTERM", "SIGHUP"):  # An exception also ends the instance that a command holds.
         if hasattr(signal, name) and signal.getsignal(getattr(signal, name)) != signal.SIG_IGN:
             signal.signal(getattr(signal, name), _exit_by)

@@ -1,0 +1,140 @@
+#include "cli/python_app.h"
+
+#include "cli/common/cli.h"
+#include "cli/common/cluster_context.h"
+#include "cli/common/gateway_settings.h"
+#include "cli/dev/dev_web.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define CONTEXT_OPTION "--context"
+
+static bool is_command(const char *word)
+{
+    return strcmp(word, "run") == 0 || strcmp(word, "serve") == 0 || strcmp(word, "deploy") == 0;
+}
+
+/* How many words the option --context takes at this position; 0: it is another word. */
+static int context_words(int argc, char *const *argv, int at)
+{
+    if (strncmp(argv[at], CONTEXT_OPTION "=", sizeof CONTEXT_OPTION) == 0) {
+        return 1;
+    }
+    return strcmp(argv[at], CONTEXT_OPTION) == 0 && at + 1 < argc ? 2 : 0;
+}
+
+static bool names_python_file(const char *word)
+{
+    const char *end = strstr(word, "::");
+    const size_t size = end == NULL ? strlen(word) : (size_t)(end - word);
+    struct stat st;
+    return word[0] != '-' && size > 3 && strncmp(word + size - 3, ".py", 3) == 0 &&
+           !(stat(word, &st) == 0 && S_ISDIR(st.st_mode));
+}
+
+/* The position of the file or module; 0: there is none. *command is that of the command. */
+static int target_find(int argc, char *const *argv, int *command)
+{
+    *command = argc > 1 ? 1 + context_words(argc, argv, 1) : argc;
+    if (*command >= argc || !is_command(argv[*command])) {
+        return 0;
+    }
+    for (int i = *command + 1; i < argc; i++) {
+        struct stat st;
+        if (strcmp(argv[i - 1], "-m") == 0 || names_python_file(argv[i])) {
+            const bool is_payload = strcmp(argv[i - 1], "-f") == 0 ||
+                                    strcmp(argv[i - 1], "--file") == 0 ||
+                                    strcmp(argv[i - 1], "--data") == 0;
+            if (!is_payload) {
+                return i;
+            }
+        } else if (argv[i - 1][0] != '-' && stat(argv[i], &st) == 0 && S_ISDIR(st.st_mode)) {
+            return 0; /* The command is about this directory. */
+        }
+    }
+    return 0;
+}
+
+bool python_app_is_meant(int argc, char *const *argv)
+{
+    int command = 0;
+    return target_find(argc, argv, &command) != 0;
+}
+
+/* The cluster of skep dev has a gateway and a token. For any other context, the Python command
+ * starts a skep-web on loopback, as skep dashboard does. */
+static struct status context_pass(const char *given, struct errmsg *msg)
+{
+    static const char prefix[] = "cluster:";
+    struct context_config *contexts = NULL;
+    const struct context *k = NULL;
+    struct web_file f = {.url = ""};
+    TRY(contexts_load(&contexts, msg));
+    struct status s = given != NULL && strncmp(given, prefix, strlen(prefix)) == 0
+                          ? context_of_cluster(contexts, given + strlen(prefix), &k, msg)
+                          : context_find(contexts, given, &k, msg);
+    if (status_is_ok(s)) {
+        (void)unsetenv(GATEWAY_URL_VARIABLE);
+        (void)setenv("SKEP_APP_CONTEXT", k->name, 1);
+    }
+    if (status_is_ok(s) && dev_web_file_read(k, &f)) {
+        (void)setenv(GATEWAY_URL_VARIABLE, f.url, 1);
+        (void)setenv(GATEWAY_TOKEN_VARIABLE, f.token, 1);
+        (void)setenv("SKEP_CA", f.ca, 1);
+    }
+    mem_wipe(f.token, sizeof f.token);
+    context_config_close(contexts);
+    return s;
+}
+
+int python_app_exec(int argc, char **argv)
+{
+    int command = 0, count = 2;
+    const int target = target_find(argc, argv, &command);
+    /* The words after the file of `run` belong to the program. */
+    const int end = strcmp(argv[command], "run") == 0 ? target : argc;
+    char launcher[CONFIG_PATH_BYTES_MAX + 1], program[CONFIG_PATH_BYTES_MAX + 1];
+    const char **words = (const char **)mem_must(mem_zalloc((size_t)argc + 2, sizeof *words));
+    struct cli cli = {.options = {.context = NULL}};
+    for (int i = 1; i < argc; i++) {
+        const int taken = i < end ? context_words(argc, argv, i) : 0;
+        if (taken == 0) {
+            words[count++] = argv[i];
+        } else {
+            cli.options.context = taken == 1 ? argv[i] + sizeof CONTEXT_OPTION : argv[++i];
+        }
+    }
+    struct dev d = {.count = 0};
+    struct errmsg msg = {.text = ""};
+    struct status s = dev_find_programs(&d, &msg);
+    if (status_is_ok(s) && !gateway_is_chosen(&cli)) {
+        s = context_pass(cli.options.context, &msg);
+    }
+    if (status_is_ok(s)) {
+        (void)snprintf(program, sizeof program, "%s/skep", d.bin);
+        (void)snprintf(launcher, sizeof launcher, "%s/../lib/skep/python/skep/_cli/launch.py",
+                       d.bin);
+        (void)setenv("SKEP_PROGRAM", program, 1);
+        (void)signal(SIGPIPE, SIG_DFL);
+        words[0] = "python3";
+        words[1] = launcher;
+        (void)execvp(words[0], (char *const *)(uintptr_t)words);
+        s = status_fail(&msg, STATUS_FAILED, "%.200s needs python3 on PATH: %s", argv[target],
+                        strerror(errno));
+    }
+    mem_free((void *)words);
+    return cli_fail(s, msg.text);
+}
+
+int verb_serve(struct cli *cli)
+{
+    return cli_usage(
+        "%.200s is not a Python file; for a directory, use skep run DIR --port 0 --watch",
+        cli_first_arg(cli));
+}

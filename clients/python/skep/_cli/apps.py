@@ -1,0 +1,187 @@
+"""run, serve and deploy of an application in a Python file. The program `skep` hands these commands to this module, too."""
+
+from __future__ import annotations
+
+import argparse
+import importlib
+import importlib.util
+import inspect
+import os
+import signal
+import subprocess
+import sys
+import threading
+import traceback
+from types import ModuleType
+from typing import Any
+
+from .. import _client as skep
+from ..app import application, cluster, deploy_tool, output, place, session
+from ..app.classes import Cls
+from ..app.function import Function
+from . import entry_options, serve
+
+_PR_SET_PDEATHSIG = 1
+_SUMMARIES = {
+    "run": "Deploy the file's functions under temporary names, run its local entry point or one function, and delete them.",
+    "serve": "Deploy the file's functions under temporary names, and again after each edit, until Ctrl-C.",
+    "deploy": "Deploy the file's functions, and delete those that the application no longer has.",
+}
+_PASSED_FLAGS = {"remote": "build packages in the cluster", "rebuild": "install packages and run build steps without the cache",
+                 "locked": "fail if a lock file is missing or out of date"}
+_DEPLOY_FLAGS = {"plan": "print the manifest and what would change, without deploying", "no-wait": "return after the commit",
+                 "no-trial": "start no instance only to see whether a function starts"}
+
+
+def _parser(command: str) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog=f"skep {command}", description=_SUMMARIES[command], allow_abbrev=False,
+                                     usage=f"skep {command} [OPTION...] FILE.py[::NAME]" + " [--PARAMETER VALUE...]" * (command == "run"))
+    add = parser.add_argument
+    add("-m", dest="is_module", action="store_true", help="take a module's name in place of the file")
+    add("--in", "--namespace", dest="namespace", metavar="NAMESPACE", help="default: $SKEP_NAMESPACE, your only namespace, or default")
+    add("--name", help="the application's name, instead of that in App()")
+    add("--public", action="store_true", help="let anybody use the URLs that do not state requires_proxy_auth=")
+    add("--build-env", metavar="NAME[=VALUE]", action="append", default=[], help="variable for package tools and steps; may be repeated")
+    for name, text in {**_PASSED_FLAGS, **(_DEPLOY_FLAGS if command == "deploy" else {})}.items():
+        add(f"--{name}", dest="flags", action="append_const", const=f"--{name}", default=[], help=text)
+    if command == "run":
+        add("-d", "--detach", action="store_true", help="keep the functions after this command ends, until their calls have finished")
+    if command == "serve":
+        add("--reload-to", help=argparse.SUPPRESS)
+    return parser
+
+
+def _connect() -> None:
+    """The program skep has named a context. Without a URL, a skep-web on loopback uses its certificate, and ends with this process."""
+    context = os.environ.pop("SKEP_APP_CONTEXT", "")
+    if context and "SKEP_URL" not in os.environ:
+        import ctypes
+
+        command = [deploy_tool.program() or "skep", "dashboard", "--no-browser", f"--context={context}"]
+        server = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, start_new_session=True,
+                                  preexec_fn=lambda: ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM))
+        url, _, token = (server.stdout.readline() if server.stdout else "").strip().partition("/#token=")
+        if not token:
+            raise skep.Unreachable(server.communicate()[1].strip().removeprefix("skep: ") + "; or log in with skep login URL, and set SKEP_URL")
+        threading.Thread(target=server.communicate, daemon=True).start()
+        os.environ.update(SKEP_URL=url, SKEP_TOKEN=token)
+    print(f"skep: using {'the context ' + context if context else cluster.client().url}, namespace {cluster.namespace()}", file=sys.stderr)
+
+
+def _import(target: str, is_module: bool) -> ModuleType:
+    sys.path.insert(0, os.getcwd())
+    if is_module:
+        return importlib.import_module(target)
+    if not os.path.isfile(target):
+        raise skep.Invalid(f"{target}: there is no such file")
+    name = os.path.basename(target).removesuffix(".py")
+    if name in sys.modules or "." in name:
+        raise skep.Invalid(f"{target}: Python cannot import a file of that name as a module; rename it")
+    sys.path.insert(0, os.path.dirname(os.path.abspath(target)))
+    spec = importlib.util.spec_from_file_location(name, os.path.abspath(target))
+    assert spec is not None and spec.loader is not None
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
+def _app_of(module: ModuleType, name: str) -> application.App:
+    apps = {key: value for key, value in vars(module).items() if isinstance(value, application.App)}
+    if name in apps:
+        return apps[name]
+    tag = name.partition(".")[0]
+    found = {app._top() for app in apps.values() or application.APPS}
+    found = {app for app in found if tag in app._units or tag in app.registered_entrypoints} or found
+    if len(found) == 1 or "app" in apps:
+        return found.pop() if len(found) == 1 else apps["app"]._top()
+    raise skep.Invalid(f"{module.__file__} has " + (f"several applications; choose one with ::NAME: {', '.join(apps)}" if found else "no skep.App"))
+
+
+def _runnable(app: application.App, target: str, name: str) -> Any:
+    """A local entry point, or a unit with a member."""
+    remote = {".".join(filter(None, (unit.tag, member))): (unit, member) for unit in app._units.values() for member in unit.groups()[""]
+              if "web" not in unit.marks_of(member)}
+    entries = {key: raw for each in application.APPS if each._top() is app for key, raw in each.registered_entrypoints.items()}
+    known: dict[str, Any] = {**remote, **entries}
+    choices = [key for key in known if key in (name, name.replace("-", "_"))] or [key for key in remote if key.startswith(name + ".")] if name else []
+    choices = choices if name else list(entries or remote)
+    if not known:
+        raise skep.Invalid(f"{target} has nothing to run; for web functions, use skep serve")
+    if len(choices) != 1:
+        raise skep.Invalid(f"choose what to run with {target}::NAME: {', '.join(known)}")
+    return known[choices[0]]
+
+
+def _prepared(chosen: Any, title: str, words: list[str]) -> tuple[Any, list[str]]:
+    """What to call while the application runs, and the words that are not its options."""
+    if not isinstance(chosen, tuple):
+        args, kwargs, rest = entry_options.parse(title, chosen, words)
+        return lambda: chosen(*args, **kwargs), rest
+    unit, member = chosen
+    raw = unit.members[member] if member else unit.raw
+    args, kwargs, rest = entry_options.parse(title, raw, words, unit if member else None)
+
+    def call() -> None:
+        parameters = {name: kwargs.pop(name) for name in unit.parameters}
+        function = getattr(Cls(unit)(**parameters), member) if member else Function(unit)
+        for result in function.remote_gen(*args, **kwargs) if unit.yields(raw) else [function.remote(*args, **kwargs)]:
+            if result is not None:
+                print(result)
+
+    return call, rest
+
+
+def _choices(args: argparse.Namespace) -> session.Choices:
+    if args.namespace:
+        os.environ[cluster.NAMESPACE_VARIABLE] = args.namespace
+    for name, is_set, value in (variable.partition("=") for variable in args.build_env):
+        if is_set:  # A value must not show in the command line of the deploy.
+            os.environ[name] = value
+    words = [*args.flags, *(f"--build-env={variable.partition('=')[0]}" for variable in args.build_env)]
+    return session.Choices(name=args.name, detach=getattr(args, "detach", False), public=args.public, words=words)
+
+
+def _act(words: list[str], at: int) -> None:
+    command, (target, _, name), after = words[0], words[at].partition("::"), words[at + 1:]
+    parser = _parser(command)
+    args = parser.parse_args(words[1:at] + (after if command != "run" else []))
+    _choices(args)  # The import may already use the namespace.
+    if not getattr(args, "reload_to", None):
+        _connect()
+    sys.argv = [target, *after]
+    output.enable_output()
+    module = _import(target, args.is_module)
+    app = _app_of(module, name)
+    if command == "deploy":
+        return session.deploy(app, _choices(args))
+    if command == "serve":
+        return serve.run(app, _choices(args), words, args.reload_to)
+    call, rest = _prepared(_runnable(app, target, "" if getattr(module, name, None) is app else name), f"skep run {words[at]}", after)
+    if parser.parse_args(rest).namespace:
+        parser.error("put --in before the file")
+    run = session.Run(app, _choices(parser.parse_args(rest, args)))
+    try:
+        run.start()
+        if inspect.iscoroutine(result := call()):
+            importlib.import_module("asyncio").run(result)
+    finally:
+        run.end()
+
+
+def run(words: list[str], at: int) -> int:
+    """Errors of Skep pass through. An exception of the program is printed without the frames of this package."""
+    if hasattr(sys.stdout, "reconfigure"):
+        sys.stdout.reconfigure(line_buffering=True)
+    try:
+        _act(words, at)
+    except deploy_tool.DeployFailed as failed:
+        return failed.exit_code
+    except Exception as error:
+        if isinstance(error, (skep.Error, BrokenPipeError)) and error.__cause__ is None:
+            raise
+        whole = traceback.TracebackException.from_exception(error)
+        own = [frame for frame in whole.stack if not frame.filename.startswith((place.LIBRARY + os.sep, "<frozen importlib"))]
+        whole.stack[:] = own if own or isinstance(error, SyntaxError) else whole.stack
+        sys.stderr.write("".join(whole.format()))
+        return 1
+    return 0
