@@ -50,6 +50,10 @@ class Pages(OwnCluster):
         self.check("skep dev stop", "...\n")
         self.assert_nothing_is_left()
 
+    def test_first_app(self):
+        self.follow("docs/tutorials/first-app.md")
+        self.assert_nothing_is_left()
+
     def test_first_function(self):
         self.follow("docs/tutorials/first-function.md")
         self.assert_nothing_is_left()

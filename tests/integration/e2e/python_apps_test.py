@@ -1,0 +1,120 @@
+"""skep run, serve and deploy of applications in one Python file. python_images_test.py has their images."""
+
+import http.client
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+import urllib.parse
+
+from cluster import COMMAND_SECONDS, ClusterCase, run, wait_for
+
+PROGRAMS = pathlib.Path(__file__).with_name("python_apps")
+LIBRARY = pathlib.Path(__file__).resolve().parents[3] / "clients/python"
+
+
+class AppCase(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 1
+
+    def setUp(self):
+        self.folder = pathlib.Path(self.cluster.folder, self._testMethodName)
+        shutil.copytree(PROGRAMS, self.folder)
+        self.cluster.environ["XDG_CACHE_HOME"] = os.path.join(self.cluster.folder, "cache")
+
+    def skep(self, *words, **options):
+        return self.cluster.skep(*words, cwd=self.folder, text=True, **options)
+
+    def python(self, *words, **variables):
+        environ = {**self.cluster.environ, "PYTHONPATH": str(LIBRARY), **variables}
+        return run([sys.executable, "-B", *words], cwd=self.folder, env=environ, text=True)
+
+    def started(self, *words):
+        process = self.cluster.start_skep(*words, cwd=self.folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.addCleanup(lambda: (process.kill(), process.communicate()))
+        return process
+
+    def names(self, kind, prefix):
+        return sorted(row["name"] for row in self.cluster.rows(kind, "list") if row["name"].startswith(prefix))
+
+    def url(self, name):
+        return self.cluster.rows("function", "show", name)[0]["url"].partition("?")[0].rstrip("/")
+
+    def get(self, name, path="/"):
+        url = urllib.parse.urlsplit(self.url(name))
+        connection = http.client.HTTPConnection("127.0.0.1", url.port, timeout=COMMAND_SECONDS)
+        self.addCleanup(connection.close)
+        connection.request("GET", path, headers={"Host": url.netloc})
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+
+
+class Apps(AppCase):
+    def test_a_run_calls_in_every_way_and_leaves_nothing(self):
+        out = self.skep("run", "calls.py::main", "--grams", "7", "--loud").stdout
+        for line in ("PASS\n", "remote line ***\n", "left at 2\n", "left at 42\n"):
+            self.assertIn(line, out)
+        self.assertEqual(self.names("function", "calls-") + self.names("secret", "calls-"), [])
+
+    def test_an_interrupt_ends_the_run(self):
+        process = self.started("run", "calls.py::wait")
+        self.assertIn("waiting\n", process.stdout)
+        self.assertEqual({bool(row["lease"]) for row in self.cluster.rows("function", "list") if row["name"].startswith("calls-")}, {True})
+        process.send_signal(signal.SIGINT)
+        self.assertEqual(process.wait(COMMAND_SECONDS), 130)
+        self.assertEqual(self.names("function", "calls-") + self.names("secret", "calls-"), [])
+
+    def test_a_developer_with_only_python_runs_in_the_own_namespace(self):
+        self.cluster.skep("namespace", "create", "shop")
+        token = self.cluster.skep("token", "create", "ann", "--role", "developer", "--in", "shop").stdout.decode().strip()
+        done = self.python("-m", "skep", "run", "calls.py::work", "--what", "look", SKEP_TOKEN=token)
+        self.assertEqual((done.returncode, done.stdout), (0, "(False, 'from the app', 14)\n"), done.stderr)
+        self.assertIn("namespace shop", done.stderr)
+
+    def test_a_run_ends_with_the_cause(self):
+        head = "import skep\napp = skep.App()\n"
+        tail = "@app.function(%s)\ndef f(x): pass\n@app.local_entrypoint()\ndef main(): list(f.map([1]))\n"
+        for text, code, says in (
+            (head + "if not skep.is_local(): import nope\n" + tail % "", 1, "No module named 'nope'"),
+            (head + tail % "gpu='H100'", 2, "gpu.names"),
+            (head + tail % "cloud='aws'", 2, "bad.py:3: Skep does not support cloud="),
+            (head + tail % "secrets=[skep.Secret.from_name('none')]", 2, "skep secret set none --file"),
+        ):
+            with self.subTest(says):
+                (self.folder / "bad.py").write_text(text)
+                self.fails(code, "run", "bad.py", says=says, cwd=self.folder)
+        self.assertEqual(self.names("function", "bad-"), [])
+
+    def test_a_deploy_serves_and_deletes_what_has_left(self):
+        self.cluster.skep("secret", "set", "service-keys", "--file", "-", input=b"COLOR=blue\n")
+        self.assertIn("needs a token", self.skep("deploy", "service.py").stderr)
+        self.assertEqual(self.get("service-front")[0], 401)
+        self.assertEqual(self.get("plain-server"), (200, "server"))
+        self.assertEqual(json.loads(self.cluster.call("service-model", '{"word": "json"}'))[:2], ["load", "blue"])
+        done = self.python("-c", "import skep; print(skep.Cls.from_name('service', 'Model')().note.remote('last')[-2:])")
+        self.assertEqual(done.stdout, "['json', 'last']\n", done.stderr)
+        self.assertEqual(sorted(self.get("service-model")[1].split()), ["blue", "json", "last", "lifespan", "load", "server"])
+        program = self.folder / "service.py"
+        program.write_text(program.read_text().replace("def yearly", "def annual"))
+        self.skep("deploy", "service.py", "--public", "--no-trial")
+        self.assertEqual(self.get("service-front"), (200, "hello " + self.url("service-model")))
+        self.assertEqual(self.names("function", "service-"), ["service-annual", "service-front", "service-model"])
+
+    def test_serve_deploys_each_edit(self):
+        page = self.folder / "page.py"
+        page.write_text("import skep\napp = skep.App()\n@app.function()\n@skep.wsgi_app()\ndef web():\n"
+                        "    return lambda environ, start: start('200 OK', []) and None or [b'first']\n")
+        process = self.started("serve", "page.py", "--public")
+        self.assertIn("skep: serving until Ctrl-C\n", process.stdout)
+        [name] = self.names("function", "page-")
+        self.assertEqual(self.get(name), (200, "first"))
+        good = page.read_text()
+        page.write_text(good + "def\n")
+        self.assertIn("skep: the previous version still serves\n", process.stdout)
+        page.write_text(good.replace("first", "second"))
+        wait_for(lambda: self.get(name) == (200, "second"), "the edit served")
+        process.terminate()
+        process.wait(COMMAND_SECONDS)
+        self.assertEqual(self.names("function", "page-"), [])

@@ -1,0 +1,74 @@
+"""Applications in one Python file that need the real registries, or minutes."""
+
+import os
+import pathlib
+import re
+import shutil
+import signal
+import sys
+import tempfile
+import unittest
+
+import ordinary_test
+import python_apps_test
+from cluster import run, wait_for
+from python_apps_test import LIBRARY, PROGRAMS
+
+BUILD_SECONDS = 800
+LEASE_SECONDS = 240
+
+
+class Images(python_apps_test.AppCase):
+    def table(self):
+        done = self.skep("run", "images.py", timeout=BUILD_SECONDS)
+        return re.search(r"^table (\d+) (\w+)$", done.stdout, re.M).groups()
+
+    def test_steps_run_in_order_and_again_only_after_their_change(self):
+        program, first = self.folder / "images.py", self.table()
+        program.write_text(program.read_text().replace("by the function", "after an edit"))
+        self.assertEqual((first[0], self.table()), ("42", first))
+        program.write_text(program.read_text().replace("FACTOR = 2", "FACTOR = 3"))
+        self.assertEqual(self.table()[0], "63")
+
+    def test_endpoints_share_an_instance_with_methods(self):
+        self.assertIn("PASS\n", self.skep("run", "endpoints.py", timeout=BUILD_SECONDS).stdout)
+        self.assertEqual(len(list((self.folder / "endpoints.skep-locks").glob("pip-*.lock"))), 1)
+
+
+class KilledRun(python_apps_test.AppCase):
+    SCHEDULERS = 3
+
+    def test_nothing_is_left_also_after_the_loss_of_the_leader(self):
+        process = self.started("run", "calls.py::wait")
+        self.assertIn("waiting\n", process.stdout)
+        process.send_signal(signal.SIGKILL)
+        self.cluster.kill(leader := self.cluster.leader())
+        self.cluster.restart(leader)
+        self.cluster.elected()
+        self.assertNotEqual(self.names("secret", "calls-"), [])
+        wait_for(lambda: not self.names("function", "calls-") + self.names("secret", "calls-") + self.cluster.ps(), "the run gone", LEASE_SECONDS, 2)
+
+
+class WithoutRoot(unittest.TestCase):
+    def test_python_packages_run_and_commands_are_refused(self):
+        ordinary_test.setUpModule()
+        cluster = ordinary_test.UsersCluster()
+        self.addCleanup(cluster.remove)
+        cluster.environ.update({name: value for name, value in os.environ.items() if re.match(r"PIP_|UV_|SSL_|(?i:\w+_proxy)", name)}, PATH="/usr/bin:/bin")
+        folder = shutil.copytree(PROGRAMS, os.path.join(cluster.folder, "programs"))
+        cluster.skep("dev", "--detach")
+        self.addCleanup(cluster.skep, "dev", "stop")
+        self.assertIn(b"PASS\n", cluster.skep("run", "endpoints.py", after=["env", "-C", folder], timeout=BUILD_SECONDS).stdout)
+        refused = cluster.skep("run", "images.py", after=["env", "-C", folder], check=False)
+        self.assertRegex(refused.stderr.decode(), r"images.py:\d+: this step needs a node with a writable root")
+
+
+class TypeCheckers(unittest.TestCase):
+    def test_current_mypy_and_pyright_check_calls_of_the_installed_package(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copy(LIBRARY.parents[1] / "tests/integration/clients/typed_app.py", folder)
+        python = folder / "venv/bin/python"
+        for words in ([sys.executable, "-m", "venv", "venv"], [python, "-m", "pip", "install", "-q", LIBRARY, "mypy==1.18.2", "pyright[nodejs]==1.1.406"],
+                      [python, "-m", "mypy", "--strict", "typed_app.py"], [python, "-m", "pyright", "--pythonpath", python, "typed_app.py"]):
+            done = run(words, BUILD_SECONDS, cwd=folder, text=True, env={**os.environ, "PYRIGHT_PYTHON_IGNORE_WARNINGS": "1", "XDG_CACHE_HOME": str(folder)})
+            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
