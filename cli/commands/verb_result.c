@@ -28,7 +28,7 @@ int verb_result(struct cli *cli)
     if (strcmp(cli->args[0], "-") == 0) {
         code = ids_read(cli, c, &ids, &code) ? outcomes_print(cli, c, &ids, wait_ms, &told) : code;
     } else if (invocation_find(cli, c, cli->args[0], &id, &code)) {
-        code = outcome_print(cli, c, id, wait_ms, &told);
+        code = outcome_print(cli, c, id, wait_ms, false, &told);
     }
     id_list_close(&ids);
     client_close(c);

@@ -187,7 +187,8 @@ static int spawn_one(struct cli *cli, struct client *c, struct spawn *s, struct 
         told = fflush(stdout) == 0;
         code = told ? CLI_DONE : CLI_FAILED;
     } else {
-        code = outcome_print(cli, c, r.invocation, WAIT_MS_ALWAYS, &told);
+        code = outcome_print(cli, c, r.invocation, WAIT_MS_ALWAYS,
+                             cli->options.key == NULL && !cli->json, &told);
     }
     if (!told) {
         char id[ID_STRING_BYTES];

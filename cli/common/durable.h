@@ -25,8 +25,10 @@ void id_list_close(struct id_list *l);
 NODISCARD struct status idempotency_key_make(char out[SPAWN_KEY_BYTES_MAX + 1], struct errmsg *msg);
 
 /* Prints the outcome of one invocation, waiting for its end up to wait_ms (0: not at all; at most
- * WAIT_MS_ALWAYS). *told: an outcome came, be it a failure; otherwise the question failed. */
-int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t wait_ms, bool *told);
+ * WAIT_MS_ALWAYS). *told: an outcome came, be it a failure; otherwise the question failed.
+ * releases: a full store may evict the output once it is printed. */
+int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t wait_ms,
+                  bool releases, bool *told);
 /* The same for many, one a line, in their order. Fails when any failed. When nobody answers any
  * more, the rest is not asked for and *told is false. */
 int outcomes_print(struct cli *cli, struct client *c, const struct id_list *ids, uint64_t wait_ms,

@@ -197,10 +197,30 @@ static uint32_t wait_part(uint64_t until_us)
     return rest_ms > OUTCOME_WAIT_MS ? OUTCOME_WAIT_MS : (uint32_t)rest_ms;
 }
 
-int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t wait_ms, bool *told)
+/* Lets a full store evict the output. The command does not depend on it, so a failure is
+ * ignored. */
+static void release_lazily(struct client *c, struct id128 id)
+{
+    char name[ID_STRING_BYTES];
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg msg;
+    struct pair lazy = {.key = "lazy", .value = "yes"};
+    id_format(id, INVOCATION_PREFIX, name);
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = "invocation.release", .name = name, .args = &lazy, .args_count = 1}};
+    const struct status ignored = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, &msg);
+    (void)ignored;
+    arena_close(&a);
+}
+
+int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t wait_ms,
+                  bool releases, bool *told)
 {
     int code = CLI_DONE;
     uint64_t until_us = now_us() + wait_ms * 1000;
+    bool told_blocked = false;
     for (bool last = false; !last;) {
         struct arena a = {0};
         struct message answer;
@@ -221,6 +241,15 @@ int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t w
             code = *told ? CLI_DONE : cli_fail(s, msg.text);
         } else if (last) {
             code = *told ? outcome_show(cli, &answer.outcome, false) : cli_fail(s, text);
+        } else if (*told && !told_blocked && answer.outcome.blocked[0] != '\0') {
+            told_blocked = true;
+            (void)fputs("skep: still waiting: ", stderr);
+            output_text(stderr, answer.outcome.blocked);
+            (void)fputc('\n', stderr);
+        }
+        if (releases && last && code == CLI_DONE &&
+            answer.outcome.output_bytes > SPAWN_INLINE_BYTES_MAX && fflush(stdout) == 0) {
+            release_lazily(c, id);
         }
         arena_close(&a);
         if (!last && now_us() - asked_us < (uint64_t)AGAIN_MS * 1000) {

@@ -1211,9 +1211,11 @@ export const invocation = (id, options) => sharedClient().invocation(id, options
 class Invocation {
   #link;
   #output;
+  #isOwn; // Its key was made up here, so no other spawn expects its output.
   existing = false;
 
-  constructor(link, id, output) {
+  constructor(link, id, output, isOwn = false) {
+    this.#isOwn = isOwn;
     this.#link = link;
     this.#output = output;
     this.id = pathPart("invocation id", id);
@@ -1228,13 +1230,24 @@ class Invocation {
   }
 
   async result(options = {}) {
-    const value = valueOf(await this.#end(options), this.#output);
-    return value instanceof InParts ? value.value(this.#link, this.#output, options.signal) : value;
+    const outcome = await this.#end(options), found = valueOf(outcome, this.#output);
+    const value = found instanceof InParts ? await found.value(this.#link, this.#output, options.signal) : found;
+    await this.#noteRead(outcome);
+    return value;
+  }
+
+  // Lets a full store evict the output. Reading does not depend on it, so no failure is thrown.
+  async #noteRead(outcome) {
+    if (!this.#isOwn || !(outcome.output_bytes > INLINE_BYTES_MAX)) return;
+    this.#isOwn = false;
+    const body = Buffer.from(JSON.stringify({ ids: [this.id] })), until = now() + GRACE_MS;
+    await this.#link.send({ method: "POST", path: "/releases", lane: "cancel", parameters: { lazy: "true" }, body, until, repeatable: false }).catch(() => {});
   }
 
   async save(to, options = {}) {
-    const value = valueOf(await this.#end(options), "bytes"), large = value instanceof InParts;
+    const outcome = await this.#end(options), value = valueOf(outcome, "bytes"), large = value instanceof InParts;
     await pipeline(large ? value.parts(this.#link, options.signal) : [value], typeof to === "string" || to instanceof URL ? createWriteStream(to) : to);
+    await this.#noteRead(outcome);
     return large ? value.size : value.length;
   }
 
@@ -1247,8 +1260,9 @@ class Invocation {
         throw error?.[EXPIRED] ? errorOf(NotEnded, { message: `the state of ${this.id} is not known: ${error.message}`, invocation: this.id }) : error;
       });
       if (outcome.state !== "queued") return outcome;
-      noteStall(outcome.function, outcome);
-      if (now() >= until) throw errorOf(NotEnded, { message: `${this.id} has not finished yet`, invocation: this.id });
+      noteStall(outcome.function, outcome.blocked && now() < until ? { stalled: "blocked", stalled_why: outcome.blocked } : outcome);
+      const why = outcome.blocked ? `: ${outcome.blocked}` : "";
+      if (now() >= until) throw errorOf(NotEnded, { message: `${this.id} has not finished yet${why}`, invocation: this.id });
     }
   }
 
@@ -1311,11 +1325,12 @@ class SkepFunction {
   }
 
   async spawn(payload, { key, signal, trace, ...options } = {}) {
+    const isOwn = key === undefined;
     key = keyOf(key);
     const request = { method: "POST", path: `${this.#path}/spawn`, lane: "spawn", parameters: spawnOptions(options), key, signal, trace: traceHeaders(trace) };
     try {
       const { fields } = await sendSpawn(this.#link, this.#path, { ...request, needs: ["invocation"] }, payload);
-      return Object.assign(new Invocation(this.#link, fields.invocation, this.#output), { key, existing: Boolean(fields.existing) });
+      return Object.assign(new Invocation(this.#link, fields.invocation, this.#output, isOwn), { key, existing: Boolean(fields.existing) });
     } catch (error) {
       throw noted(error, { key });
     }

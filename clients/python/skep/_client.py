@@ -1594,6 +1594,7 @@ class Invocation:
         self.id = _path_part("invocation id", invocation_id)
         self.key: str | None = None
         self.existing = False
+        self._is_own = False  # Its key was made up here, so no other spawn expects its output.
 
     def __repr__(self) -> str:
         return f"<skep.Invocation {self.id}>"
@@ -1648,10 +1649,22 @@ class Invocation:
         return await self._outcome(waiter, "poll", until)
 
     async def _result(self, waiter: _Waiter, timeout: Duration | None) -> Any:
-        return await _whole(self._client, waiter, _value(await self._end(waiter, timeout), self._output), self._output)
+        outcome = await self._end(waiter, timeout)
+        value = await _whole(self._client, waiter, _value(outcome, self._output), self._output)
+        await self._note_read(waiter, outcome)
+        return value
+
+    async def _note_read(self, waiter: _Waiter, outcome: dict[str, Any]) -> None:
+        """Lets a full store evict the output. Reading does not depend on it, so no failure is raised."""
+        if self._is_own and outcome.get("output_bytes", 0) > _INLINE_BYTES_MAX:
+            self._is_own, body = False, json.dumps({"ids": [self.id]}).encode()
+            with contextlib.suppress(Error):
+                await self._client._request(waiter, _Request("POST", "/releases", "cancel", {"lazy": "true"}, body, repeatable=False,
+                                                             until=time.monotonic() + _GRACE_S))
 
     async def _save(self, waiter: _Waiter, to: str | os.PathLike[str] | IO[bytes], timeout: Duration | None) -> int:
-        value = _value(await self._end(waiter, timeout), "bytes")
+        outcome = await self._end(waiter, timeout)
+        value = _value(outcome, "bytes")
         with contextlib.closing(contextlib.ExitStack()) as stack:
             file: IO[bytes] = stack.enter_context(open(to, "wb")) if isinstance(to, (str, os.PathLike)) else to
 
@@ -1661,20 +1674,24 @@ class Invocation:
 
             if isinstance(value, _InParts):
                 await _fetch(self._client, waiter, value, write)
-                return value.size
-            write(value)
-            return len(value)
+            else:
+                write(value)
+        await self._note_read(waiter, outcome)
+        return value.size if isinstance(value, _InParts) else len(value)
 
     async def _end(self, waiter: _Waiter, timeout: Duration | None) -> dict[str, Any]:
         seconds = math.inf if timeout is None else _seconds("timeout", timeout)
         until, grace = time.monotonic() + seconds, max(_WAIT_GRACE_S, _GRACE_S - seconds)  # A short timeout still allows a round trip.
-        waits = _FIRST_WAIT_S if seconds else 0.0
+        waits, blocked = _FIRST_WAIT_S if seconds else 0.0, ""
         try:
             while (outcome := await self._outcome(waiter, "wait" if seconds else "poll", until, grace, waits))["state"] == "queued":
                 self._client._note_stall(outcome.get("function", ""), outcome)
                 waits = min(2 * waits, _LONG_WAIT_S)
+                if outcome.get("blocked") and not blocked and time.monotonic() < until:
+                    print(f"skep: still waiting: {outcome['blocked']}", file=sys.stderr, flush=True)
+                blocked = f": {outcome['blocked']}" if outcome.get("blocked") else blocked
                 if time.monotonic() >= until:
-                    raise _error(NotEnded, {"message": f"{self.id} has not finished yet", "invocation": self.id})
+                    raise _error(NotEnded, {"message": f"{self.id} has not finished yet{blocked}", "invocation": self.id})
         except Error as error:
             if error._expired:
                 raise _error(NotEnded, {"message": f"the state of {self.id} is not known: {error}", "invocation": self.id}) from None
@@ -1860,7 +1877,7 @@ class Function:
             error.key = request.key
             raise
         spawned = Invocation(self._client, fields["invocation"], self._output)
-        spawned.key, spawned.existing = request.key, bool(fields.get("existing"))
+        spawned.key, spawned.existing, spawned._is_own = request.key, bool(fields.get("existing")), key is None
         return spawned
 
 

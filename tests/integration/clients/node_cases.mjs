@@ -324,6 +324,12 @@ test("a map that stays blocked is busy", async () => {
   assert.equal((await old.facts()).releases, 1);
 });
 
+test("a large result without a key may be evicted once it is read", async () => {
+  const f = own("echo"), large = Buffer.alloc(20_000), job = await f.spawn(large);
+  for (const each of [await f.spawn(large, { key: "read" }), await f.spawn(1), job, job]) await each.result();
+  assert.equal((await f.facts()).evictable, 1);
+});
+
 test("a released output is gone", async () => {
   const job = await own("echo").spawn(1);
   assert.equal(await job.result(), 1);

@@ -551,6 +551,14 @@ class Maps(Case):
         self.assertTrue(outputs == inputs[:30] + inputs[31:])
         self.assertEqual(self.facts["jobs"], 59)
 
+    def test_a_large_result_without_a_key_may_be_evicted_once_it_is_read(self) -> None:
+        f, large = self.function(), b"x" * 20000
+        job = f.spawn(large)
+        for each in f.spawn(large, key="k"), f.spawn(1), job, job:
+            each.result()
+        f.spawn(large).save(io.BytesIO())
+        self.assertEqual(self.facts["evictable"], 2)
+
     def test_a_released_output_is_gone(self) -> None:
         job = self.function().spawn(1)
         self.assertEqual(job.result(), 1)

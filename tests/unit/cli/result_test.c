@@ -47,6 +47,7 @@ static void answer_next(struct message *out)
                                         .result_message = "",
                                         .key = "",
                                         .node = "",
+                                        .blocked = "",
                                         .held = ""};
     }
 }
@@ -167,7 +168,7 @@ static void script(const struct turn *given, size_t count)
 static int one(uint64_t wait_ms, bool *told)
 {
     struct cli cli = {.json = false};
-    return outcome_print(&cli, NULL, (struct id128){1, 2}, wait_ms, told);
+    return outcome_print(&cli, NULL, (struct id128){1, 2}, wait_ms, false, told);
 }
 
 static void a_wait_goes_on_while_the_answer_passes(void **state)
