@@ -21,4 +21,10 @@ static inline bool items_take(struct item_flow *f, const struct items *m)
     return m->items_count > 0;
 }
 
+/* Whether a call whose input follows as items can take the credit for them. */
+static inline bool call_upload_is_valid(const struct call *m)
+{
+    return !m->body_follows || (m->kind == ITEM_KIND_HTTP ? m->stream == STREAM_ALL : m->overflows);
+}
+
 #endif

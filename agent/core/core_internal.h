@@ -113,6 +113,7 @@ struct core_attempt {
     struct core_instance *instance;
     bool durable; /* of a durable invocation: its result is kept until it is acknowledged */
     bool takes_items;
+    bool is_plain; /* It takes items only for a large output, so it does not count as a stream. */
     bool is_http, is_get;
     bool routed, assigned; /* a gateway has sent it; a leader has chosen its slot */
     bool handed;     /* it is routed and adopted, and its gateway has yet to say where it stands */

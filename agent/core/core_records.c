@@ -152,7 +152,7 @@ struct call_record *core_record(struct agent_core *c, uint64_t now_us, struct co
     r->http_status = a->http_status;
     if ((events & CALL_BEGUN) != 0) {
         r->kind = a->is_http ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
-        r->stream = a->takes_items ? STREAM_ALL : STREAM_OFF;
+        r->stream = a->takes_items && !a->is_plain ? STREAM_ALL : STREAM_OFF;
         r->timeout_ms =
             a->lifted_ms != 0 ? a->lifted_ms : (uint32_t)((a->due_us - a->begun_us) / 1000);
         r->is_get = a->is_get;

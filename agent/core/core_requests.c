@@ -76,7 +76,7 @@ static struct core_request *request_new(struct agent_core *c, struct asker k, ui
         .id = ask->id,
         .peer = peer,
         .call = call,
-        .streams = call && (ask->flags & RUNNER_ASK_STREAM) != 0,
+        .streams = call && (ask->flags & (RUNNER_ASK_STREAM | RUNNER_ASK_IN_PARTS)) != 0,
         .takes_parts = ask->kind == RUNNER_ASK_RESULT && (ask->flags & RUNNER_ASK_SMALL) == 0,
         .takes_failure_output = ask->priority == RUNNER_ASK_TAKES_FAILURE_OUTPUT,
         .waits =
@@ -167,6 +167,7 @@ static struct message message_of(const struct core_attempt *a, const struct runn
                      .timeout_ms = ask->timeout_ms,
                      .kind = (ask->flags & RUNNER_ASK_HTTP) != 0 ? ITEM_KIND_HTTP : ITEM_KIND_NONE,
                      .stream = (ask->flags & RUNNER_ASK_STREAM) != 0 ? STREAM_ALL : STREAM_OFF,
+                     .overflows = (ask->flags & RUNNER_ASK_IN_PARTS) != 0,
                      .body_follows = (ask->flags & RUNNER_ASK_UPLOAD) != 0,
                      .trace = trace,
                      .caller = caller,

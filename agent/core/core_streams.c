@@ -256,7 +256,7 @@ static struct core_stream *stream_find(const struct agent_core *c, struct id128 
 static bool body_ask(struct agent_core *c, uint64_t now_us, const struct credit *k)
 {
     struct core_attempt *a = core_attempt_find(c, k->invocation, k->attempt);
-    if (a == NULL || a->verdict != STATUS_OK || !a->is_http || !a->takes_items) {
+    if (a == NULL || a->verdict != STATUS_OK || !a->takes_items) {
         return false;
     }
     struct core_stream *s = stream_get(c, a);
@@ -361,8 +361,8 @@ void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
         m->items.items[m->items.items_count - 1].kind == ITEM_KIND_END) {
         (void)core_record(c, now_us, s->attempt, CALL_BODY_DONE);
     }
-    if (!credit && s->routed &&
-        (!s->attempt->is_http || (s->attempt->head_us == 0 && !s->body_asked))) {
+    if (!credit && s->routed && !s->body_asked &&
+        (!s->attempt->is_http || s->attempt->head_us == 0)) {
         stream_break(c, now_us, s, "the stream broke off: input was unexpected");
     } else if (!credit && !items_take(&s->input, &m->items)) {
         stream_break(c, now_us, s, "the stream broke off: input was lost, or sent without credit");

@@ -223,7 +223,7 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
     }
     made.memory_bytes = cell_usage_own_memory(&i->table->mounts, i->meta.cgroup, i->runner_pid);
     instance_turn_end(i);
-    attempt_file_set_features(&i->attempts, features & RUNNER_WEB_FEATURES);
+    attempt_file_set_features(&i->attempts, features & RUNNER_KNOWN_FEATURES);
     attempt_file_set_ready(&i->attempts, made.concurrency, made.startup_us,
                            version < RUNNER_VERSION ? (uint32_t)version : RUNNER_VERSION);
     i->table->events.ready(i->table->events.data, i->id, &made);

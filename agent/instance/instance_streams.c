@@ -7,19 +7,28 @@ struct status instance_invoke_flags(const struct instance *i, const struct invok
                                     uint8_t *flags, struct errmsg *msg)
 {
     const bool http = v->kind == ITEM_KIND_HTTP;
-    if (v->body_follows && (attempt_file_features(&i->attempts) & RUNNER_HAS_UPLOADS) == 0) {
+    const uint8_t features = attempt_file_features(&i->attempts);
+    if (v->body_follows && !http && (features & RUNNER_HAS_CALL_UPLOADS) == 0) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           UPLOAD_UNSUPPORTED_TEXT
+                           "a Python handler that has started since the node's upgrade; for other "
+                           "functions, spawn takes 1 GiB");
+    }
+    if (v->body_follows && http && (features & RUNNER_HAS_UPLOADS) == 0) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            UPLOAD_UNSUPPORTED_TEXT "a newer runner: restart the function");
     }
-    if ((attempt_file_features(&i->attempts) & RUNNER_HAS_ITEMS) == 0) {
+    if ((features & RUNNER_HAS_ITEMS) == 0) {
         *flags = 0;
         return http ? status_fail(msg, STATUS_UNSUPPORTED,
                                   "the function's runner is too old for HTTP requests")
                     : status_ok();
     }
-    *flags = (uint8_t)((http ? RUNNER_FLAG_HTTP : 0) | (v->body_follows ? RUNNER_FLAGS_UPLOAD : 0) |
+    const bool is_explicit = v->stream == STREAM_OFF ? v->overflows : v->stream == STREAM_EXPLICIT;
+    *flags = (uint8_t)((http ? RUNNER_FLAG_HTTP : 0) |
+                       (v->body_follows ? RUNNER_FLAG_INPUT_IN_PARTS : 0) |
                        (v->stream != STREAM_OFF ? RUNNER_FLAG_ITEMS : 0) |
-                       (v->stream == STREAM_EXPLICIT ? RUNNER_FLAG_EXPLICIT : 0));
+                       (is_explicit ? RUNNER_FLAG_EXPLICIT : 0));
     return status_ok();
 }
 

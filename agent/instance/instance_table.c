@@ -261,7 +261,7 @@ static struct status invoke_pass(struct instance_table *t, const struct invoke *
         return status_fail(msg, STATUS_UNAVAILABLE, "the instance has no runner");
     }
     uint8_t flags = 0;
-    if (v->stream != STREAM_OFF || v->kind != ITEM_KIND_NONE) {
+    if (v->stream != STREAM_OFF || v->kind != ITEM_KIND_NONE || v->overflows) {
         TRY(instance_invoke_flags(i, v, &flags, msg));
     }
     const bool is_hold = v->durable && i->meta.hold != HOLD_NONE;

@@ -15,6 +15,7 @@ void part_transfer_begin(struct part_transfer *t, const struct runner_frame *inv
     part_transfer_close(t);
     t->attempt = invoke->id;
     t->is_spawned = (invoke->flags & RUNNER_FLAG_OUTPUT_IN_PARTS) != 0;
+    t->overflows = (invoke->flags & RUNNER_FLAG_EXPLICIT) != 0;
     if ((invoke->flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0) {
         struct reader r = reader_of(invoke->data);
         t->input_bytes = reader_u64(&r);
@@ -97,12 +98,13 @@ static void input_arrive(struct part_transfer *t, struct bytes part)
 
 bool part_transfer_fits(struct part_transfer *t, uint64_t output_bytes)
 {
-    const uint64_t max = t->is_spawned ? PART_TRANSFER_BYTES_MAX : PART_BYTES;
+    const bool may_be_large = t->is_spawned || t->overflows;
+    const uint64_t max = may_be_large ? PART_TRANSFER_BYTES_MAX : PART_BYTES;
     if (output_bytes <= max - t->output_bytes) {
         return true;
     }
     fail(t, STATUS_LIMIT,
-         t->is_spawned
+         may_be_large
              ? "the output is over the limit of 1073741824 bytes (1 GiB)"
              : "the output is over the limit of 4194304 bytes; a spawn can return up to 1 GiB",
          bytes_of(NULL, 0));

@@ -32,7 +32,8 @@ struct part_request {
 /* All zeros is a closed transfer. */
 struct part_transfer {
     uint64_t attempt;
-    bool is_spawned;       /* the output may be large */
+    bool is_spawned;       /* a large output is sent in parts */
+    bool overflows;        /* the runner may send a large output as items */
     uint64_t input_bytes;  /* 0: the input is not in parts */
     uint64_t output_bytes; /* that have been taken */
     struct part_request get, put;

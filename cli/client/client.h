@@ -76,7 +76,8 @@ NODISCARD struct status client_ask(struct client *c, const struct message *m, ui
 struct client_call {
     const struct message *message;
     uint32_t timeout_ms;
-    int fd; /* gets the data of the call's items as they arrive */
+    struct bytes input; /* that follows a call with body_follows */
+    int fd;             /* gets the data of the call's items as they arrive */
     size_t (*write)(const void *data, size_t size); /* to fd; less than size is a failure */
 };
 /* As client_ask, for a call that may stream. After an item the call is not sent again. UNKNOWN also

@@ -20,6 +20,9 @@ struct client_stream {
     size_t write_bytes_max; /* that cannot block once fd is writable */
     struct id128 invocation;
     struct item_flow flow;
+    struct item_flow input;
+    struct bytes unsent;    /* of the input */
+    bool is_asked, is_sent; /* likewise */
     struct buffer unwritten;
     size_t written; /* of that buffer */
     struct status failure;
@@ -38,12 +41,18 @@ static void stream_fail(struct client *c, enum status_code code, const char *wha
 bool client_stream_answer(struct client *c, const struct message *m)
 {
     struct client_stream *s = c->stream;
-    if (m->type != MESSAGE_ITEMS) {
+    if (m->type == MESSAGE_CREDIT) {
+        s->invocation = m->credit.invocation;
+        s->is_asked = true;
+        (void)item_flow_credit(&s->input, m->credit.until);
+        (void)item_flow_extend(&s->input, m->credit.extra);
+    } else if (m->type != MESSAGE_ITEMS) {
         const char *text, *leader;
         const enum status_code code = client_answer_status(m, &text, &leader).code;
         const uint64_t offset = m->type == MESSAGE_CALL_REPLY ? m->call_reply.offset : 0;
-        if (code == STATUS_OK ? offset == s->flow.offset
-                              : code != STATUS_NOT_LEADER || s->flow.offset == 0) {
+        if (code == STATUS_OK
+                ? offset == s->flow.offset
+                : code != STATUS_NOT_LEADER || (s->flow.offset == 0 && !s->is_asked)) {
             return false;
         }
         stream_fail(c, STATUS_UNKNOWN, "the stream broke off",
@@ -101,13 +110,39 @@ static void credit_give(struct client *c)
     }
 }
 
+static void input_send(struct client *c)
+{
+    struct client_stream *s = c->stream;
+    while (c->waiting && c->single.to != NULL && s->is_asked && !s->is_sent &&
+           item_flow_is_open(&s->input)) {
+        const size_t size = s->unsent.size < ITEM_DATA_MAX ? s->unsent.size : ITEM_DATA_MAX;
+        struct stream_item item = {.kind = size > 0 ? ITEM_KIND_BYTES : ITEM_KIND_END,
+                                   .data = bytes_of(s->unsent.data, size)};
+        const struct message m = {.type = MESSAGE_ITEMS,
+                                  .items = {.invocation = s->invocation,
+                                            .offset = s->input.offset,
+                                            .items = &item,
+                                            .items_count = 1}};
+        if (!status_is_ok(c->transport->send(c, c->single.to, &m))) {
+            link_close(c->single.to->link, false, "cannot send");
+            return;
+        }
+        s->input.offset += item_cost(size);
+        s->unsent = bytes_of(s->unsent.data + size, s->unsent.size - size);
+        s->is_sent = size == 0;
+    }
+}
+
 struct status client_call(struct client *c, const struct client_call *call, struct arena *a,
                           struct message *answer, struct errmsg *msg)
 {
     struct stat info;
     const bool file = fstat(call->fd, &info) == 0 && S_ISREG(info.st_mode);
-    struct client_stream s = {
-        .fd = call->fd, .write = call->write, .write_bytes_max = file ? SSIZE_MAX : PIPE_BUF};
+    struct client_stream s = {.unsent = call->input,
+                              .is_sent = call->input.size == 0,
+                              .fd = call->fd,
+                              .write = call->write,
+                              .write_bytes_max = file ? SSIZE_MAX : PIPE_BUF};
     c->stream = &s;
     c->answer_arena = a;
     c->answer = answer;
@@ -117,6 +152,7 @@ struct status client_call(struct client *c, const struct client_call *call, stru
         if (c->gateway == NULL || s.unwritten.size < UNWRITTEN_BYTES_MAX) {
             (void)uv_run(&c->loop, s.unwritten.size > 0 ? UV_RUN_NOWAIT : UV_RUN_ONCE);
         }
+        input_send(c);
         unwritten_write(c);
         if (s.unwritten.size == 0) {
             credit_give(c);

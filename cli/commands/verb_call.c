@@ -8,7 +8,7 @@
 #include "common/json_buffer.h"
 #include "common/manifest/release.h"
 #include "common/mem.h"
-#include "common/runner/item_kind.h"
+#include "common/runner/upload.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -42,20 +42,24 @@ struct status payload_path(const struct cli *cli, const char **out, struct errms
     return status_ok();
 }
 
-struct status payload_read(const struct cli *cli, struct buffer *out, struct errmsg *msg)
+struct status payload_read(const struct cli *cli, size_t max, struct buffer *out,
+                           struct errmsg *msg)
 {
     const struct options *o = &cli->options;
     const char *path = NULL;
     TRY(payload_path(cli, &path, msg));
+    struct stat file;
+    const bool is_over = path != NULL && stat(path, &file) == 0 && (uint64_t)file.st_size > max;
     if (path != NULL) {
-        const struct status s = input_read(path, PAYLOAD_BYTES_MAX, out, msg);
-        return out->size <= PAYLOAD_BYTES_MAX
+        const struct status s = is_over ? status_ok() : input_read(path, max, out, msg);
+        return !is_over && out->size <= max
                    ? s
-                   : status_fail(msg, STATUS_INVALID,
-                                 "%s is larger than the %d bytes that skep call and skep run can "
-                                 "send; for a function that you have deployed, skep spawn --wait "
-                                 "takes up to 1 GiB",
-                                 path, PAYLOAD_BYTES_MAX);
+                   : status_fail(
+                         msg, STATUS_INVALID,
+                         "%s is larger than the %zu bytes that this command can send%s", path, max,
+                         max < UPLOAD_BYTES_MAX ? "; for a function that you have deployed, skep "
+                                                  "spawn --wait takes up to 1 GiB"
+                                                : " (1 GiB)");
     }
     if (o->data != NULL && strlen(o->data) > PAYLOAD_BYTES_MAX) {
         return status_fail(msg, STATUS_INVALID, "--data: %zu bytes, at most %d are allowed",
@@ -251,6 +255,28 @@ static bool revision_is_understood(const struct cli *cli, struct client *c, int 
     return *code == CLI_DONE;
 }
 
+/* A gateway passes no input items for this command. Such a call also takes output items, for which
+ * JSON has no place. */
+static bool input_can_follow(const struct cli *cli, struct client *c, int *code)
+{
+    if (cli->json) {
+        *code = cli_usage("with -o json, the input and the output have at most 4 MiB");
+        return false;
+    }
+    const bool direct = !client_has_gateway(c);
+    if (direct && !cli_leader_find(c, CLIENT_REQUEST_MS, code)) {
+        return false;
+    }
+    if (!direct || client_leader_reads(c) < UPLOAD_CALL_VERSION) {
+        *code = cli_fail(status_of(STATUS_INVALID),
+                         direct ? "an input over 4 MiB needs an upgrade of the schedulers; skep "
+                                  "spawn --wait takes up to 1 GiB"
+                                : "over HTTPS, skep call sends at most 4 MiB; skep spawn --wait, "
+                                  "curl and the client libraries take up to 1 GiB");
+    }
+    return *code == CLI_DONE;
+}
+
 int verb_call(struct cli *cli)
 {
     if (cli->json && cli->options.stream != 0) {
@@ -263,7 +289,7 @@ int verb_call(struct cli *cli)
     struct bytes trace = {0};
     struct status s = trace_option_read(cli->options.traceparent, &room, &trace, &msg);
     if (status_is_ok(s)) {
-        s = payload_read(cli, &payload, &msg);
+        s = payload_read(cli, UPLOAD_BYTES_MAX, &payload, &msg);
     }
     if (status_is_ok(s)) {
         s = timeout_of(cli->options.timeout, &timeout_ms, &msg);
@@ -274,21 +300,28 @@ int verb_call(struct cli *cli)
     }
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c != NULL && !payload_forgotten(cli, &code) && revision_is_understood(cli, c, &code)) {
+    const bool follows = payload.size > PAYLOAD_BYTES_MAX;
+    if (c != NULL && !payload_forgotten(cli, &code) && revision_is_understood(cli, c, &code) &&
+        (!follows || input_can_follow(cli, c, &code))) {
         struct arena a = {0};
         struct message answer;
-        const struct message m = {.type = MESSAGE_CALL,
-                                  .call = {.function = cli->args[0],
-                                           .payload = bytes_of(payload.data, payload.size),
-                                           .timeout_ms = timeout_ms,
-                                           .trace = trace,
-                                           .revision = cli->options.revision,
-                                           .stream = stream_mode_of(cli)}};
+        const struct message m = {
+            .type = MESSAGE_CALL,
+            .call = {.function = cli->args[0],
+                     .payload = bytes_of(payload.data, follows ? 0 : payload.size),
+                     .body_follows = follows,
+                     .overflows = follows,
+                     .timeout_ms = timeout_ms,
+                     .trace = trace,
+                     .revision = cli->options.revision,
+                     .stream = stream_mode_of(cli)}};
         uint32_t wait_ms = timeout_ms != 0 ? timeout_ms + TIMEOUT_SLACK_MS : NO_TIMEOUT_MS;
         struct patience patience = {.function = cli->args[0], .limit_ms = timeout_ms};
         client_on_wait(c, on_wait, &patience);
         uint64_t asked_us = uv_hrtime() / 1000;
-        const struct client_call call = {&m, wait_ms, STDOUT_FILENO, standard_output_write};
+        const struct client_call call = {&m, wait_ms,
+                                         bytes_of(payload.data, follows ? payload.size : 0),
+                                         STDOUT_FILENO, standard_output_write};
         s = client_call(c, &call, &a, &answer, &msg);
         uint64_t total_us = uv_hrtime() / 1000 - asked_us;
         /* standard_output_close explains a failed write. */

@@ -235,7 +235,7 @@ static bool payload_is_streamed(const struct cli *cli)
 static struct status payload_keep(const struct cli *cli, int input, struct errmsg *msg)
 {
     struct buffer payload = {0};
-    struct status s = payload_read(cli, &payload, msg);
+    struct status s = payload_read(cli, PAYLOAD_BYTES_MAX, &payload, msg);
     if (status_is_ok(s) && !file_write_at(input, bytes_of(payload.data, payload.size), 0)) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
     }

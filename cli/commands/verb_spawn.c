@@ -425,7 +425,7 @@ int verb_spawn(struct cli *cli)
     }
     if (status_is_ok(s) && !each) {
         s = path != NULL ? spawn_input_open(&input, path, &msg)
-                         : payload_read(cli, &input.head, &msg);
+                         : payload_read(cli, PAYLOAD_BYTES_MAX, &input.head, &msg);
     }
     if (!status_is_ok(s)) {
         spawn_input_close(&input);

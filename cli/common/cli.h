@@ -225,7 +225,8 @@ void secret_close(struct buffer *b);
 /* The file that --file or - names for the payload; NULL: none. */
 NODISCARD struct status payload_path(const struct cli *cli, const char **out, struct errmsg *msg);
 /* The payload that --data, --file or - give, at most one of them. */
-NODISCARD struct status payload_read(const struct cli *cli, struct buffer *out, struct errmsg *msg);
+NODISCARD struct status payload_read(const struct cli *cli, size_t max, struct buffer *out,
+                                     struct errmsg *msg);
 /* True when none is given though standard input holds data: *code and a message say so. Asked after
  * connecting, when a pipe's other end has had its time. Also warns of --data @FILE. */
 bool payload_forgotten(const struct cli *cli, int *code);

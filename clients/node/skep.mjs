@@ -39,7 +39,7 @@ const EXEC_HEAD_BYTES_MAX = 1 << 20;
 const EXEC_DATA_BYTES = 512 << 10; // of a file or of input, in one request; proxies allow 1 MiB by default
 const EXEC_TRIES_MAX = 5; // after a crash; one more try learns why the sandbox has ended
 // What an answer may have.
-const BODY_BYTES_MAX = 256 << 20;
+const BODY_BYTES_MAX = LARGE_BYTES_MAX;
 // Connections of the whole process.
 const CONNECTIONS_MAX = 4096;
 const HANDSHAKES_MAX = 64;
@@ -269,26 +269,25 @@ function toJson(payload) {
   }
 }
 
-function checkSize(bytes, limit) {
-  if (bytes > LARGE_BYTES_MAX && limit === LARGE_BYTES_MAX) throw tooLarge();
-  if (bytes > limit) throw new Invalid(`the payload has ${bytes} bytes, at most ${PAYLOAD_BYTES_MAX} are allowed; spawn takes 1 GiB`);
+function checkSize(bytes) {
+  if (bytes > LARGE_BYTES_MAX) throw tooLarge();
 }
 
 // A Buffer, or for a promise or a Blob a promise of it. Bytes are copied: the caller may reuse them while the request is queued.
-function encode(payload, limit = PAYLOAD_BYTES_MAX) {
+function encode(payload) {
   if (payload === undefined || payload === null) return Buffer.alloc(0);
-  if (isBlob(payload)) checkSize(payload.size, limit);
+  if (isBlob(payload)) checkSize(payload.size);
   if (isPromise(payload) || isBlob(payload)) {
-    return Promise.resolve(isBlob(payload) ? payload.arrayBuffer() : payload).then((value) => encode(value, limit), (cause) => {
+    return Promise.resolve(isBlob(payload) ? payload.arrayBuffer() : payload).then(encode, (cause) => {
       throw new Invalid(`the payload could not be read: ${cause?.message ?? cause}`, { cause });
     });
   }
   if (isBytes(payload)) {
-    checkSize(payload.byteLength, limit);
+    checkSize(payload.byteLength);
     return Buffer.from(ArrayBuffer.isView(payload) ? new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength) : new Uint8Array(payload));
   }
   const data = Buffer.from(toJson(payload));
-  checkSize(data.length, limit);
+  checkSize(data.length);
   return data;
 }
 
@@ -663,7 +662,7 @@ class Connection {
       let answered = false;
       const write = (from) => {
         const to = from + WRITE_BYTES_MAX;
-        watchdog.restart();
+        watchdog.restart(body.length > PAYLOAD_BYTES_MAX ? waits : 0); // A function reads a large input when it likes.
         if (to >= body.length) asked.end(body.subarray(from), () => answered || watchdog.restart(waits));
         else asked.write(body.subarray(from, to), (error) => error || answered || write(to));
       };
@@ -1893,7 +1892,7 @@ function encoded(next) {
   if (isPromise(next)) return Promise.resolve(next).then(encoded);
   if (next.done) return next;
   try {
-    const data = encode(next.value, LARGE_BYTES_MAX);
+    const data = encode(next.value);
     return isPromise(data) ? data.catch((error) => error).then((found) => ({ data: found })) : { data };
   } catch (error) {
     return { data: error };

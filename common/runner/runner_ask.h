@@ -47,7 +47,7 @@ enum {
     RUNNER_ASK_DETACH = 1, /* of a spawn */
     RUNNER_ASK_SMALL = 2,  /* of a result: leave out an output over RUNNER_SMALL_OUTPUT_BYTES */
     /* Of a spawn: the payload is the size (8 bytes) and the name of an upload. Of a result: the
-     * runner takes an output in parts. */
+     * runner takes an output in parts. Of a call: it takes an output over 4 MiB as items. */
     RUNNER_ASK_IN_PARTS = 4,
     /* Of a call or spawn: a u16, a traceparent and a tracestate of that size precede the
      * payload. */
@@ -55,7 +55,7 @@ enum {
     /* These three are of a call. */
     RUNNER_ASK_STREAM = 16, /* the runner takes items */
     RUNNER_ASK_HTTP = 32,   /* the payload is an HTTP request, and the output its response */
-    RUNNER_ASK_UPLOAD = 64, /* with both: the payload is only the request's head (upload.h) */
+    RUNNER_ASK_UPLOAD = 64, /* the input, or the request's body, follows as items (upload.h) */
     RUNNER_ASK_FLAGS = 127,
     /* The priority of a call or result whose runner takes a failure's output. It is no flag,
      * because older agents refuse unknown flags. */

@@ -107,12 +107,14 @@ enum runner_frame_type {
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };
 enum {
-    RUNNER_FLAG_ITEMS = 8,     /* the caller takes items */
-    RUNNER_FLAG_HTTP = 16,     /* the input is an HTTP request */
-    RUNNER_FLAG_EXPLICIT = 32, /* with RUNNER_FLAG_ITEMS: STREAM_EXPLICIT */
+    RUNNER_FLAG_ITEMS = 8, /* the caller takes items */
+    RUNNER_FLAG_HTTP = 16, /* the input is an HTTP request */
+    /* With RUNNER_FLAG_ITEMS: STREAM_EXPLICIT. Alone: only an output over RUNNER_FRAME_BYTES_MAX
+     * may be sent as items. */
+    RUNNER_FLAG_EXPLICIT = 32,
     /* These two need RUNNER_HAS_PARTS. runner_ask.h has the requests for parts. */
     RUNNER_FLAG_OUTPUT_IN_PARTS = 64, /* an output over RUNNER_FRAME_BYTES_MAX is allowed */
-    RUNNER_FLAG_INPUT_IN_PARTS = 128, /* the data is the input's size, 8 bytes */
+    RUNNER_FLAG_INPUT_IN_PARTS = 128, /* the data is the input's size, 8 bytes, or empty */
     RUNNER_INVOKE_FLAGS = RUNNER_FLAG_ITEMS | RUNNER_FLAG_HTTP | RUNNER_FLAG_EXPLICIT |
                           RUNNER_FLAG_OUTPUT_IN_PARTS | RUNNER_FLAG_INPUT_IN_PARTS,
     /* Both together need RUNNER_HAS_UPLOADS instead: the data is a request's head (upload.h). */
@@ -124,8 +126,11 @@ enum {
     RUNNER_HAS_TRACE = 4,
     RUNNER_HAS_UPLOADS = 8,
     RUNNER_HAS_EXTRA = 16, /* It takes input up to STREAM_WINDOW_EXTRA_MAX beyond its credit. */
+    /* With RUNNER_FLAG_INPUT_IN_PARTS and no data, it takes a call's input as items (upload.h). */
+    RUNNER_HAS_CALL_UPLOADS = 32,
     RUNNER_FEATURES = RUNNER_HAS_ITEMS | RUNNER_HAS_PARTS | RUNNER_HAS_TRACE,
     RUNNER_WEB_FEATURES = RUNNER_FEATURES | RUNNER_HAS_UPLOADS | RUNNER_HAS_EXTRA,
+    RUNNER_KNOWN_FEATURES = RUNNER_WEB_FEATURES | RUNNER_HAS_CALL_UPLOADS,
 };
 /* In place of the kind of a RESULT without data: the offset is the size of an output in parts. */
 enum { RUNNER_KIND_IN_PARTS = 0x80 };

@@ -7,6 +7,8 @@
  * go to another instance like any other; afterwards it is never run again. Only ITEM_KIND_END tells
  * a runner that the body is complete. A body that breaks off cancels the call.
  *
+ * The large input of a call that is no HTTP request travels likewise. Its payload is empty.
+ *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_UPLOAD_H
 #define COMMON_RUNNER_UPLOAD_H
@@ -14,7 +16,8 @@
 #include "common/runner/item_kind.h"
 
 enum {
-    UPLOAD_VERSION = 12, /* that the leader and the agent must speak */
+    UPLOAD_VERSION = 12,      /* that the leader and the agent must speak */
+    UPLOAD_CALL_VERSION = 20, /* likewise, for a call that is no HTTP request */
     UPLOAD_BYTES_MAX = 1 << 30,
 };
 
@@ -22,6 +25,12 @@ enum {
 #define UPLOAD_CHUNKED_HEADER "transfer-encoding: chunked\r\n"
 /* Why an upload fails with UNSUPPORTED, followed by what is too old. */
 #define UPLOAD_UNSUPPORTED_TEXT "the request has more than 4 MiB, which needs "
+
+/* kind: of the call's payload. */
+static inline uint32_t upload_version(uint32_t kind)
+{
+    return kind == ITEM_KIND_HTTP ? UPLOAD_VERSION : UPLOAD_CALL_VERSION;
+}
 
 /* Whether a credit from the runner asks for the body. */
 static inline bool upload_is_asked(const struct item_flow *input, uint64_t until)

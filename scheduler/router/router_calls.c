@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/runner/http_head.h"
+#include "common/runner/upload.h"
 #include "common/trace_context.h"
 #include "proto/http_caller.h"
 #include "proto/items.h"
@@ -166,6 +167,11 @@ static bool try_send(struct router *r, struct router_time now, struct router_cal
     if (p == NULL) {
         return false;
     }
+    struct router_link *l = router_link_for(r, &p->said);
+    if (c->call.body_follows && c->call.kind != ITEM_KIND_HTTP && l != NULL &&
+        l->reads < UPLOAD_CALL_VERSION) {
+        return false; /* The leader explains why that agent cannot take it. */
+    }
     const uint32_t left_ms = timeout_left_ms(now, c);
     const uint64_t random = r->env.random(r->env.data);
     c->cold = false;
@@ -180,6 +186,7 @@ static bool try_send(struct router *r, struct router_time now, struct router_cal
         .kind = c->call.kind,
         .stream = c->call.stream == STREAM_OFF || c->call.stream == STREAM_EXPLICIT ? c->call.stream
                                                                                     : STREAM_ALL,
+        .overflows = c->call.overflows,
         .body_follows = c->call.body_follows,
         .trace = c->call.trace,
         .queue_us = c->call.trace.size > 0 ? c->queue_us : 0,
@@ -187,7 +194,7 @@ static bool try_send(struct router *r, struct router_time now, struct router_cal
         .index = c->permit->index,
         .user = c->permit->user};
     v.depth = c->call.caller_count == 1 ? c->caller.depth + 1 : 0;
-    return invoke_send(r, now, c, router_link_for(r, &p->said), v);
+    return invoke_send(r, now, c, l, v);
 }
 
 /* A call that was refused goes first at the router. Only a refused slot goes first at the
@@ -518,7 +525,8 @@ static void items_pass(struct router *r, struct router_time now, struct router_c
                        const struct items *items)
 {
     struct message m = {.type = MESSAGE_ITEMS, .items = *items};
-    if (c->call.stream == STREAM_OFF || items->items_count == 0 || !items_take(&c->output, items)) {
+    if ((c->call.stream == STREAM_OFF && !c->call.overflows) || items->items_count == 0 ||
+        !items_take(&c->output, items)) {
         router_call_fail(r, c, STATUS_UNKNOWN, GAP_TEXT);
         return;
     }

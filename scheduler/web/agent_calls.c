@@ -121,6 +121,7 @@ static void call_start(struct agent_calls *all, uint64_t request, const struct c
                                        .kind = asked->kind,
                                        .stream = asked->stream,
                                        .trace = asked->trace,
+                                       .overflows = asked->overflows,
                                        .body_follows = asked->body_follows}};
     if (!all->is_servable(all->data, &m.call)) {
         refuse(all, caller.function, request, STATUS_NOT_LEADER,

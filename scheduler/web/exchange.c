@@ -57,10 +57,10 @@ void exchange_ask(struct exchange *x, const struct message *m,
     x->upstream_request.credential = exchange_credential(x);
     x->upstream_request.answered = answered;
     struct status s = upstream_request_start(x->front->upstream, &x->upstream_request, m, &msg);
-    if (status_is_ok(s)) {
-        http_body_drop(x->http);
-    } else {
+    if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
+    } else if (!x->http->upload) {
+        http_body_drop(x->http);
     }
 }
 

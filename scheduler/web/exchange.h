@@ -61,7 +61,7 @@ struct exchange {
     void (*due)(struct exchange *x);
     struct upload_turn turn;
     bool doubted; /* the leader is being asked about its token */
-    bool whole;   /* its body has come */
+    bool whole;   /* its body has come, or has become an upload */
     /* Not NULL: it is in front.waiting. */
     void (*hurry)(struct exchange *x);
     struct exchange *prev, *next;

@@ -390,6 +390,9 @@ static void on_head(void *data, struct http_request *r)
     if (p.route->serve == serve_call) {
         x->upstream_request.hurry_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0);
     }
+    if (p.route->serve == serve_call || p.route->serve == serve_sandbox_call) {
+        serve_stream_prepare(x);
+    }
     token_doubt(x);
 }
 

@@ -59,8 +59,10 @@ void serve_sandbox_save(struct exchange *x);
 void serve_schedule_run(struct exchange *x);
 void serve_spawns(struct exchange *x);
 
-/* serve_stream.c: a call whose output is sent as it comes. False: Accept does not ask for that. */
-bool serve_stream(struct exchange *x, struct message *call);
+/* serve_stream.c: sends a call and its large input, and answers with its output. */
+void serve_stream(struct exchange *x, struct message *call);
+/* At the head of a request that will reach serve_stream: lets its body become an upload. */
+void serve_stream_prepare(struct exchange *x);
 
 /* serve_outcomes.c */
 void serve_result(struct exchange *x);

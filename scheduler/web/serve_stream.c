@@ -1,12 +1,20 @@
-/* A call whose output goes to the client item by item. The response begins with the first item, so
- * a call that fails before it gets the usual error. */
+/* The input and the output of a call. An input over 4 MiB is an upload. The output goes to the
+ * client item by item if the client asks for that, or if it is over 4 MiB. The response then begins
+ * with the first item, so a call that fails before it gets the usual error. */
 #include "scheduler/web/serve.h"
 
 #include "common/http/item_format.h"
-#include "scheduler/web/call_stream.h"
+#include "common/runner/upload.h"
+#include "scheduler/web/function_upload.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { UPLOAD_IDLE_MS = 60 * 1000 };
 
 struct streamed {
     struct call_stream stream;
+    struct function_upload upload;
     struct item_writer writer;
     bool begun;
     bool undrained;
@@ -32,7 +40,6 @@ static void on_drained(struct http_request *r)
 
 static void begin(struct exchange *x)
 {
-    static const struct http_handler handler = {.on_gone = on_gone, .on_drained = on_drained};
     struct streamed *s = x->part;
     char invocation[ID_STRING_BYTES];
     id_format(s->stream.invocation, INVOCATION_PREFIX, invocation);
@@ -40,7 +47,6 @@ static void begin(struct exchange *x)
     const struct http_header headers[] = {{"skep-invocation", invocation},
                                           {"x-accel-buffering", "no"}};
     s->begun = true;
-    x->http->handler = &handler;
     http_stream_begin_paced(
         x->http, &(struct http_answer){.status = 200,
                                        .type = s->writer.format == ITEM_FORMAT_EVENTS
@@ -105,6 +111,37 @@ static void end(struct exchange *x, const struct problem *p)
     exchange_free(x);
 }
 
+static void whole_send(struct exchange *x, const struct call_reply *r)
+{
+    char invocation[ID_STRING_BYTES], instance[ID_STRING_BYTES], queue_us[24], run_us[24];
+    id_format(r->invocation, INVOCATION_PREFIX, invocation);
+    id_format(r->instance, INSTANCE_PREFIX, instance);
+    (void)snprintf(queue_us, sizeof queue_us, "%" PRIu64, r->queue_us);
+    (void)snprintf(run_us, sizeof run_us, "%" PRIu64, r->run_us);
+    const bool has_notice = r->notice != NULL && r->notice[0] != '\0';
+    char ends_in_ms[16] = "";
+    if (has_notice) {
+        (void)snprintf(ends_in_ms, sizeof ends_in_ms, "%" PRIu32, r->ends_in_ms);
+    }
+    const struct http_header headers[] = {
+        {"skep-invocation", invocation}, {"skep-instance", instance},
+        {"skep-node", r->node},          {"skep-cold", r->cold ? "true" : "false"},
+        {"skep-queue-us", queue_us},     {"skep-run-us", run_us},
+        {"skep-notice", r->notice},      {"skep-ends-in-ms", ends_in_ms}};
+    const size_t count = sizeof headers / sizeof headers[0] - (has_notice ? 0 : 2);
+    exchange_respond(x, &(struct http_answer){.status = 200,
+                                              .type = "application/octet-stream",
+                                              .headers = headers,
+                                              .headers_count = count,
+                                              .body = r->output});
+}
+
+static void upload_send(struct exchange *x)
+{
+    struct streamed *s = x->part;
+    (void)function_upload_send(&s->upload, x->http, &s->stream, &x->upstream_request);
+}
+
 static void on_answer(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
@@ -112,7 +149,16 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     struct problem p = {.verdict = call_stream_take(&s->stream, m)};
     p.invocation = s->stream.invocation;
     p.output = verdict_failure_output(m);
-    if (p.verdict.code == STATUS_OK) {
+    if (p.verdict.code != STATUS_OK) {
+        p.status = function_upload_is_refused(&s->upload, x->front->upstream, &p.verdict) ? 413 : 0;
+    } else if (m->type == MESSAGE_CREDIT) {
+        s->upload.asked = s->upload.started;
+        upload_send(x);
+        return;
+    } else if (m->type == MESSAGE_CALL_REPLY && !s->begun && s->writer.format == ITEM_FORMAT_NONE) {
+        whole_send(x, &m->call_reply);
+        return;
+    } else {
         p.verdict.code = output_send(x, m).code;
     }
     if (!s->begun) {
@@ -124,14 +170,40 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     }
 }
 
-bool serve_stream(struct exchange *x, struct message *call)
+void serve_stream(struct exchange *x, struct message *call)
 {
-    enum item_format format = item_format_choose(x->http);
-    struct streamed *s = format == ITEM_FORMAT_NONE ? NULL : exchange_part(x, sizeof *s, on_close);
-    if (s != NULL) {
-        s->writer.format = format;
-        call->call.stream = STREAM_ALL;
-        exchange_ask(x, call, on_answer);
+    struct streamed *s = exchange_part(x, sizeof *s, on_close);
+    if (s == NULL) {
+        return;
     }
-    return format != ITEM_FORMAT_NONE;
+    s->writer.format = item_format_choose(x->http);
+    s->upload.started = call->call.body_follows = x->http->upload;
+    x->upstream_request.version_min = s->upload.started ? UPLOAD_CALL_VERSION : 0;
+    call->call.stream = s->writer.format == ITEM_FORMAT_NONE ? STREAM_OFF : STREAM_ALL;
+    call->call.overflows = true;
+    exchange_ask(x, call, on_answer);
+}
+
+/* The body is whole, or more of an upload has arrived. */
+static void on_body(struct http_request *r)
+{
+    struct exchange *x = r->data;
+    x->whole = true;
+    if (x->part != NULL) {
+        upload_send(x);
+    } else if (!x->doubted) {
+        x->route->serve(x);
+    }
+}
+
+void serve_stream_prepare(struct exchange *x)
+{
+    static const struct http_handler handler = {
+        .on_request = on_body, .on_gone = on_gone, .on_drained = on_drained, .on_upload = on_body};
+    const uint32_t leader = upstream_leader_speaks(x->front->upstream);
+    x->http->handler = &handler;
+    if (leader == 0 || leader >= UPLOAD_CALL_VERSION) {
+        x->http->upload_bytes_max = UPLOAD_BYTES_MAX;
+        x->http->upload_idle_ms = UPLOAD_IDLE_MS;
+    }
 }

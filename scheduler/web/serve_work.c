@@ -8,7 +8,6 @@
 #include "proto/saves.h"
 #include "scheduler/web/request_trace.h"
 
-#include <inttypes.h>
 #include <openssl/rand.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,40 +16,6 @@ enum { KEY_RANDOM_BYTES = 16 };
 #define KEY_PREFIX "web-"
 
 /* ---- Calls ---- */
-
-static void on_call(struct upstream_request *e, const struct message *m)
-{
-    struct exchange *x = e->data;
-    const struct call_reply *r = &m->call_reply;
-    struct problem p = {.verdict = verdict_of(m, MESSAGE_CALL_REPLY)};
-    if (p.verdict.code != STATUS_OK) {
-        p.invocation = m->type == MESSAGE_CALL_REPLY ? r->invocation : (struct id128){0};
-        p.output = verdict_failure_output(m);
-        exchange_problem(x, &p);
-        return;
-    }
-    char invocation[ID_STRING_BYTES], instance[ID_STRING_BYTES], queue_us[24], run_us[24];
-    id_format(r->invocation, INVOCATION_PREFIX, invocation);
-    id_format(r->instance, INSTANCE_PREFIX, instance);
-    (void)snprintf(queue_us, sizeof queue_us, "%" PRIu64, r->queue_us);
-    (void)snprintf(run_us, sizeof run_us, "%" PRIu64, r->run_us);
-    const bool has_notice = r->notice != NULL && r->notice[0] != '\0';
-    char ends_in_ms[16] = "";
-    if (has_notice) {
-        (void)snprintf(ends_in_ms, sizeof ends_in_ms, "%" PRIu32, r->ends_in_ms);
-    }
-    const struct http_header headers[] = {
-        {"skep-invocation", invocation}, {"skep-instance", instance},
-        {"skep-node", r->node},          {"skep-cold", r->cold ? "true" : "false"},
-        {"skep-queue-us", queue_us},     {"skep-run-us", run_us},
-        {"skep-notice", r->notice},      {"skep-ends-in-ms", ends_in_ms}};
-    const size_t count = sizeof headers / sizeof headers[0] - (has_notice ? 0 : 2);
-    exchange_respond(x, &(struct http_answer){.status = 200,
-                                              .type = "application/octet-stream",
-                                              .headers = headers,
-                                              .headers_count = count,
-                                              .body = r->output});
-}
 
 static void call_ask(struct exchange *x, struct id128 hold, struct id128 instance)
 {
@@ -64,9 +29,7 @@ static void call_ask(struct exchange *x, struct id128 hold, struct id128 instanc
                  .trace = request_trace(x->http, &trace),
                  .revision = params_text(&x->params, PARAM_ON_REVISION),
                  .timeout_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0)}};
-    if (!serve_stream(x, &m)) {
-        exchange_ask(x, &m, on_call);
-    }
+    serve_stream(x, &m);
 }
 
 void serve_call(struct exchange *x)

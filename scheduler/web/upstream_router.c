@@ -15,6 +15,7 @@
 #include "common/store/digest.h"
 #include "proto/call_lane.h"
 #include "proto/codec.h"
+#include "proto/items.h"
 #include "proto/public_caller.h"
 #include "proto/routed.h"
 #include "proto/version.h"
@@ -358,8 +359,7 @@ bool upstream_router_takes(const struct upstream *u, const struct upstream_reque
            call->payload.size <= PAYLOAD_BYTES_MAX &&
            call->release_tokens.size + (call->revision != NULL ? strlen(call->revision) : 0) <=
                EXTRA_BYTES_MAX &&
-           strlen(call->function) <= NAME_BYTES_MAX &&
-           (!call->body_follows || (call->kind == ITEM_KIND_HTTP && call->stream == STREAM_ALL));
+           strlen(call->function) <= NAME_BYTES_MAX && call_upload_is_valid(call);
 }
 
 struct status upstream_router_start(struct upstream *u, struct upstream_request *r,

@@ -93,6 +93,7 @@ void call_begin(struct skep_call *call, const struct runner_frame *invoke, const
     s->error_size = 0;
     s->final = false;
     s->takes_items = (invoke->flags & RUNNER_FLAG_ITEMS) != 0;
+    s->overflowed_bytes = 0;
     s->flow = (struct item_flow){0};
     atomic_store(&s->canceled, false);
     uint64_t now_ms = clock_ms();

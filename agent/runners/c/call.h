@@ -24,10 +24,11 @@ struct skep_call_state {
     char invocation[ID_STRING_BYTES];
     char traceparent[TRACE_PARENT_BYTES + 1], tracestate[TRACE_STATE_BYTES_MAX + 1];
     atomic_bool canceled;
-    bool final;         /* the failure is */
-    bool takes_items;   /* the caller does */
-    bool reads;         /* SKEP_RUNNER_READS */
-    struct buffer part; /* of a large input */
+    bool final;              /* the failure is */
+    bool takes_items;        /* the caller does */
+    size_t overflowed_bytes; /* of a large output, sent as items */
+    bool reads;              /* SKEP_RUNNER_READS */
+    struct buffer part;      /* of a large input */
     size_t part_read, input_read;
     struct channel *channel;
     pthread_mutex_t *send_lock; /* NULL: the handler runs on the receiving thread */

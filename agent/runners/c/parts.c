@@ -111,11 +111,21 @@ bool call_output_put(struct skep_call *call, bool whole)
     return ok;
 }
 
+/* The caller takes an output that exceeds a frame as items. */
+static bool overflow_send(struct skep_call *call)
+{
+    struct skep_call_state *s = call->state;
+    s->takes_items = true;
+    s->overflowed_bytes += s->output.size;
+    return skep_flush(call) == 0;
+}
+
 int call_write_large(struct skep_call *call, const uint8_t *data, size_t size)
 {
     struct skep_call_state *s = call->state;
     (void)pthread_mutex_lock(&s->lock);
-    bool ok = part_transfer_fits(&s->parts, size > SIZE_MAX / 2 ? size : s->output.size + size);
+    bool ok = part_transfer_fits(
+        &s->parts, size > SIZE_MAX / 2 ? size : s->overflowed_bytes + s->output.size + size);
     (void)pthread_mutex_unlock(&s->lock);
     while (ok && size > 0) {
         /* The byte behind a part shows that the part is not the whole output. */
@@ -126,7 +136,7 @@ int call_write_large(struct skep_call *call, const uint8_t *data, size_t size)
         }
         data += taken;
         size -= taken;
-        ok = call_output_put(call, false);
+        ok = s->parts.overflows ? overflow_send(call) : call_output_put(call, false);
     }
     return ok ? 0
               : call_output_failed(s,

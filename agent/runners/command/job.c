@@ -187,7 +187,10 @@ bool job_read_output(struct job *j)
 {
     uint8_t chunk[CHUNK_BYTES];
     size_t size = j->output_fd < 0 ? 0 : pipe_read(&j->output_fd, chunk);
-    bool fits = part_transfer_fits(&j->parts, j->output.size + size);
+    j->output_bytes += size;
+    j->streams |= j->parts.overflows && j->output_bytes > RUNNER_FRAME_BYTES_MAX;
+    bool fits =
+        part_transfer_fits(&j->parts, j->parts.overflows ? j->output_bytes : j->output.size + size);
     if (!fits || !status_is_ok(buffer_append(&j->output, chunk, size))) {
         job_kill(j, fits ? STATUS_NOMEM : STATUS_LIMIT);
         fd_end(&j->output_fd);
@@ -239,7 +242,8 @@ bool job_ask(struct job *j, uint64_t now_ms, struct runner_frame *out)
     if (j->input_fd >= 0 && !job_has_input(j) && part_transfer_take_input(&j->parts, &j->input)) {
         j->written = 0;
     }
-    j->is_stored = part_transfer_put_output(&j->parts, &j->output, j->exited) && j->exited;
+    j->is_stored =
+        (j->streams || part_transfer_put_output(&j->parts, &j->output, j->exited)) && j->exited;
     if (j->parts.failure != STATUS_OK && j->exited) {
         j->killed = j->parts.failure;
     } else if (j->parts.failure != STATUS_OK) {

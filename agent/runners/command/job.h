@@ -33,7 +33,8 @@ struct job {
     size_t written;
     struct buffer output;
     bool streams;
-    size_t sent; /* of the output, as items */
+    uint64_t output_bytes; /* in all */
+    size_t sent;           /* of the output, as items */
     struct item_flow flow;
     struct part_transfer parts;
     struct ends errors;      /* of standard error */

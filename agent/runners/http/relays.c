@@ -5,6 +5,7 @@
 #include "common/cleanup.h"
 #include "common/http/response.h"
 #include "common/mem.h"
+#include "common/runner/upload.h"
 #include "common/runner/visit_port.h"
 
 #include <errno.h>
@@ -42,9 +43,12 @@ struct relay {
     uint64_t id;
     uint64_t number; /* rises with each request */
     bool is_http, takes_items;
-    bool answered;       /* the server has sent a byte */
-    bool input_ended;    /* of a tunnel: shut down after the last byte */
-    struct buffer input; /* the request; then a tunnel's bytes for the server */
+    bool may_overflow;     /* A plain call takes items once its output exceeds a frame. */
+    uint64_t backlog;      /* bytes at the end of `output` that are then still to be sent */
+    uint64_t output_bytes; /* that have been sent as items */
+    bool answered;         /* the server has sent a byte */
+    bool input_ended;      /* of a tunnel: shut down after the last byte */
+    struct buffer input;   /* the request; then a tunnel's bytes for the server */
     size_t written;
     struct request_body body; /* of an upload, whose `input` is only the head */
     struct buffer output;     /* not sent yet */
@@ -330,6 +334,8 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
     r->number = ++all->requests;
     r->is_http = (invoke->flags & RUNNER_FLAG_HTTP) != 0;
     r->takes_items = (invoke->flags & RUNNER_FLAG_ITEMS) != 0;
+    r->may_overflow = !r->takes_items && (invoke->flags & RUNNER_FLAG_EXPLICIT) != 0;
+    r->backlog = r->output_bytes = 0;
     r->answered = r->input_ended = false;
     r->sent = r->received = (struct item_flow){0};
     r->written = 0;
@@ -387,14 +393,20 @@ static bool streams(const struct relay *r)
     return r->takes_items && (r->is_http || !plain_call_has_failed(&r->response));
 }
 
-static void item_send(struct relays *all, struct relay *r)
+static void item_send(struct relays *all, struct relay *r, struct bytes data)
 {
     frame_send(all, &(struct runner_frame){.type = RUNNER_ITEM,
                                            .status = r->is_http ? ITEM_KIND_HTTP : ITEM_KIND_BYTES,
                                            .id = r->id,
                                            .arg = r->sent.offset,
-                                           .data = bytes_of(r->output.data, r->output.size)});
-    r->sent.offset += item_cost(r->output.size);
+                                           .data = data});
+    r->sent.offset += item_cost(data.size);
+    r->output_bytes += data.size;
+}
+
+static void output_send(struct relays *all, struct relay *r)
+{
+    item_send(all, r, bytes_of(r->output.data, r->output.size));
     r->output.size = 0;
 }
 
@@ -504,6 +516,15 @@ static void on_data(struct relays *all, struct relay *r, struct bytes data)
         fail(all, r, s.code == STATUS_NOMEM ? STATUS_NOMEM : STATUS_FAILED, msg.text);
         return;
     }
+    if (r->may_overflow && r->output_bytes + r->output.size > UPLOAD_BYTES_MAX) {
+        fail(all, r, STATUS_LIMIT, "the response is over the limit of 1 GiB");
+        return;
+    }
+    if (r->may_overflow && r->output.size > RUNNER_FRAME_BYTES_MAX) {
+        r->takes_items = true;
+        r->backlog = r->output.size;
+        return;
+    }
     if (r->output.size > RUNNER_FRAME_BYTES_MAX) {
         fail(all, r, STATUS_LIMIT, "the response is over 4 MiB, and the caller takes no stream");
         return;
@@ -523,7 +544,18 @@ static void on_data(struct relays *all, struct relay *r, struct bytes data)
     if (is_worth_holding(r)) {
         all->needs_tick = true;
     } else if (streams(r) && r->output.size > 0) {
-        item_send(all, r);
+        output_send(all, r);
+    }
+}
+
+static void backlog_send(struct relays *all, struct relay *r)
+{
+    const size_t size = r->backlog < ITEM_DATA_MAX ? r->backlog : ITEM_DATA_MAX;
+    item_send(all, r, bytes_of(r->output.data + r->output.size - r->backlog, size));
+    r->backlog -= size;
+    r->output.size = r->backlog > 0 ? r->output.size : 0;
+    if (r->backlog == 0 && r->response.state == HTTP_RESPONSE_DONE) {
+        finish(all, r);
     }
 }
 
@@ -532,7 +564,11 @@ static void on_data(struct relays *all, struct relay *r, struct bytes data)
 static void output_read(struct relays *all, struct relay *r)
 {
     static uint8_t data[ITEM_DATA_MAX];
-    while (r->running && r->readable && item_flow_is_open(&r->sent)) {
+    while (r->running && (r->readable || r->backlog > 0) && item_flow_is_open(&r->sent)) {
+        if (r->backlog > 0) {
+            backlog_send(all, r);
+            continue;
+        }
         const size_t room = sizeof data - (streams(r) ? r->output.size : 0);
         const ssize_t n = read(r->fd, data, room);
         r->readable = n > 0;
@@ -633,8 +669,9 @@ void relays_tick(struct relays *all)
         } else if (!r->answered && !r->reused) {
             all->starved = all->starved || old;
             all->needs_tick = all->needs_tick || !old;
-        } else if (streams(r) && r->output.size > 0 && r->response.state != HTTP_RESPONSE_HEAD) {
-            item_send(all, r);
+        } else if (streams(r) && r->output.size > 0 && r->backlog == 0 &&
+                   r->response.state != HTTP_RESPONSE_HEAD) {
+            output_send(all, r);
         }
     }
 }

@@ -48,7 +48,8 @@ class _Constructor:
 
 
 def _has_module(name: str) -> bool:
-    return name.isidentifier() and importlib.util.find_spec(f"skep.{name}") is not None
+    """Of skep/app, a node has only the codec of values, without an __init__.py."""
+    return name.isidentifier() and getattr(importlib.util.find_spec(f"skep.{name}"), "origin", None) is not None
 
 
 def _find(name: str) -> object:

@@ -80,7 +80,7 @@ _FORWARDED_MAX = 256  # connections to a forwarded port; more wait
 _EXEC_TRIES_MAX = 5  # after a crash; one more try learns why the sandbox has ended
 # What an answer may have.
 _HEAD_BYTES_MAX = 64 << 10
-_BODY_BYTES_MAX = 256 << 20
+_BODY_BYTES_MAX = _LARGE_BYTES_MAX
 _INTERIM_ANSWERS_MAX = 100
 # Connections of the whole process.
 _CONNECTIONS_MAX = 4096
@@ -103,6 +103,7 @@ _SHORT_WAIT_S = 0.05
 _MAP_WAIT_S = 3.0  # a map learns at the end of a wait that it is blocked
 _BLOCKED_S = 12.0  # long enough for released outputs to be evicted, and for agents to send theirs again
 _TURN_S = 0.25  # for the ends of some invocations, while others are not asked for
+_WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _TIMER_S_MAX = 2_000_000  # poll() takes 31 bits of milliseconds
 
 
@@ -400,7 +401,7 @@ def _converted(payload: object) -> object:
         raise Invalid(str(error)) from None
 
 
-def _encode(payload: object, limit: int = _PAYLOAD_BYTES_MAX) -> bytes:
+def _encode(payload: object) -> bytes:
     if payload is None:
         return b""
     if isinstance(payload, (bytes, bytearray, memoryview)):
@@ -417,9 +418,18 @@ def _encode(payload: object, limit: int = _PAYLOAD_BYTES_MAX) -> bytes:
             raise Invalid("the payload contains itself, or is nested too deeply") from None
         except (TypeError, ValueError) as error:
             raise Invalid(f"the payload is neither bytes nor JSON: {error}") from None
-    if len(data) > limit:
-        raise Invalid(f"the payload has {len(data)} bytes, at most {limit} are allowed" + ("; spawn takes 1 GiB" if limit < _LARGE_BYTES_MAX else ""))
+    if len(data) > _LARGE_BYTES_MAX:
+        raise Invalid(f"the payload has {len(data)} bytes, at most {_LARGE_BYTES_MAX} are allowed")
     return data
+
+
+def _with_arrays(payload: object) -> bytes:
+    if __name__ != "skep._client":
+        raise Invalid("arrays=True needs the package skep; a copy of its file skep.py sends only JSON and bytes")
+    from ._runner import encoding
+    from .app import value_plain
+
+    return value_plain.dumps(payload, encoding.convert, "payload")
 
 
 def _finite(text: str) -> float:
@@ -705,7 +715,7 @@ class _Connection:
         while len(self.unread) < size:
             if not await self.fill():
                 raise ConnectionError("the connection was closed in the middle of the answer")
-        data = bytes(self.unread[:size])
+        data = bytes(memoryview(self.unread)[:size])
         del self.unread[:size]
         return data
 
@@ -726,12 +736,12 @@ class _Connection:
         return data
 
     async def chunks(self) -> bytes:
-        body = bytearray()
+        body = io.BytesIO()  # Its value needs no copy.
         while data := await self.chunk():
-            body += data
-            if len(body) > _BODY_BYTES_MAX:
+            body.write(data)
+            if body.tell() > _BODY_BYTES_MAX:
                 raise ValueError(f"a body of over {_BODY_BYTES_MAX} bytes")
-        return bytes(body)
+        return body.getvalue()
 
     async def head(self) -> tuple[str, int, dict[str, str]]:
         """The HTTP version, status and headers of the final answer."""
@@ -768,10 +778,35 @@ class _Connection:
                 rest = rest[await self.step(lambda: self.sock.send(rest), write=True):]
         return not rest
 
-    async def exchange(self, request: bytes, waits: float, stream: bool) -> _Answer:
+    async def upload(self, data: bytes) -> bool:
+        """As `send`, for the input of a call, which the function reads when it likes. It may answer before it reads on, so that is read too."""
+        rest, silent_at = memoryview(data), math.inf
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
+            while rest:
+                try:
+                    rest, silent_at = rest[self.sock.send(rest):], math.inf
+                    continue
+                except _WOULD_BLOCK:
+                    silent_at = min(silent_at, time.monotonic() + _silence_s(self.limit, self.deadline, self.due))
+                with contextlib.suppress(*_WOULD_BLOCK):
+                    while len(self.unread) < _BODY_BYTES_MAX:
+                        if not (answered := self.sock.recv(1 << 16)):
+                            return False
+                        self.unread += answered
+                if re.match(rb"HTTP/1\.. [345]", self.unread):
+                    return False
+                if not await self.waiter.ready(self.sock, True, _SHORT_WAIT_S) and time.monotonic() > silent_at:
+                    raise TimeoutError("no answer in time")
+        return not rest
+
+    async def exchange(self, head: bytes, body: bytes, waits: float, stream: bool) -> _Answer:
         self.idle_since, self.limit = None, _ANSWER_S
-        whole = await self.send(request)
-        self.due = time.monotonic() + waits
+        if len(body) > _PAYLOAD_BYTES_MAX and waits:
+            self.due = time.monotonic() + waits
+            whole = await self.send(head) and await self.upload(body)
+        else:
+            whole = await self.send(head + body)
+            self.due = time.monotonic() + waits
         answer = await self.answer(stream)
         if not whole:
             self.idle_since = None
@@ -1223,9 +1258,9 @@ class Client:
     def __reduce__(self) -> tuple[object, ...]:
         return _restore_client, (self._given, self._settings, self._patience)
 
-    def function(self, name: str, *, output: Output = "auto") -> Function:
+    def function(self, name: str, *, output: Output = "auto", arrays: bool = False) -> Function:
         """NAME or NS/NAME. Nothing is asked yet. output: "auto" gives the value of JSON, None for nothing, and else bytes."""
-        return Function(self, name, output)
+        return Function(self, name, output, arrays)
 
     def invocation(self, invocation_id: str, *, output: Output = "auto") -> Invocation:
         """A durable invocation that anybody has spawned."""
@@ -1351,7 +1386,7 @@ class Client:
                 f"{request.trace}Content-Length: {len(request.body)}\r\n\r\n")
         connection.waiter, connection.deadline, connection.when_late = waiter, _Deadline(request.until, request.grace), request.when_late
         try:
-            answer = await connection.exchange(head.encode() + request.body, request.waits, request.stream)
+            answer = await connection.exchange(head.encode(), request.body, request.waits, request.stream)
         except (OSError, ValueError) as error:
             lost = Unknown(f"{self.url}: {error}")
             lost._expired = isinstance(error, TimeoutError) and time.monotonic() >= request.until
@@ -1463,9 +1498,9 @@ def _shared_client() -> Client:
     return _shared
 
 
-def function(name: str, *, output: Output = "auto") -> Function:
+def function(name: str, *, output: Output = "auto", arrays: bool = False) -> Function:
     """Client().function(name), over connections that the process shares."""
-    return _shared_client().function(name, output=output)
+    return _shared_client().function(name, output=output, arrays=arrays)
 
 
 def invocation(invocation_id: str, *, output: Output = "auto") -> Invocation:
@@ -1504,7 +1539,7 @@ class _Source:
                 raise Invalid(f"the payload cannot be read: {error}") from error
             self.check(os.fstat(payload.fileno()).st_size)
         if not _is_stream(payload):
-            self.rest = memoryview(_encode(payload, _LARGE_BYTES_MAX))
+            self.rest = memoryview(_encode(payload))
         elif isinstance(payload, AsyncIterable):
             if waiter is _BLOCKING:
                 raise Invalid("an async iterator as a payload needs aspawn")
@@ -1710,10 +1745,13 @@ class Invocation:
 
 
 class Function:
-    """A function of the cluster. A payload is bytes as they are, None for nothing, and anything else as JSON."""
+    """A function of the cluster. A payload is bytes as they are, None for nothing, and anything else as JSON.
 
-    def __init__(self, client: Client, name: str, output: Output = "auto") -> None:
-        self._client, self._output, self.name = client, _output(output), name
+    With `arrays`, the input and output of a call to a Python handler keep their numpy arrays and torch tensors, which travel as raw bytes.
+    """
+
+    def __init__(self, client: Client, name: str, output: Output = "auto", arrays: bool = False) -> None:
+        self._client, self._output, self.name, self._arrays = client, _output(output), name, arrays
         space, slash, own = name.rpartition("/")
         self._space = space or "default"
         self._path = (f"/namespaces/{_path_part('namespace name', space)}" if slash else "") + f"/functions/{_path_part('function name', own)}"
@@ -1865,7 +1903,17 @@ class Function:
             self._client._note_stall(self.name, fields)
 
     async def _call(self, waiter: _Waiter, payload: object, timeout: Duration | None, again: bool, trace: Trace | None, revision: str | None) -> Any:
-        answer = await self._client._request(waiter, self._call_request(payload, timeout, again, trace, revision))
+        return self._output_of(await self._client._request(waiter, self._call_request(self._input_of(payload), timeout, again, trace, revision)))
+
+    def _input_of(self, payload: object) -> object:
+        return _with_arrays(payload) if self._arrays else payload
+
+    def _output_of(self, answer: _Answer) -> Any:
+        if self._arrays:
+            from .app import value_plain
+
+            if value_plain.is_message(answer.body):
+                return value_plain.loads(answer.body)
         return _decode(answer.body, self._output, answer.headers.get("skep-invocation"))
 
     async def _spawn(self, waiter: _Waiter, payload: object, key: str | None, options: _Options) -> Invocation:
@@ -2094,8 +2142,8 @@ class Held(_Hold):
         return await self._call(_LOOP, payload, timeout, again, trace)
 
     async def _call(self, waiter: _Waiter, payload: object, timeout: Duration | None, again: bool, trace: Trace | None) -> Any:
-        answer = await self._send(waiter, self._function._call_request(payload, timeout, again, trace, None))
-        return _decode(answer.body, self._function._output, answer.headers.get("skep-invocation"))
+        of = self._function
+        return of._output_of(await self._send(waiter, of._call_request(of._input_of(payload), timeout, again, trace, None)))
 
 
 @dataclasses.dataclass(frozen=True)
@@ -2729,7 +2777,7 @@ class _Mapper:
                 self.exhausted, self.total = True, self.taken
                 break
             try:
-                self.unsent[self.taken] = data = _encode(payload, _LARGE_BYTES_MAX)
+                self.unsent[self.taken] = data = _encode(payload)
                 size += len(data) * 4 // 3  # in base64
             except Invalid as error:
                 self.end(self.taken, error)

@@ -3,6 +3,7 @@
 
 #include "common/runner/http_head.h"
 #include "common/trace_context.h"
+#include "proto/items.h"
 #include "proto/routed.h"
 #include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/function_names.h"
@@ -119,6 +120,7 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     if (how->held != NULL && sandbox_link_parse(m->call.link, &link)) {
         a->stream.link_until_ms = link.until_ms;
     }
+    a->stream.overflows = m->call.overflows;
     a->stream.body_follows = m->call.body_follows;
     a->release = how->release;
     a->wait = how->parent->wait;
@@ -317,8 +319,10 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");
         return;
     }
-    if (m->call.body_follows && (m->call.kind != ITEM_KIND_HTTP || m->call.stream != STREAM_ALL)) {
-        refuse(c, peer, m, STATUS_INVALID, "body_follows needs an HTTP request that streams");
+    if (!call_upload_is_valid(&m->call)) {
+        refuse(c, peer, m, STATUS_INVALID,
+               m->call.kind == ITEM_KIND_HTTP ? "body_follows needs an HTTP request that streams"
+                                              : "body_follows needs overflows");
         return;
     }
     if (spec_is_sensitive(&f->current->spec) && !status_is_ok(encryption_admit_input(c, &full))) {

@@ -190,7 +190,7 @@ void calls_fail_queued(struct core *c, struct core_time now, struct attempt *a,
 void calls_run_on(struct core *c, struct core_time now, struct attempt *a, struct instance *i)
 {
     const struct attempt_input input = {.payload = bytes_of(a->payload, a->payload_size)};
-    if (a->stream.body_follows && i->node->reads < UPLOAD_VERSION) {
+    if (a->stream.body_follows && i->node->reads < upload_version(a->stream.kind)) {
         calls_fail(c, now, a, STATUS_UNSUPPORTED,
                    UPLOAD_UNSUPPORTED_TEXT "an upgrade of the agent that runs the function");
         return;

@@ -27,9 +27,9 @@ static bool route_find(const struct core *c, struct id128 invocation, struct str
 {
     struct attempt *a = attempt_find(c, invocation);
     if (a == NULL) {
-        return former_calls_route(c, invocation, out) && out->stream->mode != STREAM_OFF;
+        return former_calls_route(c, invocation, out) && stream_takes_items(out->stream);
     }
-    if (a->stream.mode == STREAM_OFF || a->instance == NULL || a->held != HELD_NOT ||
+    if (!stream_takes_items(&a->stream) || a->instance == NULL || a->held != HELD_NOT ||
         a->routed != ROUTED_NOT) {
         return false;
     }
@@ -109,7 +109,8 @@ static void input_pass(struct core *c, struct core_time now, const struct stream
                        const struct items *items)
 {
     struct stream_state *s = r->stream;
-    if (s->kind != ITEM_KIND_HTTP || !stream_is_committed(s) || !items_take(&s->input, items)) {
+    if ((s->kind != ITEM_KIND_HTTP && !s->body_asked) || !stream_is_committed(s) ||
+        !items_take(&s->input, items)) {
         stream_break(c, now, items->invocation,
                      "the stream broke off: input was unexpected, lost, or sent without credit");
         return;

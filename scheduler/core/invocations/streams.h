@@ -25,6 +25,7 @@ struct stream_state {
     bool lasts;           /* the function's timeout does not apply: connections.h */
     struct item_flow output, input;
     struct stream_window output_window, input_window;
+    bool overflows;                /* as in Call */
     bool body_follows, body_asked; /* of an upload */
     uint64_t body_us;              /* when its last item was passed on; 0: not yet */
     /* since when its caller may not call (open_work.h); 0: the caller may */
@@ -40,6 +41,11 @@ struct stream_route {
     uint64_t caller, request, agent;
     const char *function;
 };
+
+static inline bool stream_takes_items(const struct stream_state *s)
+{
+    return s->mode != STREAM_OFF || s->overflows;
+}
 
 static inline bool stream_has_begun(const struct stream_state *s)
 {

@@ -10,7 +10,7 @@ import unittest
 
 from cluster import wait_for
 from web_agent import (APPS, CANCEL, DEADLINE, FAILED, FEATURES, HERE, HTTP, INPUT_IN_PARTS, KIND_END, KIND_JSON, LIMIT, OK, PARK, RESTORED, RESULT,
-                       STOP, UPLOADS, WebCase, parse, request)
+                       OVERFLOWS, STOP, UPLOADS, WebCase, parse, request)
 
 PROGRAM = os.environ["SERVER_RUNNER"]
 
@@ -117,6 +117,13 @@ class Servers(WebCase):
         refused = runner.call(b"missing")
         self.assertEqual((refused.type, refused.status, refused.arg), (RESULT, FAILED, 1))
         self.assertRegex(refused.data, rb"(?s)^HTTP status 404; a call is POST /.*\nmissing$")
+
+    def test_a_large_response_to_a_plain_call_overflows_into_items(self):
+        runner = self.server()
+        self.assertEqual(runner.next(runner.invoke(b"twice", OVERFLOWS)).type, RESULT)
+        for size in (2 << 20) + 1, 3 << 20:
+            data = b"twice" + os.urandom(size - 5)
+            self.assertTrue(runner.rest(runner.invoke(data, OVERFLOWS)).data == data * 2)
 
     def test_an_input_in_parts_is_refused_for_good(self):
         runner = self.server()

@@ -175,7 +175,8 @@ test("a signal ends a call, and the server sees it", async () => {
 
 test("bad arguments are named and nothing is sent", async () => {
   const f = own();
-  for (const [word, action] of [["payload", () => f.call(Symbol())], ["payload", () => f.call(Buffer.alloc((4 << 20) + 1))], ["timout", () => f.call(1, { timout: 1 })],
+  for (const [word, action] of [["payload", () => f.call(Symbol())], ["payload", () => f.call(Buffer.alloc((1 << 30) + 1))],
+    ["timout", () => f.call(1, { timout: 1 })],
     ["delay", () => f.spawn(1, { delay: "soon" })], ["key", () => f.spawn(1, { key: "a\r\nX: 1" })], ["window", () => f.map([], { window: 0 })],
     ["inputs", () => f.map("abc")], ["function", () => skep.fn("a b")], ["namespace", () => skep.fn("../a")], ["invocation", () => skep.invocation("v/../x")],
     ["in the clear", () => new skep.Client({ url: "http://skep.invalid" })], ["token", () => new skep.Client({ token: "a\r\nb" })]]) {
@@ -423,7 +424,7 @@ test("a payload that JSON would change is refused with its place", async () => {
     assert.match((await thrown(skep.Invalid, () => f.spawn({ a: { "b c": [1, value] } }))).message, /^payload\.a\["b c"\]\[1\] is /);
   }
   for (const value of [cycle, { at: Date.now }, { toJSON() {} }]) await thrown(skep.Invalid, () => f.call(value));
-  await thrown(skep.Invalid, () => f.call(new Blob([Buffer.alloc((4 << 20) + 1)])));
+  await thrown(skep.Invalid, () => f.call(new Blob(Array(1025).fill(new Blob([Buffer.alloc(1 << 20)])))));
   await thrown(skep.Timeout, () => f.call(new Promise(() => {}), { timeout: 1 }));
   assert.equal((await f.facts()).answers, undefined);
   const [failed] = await f.map([Promise.reject(new RangeError("no file"))], { errors: "return" }).toArray();

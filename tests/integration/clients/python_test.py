@@ -235,7 +235,7 @@ class Calls(Case):
 
     def test_bad_arguments_are_named_and_nothing_is_sent(self) -> None:
         f = self.function()
-        for word, action in [("payload", lambda: f.call(object())), ("payload", lambda: f.call(b"x" * ((4 << 20) + 1))),
+        for word, action in [("payload", lambda: f.call(object())), ("payload", lambda: f.call(bytes((1 << 30) + 1))),
                              ("timeout", lambda: f.call(timeout=-1)), ("delay", lambda: f.spawn(delay="soon")), ("key", lambda: f.spawn(key="a\r\nX: 1")),
                              ("key", lambda: f.spawn(key="k" * 129)), ("window", lambda: f.map([], window=0)), ("inputs", lambda: f.map("abc")),
                              ("function", lambda: skep.function("a b")), ("namespace", lambda: skep.function("../a")),

@@ -16,7 +16,8 @@ from unittest import mock
 
 import numpy
 import skep
-from skep.app import values
+from skep._runner import encoding
+from skep.app import value_plain, values
 from skep.app.value_format import DEPTH_MAX, ERROR_BYTES_MAX
 from values_samples import SAMPLES, Jar, TooHeavy, message, tag
 
@@ -210,3 +211,21 @@ class Errors(unittest.TestCase):
         self.assertEqual((back.returncode, back.cmd, type(back.stderr)), (3, ["ls"], values.NotSent))
         for error in (ValueError("\0\U0001f600" * 100_000), ValueError(*range(10_000)), ValueError(object())):
             self.assertIs(type(self.trip(error)), ValueError)
+
+
+class PlainCalls(unittest.TestCase):
+    def dumps(self, value):
+        return value_plain.dumps(value, encoding.convert, "payload")
+
+    def test_arrays_stay_arrays_and_other_values_are_converted_as_for_json(self):
+        grid = numpy.arange(6, dtype="f4").reshape(2, 3)
+        data = self.dumps({"grid": [grid], "rest": [Derived(2), numpy.int64(3), numpy.float64(0.5), http.HTTPStatus.OK, numpy.array([None])]})
+        self.assertTrue(value_plain.is_message(data) and data.endswith(grid.tobytes()))
+        back = value_plain.loads(data)
+        self.assertEqual((back["grid"][0].dtype, back["grid"][0].tolist()), (grid.dtype, grid.tolist()))
+        self.assertEqual(repr(back["rest"]), "[{'side': 2}, 3, 0.5, 200, [None]]")
+        self.assertRaisesRegex(skep.Invalid, r"payload\['a'\] is a Plain", self.dumps, {"a": Plain()})
+
+    def test_a_message_names_no_class(self):
+        self.assertFalse(value_plain.is_message(values.dumps(1)) or value_plain.is_message(self.dumps(1) + b" "))
+        self.assertRaisesRegex(skep.Invalid, "only plain data", value_plain.loads, value_plain.MAGIC + values.dumps(Derived(2))[4:])

@@ -70,7 +70,7 @@ def handle(p):
 
 LARGE = """
 def handle(p):
-    return bytes(5 << 20)
+    return bytes((1 << 30) + 1)  # Its pages are never touched.
 """
 
 NO_IMPORT = "import a_module_that_is_not_there\ndef handle(p):\n    pass\n"
@@ -166,8 +166,8 @@ class Abuse(ClusterCase):
         error = self.abuse("raises", RAISE, r"ValueError: no bees in here")
         self.assertIn("main.py:3", error)
 
-    def test_a_result_over_4_mib(self):
-        self.abuse("large", LARGE, r"output of 5242880 bytes is over the limit of 4194304 bytes")
+    def test_a_result_over_1_gib(self):
+        self.abuse("large", LARGE, r"output of 1073741825 bytes is over the limit of 1073741824 bytes")
 
     def test_a_module_that_cannot_be_imported(self):
         self.abuse("imports", NO_IMPORT, r"(?s)could not start.*a_module_that_is_not_there")

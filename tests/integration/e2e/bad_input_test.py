@@ -239,16 +239,16 @@ class BadInput(ClusterCase):
             f.write((b"0123456789abcdef" * ((size >> 4) + 1))[:size])
         return self.cluster.skep("call", "echo", "--file", path, check=False), path
 
-    def test_the_largest_payload_returns_whole(self):
+    def test_the_largest_payload_of_one_message_returns_whole(self):
         result, path = self.call_file(PAYLOAD_MAX)
         self.assertEqual(result.returncode, DONE, result.stderr)
         with open(path, "rb") as f:
             self.assertEqual(result.stdout, f.read())
 
-    def test_one_byte_more(self):
-        result, _ = self.call_file(PAYLOAD_MAX + 1)
-        self.assertIn(result.returncode, (FAILED, USAGE), result.stderr)
-        self.assertIn(b"4194304", result.stderr)
+    def test_one_byte_more_streams(self):
+        result, path = self.call_file(PAYLOAD_MAX + 1)
+        with open(path, "rb") as f:
+            self.assertTrue(result.stdout == f.read(), result.stderr)
 
     def test_payloads_of_all_bytes(self):
         payload = bytes(range(256)) * 3

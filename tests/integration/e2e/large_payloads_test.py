@@ -1,4 +1,4 @@
-"""Inputs and outputs over 4 MiB, which travel in parts."""
+"""Inputs and outputs over 4 MiB, which travel in parts for a spawn, and as items for a call."""
 
 import glob
 import hashlib
@@ -36,6 +36,10 @@ def handle(p: BinaryIO):
         return skep.function("reverse", output="bytes").spawn(p.read()).result()
     if do == b"many":
         return b"".join(skep.function("reverse", output="bytes").map([b"ab", data := p.read(), b"cd", data[::-1]]))
+    if do == b"call":
+        return skep.function("reverse", output="bytes").call(p.read())
+    if do == b"fail":
+        return (bytes(5 << 20) * (1 // n) for n in (1, 0))
     if do == b"redo":
         child = skep.function("reverse", output="bytes").spawn(data := p.read())
         if not child.existing:
@@ -58,7 +62,10 @@ C_COPY = """
 #include <stdlib.h>
 static int copy(struct skep_call *call)
 {
-    char piece[50000];
+    char piece[50000] = {0};
+    for (int i = 0; call->input_size == 0 && i < 200; i++) {
+        (void)skep_write(call, piece, sizeof piece);
+    }
     if (getenv("READS") == NULL) {
         return skep_write(call, call->input, call->input_size);
     }
@@ -76,6 +83,8 @@ NODE = """
 import { createReadStream } from "node:fs";
 const { Client } = await import(process.argv[1]);
 const f = new Client(JSON.parse(process.argv[2])).fn("cat", { output: "bytes" });
+const reversed = await new Client(JSON.parse(process.argv[2])).fn("reverse", { output: "bytes" }).call(Buffer.alloc(5 << 20, "ab"));
+if (!reversed.equals(Buffer.alloc(5 << 20, "ba"))) throw new Error("the call's output is wrong");
 const job = await f.spawn(createReadStream(process.argv[3]));
 console.log(await job.save(process.argv[4]), (await job.result()).length, ...(await f.map([1, Buffer.alloc(5 << 20), 22]).toArray()).map((out) => out.length));
 """
@@ -140,6 +149,8 @@ class LargePayloads(ClusterCase):
             (folder / "skep.yaml").write_text(f"name: {name}\nruntime: c\nhandler: ./copy\n{settings}\n")
             self.cluster.skep("deploy", "--no-trial", folder)
             self.same(self.through(name, data), data)
+        with skep.Client(**self.web) as client:
+            self.same(client.function("whole", output="bytes").call(), bytes(200 * 50000))
 
     def test_a_handler_seeks_and_returns_files_generators_and_results_of_children(self):
         data = noise(LARGE, 2)
@@ -148,6 +159,35 @@ class LargePayloads(ClusterCase):
         self.same(self.through("files", b"nest" + data), data[::-1])
         self.same(self.through("files", b"many" + data[: PART + 1]), b"ba" + data[PART::-1] + b"dc" + data[: PART + 1])
 
+    def test_calls_take_and_return_large_payloads_without_storing_them(self):
+        data, text, before = noise(LARGE, 5), "x" * (PART + 1), self.stored()
+        self.same(self.cluster.skep("call", "reverse", "-", input=data).stdout, data[::-1])
+        with skep.Client(**self.web) as client:
+            files = client.function("files", output="bytes")
+            self.same(client.function("reverse", output="bytes").call(data), data[::-1])
+            self.assertTrue(client.function("double").call(text) == [text, text])
+            self.same(files.call(b"each" + data * 3), data * 3)  # The output begins before the input ends.
+            self.same(files.call(b"call" + data), data[::-1])
+            self.same(files.call(b"pathabc"), b"abc" * 2_000_000)
+            self.assertEqual([len(item) for item in client.function("reverse", output="bytes").stream(data)], [LARGE])
+            with self.assertRaisesRegex(skep.Unknown, "closed"):
+                files.call(b"fail")
+            with self.assertRaisesRegex(skep.Invalid, "spawn takes 1 GiB"):
+                client.function("cat").call(data)
+        self.assertLessEqual(self.stored(), before)
+
+    def test_commands_return_large_outputs_to_calls(self):
+        self.cluster.deploy_files("zeros", {}, command=f"[/usr/bin/head, -c, '{LARGE}', /dev/zero]")
+        self.same(self.cluster.call("zeros"), bytes(LARGE))
+        with skep.Client(**self.web) as client:
+            self.same(client.function("zeros", output="bytes").call(), bytes(LARGE))
+
+    def test_values_keep_their_bytes_with_arrays(self):
+        value = {"parts": [noise(PART, 6), (1, 2.5)]}
+        with skep.Client(**self.web) as client:
+            self.assertTrue(client.function("double", arrays=True).call(value) == [value, value])
+            self.assertEqual(client.function("reverse", arrays=True).call(b"abc"), b"cba")
+
     def test_a_reader_may_stop_early(self):
         invocation = self.cluster.skep("spawn", "files", "--data", "pathabc").stdout.decode().strip()
         done = run(["bash", "-o", "pipefail", "-c", f"{BIN}/skep result {invocation} --wait | head -c 3"], env=self.cluster.environ)
@@ -155,13 +195,13 @@ class LargePayloads(ClusterCase):
 
     def test_an_output_over_the_limit_fails_once(self):
         self.fails(FAILED, "spawn", "files", "--data", "over", "--wait", says="after 1 attempt: the output of 1073741825 bytes is over the limit")
-        self.fails(FAILED, "call", "files", "--data", "pathabc", says="over the limit of 4194304 bytes; a spawn can return")
+        self.fails(FAILED, "call", "files", "--data", "over", says="the output of 1073741825 bytes is over the limit")
 
     def test_an_input_over_the_limit_is_refused(self):
         path = self.file("sparse")
         os.truncate(path, (1 << 30) + 1)
         self.fails(USAGE, "spawn", "cat", "--file", path, says="larger than the 1 GiB")
-        self.fails(USAGE, "call", "cat", "--file", path, says="skep spawn --wait takes up to 1 GiB")
+        self.fails(USAGE, "call", "cat", "--file", path, says="larger than the 1073741824 bytes")
 
     def test_an_upload_and_a_run_survive_their_leaders(self):
         cluster, data = self.cluster, noise(3 * PART, 3)

@@ -91,9 +91,9 @@ class Payloads(ClusterCase):
         self.assertEqual(self.result(invocation), "y" * 1000000)
         self.cluster.restart(killed)
 
-    def test_a_call_of_five_mebibytes_is_refused(self):
+    def test_a_call_of_five_mebibytes_is_refused_with_json_output(self):
         path, _ = self.payload(5 * MIB, "five")
-        refused = self.cluster.skep("call", "measure", "--file", path, check=False)
+        refused = self.cluster.skep("call", "measure", "--file", path, "-o", "json", check=False)
         self.assertNotEqual(refused.returncode, 0)
         self.assertRegex(refused.stderr.decode(), r"4 MiB|4194304")
 

@@ -409,7 +409,7 @@ class WebTest(WebCase):
         self.assertNotIn("Retry-After", self.refused(502, "FAILED", "over the limit", "POST", "/functions/hello/call", b"too large").headers)
         self.refused(504, "TIMEOUT", ".", "POST", "/functions/hello/call?timeout_ms=100", b"hold late")
         self.refused(404, "NOT_FOUND", "hello", "POST", "/functions/helo/call")
-        self.refused(413, "INVALID", "4194304", "POST", "/functions/hello/call", Content_Length=str((4 << 20) + 1))
+        self.refused(413, "INVALID", "1073741824", "POST", "/functions/hello/call", Content_Length=str((1 << 30) + 1))
 
     def test_a_caller_who_leaves_cancels_his_call_and_no_other(self):
         leaves, stays = self.hold("leaves"), self.hold("stays")

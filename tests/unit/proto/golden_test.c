@@ -100,7 +100,7 @@ static void message_is(enum message_type type, const char *hex)
         m.call.revision = m.call.link = "";
         m.call.instance = (struct id128){0};
         m.call.session = 0;
-        m.call.body_follows = m.call.opens_page = false;
+        m.call.body_follows = m.call.overflows = m.call.opens_page = false;
         m.call.release_tokens = (struct bytes){0};
         m.call.routing = 0;
         m.call.is_get = false;
@@ -118,7 +118,7 @@ static void message_is(enum message_type type, const char *hex)
     if (type == MESSAGE_INVOKE) {
         m.invoke.kind = m.invoke.stream = m.invoke.depth = 0;
         m.invoke.trace.size = m.invoke.queue_us = 0;
-        m.invoke.cold = m.invoke.body_follows = false;
+        m.invoke.cold = m.invoke.body_follows = m.invoke.overflows = false;
         m.invoke.origin = (struct bytes){0};
         m.invoke.slots = 0;
         m.invoke.key = m.invoke.index = 0;

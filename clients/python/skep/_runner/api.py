@@ -64,8 +64,8 @@ def output_check(output: str) -> str:
     return output
 
 
-def encode(payload: object, limit: int = base.FRAME_BYTES_MAX) -> bytes:
-    status, data = (base.OK, b"") if payload is None else base.encode(payload, limit)
+def encode(payload: object) -> bytes:
+    status, data = (base.OK, b"") if payload is None else base.encode(payload, base.LARGE_BYTES_MAX)
     if status != base.OK:
         raise errors.Invalid(re.sub(r"^the (result|output)", "the payload", data.decode()))
     return data
@@ -169,9 +169,10 @@ class Invocation:
 class Function:
     """A function that `calls` in the manifest names. A payload is bytes as they are, None for nothing, and anything else as JSON."""
 
-    def __init__(self, name: str, output: str = "auto") -> None:
+    def __init__(self, name: str, output: str = "auto", arrays: bool = False) -> None:
         if not isinstance(name, str):
             raise errors.Invalid(f"{name!r} is not a function's name")
+        self._arrays = arrays
         self.name, self._output, self._made_in = name, output_check(output), asks.context_now()
 
     def __repr__(self) -> str:
@@ -210,7 +211,7 @@ class Function:
 
     def _request(self, data: bytes, timeout: object, again: bool, trace: object, flags: int = 0) -> asks.Request:
         parent, options = asks.parent_of(self._made_in), options_of(timeout=timeout)
-        options.update(flags=flags, trace=traces.encode(trace, parent.context))
+        options.update(flags=flags | asks.IN_PARTS, trace=traces.encode(trace, parent.context))
         return asks.Request(parent, asks.CALL, function=self.name, payload=data, repeatable=again, **options)
 
     def _stream(self, kind: Callable[..., T], payload: object, timeout: object, again: bool, trace: object) -> T:
@@ -219,9 +220,16 @@ class Function:
 
     async def _call(self, how: asks.How, payload: object, timeout: object, again: bool, trace: object) -> Any:
         until = math.inf if timeout is None else time.monotonic() + seconds_of("timeout", timeout) + GRACE_S
-        answer = await asks.answer_by(how, self._request(encode(payload), timeout, again, trace), until)
+        request = self._request(encode(lazy.arrays.dumps(payload, "payload") if self._arrays else payload), timeout, again, trace)
+        try:
+            await asks.wait_any(how, [request], until)
+            answer = await lazy.items.joined(how, request, until) if request.has_streamed else request.answer
+        finally:
+            request.drop()
         if answer is None:
-            raise errors.Timeout(f"the call of {self.name} was not answered within its timeout")
+            raise request.error or errors.Timeout(f"the call of {self.name} was not answered within its timeout")
+        for value in lazy.arrays.output_of(answer.data) if self._arrays else ():
+            return value
         return decode(answer, self._output)
 
     def _spawned(self, parent: asks.Asker, answer: asks.Answer, key: str) -> Invocation:
@@ -242,7 +250,7 @@ class Function:
             return None
 
     async def _spawn(self, how: asks.How, payload: object, key: str | None, options: dict[str, Any], trace: object) -> Invocation:
-        parent, data = asks.parent_of(self._made_in, True), encode(payload, base.LARGE_BYTES_MAX)
+        parent, data = asks.parent_of(self._made_in, True), encode(payload)
         is_derived, key = key is None, parent.key_of(self.name, data) if key is None else key_check(key)
         return await self._submit(how, parent, data, key, is_derived, {**options, "trace": traces.encode(trace, parent.context)})
 
@@ -262,9 +270,9 @@ class Function:
         return self._spawned(parent, answer, key)
 
 
-def function(name: str, *, output: str = "auto") -> Function:
+def function(name: str, *, output: str = "auto", arrays: bool = False) -> Function:
     """`name` is of this function's namespace, unless it is NAMESPACE/NAME."""
-    return Function(name, output)
+    return Function(name, output, arrays)
 
 
 def invocation(invocation_id: str, *, output: str = "auto") -> Invocation:
@@ -329,7 +337,7 @@ class MapBase:
                 break
             index, self._taken = self._taken, self._taken + 1
             try:
-                data = encode(payload, base.LARGE_BYTES_MAX)
+                data = encode(payload)
             except errors.Invalid as error:
                 self._end(index, error, None)
                 continue

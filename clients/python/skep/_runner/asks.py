@@ -22,9 +22,9 @@ if base.TYPE_CHECKING:
     from .base import Frame, T
     from .runner import Runner
 
-CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT, _, CREDIT = range(1, 12)
-DETACH, SMALL, IN_PARTS, TRACED, STREAM = 1, 2, 4, 8, 16
-EXISTING, RAN, OMITTED, OUTPUT_IN_PARTS, ITEM, MORE = 1, 2, 4, 8, 16, 64
+CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT, _, CREDIT, INPUT = range(1, 13)
+DETACH, SMALL, IN_PARTS, TRACED, STREAM, UPLOAD = 1, 2, 4, 8, 16, 64
+EXISTING, RAN, OMITTED, OUTPUT_IN_PARTS, ITEM, INPUT_CREDIT, MORE = 1, 2, 4, 8, 16, 32, 64
 ANSWER_FLAGS_AT = 17
 TAKES_FAILURE_OUTPUT = 1  # in place of a priority
 QUEUED, DONE, DEAD, CANCELED = range(1, 5)
@@ -47,11 +47,13 @@ abandoned: collections.deque[Request] = collections.deque()  # to be dropped lat
 
 def on_answer(frame: Frame) -> None:
     """Called by the thread that reads the channel."""
-    is_item = frame[1] == base.OK and frame[4][ANSWER_FLAGS_AT] & ITEM
-    request = sent.get(frame[2]) if is_item else sent.pop(frame[2], None)
+    interim = frame[1] == base.OK and frame[4][ANSWER_FLAGS_AT] & (ITEM | INPUT_CREDIT)
+    request = sent.get(frame[2]) if interim else sent.pop(frame[2], None)
     if request is None:
         return
-    if is_item:
+    if interim == INPUT_CREDIT:
+        request.credit = max(request.credit, int.from_bytes(frame[4][ANSWER_HEAD.size:], "little"))
+    elif interim:
         request.items.append(frame)
     else:
         request.frame = frame
@@ -241,6 +243,10 @@ class Request:
         parent.check()
         drop_abandoned()
         priority = TAKES_FAILURE_OUTPUT if kind in (CALL, RESULT) else priority
+        self.unsent: memoryview | None = None  # of a call's large input
+        self.offset = self.credit = 0  # likewise
+        if kind == CALL and len(payload) > base.FRAME_BYTES_MAX:
+            self.unsent, payload, flags = memoryview(payload), b"", flags | UPLOAD
         try:
             names = function.encode(), text.encode()
             head = ASK_HEAD.pack(timeout_ms, flags | (TRACED if trace else 0), priority, *map(len, names), delay_ms, at_ms, deadline_ms, ttl_ms,
@@ -256,7 +262,7 @@ class Request:
         self.answer: Answer | None = None
         self.error: errors.Error | None = None
         self.failing_since: float | None = None
-        self.items: Any = collections.deque() if flags & STREAM else ()  # the frames that precede the last answer
+        self.items: Any = collections.deque() if kind == CALL else ()  # the frames that precede the last answer
         self.wake: Callable[[], None] = lambda: None
         self.is_output = kind == PART_PUT and not function
         self.outlives_parent = repeatable and bool(function or invocation) and not flags & STREAM
@@ -290,7 +296,7 @@ class Request:
             self.drop_trace(self.trace)  # An older agent refuses the flag. Any other reason comes again.
             self.send()
             return
-        if answer.code == "CANCELED" and not answer.flags & RAN and self.outlives_parent and self.parent.has_returned():
+        if answer.code == "CANCELED" and not answer.flags & RAN and self.outlives_parent and not self.has_streamed and self.parent.has_returned():
             self.parent = INSTANCE
             self.send()
             return
@@ -322,6 +328,9 @@ class Request:
     def advance(self, now: float) -> bool:
         """Does what is due, and returns whether the request has ended, or has an item."""
         frame = self.frame  # Another thread may add the items that precede it.
+        if self.credit:
+            self.has_streamed, self.trace = True, None
+            lazy.items.send_input(self)
         if self.items:
             self.has_streamed, self.trace = True, None
             return True

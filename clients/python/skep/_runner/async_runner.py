@@ -90,7 +90,7 @@ class AsyncRunner(Runner):
             else:
                 self.finish(ident, context, error=error, data=data)
         else:
-            self.finish(ident, context, value)
+            self.finish(ident, context, value, data=data)
 
     def end(self, ident: int, status: int, text: bytes) -> None:
         context = self.running.pop(ident, None)

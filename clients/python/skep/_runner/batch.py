@@ -286,6 +286,9 @@ class BatchRunner(AsyncRunner):
         """The Batcher opens a file for each run. A large input can exhaust the memory before its batch begins, so it counts as begun."""
         if context._flags & base.FLAG_INPUT_IN_PARTS:
             base.state.channel.send(BEGUN, data=struct.pack("<Q", context._ident))
+            if not data:  # The input of a call arrives only once, but it may have to run again.
+                context._flags &= ~base.FLAG_INPUT_IN_PARTS
+                return await lazy.web_upload.Upload(context).whole(blocking=False)
         return data if self.handler.wants_file else await super().input_of(context, data)
 
     def finish(self, ident: int, context: Context, value: Any = None, error: BaseException | None = None, data: bytes = b"") -> None:

@@ -10,7 +10,7 @@ import time
 import types
 
 from . import lazy
-from .base import BASE32, BY_POSITION, CO_ASYNC, CO_VARARGS, TRACE_PARENT_BYTES, set_up, state
+from .base import ARRAYS_MAGIC, BASE32, BY_POSITION, CO_ASYNC, CO_VARARGS, TRACE_PARENT_BYTES, set_up, state
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -141,6 +141,8 @@ class Handler:
                 raise TypeError(f"{name} is async; hooks must be synchronous functions")
 
     def decode(self, data: bytes) -> Any:
+        if type(data) is bytes and data.startswith(ARRAYS_MAGIC) and lazy.arrays.is_input(data):
+            return lazy.arrays.input_of(data, self.wants_bytes)
         if self.wants_bytes:
             return data
         if not data:

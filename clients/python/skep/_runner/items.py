@@ -1,8 +1,9 @@
-"""The output of a call, item by item (common/runner/item_kind.h)."""
+"""The output and the large input of a call, item by item (common/runner/item_kind.h)."""
 
 from __future__ import annotations
 
 import codecs
+import io
 import math
 import time
 
@@ -14,6 +15,28 @@ if base.TYPE_CHECKING:
 
 OVERHEAD_BYTES, WINDOW_BYTES = 128, 64 << 10
 OUTPUTS = {base.KIND_JSON: "json", base.KIND_TEXT: "text", base.KIND_NONE: "auto"}
+
+
+def send_input(request: asks.Request) -> None:
+    """Sends as much as the credit allows."""
+    while request.unsent is not None and request.offset < request.credit and request.number in asks.sent:
+        piece = request.unsent[: base.PACKET_DATA_MAX - asks.ASK_HEAD.size]
+        request.tell(asks.INPUT, asks.ASK_HEAD.pack(0, 0, base.KIND_BYTES if piece else base.KIND_END, 0, 0, request.offset, 0, 0, 0, 0, 0) + piece)
+        request.unsent = request.unsent[len(piece) :] if piece else None
+        request.offset += len(piece) + OVERHEAD_BYTES
+
+
+async def joined(how: asks.How, request: asks.Request, until: float) -> asks.Answer:
+    """The answer to a plain call whose large output has begun to arrive."""
+    reader, data = StreamBase(lambda: request, lambda answer, _: answer, "bytes", until - time.monotonic()), io.BytesIO()
+    try:
+        while not reader._is_closed:
+            answer = await reader._answer(how)
+            data.write(answer.data)
+    finally:
+        reader.close()
+    answer.data = data.getvalue()
+    return answer
 
 
 class StreamBase:

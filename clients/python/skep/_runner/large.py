@@ -6,6 +6,7 @@ The waits block, so an event loop leaves them to a thread. They end at the invoc
 from __future__ import annotations
 
 import collections
+import contextlib
 import io
 import os
 import struct
@@ -127,16 +128,18 @@ class Parts(io.RawIOBase):
 
 
 def input_of(handler: Handler, context: Context, data: bytes) -> Any:
-    """What the handler decodes, given the data of an INVOKE: bytes, or a file if the handler wants a file."""
+    """What the handler decodes, given the data of an INVOKE: bytes, or a file if the handler wants a file. A call's large input follows as items."""
     if not context._flags & base.FLAG_INPUT_IN_PARTS:
         return lazy.files.reader_of(data)
-    parts = Parts(asks.parent_for(context), *SIZE.unpack(data))
+    parts = Parts(asks.parent_for(context), *SIZE.unpack(data)) if data else lazy.web_upload.Upload(context)
     if handler.wants_file:
         return io.BufferedReader(parts, 64 << 10)
     return b"" if handler.payload_as is None else parts.readall()
 
 
 async def ainput_of(handler: Handler, context: Context, data: bytes) -> Any:
+    if not data and not handler.wants_file and handler.payload_as is not None:
+        return await lazy.web_upload.Upload(context).whole(blocking=False)
     return await waiting(asks.Blocking if handler.wants_file else asks.Looping, input_of, handler, context, data)
 
 
@@ -219,7 +222,28 @@ class Output:
         return (base.OK, data, kind) if data is not None else (base.OK, b"", self.writer.size << 8 | base.KIND_IN_PARTS)
 
 
-def copy(file: Any, to: Output) -> None:
+class Overflow:
+    """The same for a call that takes a large output as items."""
+
+    def __init__(self, context: Context) -> None:
+        self.stream, self.held = lazy.stream.of(context), bytearray()
+
+    @property
+    def failure(self) -> tuple[int, bytes] | None:
+        return self.stream.failure
+
+    def write(self, data: bytes) -> None:
+        self.held += data
+        if self.stream.has_output or len(self.held) > PART_BYTES:
+            data, self.held = self.held, bytearray()
+            with contextlib.suppress(lazy.stream.Closed):
+                self.stream.send(data, base.KIND_BYTES)
+
+    def end(self, kind: int) -> tuple[int, bytes, int]:
+        return self.stream.end(base.OK, self.held, kind)
+
+
+def copy(file: Any, to: Output | Overflow) -> None:
     for data in lazy.files.pieces_of(file, 1 << 20):
         to.write(data.encode() if isinstance(data, str) else data)
         if to.failure:
@@ -228,7 +252,7 @@ def copy(file: Any, to: Output) -> None:
 
 def result_of(context: Context, value: Any, kind: int) -> tuple[int, bytes, int]:
     """The status, data and arg of the RESULT for large bytes, or for a file, which is closed."""
-    output = Output(context)
+    output: Output | Overflow = Overflow(context) if context._flags & base.FLAGS_OVERFLOW else Output(context)
     if isinstance(value, base.BINARY):
         output.write(value)
         return output.end(kind)

@@ -9,9 +9,9 @@ import threading
 
 from . import lazy
 from .base import (
-    ARG_FINAL, ASYNC_GENERATOR, BINARY, CANCEL, CANCELED, FAILED, FINISHED, FLAGS_UPLOAD, FLAG_INPUT_IN_PARTS, FLAG_OUTPUT_IN_PARTS, FRAME_BYTES_MAX,
-    GENERATOR, GENERATORS, INVOKE, KIND_BITS, KIND_BYTES, KIND_JSON, LARGE_BYTES_MAX, LIMIT, OK, Output, RESTORED, RESULT, SPAWN_ADVICE, STOP, TIMEOUT, WARM,
-    cut, encode, flush, is_awaitable, is_readable, leave, log, reap,
+    ARG_FINAL, ARRAYS_MAGIC, ASYNC_GENERATOR, BINARY, CANCEL, CANCELED, FAILED, FINISHED, FLAGS_OVERFLOW, FLAGS_UPLOAD, FLAG_INPUT_IN_PARTS,
+    FLAG_OUTPUT_IN_PARTS, FRAME_BYTES_MAX, GENERATOR, GENERATORS, INVOKE, KIND_BITS, KIND_BYTES, KIND_JSON, LARGE_BYTES_MAX, LIMIT, OK, Output, RESTORED,
+    RESULT, SPAWN_ADVICE, STOP, TIMEOUT, WARM, cut, encode, flush, is_awaitable, is_readable, leave, log, reap,
 )
 from .handler import Context
 
@@ -52,14 +52,18 @@ class Runner:
         if error is None:
             if type(value) is Output:
                 arg, value = value.kind, value.data
+            elif type(data) is bytes and data.startswith(ARRAYS_MAGIC):
+                return self.finish(ident, context, *lazy.arrays.result_of(data, value))
             else:
                 arg = KIND_BYTES if isinstance(value, BINARY) else KIND_JSON
-            spawned = context._flags & FLAG_OUTPUT_IN_PARTS
-            status, text = encode(value, LARGE_BYTES_MAX if spawned else FRAME_BYTES_MAX)
+            may_be_large = context._flags & (FLAG_OUTPUT_IN_PARTS | FLAGS_OVERFLOW)
+            status, text = encode(value, LARGE_BYTES_MAX if may_be_large else FRAME_BYTES_MAX)
             if status == LIMIT:
-                text, arg = text + (b"" if spawned else SPAWN_ADVICE.encode()), ARG_FINAL
+                text, arg = text + (b"" if may_be_large else SPAWN_ADVICE.encode()), ARG_FINAL
             elif status != OK:
-                large, arg = value if stream is None and is_readable(value) else None, 0
+                large, arg = value if (stream is None or not stream.has_output) and is_readable(value) else None, 0
+            elif context._flags & FLAGS_OVERFLOW and len(text) + len(stream and stream.joined or b"") > FRAME_BYTES_MAX:
+                return self.answer_after(ident, context, lazy.stream.of(context).end_with, text, arg)
             elif len(text) > FRAME_BYTES_MAX and stream is None:
                 large = text
         else:
@@ -159,7 +163,7 @@ class Runner:
         except BaseException as error:  # SystemExit ends an invocation, not the runner
             self.finish(ident, context, error=error, data=data)
         else:
-            self.finish(ident, context, value)
+            self.finish(ident, context, value, data=data)
 
     def _complete(self, value: Any, context: Context) -> Any:
         """Runs a coroutine or a generator that the handler has returned."""

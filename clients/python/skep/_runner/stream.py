@@ -70,11 +70,14 @@ class Stream:
         self.runner = base.state.serving()
         self.joined: Any = None if context._flags & base.FLAG_ITEMS else bytearray()
         self.large: lazy.large.Output | None = None  # takes the joined items of a spawn once they exceed a frame
+        self.may_overflow = self.joined is not None and bool(context._flags & base.FLAG_EXPLICIT)  # Joined items that exceed a frame are sent.
+        self.has_output, self.output_bytes = False, 0
         self.kinds: set[int] = set()  # of the joined items
         self.offset, self.until = 0, WINDOW_BYTES
         self.senders: collections.deque[object] = collections.deque()  # the first has its turn
         self.input: collections.deque[tuple[bytes, int]] = collections.deque()  # (data, the offset behind it)
         self.input_ended = False
+        self.drains = False  # The reader takes all input at once, so one credit can cover many items.
         self.credited = 0  # the offset of the input for which credit was last given
         self.sent_at = self.received_at = 0.0  # of the last item, on time.monotonic()'s clock
         self.failure: tuple[int, bytes] | None = None  # (status, text) once output was lost
@@ -134,6 +137,14 @@ class Stream:
         if self.failure:
             return *self.failure, base.ARG_FINAL if self.failure[0] == base.LIMIT else 0
         return status, data, self.offset << base.KIND_BITS | arg
+
+    def end_with(self, data: bytes, kind: int) -> tuple[int, bytes, int]:
+        """As `end`, for a result that does not fit the RESULT. It blocks."""
+        try:
+            self.send(data, kind)
+        except Closed:
+            pass  # `end` returns the failure.
+        return self.end(base.OK, b"", base.KIND_NONE)
 
     def fills_a_part(self, data: bytes) -> bool:
         """Whether joining the data sends a part of a spawn's output, which blocks."""
@@ -197,6 +208,9 @@ class Stream:
         if self.is_closed():
             raise self._refusal()
         turn, view, at = object(), memoryview(data), 0
+        self.has_output, self.output_bytes = True, self.output_bytes + len(view)
+        if self.may_overflow and self.output_bytes > base.LARGE_BYTES_MAX:
+            raise self.fail(base.LIMIT, f"the output is over the limit of {base.LARGE_BYTES_MAX} bytes (1 GiB)".encode())
 
         def may_send() -> bool:
             return self.senders[0] is turn and self.offset < self.until
@@ -206,6 +220,8 @@ class Stream:
             while True:
                 if not may_send() and not await self._wait(how, may_send):
                     raise self._refusal()
+                if self.may_overflow and self.joined is not None and len(self.joined) + len(view) > base.FRAME_BYTES_MAX:
+                    view, self.joined = memoryview(self.joined + view) if self.joined else view, None
                 if self.joined is not None:
                     at = len(view)
                     await self._add(how, data, kind)
@@ -234,7 +250,7 @@ class Stream:
                 if not await self._wait(how, lambda: self.input or self.input_ended) or (self.input_ended and not self.input):
                     return b""
                 continue
-            if offset >= self.credited + WINDOW_BYTES // 4:
+            if offset >= self.credited + WINDOW_BYTES // 4 and not (self.drains and self.input):
                 self.credited = offset
                 self.runner.channel.send(base.CREDIT, self.context._ident, offset + WINDOW_BYTES)
             if data:

@@ -1,4 +1,4 @@
-"""A request body that follows its head as items (common/runner/upload.h). The first read asks for it."""
+"""A request's body, or the large input of a call, that follows as items (common/runner/upload.h). The first read asks for it."""
 
 from __future__ import annotations
 
@@ -57,10 +57,13 @@ class Upload(io.RawIOBase):
 
     def readall(self) -> bytes:
         """Unlike the inherited method, it never holds the body twice."""
+        return streams.complete(self.whole(blocking=True))
+
+    async def whole(self, blocking: bool) -> bytes:
         whole = io.BytesIO()
         whole.write(self.rest)
-        self.rest = memoryview(b"")
-        while data := self.next():
+        self.rest, self.stream.drains = memoryview(b""), True
+        while data := self.next() if blocking else await self.aread():
             whole.write(data)
         return whole.getvalue()
 

@@ -99,13 +99,13 @@ class Source:
         return value_kinds.read(self, kind, members)
 
 
-def read(data: bytes, pickle: bool) -> Any:
+def read(data: bytes, pickle: bool, kind: type[Source] = Source) -> Any:
     """The caller has checked the header."""
     end = HEAD.size + HEAD.unpack_from(data)[1]
     text = data[HEAD.size:end]
     try:
         _check_depth(text)
-        source, parser = Source(memoryview(data)[end:], pickle), _plain_json
+        source, parser = kind(memoryview(data)[end:], pickle), _plain_json
         if b'{"$":' in text or not limits_digits():
             parser = json.JSONDecoder(object_hook=source.convert, parse_int=None if limits_digits() else _integer)
         characters = text.decode("utf-8", "surrogatepass")

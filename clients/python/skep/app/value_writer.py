@@ -31,6 +31,8 @@ def tag(*members: object) -> dict[str, object]:
 class Writer:
     """`walk` returns what JSON can hold, and collects the binary parts."""
 
+    magic = MAGIC
+
     def __init__(self, pickle: bool, lenient: bool, checks_integers: bool) -> None:
         self.pickle, self.lenient = pickle, lenient
         self.plain = _PLAIN - {int} if checks_integers else _PLAIN
@@ -102,13 +104,13 @@ class Writer:
             raise
 
 
-def write(value: object, pickle: bool, lenient: bool, what: str) -> bytes:
+def write(value: object, pickle: bool, lenient: bool, what: str, kind: type[Writer] = Writer) -> bytes:
     try:
         try:
-            writer = Writer(pickle, lenient, not limits_digits())
+            writer = kind(pickle, lenient, not limits_digits())
             text = _to_json(writer.walk(value))
         except ValueError:  # An integer has too many digits for JSON.
-            writer = Writer(pickle, lenient, True)
+            writer = kind(pickle, lenient, True)
             text = _to_json(writer.walk(value))
     except Unfit as unfit:
         raise skep.Invalid(f"{what}{unfit.place} is a {unfit.args[1]}, which cannot be sent: {unfit.args[0]}") from None
@@ -122,4 +124,4 @@ def write(value: object, pickle: bool, lenient: bool, what: str) -> bytes:
             return write(NotSent(type(value).__name__, reason), False, False, what)
         raise skep.Invalid(f"{what} cannot be sent: {reason}") from None
     data = text.encode("utf-8", "surrogatepass")
-    return b"".join([HEAD.pack(MAGIC, len(data), sum(map(len, writer.parts))), data, *writer.parts])
+    return b"".join([HEAD.pack(writer.magic, len(data), sum(map(len, writer.parts))), data, *writer.parts])

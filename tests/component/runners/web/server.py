@@ -40,6 +40,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.answer(hashlib.sha256(body).hexdigest().encode())
         elif body == b"trace":
             self.answer(f"{self.headers['traceparent']} {self.headers['tracestate']}".encode())
+        elif body.startswith(b"twice"):
+            self.answer(body * 2)
         elif self.path == "/":
             self.answer(body or b"%d" % seen["requests"], 404 if body == b"missing" else 200)
         else:
