@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 HOME = "/root"
 PREFIX = "/usr/local"  # for what pip adds to conda's Python, whose layer is read-only
 _BASES = {"3.11": "skep:bookworm", "3.13": "skep:trixie"}
-_PREPARE = "rm -f /usr/lib/python3*/EXTERNALLY-MANAGED; ln -sf python3 /usr/bin/python"
+_PREPARE = "rm -f /usr/lib/python3*/EXTERNALLY-MANAGED; ln -sf python3 /usr/bin/python; chmod 1777 /tmp"
 _COMPILES = re.compile(r"\b(pip3?|uv|make|cmake|gcc|cc|g\+\+|c\+\+|configure|cargo|npm|setup\.py|\w+\.sh)(?![\w-])")
 _FOR_INSTALLERS = re.compile(r"PIP_|UV_|CMAKE|C(XX)?FLAGS|CC$|CXX$|.*BUILD|.*CUDA")
 
