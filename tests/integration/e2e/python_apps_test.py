@@ -78,7 +78,7 @@ class Apps(AppCase):
         tail = "@app.function(%s)\ndef f(x): pass\n@app.local_entrypoint()\ndef main(): list(f.map([1]))\n"
         for text, code, says in (
             (head + "if not skep.is_local(): import nope\n" + tail % "", 1, "No module named 'nope'"),
-            (head + tail % "gpu='H100'", 2, "gpu.names"),
+            (head + tail % "gpu='H100'", 1, "gpu.names"),
             (head + tail % "cloud='aws'", 2, "bad.py:3: Skep does not support cloud="),
             (head + tail % "secrets=[skep.Secret.from_name('none')]", 2, "skep secret set none --file"),
         ):
