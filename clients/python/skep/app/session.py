@@ -1,4 +1,4 @@
-"""Deploys an App: for good, or as a run, whose functions have a suffix and end with a lease."""
+"""Deploys an App: permanently, or as a run, whose functions have a suffix and end with a lease."""
 
 from __future__ import annotations
 
