@@ -709,12 +709,22 @@ class _Connection:
         self.unread += data
         return bool(data)
 
-    async def take(self, size: int) -> bytes:
-        if not 0 <= size <= _BODY_BYTES_MAX:
-            raise ValueError(f"a body of {size} bytes")
-        while len(self.unread) < size:
-            if not await self.fill():
+    async def copy(self, size: int, body: io.BytesIO) -> None:
+        """Appends so many bytes. The value of a BytesIO needs no further copy."""
+        if not 0 <= size <= _BODY_BYTES_MAX - body.tell():
+            raise ValueError(f"a body of {body.tell() + size} bytes")
+        written = body.write(memoryview(self.unread)[:size])
+        del self.unread[:written]
+        while written < size:
+            if not (data := await self.step(lambda: self.sock.recv(1 << 16))):
                 raise ConnectionError("the connection was closed in the middle of the answer")
+            self.unread += data[size - written:]
+            written += body.write(data[:size - written])
+
+    async def take(self, size: int) -> bytes:
+        if not 0 <= size <= len(self.unread):
+            await self.copy(size, body := io.BytesIO())
+            return body.getvalue()
         data = bytes(memoryview(self.unread)[:size])
         del self.unread[:size]
         return data
@@ -727,20 +737,24 @@ class _Connection:
                 raise ConnectionError("the connection was closed")
         return (await self.take(at + len(end)))[:at].decode("latin-1")
 
+    async def copy_chunk(self, body: io.BytesIO) -> bool:
+        """False at the body's end."""
+        size = int((await self.line(b"\r\n")).partition(";")[0], 16)
+        await self.copy(size, body)
+        while await self.line(b"\r\n"):  # Only the last chunk has trailers.
+            if size:
+                raise ValueError("a chunk that is too long")
+        return size > 0
+
     async def chunk(self) -> bytes:
         """Empty at the body's end."""
-        data = await self.take(int((await self.line(b"\r\n")).partition(";")[0], 16))
-        while await self.line(b"\r\n"):  # Only the last chunk has trailers.
-            if data:
-                raise ValueError("a chunk that is too long")
-        return data
+        await self.copy_chunk(data := io.BytesIO())
+        return data.getvalue()
 
     async def chunks(self) -> bytes:
-        body = io.BytesIO()  # Its value needs no copy.
-        while data := await self.chunk():
-            body.write(data)
-            if body.tell() > _BODY_BYTES_MAX:
-                raise ValueError(f"a body of over {_BODY_BYTES_MAX} bytes")
+        body = io.BytesIO()
+        while await self.copy_chunk(body):
+            pass
         return body.getvalue()
 
     async def head(self) -> tuple[str, int, dict[str, str]]:
@@ -805,7 +819,7 @@ class _Connection:
             self.due = time.monotonic() + waits
             whole = await self.send(head) and await self.upload(body)
         else:
-            whole = await self.send(head + body)
+            whole = await self.send(head + body) if len(body) < 1 << 16 else await self.send(head) and await self.send(body)
             self.due = time.monotonic() + waits
         answer = await self.answer(stream)
         if not whole:
