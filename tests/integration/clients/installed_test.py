@@ -21,7 +21,7 @@ def handle(payload):
         raise skep.Final("no good")
     if payload == "crash":
         os._exit(3)
-    return bytes(5 << 20) if payload == "huge" else payload
+    return bytes((1 << 30) + 1) if payload == "huge" else payload
 """
 
 PYTHON = """

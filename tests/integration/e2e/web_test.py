@@ -26,7 +26,7 @@ def handle(payload, context):
     if payload == b"large":
         return bytes(4_000_000)
     if payload == b"too large":
-        return bytes(5_000_000)
+        return bytes((1 << 30) + 1)  # Its pages are never touched.
     if payload.startswith(b"hold"):
         print(payload.decode(), "begins", flush=True)
         while not context.canceled:
