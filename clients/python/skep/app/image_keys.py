@@ -132,10 +132,10 @@ class Built:
         self.build.append({key: value for key, value in entry.items() if value})
 
     def _provide_compilers(self) -> None:
-        """Programs for Modal find a compiler in their base image."""
+        """Programs for Modal find a compiler in their base image. The step precedes the program's own, so that all images share its layer."""
         if not self.has_compilers:
             self.has_compilers = True
-            self.build.append({"debian": ["build-essential"] + ["python3-dev"] * (not self.has_conda)})
+            self.build.insert(1, {"debian": ["build-essential", "python3-dev"]})
 
     def _provide_uv(self) -> None:
         if not self.has_uv:

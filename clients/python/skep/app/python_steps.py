@@ -16,7 +16,7 @@ from .image import Step
 UV = "/opt/uv/bin/uv"
 PYTHON = '"$(command -v python || command -v python3)"'
 # uv reads neither pip's variables nor the system's certificates by default.
-_UV_SETTINGS = (f'export UV_NATIVE_TLS=1 UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1 UV_BREAK_SYSTEM_PACKAGES=1 UV_PYTHON={PYTHON}; '
+_UV_SETTINGS = (f'export UV_SYSTEM_CERTS=1 UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1 UV_BREAK_SYSTEM_PACKAGES=1 UV_PYTHON={PYTHON}; '
                 'index=${PIP_INDEX_URL:-$("$UV_PYTHON" -m pip config get global.index-url 2>/dev/null || :)}; '
                 '[ -z "$index" ] || export UV_INDEX_URL="${UV_INDEX_URL:-$index}"; '
                 '[ -z "$PIP_EXTRA_INDEX_URL" ] || export UV_EXTRA_INDEX_URL="${UV_EXTRA_INDEX_URL:-$PIP_EXTRA_INDEX_URL}"\n')
