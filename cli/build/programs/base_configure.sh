@@ -4,7 +4,7 @@ set -eu
 export DEBIAN_FRONTEND=noninteractive DEBCONF_NONINTERACTIVE_SEEN=true
 cd /var/cache/apt/archives
 trap '[ $? = 0 ] || tail -n 40 /var/log/base.log' EXIT
-chmod 1777 /var/tmp
+chmod 1777 /tmp /var/tmp
 chmod 700 /root
 mkdir -p /var/lib/dpkg
 : >>/var/lib/dpkg/status

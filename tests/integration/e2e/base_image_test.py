@@ -71,6 +71,9 @@ class BaseImage(ProjectCase, PageCase):
         script = "dpkg --audit; python -c 'import ctypes, pip; ctypes.CDLL(\"libstdc++.so.6\")'; stat -c %U /usr /etc/ssl/certs/ca-certificates.crt; : >/new"
         self.assertEqual(self.cluster.call("box", script), b"root\nroot\n")
 
+    def test_every_user_of_a_step_can_write_temporary_files(self) -> None:
+        self.deploy(self.project("temporary", "{}", more='build: {steps: [{run: "mktemp && mktemp -p /var/tmp", user: nobody}, apt-get update]}\n'))
+
     def test_a_rebuilt_base_serves_only_its_namespace(self) -> None:
         folder = self.project("fresh", "{}", more="image: skep:debian\n")
         revision, said = self.deploy(folder, "--rebuild")
