@@ -2,6 +2,7 @@
 
 #include "common/utf8.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #define BOM "\xef\xbb\xbf"
@@ -28,6 +29,17 @@ static bool has(struct bytes value, const char *text)
 }
 
 /* With a byte-order mark, or ASCII with a NUL beside every character. */
+/* Such as API_KEY=abc. In base64, an equals sign is followed only by another. */
+static bool is_variable(struct bytes value)
+{
+    size_t at = 0;
+    while (at < value.size && (isupper(value.data[at]) != 0 || value.data[at] == '_' ||
+                               (at > 0 && isdigit(value.data[at]) != 0))) {
+        at++;
+    }
+    return at > 0 && at + 1 < value.size && value.data[at] == '=' && value.data[at + 1] != '=';
+}
+
 static bool is_utf16(struct bytes value)
 {
     size_t zeros[2] = {0, 0};
@@ -60,7 +72,8 @@ static void warn_of_ends(FILE *to, struct bytes value)
     }
     if (newlines > 1) {
         (void)fprintf(to, "the value ends with %zu newlines, which are kept\n", newlines);
-    } else if (newlines == 1 && !has(value, "\n")) { /* A file of several lines ends with one. */
+    } else if (newlines == 1 && !has(value, "\n") && !is_variable(value)) {
+        /* A file of several lines, or of variables, ends with a newline. */
         (void)fputs("the value ends with a newline, which is kept; printf %s writes none\n", to);
     }
     if (returns > 0 || has(value, "\r\n")) {

@@ -7,6 +7,7 @@ import base64
 import errno
 import json
 import os
+import re
 import signal
 import sys
 import time
@@ -64,7 +65,7 @@ def _secret_set(args: argparse.Namespace) -> int:
         console.warn("the value starts with a byte-order mark (BOM), which is kept; save the file as UTF-8 without BOM")
     elif b"\r\n" in value:
         console.warn("the value has a carriage return (a Windows line ending), which is kept")
-    elif value.endswith(b"\n") and value.count(b"\n") == 1:
+    elif value.endswith(b"\n") and value.count(b"\n") == 1 and not re.match(rb"[A-Z_][A-Z0-9_]*=[^=\n]", value):
         console.warn("the value ends with a newline, which is kept")
     return 0
 
