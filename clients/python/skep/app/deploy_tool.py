@@ -21,7 +21,7 @@ import skep
 from . import cluster, output, place
 
 PROGRAM_VARIABLE = "SKEP_PROGRAM"
-PLACE = "_at"  # in the keys of a function or a step: its file and line
+PLACE = "_at"  # in the keys of a function or a step: "FILE:LINE", and perhaps ": " and a title
 RENEW_S = 15.0
 
 
@@ -129,12 +129,16 @@ def manifest_of(functions: dict[str, dict[str, Any]]) -> Any:
 def _relay(source: IO[bytes], places: list[str]) -> None:
     """The author has never seen skep.yaml, so its lines become those of the program."""
     def named(found: re.Match[str]) -> str:
-        return "".join(places[int(found[1]) - 1:int(found[1])]) or found[0]
+        at, _, title = "".join(places[int(found[1]) - 1:int(found[1])]).partition(": ")
+        return (at or "skep.yaml") + (f": {title}" if title and found[2] else found[2] or "")
 
     for line in source:
-        text = re.sub(r"\S*skep\.yaml:(\d+)", named, line.decode(errors="replace"))
-        if not re.fullmatch(r"(uploaded \d+ (of \d+ )?chunks?|.* \(cached\))\s*", text):
-            output.show(sys.stderr, text)
+        text = line.decode(errors="replace")
+        if re.fullmatch(r"(uploaded \d+ (of \d+ )?chunks?|.* \(cached\))\s*", text):
+            continue
+        if " may hold secrets " in text:
+            text = re.sub(r"_skep_files/[^/]+", "", text.partition(";")[0]) + "; leave it out with ignore=, and use Secret.from_dotenv\n"
+        output.show(sys.stderr, re.sub(r"\S*skep\.yaml:(\d+)(: (?:RUN|COPY) .*)?", named, text))
 
 
 def run(functions: dict[str, dict[str, Any]], stage: Path, words: list[str], locks: Path | None = None, *, quiet: bool = True) -> None:

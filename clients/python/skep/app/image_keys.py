@@ -36,6 +36,13 @@ def digest(*value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:12]
 
 
+def _place_of(step: Step) -> str:
+    """The author's own commands are shown as they are, and the library's by what they do."""
+    titles = {"debian": "prepare the base image", "registry": "prepare the base image", "pip": "install Python packages", "uv_sync": "uv_sync",
+              "apt": "install Debian packages", "function": f"run {getattr(step.value, '__name__', '')}", "files": "copy files", "modules": "copy modules"}
+    return f"{step.at}: {titles[step.kind]}" if step.kind in titles else step.at
+
+
 class Built:
     """`keys` go into the manifest. An instance puts `files` at their paths when it starts, and then changes into `workdir`."""
 
@@ -65,7 +72,7 @@ class Built:
             if step is not self.base:
                 getattr(self, "_" + step.kind)(step)
             for entry in self.build:
-                entry.setdefault(deploy_tool.PLACE, step.at)
+                entry.setdefault(deploy_tool.PLACE, _place_of(step))
         if self.build:
             self.keys.setdefault("build", {})["steps"] = self.build
         if obstacle is not None:
@@ -140,7 +147,7 @@ class Built:
     def _provide_uv(self) -> None:
         if not self.has_uv:
             self.has_uv = True
-            self.build.append({"run": python_steps.GET_UV})
+            self.build.append({"run": python_steps.GET_UV, deploy_tool.PLACE: f"{self.base.at}: install uv"})
 
     def _pip(self, step: Step) -> None:
         self.plan.watched.update(step.options["files"], filter(None, [step.options.get("pyproject")]))
