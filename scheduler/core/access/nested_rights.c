@@ -119,15 +119,26 @@ static bool was_in_deploy(const struct catalog_function *f, uint64_t deploy)
     return deploy != 0 && (r != NULL || f->application == deploy);
 }
 
-/* Earlier deploys count too, because a deploy commits its functions one by one. Nobody can join
- * another user's deploy, whose ID covers that user's name. */
-static bool share_manifest(const struct catalog_function *a, const struct catalog_function *b)
+static bool was_deployed_by(const struct catalog_function *f, const char *by)
+{
+    const struct catalog_revision *r = f->revisions;
+    while (r != NULL && strcmp(r->by, by) != 0) {
+        r = r->next;
+    }
+    return r != NULL;
+}
+
+/* own is a revision of a. Nobody can join another user's deploy, whose ID covers that user's name.
+ * Other deploys of a count too, because a deploy commits its functions one by one, but not for a
+ * user who has deployed only a. */
+static bool share_manifest(const struct catalog_function *a, const struct catalog_revision *own,
+                           const struct catalog_function *b)
 {
     bool shared = was_in_deploy(b, a->application);
     for (const struct catalog_revision *r = a->revisions; r != NULL && !shared; r = r->next) {
         shared = was_in_deploy(b, r->application);
     }
-    return shared;
+    return was_in_deploy(b, own->application) || (shared && was_deployed_by(b, own->by));
 }
 
 /* Other users' outputs need payload.read, which a deployer may lack. */
@@ -152,5 +163,5 @@ bool nested_rights_own_job(const struct core *c, const struct catalog_revision *
     }
     const struct catalog_function *own = catalog_function_find(k, r->spec.name);
     const struct catalog_function *spawner = catalog_function_find(k, name);
-    return own != NULL && spawner != NULL && share_manifest(own, spawner);
+    return own != NULL && spawner != NULL && share_manifest(own, r, spawner);
 }

@@ -729,6 +729,27 @@ static void the_functions_of_a_manifest_share_their_jobs_across_deploys(void **s
     assert_int_equal(state_of(w, 5), INVOCATION_CANCELED);
 }
 
+static void the_deployer_of_one_function_does_not_inherit_its_manifest(void **state)
+{
+    struct world *w = *state;
+    deploy_with(w, "submit", 10, 1);
+    deploy_with(w, "poll", 11, 1);
+    const struct command alone = {
+        .type = COMMAND_DEPLOY,
+        .by = "user/eve",
+        .time_ms = w->now.unix_ms,
+        .command_deploy = {.spec = &w->spec, .revision = world_revision(12)}};
+    assert_int_equal(world_apply(w, &alone).code, STATUS_OK);
+    deploy_with(w, "own", 13, 1);
+    deploy_with(w, "own", 14, 0);
+    runs(w, 1, "submit");
+    runs(w, 2, "poll");
+    runs(w, 3, "own");
+    SPAWN(1, "child", "k");
+    assert_false(reads(w, 2, 4));
+    assert_true(reads(w, 3, 4));
+}
+
 static void an_application_reads_its_own_jobs_and_those_of_its_deployer(void **state)
 {
     struct world *w = in_application(state);
@@ -879,6 +900,7 @@ int main(void)
         TEST(an_application_reserves_nothing_and_its_stuck_trees_end),
         TEST(the_calls_of_a_batch_can_be_a_deadlock),
         TEST(the_functions_of_a_manifest_share_their_jobs_across_deploys),
+        TEST(the_deployer_of_one_function_does_not_inherit_its_manifest),
         TEST(an_application_reads_its_own_jobs_and_those_of_its_deployer),
         cmocka_unit_test_setup_teardown(an_application_needs_rights_in_its_whole_namespace,
                                         setup_enforced, world_teardown),
