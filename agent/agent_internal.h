@@ -97,7 +97,8 @@ struct agent {
     uint64_t deadline_us; /* what it is set to */
     uv_timer_t beat;
     uint32_t beat_ms;
-    uv_timer_t look; /* at the GPUs, while some are checked */
+    uint32_t quick_beats; /* that are still to be sent after a surge */
+    uv_timer_t look;      /* at the GPUs, while some are checked */
     bool had_lease;
     bool exit_wait_logged;
     uint64_t term;             /* of the leader that commands */
@@ -177,6 +178,8 @@ struct gateway_links_events dispatch_gateways(struct agent *a);
 void heartbeat_pace(struct agent *a, uint32_t lease_ms);
 /* Sends the next heartbeat once a quick check of a directory has had time to finish. */
 void heartbeat_soon(struct agent *a);
+/* Sends the next heartbeats in quick succession, after a surge (core/surge.h). */
+void heartbeat_hurry(struct agent *a);
 /* Sends a heartbeat at once. */
 void heartbeat_now(struct agent *a);
 /* Checks the devices that instances, or a snapshot's making, have let go, and tells the schedulers

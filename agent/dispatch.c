@@ -137,6 +137,11 @@ static struct status env_lease(void *data, struct id128 instance, uint64_t until
     return instance_table_lease(a->instances, instance, until_us);
 }
 
+static void env_surge(void *data)
+{
+    heartbeat_hurry(data);
+}
+
 static void env_renew(void *data, const struct attempt_report *hold, uint32_t left_ms)
 {
     struct agent *a = data;
@@ -736,6 +741,7 @@ struct agent_env dispatch_core(struct agent *a)
         .invoke = env_invoke,
         .cancel = env_cancel,
         .lease = env_lease,
+        .surge = env_surge,
         .renew = env_renew,
         .answer = env_answer,
         .stream = env_stream,

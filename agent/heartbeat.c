@@ -3,6 +3,7 @@
  * then. */
 #include "agent/agent_internal.h"
 
+#include "agent/core/surge.h"
 #include "common/log.h"
 
 static void lease_watch(struct agent *a, uint64_t now)
@@ -115,7 +116,20 @@ void heartbeat_now(struct agent *a)
 
 static void on_beat(uv_timer_t *timer)
 {
-    beat(timer->data);
+    struct agent *a = timer->data;
+    a->quick_beats -= a->quick_beats > 0;
+    if (a->quick_beats > 0 && SURGE_BEAT_MS < a->beat_ms) {
+        (void)uv_timer_start(timer, on_beat, SURGE_BEAT_MS, a->beat_ms);
+    }
+    beat(a);
+}
+
+void heartbeat_hurry(struct agent *a)
+{
+    if (a->quick_beats == 0 && !a->stopping) {
+        (void)uv_timer_start(&a->beat, on_beat, SURGE_FIRST_BEAT_MS, a->beat_ms);
+    }
+    a->quick_beats = SURGE_BEATS;
 }
 
 /* Schedulers hear at once of devices that have become free or dirty. */

@@ -95,6 +95,8 @@ struct agent_env {
     /* The instance may run until that time, and is paused afterwards; 0: without a limit. Called
      * only for attempts with a lease. The limit outlasts this process. */
     struct status (*lease)(void *data, struct id128 instance, uint64_t until_us);
+    /* Called when the load of an instance has surged (surge.h). May be NULL. */
+    void (*surge)(void *data);
     /* Records the new timeout of a hold for the next agent process. May be NULL. */
     void (*renew)(void *data, const struct attempt_report *hold, uint32_t left_ms);
     /* Called when a leader is accepted, and when the leader repeats itself: with its schedulers and

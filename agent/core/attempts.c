@@ -305,6 +305,10 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     if (a->routed) {
         core_record_begin(c, now_us, a, i);
     }
+    if (to->hold == HOLD_NONE && surge_note(&to->surge, to->inflight, now_us) &&
+        c->env.surge != NULL) {
+        c->env.surge(c->env.data);
+    }
     if (core_attempt_is_hold(a)) {
         core_hold_begin(c, now_us, a);
         core_instance_tell(c, to); /* Its owner waits for this. */

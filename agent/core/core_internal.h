@@ -8,6 +8,7 @@
 #include "agent/core/agent_core.h"
 #include "agent/core/allegiance.h"
 #include "agent/core/stopped_calls.h"
+#include "agent/core/surge.h"
 #include "common/mem.h"
 #include "proto/holds.h"
 #include "proto/nested.h"
@@ -89,6 +90,7 @@ struct core_instance {
     enum status_code end_code; /* why the core ended it, with message; OK when it did not */
     char message[INSTANCE_MESSAGE_BYTES];
     struct core_attempt *attempts;
+    struct surge surge;
     struct core_requests requests; /* those without a parent */
     uint64_t key;                  /* as in instance_report */
     uint64_t assigned_us; /* when an attempt that the leader had assigned last began or ended */

@@ -426,12 +426,14 @@ void instance_table_tick(struct instance_table *t)
 }
 
 void instance_table_cells(const struct instance_table *t,
-                          void (*fn)(void *arg, struct id128 instance, const char *cgroup),
+                          void (*fn)(void *arg, struct id128 instance, const char *cgroup,
+                                     size_t attempts),
                           void *arg)
 {
     for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
         if (i->phase == PHASE_RUNNING && !i->own) {
-            fn(arg, i->id, i->meta.cgroup);
+            fn(arg, i->id, i->meta.cgroup,
+               attempt_file_slots(&i->attempts) - i->attempts.free_count);
         }
     }
 }

@@ -287,9 +287,11 @@ void instance_table_vault_replaced(struct instance_table *t, bool readable);
 /* Call it from `ended`. Returns whether the instance failed before it was ready. Its code is then
  * verified before the next start, at most once a minute. */
 bool instance_table_start_failed(struct instance_table *t, struct id128 instance);
-/* Calls fn for each instance with a cell, with the path of its control group ("" without). */
+/* Calls fn for each instance with a cell, with the path of its control group ("" without), and
+ * the number of its attempts. */
 void instance_table_cells(const struct instance_table *t,
-                          void (*fn)(void *arg, struct id128 instance, const char *cgroup),
+                          void (*fn)(void *arg, struct id128 instance, const char *cgroup,
+                                     size_t attempts),
                           void *arg);
 
 /* Reports how many pre-warmed cells wait, and how many starts found one. */

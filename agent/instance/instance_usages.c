@@ -1,5 +1,7 @@
 #include "agent/instance/instance_usages.h"
 
+enum { THREAD_READS_MAX = 1024 }; /* for each heartbeat, since they block the loop */
+
 struct status instance_usages_init(struct instance_usages *u, wall_set walls_not_needed,
                                    struct errmsg *msg)
 {
@@ -7,7 +9,7 @@ struct status instance_usages_init(struct instance_usages *u, wall_set walls_not
     return u->cgroups ? cgroup_mounts_find(&u->mounts, msg) : status_ok();
 }
 
-static void read_one(void *arg, struct id128 instance, const char *cgroup)
+static void read_one(void *arg, struct id128 instance, const char *cgroup, size_t attempts)
 {
     struct instance_usages *u = arg;
     struct cell_usage now;
@@ -22,6 +24,8 @@ static void read_one(void *arg, struct id128 instance, const char *cgroup)
         .memory_peak_bytes = now.memory_peak_bytes,
         .cpu_us = now.cpu_usage_us,
         .throttled_us = now.throttled_us,
+        .cpu_wait_us =
+            attempts > 1 ? cell_usage_cpu_wait_us(&u->mounts, cgroup, "/proc", &u->reads_left) : 0,
         .processes = now.pids,
     };
 }
@@ -30,6 +34,7 @@ void instance_usages_read(struct instance_usages *u, struct instance_table *inst
 {
     u->count = 0;
     u->seen = 0;
+    u->reads_left = THREAD_READS_MAX;
     if (!u->cgroups) {
         return;
     }

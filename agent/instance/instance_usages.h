@@ -17,7 +17,7 @@ struct instance_usages {
     struct instance_usage list[INSTANCE_USAGES_MAX];
     size_t count;
     size_t skip; /* cells before the first of the next heartbeat, when there are more than fit */
-    size_t seen;
+    size_t seen, reads_left;
 };
 
 /* Finds the control groups. Cells have none when all of those walls are not needed. Errors of

@@ -71,8 +71,9 @@ static void call_count(const struct model_child *k, const struct call_reply *rep
     t->calls.done += reply != NULL;
     t->calls.failed += reply == NULL;
     tally_change(t, end_us, TALLY_OPEN, -1);
-    tally_wait(t, reply != NULL && k->function->callees_count == 0 ? (int64_t)reply->queue_us
-                                                                   : end_us - k->asked_us);
+    tally_wait(t, reply != NULL && !workload_waits_until_done(k->function)
+                      ? (int64_t)reply->queue_us
+                      : end_us - k->asked_us);
 }
 
 static void child_free(struct model_parent *p, struct model_child *k)

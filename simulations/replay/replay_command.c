@@ -65,7 +65,7 @@ static const char help[] =
     "          slots=1 queue=1000 idle=60000 warm=normal start=500 ms=1000 sigma=0.5\n"
     "          calls=0 spawns=0 backlog=0 burst=0 repeat=1 timeout=60000 snapshot=0\n"
     "          from=0 to=SECOND period=SECONDS on=SECONDS buffer=0 limit=86400\n"
-    "          callees=NAME,NAME fan=1 durable=0 server=0\n"
+    "          callees=NAME,NAME fan=1 durable=0 server=0 compute=0\n"
     "          want=0 want_done=0 want_failed=N want_starts=N want_p50=MS want_p99=MS\n"
     "  at SECOND deploy|break FUNCTION\n"
     "  at SECOND drain|uncordon NODE\n"

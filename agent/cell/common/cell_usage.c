@@ -86,6 +86,33 @@ static uint64_t throttled_read(const struct cgroup_mount *cpu, const char *path)
     return cpu->v2 ? value : value / 1000;
 }
 
+/* cpu.pressure would be one read, but cgroup v1 lacks it, and a kernel may have it turned off. */
+uint64_t cell_usage_cpu_wait_us(const struct cgroup_mounts *mounts, const char *path,
+                                const char *proc, size_t *reads_left)
+{
+    const struct cgroup_mount *pids = &mounts->of[CGROUP_PIDS];
+    char threads[FILE_BYTES_MAX];
+    uint64_t sum_ns = 0;
+    if (!status_is_ok(
+            text_read(pids, path, pids->v2 ? "cgroup.threads" : "tasks", threads, NULL))) {
+        return 0;
+    }
+    for (const char *at = threads, *end; (end = strchr(at, '\n')) != NULL; at = end + 1) {
+        char file[256], text[128];
+        uint64_t ns;
+        if (*reads_left == 0) {
+            return 0;
+        }
+        --*reads_left;
+        (void)snprintf(file, sizeof file, "%s/%.*s/schedstat", proc, (int)(end - at), at);
+        if (file_read_text(AT_FDCWD, file, 0, text, sizeof text) &&
+            sscanf(text, "%*s %" SCNu64, &ns) == 1) {
+            sum_ns += ns;
+        }
+    }
+    return sum_ns / 1000;
+}
+
 static uint64_t process_own_memory(pid_t pid)
 {
     char path[32], text[256];

@@ -19,6 +19,12 @@ struct cell_usage {
 NODISCARD struct status cell_usage_read(const struct cgroup_mounts *mounts, const char *path,
                                         struct cell_usage *out, struct errmsg *msg);
 
+/* Sums how long the cell's threads have waited for a CPU. It costs a file read for each thread, and
+ * takes those from *reads_left. proc: where procfs is mounted. 0: unknown, or too few reads are
+ * left. */
+uint64_t cell_usage_cpu_wait_us(const struct cgroup_mounts *mounts, const char *path,
+                                const char *proc, size_t *reads_left);
+
 /* The memory that the kernel cannot take back from a cell: anonymous memory and files in tmpfs.
  * Without a cgroup, it is that of the process pid. 0: unknown. */
 uint64_t cell_usage_own_memory(const struct cgroup_mounts *mounts, const char *path, pid_t pid);

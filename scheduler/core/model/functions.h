@@ -48,6 +48,7 @@ struct revision_state {
     char refused_why[REASON_BYTES_MAX];
     struct crash_loop crash_loop;
     struct revision_health health;
+    bool spins; /* its instances use their CPU even without invocations: cpu_load.h */
     /* of its last cold start: how long the code loaded, and what the runner told the deployer */
     uint64_t load_us;
     char notice[SNAPSHOT_TEXT_BYTES];

@@ -5,6 +5,7 @@
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/balance.h"
+#include "scheduler/core/scaling/cpu_load.h"
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/hold_notices.h"
 #include "scheduler/core/scaling/instance_health.h"
@@ -112,9 +113,9 @@ struct instance {
     struct instance *prev, *next;           /* of the function, oldest first */
     struct instance *node_prev, *node_next; /* of the node, oldest first */
     struct instance_usage usage;
-    uint32_t cpu_used_millis;         /* between the last two reports */
     uint64_t usage_us;                /* when that was reported; 0: never */
     uint32_t levels[INSTANCE_LEVELS]; /* what it adds to the meters: usage_levels.h */
+    struct cpu_load cpu_load;
     struct secret_updates rotation;
     struct wave_entry wave;
     struct instance_start start; /* the agent's part of the start's phases */

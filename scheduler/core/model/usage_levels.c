@@ -56,8 +56,8 @@ void usage_levels_instance(struct core *c, struct instance *i)
 }
 
 /* The first reading gives the mean since the start, whose time is in the instance's ID. */
-static void instance_measured(struct core *c, struct instance *i, const struct instance_usage *u,
-                              uint64_t read_us)
+static void instance_measured(struct core *c, struct core_time now, struct instance *i,
+                              const struct instance_usage *u, uint64_t read_us)
 {
     const uint64_t started_ms = i->id.high >> 16, now_ms = c->usages.now_ms;
     const uint64_t age_us = now_ms > started_ms ? (now_ms - started_ms) * 1000 : 0;
@@ -67,10 +67,10 @@ static void instance_measured(struct core *c, struct instance *i, const struct i
     if (span_us >= RATE_US_MIN && u->cpu_us >= i->usage.cpu_us) {
         const uint64_t millis = (u->cpu_us - i->usage.cpu_us) / (span_us / 1000);
         level_set(c, i, SERIES_CPU_USED, millis);
-        i->cpu_used_millis = millis < i->cpu_millis ? (uint32_t)millis : i->cpu_millis;
-        if (i->needed && load_saturates_cpu(millis, i->cpu_millis)) {
-            function_wake(c, i->function);
-        }
+        const uint64_t before_us = i->usage.cpu_wait_us;
+        const uint64_t waited_us =
+            before_us != 0 && u->cpu_wait_us > before_us ? u->cpu_wait_us - before_us : 0;
+        cpu_load_note(c, now, i, millis, waited_us / (span_us / 1000));
     }
     level_set(c, i, SERIES_MEMORY_USED, memory_units(u->memory_bytes));
     i->usage = *u;
@@ -131,7 +131,7 @@ void usage_levels_heartbeat(struct core *c, struct core_time now, struct node *n
     for (size_t k = 0; k < h->instances_count; k++) {
         struct instance *i = instance_find(c, h->instances[k].instance);
         if (i != NULL && i->node == n) {
-            instance_measured(c, i, &h->instances[k], read_us);
+            instance_measured(c, now, i, &h->instances[k], read_us);
         }
     }
     const bool gpus_are_new = h->gpu_count > 0 && n->gpu.gpus_count > 0;

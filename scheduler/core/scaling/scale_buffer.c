@@ -56,30 +56,45 @@ static bool lacks(const struct function_state *f)
 }
 
 /* During a rollout, the instances that still serve have the load. */
-static void load_follow(const struct core *c, struct core_time now, struct function_state *f)
+static void load_follow(struct core *c, struct core_time now, struct function_state *f)
 {
     const struct function_spec *spec = f->current == NULL ? NULL : &f->current->spec;
     if (spec == NULL || function_packs(c, spec) || spec->concurrency + spec->web_connections <= 1) {
         f->load = (struct load_target){0};
         return;
     }
-    if (load_target_is_active(&f->load) && now.mono_us - f->load.sampled_us < LOAD_SAMPLE_US) {
+    if (load_target_is_active(&f->load) && !f->load.is_due &&
+        now.mono_us - f->load.sampled_us < LOAD_SAMPLE_US) {
         return;
     }
     struct load_sample s = {.slots_max = spec->concurrency,
                             .connections_max = spec->web_connections,
-                            .cpu_millis = spec->cpu_millis,
                             .growing = f->side->starting > 0};
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         const bool shares = i->needed || (i->counted_leaving && rollout_serves(i));
         if (i->side != f->canary) {
             s.slots += instance_slots_used(i);
             s.connections += i->connections;
-            s.instances += shares;
-            s.cpu_used_millis += shares ? i->cpu_used_millis : 0;
+        }
+        if (i->side != f->canary && shares) {
+            const uint64_t patience_us = cpu_load_patience_us(i);
+            s.instances++;
+            s.cpu_percent += i->cpu_load.percent;
+            s.cpu_percent_capped += i->cpu_load.percent < 100 ? i->cpu_load.percent : 100;
+            s.patience_us = patience_us > s.patience_us ? patience_us : s.patience_us;
         }
     }
+    const uint32_t before = f->load.instances;
     load_target_note(&f->load, &s, now.mono_us);
+    if (f->load.instances > before && f->load.is_for_cpu) {
+        decisions_of(c, now, ABOUT(.function = f->name),
+                     "its load needs %u instances%s: %u invocations want %u %% of the CPU of %u "
+                     "instance%s",
+                     f->load.instances,
+                     f->load.instances > f->bounds.max ? ", which exceeds scaling.max" : "",
+                     s.slots + s.connections, (unsigned)(s.cpu_percent / s.instances), s.instances,
+                     s.instances == 1 ? "" : "s");
+    }
 }
 
 void scale_buffer_round(struct core *c, struct core_time now, struct function_state *f)
@@ -113,8 +128,8 @@ void scale_buffer_fill(struct core *c, struct core_time now, struct function_sta
     if (!for_load) {
         (void)snprintf(why, sizeof why, "scaling.buffer is %u, with %u busy", f->bounds.buffer,
                        b->peak.instances);
-    } else if (f->load.by_cpu >= f->load.instances) {
-        (void)snprintf(why, sizeof why, "its instances stay at their CPU request");
+    } else if (f->load.is_for_cpu) {
+        (void)snprintf(why, sizeof why, "its instances are short of CPU");
     } else {
         (void)snprintf(why, sizeof why, "its slots or connections are nearly full");
     }

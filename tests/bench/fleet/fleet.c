@@ -519,9 +519,13 @@ static void nodes_open(const char *folder)
     for (size_t i = 0; i < fleet.count; i++) {
         struct node *n = &fleet.nodes[i];
         struct serial serial;
-        const struct agent_env env = {n,          env_send,   NULL, env_start, env_stop,
-                                      env_invoke, env_cancel, NULL, NULL,      env_lead,
-                                      NULL,       NULL,       NULL, NULL};
+        const struct agent_env env = {.data = n,
+                                      .send = env_send,
+                                      .start = env_start,
+                                      .stop = env_stop,
+                                      .invoke = env_invoke,
+                                      .cancel = env_cancel,
+                                      .lead = env_lead};
         const struct agent_core_config config = {
             .boot = i + 1, .cpu_millis = 16000, .memory_bytes = UINT64_C(64) << 30};
         (void)snprintf(id.name.text, sizeof id.name.text, "f%05zu", i + 1);

@@ -292,9 +292,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct world w = {.now_us = 1000};
     const struct agent_core_config config = {.cpu_millis = CPU, .memory_bytes = MEMORY};
-    const struct agent_env env = {&w,         env_send,   NULL, env_start, env_stop,
-                                  env_invoke, env_cancel, NULL, NULL,      env_lead,
-                                  NULL,       NULL,       NULL, env_stream};
+    const struct agent_env env = {.data = &w,
+                                  .send = env_send,
+                                  .start = env_start,
+                                  .stop = env_stop,
+                                  .invoke = env_invoke,
+                                  .cancel = env_cancel,
+                                  .lead = env_lead,
+                                  .stream = env_stream};
     CHECK(status_is_ok(agent_core_new(&w.core, &config, &env)));
     for (size_t i = 0; i + 2 < size; i += 3) {
         uint8_t what = data[i] >> 2;

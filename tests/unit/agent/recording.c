@@ -200,9 +200,18 @@ static int setup(void **state, uint64_t term_heard)
                                              .cpu_millis = RECORDING_CPU,
                                              .memory_bytes = RECORDING_MEMORY,
                                              .held_bytes_max = RECORDING_HELD_BYTES};
-    const struct agent_env env = {r,         on_send,   NULL,      on_start, on_stop,
-                                  on_invoke, on_cancel, on_lease,  NULL,     on_lead,
-                                  on_clock,  on_random, on_answer, on_stream};
+    const struct agent_env env = {.data = r,
+                                  .send = on_send,
+                                  .start = on_start,
+                                  .stop = on_stop,
+                                  .invoke = on_invoke,
+                                  .cancel = on_cancel,
+                                  .lease = on_lease,
+                                  .lead = on_lead,
+                                  .unix_ms = on_clock,
+                                  .random = on_random,
+                                  .answer = on_answer,
+                                  .stream = on_stream};
     assert_true(status_is_ok(agent_core_new(&r->core, &config, &env)));
     r->now_us = SECOND_US;
     *state = r;

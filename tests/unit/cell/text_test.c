@@ -189,8 +189,14 @@ static void usage_is_read_from_v2_files(void **state)
     write_file(folder, "memory.peak", "2097152\n");
     assert_true(status_is_ok(cell_usage_read(&m, path, &usage, &msg)));
     assert_int_equal(usage.memory_peak_bytes, 2097152);
-    static const char *const files[] = {"memory.current", "memory.peak", "cpu.stat", "pids.current",
-                                        "memory.stat"};
+    size_t reads_left = 5;
+    write_file(folder, "cgroup.threads", ".\nended\n.\n");
+    write_file(folder, "schedstat", "9000 4000 7\n");
+    assert_int_equal(cell_usage_cpu_wait_us(&m, path, folder, &reads_left), 8);
+    assert_int_equal(cell_usage_cpu_wait_us(&m, path, folder, &reads_left), 0);
+    static const char *const files[] = {"memory.current", "memory.peak", "cpu.stat",
+                                        "pids.current",   "memory.stat", "cgroup.threads",
+                                        "schedstat"};
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         char file[256];
         (void)snprintf(file, sizeof file, "%s/%s", folder, files[i]);

@@ -91,6 +91,154 @@ static void an_instance_at_its_cpu_request_gets_help_if_work_can_be_shared(void 
     assert_false(said("start i3"));
 }
 
+/* Each ready instance uses so many thousandths of a CPU for that time, and reports every 200 ms. */
+static void cpu_use(uint64_t millis, unsigned ms)
+{
+    for (unsigned at = 0; at < ms; at += 200) {
+        world_run(w, 100);
+        for (const struct instance *i = function()->instances; i != NULL; i = i->next) {
+            struct instance_usage usage = {.instance = i->id,
+                                           .cpu_us = i->usage.cpu_us + millis * 200};
+            core_receive(
+                w->core, w->now, AGENT_1,
+                &(struct message){.type = MESSAGE_HEARTBEAT,
+                                  .heartbeat = {.instances = &usage, .instances_count = 1}});
+        }
+        world_run(w, 100);
+    }
+}
+
+/* Serves a function of 64 slots that has answered once. */
+static void model_serve(uint32_t cpu_millis)
+{
+    w->spec.concurrency = 64;
+    w->spec.cpu_millis = cpu_millis;
+    serve(2, 1, 1);
+    (void)finish(send_get(), STATUS_OK);
+}
+
+static void requests_open(unsigned count)
+{
+    for (unsigned k = 0; k < count; k++) {
+        (void)send_get();
+    }
+}
+
+static void a_burst_gets_its_instances_after_two_reports(void **state)
+{
+    (void)state;
+    model_serve(100);
+    requests_open(32);
+    cpu_use(200, 400);
+    assert_true(said("start i4"));
+    assert_false(said("start i5"));
+}
+
+static void instances_start_only_where_they_fit(void **state)
+{
+    (void)state;
+    model_serve(400);
+    requests_open(32);
+    cpu_use(1000, 400);
+    assert_int_equal(function()->load.instances, 4);
+    assert_true(said("start i2"));
+    assert_false(said("start i3"));
+}
+
+static void python_is_saturated_at_one_cpu_unless_it_uses_more(void **state)
+{
+    (void)state;
+    model_serve(1000);
+    requests_open(32);
+    struct instance *i = function()->instances;
+    i->cpu_millis = 4000;
+    cpu_load_note(w->core, w->now, i, 0, 0);
+    cpu_load_note(w->core, w->now, i, 1000, 0);
+    assert_int_equal(i->cpu_load.percent, 100);
+    cpu_load_note(w->core, w->now, i, 2000, 0);
+    assert_int_equal(i->cpu_load.percent, 50);
+    i->cpu_millis = 1000;
+}
+
+static void an_instance_that_always_waits_for_a_cpu_is_saturated(void **state)
+{
+    (void)state;
+    model_serve(500);
+    requests_open(32);
+    const uint64_t waits_us[] = {9000000, 9060000, 9220000};
+    for (unsigned k = 0; k < 3; k++) {
+        struct instance_usage usage = {.instance = instance_n(w, 1),
+                                       .cpu_us = k * UINT64_C(40000),
+                                       .cpu_wait_us = waits_us[k]};
+        assert_false(said("start i2"));
+        core_receive(w->core, w->now, AGENT_1,
+                     &(struct message){.type = MESSAGE_HEARTBEAT,
+                                       .heartbeat = {.instances = &usage, .instances_count = 1}});
+        world_run(w, 200);
+    }
+    assert_true(said("start i2"));
+}
+
+static void a_gpu_instance_is_never_short_of_cpu(void **state)
+{
+    (void)state;
+    model_serve(1000);
+    requests_open(32);
+    struct instance *i = function()->instances;
+    i->gpus = 1;
+    cpu_load_note(w->core, w->now, i, 0, 0);
+    cpu_load_note(w->core, w->now, i, 1000, 0);
+    assert_int_equal(i->cpu_load.percent, 0);
+    i->gpus = 0;
+}
+
+static void requests_that_wait_for_input_add_no_instance(void **state)
+{
+    (void)state;
+    model_serve(100);
+    requests_open(40);
+    cpu_use(1000, 200); /* the start */
+    cpu_use(20, 10000);
+    assert_false(said("start i2"));
+}
+
+static void a_first_request_that_loads_a_model_adds_no_instance(void **state)
+{
+    (void)state;
+    serve(2, 1, 1);
+    requests_open(4);
+    cpu_use(1000, 4000);
+    assert_false(said("start i2"));
+    cpu_use(1000, 2000);
+    assert_true(said("start i2"));
+}
+
+static void a_burst_much_shorter_than_a_start_adds_no_instance(void **state)
+{
+    (void)state;
+    model_serve(100);
+    function()->instances->startup_us = 6000000;
+    requests_open(8);
+    cpu_use(1000, 2600);
+    assert_false(said("start i2"));
+    cpu_use(1000, 1200);
+    assert_true(said("start i2"));
+}
+
+static void a_thread_that_spins_adds_no_instance_until_it_has_ended(void **state)
+{
+    (void)state;
+    model_serve(100);
+    cpu_use(1000, 3000);
+    requests_open(8);
+    cpu_use(10, 200); /* Other processes had the CPU. */
+    cpu_use(1000, 10000);
+    assert_false(said("start i2"));
+    cpu_use(10, 1000);
+    cpu_use(1000, 200);
+    assert_true(said("start i2"));
+}
+
 /* ---- Health ---- */
 
 /* Sends requests in turn for so many seconds. Returns how many failed in that instance. */
@@ -384,6 +532,15 @@ int main(void)
             world_teardown),
         TEST(lasting_load_adds_an_instance_that_becomes_surplus_and_stops),
         TEST(an_instance_at_its_cpu_request_gets_help_if_work_can_be_shared),
+        TEST(a_burst_gets_its_instances_after_two_reports),
+        TEST(instances_start_only_where_they_fit),
+        TEST(python_is_saturated_at_one_cpu_unless_it_uses_more),
+        TEST(an_instance_that_always_waits_for_a_cpu_is_saturated),
+        TEST(a_gpu_instance_is_never_short_of_cpu),
+        TEST(requests_that_wait_for_input_add_no_instance),
+        TEST(a_first_request_that_loads_a_model_adds_no_instance),
+        TEST(a_burst_much_shorter_than_a_start_adds_no_instance),
+        TEST(a_thread_that_spins_adds_no_instance_until_it_has_ended),
         TEST(a_broken_instance_fails_five_calls_and_is_replaced),
         TEST(a_failure_comes_last_with_one_slot_too),
         TEST(a_revision_that_never_succeeds_is_not_restarted),
