@@ -194,15 +194,19 @@ static void rate_set(struct function_spec *spec, uint64_t nano)
     spec->rate_rest = spec->rate_milli >= 100 ? 0 : (uint32_t)(nano % MANIFEST_RATE_MILLI);
 }
 
+enum { CONCURRENCY_MAX = 1000 };
+
 static uint64_t burst_default(const struct function_spec *spec)
 {
     const uint64_t one = 1000 * MANIFEST_RATE_MILLI;
     return (spec_rate_nano(spec) + one - 1) / one;
 }
 
+/* The most slots with which one batch runs at a time. The spare slots gather the next batch. */
 static uint64_t concurrency_default(const struct function_spec *spec)
 {
-    return spec->batch_max > 0 ? spec->batch_max : 1;
+    const uint64_t slots = spec->batch_max > 0 ? 2 * (uint64_t)spec->batch_max - 1 : 1;
+    return slots < CONCURRENCY_MAX ? slots : CONCURRENCY_MAX;
 }
 
 static uint64_t cap_default(const struct function_spec *spec)
@@ -453,9 +457,9 @@ const struct manifest_key manifest_keys[] = {
     {NUMBER("batch.max", batch_max, COUNT, 1, 1000), .default_help = "no batching",
      .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
      .help = "Maximum number of inputs that the handler gets as one list. Python only."},
-    {NUMBER("batch.wait", batch_wait_ms, DURATION, 0, 60 * SECOND), .default_number = 10,
+    {NUMBER("batch.wait", batch_wait_ms, DURATION, 0, 60 * SECOND), .default_number = 0,
      .flags = KEY_WITH_SECTION | KEY_FIELD_OPTIONAL,
-     .help = "How long the first input of a batch waits for others."},
+     .help = "How long the first input of a batch waits for others, even if the handler is free."},
     {LIST("command", TEXTS, command, 1, MANIFEST_COMMAND_ARGS_MAX), .bytes_max = 4095,
      .flags = KEY_ZERO_IS_UNSET | KEY_STORED_LOOSE, .expected = "a list, such as [./program, arg]",
      .text_field = "command", .show_text = command_show,
@@ -570,8 +574,8 @@ const struct manifest_key manifest_keys[] = {
      .help = "Minimum number of instances."},
     {NUMBER("scaling.max", scale_max, COUNT, 1, MANIFEST_SCALE_MAX_MAX), .default_number = 100,
      .help = "Maximum number of instances."},
-    {NUMBER("scaling.concurrency", concurrency, COUNT, 1, 1000), .stored = {1, 1024},
-     .default_of = concurrency_default, .default_help = "1; `batch.max`; 64 with `web` or `server`",
+    {NUMBER("scaling.concurrency", concurrency, COUNT, 1, CONCURRENCY_MAX), .stored = {1, 1024},
+     .default_of = concurrency_default, .default_help = "1; 64 with `web` or `server`; with `batch`, twice `batch.max` minus 1",
      .help = "Invocations that an instance serves concurrently."},
     {NUMBER("scaling.idle", idle_ms, DURATION, 100, DAY), .stored = {100, 30 * DAY},
      .default_number = 60 * SECOND, .default_text = "auto", .flags = KEY_TEXT_OPTIONAL,

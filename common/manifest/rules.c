@@ -351,9 +351,15 @@ static struct status python_rules(const struct manifest_checker *c, const struct
     if (key != NULL && !is(s->runtime, "python")) {
         return REFUSE(c, key, "requires runtime: python");
     }
-    if (s->web && (batches || !is(s->arguments, ""))) {
-        return REFUSE(c, batches ? "batch" : "arguments",
+    if (s->web && !is(s->arguments, "")) {
+        return REFUSE(c, "arguments",
                       "cannot be combined with web: a web function gets HTTP requests");
+    }
+    if (batches && (is(s->web_as, "wsgi") || is(s->web_as, "asgi"))) {
+        return REFUSE(c, "batch",
+                      "cannot be combined with web.as: %s; use a plain handler that takes a list, "
+                      "or call a function with batch from the application",
+                      s->web_as);
     }
     if (batches && s->calls_count > 0 && !nested_has_application(s)) {
         return REFUSE(c, "batch",

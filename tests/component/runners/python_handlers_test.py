@@ -354,6 +354,15 @@ class Batches(RunnerCase):
             self.gate.send(b".")
             self.assertEqual(self.entered(), ["b", "d"])
 
+    def test_inputs_that_arrive_together_share_a_batch_without_a_wait(self):
+        self.launch("hold('loading')\ndef h(xs): return [len(xs)] * len(xs)", SKEP_BATCH="4 0", SKEP_CONCURRENCY="7")
+        self.entered()
+        for ident in range(7):
+            self.invoke(ident, ident)
+        self.gate.send(b".")
+        self.assertEqual(self.receive()[0], READY)
+        self.assertEqual(self.results(7), dict(enumerate([4, 4, 4, 4, 3, 3, 3])))
+
     def test_a_higher_concurrency_runs_several_batches(self):
         self.start_batch(HELD["plain"], concurrency=4)
         for ident in range(4):

@@ -43,6 +43,26 @@ class Handlers(Case):
         self.assertEqual(runner.http("POST", "/", b"a\n" * 50_000).body, b"A\n" * 50_000)
         self.assertEqual(runner.call(b"a").data, b"A")
 
+    def test_each_request_of_a_batch_gets_its_own_response(self):
+        runner = self.app("batched", SKEP_BATCH="4 3600000")
+        made, failed, bare = (runner.invoke(request("POST", target, b"1")) for target in ("/made", "/fail", "/"))
+        self.assertEqual(json.loads(runner.call(b"2").data), [2, 4])
+        made, failed, bare = map(runner.rest, (made, failed, bare))
+        self.assertEqual((parse(made.data).status, parse(made.data).body, parse(bare.data).body), (201, b"made", b"[1,4]"))
+        self.assertEqual((failed.status, failed.data.splitlines()[0]), (FAILED, b"ValueError: bad"))
+
+    def test_a_failed_batch_reads_the_bodies_again(self):
+        runner = self.app("batched_files", SKEP_BATCH="2 3600000", SKEP_RETRIES="1")
+        good, bad = runner.upload("/", 1), runner.invoke(request("POST", "/", b"x"))
+        runner.give_body(good, b"7")
+        self.assertEqual((parse(runner.rest(good).data).body, runner.rest(bad).status), (b"7", FAILED))
+
+    def test_an_application_takes_no_batches(self):
+        for name in ("wsgi", "asgi"):
+            runner = self.app(name, ready=False, SKEP_BATCH="2 0")
+            self.assertEqual(runner.process.wait(DEADLINE), 3)
+            self.assertIn("cannot take a batch; use a plain handler", runner.log())
+
     def test_applications(self):
         for name in ("wsgi", "asgi"):
             runner = self.app(name)

@@ -58,7 +58,7 @@ static void each_function_equals_its_manifest_written_out(void **state)
                              "env: {A: top, B: top}, calls: [x, y]}");
     expect_same(&m.specs[3], "{name: batched, runtime: python, handler: 'main.py:handle', "
                              "resources: {memory: 1Gi, cpu: 2}, env: {A: top, B: top}, "
-                             "batch: {max: 8, wait: 10ms}, scaling: {concurrency: 8}}");
+                             "batch: {max: 8, wait: 0ms}, scaling: {concurrency: 15}}");
 }
 
 static void another_runtime_inherits_no_key_of_the_first(void **state)

@@ -20,6 +20,8 @@ if base.TYPE_CHECKING:
     from .channel import Channel
     from .handler import Context, Handler
 
+FRAMES_PER_TURN = 1024  # of the event loop
+
 
 class AsyncRunner(Runner):
     """Runs `async def` handlers on one event loop, on the main thread."""
@@ -107,15 +109,17 @@ class AsyncRunner(Runner):
             task.cancel()
 
     def on_readable(self) -> None:
-        try:
-            with self.reading:
-                frame = self.ahead.pop(0) if self.ahead else self.channel.receive(socket.MSG_DONTWAIT)
-        except BlockingIOError:
-            return
-        if frame is None or not self.dispatch(frame):
-            asyncio.get_running_loop().remove_reader(self.channel.sock)
-            self.stop_reading()
-            self.stopped.set()
+        for _ in range(FRAMES_PER_TURN):
+            try:
+                with self.reading:
+                    frame = self.ahead.pop(0) if self.ahead else self.channel.receive(socket.MSG_DONTWAIT)
+            except BlockingIOError:
+                return
+            if frame is None or not self.dispatch(frame):
+                self.loop.remove_reader(self.channel.sock)
+                self.stop_reading()
+                self.stopped.set()
+                return
 
     def read_ahead(self) -> None:
         """For a blocking wait for another function, during which the loop may stand still."""

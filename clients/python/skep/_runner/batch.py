@@ -105,7 +105,10 @@ class Batcher:
             wait = math.inf if context.deadline is None or context._flags & base.FLAG_INPUT_IN_PARTS else PATIENCE * (context.remaining_ms or 0) / 1000
         member = Member(data, self.value_of(data, context), context, asyncio.get_running_loop().time() + wait)
         (self.retries if is_retry else self.queue).append(member)
-        self.advance()
+        if self.wait == 0 and len(self.queue) == 1 and not is_retry:  # The invocations that arrived together with this one join first.
+            asyncio.get_running_loop().call_soon(self.advance)
+        elif is_retry or len(self.queue) == 1 or len(self.queue) >= self.size:
+            self.advance()
         try:
             result, error, traceback = await member.outcome
         except asyncio.CancelledError:
@@ -338,7 +341,7 @@ async def resolve(value: Any) -> Any:
 def install(handler: Any, name: str, setting: str) -> None:
     """setting: SKEP_BATCH, which is "MAX WAIT_MS"."""
     size, wait_ms = map(int, setting.split())
-    batcher = Batcher(handler, name, size, wait_ms, base.concurrency_of(os.environ))
+    batcher = Batcher(handler, name, size, wait_ms, int(os.environ.get("SKEP_CONCURRENCY", "1")))
     if not (handler.defaults if batcher.named else handler.payload_as is not None):
         raise TypeError(f"{name} has no parameter for its inputs; with batch, it gets them as a list")
     if batcher.named:

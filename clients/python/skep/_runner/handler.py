@@ -210,4 +210,6 @@ def load(folder: str, spec: str) -> Handler:
         raise RuntimeError(f"the import of {path} needs a running event loop, which only an async handler has; make {name} async")
     if "SKEP_BATCH" in os.environ:
         lazy.batch.install(handler, name, os.environ["SKEP_BATCH"])
+    if "SKEP_WEB" in os.environ and not isinstance(handler, lazy.web.Application):
+        lazy.web_plain.adapt(handler)
     return handler

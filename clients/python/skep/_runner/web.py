@@ -76,10 +76,13 @@ def handler_of(function: Callable[..., Any], folder: str, module: object, name: 
     if os.environ.get("SKEP_SNAPSHOT") == "memory":
         preload()
     if kind is None:
-        handler = plain(function, folder, module, name)
+        handler: Handler = plain(function, folder, module, name)
         if handler.warning:  # Its second parameter does not look like the context.
             hint = f"if {name} is a WSGI application, set web.as to wsgi"
             base.log(hint)
             handler.warning += f"\n  {hint}"
-        return lazy.web_plain.adapt(handler)
+        return handler
+    if "SKEP_BATCH" in os.environ:
+        raise TypeError(f"{name} is {KINDS[kind][0]}, which cannot take a batch; use a plain handler that takes a list, "
+                        "or call a function with batch from the application")
     return (lazy.web_wsgi.WsgiHandler if kind == "wsgi" else lazy.web_asgi.AsgiHandler)(function, folder, module, name)

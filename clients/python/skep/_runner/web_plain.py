@@ -131,9 +131,10 @@ def too_large(status: int) -> Response:
                     "which is a quarter of the function's resources.memory\n", status)
 
 
-def adapt(handler: Handler) -> Handler:
+def adapt(handler: Handler) -> None:
     inner = handler.call
-    wants_file, handler.wants_file = handler.wants_file, False  # The file is the request's body, not the whole input.
+    if handler.wants_file:  # The file is the request's body, not the whole input.
+        handler.wants_file, handler.decode = False, reader_of  # type: ignore[method-assign]
 
     def call(data: bytes, context: Context) -> Any:
         context._http = http.Request(data, context)
@@ -149,8 +150,7 @@ def adapt(handler: Handler) -> Handler:
         return await resolve(too_large(refusal) if refusal else apply(context), context)
 
     def apply(context: Context) -> Any:
-        body: Any = context._http.body
-        return inner(reader_of(body) if wants_file else body, context)
+        return inner(context._http.body, context)
 
     def respond(context: Context, value: Any) -> Any:
         body = value.body if is_response(value) else value
@@ -159,4 +159,3 @@ def adapt(handler: Handler) -> Handler:
         return Exchange(context, value).run() if needs_response(value, context) else value
 
     handler.call = call  # type: ignore[assignment]
-    return handler

@@ -37,6 +37,15 @@ async def plain_async(payload, context):
     return plain(payload, context)
 
 
+def batched(values, contexts):
+    special = {"/made": skep.Response("made", 201), "/fail": ValueError("bad")}
+    return [special.get(context.http.path, [value, len(values)]) for value, context in zip(values, contexts)]
+
+
+def batched_files(bodies: "list[BinaryIO]"):
+    return [int(body.read()) for body in bodies]
+
+
 def files(payload: BinaryIO):
     result = tempfile.TemporaryFile()
     result.write(payload.read().upper())
