@@ -63,6 +63,17 @@ class Handlers(Case):
             self.assertEqual(runner.process.wait(DEADLINE), 3)
             self.assertIn("cannot take a batch; use a plain handler", runner.log())
 
+    def test_a_burst_of_tokens_shares_items_and_arrives_while_the_handler_blocks(self):
+        runner = self.app("burst")
+        ident, data, items = runner.invoke(request("GET", "/")), b"", 0
+        while not data.endswith(b" 4999 "):
+            data, items = data + runner.next(ident).data, items + 1
+            if items % 100 == 0:
+                runner.credit(ident)
+        self.assertEqual(parse(data).body.split(), [b"%d" % number for number in range(5000)])
+        self.assertLess(items, 5000)
+        runner.process.kill()
+
     def test_applications(self):
         for name in ("wsgi", "asgi"):
             runner = self.app(name)

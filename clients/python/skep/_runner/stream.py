@@ -22,6 +22,9 @@ OVERHEAD_BYTES = 128
 WINDOW_BYTES = 64 << 10
 MORE = 0x100
 PAUSE_S = 60.0
+# The agent holds the items of a burst for up to 5 ms (agent/core/core_streams.c). Merging them here instead saves a packet for each.
+BURST_ITEMS, BURST_GAP_S = 16, 0.0003
+HOLD_S, SMALL_BYTES_MAX, HELD_BYTES_MAX = 0.002, 1 << 10, WINDOW_BYTES // 4
 
 creating = threading.Lock()
 
@@ -31,9 +34,9 @@ class Closed(BrokenPipeError):
 
 
 def of(context: Context) -> Stream:
-    with creating:
-        if context._stream is None:
-            context._stream = Stream(context)
+    if context._stream is None:
+        with creating:
+            context._stream = context._stream or Stream(context)
     return context._stream
 
 
@@ -83,13 +86,19 @@ class Stream:
         self.failure: tuple[int, bytes] | None = None  # (status, text) once output was lost
         self.ended = False  # the RESULT is made
         self.waiters: set[asks.Blocking | asks.Looping] = set()
+        self.burst = 0  # how many items have followed each other quickly
+        self.held = bytearray()  # an item of an HTTP response that is counted in `offset`, and may still grow
+        self.holding = threading.Lock()
+        self.has_timer = False
 
     def send(self, data: bytes, kind: int) -> None:
         """Sends one item of any size, and blocks while the caller is behind. Raises Closed."""
-        complete(self._send("Blocking", data, kind))
+        if not self._merge(data, kind):
+            complete(self._send("Blocking", data, kind))
 
     async def asend(self, data: bytes, kind: int) -> None:
-        await self._send("Looping", data, kind)
+        if not self._merge(data, kind):
+            await self._send("Looping", data, kind)
 
     def receive(self) -> bytes:
         """The next input of an upload or an upgraded HTTP request; b"" at its end, and once the stream is closed."""
@@ -122,6 +131,7 @@ class Stream:
         if self.senders:
             self.fail(base.FAILED, b"the handler returned while it was still sending output")
         self.ended = True
+        self._flush()
         if self.context._flags & base.FLAGS_UPLOAD == base.FLAGS_UPLOAD and self.context.http is not None:
             self.context.http.body = b""  # The context is in a reference cycle, which may outlive the next upload.
         self.wake()
@@ -204,6 +214,49 @@ class Stream:
         if self.failure is not None:
             raise self._refusal()
 
+    def _merge(self, data: bytes, kind: int) -> bool:
+        """Appends the data to the held item, if that is possible."""
+        with self.holding:
+            if not self.held or kind != base.KIND_HTTP or self.senders or len(self.held) + len(data) > HELD_BYTES_MAX:
+                return False
+            self.held += data
+            self.offset += len(data)
+            self.sent_at = time.monotonic()
+            return True
+
+    def _flush(self) -> None:
+        with self.holding:
+            if self.held:
+                self.runner.channel.send(base.ITEM, self.context._ident, self.offset - len(self.held) - OVERHEAD_BYTES, base.KIND_HTTP, bytes(self.held))
+                self.held.clear()
+
+    def _on_timer(self) -> None:
+        self.has_timer = False
+        self._flush()
+
+    def _start_timer(self) -> None:
+        """A thread sends the held item, since the handler may block the event loop."""
+        self.has_timer = True
+        try:
+            threading.Timer(HOLD_S, self._on_timer).start()
+        except RuntimeError:  # No thread can start.
+            self._on_timer()
+
+    def _put(self, data: memoryview, status: int, is_small: bool) -> None:
+        """Sends an item, or holds it in a burst."""
+        self._flush()
+        self.burst = self.burst + 1 if time.monotonic() - self.sent_at < BURST_GAP_S else 0
+        if self.burst < BURST_ITEMS or status != base.KIND_HTTP or not is_small:
+            self.runner.channel.send(base.ITEM, self.context._ident, self.offset, status, data)
+            self.offset += len(data) + OVERHEAD_BYTES
+        else:
+            with self.holding:
+                self.held += data
+                self.offset += len(data) + OVERHEAD_BYTES
+            if not self.has_timer:
+                self._start_timer()
+        self.sent_at = time.monotonic()
+
     async def _send(self, how: str, data: bytes, kind: int) -> None:
         if self.is_closed():
             raise self._refusal()
@@ -228,9 +281,7 @@ class Stream:
                     return
                 piece = view[at : at + DATA_MAX]
                 at += len(piece)
-                self.runner.channel.send(base.ITEM, self.context._ident, self.offset, kind | (MORE if at < len(view) else 0), piece)
-                self.offset += len(piece) + OVERHEAD_BYTES
-                self.sent_at = time.monotonic()
+                self._put(piece, kind | (MORE if at < len(view) else 0), 0 < len(view) <= SMALL_BYTES_MAX)
                 if at == len(view):
                     return
         except BaseException:

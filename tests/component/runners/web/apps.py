@@ -1,6 +1,7 @@
 import asyncio
 import json
 import tempfile
+import threading
 from collections.abc import Callable
 from typing import BinaryIO
 from wsgiref.validate import validator
@@ -44,6 +45,12 @@ def batched(values, contexts):
 
 def batched_files(bodies: "list[BinaryIO]"):
     return [int(body.read()) for body in bodies]
+
+
+async def burst(payload):
+    for number in range(5000):
+        yield f"{number} "
+    threading.Event().wait()
 
 
 def files(payload: BinaryIO):
