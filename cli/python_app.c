@@ -38,6 +38,18 @@ static bool names_python_file(const char *word)
            !(stat(word, &st) == 0 && S_ISDIR(st.st_mode));
 }
 
+static bool names_manifest(int argc, char *const *argv)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    for (int i = 2; i < argc; i++) {
+        (void)snprintf(path, sizeof path, "%s/skep.yaml", argv[i]);
+        if (access(path, F_OK) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The position of the file or module; 0: there is none. *command is that of the command. */
 static int target_find(int argc, char *const *argv, int *command)
 {
@@ -46,16 +58,12 @@ static int target_find(int argc, char *const *argv, int *command)
         return 0;
     }
     for (int i = *command + 1; i < argc; i++) {
-        struct stat st;
-        if (strcmp(argv[i - 1], "-m") == 0 || names_python_file(argv[i])) {
-            const bool is_payload = strcmp(argv[i - 1], "-f") == 0 ||
-                                    strcmp(argv[i - 1], "--file") == 0 ||
-                                    strcmp(argv[i - 1], "--data") == 0;
-            if (!is_payload) {
-                return i;
-            }
-        } else if (argv[i - 1][0] != '-' && stat(argv[i], &st) == 0 && S_ISDIR(st.st_mode)) {
-            return 0; /* The command is about this directory. */
+        if (strcmp(argv[i - 1], "-m") == 0) {
+            return i;
+        }
+        /* After an option, the word may be that option's value, as in --file x.py DIR. */
+        if (names_python_file(argv[i]) && (argv[i - 1][0] != '-' || !names_manifest(argc, argv))) {
+            return i;
         }
     }
     return 0;

@@ -102,6 +102,10 @@ class Apps(AppCase):
         self.assertEqual(self.get("service-front"), (200, "hello " + self.url("service-model")))
         self.assertEqual(self.names("function", "service-"), ["service-annual", "service-front", "service-model"])
 
+    def test_the_value_of_an_option_is_not_the_program(self):
+        (self.folder / "skep.yaml").write_text("name: named.py\ncommand: [cat]\n")
+        self.assertIn("named.py is deployed", self.skep("deploy", "--function", "named.py", ".", "--no-trial").stdout)
+
     def test_serve_deploys_each_edit(self):
         page = self.folder / "page.py"
         page.write_text("import skep\napp = skep.App()\n@app.function()\n@skep.wsgi_app()\ndef web():\n"

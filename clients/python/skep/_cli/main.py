@@ -176,8 +176,10 @@ def _parse(words: list[str]) -> argparse.Namespace:
 
 def _application_at(words: list[str]) -> int | None:
     """The position of a Python file or module among the words of run, serve or deploy."""
+    has_manifest = any(os.path.exists(os.path.join(word, "skep.yaml")) for word in words[1:])
     for at, word in enumerate(words[1:] if words[:1] in (["run"], ["serve"], ["deploy"]) else (), 1):
-        if words[at - 1] == "-m" or (word.partition("::")[0].endswith(".py") and not word.startswith("-") and not os.path.isdir(word)):
+        is_file = word.partition("::")[0].endswith(".py") and not word.startswith("-") and not os.path.isdir(word)
+        if words[at - 1] == "-m" or (is_file and not (has_manifest and words[at - 1].startswith("-"))):  # It may be an option's value.
             return at
     return None
 
