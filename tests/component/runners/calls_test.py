@@ -154,7 +154,7 @@ class Server(WebCase):
         parent, large = f"00-{'1' * 32}-{'1' * 16}-01", os.urandom(4 << 20)
         connection = self.send("POST", "namespaces/shop/functions/f/call?timeout_ms=5", large, traceparent=parent)
         frame = asked(runner)
-        self.assertEqual((frame.arg, frame.data[:8], frame.data[56:]), (NO_PARENT, bytes([5, 0, 0, 0, 8, 0, 6, 0]), b"shop/f7\0" + parent.encode() + large))
+        self.assertEqual((frame.arg, frame.data[:8], frame.data[56:]), (NO_PARENT, bytes([5, 0, 0, 0, 8, 1, 6, 0]), b"shop/f7\0" + parent.encode() + large))
         answer(runner, frame, large[::-1])
         with connection.getresponse() as response:
             self.assertEqual((response.read(), response.headers["skep-invocation"]), (large[::-1], IDS[0]))
