@@ -87,6 +87,17 @@ class Apps(AppCase):
                 self.fails(code, "run", "bad.py", says=says, cwd=self.folder)
         self.assertEqual(self.names("function", "bad-"), [])
 
+    def test_a_run_says_why_it_waits(self):
+        self.cluster.skep("namespace", "create", "small")
+        self.cluster.skep("setting", "set", "namespace.small.cpu", "1")
+        (self.folder / "full.py").write_text("import skep, time\napp = skep.App()\n@app.function(cpu=1)\ndef first(): time.sleep(600)\n"
+                                             "@app.function(cpu=1)\ndef second(): time.sleep(600)\n"
+                                             "@app.local_entrypoint()\ndef main(): first.spawn(); second.remote()\n")
+        process = self.started("run", "--in", "small", "full.py")
+        self.assertTrue(any(" waits for an instance: " in line for line in process.stdout))
+        process.terminate()
+        process.wait(COMMAND_SECONDS)
+
     def test_a_deploy_serves_and_deletes_what_has_left(self):
         self.cluster.skep("secret", "set", "service-keys", "--file", "-", input=b"COLOR=blue\n")
         self.assertIn("needs a token", self.skep("deploy", "service.py").stderr)

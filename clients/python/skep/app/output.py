@@ -18,6 +18,7 @@ from . import cluster, place
 # All control characters but those of colors and progress bars, since a function must not be able to type into a terminal.
 _CONTROLS = re.compile("\x1b\\[[0-9;]*[mKA]|[\t\n\r\b]|([\x00-\x1f\x7f-\x9f])")
 _BREAKS_MAX = 30
+_EXPLAIN_S = 2.0
 is_enabled = False
 
 
@@ -73,6 +74,18 @@ class Followers:
         except skep.Error as error:
             if error.code != "NOT_FOUND":
                 place.note(f"the output of {name} is not shown: {error}")
+
+    def explain_waits(self, namespace: str, has_ended: threading.Event) -> None:
+        """Says why work waits while its function has no instance, such as on a full cluster."""
+        waited = set[str]()
+        while not has_ended.wait(_EXPLAIN_S):
+            with contextlib.suppress(skep.Error):
+                rows = [row for row in cluster.query("functions", space=namespace) if row["name"] in self._threads]
+                before, waited = waited, {row["name"] for row in rows if (row["queued"] or row["durable_queued"]) and not row["instances"]}
+                for name in before & waited:
+                    row = cluster.query("function", name=name)[0]
+                    if row["start_why"] and not row.get("stalled"):  # The client reports a stalled function.
+                        place.note(f"{name} waits for an instance: {row['start_why']}")
 
     def follow(self, names: Iterable[str]) -> None:
         for name in names:

@@ -8,6 +8,7 @@ import json
 import os
 import shutil
 import sys
+import threading
 from pathlib import Path
 
 import skep
@@ -126,6 +127,7 @@ class Run:
     def __init__(self, app: App, choices: Choices) -> None:
         self.app, self.choices, self.is_detached = app, choices, choices.detach
         self.followers = output.Followers()
+        self.has_ended = threading.Event()
         self.renewer: deploy_tool.Renewer | None = None
 
     def start(self) -> None:
@@ -137,9 +139,11 @@ class Run:
         cluster.client().on_wait = None if self.is_detached else _give_up
         if output.is_enabled:
             self.followers.follow(map(self.names.qualified, self.plan.functions))
+            threading.Thread(target=self.followers.explain_waits, args=(self.names.namespace, self.has_ended), daemon=True).start()
             tell_urls(self.plan)
 
     def end(self) -> None:
+        self.has_ended.set()
         if self.renewer is None:
             return
         self.app._run = self.app._names = cluster.client().on_wait = None
