@@ -56,16 +56,16 @@ class Served:
         self.unit, self.members = unit, members
         self.methods = {name: unit.members[name] if name else unit.raw for name in members if "web" not in unit.marks_of(name)}
         self.objects: dict[bytes, Obj] = {}  # the least recently used first
-        self.users: dict[int, int] = {}
+        self.users: list[Obj] = []  # the object of each running call
         self.lock: Any = None
         self.threads: Any = None
         self.is_ready = os.environ.get("SKEP_SNAPSHOT") != "memory"
         self.own = Obj(unit, {}) if unit.is_class and (not unit.parameters or len(self.methods) < len(members)) else None
-        atexit.register(self._stop)
         if self.is_ready:
             self._check_secrets()
         if self.own is not None:
             self.own._run_hooks("snap", *["enter"] * self.is_ready)
+        atexit.register(self._stop)
 
     @staticmethod
     def _check_secrets() -> None:
@@ -100,28 +100,38 @@ class Served:
         if self.own is not None and wanted._parameters == self.own._parameters:
             return self.own
         key = values.dumps(sorted(wanted._parameters.items()), pickle=_PICKLE)
-        if key not in self.objects:
-            self.lock.acquire() if waits.blocks else await self.lock.acquire()
-            try:
-                while key not in self.objects and len(self.objects) >= (1 if self.unit.options.get("gpu") else _OBJECTS_MAX):
-                    if (idle := next((each for each, made in list(self.objects.items()) if not self.users.get(id(made))), None)) is None:
-                        break
-                    await self._hooks(waits, self.objects.pop(idle), "exit")
-                    __import__("gc").collect()
-                if key not in self.objects:
-                    await self._hooks(waits, wanted, "snap", "enter")
-                    self.objects[key] = wanted
-            finally:
-                self.lock.release()
+        if (made := self._use(key)) is not None:
+            return made
+        self.lock.acquire() if waits.blocks else await self.lock.acquire()
+        try:
+            if (made := self._use(key)) is not None:
+                return made
+            while (idle := self._surplus()) is not None:
+                await self._hooks(waits, idle, "exit")
+                del idle
+                __import__("gc").collect()
+            await self._hooks(waits, wanted, "snap", "enter")
+            return self._use(key, wanted)
+        finally:
+            self.lock.release()
+
+    def _use(self, key: bytes, new: Obj | None = None) -> Obj | None:
         with _COUNTING:
-            made = self.objects[key] = self.objects.pop(key)
-            self.users[id(made)] = self.users.get(id(made), 0) + 1
-        return made
+            if (made := self.objects.pop(key, new)) is not None:
+                self.objects[key] = made
+                self.users.append(made)
+            return made
+
+    def _surplus(self) -> Obj | None:
+        """Removes an object that no call uses, if a new object needs its place."""
+        with _COUNTING:
+            idle = [key for key, made in self.objects.items() if made not in self.users]
+            return self.objects.pop(idle[0]) if idle and len(self.objects) >= (1 if self.unit.options.get("gpu") else _OBJECTS_MAX) else None
 
     def _give_back(self, made: Obj | None) -> None:
-        if made is not self.own:
+        if made is not None and made is not self.own:
             with _COUNTING:
-                self.users[id(made)] -= 1
+                self.users.remove(made)
 
     async def _on_thread(self, waits: Waits, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """A canceled call keeps its slot until its thread has returned, so that the agent replaces an instance that hangs."""

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import functools
 import importlib
+import threading
 from typing import TYPE_CHECKING, Any
 
 from .application import ANY_ENDPOINT
@@ -64,6 +65,7 @@ def handler(served: Served) -> Any:
     """The first member serves every path, except those below ANY_ENDPOINT and the name of a member."""
     members = [member for member in served.members if member not in served.methods]
     late: list[_LateLifespan] = []
+    making = threading.Lock()
 
     @functools.lru_cache(maxsize=None)
     def applications() -> dict[str, Any]:
@@ -89,7 +91,9 @@ def handler(served: Served) -> Any:
         member, root = split(environ.get("PATH_INFO", ""))
         if root:
             environ.update(SCRIPT_NAME=root, PATH_INFO=environ["PATH_INFO"][len(root):] or "/")
-        return applications()[member](environ, start_response)
+        with making:
+            application = applications()[member]
+        return application(environ, start_response)
 
     if served.is_ready:
         applications()
