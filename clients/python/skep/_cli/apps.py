@@ -87,9 +87,8 @@ def _import(target: str, is_module: bool) -> ModuleType:
 
 def _app_of(module: ModuleType, name: str) -> application.App:
     apps = {key: value for key, value in vars(module).items() if isinstance(value, application.App)}
-    if name in apps:
-        return apps[name]
-    tag = name.partition(".")[0]
+    if (tag := name.partition(".")[0]) in apps:
+        return apps[tag]
     found = {app._top() for app in apps.values() or application.APPS}
     found = {app for app in found if tag in app._units or tag in app.registered_entrypoints} or found
     if len(found) == 1 or "app" in apps:
@@ -156,7 +155,8 @@ def _act(words: list[str], at: int) -> None:
         return session.deploy(app, _choices(args))
     if command == "serve":
         return serve.run(app, _choices(args), words, args.reload_to)
-    call, rest = _prepared(_runnable(app, target, "" if getattr(module, name, None) is app else name), f"skep run {words[at]}", after)
+    first, _, inner = name.partition(".")
+    call, rest = _prepared(_runnable(app, target, inner if vars(module).get(first) is app else name), f"skep run {words[at]}", after)
     if parser.parse_args(rest).namespace:
         parser.error("put --in before the file")
     run = session.Run(app, _choices(parser.parse_args(rest, args)))

@@ -23,15 +23,18 @@ def _add(parser: argparse.ArgumentParser, name: str, annotation: object, default
         annotation = type(default)
     words = re.findall(r"\w+", annotation.__name__ if isinstance(annotation, type) else str(annotation))
     kind = next((word for word in words if word in ("str", "bool", "list", "dict", "Literal", *_TYPES)), "str")
-    how: dict[str, Any] = {"action": argparse.BooleanOptionalAction} if kind == "bool" else {"type": _TYPES.get(kind, str)}
+    how: dict[str, Any] = {"action": "store_true"} if kind == "bool" else {"type": _TYPES.get(kind, str)}
     if kind == "Literal" and (choices := getattr(annotation, "__args__", None)) and isinstance(choices[0], (str, int)):
         how = {"type": type(choices[0]), "choices": choices}
     elif kind in ("list", "dict"):
         how = {"type": __import__("json").loads, "metavar": "JSON"}
     is_required = default is inspect.Parameter.empty or default is REQUIRED
     spellings = dict.fromkeys(("--" + name.replace("_", "-").lower(), "--" + name))
-    parser.add_argument(*spellings, dest=name, required=is_required, default=argparse.SUPPRESS, **how,
-                        help="" if is_required else f"default: {default!r}".replace("%", "%%"))
+    group = parser.add_mutually_exclusive_group(required=is_required) if kind == "bool" else parser
+    group.add_argument(*spellings, dest=name, required=is_required and group is parser, default=argparse.SUPPRESS, **how,
+                       help="" if is_required else f"default: {default!r}".replace("%", "%%"))
+    if kind == "bool":  # BooleanOptionalAction would take --no-cache as False for the parameter no_cache.
+        group.add_argument(*("--no-" + spelling[2:] for spelling in spellings), dest=name, default=argparse.SUPPRESS, action="store_false")
 
 
 def parse(title: str, raw: Callable[..., Any], words: list[str], owner: Unit | None = None) -> tuple[list[str], dict[str, Any], list[str]]:
