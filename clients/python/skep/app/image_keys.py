@@ -192,9 +192,9 @@ class Built:
 
     def _instructions_of(self, step: Step, text: str) -> str:
         prefix = f"_skep_files/context-{digest(text, list(step.options.get('files', ())))}"
-        text, files = local_files.context_of(text, step.options["context"], step.options["ignore"], prefix)
-        self.plan.put({**files, **{name.lstrip("/"): path for name, path in step.options.get("files", {}).items()}}, prefix)
-        return text
+        text, files = local_files.context_of(text, step.options["context"], step.options["ignore"], prefix, step.value if step is self.base else "")
+        files.update({name.lstrip("/"): path for name, path in step.options.get("files", {}).items()})
+        return text.replace(prefix, self.plan.put(files, prefix))
 
     def _instructions(self, step: Step) -> None:
         if _COMPILES.search(step.value):

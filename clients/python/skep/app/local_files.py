@@ -21,7 +21,8 @@ from .image import FilePath, Ignore
 NEVER = frozenset(".git .hg .svn .venv __pycache__ .pytest_cache .mypy_cache .ruff_cache .tox .nox .DS_Store .skepignore".split())  # as in a deploy
 LOCKS_SUFFIX = ".skep-locks"
 Files = dict[str, str]  # the local file for each relative path
-_COPY = re.compile(r"^([ \t]*(?:COPY|ADD)[ \t]+(?:--\S+[ \t]+)*)(.*)$", re.I | re.M)
+_COPY = re.compile(r"^(?<!\\\n)([ \t]*(?:COPY|ADD)[ \t]+(?:--\S+[ \t]+)*)(.*)$", re.I | re.M)
+_CONTINUED_COPY = re.compile(r"^(?<!\\\n)[ \t]*(?:COPY|ADD)[ \t](?:.*\\[ \t]*\n)+", re.I | re.M)
 _BIND = re.compile(r"--mount=(?=\S*type=bind)(?!\S*from=)\S+")
 
 
@@ -29,8 +30,9 @@ def _matches(pattern: list[str], parts: tuple[str, ...]) -> bool:
     """A pattern that matches a directory also matches what is below it."""
     if not pattern:
         return True
-    if pattern[0] == "**":
-        return any(_matches(pattern[1:], parts[at:]) for at in range(len(parts)))
+    if pattern[0].startswith("**"):  # **.py is **/*.py
+        rest = pattern[1:] if pattern[0] == "**" else [pattern[0][1:], *pattern[1:]]
+        return any(_matches(rest, parts[at:]) for at in range(len(parts)))
     return bool(parts) and fnmatch.fnmatchcase(parts[0], pattern[0].replace("[^", "[!")) and _matches(pattern[1:], parts[1:])
 
 
@@ -106,7 +108,8 @@ def of_siblings(name: str) -> Files:
     """The modules that the program has imported from its own directory."""
     own = next(iter(of_module(name).items()))
     folder, found = own[1][:-len(own[0])], {}
-    for key, module in list(sys.modules.items()):
+    is_installed = os.path.basename(os.path.dirname(folder)) in ("site-packages", "dist-packages")  # Its neighbors would hide the image's packages.
+    for key, module in () if is_installed else list(sys.modules.items()):
         path = getattr(module, "__dict__", {}).get("__file__") or ""
         expected = folder + key.replace(".", os.sep)
         if key.partition(".")[0] != "skep" and os.path.abspath(path) in (expected + ".py", os.path.join(expected, "__init__.py")):
@@ -130,7 +133,7 @@ def put(files: Files, folder: Path, *, link: bool = True) -> None:
         shutil.copy2(source, target)
 
 
-def context_of(text: str, folder: str, ignore: Ignore | None, prefix: str) -> tuple[str, Files]:
+def context_of(text: str, folder: str, ignore: Ignore | None, prefix: str, dockerfile: str = "") -> tuple[str, Files]:
     """Dockerfile instructions whose sources are below `prefix`, and the files of the context that they name."""
     patterns = []
 
@@ -151,9 +154,10 @@ def context_of(text: str, folder: str, ignore: Ignore | None, prefix: str) -> tu
         fields["source"] = moved(fields.pop("src", fields.get("source", ".")))
         return "--mount=" + ",".join(f"{key}={value}" if value else key for key, value in fields.items())
 
-    joined = re.sub(r"^[ \t]*(?:COPY|ADD)[ \t](?:.*\\[ \t]*\n)+", lambda found: re.sub(r"\\[ \t]*\n", " ", found[0]), text, flags=re.I | re.M)
+    joined = _CONTINUED_COPY.sub(lambda found: re.sub(r"\\[ \t]*\n", " ", found[0]), text)
     rewritten = _BIND.sub(bind, _COPY.sub(copy, joined))
     if ignore is None:
-        ignore = FilePatternMatcher.from_file(path) if os.path.isfile(path := os.path.join(folder, ".dockerignore")) else ()
+        beside = [dockerfile + ".dockerignore", os.path.join(os.path.dirname(dockerfile), ".dockerignore")] if dockerfile else []
+        ignore = next((FilePatternMatcher.from_file(path) for path in (*beside, os.path.join(folder, ".dockerignore")) if os.path.isfile(path)), ())
     wanted = FilePatternMatcher(*patterns)
     return rewritten, {path: source for path, source in (walk(folder, ignore) if patterns else {}).items() if wanted(PurePath(path))}

@@ -122,7 +122,7 @@ class Plan:
         key = json.dumps(files, sort_keys=True) + folder
         if key not in self._folders:
             folder = folder or f"_skep_files/{image_keys.digest(sorted(files))}"
-            while folder in self._folders.values() and "context-" not in folder:
+            while folder in self._folders.values():
                 folder += "x"
             self._folders[key] = folder
             local_files.put(files, self.stage / folder)
