@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import ast
 import inspect
+import os
 import textwrap
 import types
+from collections.abc import Mapping
 from typing import Any
 
 from .application import Unit
 from .classes import Cls, Obj
 from .function import Function
 
-_CONSTANTS = (str, bytes, int, float, bool, type(None))
+_CONSTANTS = (str, bytes, int, float, bool, type(None), os.PathLike)
 
 
 def _is_constant(value: object) -> bool:
     if isinstance(value, dict):
         return _is_constant(list(value.items()))
-    return all(map(_is_constant, value)) if isinstance(value, (list, tuple)) else isinstance(value, _CONSTANTS) or hasattr(value, "__fspath__")
+    return all(map(_is_constant, value)) if isinstance(value, (list, tuple)) else isinstance(value, _CONSTANTS)
 
 
 class Reach:
@@ -27,7 +29,7 @@ class Reach:
         self.units: list[Unit] = []
         self.names: set[str] = set()  # of globals and attributes
         self.functions: list[types.FunctionType] = []
-        self.constants: dict[str, str] = {}
+        self.constants: list[str] = []
         todo, seen = [raw], set()
         while todo:
             if id(item := todo.pop()) in seen:
@@ -40,7 +42,11 @@ class Reach:
             elif issubclass(kind, (staticmethod, classmethod)):
                 todo.append(item.__func__)
             elif issubclass(kind, type) and item.__module__ in modules:
-                todo += [*vars(item).values(), *item.__bases__]
+                todo += [*self._keep(item.__qualname__, vars(item)), *item.__bases__]
+            elif kind.__module__ in modules:
+                todo += [*self._keep(f"{kind.__qualname__}()", getattr(item, "__dict__", {})), kind]
+            elif issubclass(kind, property):
+                todo.append(item.fget)
             elif issubclass(kind, types.FunctionType):
                 todo += [getattr(item, "__wrapped__", None), *(self._read(item, modules) if item.__module__ in modules else ())]
 
@@ -54,11 +60,19 @@ class Reach:
         found = {name: function.__globals__[name] for name in names if name in function.__globals__}
         for module in [value for value in found.values() if issubclass(type(value), types.ModuleType) and value.__name__ in modules]:
             found.update({f"{module.__name__}.{name}": vars(module)[name] for name in names if name in vars(module)})
-        self.constants.update({name: repr(value) for name, value in found.items() if _is_constant(value) and not name.startswith("__")})
+        found.update({f"default {name}": value for name, value in (*enumerate(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).items())})
+        return self._keep(function.__qualname__, found)
+
+    def _keep(self, owner: str, found: Mapping[str, object]) -> list[object]:
+        """Notes the constants, and returns all values."""
+        for name, value in found.items():
+            if not name.startswith("__") and _is_constant(list(value) if isinstance(value, (set, frozenset)) else value):
+                self.constants.append(f"{owner} {name} {sorted(map(repr, value)) if isinstance(value, (set, frozenset)) else value!r}")
         return list(found.values())
 
     def sources(self) -> list[str]:
-        return [textwrap.dedent(inspect.getsource(function)) for function in self.functions]
+        """Generated methods, such as those of a dataclass, have no source."""
+        return [textwrap.dedent(inspect.getsource(function.__code__)) for function in self.functions if os.path.isfile(function.__code__.co_filename)]
 
     def looked_up(self) -> list[Unit]:
         """The deployed functions that the code finds with from_name, if the names are constants."""
