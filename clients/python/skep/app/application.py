@@ -246,12 +246,13 @@ class App:
         async def steps(waits: Waits) -> AsyncGenerator[App, None]:
             from . import session
 
-            run = session.Run(self, session.Choices(name=name, environment=environment_name, detach=detach))
-            try:
-                await waits.thread(run.start)
-                yield self
-            finally:
-                await waits.thread(run.end)
+            run = session.Run(self, session.Choices(name=name, detach=detach))
+            with cluster.inside(environment_name):
+                try:
+                    await waits.thread(run.start)
+                    yield self
+                finally:
+                    await waits.thread(run.end)
 
         return Scope(steps)
 
@@ -266,5 +267,6 @@ class App:
         from . import session
 
         place.refuse_keywords("app.deploy", rest)
-        await waits.thread(session.deploy, self, session.Choices(name=name, environment=environment_name))
+        with cluster.inside(environment_name):
+            await waits.thread(session.deploy, self, session.Choices(name=name))
         return self

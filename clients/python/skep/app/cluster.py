@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import skep
@@ -53,6 +55,30 @@ def namespace() -> str:
 def namespace_of(environment: str | None) -> str:
     """Modal's environments are namespaces, and its default environment is the current namespace."""
     return namespace() if environment in (None, "", "main") else str(environment)
+
+
+def check_environment(what: str, environment: str | None) -> None:
+    if environment not in (None, "", "main") and environment != namespace():
+        place.refuse(f"a {what} of another environment", f"run the program with --in {environment}")
+
+
+@contextlib.contextmanager
+def inside(environment: str | None) -> Iterator[None]:
+    """Makes the environment the current namespace for a while."""
+    def choose(name: str) -> None:
+        os.environ[NAMESPACE_VARIABLE] = name
+        namespace.cache_clear()
+        offers.cache_clear()
+
+    if environment in (None, "", "main"):
+        yield
+        return
+    before = os.environ.get(NAMESPACE_VARIABLE, "")
+    choose(str(environment))
+    try:
+        yield
+    finally:
+        choose(before)
 
 
 def qualified(name: str) -> str:

@@ -12,10 +12,11 @@ import skep
 
 from . import place, values
 from .aio import BothScope, Scope, Waits, dual, dual_iter
+from .cluster import check_environment
 from .file_calls import PIECE_BYTES, pack
 from .refused import Refused
 from .value_format import class_name
-from .volume_files import Files, check_environment, flag, new_token, stored_name
+from .volume_files import Files, flag, new_token, stored_name
 
 VOLUME = "skep-dicts"
 MOUNT = "/skep-dicts"

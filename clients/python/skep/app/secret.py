@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 import skep
 
 from . import place
+from .cluster import check_environment
 
 
 def _dotenv_file(start: str, filename: str) -> str | None:
@@ -35,8 +36,7 @@ class Secret:
     def from_name(name: str, *, environment_name: str | None = None, required_keys: Iterable[str] = (), **rest: None) -> Secret:
         """What `skep secret set NAME --file .env` has stored. Names are in lower case."""
         place.refuse_keywords("Secret.from_name", rest)
-        if environment_name not in (None, "main"):
-            place.refuse("a secret of another environment", "a function uses the secrets of its own namespace")
+        check_environment("Secret", environment_name)
         return Secret(name.lower(), required_keys=required_keys)
 
     @staticmethod

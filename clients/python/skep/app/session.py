@@ -23,7 +23,6 @@ _DETACHED_WAIT_S = 0.3
 @dataclasses.dataclass
 class Choices:
     name: str | None = None
-    environment: str | None = None
     detach: bool = False
     public: bool = False
     suffix: str = ""  # of a run; by default a random one
@@ -33,10 +32,6 @@ class Choices:
 def names_of(app: App, choices: Choices, suffix: str) -> place.Names:
     if not place.is_local():
         raise skep.Invalid(f'{place.caller()}: a function cannot start an application; put this line under `if __name__ == "__main__":`')
-    if choices.environment not in (None, "", "main"):
-        os.environ[cluster.NAMESPACE_VARIABLE] = str(choices.environment)
-        cluster.namespace.cache_clear()
-        cluster.offers.cache_clear()
     return place.Names(cluster.namespace(), choices.name or app._title(), suffix)
 
 

@@ -14,9 +14,10 @@ import skep
 
 from . import place, values
 from .aio import BothScope, Scope, Waits, dual, dual_iter
+from .cluster import check_environment
 from .file_calls import PIECE_BYTES
 from .refused import Refused
-from .volume_files import Files, check_environment, flag, new_token, stored_name
+from .volume_files import Files, flag, new_token, stored_name
 
 PathName = Union[str, "os.PathLike[str]"]
 _BATCH_FILES_MAX = 500

@@ -23,14 +23,6 @@ def stored_name(what: str, name: object) -> str:
     return f"{place.slug(name, limit=54)}-{binascii.crc32(name.encode()):08x}"
 
 
-def check_environment(what: str, environment: str | None) -> None:
-    if environment not in (None, "", "main"):
-        from . import cluster
-
-        if environment != cluster.namespace():
-            place.refuse(f"a {what} of another environment", f"run the program with --in {environment}")
-
-
 def flag(value: bool) -> bytes:
     return b"yes" if value else b""
 

@@ -110,11 +110,12 @@ class VolumeSandbox:
                     leased.end(self._name())
 
 
-_open: dict[str, VolumeSandbox] = {}
+_open: dict[tuple[str, str], VolumeSandbox] = {}
 
 
 def of(volume: str) -> VolumeSandbox:
-    return _open.get(volume) or _open.setdefault(volume, VolumeSandbox(volume))
+    key = cluster.namespace(), volume
+    return _open.get(key) or _open.setdefault(key, VolumeSandbox(volume))
 
 
 async def delete(waits: Waits, volume: str) -> None:
