@@ -110,6 +110,34 @@ class BothIter(Generic[P, R]):
         return self._function(*self._bound, LOOP, *args, **kwargs)  # type: ignore[no-any-return]
 
 
+class Items(Generic[R]):
+    """Serves either `for` or `async for`."""
+
+    def __init__(self, start: Callable[[Waits], AsyncGenerator[R, None]]) -> None:
+        self._start, self._items = start, iterate(start(BLOCKING))
+        self._looping: AsyncGenerator[R, None] | None = None
+
+    def __iter__(self) -> Items[R]:
+        return self
+
+    def __next__(self) -> R:
+        return next(self._items)
+
+    def __aiter__(self) -> AsyncGenerator[R, None]:
+        self._looping = self._looping or self._start(LOOP)
+        return self._looping
+
+    def close(self) -> None:
+        self._items.close()
+
+
+class EitherIter(BothIter[P, R]):
+    """Its plain form also serves `async for`."""
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        return Items(lambda waits: self._function(*self._bound, waits, *args, **kwargs))  # type: ignore[no-any-return]
+
+
 class dual(Generic[P, R]):
     """Decorates `async def method(self, waits, ...)`."""
 

@@ -128,7 +128,7 @@ class App:
         """`pickle` lets any object travel. Every caller can then run code in the functions, and the functions in their callers."""
         place.refuse_keywords("App", rest)
         self.name, self.image, self.secrets, self.volumes = name, image or Image.debian_slim(), list(secrets or ()), dict(volumes or {})
-        self.include_source, self.pickle, self._has_image = include_source, pickle, image is not None
+        self.include_source, self.pickle, self._default_image = include_source, pickle, None if image else self.image
         self.registered_entrypoints: dict[str, Callable[..., Any]] = {}
         self._units: dict[str, Unit] = {}
         self._host: App | None = None  # has included this App

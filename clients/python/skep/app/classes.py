@@ -56,6 +56,7 @@ class Obj:
         self._unit: Unit = unit
         self._parameters: dict[str, Any] = given
         self._object: Any = None
+        self._entering: Any = None
 
     def _hooks(self, *stages: str) -> Iterator[Any]:
         """Runs the hooks of those stages, and yields what the caller must await."""
@@ -80,6 +81,23 @@ class Obj:
                 self._object = None
                 raise
         return self._object
+
+    async def _await_local(self, method: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        """An async method runs on the caller's loop, and so must the async hooks before it."""
+        if self._entering is None and self._object is None:
+            self._entering = __import__("asyncio").ensure_future(self._await_hooks())
+        if self._entering is not None:
+            await __import__("asyncio").shield(self._entering)
+        return await method(self._object, *args, **kwargs)
+
+    async def _await_hooks(self) -> None:
+        made = Obj(self._unit, self._parameters)
+        try:
+            for pending in made._hooks("snap", "enter"):
+                await pending
+            self._object = made._object
+        finally:
+            self._entering = None
 
     def update_autoscaler(self, **bounds: Any) -> None:
         Function(self._unit).update_autoscaler(**bounds)

@@ -14,7 +14,7 @@ import skep
 
 from .. import exception
 from . import cluster, marks, place, values
-from .aio import END, Both, BothIter, P, R, Waits, dual, dual_static
+from .aio import END, Both, BothIter, EitherIter, P, R, Waits, dual, dual_static
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate
@@ -124,12 +124,16 @@ if TYPE_CHECKING:
         def __call__(self, raw: Callable[Concatenate[Any, P], R], /) -> Function[P, R, R]: ...
 
 
-async def _zipped(columns: Iterable[Any]) -> AsyncGenerator[list[Any], None]:
-    sources = [column.__aiter__() if hasattr(column, "__aiter__") else iter(column) for column in columns]
+def _is_async(waits: Waits, source: object) -> bool:
+    return hasattr(source, "__aiter__") and not (waits.blocks and hasattr(source, "__iter__"))
+
+
+async def _zipped(waits: Waits, columns: Iterable[Any]) -> AsyncGenerator[list[Any], None]:
+    sources = [column.__aiter__() if _is_async(waits, column) else iter(column) for column in columns]
     while sources:
         row = []
         for source in sources:
-            row.append(await Waits(not hasattr(source, "__anext__")).next(source))
+            row.append(await Waits(not hasattr(source, "__anext__") or waits.blocks and hasattr(source, "__next__")).next(source))
             if row[-1] is END:
                 return
         yield row
@@ -167,6 +171,8 @@ class Function(Generic[P, R, L]):
         """Runs it in this process."""
         if self._raw is None:
             raise skep.Invalid(f"{self!r} was found by its name, so its code is not here; use remote")
+        if self._owner is not None and self._owner._object is None and __import__("inspect").iscoroutinefunction(self._raw):
+            return self._owner._await_local(self._raw, args, kwargs)  # type: ignore[return-value]
         return self._raw(*([] if self._owner is None else [self._owner._local()]), *args, **kwargs)  # type: ignore[no-any-return]
 
     def _target(self, wants_items: bool = False) -> Any:
@@ -253,7 +259,7 @@ class Function(Generic[P, R, L]):
         def encode(row: Iterable[Any]) -> bytes:
             return self._payload(row, kwargs or {}, SPAWN)
 
-        if hasattr(rows, "__aiter__"):
+        if _is_async(waits, rows):
             if waits.blocks:
                 raise skep.Invalid("an async iterator as the input needs map.aio")
             outputs = target.amap((encode(row) async for row in rows), **options)
@@ -277,7 +283,7 @@ class Function(Generic[P, R, L]):
                     await waits.call(outputs, "cancel")
 
     def _map(self, waits: Waits, *columns: Any, **options: Any) -> AsyncGenerator[Any, None]:
-        return self._starmap(waits, _zipped(columns) if any(hasattr(column, "__aiter__") for column in columns) else zip(*columns), **options)
+        return self._starmap(waits, _zipped(waits, columns) if any(_is_async(waits, column) for column in columns) else zip(*columns), **options)
 
     @property
     def remote(self) -> Both[P, R]:
@@ -297,12 +303,12 @@ class Function(Generic[P, R, L]):
     @property
     def map(self) -> _Map[R]:
         """Runs it in parallel, with one argument from each iterable."""
-        return BothIter(Function._map, self)  # type: ignore[return-value]
+        return EitherIter(Function._map, self)  # type: ignore[return-value]
 
     @property
     def starmap(self) -> _Map[R]:
         """The same for one iterable of argument lists."""
-        return BothIter(Function._starmap, self)  # type: ignore[return-value]
+        return EitherIter(Function._starmap, self)  # type: ignore[return-value]
 
     @dual
     async def for_each(self, waits: Waits, *inputs: Any, kwargs: dict[str, Any] | None = None, ignore_exceptions: bool = False) -> None:
@@ -313,7 +319,7 @@ class Function(Generic[P, R, L]):
     @dual
     async def spawn_map(self, waits: Waits, *inputs: Any, kwargs: dict[str, Any] | None = None) -> None:
         """Spawns a call for each input, and waits for none."""
-        async for row in _zipped(inputs):
+        async for row in _zipped(waits, inputs):
             await self._spawn(waits, *row, **kwargs or {})
 
     @dual

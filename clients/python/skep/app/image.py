@@ -193,7 +193,9 @@ class Image:
         """Imports in this block may fail, except in the instances that have this image."""
         try:
             yield
-        except ImportError as error:
+        except Exception as error:
+            if not isinstance(error, ImportError):
+                place.note(f"a block of image.imports() has raised {error!r} on this machine")
             FAILED_IMPORTS.append((self, error))
 
     def cmd(self, *_: object) -> NoReturn:

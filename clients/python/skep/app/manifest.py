@@ -224,7 +224,7 @@ class Plan:
         given.update(secrets=[*app.secrets, *given.get("secrets", ())], volumes={**app.volumes, **given.get("volumes", {})})
         image = given.get("image") or app.image
         sources = self._sources(module) if given.get("include_source", app.include_source) else {}
-        on_node = "image" not in given and not app._has_image and not image.steps[1:] and not _names_paths(sources.values(), given["volumes"])
+        on_node = "image" not in given and image is app._default_image and not _names_paths(sources.values(), given["volumes"])
         if (id(image), on_node) not in self._images:
             self._images[id(image), on_node] = image_keys.Built(self, image, on_node=on_node)
         built, reach = self._images[id(image), on_node], Reach(unit.raw, self._modules)
@@ -264,7 +264,7 @@ class Plan:
         else:
             scaling["concurrency"] = min(max(mark.get("concurrency", 1) for mark in found), 1000)
         startup = given.get("startup_timeout", max(timeout, 600)) + first.get("startup_timeout", 0)
-        keys.update(retries=given["retries"].keys if "retries" in given else {"max": 0}, timeout=_duration(timeout),
+        keys.update(retries=dict(given["retries"].keys) if "retries" in given else {"max": 0}, timeout=_duration(timeout),
                     startup_timeout=_duration(min(startup, _DAY_S)))
         if any(marks.of(raw).get("hook") == "exit" for raw in unit.members.values()):
             keys["stop_grace"] = "30s"
