@@ -150,7 +150,7 @@ class Image:
         return self._with("env", dict(vars))
 
     def workdir(self, path: FilePath) -> Image:
-        return self._with("workdir", os.fspath(path))
+        return self._with("workdir", place.remote_path(path))
 
     def shell(self, shell_commands: Sequence[str]) -> Image:
         """The program that runs later commands, such as ["/bin/bash", "-c"]."""
@@ -163,7 +163,7 @@ class Image:
         return self
 
     def _files(self, local_path: FilePath, remote_path: FilePath, **options: Any) -> Image:
-        remote = os.fspath(remote_path)
+        remote = os.fspath(remote_path).replace(os.sep, "/")
         if remote.endswith("/") and not options["is_dir"]:
             remote += os.path.basename(local_path)
         if not remote.startswith("/"):

@@ -134,7 +134,7 @@ class Built:
         given = step.options
         entry = {"run": command, "env": {name: value.replace("$", "\\$") for name, value in given.get("env", {}).items() if value is not None},
                  "secrets": self.plan.secret_entries(given.get("secrets", ()), for_build=True),
-                 "volumes": {posixpath.normpath(os.fspath(path)): volume.name for path, volume in given.get("volumes", {}).items()},
+                 "volumes": {place.remote_path(path): volume.name for path, volume in given.get("volumes", {}).items()},
                  "gpu": "gpu" in given and "yes", "force": "force_build" in given and "yes"}
         self.build.append({key: value for key, value in entry.items() if value})
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 import copy
 import json
 import os
-import posixpath
 import re
 import shutil
 from collections.abc import Collection, Iterable, Mapping
@@ -81,7 +80,7 @@ def _resources(given: Mapping[str, Any]) -> dict[str, Any]:
 
 def _names_paths(sources: Iterable[str], volumes: Iterable[Any]) -> bool:
     """Whether the program may want to change its root: by a path outside /tmp and its volumes, or by installing something."""
-    mounts = [posixpath.normpath(os.fspath(path)) for path in volumes]
+    mounts = [place.remote_path(path) for path in volumes]
     found = [path.decode() for source in sources for path in _ROOT_USES.findall(Path(source).read_bytes())]
     writable = tuple(path + "/" for path in ("/tmp", "/dev", "/proc", *mounts))
     return any(not f"{path}/".startswith(writable) for path in found) or any(_RESERVED.match(path) or path.startswith("/root/") for path in mounts)
@@ -114,7 +113,7 @@ class Plan:
         self._modules: set[str] = set()
 
     def write(self, name: str, text: str) -> str:
-        (self.stage / name).write_text(text, "utf-8")
+        (self.stage / name).write_bytes(text.encode())
         return name
 
     def put(self, files: local_files.Files, folder: str = "") -> str:
@@ -181,7 +180,7 @@ class Plan:
     def _common_keys(self, built: image_keys.Built, given: Mapping[str, Any]) -> dict[str, Any]:
         keys = copy.deepcopy(built.keys)
         keys["env"].update({name: value for name, value in (given.get("env") or {}).items() if value is not None})
-        keys["volumes"] = {posixpath.normpath(os.fspath(path)): {"shared": volume.name, "exec": "yes", "write": "no" if volume.read_only_mount else "yes"}
+        keys["volumes"] = {place.remote_path(path): {"shared": volume.name, "exec": "yes", "write": "no" if volume.read_only_mount else "yes"}
                            for path, volume in (given.get("volumes") or {}).items()}
         keys.update(resources=_resources(given), secrets=self.secret_entries(given.get("secrets") or ()),
                     network={"egress": "none" if given.get("block_network") else "default"})

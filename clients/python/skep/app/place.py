@@ -5,6 +5,7 @@ from __future__ import annotations
 import binascii
 import json
 import os
+import posixpath
 import re
 import sys
 from collections.abc import Mapping
@@ -74,6 +75,11 @@ def note(text: str) -> None:
     if is_local() and text not in _noted:
         _noted.add(text)
         print(f"skep: {text}", file=sys.stderr, flush=True)
+
+
+def remote_path(path: str | os.PathLike[str]) -> str:
+    """A Path of a Windows client has backslashes."""
+    return posixpath.normpath(os.fspath(path).replace(os.sep, "/"))
 
 
 def slug(*parts: str, limit: int = NAME_CHARS_MAX) -> str:
