@@ -34,7 +34,7 @@ _HOMES = dict.fromkeys([*__all__, *_TYPE_ALIASES, "__version__"], "skep._client"
 if _IN_RUNNER:
     _HOMES.update({name: f"skep_runner.{module}" for module, names in _RUNNER_NAMES.items() for name in names.split()})
     globals()["__all__"] = [name for name in __all__ if _HOMES[name] != "skep._client"]  # The client takes long to load.
-_CONSTRUCTORS = {"Function": ("from_name", "lookup"), "Sandbox": ("create", "from_id")}
+_CONSTRUCTORS = {"Function": ("from_name", "lookup", "from_id"), "Sandbox": ("create", "from_id", "from_name", "list")}
 
 
 class _Constructor:

@@ -5,14 +5,22 @@ from __future__ import annotations
 import skep
 
 Error = skep.Error
-InvalidError = skep.Invalid
-TimeoutError = FunctionTimeoutError = skep.Timeout
+InvalidError = ConflictError = SerializationError = DeserializationError = RequestSizeError = ImageBuildError = skep.Invalid
+TimeoutError = FunctionTimeoutError = ExecTimeoutError = skep.Timeout
 OutputExpiredError = skep.Gone
 AuthError = PermissionDeniedError = skep.Denied
 ResourceExhaustedError = skep.Busy
 ConnectionError = skep.Unreachable
-ExecutionError = skep.Failed
+ExecutionError = RemoteError = skep.Failed
 InternalFailure = skep.Crashed
+InternalError = ServiceError = skep.Unknown
+SandboxFilesystemError = OSError
+SandboxFilesystemNotFoundError = FileNotFoundError
+SandboxFilesystemIsADirectoryError = IsADirectoryError
+SandboxFilesystemNotADirectoryError = NotADirectoryError
+SandboxFilesystemPermissionError = PermissionError
+SandboxFilesystemPathAlreadyExistsError = FileExistsError
+InputCancellation = SystemExit  # what a plain function gets when its call is over
 
 
 class NotFoundError(skep.Invalid):

@@ -3,7 +3,7 @@
     application.py  marks.py  options.py  image.py  secret.py     what a program declares
     function.py  classes.py  values.py                            how it calls functions
     volume.py  dictionary.py  sandbox.py                          files, a key-value store, sandboxes
-    manifest.py  image_keys.py  local_files.py  callees.py        turn the declarations into a directory with skep.yaml
+    manifest.py  image_keys.py  local_files.py  reach.py          turn the declarations into a directory with skep.yaml
     deploy_tool.py  session.py  output.py                         deploy that directory, and keep a run alive
     instance.py  handlers.py  web.py                              run inside an instance
 
@@ -45,6 +45,12 @@ _REFUSED = {
     "gpu": 'name the GPU in a string, as in gpu="A100"',
     "clustered": "an instance cannot span machines",
     "experimental": "an instance cannot span machines",
+    "Cluster": "an instance cannot span machines",
+    "Server": "use web_server",
+    "Probe": "poll with exec",
+    "SandboxSnapshot": "keep the files in a Volume",
+    "SchedulerPlacement": "use placement labels in manifest=",
+    "Environment": "use --in NAMESPACE",
     "interact": "use skep shell",
     "current_input_id": "pass an ID as an argument",
     "current_function_call_id": "pass an ID as an argument",

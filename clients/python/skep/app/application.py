@@ -172,6 +172,22 @@ class App:
     def app_id(self) -> str | None:
         return None if self._names is None and not self._is_lookup else self._current_names().of()
 
+    @property
+    def description(self) -> str:
+        return self._title()
+
+    @property
+    def registered_functions(self) -> dict[str, function.Function[..., Any, Any]]:
+        return {tag + ".*" * unit.is_class: function.Function(unit) for tag, unit in self._units.items()}
+
+    @property
+    def registered_classes(self) -> dict[str, classes.Cls]:
+        return {tag: classes.Cls(unit) for tag, unit in self._units.items() if unit.is_class}
+
+    @property
+    def registered_web_endpoints(self) -> list[str]:
+        return [".".join(filter(None, (tag, member))) for tag, unit in self._units.items() for member in unit.members or [""] if "web" in unit.marks_of(member)]
+
     @dual_static
     @staticmethod
     async def lookup(waits: Waits, /, name: str, *, create_if_missing: bool = False, environment_name: str | None = None, **rest: None) -> App:

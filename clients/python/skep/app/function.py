@@ -15,6 +15,8 @@ import skep
 from .. import exception
 from . import cluster, marks, place, values
 from .aio import END, Both, BothIter, EitherIter, P, R, Waits, dual, dual_static
+from .refused import Refused
+from .value_format import expect
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate
@@ -348,8 +350,12 @@ class Function(Generic[P, R, L]):
     def with_options(self, **_: object) -> NoReturn:
         place.refuse("with_options", "declare one function or class for each variant")
 
+    with_concurrency = with_batching = with_options
+    from_id = Refused("use from_name")
+    get_current_stats = Refused("use `skep ps` and `skep why`")
+
     def get_raw_f(self) -> Callable[..., Any]:
         return self._raw  # type: ignore[no-any-return]
 
 
-values.register("FunctionCall", FunctionCall, lambda call: call.object_id, FunctionCall)
+values.register("FunctionCall", FunctionCall, lambda call: call.object_id, lambda data: FunctionCall(expect(data, str)))

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypedDict, Union
 import skep
 
 from . import place
+from .refused import Refused
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
 Words = Union[str, Sequence[str]]
 FilePath = Union[str, "os.PathLike[str]"]
 Ignore = Union[Sequence[str], Callable[["Path"], bool]]
+_LOG_IN = "use from_registry, after a login with skopeo or docker"
+_CACHED = "state the image's steps again; they are cached"
 FAILED_IMPORTS: list[tuple[Image, Exception]] = []
 
 
@@ -197,6 +200,13 @@ class Image:
             if not isinstance(error, ImportError):
                 place.note(f"a block of image.imports() has raised {error!r} on this machine")
             FAILED_IMPORTS.append((self, error))
+
+    from_aws_ecr = Refused(_LOG_IN)
+    from_gcp_artifact_registry = Refused(_LOG_IN)
+    from_scratch = Refused("use debian_slim")
+    from_id = Refused(_CACHED)
+    from_name = Refused(_CACHED)
+    build = Refused("an image is built when a function or a sandbox first needs it")
 
     def cmd(self, *_: object) -> NoReturn:
         place.refuse("Image.cmd", "pass the command to Sandbox.create")

@@ -78,6 +78,8 @@ def checked(what: str, given: Mapping[str, Any]) -> dict[str, Any]:
         place.refuse(f"the experimental option {key}")
     if options.get("nonpreemptible"):
         place.note(f"{place.caller()}: nonpreemptible= cannot be promised: work of a higher priority, or another namespace's share, can take the capacity")
+    if options.get("serialized"):
+        place.note(f"{place.caller()}: an instance imports this file, whatever serialized= says")
     if isinstance(options.get("retries"), int):
         options["retries"] = Retries(max_retries=options["retries"], backoff_coefficient=1)
     kinds = {"image": "Image", "schedule": "Cron Period", "retries": "Retries", "secrets": "list tuple set frozenset", "gpu": "str list tuple"}
