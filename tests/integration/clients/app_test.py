@@ -1,0 +1,276 @@
+"""The library for applications in one Python file, without a cluster: the manifests that it writes, its options and its refusals."""
+
+import asyncio
+import atexit
+import contextlib
+import importlib
+import io
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+from unittest import mock
+
+import skep
+from skep._cli import entry_options
+from skep.app import cluster, deploy_tool, handlers, local_files, manifest, place, values
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        stack = contextlib.ExitStack()
+        self.addCleanup(stack.close)
+        self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())).resolve()
+        self.offers = {"writable_root": True, "gvisor": False, "python": "3.11", "gateway": ""}
+        for patch in (mock.patch.object(cluster, "offers", mock.Mock(return_value=self.offers)), mock.patch.object(place, "_noted", set()),
+                      mock.patch.dict(os.environ, SKEP_NAMESPACE="lab", XDG_CACHE_HOME=str(self.folder / "cache"), SKEP_PROGRAM=""),
+                      mock.patch.object(sys, "path", [str(self.folder), *sys.path]), mock.patch.object(sys, "dont_write_bytecode", True)):
+            stack.enter_context(patch)
+        self.notes = stack.enter_context(contextlib.redirect_stderr(io.StringIO()))
+        stack.callback(os.chdir, os.getcwd())
+        stack.callback(sys.modules.pop, "program", None)
+        stack.callback(cluster.namespace.cache_clear)
+        os.chdir(self.folder)
+
+    def write(self, files):
+        for name, text in files.items():
+            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.folder / name).write_text(text)
+
+    def load(self, text):
+        """The text begins in line 2."""
+        self.write({"program.py": 'import skep; from skep import Image; app = skep.App("My App")\n' + textwrap.dedent(text).lstrip("\n")})
+        sys.modules.pop("program", None)
+        importlib.invalidate_caches()
+        return importlib.import_module("program")
+
+    def functions(self, text):
+        app, self.stage = self.load(text).app, pathlib.Path(tempfile.mkdtemp(dir=self.folder, suffix=local_files.LOCKS_SUFFIX))
+        self.plan = manifest.Plan(app.name, self.stage)
+        app._names = self.plan.names
+        self.plan.add(app)
+        return deploy_tool.manifest_of(self.plan.functions)["functions"]
+
+    def keys(self, options, before=""):
+        return self.functions(f"{before}@app.function({options})\ndef f(): pass\n")["my-app-f"]
+
+    def files(self, folder):
+        return {path.relative_to(self.stage / folder).as_posix(): path.read_text() for path in (self.stage / folder).rglob("*") if path.is_file()}
+
+
+class Images(Case):
+    def test_a_function_without_an_image_needs_no_build(self):
+        self.assertFalse(self.keys("").keys() & {"image", "build", "code"})
+        self.assertIn("image", self.keys("", 'OUTPUT = "/results"\n'))
+        self.assertEqual(self.keys("", 'app.image = Image.debian_slim("3.13")\n')["image"], "skep:trixie")
+
+    def test_python_packages_are_one_layer_on_any_cluster(self):
+        for self.offers["writable_root"] in (True, False):
+            keys = self.keys('image=Image.debian_slim("3.11").pip_install("a==1", "b").env({"K": "v"}).uv_pip_install("A==2")')
+            self.assertEqual((self.stage / keys["packages"]["python"]).read_text(), "A==2\nb\n")
+            self.assertEqual((keys["env"]["K"], keys.get("image")), ("v", "skep:bookworm" if self.offers["writable_root"] else None))
+            self.assertEqual("build" in keys, self.offers["writable_root"])
+
+    def test_conda_packages_come_with_their_python(self):
+        keys = self.keys('image=Image.micromamba("3.12").micromamba_install("samtools", channels=["bioconda"])')
+        self.assertEqual(json.loads((self.stage / keys["packages"]["conda"]).read_text()),
+                         {"channels": ["bioconda", "conda-forge"], "dependencies": ["python=3.12", "pip", "samtools"]})
+
+    def test_other_steps_run_in_order_and_need_a_writable_root(self):
+        options = 'image=Image.from_registry("ubuntu:24.04").apt_install("curl").pip_install("numpy").run_commands("echo last")'
+        keys = self.keys(options)
+        self.assertEqual((keys["image"], keys["root"], keys.get("packages")), ("docker://ubuntu:24.04", "writable", None))
+        self.assertRegex(json.dumps(keys["build"]["steps"]), "curl.*numpy.*echo last")
+        self.offers["writable_root"] = False
+        with self.assertRaisesRegex(skep.Invalid, "program.py:2: this step needs a node with a writable root"):
+            self.keys(options)
+
+    def test_the_values_of_a_secret_are_neither_in_the_manifest_nor_in_the_code(self):
+        value = os.environ["KEY"] = os.urandom(8).hex()
+        found = self.functions("""
+            secrets = [skep.Secret.from_local_environ(["KEY"])]
+            @app.function(secrets=secrets, image=Image.debian_slim("3.11").run_commands("true", secrets=secrets))
+            def f(): pass
+            @app.function()
+            def g(): pass
+        """)
+        self.assertEqual(json.loads(self.plan.secrets[found["my-app-f"]["secrets"][0]["name"]]), {"KEY": value})
+        self.assertNotIn("secrets", found["my-app-g"])
+        self.assertNotIn(value, json.dumps([found, self.files(".")]))
+
+    def test_run_function_repeats_only_when_what_it_uses_changes(self):
+        def steps(default=1, attribute=1, field=1, unused=1):
+            return self.keys('image=Image.debian_slim("3.11").run_function(fetch)', textwrap.dedent(f"""
+                import dataclasses
+                DEFAULT, UNUSED = {default}, {unused}
+                @dataclasses.dataclass
+                class Settings:
+                    field: int
+                    attribute = {attribute}
+                settings = Settings({field})
+                def fetch(model=DEFAULT): print(settings)
+            """))["build"]["steps"]
+
+        first = steps()
+        self.assertEqual(steps(unused=2), first)
+        for name in ("default", "attribute", "field"):
+            self.assertNotEqual(steps(**{name: 2}), first, name)
+
+
+class LocalFiles(Case):
+    def test_patterns_are_those_of_dockerignore(self):
+        self.write(dict.fromkeys(("a.py", "a.env", "d/b.py", "d/b.env", ".git/config"), ""))
+        for ignore, kept in (([], "a.env a.py d/b.env d/b.py"), (["*.env"], "a.py d/b.env d/b.py"), (["**/*.env"], "a.py d/b.py"), (["**.env"], "a.py d/b.py"),
+                             (["d", "!d/b.py"], "a.env a.py d/b.py"), (~skep.FilePatternMatcher("**/*.py"), "a.py d/b.py")):
+            self.assertEqual(list(local_files.walk(str(self.folder), ignore)), kept.split(), ignore)
+
+    def test_each_dockerfile_gets_what_it_copies_from_its_own_context(self):
+        self.write({"Dockerfile": "FROM alpine\nRUN apk \\\n  add curl git\nCOPY src /src\n", "Dockerfile.dockerignore": "**/*.key",
+                    "a/src/x": "a", "a/src/x.key": "", "a/other": "", "b/src/x": "b"})
+        found = self.functions("".join(f'@app.function(image=Image.from_dockerfile("Dockerfile", context_dir="{name}"))\ndef {name}(): pass\n' for name in "ab"))
+        for name in "ab":
+            text = (self.stage / found[f"my-app-{name}"]["image"]).read_text()
+            self.assertIn("RUN apk \\\n  add curl git\n", text)
+            self.assertEqual(self.files(json.loads(text.partition("COPY")[2])[0] + "/.."), {"src/x": name})
+
+    def test_an_installed_module_comes_without_its_neighbors(self):
+        for folder, expected in (("project", {"own.py", "neighbor.py"}), ("site-packages", set())):
+            self.write({f"{folder}/own.py": "import neighbor", f"{folder}/neighbor.py": ""})
+            with mock.patch.dict(sys.modules), mock.patch.object(sys, "path", [str(self.folder / folder)]):
+                importlib.import_module("own")
+                self.assertEqual(set(local_files.of_siblings("own")), expected)
+
+
+class Declarations(Case):
+    def test_keywords_become_keys(self):
+        keys = self.keys('cpu=(0.5, 2), memory=512, gpu="H100:2", timeout=5, retries=2, block_network=True, schedule=skep.Period(hours=1)')
+        self.assertEqual(keys["resources"], {"cpu": ["500m", "2000m"], "memory": ["512Mi", "auto"], "gpu": {"count": 2, "model": "H100"}})
+        self.assertEqual((keys["timeout"], keys["retries"]["max"], keys["network"], keys["schedules"][0]["cron"]), ("5000ms", 2, {"egress": "none"}, "@every 3600s"))
+
+    def test_a_url_needs_a_token_unless_the_program_says_otherwise(self):
+        for options, login in (("", "token"), ("requires_proxy_auth=False", "none")):
+            self.assertEqual(self.functions(f"@app.function()\n@skep.asgi_app({options})\ndef f(): pass")["my-app-f"]["web"]["login"], login)
+
+    def test_names_fit_a_host_name_and_stay_apart(self):
+        names = place.Names("lab", "My App", "-r1")
+        self.assertEqual(names.of("get_x"), "my-app-get-x-r1")
+        long = {names.qualified(names.of(tag)) for tag in ("x" * 80 + "a", "x" * 80 + "b")}
+        self.assertEqual(list(map(len, long)), [63, 63])
+        with self.assertRaisesRegex(skep.Invalid, "would both be the function my-app-f"):
+            self.functions("@app.function()\ndef f(): pass\n@app.function()\ndef F(): pass")
+
+    def test_an_environment_ends_with_its_deploy(self):
+        seen = []
+        with mock.patch("skep.app.session.deploy", lambda *_: seen.append(cluster.namespace())):
+            for name in ("staging", None):
+                self.load("").app.deploy(environment_name=name)
+        self.assertEqual(seen, ["staging", "lab"])
+
+    def test_a_refusal_names_its_line(self):
+        for line in ("skep.Queue", "from skep import forward", 'app.function(region="eu")', 'Image.debian_slim().pip_install("a", typo=1)',
+                     'Image.debian_slim().entrypoint(["sh"])', 'Image.from_aws_ecr("a")', "skep.Sandbox.list()", "app.function()((lambda: lambda: 0)())",
+                     'skep.Function.from_name("a", "b").with_options(cpu=1)', 'skep.Secret.from_name("a", environment_name="other")'):
+            with self.subTest(line), self.assertRaisesRegex(skep.Invalid, "^program.py:2: Skep does not support"):
+                self.load(line)
+
+    def test_the_names_of_programs_for_modal_exist(self):
+        app = self.load("""
+            from skep.exception import InputCancellation, RemoteError
+            from skep.functions import FunctionCall
+            skep.image.Image, skep.secret.Secret, skep.cls.Cls, skep.sandbox.Sandbox
+            with app.image.imports():
+                raise OSError("no driver")
+            @app.function(serialized=True, secrets=[skep.Secret.from_name("a", environment_name="lab")])
+            @skep.wsgi_app()
+            def f(): pass
+            @app.cls()
+            class C: pass
+        """).app
+        self.assertEqual((list(app.registered_functions), list(app.registered_classes), app.registered_web_endpoints), (["f", "C.*"], ["C"], ["f"]))
+        self.assertRegex(self.notes.getvalue(), "(?s)no driver.*serialized=")
+
+    def test_parameters_become_options(self):
+        def main(count: int, ratio=0.5, path: "pathlib.Path | None" = None, fast: bool = True, no_cache: bool = False):
+            pass
+
+        self.assertEqual(entry_options.parse("", main, "--count 3 --ratio=2 --path x --no-fast --no-cache --detach".split()),
+                         ([], {"count": 3, "ratio": 2.0, "path": pathlib.Path("x"), "fast": False, "no_cache": True}, ["--detach"]))
+        with self.assertRaises(SystemExit):
+            entry_options.parse("", main, [])
+        self.assertIn("required: --count", self.notes.getvalue())
+
+
+class Calls(Case):
+    def test_no_call_uses_an_object_that_has_stopped(self):
+        unit = self.load("""
+            @app.cls(gpu="any")
+            class C:
+                size: int = skep.parameter()
+                @skep.enter()
+                def start(self): self.is_open = True
+                @skep.exit()
+                def stop(self): self.is_open = False
+                @skep.method()
+                def get(self): return self.is_open and self.size
+        """).app._units["C"]
+        with mock.patch.object(atexit, "register"):
+            served = handlers.Served(unit, ["get"])
+        handle, pending = served.handler(), []
+
+        def call(size):
+            return values.loads(handle(values.dumps(["get", {"size": size}, [], {}, "call"])))
+
+        def overtake(_):
+            """Another thread's call comes just before this call gets the lock."""
+            if pending:
+                self.assertEqual(call(pending.pop()), 2)
+
+        self.assertEqual(call(1), 1)
+        pending.append(2)
+        with mock.patch.object(handlers, "_COUNTING", mock.Mock(__enter__=overtake, __exit__=lambda *_: None)):
+            self.assertEqual((call(1), pending, len(served.objects)), (1, [], 1))
+
+    def test_a_local_async_method_waits_once_for_an_async_hook(self):
+        model = self.load("""
+            import asyncio
+            starts = []
+            @app.cls()
+            class C:
+                @skep.enter()
+                async def start(self): starts.append(await asyncio.sleep(0))
+                @skep.method()
+                async def get(self): return len(starts)
+        """).C()
+
+        async def both():
+            return await asyncio.gather(model.get.local(), model.get.local())
+
+        self.assertEqual(asyncio.run(both()), [1, 1])
+
+    def test_a_map_serves_both_kinds_of_loop_and_another_map(self):
+        def double(payload):
+            return values.dumps(values.loads(payload)[2][0] * 2)
+
+        async def amap(payloads, **_):
+            for payload in [each async for each in payloads] if hasattr(payloads, "__aiter__") else payloads:
+                yield double(payload)
+
+        async def looped():
+            return [each async for each in f.map(f.map([1, 2]))]
+
+        f, target = skep.Function.from_name("a", "f"), mock.Mock(map=lambda payloads, **_: map(double, payloads), amap=amap)
+        with mock.patch.object(cluster, "caller", lambda: mock.Mock(function=lambda *_, **__: target)):
+            self.assertEqual((list(f.map(f.map([1, 2]))), asyncio.run(looped())), ([4, 8], [4, 8]))
+
+
+class Types(unittest.TestCase):
+    def test_mypy_checks_the_calls_of_a_program(self):
+        done = subprocess.run(["mypy", "--strict", "--enable-incomplete-feature=Unpack", "--follow-imports=silent", "--cache-dir", os.devnull, "typed_app.py"],
+                              cwd=HERE, capture_output=True, text=True, env={**os.environ, "PYTHONPATH": "", "MYPYPATH": os.path.dirname(place.LIBRARY)})
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
