@@ -64,7 +64,7 @@ def _connect() -> None:
         if not token:
             raise skep.Unreachable(server.communicate()[1].strip().removeprefix("skep: ") + "; or log in with skep login URL, and set SKEP_URL")
         threading.Thread(target=server.communicate, daemon=True).start()
-        os.environ.update(SKEP_URL=url, SKEP_TOKEN=token)
+        os.environ.update({"SKEP_URL": url, "SKEP_TOKEN": token, deploy_tool.CONTEXT_VARIABLE: context})
     print(f"skep: using {'the context ' + context if context else cluster.client().url}, namespace {cluster.namespace()}", file=sys.stderr)
 
 

@@ -21,6 +21,7 @@ import skep
 from . import cluster, output, place
 
 PROGRAM_VARIABLE = "SKEP_PROGRAM"
+CONTEXT_VARIABLE = "_SKEP_CONTEXT"  # set if SKEP_URL is a plain HTTP server on loopback, which the program skep would refuse
 PLACE = "_at"  # in the keys of a function or a step: "FILE:LINE", and perhaps ": " and a title
 RENEW_S = 15.0
 
@@ -149,6 +150,8 @@ def run(functions: dict[str, dict[str, Any]], stage: Path, words: list[str], loc
     for lock in folder.glob("*.lock"):
         shutil.copyfile(lock, stage / lock.name)
     command = [tool] if (tool := program()) else python_command()
+    if tool and (context := os.environ.get(CONTEXT_VARIABLE)):
+        words = [*words, f"--context={context}"]
     sys.stdout.flush()
     with subprocess.Popen([*command, "deploy", str(stage), f"--in={cluster.namespace()}", *words], stdin=subprocess.DEVNULL,
                           stdout=subprocess.DEVNULL if quiet else None, stderr=subprocess.PIPE) as process:
