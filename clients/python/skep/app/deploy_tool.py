@@ -114,7 +114,7 @@ def _manifest_lines(functions: dict[str, dict[str, Any]]) -> list[tuple[str, str
         if not steps:
             lines.append((f'"{name}": {text(keys)}{end}', at))
             continue
-        build = {**{key: value for key, value in keys["build"].items() if key != "steps"}, "steps": []}
+        build: dict[str, Any] = {**{key: value for key, value in keys["build"].items() if key != "steps"}, "steps": []}
         lines.append((f'"{name}": ' + text({**{key: value for key, value in keys.items() if key != "build"}, "build": build}).removesuffix("]}}"), at))
         for index, step in enumerate(steps, 1):
             lines.append(("  " + (text(step) if isinstance(step, dict) else json.dumps(step)) + "," * (index < len(steps)),

@@ -12,6 +12,7 @@ import shutil
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path, PurePath
+from typing import Any
 
 import skep
 
@@ -64,7 +65,7 @@ class FilePatternMatcher:
 
 def walk(folder: str, ignore: Ignore) -> Files:
     """Follows links, except into a directory that contains the link."""
-    skips: Callable[[Path], bool] = ignore if callable(ignore) else FilePatternMatcher(*([ignore] if isinstance(ignore, str) else ignore))
+    skips: Any = ignore if callable(ignore) else FilePatternMatcher(*([ignore] if isinstance(ignore, str) else ignore))
     prunes = isinstance(skips, FilePatternMatcher) and all(excludes for excludes, _ in skips._loaded())
 
     def below(relative: Path, above: tuple[str, ...]) -> Iterator[tuple[str, str]]:
