@@ -27,7 +27,6 @@ if TYPE_CHECKING:
 L = TypeVar("L")  # what a local call returns
 CALL, ITEMS, SPAWN = "call", "items", "spawn"
 WANTS_SPAWN = b"spawn"  # The reply to a call of a function with retries, which has not run.
-CALL_BYTES_MAX = 4 << 20
 RESULT_TTL = "168h"
 
 
@@ -213,10 +212,10 @@ class Function(Generic[P, R, L]):
             stream.close()
 
     async def _remote(self, waits: Waits, /, *args: Any, **kwargs: Any) -> Any:
-        """A call is fastest. Retries, a detached run, a large input and a full queue need a durable invocation."""
+        """A call is fastest. Retries, a detached run and a full queue need a durable invocation."""
         unit, target, data = self._unit, self._target(), WANTS_SPAWN
         payload = self._payload(args, kwargs, SPAWN if (is_durable := unit.has_retries or unit.is_detached) else CALL)
-        if not is_durable and len(payload) <= CALL_BYTES_MAX:
+        if not is_durable:
             failure = None
             try:
                 data = b"".join([piece async for piece in self._pieces(waits, target, payload)])
@@ -231,11 +230,6 @@ class Function(Generic[P, R, L]):
 
     async def _remote_gen(self, waits: Waits, /, *args: Any, **kwargs: Any) -> AsyncGenerator[Any, None]:
         target, payload, reader = self._target(True), self._payload(args, kwargs, ITEMS), values.Reader(pickle=self._unit.pickle)
-        if len(payload) > CALL_BYTES_MAX:
-            for item in reader.feed(await self._durably(waits, target, payload)):
-                yield item
-            reader.close()
-            return
         pieces = self._pieces(waits, target, payload)
         try:
             async for piece in pieces:

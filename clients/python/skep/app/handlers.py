@@ -35,11 +35,6 @@ class Call(NamedTuple):
             return value if self.way == "json" else None
         return values.dumps(value, pickle=_PICKLE, lenient=True)
 
-    def result(self, value: object) -> Any:
-        """An item of a stream can be larger than the output of a call."""
-        data = self.encode(value)
-        return (piece for piece in (data,)) if self.way == function.CALL and len(data) > function.CALL_BYTES_MAX else data
-
 
 @contextlib.contextmanager
 def _as_value() -> Iterator[None]:
@@ -189,7 +184,7 @@ class Served:
             try:
                 work = self.function_of(call.member, made)
                 result = work(*call.args, **call.kwargs) if flags_of(raw) & _CO_ASYNC else await self._on_thread(waits, work, *call.args, **call.kwargs)
-                return call.result(await result if not waits.blocks and hasattr(type(result), "__await__") else result)
+                return call.encode(await result if not waits.blocks and hasattr(type(result), "__await__") else result)
             finally:
                 self._give_back(made)
 
