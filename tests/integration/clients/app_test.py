@@ -65,6 +65,11 @@ class Case(unittest.TestCase):
 
 
 class Images(Case):
+    def test_a_private_index_is_not_merged_with_the_public_one(self):
+        keys = self.keys('image=Image.debian_slim("3.11").pip_install("own", index_url="https://index.example.com").pip_install("six")')
+        installs = [step["run"] for step in keys["build"]["steps"] if "requirements.txt" in step.get("run", "")]
+        self.assertEqual([("index.example.com" in run, " own " in run) for run in installs], [(True, True), (False, False)])
+
     def test_a_function_without_an_image_needs_no_build(self):
         self.assertFalse(self.keys("").keys() & {"image", "build", "code"})
         self.assertIn("image", self.keys("", 'OUTPUT = "/results"\n'))

@@ -113,6 +113,25 @@ class Apps(AppCase):
         self.assertEqual(self.get("service-front"), (200, "hello " + self.url("service-model")))
         self.assertEqual(self.names("function", "service-"), ["service-annual", "service-front", "service-model"])
 
+    def test_a_deploy_replaces_only_its_own_functions_and_secrets(self):
+        program = self.folder / "own.py"
+        text = "import skep\napp = skep.App(%r)\n@app.function(name=%r, secrets=[skep.Secret.from_dict({%r: 'v'})])\ndef f(): pass\n"
+        program.write_text(text % ("own-a", "b", "FIRST"))
+        self.skep("deploy", "own.py", "--no-trial")
+        [first] = self.names("secret", "own-")
+        program.write_text(text % ("own", "a-b", "FIRST"))
+        self.fails(2, "deploy", "own.py", says="not of this application", cwd=self.folder)
+        program.write_text(text % ("own-a", "c", "SECOND"))
+        self.skep("deploy", "own.py", "--no-trial")
+        [second] = self.names("secret", "own-")
+        self.assertNotEqual(first, second)
+
+    def test_a_context_with_only_a_certificate_runs(self):
+        user = shutil.copytree(os.path.join(self.cluster.data, "user"), self.folder / "certificate")
+        done = self.skep("run", "calls.py::work", "--what", "echo", "--value", "far", env=self.cluster.context("far", user))
+        self.assertEqual(done.stdout, "far\n")
+        self.assertIn("using the context far", done.stderr)
+
     def test_the_value_of_an_option_is_not_the_program(self):
         (self.folder / "skep.yaml").write_text("name: named.py\ncommand: [cat]\n")
         self.assertIn("named.py is deployed", self.skep("deploy", "--function", "named.py", ".", "--no-trial").stdout)

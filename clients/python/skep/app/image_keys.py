@@ -84,7 +84,7 @@ class Built:
             return not any("$" in value or self.is_writable and precedes and _FOR_INSTALLERS.match(name) for name, value in step.value.items())
         if step.kind in ("files", "modules"):
             return self.is_writable or step not in self.copied and f"{step.options.get('remote', HOME)}/".startswith(HOME + "/")
-        return step.kind in ("conda", "workdir", "shell") or step.kind == "pip" and python_steps.fits_a_layer(step)
+        return step.kind in ("conda", "workdir", "shell") or step.kind == "pip" and python_steps.fits_a_layer(step, pips[0])
 
     def _python(self) -> str | None:
         """The version that conda must bring."""

@@ -154,17 +154,23 @@ class Plan:
         shutil.copytree(frozen, self.stage / "_skep_files" / name, dirs_exist_ok=True)
         return f"_skep_files/{name}"
 
-    def secret_entries(self, secrets: Iterable[Secret], *, for_build: bool = False) -> list[dict[str, str]]:
-        """A secret with values in the program is named after its variables. A step's secret has the same name in each run, for the step's cache."""
+    def secret_entries(self, secrets: Iterable[Secret], *, user: str = "", for_build: bool = False) -> list[dict[str, str]]:
+        """A secret with values in the program is named after its variables and its first user, so an older revision never gets another's values.
+
+        A step's secret has the same name in each run, for the step's cache.
+        """
         names, stored = [], self.build_secrets if for_build else self.secrets
         for secret in secrets:
             if secret.read is None:
                 names.append(secret.name)
                 continue
             identity, value = secret.read()
+            if known := next((name for name in stored if stored[name] == value), None):
+                names.append(known)
+                continue
             namer = place.Names(self.names.namespace, self.app_name) if for_build else self.names
             for number in range(len(stored) + 1 if value else 0):
-                name = namer.of("build" if for_build else "secret", image_keys.digest(identity, number)[:6])
+                name = namer.of("build" if for_build else "secret", image_keys.digest(identity, user, number)[:6])
                 if stored.setdefault(name, value) == value:
                     names.append(name)
                     break
@@ -177,12 +183,12 @@ class Plan:
     def build_lease(self) -> str:
         return place.Names(self.names.namespace, self.app_name).of("build-secrets")
 
-    def _common_keys(self, built: image_keys.Built, given: Mapping[str, Any]) -> dict[str, Any]:
+    def _common_keys(self, built: image_keys.Built, given: Mapping[str, Any], user: str = "") -> dict[str, Any]:
         keys = copy.deepcopy(built.keys)
         keys["env"].update({name: value for name, value in (given.get("env") or {}).items() if value is not None})
         keys["volumes"] = {place.remote_path(path): {"shared": volume.name, "exec": "yes", "write": "no" if volume.read_only_mount else "yes"}
                            for path, volume in (given.get("volumes") or {}).items()}
-        keys.update(resources=_resources(given), secrets=self.secret_entries(given.get("secrets") or ()),
+        keys.update(resources=_resources(given), secrets=self.secret_entries(given.get("secrets") or (), user=user),
                     network={"egress": "none" if given.get("block_network") else "default"})
         return keys
 
@@ -227,7 +233,7 @@ class Plan:
         if (id(image), on_node) not in self._images:
             self._images[id(image), on_node] = image_keys.Built(self, image, on_node=on_node)
         built, reach = self._images[id(image), on_node], Reach(unit.raw, self._modules)
-        keys = self._common_keys(built, given)
+        keys = self._common_keys(built, given, unit.tag)
         files = self.put({**built.files, **{f"{image_keys.HOME}/{path}"[1:]: source for path, source in sources.items()}})
         mounts = {path: volume["shared"] for path, volume in keys["volumes"].items()}
         links = {path: f"/mnt/volume-{number}" for number, path in enumerate(keys["volumes"]) if _RESERVED.match(path)}

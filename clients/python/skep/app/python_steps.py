@@ -73,20 +73,23 @@ def requirements(step: Step) -> list[str]:
 def merged(steps: list[Step]) -> list[str]:
     """One resolution for all steps. A later step's requirement replaces an earlier step's for the same package, unless it is a bare name."""
     found: dict[str, list[str]] = {}
-    has_index = {any(line.startswith(("--index-url", "-i ")) for line in requirements(step)) for step in steps}
     for step in steps:
         own: dict[str, list[str]] = {}
         for line in requirements(step):
-            # The index of one step must not hide the packages of the others.
-            line = re.sub(r"^(--index-url|-i)\b", "--extra-index-url", line) if len(has_index) > 1 else line
             name = re.match(r"[A-Za-z0-9][\w.-]*(?=$|[\[<>=~!;@ ])", line)
             own.setdefault(re.sub(r"[-_.]+", "-", name[0].lower()) if name else line, []).append(line)
         found.update({name: lines if re.search(r"[<>=@]", lines[0]) else list(dict.fromkeys(found.get(name, []) + lines)) for name, lines in own.items()})
     return [line for lines in found.values() for line in lines]
 
 
-def fits_a_layer(step: Step) -> bool:
-    """A layer is built outside the image, without its files, secrets and devices."""
+def _index_of(step: Step) -> list[str]:
+    return [line for line in requirements(step) if re.match(r"(--index-url|-i|--no-index)\b", line)]
+
+
+def fits_a_layer(step: Step, first: Step) -> bool:
+    """A layer is built outside the image, without its files, secrets and devices. It has one index, and a private name must not reach another."""
+    if _index_of(step) != _index_of(first):
+        return False
     needs_image = step.options.keys() & {"extra_options", "env", "secrets", "volumes", "gpu", "force_build"}
     return not needs_image and not any(re.match(r"(-e|-c|--no-[db]|[./]|\S+ @ file:|(-f|--find-links) [./])", line) for line in requirements(step))
 

@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import json
 import os
+import re
 import shutil
 import sys
 import threading
@@ -52,11 +53,29 @@ def _check_secrets(plan: manifest.Plan) -> None:
                            f"and run: skep secret set {plan.names.qualified(name)} --file FILE")
 
 
+def _check_names(plan: manifest.Plan) -> None:
+    """The function c of the application a-b has the name of the function b-c of the application a."""
+    for row in cluster.query("functions", space=plan.names.namespace):
+        if (name := row["name"].rpartition("/")[2]) in plan.functions and row.get("application") != plan.names.of():
+            raise skep.Invalid(f"{plan.titles[name]} would replace the function {row['name']}, which is not of this application; delete that, or pass name=")
+
+
+def _delete_old_secrets(plan: manifest.Plan) -> None:
+    """A secret that an earlier revision needs cannot be deleted yet. A later deploy tries again."""
+    own = re.escape(plan.names.of("secret")) + "-[0-9a-f]{6}"
+    for row in cluster.query("secrets", space=plan.names.namespace):
+        if re.fullmatch(own, name := row["name"].rpartition("/")[2]) and name not in plan.secrets:
+            with contextlib.suppress(skep.Error):
+                cluster.request("POST", "/actions/secret.delete", {"name": row["name"]})
+
+
 def _send(plan: manifest.Plan, app: App, words: list[str], lease: str | None, quiet: bool) -> None:
     if "--plan" in words:
         print(json.dumps(deploy_tool.manifest_of(plan.functions), indent=2))
     else:
         _check_secrets(plan)
+        if lease is None:
+            _check_names(plan)
         plan.put_secrets(lease)
     renewer = deploy_tool.Renewer(plan.build_lease()) if plan.build_secrets else None
     locks = Path(app._file).resolve().with_suffix(local_files.LOCKS_SUFFIX) if app._file else None
@@ -110,6 +129,7 @@ def deploy(app: App, choices: Choices) -> None:
     if not plan.functions:
         raise skep.Invalid(f"the application {plan.app_name} has no function to deploy")
     if "--plan" not in choices.words:
+        _delete_old_secrets(plan)
         tell_urls(plan)
 
 
