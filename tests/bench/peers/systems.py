@@ -57,7 +57,7 @@ def project(name, model=None):
 
 
 class Skep:
-    """The manifests have only the keys that a row needs. `scaling` gives Skep as many instances as the peers have."""
+    """The manifests have only the keys that a row needs. For starts and memory, `scaling` gives Skep as many instances as Ray Serve has."""
 
     HANDLERS = {"embed": "on_skep.py:Embed.one", "batch": "on_skep.py:Embed.batch", "echo": "on_fastapi.py:app", "map": "on_skep.py:echo"}
     PACKAGES = {"onnx": ["fastapi", "numpy", "onnxruntime", "tokenizers", "uvloop"], "torch": ["sentence-transformers"]}
@@ -102,7 +102,7 @@ class Skep:
         return Target(self.port, f"/{kind}", f"{self.name}.localhost")
 
     def serve(self, kind):
-        return self.deploy(kind, web={"login": "none"}, scaling={"max": 1}, **({"batch": {"max": work.BATCH_MAX}} if kind == "batch" else {}))
+        return self.deploy(kind, web={"login": "none"}, **({"batch": {"max": work.BATCH_MAX}} if kind == "batch" else {}))
 
     def at_zero(self, snapshot):
         target = self.deploy("embed", web={"login": "none"}, scaling={"max": INSTANCES, "idle": "500ms"}, **({"snapshot": "memory"} if snapshot else {}))
