@@ -84,7 +84,7 @@ static const struct verb_row verbs[] = {
          OPT("port", "N", "Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port",
              .field = "preview-port"),
          OPT("idle", "TIME", "Stop the cluster after this idle time (default 10m)"))},
-{"serve", NULL, "FILE.py", TAKES_CONTEXT, "Serve a Python application, and reload it after each edit",
+{"serve", NULL, "FILE.py", TAKES_CONTEXT, "Serve a Python application, and reload its edits",
  "app.py", .run = verb_serve,
  .details = "Its functions get temporary names, and end with this command. skep serve --help "
             "FILE.py lists the options."},

@@ -3,7 +3,7 @@
 import asyncio
 import dataclasses
 import os
-import time
+import threading
 import traceback
 
 import skep
@@ -117,4 +117,4 @@ def main(grams: int, loud: bool = False):
 def wait():
     work.spawn_map(["echo"] * 3)
     print("waiting", flush=True)
-    time.sleep(600)
+    threading.Event().wait(600)  # until the test ends it
