@@ -28,6 +28,8 @@ HOME = "/root"
 PREFIX = "/usr/local"  # for what pip adds to conda's Python, whose layer is read-only
 _BASES = {"3.11": "skep:bookworm", "3.13": "skep:trixie"}
 _PREPARE = "rm -f /usr/lib/python3*/EXTERNALLY-MANAGED; ln -sf python3 /usr/bin/python; chmod 1777 /tmp"
+# The pip of conda's Python has its own certificates, which lack a mirror's private CA.
+_TRUST_SYSTEM = "; c=/etc/ssl/certs/ca-certificates.crt; [ -e /etc/pip.conf ] || [ ! -e $c ] || printf '[global]\\ncert = %s\\n' $c >/etc/pip.conf"
 _COMPILES = re.compile(r"\b(pip3?|uv|make|cmake|gcc|cc|g\+\+|c\+\+|configure|cargo|npm|setup\.py|\w+\.sh)(?![\w-])")
 _FOR_INSTALLERS = re.compile(r"PIP_|UV_|CMAKE|C(XX)?FLAGS|CC$|CXX$|.*BUILD|.*CUDA")
 
@@ -125,7 +127,7 @@ class Built:
             self.keys["packages"]["conda"] = self.plan.write(f"conda-{digest(wanted)}.yml", json.dumps(wanted))
         if not self.has_layers and self.is_writable:
             setting = f'[pip]\\nprefix = "{PREFIX}"\\n' if self.has_conda else ""
-            self.build.append({"run": f"mkdir -p /etc/uv; printf '{setting}' >>/etc/uv/uv.toml", "user": "root"})
+            self.build.append({"run": f"mkdir -p /etc/uv; printf '{setting}' >>/etc/uv/uv.toml" + _TRUST_SYSTEM * self.has_conda, "user": "root"})
             self.build += [{"env": {"PYTHONUSERBASE": PREFIX}}] * self.has_conda
         elif self.is_writable and not self.build:
             self.build.append({"user": "root"})  # Only a built image gets a writable root by default.
