@@ -3,9 +3,9 @@
 #define SCHEDULER_CORE_MODEL_INSTANCES_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/model/cpu_load.h"
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/balance.h"
-#include "scheduler/core/scaling/cpu_load.h"
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/hold_notices.h"
 #include "scheduler/core/scaling/instance_health.h"

@@ -1,4 +1,4 @@
-#include "scheduler/core/scaling/cpu_load.h"
+#include "scheduler/core/model/cpu_load.h"
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"

@@ -3,8 +3,8 @@
  * CPU time that more instances would not relieve does not count: that of a start, of an instance
  * without invocations, of a revision that is busy even when idle, and of a function with a GPU,
  * whose driver polls. */
-#ifndef SCHEDULER_CORE_SCALING_CPU_LOAD_H
-#define SCHEDULER_CORE_SCALING_CPU_LOAD_H
+#ifndef SCHEDULER_CORE_MODEL_CPU_LOAD_H
+#define SCHEDULER_CORE_MODEL_CPU_LOAD_H
 
 #include "scheduler/core/base/parts.h"
 
