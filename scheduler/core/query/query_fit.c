@@ -292,7 +292,8 @@ struct status ask_offers(const struct core *c, const struct query *q, struct tab
 {
     const char *space = query_has(q->space) ? q->space : "default";
     char qualified[2 * sizeof(struct name)];
-    TRY(query_selection_check(c, q, msg));
+    /* The row is about a namespace, and must not tell whether a named function exists. */
+    TRY(query_selection_check(c, &(struct query){.name = "", .space = q->space}, msg));
     if (!gate_deploys_within(c, space)) {
         return status_fail(msg, STATUS_DENIED, "you may not deploy in the namespace %s", space);
     }
