@@ -84,10 +84,6 @@ static const struct verb_row verbs[] = {
          OPT("port", "N", "Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port",
              .field = "preview-port"),
          OPT("idle", "TIME", "Stop the cluster after this idle time (default 10m)"))},
-{"serve", NULL, "FILE.py", TAKES_CONTEXT, "Serve a Python application, and reload its edits",
- "app.py", .run = verb_serve,
- .details = "Its functions get temporary names, and end with this command. skep serve --help "
-            "FILE.py lists the options."},
 {"deploy", NULL, "DIR", ASKS, "Deploy a directory as a new revision of its functions",
  "./greet --in shop", .run = verb_deploy,
  .details = "Prints the function's index and URL, starts an instance if there is capacity, and "
@@ -952,6 +948,10 @@ static const struct verb_row verbs[] = {
          OPT("timeout", "TIME", "Terminate invocations that still run then (default 10m)"))},
 {"init", NULL, "[DIR]", 0, "Write a skep.yaml for a Dockerfile or a Python handler", "./greet",
  .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)"))},
+{"serve", NULL, "FILE.py", TAKES_CONTEXT, "Serve a Python application, and reload its edits",
+ "app.py", .run = verb_serve,
+ .details = "Its functions get temporary names, and end with this command. skep serve --help "
+            "FILE.py lists the options."},
 {"completion", NULL, "bash|zsh|fish", 0, "Print a shell completion script", "bash > skep.bash",
  .details = "To load the script: source <(skep completion bash). The package installs the scripts.",
  .run = verb_completion},

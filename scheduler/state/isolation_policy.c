@@ -61,8 +61,10 @@ struct status isolation_settings_check(const struct catalog *c, const struct fun
             msg, STATUS_DENIED,
             "isolation: gvisor is required (setting %s), and the function asks for cell", setting);
     }
-    const struct egress_ceiling ceiling = egress_ceiling_of(c, spec->name, NULL);
-    TRY(egress_ceiling_check(&ceiling, spec, msg));
+    if (spec->egress_count > 0) {
+        const struct egress_ceiling ceiling = egress_ceiling_of(c, spec->name, NULL);
+        TRY(egress_ceiling_check(&ceiling, spec, msg));
+    }
     return access_gvisor_check(&c->access, spec, msg);
 }
 

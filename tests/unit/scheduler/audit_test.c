@@ -123,7 +123,8 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
         "grant", "owner",      "text",     "user",       "scope",        "reason",
         "by",    "to",         "endpoint", "pool",       "space",        "scanner",
         "id",    "package",    "subject",  "strength",   "host",         "function",
-        "saved", "saved_name", "saved_by", "saved_from", "subdirectory", "evict_space"};
+        "saved", "saved_name", "saved_by", "saved_from", "subdirectory", "evict_space",
+        "lease"};
     struct arena a = {0};
     struct catalog c = {.cluster_version = AUDIT_VERSION};
     (void)state;

@@ -464,7 +464,7 @@ static void expect_fit(uint32_t cpu_millis, const char *answer)
 static void a_plan_learns_where_an_instance_would_fit(void **state)
 {
     (void)state;
-    expect_fit(2000, "fits=never pools=\n");
+    expect_fit(2000, "fits=never pools= egress_default=");
     pool_create("cpu", "10");
     pool_set("cpu", "cpu", "2");
     run(1000);
