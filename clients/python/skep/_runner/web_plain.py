@@ -134,7 +134,7 @@ def too_large(status: int) -> Response:
 def adapt(handler: Handler) -> None:
     inner = handler.call
     if handler.wants_file:  # The file is the request's body, not the whole input.
-        handler.wants_file, handler.decode = False, reader_of  # type: ignore[method-assign]
+        handler.wants_file, handler.decode = False, reader_of  # type: ignore[assignment]
 
     def call(data: bytes, context: Context) -> Any:
         context._http = http.Request(data, context)
