@@ -206,6 +206,7 @@ static void put_redirections(struct writer *w, const struct egress_table *t)
     }
 }
 
+#define FIT_SEGMENTS "tcp flags syn tcp option maxseg size set rt mtu"
 #define NEIGHBOURS "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept"
 
 static void put_chains(struct writer *w, const struct egress_table *t)
@@ -223,6 +224,9 @@ static void put_chains(struct writer *w, const struct egress_table *t)
         w->table);
     PUT(w, "add rule inet %s refuse reject with icmpx type admin-prohibited", w->table);
     put_chain(w, "forward", " { type filter hook forward priority 0; policy accept; }");
+    /* A node's uplink may have a smaller MTU than a cell's link, and gVisor does not adapt. */
+    PUT(w, "add rule inet %s forward iifname @links " FIT_SEGMENTS, w->table);
+    PUT(w, "add rule inet %s forward oifname @links " FIT_SEGMENTS, w->table);
     /* Not by address: a cell can be older than the address range. */
     PUT(w, "add rule inet %s forward iifname @links oifname @links goto refuse", w->table);
     PUT(w, "add rule inet %s forward iifname vmap @from_cells", w->table);

@@ -36,6 +36,14 @@ def handle(p):
     return [one(host, port) for host, port in p]
 """
 
+BULK = """
+import socket
+def handle():
+    with socket.create_connection(("198.18.0.2", 4430), 10) as s:
+        s.sendall(b"k" * 5000)
+        return len(s.makefile("rb").read(5000))
+"""
+
 HELD = """
 import socket
 held = socket.create_connection(("198.18.0.2", 4430), 10)
@@ -204,6 +212,12 @@ class Egress(ClusterCase):
 
     def setUp(self):
         wait_for(lambda: [n["state"] for n in self.cluster.nodes().values()] == ["ready"], "a ready node")
+
+    def test_full_segments_pass_an_uplink_with_a_smaller_mtu(self):
+        command("ip", "link", "set", "wire", "mtu", "1400")
+        self.addCleanup(command, "ip", "link", "set", "wire", "mtu", "1500")
+        self.deploy("bulk", BULK, egress=[f"{WORLD}:4430"])
+        self.assertEqual(self.cluster.call("bulk"), b"5000")
 
     def deploy(self, name, code=REACH, egress=None, **settings):
         if egress is not None:
