@@ -78,8 +78,9 @@ class Filesystem:
     def _path(self, path: str) -> str:
         return posixpath.join(self._sandbox._workdir or ".", path)
 
-    async def _shell(self, waits: Waits, script: str, path: str) -> bytes:
-        done: skep.Completed = await waits.call(self._sandbox._open(), "run", ["sh", "-c", script, "sh", self._path(path)], env={"LC_ALL": "C"})
+    async def _shell(self, waits: Waits, script: str, path: str, data: bytes = b"") -> bytes:
+        words = ["sh", "-c", script, "sh", self._path(path)]
+        done: skep.Completed = await waits.call(self._sandbox._open(), "run", words, env={"LC_ALL": "C"}, stdin=data)
         if done.code != 0:
             text = done.stderr[-500:].decode(errors="replace").strip()
             raise OSError(next((number for words, number in _ERRORS.items() if words in text), errno.EIO), text, path)
@@ -125,12 +126,13 @@ class Filesystem:
 
 
 class FileIO:
-    """The file of Sandbox.open. Its content is in the client's memory, and `flush` and `close` replace the whole file."""
+    """The file of Sandbox.open. Its content is in the client's memory, and `flush` and `close` replace the whole file, or append to it."""
 
     def __init__(self, files: Filesystem, path: str, mode: str) -> None:
         if sum(map(mode.count, "rwax")) != 1 or set(mode) - set("rwaxbt+"):
             raise ValueError(f"{place.caller()}: {mode!r} is not a mode of open")
         self._files, self._path, self._mode, self._changed = files, path, mode, False
+        self._appended = b""
         self._content: Any = io.BytesIO() if "b" in mode else io.StringIO(newline="\n")
 
     async def _load(self, waits: Waits) -> FileIO:
@@ -178,11 +180,15 @@ class FileIO:
             self._content.seek(0, os.SEEK_END)
         self._content.write(data)
         self._changed = True
+        if "a" in self._mode:
+            self._appended += data.encode() if isinstance(data, str) else data
 
     async def _flush(self, waits: Waits) -> None:
-        if self._changed:
+        if self._appended:  # A process of the sandbox may append to the same file.
+            await self._files._shell(waits, 'cat >>"$1"', self._path, self._appended)
+        elif self._changed and "a" not in self._mode:
             await self._files._write(waits, self._content.getvalue(), self._path)
-            self._changed = False
+        self._changed, self._appended = False, b""
 
     flush = dual(_flush)
 
