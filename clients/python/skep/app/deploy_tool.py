@@ -139,6 +139,7 @@ def _relay(source: IO[bytes], places: list[str]) -> None:
             continue
         if " may hold secrets " in text:
             text = re.sub(r"_skep_files/[^/]+", "", text.partition(";")[0]) + "; leave it out with ignore=, and use Secret.from_dotenv\n"
+        text = text.replace('"snapshot: memory" in skep.yaml', "enable_memory_snapshot=True")
         output.show(sys.stderr, re.sub(r"\S*skep\.yaml:(\d+)(: (?:RUN|COPY) .*)?", named, text))
 
 

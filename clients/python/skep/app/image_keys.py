@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 HOME = "/root"
 PREFIX = "/usr/local"  # for what pip adds to conda's Python, whose layer is read-only
 _BASES = {"3.11": "skep:bookworm", "3.13": "skep:trixie"}
-_PREPARE = "rm -f /usr/lib/python3*/EXTERNALLY-MANAGED; ln -sf python3 /usr/bin/python; chmod 1777 /tmp"
+_PREPARE = "rm -f /usr/lib/python3*/EXTERNALLY-MANAGED; ln -sf python3 /usr/bin/python"
 # The pip of conda's Python has its own certificates, which lack a mirror's private CA.
 _TRUST_SYSTEM = "; c=/etc/ssl/certs/ca-certificates.crt; mkdir -p /etc/xdg/pip; [ ! -e $c ] || printf '[global]\\ncert = %s\\n' $c >/etc/xdg/pip/pip.conf"
 _COMPILES = re.compile(r"\b(pip3?|uv|make|cmake|gcc|cc|g\+\+|c\+\+|configure|cargo|npm|setup\.py|\w+\.sh)(?![\w-])")

@@ -107,7 +107,14 @@ def start(code: str) -> dict[str, Any]:
         _run_step(code)
         return {}
     _enter(code)
-    _import(INSTANCE["module"])
+    try:
+        _import(INSTANCE["module"])
+    except Exception as error:  # A failed start quotes only the log's last line, which names the file of the handler.
+        import traceback
+
+        own = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename.startswith((_HOME, "/tmp" + _HOME))]
+        at = f"{os.path.basename(own[-1].filename)}:{own[-1].lineno}" if own else INSTANCE["module"]
+        raise ImportError(f"{at}: {type(error).__name__}: {error}") from error
     from . import application, handlers, image
 
     units = [app._units[INSTANCE["unit"]] for app in application.APPS if INSTANCE["unit"] in app._units]

@@ -21,7 +21,7 @@ _UV_SETTINGS = (f'export UV_SYSTEM_CERTS=1 UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1 U
                 '[ -z "$index" ] || export UV_INDEX_URL="${UV_INDEX_URL:-$index}"; '
                 '[ -z "$PIP_EXTRA_INDEX_URL" ] || export UV_EXTRA_INDEX_URL="${UV_EXTRA_INDEX_URL:-$PIP_EXTRA_INDEX_URL}"\n')
 _PIP = f"PIP_BREAK_SYSTEM_PACKAGES=1 PIP_ROOT_USER_ACTION=ignore {PYTHON} -m pip install --no-cache-dir --disable-pip-version-check"
-GET_UV = f"{_PIP} --quiet --target /opt/uv uv"
+GET_UV = f"{_PIP} --quiet --target /opt/uv uv==0.14.0"  # Its variables change between versions.
 _FLAGS = {"find_links": "--find-links", "index_url": "--index-url", "extra_index_url": "--extra-index-url"}
 _INCLUDE = re.compile(r"(-r|--requirement)[ =]?\s*(\S+)")
 _INCLUDES_MAX = 20
