@@ -224,7 +224,7 @@ static void put_chains(struct writer *w, const struct egress_table *t)
         w->table);
     PUT(w, "add rule inet %s refuse reject with icmpx type admin-prohibited", w->table);
     put_chain(w, "forward", " { type filter hook forward priority 0; policy accept; }");
-    /* A node's uplink may have a smaller MTU than a cell's link, and gVisor does not adapt. */
+    /* Under a smaller MTU, gVisor's segments would leave as fragments, which many networks drop. */
     PUT(w, "add rule inet %s forward iifname @links " FIT_SEGMENTS, w->table);
     PUT(w, "add rule inet %s forward oifname @links " FIT_SEGMENTS, w->table);
     /* Not by address: a cell can be older than the address range. */

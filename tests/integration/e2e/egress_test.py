@@ -40,8 +40,8 @@ BULK = """
 import socket
 def handle():
     with socket.create_connection(("198.18.0.2", 4430), 10) as s:
-        s.sendall(b"k" * 5000)
-        return len(s.makefile("rb").read(5000))
+        s.sendall(b"k" * 1420)
+        return len(s.makefile("rb").read(1420))
 """
 
 HELD = """
@@ -216,8 +216,11 @@ class Egress(ClusterCase):
     def test_full_segments_pass_an_uplink_with_a_smaller_mtu(self):
         command("ip", "link", "set", "wire", "mtu", "1400")
         self.addCleanup(command, "ip", "link", "set", "wire", "mtu", "1500")
+        in_world = "ip", "netns", "exec", "world", "nft"  # Many networks drop fragments.
+        command(*in_world, "add table ip whole; add chain ip whole in { type filter hook prerouting priority -450; ip frag-off & 0x3fff != 0 drop; }")
+        self.addCleanup(command, *in_world, "delete table ip whole")
         self.deploy("bulk", BULK, egress=[f"{WORLD}:4430"])
-        self.assertEqual(self.cluster.call("bulk"), b"5000")
+        self.assertEqual(self.cluster.call("bulk"), b"1420")
 
     def deploy(self, name, code=REACH, egress=None, **settings):
         if egress is not None:
