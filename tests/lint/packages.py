@@ -75,8 +75,12 @@ def programs_of_c(text: str) -> Iterator[str]:
 
 
 def programs_of_python(text: str) -> Iterator[str]:
-    """Also modules, as paths."""
-    for node in ast.walk(ast.parse(text)):
+    """Also modules, as paths. A block for type checkers never runs, and they bring their own typing_extensions."""
+    tree = ast.parse(text)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
+            node.body = [each for each in node.body if getattr(each, "module", "") != "typing_extensions"]
+    for node in ast.walk(tree):
         if isinstance(node, ast.Call):
             for argument in node.args:
                 if isinstance(argument, ast.List) and argument.elts and isinstance(argument.elts[0], ast.Constant):
