@@ -146,6 +146,7 @@ class Values(unittest.TestCase):
         self.assertRaisesRegex(skep.Invalid, "middle", reader.close)
 
     def test_forged_messages_make_no_object_and_import_nothing(self):
+        ran.clear()  # Other tests make such objects themselves.
         def record(module, name, *fields):
             return message(tag("record", "dataclass", module, name, fields, [0] * len(fields), []))
 

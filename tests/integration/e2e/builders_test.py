@@ -91,28 +91,28 @@ class Authors(StepCase):
 
     def test_a_developer_deploys_renews_and_ends_a_temporary_application(self):
         def leases():
-            rows = self.cluster.rows("function", "list", "--in", "lab") + self.cluster.rows("secret", "list", "--in", "lab")
+            rows = self.cluster.rows("function", "list", "--in", "trials") + self.cluster.rows("secret", "list", "--in", "trials")
             return {row["name"]: row.get("lease") for row in rows if "skep." not in row["name"]}
 
-        self.cluster.skep("namespace", "create", "lab")
-        token = self.token("eve", "developer", "lab")
-        laptop, api, run = self.laptop().log_in(self.web, token), Api(**{**self.web, "token": token}), {"name": "lab/run"}
+        self.cluster.skep("namespace", "create", "trials")
+        token = self.token("eve", "developer", "trials")
+        laptop, api, run = self.laptop().log_in(self.web, token), Api(**{**self.web, "token": token}), {"name": "trials/run"}
         self.assertEqual(api.ok("POST", "/actions/lease.renew", run)["message"], "")
-        api.ok("POST", "/messages/secret_put", {"name": "lab/key", "value": "x", "lease": "run"})
-        kept, trial = self.project("lab/kept", "{}"), self.project("lab/trial", "{}")
+        api.ok("POST", "/messages/secret_put", {"name": "trials/key", "value": "x", "lease": "run"})
+        kept, trial = self.project("trials/kept", "{}"), self.project("trials/trial", "{}")
         for folder, keys in (kept, ""), (trial, "secrets: [key]\n"):
             (folder / "skep.yaml").write_text((folder / "skep.yaml").read_text() + "\napplication: same\n" + keys)
         self.cluster.skep("deploy", kept, "--at-once")
         self.remote(trial, "--lease", "run", "--lease-detached", laptop=laptop)
-        self.fails(FAILED, "deploy", kept, "--remote", "--lease", "run", says="lab/kept is permanent")
-        self.assertEqual(leases(), {"lab/kept": None, "lab/trial": "run", "lab/key": "run"})
-        self.assertTrue(self.cluster.rows("function", "show", "lab/trial")[0]["lease_detached"])
-        self.cluster.skep("spawn", "lab/trial", "--data", "1", "--delay", "1h")
+        self.fails(FAILED, "deploy", kept, "--remote", "--lease", "run", says="trials/kept is permanent")
+        self.assertEqual(leases(), {"trials/kept": None, "trials/trial": "run", "trials/key": "run"})
+        self.assertTrue(self.cluster.rows("function", "show", "trials/trial")[0]["lease_detached"])
+        self.cluster.skep("spawn", "trials/trial", "--data", "1", "--delay", "1h")
         self.assertEqual(api.ok("POST", "/actions/lease.renew", run)["message"], "renewed")
         self.assertIn(api.ok("POST", "/actions/lease.end", run)["message"], ("ended", "ending"))
-        wait_for(lambda: leases() == {"lab/kept": None}, "only the permanent function is left")
-        self.fails(FAILED, "lease", "renew", "run", "--in", "lab", says="no such lease")
-        self.cluster.skep("function", "delete", "lab/kept", "--yes")
+        wait_for(lambda: leases() == {"trials/kept": None}, "only the permanent function is left")
+        self.fails(FAILED, "lease", "renew", "run", "--in", "trials", says="no such lease")
+        self.cluster.skep("function", "delete", "trials/kept", "--yes")
 
     def test_a_shell_has_a_raw_terminal_and_logs_are_followed(self):
         self.remote(self.project("raw", "{}"))
