@@ -15,7 +15,8 @@
 #include <assert.h>
 #include <string.h>
 
-enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15, DEFAULT_EGRESS_SINCE = 20 };
+enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
+enum { DEFAULT_EGRESS_SINCE = 20, BATCH_AT_URL_SINCE = 20 };
 
 /* The versions of the settings that do harm if a leader of an earlier build ignores them. */
 /* clang-format off */
@@ -98,6 +99,15 @@ static inline void need_egress(enum part part, const void *m, struct need *n)
     }
 }
 
+/* An earlier runner would give the handler whole HTTP requests. */
+static inline void need_batch(enum part part, const void *m, struct need *n)
+{
+    const struct function_spec *spec = part == PART_function_spec ? m : NULL;
+    if (spec != NULL && spec->web && spec->batch_max > 0) {
+        note(n, BATCH_AT_URL_SINCE, "batch with web");
+    }
+}
+
 /* THIS is the walker's own type. */
 #define SINCE_NOTE_F(kind, type, field, since, name)                                               \
     if ((int)PART_##type == (int)THIS && has_##type##_##field(m)) {                                \
@@ -122,6 +132,7 @@ static inline void need_egress(enum part part, const void *m, struct need *n)
         note(n, since, name);                                                                      \
         need_name(PART_##type, m, n);                                                              \
         need_egress(PART_##type, m, n);                                                            \
+        need_batch(PART_##type, m, n);                                                             \
         SINCE_FIELDS(SINCE_NOTE_F, SINCE_NOTE_L)                                                   \
         FIELDS_##type(ROW_WALK_F, ROW_WALK_L, ROW_WALK_M)                                          \
     }

@@ -313,24 +313,11 @@ static struct status application_take(const struct server *s, const struct sessi
     return status_ok();
 }
 
-static struct status batch_version_check(const struct server *s, const struct function_spec *spec,
-                                         struct errmsg *msg)
-{
-    enum { BATCH_AT_URL_VERSION = 20 };
-    if (spec->web && spec->batch_max > 0 && core_cluster_version(s->core) < BATCH_AT_URL_VERSION) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "batch with web needs cluster version %d; see skep cluster finalize",
-                           BATCH_AT_URL_VERSION);
-    }
-    return status_ok();
-}
-
 static struct status deploy_fill(struct server *s, const struct session *from,
                                  struct deploy_job *job, const struct deploy *deploy,
                                  struct errmsg *msg)
 {
     TRY(function_spec_check(deploy->spec, MANIFEST_NEW, msg));
-    TRY(batch_version_check(s, deploy->spec, msg));
     const struct catalog *c = core_catalog(s->core);
     TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
     if (setting_egress_is_wanted(&job->spec)) {

@@ -83,6 +83,16 @@ static void what_placement_is_told_beside_require_needs_version_4(void **state)
     assert_int_equal(command_need(&c).version, 4);
 }
 
+static void a_batch_at_a_url_needs_version_20(void **state)
+{
+    (void)state;
+    struct function_spec spec = {.batch_max = 4};
+    assert_int_equal(function_spec_need(&spec).version, 9);
+    spec.web = true;
+    assert_int_equal(function_spec_need(&spec).version, 20);
+    assert_string_equal(function_spec_need(&spec).what, "batch with web");
+}
+
 static void a_name_given_anew_needs_version_3(void **state)
 {
     (void)state;
@@ -151,6 +161,7 @@ int main(void)
         cmocka_unit_test(a_new_cluster_version_needs_itself),
         cmocka_unit_test(a_hold_needs_version_3),
         cmocka_unit_test(what_placement_is_told_beside_require_needs_version_4),
+        cmocka_unit_test(a_batch_at_a_url_needs_version_20),
         cmocka_unit_test(a_name_given_anew_needs_version_3),
         cmocka_unit_test(a_command_of_a_later_version_is_not_read),
         cmocka_unit_test(a_state_does_not_hold_more_than_its_version_has),
