@@ -295,7 +295,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     a->assigned = !a->routed || i->assigned;
     to->assigned_us = a->assigned ? now_us : to->assigned_us;
     a->takes_items = !i->durable && (i->stream != STREAM_OFF || i->overflows);
-    a->is_plain = i->stream == STREAM_OFF;
+    a->is_plain = i->stream == STREAM_OFF && !i->body_follows;
     a->is_http = i->kind == ITEM_KIND_HTTP;
     a->is_get = a->is_http && http_head_is_get(i->payload);
     a->begun_us = now_us;

@@ -158,7 +158,7 @@ static void count_calls(struct call_load *sum, const struct attempt *list)
     for (const struct attempt *a = list; a != NULL; a = a->next) {
         sum->count += a->job == NULL;
         sum->bytes += calls_bytes(a);
-        sum->streams += a->stream.mode != STREAM_OFF;
+        sum->streams += stream_counts(&a->stream);
         CHECK(a->state == ATTEMPT_RUNNING || !stream_is_committed(&a->stream));
     }
 }

@@ -339,7 +339,8 @@ static struct router_call *stream_to_end(struct router_time now, struct router_p
     struct router_call *c = p->calls;
     p->lapsed_us = !lapsed ? 0 : p->lapsed_us != 0 ? p->lapsed_us : now.mono_us;
     const bool ends = offline || (lapsed && now.mono_us - p->lapsed_us >= GRACE_US);
-    while (ends && c != NULL && (c->link == NULL || c->call.stream == STREAM_OFF)) {
+    while (ends && c != NULL &&
+           (c->link == NULL || (c->call.stream == STREAM_OFF && !c->call.body_follows))) {
         c = c->permit_next;
     }
     return ends ? c : NULL;

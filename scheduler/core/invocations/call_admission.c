@@ -334,8 +334,7 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         refuse_for_limit(c, now, peer, m, f, full.text);
         return;
     }
-    if (m->call.stream != STREAM_OFF &&
-        !status_is_ok(work_bounds_stream(c, now, f, m->call.stream, &how.mode, &full))) {
+    if (!status_is_ok(work_bounds_stream(c, now, f, &m->call, &how.mode, &full))) {
         refuse_for_limit(c, now, peer, m, f, full.text);
         return;
     }

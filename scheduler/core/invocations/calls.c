@@ -86,7 +86,7 @@ static void count_open(struct core *c, const struct attempt *a, bool in)
     for (size_t k = 0; k < sizeof loads / sizeof loads[0]; k++) {
         loads[k]->count += in ? 1 : UINT64_MAX;
         loads[k]->bytes += in ? bytes : -bytes;
-        if (a->stream.mode != STREAM_OFF) {
+        if (stream_counts(&a->stream)) {
             loads[k]->streams += in ? 1 : UINT64_MAX;
         }
     }

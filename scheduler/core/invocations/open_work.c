@@ -32,7 +32,7 @@ static bool must_end(struct core *c, struct call_maker maker, const char *functi
                      struct stream_state *s, struct errmsg *why)
 {
     const uint64_t now_us = c->gate.now.mono_us;
-    if (s->mode == STREAM_OFF || status_is_ok(right_check(c, maker, function, s, why))) {
+    if (!stream_counts(s) || status_is_ok(right_check(c, maker, function, s, why))) {
         s->denied_us = 0;
         return false;
     }

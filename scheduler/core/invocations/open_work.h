@@ -6,8 +6,8 @@
  *     a hold:   a check finds the right gone -> command_invocation_cancel -> its instance is killed
  *
  * Until then, such a hold gets no instance, no call (holds.c) and no secret (secret_updates.c).
- * A plain call gets no new input, so it runs to its end. A gateway ends the streams that it routes,
- * by the same gate's permits. */
+ * A plain call runs to its end, unless its input follows as items: then it counts as a stream. A
+ * gateway ends the streams that it routes, by the same gate's permits. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_OPEN_WORK_H
 #define SCHEDULER_CORE_INVOCATIONS_OPEN_WORK_H
 

@@ -42,6 +42,12 @@ struct stream_route {
     const char *function;
 };
 
+/* Whether the call counts against STREAMS_MAX, and ends with its caller's right. */
+static inline bool stream_counts(const struct stream_state *s)
+{
+    return s->mode != STREAM_OFF || s->body_follows;
+}
+
 static inline bool stream_takes_items(const struct stream_state *s)
 {
     return s->mode != STREAM_OFF || s->overflows;

@@ -75,12 +75,17 @@ struct status work_bounds_call(struct core *c, struct core_time now, const struc
 }
 
 struct status work_bounds_stream(struct core *c, struct core_time now,
-                                 const struct function_state *f, uint32_t asked,
+                                 const struct function_state *f, const struct call *call,
                                  enum stream_mode *mode, struct errmsg *msg)
 {
+    const uint32_t asked = call->stream;
+    if (asked == STREAM_OFF && !call->body_follows) {
+        *mode = STREAM_OFF;
+        return status_ok();
+    }
     const uint64_t own = f->space->calls.streams;
     const bool fits = calls_fit(f->calls.streams, own, c->calls.streams, 1, STREAMS_MAX);
-    if (!fits && asked != STREAM_EXPLICIT) {
+    if (!fits && (asked != STREAM_EXPLICIT || call->body_follows)) {
         return noted(f->space, now,
                      status_fail(msg, STATUS_LIMIT,
                                  "namespace %s has reached its limit of open streams and HTTP "
@@ -88,7 +93,9 @@ struct status work_bounds_stream(struct core *c, struct core_time now,
                                  f->space->name.text, own),
                      msg);
     }
-    *mode = !fits ? STREAM_OFF : asked == STREAM_EXPLICIT ? STREAM_EXPLICIT : STREAM_ALL;
+    *mode = !fits || asked == STREAM_OFF ? STREAM_OFF
+            : asked == STREAM_EXPLICIT   ? STREAM_EXPLICIT
+                                         : STREAM_ALL;
     return status_ok();
 }
 

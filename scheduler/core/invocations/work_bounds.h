@@ -20,10 +20,10 @@ enum {
 NODISCARD struct status work_bounds_call(struct core *c, struct core_time now,
                                          const struct function_state *f, size_t bytes,
                                          struct errmsg *msg);
-/* One more call of f that asks for items; *mode is what it gets. At the bound, a caller that has
- * not asked for all items gets them joined. */
+/* One more call of f, if it asks for items or its input follows; *mode is what it gets. At the
+ * bound, a caller that has not asked for all items gets them joined. */
 NODISCARD struct status work_bounds_stream(struct core *c, struct core_time now,
-                                           const struct function_state *f, uint32_t asked,
+                                           const struct function_state *f, const struct call *call,
                                            enum stream_mode *mode, struct errmsg *msg);
 /* One more request that waits for the end of j. */
 NODISCARD struct status work_bounds_waiter(struct core *c, struct core_time now,

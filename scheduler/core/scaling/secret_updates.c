@@ -177,7 +177,7 @@ static bool hold_has_right(const struct core *c, const struct instance *i)
 static bool has_unchecked_stream(const struct instance *i, uint64_t begun_us)
 {
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
-        if (a->routed != ROUTED_NOT && a->stream.mode != STREAM_OFF && a->sent_us <= begun_us) {
+        if (a->routed != ROUTED_NOT && stream_counts(&a->stream) && a->sent_us <= begun_us) {
             return true;
         }
     }

@@ -339,6 +339,7 @@ struct work {
     const char *name, *function;
     enum hold_kind hold; /* HOLD_NONE: a stream */
     uint32_t sandbox_max;
+    bool uploads; /* a plain call whose input follows */
 };
 
 enum { STREAM, SHELL, SANDBOX };
@@ -346,6 +347,7 @@ static const struct work works[] = {
     [STREAM] = {"stream", "shop/f", HOLD_NONE, 0},
     [SHELL] = {"shell", "shop/f", HOLD_EXEC, 0},
     [SANDBOX] = {"sandbox", "shop/f", HOLD_EXEC, 1000},
+    {"large call", "shop/f", HOLD_NONE, .uploads = true},
     {"held handler", "shop/f", HOLD_HANDLER, 5},
     {"build", "shop/skep.build", HOLD_EXEC, 0},
     {"installer", "shop/skep.install", HOLD_EXEC, 0},
@@ -394,10 +396,13 @@ static void ready(struct world *w, const struct work *k, bool is_held)
 
 static void work_ask(struct world *w, const struct work *k, uint64_t peer)
 {
-    const struct message stream = {
-        .type = MESSAGE_CALL,
-        .request = 7,
-        .call = {.function = k->function, .timeout_ms = LONG_MS, .stream = STREAM_ALL}};
+    const struct message stream = {.type = MESSAGE_CALL,
+                                   .request = 7,
+                                   .call = {.function = k->function,
+                                            .timeout_ms = LONG_MS,
+                                            .stream = k->uploads ? STREAM_OFF : STREAM_ALL,
+                                            .overflows = k->uploads,
+                                            .body_follows = k->uploads}};
     const struct message hold = {
         .type = MESSAGE_SPAWN,
         .request = 7,
