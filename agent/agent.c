@@ -258,6 +258,9 @@ static void snapshot_gone(void *data, const struct digest *revision)
     if (a->instances != NULL) {
         instance_table_end_standbys(a->instances, revision);
     }
+    if (a->standbys != NULL) { /* A new snapshot may have taken its place. */
+        standbys_look(a->standbys);
+    }
 }
 
 static void snapshot_came(void *data, const struct digest *revision)

@@ -190,6 +190,11 @@ static void on_timer(uv_timer_t *timer)
     }
 }
 
+void standbys_look(struct standbys *t)
+{
+    (void)uv_timer_start(&t->timer, on_timer, STANDBY_DELAY_MS, 0);
+}
+
 bool standbys_take(struct standbys *t, const struct start *s)
 {
     struct wish *w = wish_find(t, &s->revision);
@@ -220,7 +225,7 @@ void standbys_started(struct standbys *t, const struct start *s, bool missed)
     w->plan = (struct keep_plan){.given = false};
     w->used_ms = now_ms(t);
     w->missed_ms = missed ? w->used_ms : w->missed_ms;
-    (void)uv_timer_start(&t->timer, on_timer, STANDBY_DELAY_MS, 0);
+    standbys_look(t);
 }
 
 void standbys_keep(struct standbys *t, const struct snapshot_keep *m)
@@ -228,7 +233,7 @@ void standbys_keep(struct standbys *t, const struct snapshot_keep *m)
     struct wish *w = wish_find(t, &m->revision);
     if (w != NULL) {
         w->plan = keep_plan_of(m->standby, m->standby_count, now_ms(t));
-        (void)uv_timer_start(&t->timer, on_timer, STANDBY_DELAY_MS, 0);
+        standbys_look(t);
     }
 }
 

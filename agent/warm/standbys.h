@@ -51,6 +51,8 @@ bool standbys_take(struct standbys *t, const struct start *s);
 /* Called when an instance of that start is ready. missed: it was restored, and there was no standby
  * instance. */
 void standbys_started(struct standbys *t, const struct start *s, bool missed);
+/* Makes missing standby instances soon, instead of at the next periodic check. */
+void standbys_look(struct standbys *t);
 /* Takes the leader's plan for when the revision has standby instances. */
 void standbys_keep(struct standbys *t, const struct snapshot_keep *m);
 
