@@ -103,6 +103,7 @@ class Apps(AppCase):
         self.assertIn("needs a token", self.skep("deploy", "service.py").stderr)
         self.assertEqual(self.get("service-front")[0], 401)
         self.assertEqual(self.get("plain-server"), (200, "server"))
+        self.assertEqual(self.get("plain-server", "/large"), (200, str(9 << 20)))
         self.assertEqual(json.loads(self.cluster.call("service-model", '{"word": "json"}'))[:2], ["load", "blue"])
         done = self.python("-c", "import skep; print(skep.Cls.from_name('service', 'Model')().note.remote('last')[-2:])")
         self.assertEqual(done.stdout, "['json', 'last']\n", done.stderr)

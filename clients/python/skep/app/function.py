@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, Protocol, TypeVar, overload
 
@@ -51,11 +52,17 @@ def _in_runner(target: object) -> dict[str, bool]:
     return {} if hasattr(target, "sandbox") else {"detach": True}
 
 
+def _fits_a_call(payload: bytes) -> bool:
+    """The socket of a server's instance takes a larger input only in a spawn."""
+    return len(payload) <= 4 << 20 or "SKEP_API_SOCKET" not in os.environ
+
+
 class FunctionCall(Generic[R]):
     """A spawned call. Any client or function of the application can follow it by its `object_id`."""
 
     def __init__(self, object_id: str, pickle: bool | None = None) -> None:
         self.object_id, self._pickle = object_id, place.pickle_allowed() if pickle is None else pickle
+        self._private: Any = None  # The invocation of a `remote`: nobody else reads its output, so a full store may evict the output.
 
     def __repr__(self) -> str:
         return f"<FunctionCall {self.object_id}>"
@@ -67,7 +74,8 @@ class FunctionCall(Generic[R]):
 
     async def _output(self, waits: Waits, timeout: float | None = None) -> bytes:
         try:
-            return await waits.call(cluster.caller().invocation(self.object_id, output="bytes"), "result", timeout)  # type: ignore[no-any-return]
+            invocation = self._private or cluster.caller().invocation(self.object_id, output="bytes")
+            return await waits.call(invocation, "result", timeout)  # type: ignore[no-any-return]
         except skep.NotEnded as error:
             failure: BaseException = builtins.TimeoutError(str(error))
         except skep.Error as error:
@@ -187,14 +195,16 @@ class Function(Generic[P, R, L]):
         parameters = {} if self._owner is None else self._owner._parameters
         return values.dumps([self._member, parameters, list(args), kwargs, way], pickle=self._unit.pickle)
 
-    async def _spawned(self, waits: Waits, target: Any, payload: bytes, **options: Any) -> FunctionCall[Any]:
+    async def _spawned(self, waits: Waits, target: Any, payload: bytes, **options: Any) -> Any:
         try:
-            return FunctionCall((await waits.call(target, "spawn", payload, **options)).id, self._unit.pickle)
+            return await waits.call(target, "spawn", payload, **options)
         except skep.Error as error:
             raise _revive(error, False) from None
 
     async def _durably(self, waits: Waits, target: Any, payload: bytes) -> bytes:
-        call = await self._spawned(waits, target, payload)
+        spawned = await self._spawned(waits, target, payload)
+        call: FunctionCall[Any] = FunctionCall(spawned.id, self._unit.pickle)
+        call._private = spawned
         try:
             return await call._output(waits)
         except BaseException as error:
@@ -211,11 +221,14 @@ class Function(Generic[P, R, L]):
         finally:
             stream.close()
 
+    async def _one_piece(self, waits: Waits, target: Any, payload: bytes) -> AsyncGenerator[bytes, None]:
+        yield await self._durably(waits, target, payload)
+
     async def _remote(self, waits: Waits, /, *args: Any, **kwargs: Any) -> Any:
         """A call is fastest. Retries, a detached run and a full queue need a durable invocation."""
         unit, target, data = self._unit, self._target(), WANTS_SPAWN
         payload = self._payload(args, kwargs, SPAWN if (is_durable := unit.has_retries or unit.is_detached) else CALL)
-        if not is_durable:
+        if not is_durable and _fits_a_call(payload):
             failure = None
             try:
                 data = b"".join([piece async for piece in self._pieces(waits, target, payload)])
@@ -230,7 +243,7 @@ class Function(Generic[P, R, L]):
 
     async def _remote_gen(self, waits: Waits, /, *args: Any, **kwargs: Any) -> AsyncGenerator[Any, None]:
         target, payload, reader = self._target(True), self._payload(args, kwargs, ITEMS), values.Reader(pickle=self._unit.pickle)
-        pieces = self._pieces(waits, target, payload)
+        pieces = (self._pieces if _fits_a_call(payload) else self._one_piece)(waits, target, payload)
         try:
             async for piece in pieces:
                 for item in reader.feed(piece):
@@ -245,7 +258,8 @@ class Function(Generic[P, R, L]):
 
     async def _spawn(self, waits: Waits, /, *args: Any, **kwargs: Any) -> FunctionCall[Any]:
         target = self._target()
-        return await self._spawned(waits, target, self._payload(args, kwargs, SPAWN), ttl=RESULT_TTL, **_in_runner(target))
+        spawned = await self._spawned(waits, target, self._payload(args, kwargs, SPAWN), ttl=RESULT_TTL, **_in_runner(target))
+        return FunctionCall(spawned.id, self._unit.pickle)
 
     async def _starmap(self, waits: Waits, rows: Any, *, kwargs: dict[str, Any] | None = None, order_outputs: bool = True, return_exceptions: bool = False,
                        wrap_returned_exceptions: bool = False) -> AsyncGenerator[Any, None]:

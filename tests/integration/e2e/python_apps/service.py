@@ -22,6 +22,8 @@ class Model:
 
     @skep.method()
     def note(self, word):
+        if isinstance(word, bytes):
+            return len(word)
         self.stages.append(word)
         return self.stages
 
@@ -56,7 +58,8 @@ def server():
         def do_GET(self):
             self.send_response(200)
             self.end_headers()
-            self.wfile.write(Model().note.remote("server")[-1].encode())
+            large = self.path.endswith("large")
+            self.wfile.write(b"%d" % Model().note.remote(bytes(9 << 20)) if large else Model().note.remote("server")[-1].encode())
 
     threading.Thread(target=http.server.HTTPServer(("127.0.0.1", 8123), Handler).serve_forever, daemon=True).start()
 
