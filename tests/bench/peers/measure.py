@@ -52,9 +52,10 @@ def repeat(action, seconds, least=1):
     return sorted(times)
 
 
-def rate(target, seconds):
+def rate(system, target, seconds):
     with Load(target, CLIENTS) as clients:
         wait_for(lambda: len(clients.answers) >= 2 * CLIENTS or clients.errors, "the warm-up")
+        system.settle()
         begin, before = now(), len(clients.answers)
         time.sleep(seconds)  # lint: allow sleep-in-test: the duration of the measurement
         wait_for(lambda: len(clients.answers) >= before + CLIENTS or clients.errors, "more answers")
@@ -110,14 +111,15 @@ def group_cold(system, plan):
 def group_model(system, plan):
     target = ready(system.serve("embed"))
     times = repeat(Connection(target).ask, plan.seconds)
-    yield rate(target, plan.seconds)
+    yield rate(system, target, plan.seconds)
     yield times[len(times) * 99 // 100]
 
 
 def group_batch(system, plan):
     target = ready(system.serve("batch"))
-    yield rate(target, plan.seconds)
-    yield median(repeat(Connection(target).ask, plan.seconds / 5))
+    times = repeat(Connection(target).ask, plan.seconds / 5)
+    yield rate(system, target, plan.seconds)
+    yield median(times)
 
 
 def group_edit(system, plan):
@@ -137,6 +139,8 @@ def group_edit(system, plan):
 def group_fastapi(system, plan):
     """Python clients would take more CPU than this app does."""
     target = ready(system.serve("echo"))
+    with Load(target, CLIENTS):
+        system.settle()
     Path("body").write_text(json.dumps({"text": TEXTS[0]}))
     said = run("h2load", "--h1", "-c", CLIENTS, "--warm-up-time=300ms", f"--duration={plan.seconds * 1000:.0f}ms", "-d", "body",
                "-H", "Content-Type: application/json", f"--connect-to=127.0.0.1:{target.port}", f"http://{target.host}:{target.port}{target.path}")

@@ -140,7 +140,7 @@ def main():
     some_of(parser, "--models", table.MODELS)
     parser.add_argument("--rounds", type=int, default=3, help="with ONNX (default 3)")
     parser.add_argument("--torch-rounds", type=int, default=1, help="with PyTorch (default 1)")
-    parser.add_argument("--seconds", type=float, default=2, help="duration of each steady measurement (default 2)")
+    parser.add_argument("--seconds", type=float, default=3, help="duration of each steady measurement (default 3)")
     parser.add_argument("--wait", type=int, default=60, help="seconds until a wait fails its row; ten times as many with PyTorch (default 60)")
     parser.add_argument("--smoke", action="store_true", help="one round with tiny sizes, whose figures mean nothing")
     parser.add_argument("--output", type=Path, default=CACHE / "results", help="directory for the results and logs (default %(default)s)")

@@ -7,6 +7,7 @@ A system has the methods that its groups in table.py need:
     all_instances()        a Target that has INSTANCES instances of the model under load
     editable()             a Target, its directory, and a function that publishes an edit
     negate(), map_over()   a function that calls through the system's client
+    settle()               under load, waits until the system has stopped adding instances
     clear()                removes all instances
 """
 
@@ -76,6 +77,16 @@ class Skep:
     def wait_for_zero(self):
         wait_for(lambda: "i-" not in run("skep", "ps"), "the end of all instances", 0.1)
 
+    def settle(self):
+        seen = {}
+
+        def is_steady():
+            states = tuple(sorted(re.findall(r"(?m)^(i-\S+) +\S+ +\S+ +(\S+)", run("skep", "ps"))))
+            since = seen.setdefault(states, time.monotonic())
+            return all(state == "ready" for _, state in states) and time.monotonic() - since >= (0 if self.plan.smoke else 3)
+
+        wait_for(is_steady, "the end of the scale-out", 0.5)
+
     def clear(self):
         name, self.name, self.keys = self.name, None, None
         if name:
@@ -142,6 +153,9 @@ class Server:
 
     def close(self):
         self.clear()
+
+    def settle(self):
+        """The number of processes is fixed."""
 
     def clear(self):
         if self.process:
@@ -257,6 +271,9 @@ class RayServe(RayCore):
         if self.running:
             self.api.delete("default")
         self.running = None
+
+    def settle(self):
+        """In the rows for rates, the number of replicas is fixed."""
 
     def publish(self):
         app, arguments, options = self.running
