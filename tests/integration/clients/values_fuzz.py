@@ -57,28 +57,44 @@ def mutate(rng, corpus):
     return message(tree[0], binary)
 
 
+def check(data, note=""):
+    """Returns whether the message was decoded."""
+    decoded = False
+    tracemalloc.start()
+    try:
+        values.loads(data)
+        decoded = True
+        values.load_error(data)
+    except Invalid:
+        pass
+    except BaseException as error:
+        raise AssertionError(f"{note}{data!r}") from error
+    finally:
+        peak = tracemalloc.get_traced_memory()[1]
+        tracemalloc.stop()
+    assert peak <= BYTES_MAX + BYTES_PER_BYTE_MAX * len(data), f"{note}{peak} bytes for {data!r}"
+    return decoded
+
+
+def sweep(samples, lazy):
+    """Puts a value that is much larger than its message into each place of each sample."""
+    replacement = split(values.dumps(lazy))[0][0]
+    for data in map(values.dumps, samples):
+        values.loads(data)
+        tree, binary = split(data)
+        for parent, key in list(slots(tree)):
+            parent[key], original = replacement, parent[key]
+            check(message(tree[0], binary))
+            parent[key] = original
+
+
 def fuzz(samples, rounds, seed):
     """Returns how many mutants were decoded."""
     corpus = [values.dumps(sample) for sample in samples] + [values.dump_error(TooHeavy(1, limit=b"2"))]
     for data in corpus:
         values.loads(data)
-    rng, decoded = random.Random(seed), 0
-    for _ in range(rounds):
-        data = mutate(rng, corpus)
-        tracemalloc.start()
-        try:
-            values.loads(data)
-            decoded += 1
-            values.load_error(data)
-        except Invalid:
-            pass
-        except BaseException as error:
-            raise AssertionError(f"seed {seed}: {data!r}") from error
-        finally:
-            peak = tracemalloc.get_traced_memory()[1]
-            tracemalloc.stop()
-        assert peak <= BYTES_MAX + BYTES_PER_BYTE_MAX * len(data), f"seed {seed}: {peak} bytes for {data!r}"
-    return decoded
+    rng = random.Random(seed)
+    return sum(check(mutate(rng, corpus), f"seed {seed}: ") for _ in range(rounds))
 
 
 if __name__ == "__main__":

@@ -2,8 +2,10 @@
 
 import datetime
 import decimal
+import io
 import os
 import sys
+import threading
 import unittest
 from unittest import mock
 
@@ -14,16 +16,43 @@ import polars
 import polars.testing
 import pyarrow
 import pydantic
+import pydantic.v1
 import skep
 import torch
 from skep.app import values
-from values_fuzz import fuzz
-from values_samples import message, tag
+from values_fuzz import fuzz, sweep
+from values_samples import SAMPLES, message, tag
 
 
 class Order(pydantic.BaseModel):
     item_id: int = pydantic.Field(alias="itemId")
     parts: list["Order"] = []
+
+
+class Tricky(pydantic.BaseModel, extra="allow"):
+    a: int = pydantic.Field(0, alias="b")
+    b: int = pydantic.Field(0, alias="c")
+    cls: str = ""
+    _count: int = 0
+
+    def model_post_init(self, _):
+        self.a *= 2
+        self._undeclared = self.a
+
+
+class Numbers(pydantic.RootModel[list[int]]):
+    pass
+
+
+class Guarded(pydantic.BaseModel):
+    _lock: object = pydantic.PrivateAttr(default_factory=threading.Lock)
+    _connection: object = None
+
+
+class Legacy(pydantic.v1.BaseModel, extra="allow"):
+    a: int = pydantic.v1.Field(alias="b")
+    b: int = pydantic.v1.Field(5, alias="c")
+    _count: int = pydantic.v1.PrivateAttr(0)
 
 
 def trip(value):
@@ -109,6 +138,48 @@ class Libraries(unittest.TestCase):
     def test_models_keep_their_fields(self):
         sent = Order(itemId=1, parts=[Order(itemId=2)])
         self.assertEqual((trip(sent), trip(sent).parts[0].model_fields_set), (sent, {"item_id"}))
+
+    def test_models_arrive_with_their_whole_state(self):
+        for sent in (Tricky(b=1, c=5, cls="x", a=9), Legacy(b=1, c=2, other=3)):
+            sent._count = 7
+            self.assertEqual(trip(sent).__getstate__(), sent.__getstate__())
+        self.assertEqual(trip(Numbers([1])).__getstate__(), Numbers([1]).__getstate__())
+        self.assertEqual(trip(Numbers([1])), Numbers([1]))
+
+    def test_a_private_attribute_that_cannot_be_sent_does_not_cost_its_model(self):
+        sent = Guarded()
+        sent._connection = object()
+        self.assertEqual((trip(sent)._lock.locked(), type(trip(sent)._connection)), (False, values.NotSent))
+
+    def test_a_model_of_another_version_gets_defaults_and_hides_no_method(self):
+        def load(name, *state):
+            return values.loads(message(tag("record", "model", __name__, name, *state)))
+
+        self.assertEqual(load("Order", ["item_id", "gone"], [1, 2], ["item_id"]), Order(itemId=1))
+        self.assertEqual(vars(load("Legacy", ["dict"], [1], [])), {"b": 5})
+        self.assertEqual(vars(load("Guarded", [], [], [], [], [], ["model_dump", "__class__"], [1, 2])), {})
+
+    def test_pandas_keeps_nanoseconds_and_attrs(self):
+        for sent in (pandas.Timedelta(1001), pandas.Timedelta(-1)):
+            self.assertEqual(trip(sent), sent)
+        for sent in (FRAME.copy(), FRAME["int"].copy()):
+            sent.attrs = {"source": b"a"}
+            self.assertEqual(trip(sent).attrs, sent.attrs)
+
+    def test_a_truncated_image_costs_only_itself(self):
+        PIL.Image.effect_noise((90, 50), 50).save(file := io.BytesIO(), "PNG")
+        back = values.loads(values.dumps([1, PIL.Image.open(io.BytesIO(file.getvalue()[:500]))], lenient=True))
+        self.assertEqual(list(map(type, back)), [int, values.NotSent])
+
+    def test_no_constructor_expands_a_range_or_its_index(self):
+        samples = [FRAME[["int", "kind", 7]].set_index(["int", "kind"]), FRAME["mixed"], PIL.Image.new("P", (2, 2)), Tricky(), io.BytesIO(), *SAMPLES]
+        for lazy in (range(10**6), pandas.RangeIndex(10**6)):
+            sweep(samples, lazy)
+
+    def test_labels_that_are_costly_to_compare_are_refused(self):
+        level = ["numpy", tag("objects", [2], [tag("Decimal", "0"), 7**3000 * sys.hash_info.modulus])]
+        for levels in ([level, level], [["category", [level, tag("ndarray", "|i1", [0], "C", False, 0), False]]]):
+            self.assertRaisesRegex(skep.Invalid, "keys compare", values.loads, message(tag("pandas", "Index", [[None] * len(levels), levels], None, [])))
 
     def test_mutants_are_decoded_or_refused(self):
         samples = [FRAME, FRAME["kind"], TABLE, POLARS, torch.ones(2, 2), PIL.Image.new("P", (2, 2)), Order(itemId=1)]

@@ -1,7 +1,13 @@
-"""The messages of skep.app.values. values_libraries_test.py has the kinds that need other packages than numpy."""
+"""The messages of skep.app.values.
 
+values_libraries_test.py has the kinds that need other packages than numpy.
+"""
+
+import builtins
 import collections
 import dataclasses
+import decimal
+import fractions
 import http
 import io
 import json
@@ -19,6 +25,7 @@ import skep
 from skep._runner import encoding
 from skep.app import value_plain, values
 from skep.app.value_format import DEPTH_MAX, ERROR_BYTES_MAX
+from values_fuzz import check, sweep
 from values_samples import SAMPLES, Jar, TooHeavy, message, tag
 
 ran = []
@@ -38,6 +45,7 @@ class Finalized:
 @dataclasses.dataclass
 class Derived:
     side: int
+    unit = "m"
 
     def __post_init__(self):
         self.area = self.side ** 2
@@ -71,6 +79,42 @@ class Values(unittest.TestCase):
         self.assertEqual(trip(io.BytesIO(b"abc")).read(), b"abc")
         self.assertIs(trip(http.HTTPStatus.OK), http.HTTPStatus.OK)
         self.assertEqual(trip(Derived(3)).area, 9)
+
+    def test_an_attribute_may_hide_a_default_of_its_dataclass(self):
+        sent = Derived(3)
+        sent.unit = "cm"
+        self.assertEqual((trip(sent).unit, trip(Derived(3)).unit), ("cm", "m"))
+
+    def test_each_nan_is_a_key_of_its_own(self):
+        self.assertEqual(list(trip({float("nan"): 1, float("nan"): 2}).values()), [1, 2])
+
+    def test_keys_that_are_costly_to_compare_are_refused(self):
+        long = 7**3000 * sys.hash_info.modulus
+        lazy = next(one for one in map(range, range(10**6, 10**7)) if hash(hash(one)) == hash(one))
+        for pair in ([decimal.Decimal(0), long], [decimal.Decimal(0), fractions.Fraction(long, 2)], [numpy.int64(hash(lazy)), lazy]):
+            for wrap in (lambda key: key, lambda key: (1, (key,)), lambda key: frozenset([key]), lambda key: Jar(key, ())):
+                data = values.dumps(tuple(map(wrap, pair)))
+                self.assertRaisesRegex(skep.Invalid, "keys compare", values.loads, data.replace(b'"tuple"', b'"set"  ', 1))
+        for sent in ({decimal.Decimal(1), long, 0}, {(decimal.Decimal(n), long) for n in (-1, -2)}, {(numpy.int64(n), (1,)) for n in (-1, -2)}):
+            self.assertTrue(trip(sent) == sent)
+
+    def test_no_constructor_expands_a_range(self):
+        errors = [SyntaxError("bad", ("a.py", 1, 2, "x")), OSError(2, "no", "a"), UnicodeDecodeError("utf-8", b"\xff", 0, 1, "bad")]
+        sweep([*SAMPLES, *errors, io.BytesIO(), numpy.ones(2), numpy.array([None]), skep.Dict("a"), skep.Volume.from_name("a")], range(10**6))
+        for name in ("SyntaxError", "TabError", "ExceptionGroup"):
+            self.assertTrue(check(message(tag("error", "builtins", name, name, "", ["bad", tag("range", 0, 10**6, 1)], [], []))))
+        noted = values.loads(message(tag("error", "builtins", "KeyError", "KeyError", "", [], ["__notes__"], [tag("range", 0, 10**6, 1)])))
+        self.assertEqual(vars(noted), {})
+
+    def test_a_value_that_cannot_be_read_costs_only_itself(self):
+        (closed := io.BytesIO()).close()
+        before, lost, after = trip([b"a", closed, b"b"], lenient=True)
+        self.assertEqual((before, type(lost), after), (b"a", values.NotSent, b"b"))
+        self.assertRaisesRegex(skep.Invalid, r"value\[0\] is a .*BytesIO.*closed file", values.dumps, [closed])
+
+    def test_pickle_keeps_the_class_of_an_array(self):
+        sent = numpy.rec.array([(1, 2.0)], names="a,b")
+        self.assertEqual((type(trip(sent)), type(trip(sent, pickle=True))), (numpy.ndarray, numpy.recarray))
 
     def test_the_format_does_not_change(self):
         golden = b'\xffSK1\x2b\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0{"$":["tuple",[{"a":1},{"$":["bytes",2]}]]}hi'
@@ -147,6 +191,7 @@ class Values(unittest.TestCase):
 
     def test_forged_messages_make_no_object_and_import_nothing(self):
         ran.clear()  # Other tests make such objects themselves.
+
         def record(module, name, *fields):
             return message(tag("record", "dataclass", module, name, fields, [0] * len(fields), []))
 
@@ -189,6 +234,18 @@ class Errors(unittest.TestCase):
                       subprocess.CalledProcessError(3, ["ls"], b"out"), json.JSONDecodeError("bad", "{", 1), skep.Busy("full")):
             for back in (self.trip(error), trip(error)):
                 self.assertEqual((type(back), str(back), vars(back)), (type(error), str(error), vars(error)))
+
+    def test_the_name_of_what_is_missing_arrives(self):
+        for send in (self.trip, trip):
+            back = send(ModuleNotFoundError("no", name="a", path="b"))
+            self.assertEqual((back.name, back.path, vars(back)), ("a", "b", {}))
+            self.assertEqual([send(kind("no", name="a")).name for kind in (AttributeError, NameError)], ["a", "a"])
+
+    def test_a_group_arrives_whole_or_as_a_remote_error(self):
+        group = builtins.ExceptionGroup
+        self.assertEqual(repr(self.trip(group("all", [ValueError(1)]))), repr(group("all", [ValueError(1)])))
+        self.assertIs(type(self.trip(group("all", [ValueError("x" * 3000)]))), values.RemoteError)
+        self.assertEqual(self.trip(SyntaxError("bad", ("a.py", 1, 2, "x"))).filename, "a.py")
 
     def test_the_traceback_is_the_cause_without_hidden_frames(self):
         back = self.trip(ValueError("no"))

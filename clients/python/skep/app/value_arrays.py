@@ -44,6 +44,8 @@ def _write_ndarray(writer: Writer, value: Any) -> object:
     numpy = sys.modules["numpy"]
     if is_a(value, "numpy.ma", "MaskedArray"):
         raise Unfit("it would lose its mask; use filled()")
+    if writer.pickle and isinstance(value, numpy.ndarray) and type(value) not in (numpy.ndarray, numpy.memmap):
+        raise Unfit("it would lose its class")  # The caller then pickles it.
     array = numpy.asarray(value)
     if array.dtype.kind in "OT":
         return tag("objects", array.shape, writer.each(array.ravel().tolist(), form=".flat[{}]"))

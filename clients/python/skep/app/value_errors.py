@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 _TEXT_BYTES_MAX = 2 << 10
 _TRACEBACK_BYTES_MAX = 6 << 10
 _MEMBER_BYTES = (4096, 512, 64)  # the sizes to which arguments and attributes are cut, until the exception fits
+_SLOTS = ((ImportError, "name"), (ImportError, "path"), (AttributeError, "name"), (NameError, "name"))  # attributes that vars() lacks
 
 
 def _names(error: BaseException) -> list[str]:
@@ -41,7 +42,8 @@ def _text(error: BaseException) -> str:
 
 def _members(error: BaseException) -> tuple[list[Any], dict[str, Any]]:
     arguments = OSError.__reduce__(error)[1] if isinstance(error, OSError) else error.args  # The former include the file names.
-    return list(arguments), {name: member for name, member in vars(error).items() if not name.startswith("skep_")}
+    slots = {name: getattr(error, name) for owner, name in _SLOTS if isinstance(error, owner) and type(getattr(error, name, None)) is str}
+    return list(arguments), {**slots, **{name: member for name, member in vars(error).items() if not name.startswith("skep_")}}
 
 
 def write(writer: Writer, error: BaseException) -> object:
@@ -77,13 +79,18 @@ def _rebuild(names: Sequence[str], arguments: list[Any], state: dict[Any, Any]) 
     kind = getattr(skep, name, None) if module == "skep" and name.isidentifier() else imported_class(module, name)
     if not isinstance(kind, type) or not issubclass(kind, base):
         return None
+    if (issubclass(base, SyntaxError) or base.__name__ == "ExceptionGroup") and any(type(one) not in (list, tuple) for one in arguments[1:]):
+        return None  # These constructors iterate their second argument, which could be a range.
     try:
         made = base.__new__(kind, *arguments)
         base.__init__(made, *arguments)
     except (TypeError, ValueError):  # The class is written in C, or the arguments were cut.
         return None
-    for key, member in state.items():  # No attribute may hide a method.
-        if type(key) is str and (key == "__notes__" or not key.startswith("__")) and not callable(getattr(kind, key, None)):
+    for owner, key in _SLOTS:
+        if isinstance(made, owner) and key in vars(owner) and type(state.get(key)) is str:
+            vars(owner)[key].__set__(made, state.pop(key))
+    for key, member in state.items():  # No attribute may hide a method. Printing a traceback iterates the notes.
+        if type(key) is str and (type(member) is list if key == "__notes__" else not key.startswith("__")) and not callable(getattr(kind, key, None)):
             vars(made)[key] = member
     return made
 

@@ -79,8 +79,14 @@ def _write_defaults(writer: Writer, value: Any) -> object:
     return _write_pickle(writer, value) if writer.pickle else tag("dict", *writer.pairs(value))
 
 
-def _at(file: Any, position: int) -> object:
-    file.seek(expect(position, int))
+def _write_span(writer: Writer, value: Any) -> object:
+    if getattr(value, "nanoseconds", 0):  # Only the Timedelta of pandas can hold them.
+        return tag("Timedelta", value.value)
+    return tag("timedelta", value.days, value.seconds, value.microseconds)
+
+
+def _at(file: Any, position: int, size: int) -> object:
+    file.seek(min(expect(position, int), size))
     return file
 
 
@@ -93,7 +99,7 @@ _WRITERS: list[tuple[str, str, Callable[[Writer, Any], object]]] = [
     ("datetime", "datetime", lambda w, v: _write_moment("datetime", v)),
     ("datetime", "time", lambda w, v: _write_moment("time", v)),
     ("datetime", "date", lambda w, v: tag("date", v.isoformat())),
-    ("datetime", "timedelta", lambda w, v: tag("timedelta", v.days, v.seconds, v.microseconds)),
+    ("datetime", "timedelta", _write_span),
     ("decimal", "Decimal", lambda w, v: tag("Decimal", str(v))),
     ("fractions", "Fraction", _write_fraction),
     ("uuid", "UUID", lambda w, v: tag("UUID", v.hex)),
@@ -118,6 +124,7 @@ _READERS: dict[str, Callable[..., object]] = {
     "time": functools.partial(_read_moment, "time"),
     "date": lambda text: _class("datetime", "date").fromisoformat(text),
     "timedelta": lambda *parts: _class("datetime", "timedelta")(*(expect(part, int) for part in parts)),
+    "Timedelta": lambda nanoseconds: _class("pandas", "Timedelta")(expect(nanoseconds, int)),
     "Decimal": lambda text: _class("decimal", "Decimal")(expect(text, str)),
     "Fraction": _read_fraction,
     "UUID": lambda text: _class("uuid", "UUID")(expect(text, str)),
@@ -132,8 +139,8 @@ _READERS: dict[str, Callable[..., object]] = {
     "complex": lambda real, imaginary: complex(expect(real, float), expect(imaginary, float)),
     "range": lambda *limits: range(*(_short(limit) for limit in limits)),
     "slice": slice,
-    "BytesIO": lambda data, position: _at(io.BytesIO(expect(data, bytes)), min(position, len(data))),
-    "StringIO": lambda text, position: _at(io.StringIO(expect(text, str)), min(position, len(text))),
+    "BytesIO": lambda data, position: _at(io.BytesIO(expect(data, bytes)), position, len(data)),
+    "StringIO": lambda text, position: _at(io.StringIO(expect(text, str)), position, len(text)),
     "array": lambda code, data: _class("array", "array")(code, expect(data, bytes)),
 }
 # Without pickle, an object of another class arrives as the built-in type that it resembles.

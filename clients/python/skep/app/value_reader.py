@@ -5,7 +5,8 @@ from __future__ import annotations
 import collections
 import itertools
 import json
-from collections.abc import Callable
+import sys
+from collections.abc import Callable, Iterable
 
 import skep
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 
 _BRACKETS_MAX = 4 * DEPTH_MAX + 16  # A level of a value takes up to four levels of JSON.
 _COLLISIONS_MAX = 256  # for each key, on average
+_COMPARED_BITS_MAX = 2048
 _STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 _OTHER_BYTES = bytes(set(range(256)) - set(b'[]{}"'))
 _LIBRARY_HANDLES = ("Dict", "FunctionCall", "Function", "Sandbox", "Volume")
@@ -41,11 +43,49 @@ def _integer(digits: str) -> int:
     return int(digits)
 
 
+def _parts(key: Any) -> Iterable[tuple[object, object]]:
+    """The members that == compares, with their places."""
+    if isinstance(key, (tuple, slice)):
+        return enumerate(key if isinstance(key, tuple) else (key.start, key.stop, key.step))
+    if isinstance(key, frozenset):
+        return ((hash(member), member) for member in key)
+    if hasattr(type(key), "__private_attributes__"):  # a pydantic model
+        return list(vars(key).items())
+    fields = sys.modules["dataclasses"].fields(key) if hasattr(type(key), "__dataclass_fields__") else ()
+    return ((field.name, getattr(key, field.name, None)) for field in fields if field.compare)
+
+
+def check_comparable(members: list[Any]) -> None:
+    """To compare itself, a Decimal converts an integer in quadratic time, and a numpy scalar expands a range or a tuple into an array."""
+    def has(module: str, *names: str) -> list[Any]:
+        kinds = tuple(getattr(sys.modules.get(module), name, ()) for name in names)
+        return [member for member in members if isinstance(member, kinds)]
+
+    ratios = has("builtins", "int") + has("fractions", "Fraction")
+    if has("decimal", "Decimal") and any(max(ratio.numerator.bit_length(), ratio.denominator.bit_length()) > _COMPARED_BITS_MAX for ratio in ratios):
+        raise Unfit("its keys compare a Decimal with a very long number")
+    if has("numpy", "generic") and has("builtins", "range", "tuple"):
+        raise Unfit("its keys compare a numpy scalar with a range or a tuple")
+    _check_groups(part for member in members for part in _parts(member))
+
+
+def _check_groups(pairs: Iterable[tuple[object, object]]) -> None:
+    groups = collections.defaultdict(list)
+    for place, member in pairs:
+        groups[place].append(member)
+    for group in groups.values():
+        if len(group) > 1:
+            check_comparable(group)
+
+
 def keys(members: Any) -> list[Any]:
     """Numbers can be chosen to have one hash, which makes a set or a dict take quadratic time."""
     found: list[Any] = expect(members, list)
-    if len(found) > _COLLISIONS_MAX and sum(n * n for n in collections.Counter(map(hash, found)).values()) > _COLLISIONS_MAX * len(found):
-        raise ValueError("too many keys have the same hash")
+    if len(set(map(hash, found))) < len(found):
+        counts = collections.Counter(hashes := list(map(hash, found)))
+        if sum(n * n for n in counts.values()) > _COLLISIONS_MAX * len(found):
+            raise ValueError("too many keys have the same hash")
+        _check_groups(pair for pair in zip(hashes, found) if counts[pair[0]] > 1)
     return found
 
 
@@ -106,8 +146,8 @@ def read(data: bytes, pickle: bool, kind: type[Source] = Source) -> Any:
     try:
         _check_depth(text)
         source, parser = kind(memoryview(data)[end:], pickle), _plain_json
-        if b'{"$":' in text or not limits_digits():
-            parser = json.JSONDecoder(object_hook=source.convert, parse_int=None if limits_digits() else _integer)
+        if b'{"$":' in text or not limits_digits():  # By default, each NaN is the same object, and so the same key.
+            parser = json.JSONDecoder(object_hook=source.convert, parse_constant=float, parse_int=None if limits_digits() else _integer)
         characters = text.decode("utf-8", "surrogatepass")
         value, used = parser.raw_decode(characters)
         if source.rest or used != len(characters):

@@ -14,7 +14,7 @@ from typing import Any
 from .value_arrow import CELLS_PER_BYTE_MAX, count_cells
 from .value_format import Unfit, expect, library
 from .value_kinds import is_a
-from .value_reader import Source
+from .value_reader import Source, check_comparable, keys
 from .value_writer import Writer, tag
 
 _NULLABLE_DTYPE = re.compile(r"U?Int(8|16|32|64)|Float(32|64)|boolean|string|str")
@@ -78,9 +78,11 @@ def _describe_column(column: Any) -> list[object]:
 
 def _build_column(pandas: Any, description: Any) -> Any:
     name, data = expect(description, list)
-    if name == "category":
+    if expect(name, str) == "category":
         categories, codes, ordered = expect(data, list)
-        return pandas.Categorical.from_codes(_flat(codes), _flat_index(pandas, categories, None), expect(ordered, bool))
+        if (index := _flat_index(pandas, categories, None)).dtype == object:
+            keys(list(index))
+        return pandas.Categorical.from_codes(_flat(codes), index, expect(ordered, bool))
     if name == "numpy":
         return _flat(data)
     arrow = _arrow()
@@ -90,7 +92,7 @@ def _build_column(pandas: Any, description: Any) -> Any:
         return pandas.arrays.ArrowExtensionArray(data)
     if data.type.num_fields or arrow.types.is_dictionary(data.type):  # Converting these could multiply their size.
         raise ValueError("a column has a nested type")
-    if _NULLABLE_DTYPE.fullmatch(expect(name, str)) and hasattr(dtype := pandas.api.types.pandas_dtype(name), "__from_arrow__"):
+    if _NULLABLE_DTYPE.fullmatch(name) and hasattr(dtype := pandas.api.types.pandas_dtype(name), "__from_arrow__"):
         return dtype.__from_arrow__(data)
     column = data.to_pandas()
     return (column.to_numpy() if isinstance(column.dtype, sys.modules["numpy"].dtype) else column.array).copy()  # Arrow's memory is read-only.
@@ -118,21 +120,28 @@ def _build_index(pandas: Any, description: Any) -> Any:
     if type(levels) is range:
         return pandas.RangeIndex(levels, name=expect(names, list)[0])
     flat = [_flat_index(pandas, level, name) for name, level in zip(expect(names, list), expect(levels, list))]
-    return flat[0] if len(flat) == 1 else pandas.MultiIndex.from_arrays(flat)
+    if len(flat) == 1:
+        return flat[0]
+    for level in flat:
+        if level.dtype == object:  # pandas sorts each level.
+            check_comparable(list(level))
+    return pandas.MultiIndex.from_arrays(flat)
 
 
-def _read_pandas(source: Source, form: str, index: Any, labels: Any, columns: Any) -> object:
+def _read_pandas(source: Source, form: str, index: Any, labels: Any, columns: Any, attrs: Any = None) -> object:
     pandas = library("pandas", "a DataFrame or Series")
     rows, data = _build_index(pandas, index), [_build_column(pandas, column) for column in expect(columns, list)]
     if any(len(column) != len(rows) for column in data):
         raise ValueError("the columns of a table differ in length")
-    if form == "Index":
+    if expect(form, str) == "Index":
         return rows
     if form == "Series":
-        return pandas.Series(data[0], rows, data[0].dtype, labels)
-    frame = pandas.DataFrame({place: pandas.Series(column, dtype=column.dtype) for place, column in enumerate(data)}, pandas.RangeIndex(len(rows)))
-    frame.index, frame.columns = rows, _build_index(pandas, labels)
-    return frame
+        made = pandas.Series(data[0], rows, data[0].dtype, labels)
+    else:
+        made = pandas.DataFrame({place: pandas.Series(column, dtype=column.dtype) for place, column in enumerate(data)}, pandas.RangeIndex(len(rows)))
+        made.index, made.columns = rows, _build_index(pandas, labels)
+    made.attrs = {} if attrs is None else expect(attrs, dict)
+    return made
 
 
 def _write_pandas(writer: Writer, value: Any) -> object:
@@ -147,11 +156,12 @@ def _write_pandas(writer: Writer, value: Any) -> object:
         return None
     lenient, writer.lenient = writer.lenient, False  # A placeholder cannot stand for a column.
     try:
-        return tag("pandas", *writer.each(members))
+        described = writer.each(members)
     except Unfit as unfit:
         raise Unfit(f"it holds a {unfit.args[1]}: {unfit.args[0]}") from None
     finally:
         writer.lenient = lenient
+    return tag("pandas", *described, *writer.each([value.attrs] if getattr(value, "attrs", None) else [], ["attrs"], ".{}"))
 
 
 def write(writer: Writer, value: object) -> object:

@@ -94,14 +94,17 @@ class Writer:
         attached = len(self.parts)
         try:
             return value_kinds.write(self, value)
-        except Unfit as unfit:
+        except (RecursionError, MemoryError):
+            raise
+        except Exception as error:  # A closed file or a truncated image fails only when it is read.
+            unfit = error if isinstance(error, Unfit) else Unfit(f"reading it fails with {type(error).__name__}: {error}")
             del self.parts[attached:]
             name = ".".join(class_name(type(value))).removeprefix("builtins.")
             if self.lenient:
                 return tag("not sent", name, unfit.args[0])
             if len(unfit.args) == 1:
                 unfit.args += (name,)
-            raise
+            raise unfit from None
 
 
 def write(value: object, pickle: bool, lenient: bool, what: str, kind: type[Writer] = Writer) -> bytes:
