@@ -1,11 +1,13 @@
-"""The messages of skep.app.values.
+"""The messages of skep.app.values, and what a Dict and a sandbox's file do in the client.
 
 values_libraries_test.py has the kinds that need other packages than numpy.
 """
 
+import asyncio
 import builtins
 import collections
 import dataclasses
+import datetime
 import decimal
 import fractions
 import http
@@ -13,17 +15,21 @@ import io
 import json
 import math
 import os
+import pathlib
 import pickle
 import subprocess
 import sys
+import tempfile
 import traceback
+import types
 import unittest
 from unittest import mock
 
 import numpy
 import skep
 from skep._runner import encoding
-from skep.app import value_plain, values
+from skep.app import dictionary, place, sandbox_files, value_plain, values
+from skep.app.aio import BLOCKING, complete
 from skep.app.value_format import DEPTH_MAX, ERROR_BYTES_MAX
 from values_fuzz import check, sweep
 from values_samples import SAMPLES, Jar, TooHeavy, message, tag
@@ -269,6 +275,117 @@ class Errors(unittest.TestCase):
         self.assertEqual((back.returncode, back.cmd, type(back.stderr)), (3, ["ls"], values.NotSent))
         for error in (ValueError("\0\U0001f600" * 100_000), ValueError(*range(10_000)), ValueError(object())):
             self.assertIs(type(self.trip(error)), ValueError)
+
+
+class InFolder(unittest.TestCase):
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+
+class Dicts(InFolder):
+    def setUp(self):
+        super().setUp()
+        self.enterContext(mock.patch.object(dictionary, "MOUNT", str(self.folder)))
+        self.enterContext(mock.patch.object(place, "is_local", lambda: False))
+        self.made = skep.Dict("made")
+
+    def test_an_entry_that_cannot_be_decoded_survives_pop_and_can_be_deleted(self):
+        self.made.update(a=Jar(1), b=Jar(2))
+        with mock.patch.dict(sys.modules, values_samples=None):
+            self.assertRaises(skep.Invalid, self.made.pop, "a")
+            del self.made["b"]
+        self.assertEqual(dict(self.made.items()), {"a": Jar(1)})
+        self.assertRaises(KeyError, self.made.__delitem__, "b")
+
+    def test_times_of_numpy_are_neither_integers_nor_none(self):
+        keys = [None, numpy.datetime64("NaT", "ns"), 1, numpy.datetime64(1, "ns"), 1000, numpy.datetime64(1000, "ns"), numpy.timedelta64(1000, "ns")]
+        for number, key in enumerate(keys):
+            self.made[key] = number
+        self.assertEqual([self.made[key] for key in keys], list(range(len(keys))))
+        self.assertEqual(self.made[datetime.datetime(1970, 1, 1, microsecond=1)], 5)
+
+    def test_a_script_names_its_classes_alike_before_and_after_a_run(self):
+        for before, encode in (("", "dictionary._canonical"), ("@skep.App().function()\ndef work(): pass", "values.dumps")):
+            (self.folder / "script.py").write_text(
+                f"import enum, skep\nfrom skep.app import dictionary, local_files, values\nclass Color(enum.Enum): RED = 1\n{before}\n"
+                f"first = {encode}((Color.RED,)); local_files.import_name('__main__'); assert first == {encode}((Color.RED,))")
+            subprocess.run([sys.executable, "-B", self.folder / "script.py"], check=True)
+
+
+class LocalBox:
+    """A sandbox's commands and files, on this machine. Other tasks run before an asynchronous call takes effect."""
+
+    def run(self, words, env, stdin):
+        done = subprocess.run(words, input=stdin, capture_output=True, env={**os.environ, **env})
+        return types.SimpleNamespace(code=done.returncode, stdout=done.stdout, stderr=done.stderr)
+
+    def read(self, path):
+        return pathlib.Path(path).read_bytes()
+
+    def write(self, path, data):
+        pathlib.Path(path).write_bytes(data.encode() if isinstance(data, str) else data)
+
+    async def arun(self, *args, **kwargs):
+        await asyncio.sleep(0)
+        return self.run(*args, **kwargs)
+
+    async def awrite(self, path, data):
+        await asyncio.sleep(0)
+        self.write(path, data)
+
+
+class SandboxFiles(InFolder):
+    def setUp(self):
+        super().setUp()
+        self.files = sandbox_files.Filesystem(types.SimpleNamespace(_workdir=str(self.folder), _open=LocalBox))
+
+    def open(self, path, mode):
+        return complete(sandbox_files.FileIO(self.files, path, mode)._load(BLOCKING))
+
+    def test_concurrent_flushes_neither_repeat_nor_lose_data(self):
+        async def log(file, text):
+            await file.write.aio(text)
+            await file.flush.aio()
+
+        async def steps(file):
+            await asyncio.gather(log(file, "1"), log(file, "2"))
+            await asyncio.gather(log(file, "3"), file.write.aio("4"))
+            await asyncio.gather(file.close.aio(), file.write.aio("5"))
+
+        for mode in "aw":
+            asyncio.run(steps(self.open(mode, mode)))
+            self.assertEqual((self.folder / mode).read_text(), "12345")
+
+    def test_a_blocking_flush_does_not_wait_for_its_own_loop(self):
+        async def block(file):
+            self.assertRaisesRegex(skep.Invalid, "flush.aio", file.flush)
+
+        async def steps(file):
+            await asyncio.gather(file.write.aio("1"), file.flush.aio(), block(file))
+
+        asyncio.run(steps(self.open("log", "a")))
+
+    def test_a_failed_flush_keeps_its_data(self):
+        for mode, call in (("a", "run"), ("w", "write")):
+            with self.open(mode, mode) as file, mock.patch.object(LocalBox, call, side_effect=OSError):
+                file.write("1")
+                self.assertRaises(OSError, file.flush)
+            self.assertEqual((self.folder / mode).read_text(), "1")
+
+    def test_appending_reads_nothing(self):
+        (self.folder / "log").write_bytes(b"\xff")
+        for path in ("log", "new/log"):
+            with mock.patch.object(LocalBox, "read", side_effect=AssertionError), self.open(path, "a") as file:
+                file.write("1")
+        self.assertEqual((self.folder / "log").read_bytes(), b"\xff1")
+        with self.open("new/log", "a+") as file:
+            file.seek(0)
+            self.assertEqual(file.read(), "1")
+        self.assertRaises(IsADirectoryError, self.open, "new", "a")
+
+    def test_an_empty_path_removes_nothing(self):
+        self.assertRaises(FileNotFoundError, self.files.remove, "", recursive=True)
+        self.assertTrue(self.folder.exists())
 
 
 class PlainCalls(unittest.TestCase):

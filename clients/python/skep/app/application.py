@@ -219,6 +219,10 @@ class App:
                 raise skep.Invalid(f"{place.caller()}: use @app.cls() for a class, and @app.function() for a function")
             if "<locals>" in raw.__qualname__ or not getattr(sys.modules.get(raw.__module__), "__file__", None):
                 place.refuse("a function that is defined inside a function or a notebook", "define it at the top level of a file")
+            if raw.__module__ == "__main__":  # Values that the script stores before app.run() must name their classes as an instance does.
+                from . import local_files
+
+                local_files.import_name("__main__")
             unit = self._add(Unit(self, chosen.get("name", raw.__name__), raw, chosen))
             if what == "cls" and unit.parameters and raw.__init__ is not object.__init__:
                 raise skep.Invalid(f"{unit.at}: a class with parameters cannot have __init__; use @skep.enter()")

@@ -11,7 +11,7 @@ from typing import Any
 import skep
 
 from . import place, values
-from .aio import BothScope, Scope, Waits, dual, dual_iter
+from .aio import BLOCKING, BothScope, Scope, Waits, complete, dual, dual_iter
 from .cluster import check_environment
 from .file_calls import PIECE_BYTES, pack
 from .refused import Refused
@@ -21,6 +21,7 @@ from .volume_files import Files, flag, new_token, stored_name
 VOLUME = "skep-dicts"
 MOUNT = "/skep-dicts"
 _BATCH_KEYS_MAX = 500
+_MODE = b"%d" % 0o644
 _REQUIRED: Any = object()
 
 
@@ -30,7 +31,15 @@ def _canonical(key: Any) -> bytes:
 
     if isinstance(key, str):
         return b"s" + str.encode(key, "utf-8", "surrogatepass")
+    if type(key).__module__ == "__main__" and hasattr(sys.modules["__main__"], "__file__"):
+        from . import local_files
+
+        local_files.import_name("__main__")  # The class has the same name before and after app.run().
     if isinstance(key, getattr(sys.modules.get("numpy"), "generic", ())):
+        if key.dtype.str.endswith("[ns]") and (coarse := key.astype(key.dtype.str.replace("[ns]", "[us]"))) == key:
+            key = coarse
+        if key.dtype.kind in "mM" and type(key.item()) in (int, type(None)):  # A datetime can hold neither nanoseconds nor NaT.
+            return values.dumps(key)
         return _canonical(key.item()) if type(key.item()) is not type(key) else values.dumps(key)
     if isinstance(key, complex) and not key.imag:
         return _canonical(key.real)
@@ -117,12 +126,17 @@ class Dict:
             return []
 
     def _piece(self, key: object, value: object) -> list[bytes]:
-        entry = pack([values.dumps(key, what="the key"), values.dumps(value, pickle=place.pickle_allowed(), what="the Dict's value")])
-        return [self._path(key), b"%d" % 0o644, entry]
+        return [self._path(key), _MODE, pack([values.dumps(key, what="the key"), values.dumps(value, pickle=place.pickle_allowed(), what="the Dict's value")])]
 
     async def _value(self, waits: Waits, operation: str, key: object, default: Any) -> Any:
-        if entry := await self._call(waits, operation, self._path(key)):
-            return _load(entry[-1])
+        if entry := await self._call(waits, operation, path := self._path(key)):
+            try:
+                return _load(entry[-1])
+            except skep.Invalid:
+                if operation == "take":  # Another process may be able to decode it. A newer entry stays.
+                    with contextlib.suppress(FileExistsError):
+                        await self._files().call(waits, "write", new_token(), flag(False), path, _MODE, pack(entry))
+                raise
         if default is _REQUIRED:
             raise KeyError(key)
         return default
@@ -139,7 +153,7 @@ class Dict:
 
     @dual
     async def pop(self, waits: Waits, key: Any, default: Any = _REQUIRED) -> Any:
-        """Only one of several callers gets the value."""
+        """Only one of several callers gets the value. An entry that cannot be decoded is put back."""
         return await self._value(waits, "take", key, default)
 
     @dual
@@ -207,7 +221,10 @@ class Dict:
         self.put(key, value)
 
     def __delitem__(self, key: Any) -> None:
-        self.pop(key)
+        try:
+            complete(self._files().call(BLOCKING, "remove", self._path(key), flag(False)))
+        except FileNotFoundError:
+            raise KeyError(key) from None
 
     def __contains__(self, key: Any) -> bool:
         return self.contains(key)

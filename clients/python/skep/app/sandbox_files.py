@@ -8,6 +8,7 @@ import io
 import os
 import posixpath
 import stat
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -26,7 +27,8 @@ _DESCRIBE = """show() { s=$(stat -c '%f %s %Y %U %G' -- "$1") && printf '%s\\0%s
 _STAT = _DESCRIBE + 'show "$1"'
 _LIST = _DESCRIBE + 'ls -d -- "$1/." >/dev/null && for f in "$1"/* "$1"/.[!.]* "$1"/..?*; do if [ -e "$f" ] || [ -L "$f" ]; then show "$f" || :; fi; done'
 _ERRORS = {"No such file": errno.ENOENT, "File exists": errno.EEXIST, "Not a directory": errno.ENOTDIR, "not empty": errno.ENOTEMPTY,
-           "Permission denied": errno.EACCES, "Read-only": errno.EROFS}
+           "Permission denied": errno.EACCES, "Read-only": errno.EROFS, "Is a directory": errno.EISDIR}
+_FLUSH_POLL_SECONDS = 0.005
 
 
 class FileType(enum.Enum):
@@ -101,6 +103,8 @@ class Filesystem:
         await self._shell(waits, 'mkdir -p -- "$1"' if create_parents else 'mkdir -- "$1"', remote_path)
 
     async def _remove(self, waits: Waits, remote_path: str, *, recursive: bool = False) -> None:
+        if not remote_path:  # It would name the working directory.
+            raise FileNotFoundError(errno.ENOENT, "the path is empty", remote_path)
         await self._shell(waits, 'rm -r -- "$1"' if recursive else 'if [ -d "$1" ] && [ ! -L "$1" ]; then rmdir -- "$1"; else rm -- "$1"; fi', remote_path)
 
     read_bytes, write_bytes, write_text = dual(_read), dual(_write), dual(_write)
@@ -132,10 +136,16 @@ class FileIO:
         if sum(map(mode.count, "rwax")) != 1 or set(mode) - set("rwaxbt+"):
             raise ValueError(f"{place.caller()}: {mode!r} is not a mode of open")
         self._files, self._path, self._mode, self._changed = files, path, mode, False
-        self._appended = b""
+        self._appended: list[bytes] = []
+        self._flushing = threading.Lock()
+        self._flusher: int | None = None  # the thread that holds the lock
         self._content: Any = io.BytesIO() if "b" in mode else io.StringIO(newline="\n")
 
     async def _load(self, waits: Waits) -> FileIO:
+        if "a" in self._mode:
+            await self._files._shell(waits, 'mkdir -p -- "${1%/*}/" && : >>"$1"', self._path)
+            if "+" not in self._mode:
+                return self
         data = None
         try:
             data = None if "w" in self._mode else await self._files._read(waits, self._path)
@@ -179,22 +189,38 @@ class FileIO:
         if "a" in self._mode:
             self._content.seek(0, os.SEEK_END)
         self._content.write(data)
-        self._changed = True
         if "a" in self._mode:
-            self._appended += data.encode() if isinstance(data, str) else data
+            self._appended.append(data.encode() if isinstance(data, str) else bytes(data))
+        self._changed = True
 
     async def _flush(self, waits: Waits) -> None:
-        if self._appended:  # A process of the sandbox may append to the same file.
-            await self._files._shell(waits, 'cat >>"$1"', self._path, self._appended)
-        elif self._changed and "a" not in self._mode:
-            await self._files._write(waits, self._content.getvalue(), self._path)
-        self._changed, self._appended = False, b""
+        """One flush runs at a time. Threads and tasks share the lock, and waiting for it must not block an event loop."""
+        while not self._flushing.acquire(blocking=False):
+            if waits.blocks and self._flusher == threading.get_ident():
+                raise skep.Invalid(f"{place.caller()}: a task of this thread is flushing the file; use flush.aio() or close.aio()")
+            await waits.sleep(_FLUSH_POLL_SECONDS)
+        try:
+            self._flusher = threading.get_ident()
+            changed, self._changed = self._changed, False  # A write during the flush sets it again.
+            if pieces := self._appended[:]:  # A process of the sandbox may append to the same file.
+                await self._files._shell(waits, 'cat >>"$1"', self._path, b"".join(pieces))
+                del self._appended[:len(pieces)]
+            elif changed and "a" not in self._mode:
+                await self._files._write(waits, self._content.getvalue(), self._path)
+        except BaseException:
+            self._changed = True
+            raise
+        finally:
+            self._flusher = None
+            self._flushing.release()
 
     flush = dual(_flush)
 
     @dual
     async def close(self, waits: Waits) -> None:
         await self._flush(waits)
+        while self._changed:
+            await self._flush(waits)
         self._content.close()
 
     def __iter__(self) -> Iterator[Any]:
