@@ -121,10 +121,10 @@ def start(code: str) -> dict[str, Any]:
     if not units:
         raise LookupError(f"the import of {INSTANCE['module']} does not define {INSTANCE['unit']} in an instance; is it under a condition?")
     unit = max(reversed(units), key=lambda each: bool(each.raw.__module__ == INSTANCE["module"]))
-    own = (unit.options.get("image") or unit.app.image).steps
-    for failed, error in image.FAILED_IMPORTS:
-        if failed.steps == own:
-            raise error
+    steps = (unit.options.get("image") or unit.app.image).steps
+    for failed, failure in image.FAILED_IMPORTS:
+        if failed.steps == steps:
+            raise failure
     served = handlers.Served(unit, INSTANCE["members"])
     if unit.marks_of(served.members[0]).get("web") == "server":
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
