@@ -39,7 +39,7 @@ skep_library(scheduler_state
     jobs.c
     jobs_apply.c
     jobs_family.c
-    values/jobs_limits.c
+    values/job_bucket.c
     jobs_retention.c
     jobs_schedules.c
     jobs_snapshot.c

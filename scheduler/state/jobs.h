@@ -25,6 +25,7 @@
 #include "common/status.h"
 #include "proto/holds.h"
 #include "proto/message.h"
+#include "scheduler/state/values/job_bucket.h"
 
 #include <bsd/sys/tree.h>
 
@@ -50,11 +51,6 @@ struct job_frame {
     struct job_frame *next; /* while it waits to be freed */
     uint32_t size;
     uint8_t bytes[];
-};
-
-/* Tokens for a rate: starts a second, in millionths. */
-struct job_bucket {
-    uint64_t level, at_us;
 };
 
 /* Of a limit that functions share: others leave one start to the named function until then. */
@@ -396,13 +392,6 @@ uint64_t jobs_tenant_allowance(const struct job_tenant *n, const struct job_func
 uint64_t jobs_startable(const struct job_function *f, uint64_t now_us, uint64_t horizon_us);
 /* Counts a start of f against the tenant's rate. False: a limit of the tenant forbids it. */
 bool jobs_tenant_take(struct job_tenant *n, const struct job_function *f, uint64_t now_us);
-/* The tokens that the bucket has, plus those that come within horizon_us; 0 if it has none. */
-uint64_t bucket_allowance(struct job_bucket b, uint64_t rate_nano, uint32_t burst, uint64_t now_us,
-                          uint64_t horizon_us);
-/* Takes one token. False when there is none. rate_nano: billionths a second; 0: no limit. */
-bool bucket_take(struct job_bucket *b, uint64_t rate_nano, uint32_t burst, uint64_t now_us);
-/* Gives back a token that was not used. */
-void bucket_give(struct job_bucket *b, uint64_t rate_nano);
 
 /* ---- Snapshots ---- */
 struct job_pin *jobs_pin(struct job_table *t);

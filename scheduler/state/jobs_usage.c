@@ -4,6 +4,8 @@
 
 #include "proto/part_list.h"
 
+#include <string.h>
+
 /* A payload file that jobs of a namespace refer to. Equal payloads are stored once. */
 struct job_file_use {
     struct digest digest;
@@ -137,6 +139,78 @@ void job_usage_tenant_remove(const struct job *j)
         n->tenants_count--;
         mem_free(u);
     }
+}
+
+/* ---- How many more attempts may start ---- */
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+uint64_t jobs_running_allowance(uint32_t running, uint32_t max)
+{
+    return max == 0 ? UINT64_MAX : running < max ? max - running : 0;
+}
+
+bool jobs_turn_is_of(const struct job_turn *turn, const struct job_function *f)
+{
+    return turn->hold == f->hold && strcmp(turn->function, f->name) == 0;
+}
+
+static uint64_t less_turn(uint64_t allowance, const struct job_turn *turn,
+                          const struct job_function *f, uint64_t now_us)
+{
+    const bool anothers = now_us < turn->until_us && !jobs_turn_is_of(turn, f);
+    return allowance - (anothers && allowance > 0);
+}
+
+uint64_t jobs_namespace_allowance(const struct job_function *f, uint64_t now_us)
+{
+    const struct job_namespace *n = f->space;
+    return less_turn(jobs_running_allowance(n->running, n->running_max), &n->turn, f, now_us);
+}
+
+/* A tenant may use the tokens of one second at once. */
+static uint32_t tenant_burst(const struct job_tenant *n)
+{
+    return (uint32_t)smaller(n->rate_nano / 1000000000 + 1, UINT32_MAX);
+}
+
+uint64_t jobs_tenant_allowance(const struct job_tenant *n, const struct job_function *f,
+                               uint64_t now_us, uint64_t horizon_us)
+{
+    const uint64_t by_rate =
+        bucket_allowance(n->bucket, n->rate_nano, tenant_burst(n), now_us, horizon_us);
+    const uint64_t by_count = jobs_running_allowance(n->running, n->running_max);
+    return less_turn(smaller(by_rate, by_count), &n->turn, f, now_us);
+}
+
+bool jobs_tenant_take(struct job_tenant *n, const struct job_function *f, uint64_t now_us)
+{
+    return jobs_tenant_allowance(n, f, now_us, 0) > 0 &&
+           bucket_take(&n->bucket, n->rate_nano, tenant_burst(n), now_us);
+}
+
+uint64_t jobs_startable(const struct job_function *f, uint64_t now_us, uint64_t horizon_us)
+{
+    for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
+        for (const struct job_lane *l = f->lanes[priority]; l != NULL; l = l->next) {
+            l->key.tenant->counted = 0;
+        }
+    }
+    const uint64_t max = jobs_namespace_allowance(f, now_us);
+    uint64_t count = 0;
+    for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
+        for (const struct job_lane *l = f->lanes[priority]; l != NULL && count < max; l = l->next) {
+            struct job_tenant *n = l->key.tenant;
+            const uint64_t more =
+                smaller(jobs_tenant_allowance(n, f, now_us, horizon_us) - n->counted, l->count);
+            n->counted += more;
+            count += more;
+        }
+    }
+    return smaller(count, max);
 }
 
 /* ---- Invariants ---- */
