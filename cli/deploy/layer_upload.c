@@ -18,13 +18,14 @@ enum { RENEW_MS = LAYER_GRACE_MS / 3, PART_VARIABLE_BYTES = 256 };
 struct layer_upload {
     const struct deployment *deployment;
     const struct deployment_layer *queue[SPEC_IMAGES_MAX];
-    size_t count, done;
+    const struct deployment_layer *found[SPEC_IMAGES_MAX]; /* in the cluster, and so not queued */
+    size_t count, done, found_count;
     uint64_t renewed_ms;
 };
 
-/* A layer that no revision uses is put again, which keeps it from being collected. So is a layer
- * that was just built, since the namespace then lacks its key, or the word of a builder, and a
- * layer whose data the cluster has lost. */
+/* The lookup keeps an unused layer from being evicted. An older cluster needs another put for that,
+ * which visits each chunk. A layer that was just built is put again too, since the namespace then
+ * lacks its key, or the word of a builder. So is a layer whose data the cluster has lost. */
 static bool layer_is_there(const struct deployment *d, const struct deployment_layer *layer)
 {
     struct arena a = {0};
@@ -32,8 +33,9 @@ static bool layer_is_there(const struct deployment *d, const struct deployment_l
     const bool has_news =
         layer->built && (!digest_is_zero(&layer->key) || builder_own() != BUILDER_NONE);
     const bool there =
-        row != NULL && (layer->stored || (record_value(row, "used_by")[0] != '\0' && !has_news &&
-                                          !record_is(row, "incomplete", "true")));
+        row != NULL && (layer->stored || (!has_news && !record_is(row, "incomplete", "true") &&
+                                          (record_value(row, "used_by")[0] != '\0' ||
+                                           !deployment_cluster_is_older(d, IMAGE_STACKS_VERSION))));
     arena_close(&a);
     return there;
 }
@@ -127,6 +129,9 @@ static bool finished_renew(void *data, int *code)
         for (size_t i = 0; i < u->done && ok; i++) {
             ok = layer_send(u, u->queue[i], NULL, &ignored, code);
         }
+        for (size_t i = 0; i < u->found_count; i++) {
+            (void)layer_is_there(u->deployment, u->found[i]);
+        }
         u->renewed_ms = clock_now_ms(clock_real());
     }
     return ok;
@@ -140,7 +145,9 @@ static bool stack_send(struct layer_upload *u, const struct deployment_layer *ba
     bool ok = true;
     for (size_t i = 0; i <= base->parts_count; i++) {
         const struct deployment_layer *layer = i < base->parts_count ? &base->parts[i] : base;
-        if (!layer_is_there(u->deployment, layer)) {
+        if (layer_is_there(u->deployment, layer)) {
+            u->found[u->found_count++] = layer;
+        } else {
             u->queue[u->count++] = layer;
             bytes += layer->bytes;
         }

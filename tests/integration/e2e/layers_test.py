@@ -65,6 +65,10 @@ class Layers(ProjectCase):
         self.cluster.skep("function", "rollback", "f")
         wait_for(lambda: self.value("f", "top.VERSION") == "1.0", "the first layer serves again")
         self.cluster.skep("function", "delete", "f", "--yes")
+        puts = [row["index"] for row in self.cluster.rows("image", "list")]
+        self.deploy(folder)
+        self.assertEqual([row["index"] for row in self.cluster.rows("image", "list")], puts, "an unused layer is not put again")
+        self.cluster.skep("function", "delete", "f", "--yes")
         self.cluster.skep("image", "gc")
         self.assertEqual([i for i in self.cluster.rows("image", "list") if i["namespace"] == "default"], [])
 
