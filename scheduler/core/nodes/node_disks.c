@@ -36,9 +36,9 @@ static bool stack_has(const struct catalog_image *top, const char *hex)
     return found;
 }
 
-/* No revision names a saved sandbox or a cached step, but the next hold on that node may need it,
- * and its base. The agent evicts them when it needs the space. */
-static bool holds_may_use(const struct sought *s)
+/* No revision names a saved sandbox, or a cached layer or step. But the next sandbox, build or run
+ * of an application may need it, and its base. The agent evicts them when it needs the space. */
+static bool is_cached(const struct sought *s)
 {
     struct name space;
     qname_namespace(s->item->function, &space);
@@ -47,7 +47,7 @@ static bool holds_may_use(const struct sought *s)
          i = i->hh.next) {
         if ((digest_compare(&i->spec.digest, &s->item->id) == 0 ||
              (i->spec.below_count == 1 && pin_has(i->spec.below[0].text, s->hex))) &&
-            (catalog_image_is_step(i) || image_is_saved(&i->spec)) &&
+            (catalog_image_is_layer(i) || image_is_saved(&i->spec)) &&
             strcmp(i->spec.space, space.text) == 0) {
             return true;
         }
@@ -97,8 +97,7 @@ static const char *correction_of(struct core *c, struct core_time now,
     struct sought s = {.images = &c->catalog.images, .item = item};
     digest_format(&item->id, s.hex);
     if (item->kind == STORED_SNAPSHOT || item->kind >= STORED_KINDS ||
-        function_names(catalog_function_find(&c->catalog, item->function), &s) ||
-        holds_may_use(&s)) {
+        function_names(catalog_function_find(&c->catalog, item->function), &s) || is_cached(&s)) {
         return NULL;
     }
     if (item->kind == STORED_CODE && item->function[0] != '\0') {

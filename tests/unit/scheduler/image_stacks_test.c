@@ -478,11 +478,11 @@ static void a_stack_waits_for_a_node_with_writable_roots(void **state)
     expect_records(w, "writable root");
 }
 
-static void a_node_keeps_the_steps_and_saves_that_the_cluster_has(void **state)
+static void a_node_keeps_the_layers_and_saves_that_the_cluster_has(void **state)
 {
     (void)state;
     enum { STORED_IMAGE = 1 }; /* proto/stored_kind.h conflicts with namespace_limits.h. */
-    struct stored_item items[5];
+    struct stored_item items[6];
     for (unsigned k = 0; k < COUNT(items); k++) {
         items[k] =
             (struct stored_item){.kind = STORED_IMAGE, .id = digest_n(k + 1), .function = "a/gone"};
@@ -492,11 +492,13 @@ static void a_node_keeps_the_steps_and_saves_that_the_cluster_has(void **state)
     step(2, BASE);
     step(3, 2);
     save("ivy", "x", 4, BASE);
+    const struct image_spec layer = {.name = LAYER_NAME_PREFIX "python", .space = "a"};
+    assert_int_equal(put_on(layer, 5, 0), STATUS_OK);
     assert_int_equal(deploy_on(3), STATUS_OK);
     const struct message beat = {.type = MESSAGE_HEARTBEAT,
                                  .heartbeat = {.stored = items, .stored_count = COUNT(items)}};
     core_receive(w->core, w->now, core_node_peer(w->core, "n1"), &beat);
-    assert_non_null(strstr(w->text, "a1 2=a/g;5=;"));
+    assert_non_null(strstr(w->text, "a1 2=a/g;6=;"));
 }
 
 static void only_the_top_of_a_used_stack_is_scanned(void **state)
@@ -733,7 +735,7 @@ int main(void)
         WITH(setup_stacks, a_lost_chunk_affects_all_images_above_it),
         WITH(setup_stacks, a_step_on_an_uploaded_image_does_not_count_as_built),
         WITH(setup_stacks, a_stack_waits_for_a_node_with_writable_roots),
-        WITH(setup_stacks, a_node_keeps_the_steps_and_saves_that_the_cluster_has),
+        WITH(setup_stacks, a_node_keeps_the_layers_and_saves_that_the_cluster_has),
         WITH(setup_stacks, only_the_top_of_a_used_stack_is_scanned),
         WITH(setup_stacks, unused_steps_yield_the_space_of_their_inventories),
         WITH(setup_stacks, only_its_owner_reaches_the_files_of_a_saved_sandbox),
