@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Mapping
 
 from .. import _client as skep
-from . import api, console, deploy, login, logs, shell
+from . import api, console, logs
 
 _SECRET_BYTES_MAX = 64 << 10
 _ROLLOUT_WAIT_S = 60.0
@@ -86,6 +86,8 @@ def _duration(text: str) -> str:
 
 def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentParser]]:
     """Also returns the parser of each command."""
+    from . import deploy, login, shell  # Running an application needs none of them, and starts sooner.
+
     parser = argparse.ArgumentParser(prog="python -m skep", description="Deploy and use the functions of a Skep cluster over HTTPS.", allow_abbrev=False)
     parser.add_argument("--version", action="version", version=f"skep-client {skep.__version__}")
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
