@@ -107,6 +107,7 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   bench_smoke(app --runs 1)
   bench_smoke(remote_deploy --runs 1)
   bench_smoke(dockerfile --runs 1)
+  set_tests_properties(bench_dockerfile PROPERTIES TIMEOUT 900) # On a new machine, it first installs a Debian root.
   bench_smoke(stream --streams 50 --seconds 1)
   bench_smoke(distant --seconds 1)
   bench_smoke(web_start --runs 1)
