@@ -105,7 +105,7 @@ class Store(ClusterCase):
             process = await box.exec.aio("sh", "-c", "echo out; echo err >&2; exit 3")
             return await asyncio.gather(process.stdout.read.aio(), process.stderr.read.aio(), process.wait.aio())
 
-        box = skep.Sandbox.create(workdir="/tmp/work", env={"A": "a"}, secrets=[skep.Secret.from_dict({"B": "b"})])
+        box = skep.Sandbox.create(workdir="/tmp/project", env={"A": "a"}, secrets=[skep.Secret.from_dict({"B": "b"})])
         self.addCleanup(box.terminate)
         self.assertEqual(asyncio.run(both_streams(box)), ["out\n", "err\n", 3])
         cat, large = box.exec("cat", text=False), os.urandom(10 << 20)  # more than the sandbox buffers
@@ -119,7 +119,7 @@ class Store(ClusterCase):
                 file.write(f"{mode}\n")
         same = skep.Sandbox.from_id(box.object_id)
         self.assertEqual(list(same.exec("sh", "-c", "cat d/file; printf $A$B$C", env={"C": "é"}, bufsize=1).stdout), ["w\n", "a\n", "abé"])
-        self.assertEqual((same.ls("d"), same.filesystem.stat("/tmp/work/d/file").size), (["file"], 4))
+        self.assertEqual((same.ls("d"), same.filesystem.stat("/tmp/project/d/file").size), (["file"], 4))
         same.rm("d", recursive=True)
         self.assertRaises(FileNotFoundError, box.ls, "d")
         self.assertEqual((box.poll(), same.terminate(wait=True), box.poll()), (None, 137, 137))
