@@ -73,6 +73,7 @@ skep_library(skep_cli
     commands/verb_host_leave.c
     commands/verb_image.c
     commands/verb_init.c
+    commands/verb_invite.c
     commands/verb_invocation.c
     commands/verb_isolation.c
     commands/verb_key.c
@@ -109,6 +110,7 @@ skep_library(skep_cli
     common/cluster_context.c
     common/gateway_settings.c
     common/input.c
+    common/invitation.c
     common/invocation_ids.c
     common/large_files.c
     common/large_payload.c
@@ -295,7 +297,7 @@ skep_library(skep_cli
     vuln/scanner.c
     vuln/verb_vuln.c
   LINK skep_client skep_load skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
-    skep_http_certificate skep_manifest_load skep_runner_protocol PkgConfig::jansson m)
+    skep_digest skep_http_certificate skep_manifest_load skep_runner_protocol PkgConfig::jansson m)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
 add_dependencies(skep skep_probe skep_probe_web)
 

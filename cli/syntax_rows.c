@@ -2,6 +2,7 @@
 #include "cli/syntax.h"
 
 #include "cli/commands/verb_init.h"
+#include "cli/commands/verb_invite.h"
 #include "cli/shell/sandbox_save.h"
 #include "cli/syntax_columns.h"
 #include "scheduler/core/core.h"
@@ -702,19 +703,18 @@ static const struct verb_row verbs[] = {
  OPTIONS(OPT("token-file", "FILE", "File with the join token; - is stdin (required)"),
          OPT("name", "NAME", "Your user name (required)"),
          OPT("context", "NAME", "Name of the new context (default: the cluster's name)"))},
-{"login", NULL, "[URL]", ASKS, "Log in through the cluster's identity provider",
- "https://skep.example.com",
- .details = "With the URL of skep-web, gets a short-lived personal token. With --address, gets a "
-            "short-lived certificate and creates a context. Later logins need no options. Without "
-            "a browser, open the printed address on any machine, and paste the address of the last "
-            "page.", .run = verb_login,
- OPTIONS(OPT("address", "HOST:PORT", "A scheduler of a cluster that has no context yet"),
-         OPT("ca", "FILE", "The CA certificate of that cluster, or of the URL"),
-         OPT("no-browser", NULL, "Only print the address"),
-         OPT("timeout", "TIME", "How long to wait for you to sign in (default 10m)"))},
-{"logout", NULL, "", ASKS, "End your login on this machine",
- "--all", .run = verb_logout,
- OPTIONS(OPT("all", NULL, "Also revoke your logins on all machines"))},
+{"invite", NULL, "NAME", ASKS | NEEDS_CERTIFICATE | TAKES_LOGIN,
+ "Print the commands that let a colleague log in", "bob --in shop", .run = verb_invite,
+ .details = "The invitation works once. It becomes the API token NAME, which skep token revoke "
+            "ends. " SCOPES,
+ OPTIONS(OPT("role", "ROLE", "The colleague's role (default developer)"),
+         OPT("in", "SCOPE", "Scope of the role (default: the default namespace)"),
+         OPT("for", "TIME", "Lifetime of the login (default 2160h, which is 90 days)"),
+         OPT("valid", "TIME", "Lifetime of the invitation (default 72h)"),
+         {.name = "replace", .help = "End the current login of NAME, and keep its role",
+          .field = "force"},
+         OPT("url", "URL", "URL of skep-web for the colleague (default: the leader's choice)"),
+         OPT("ca", "FILE", "CA certificate of that URL, if not the cluster's or a public CA"))},
 {"sso", "set", "", ASKS, "Set up single sign-on with an OpenID Connect provider",
  "--issuer https://id.example.com --client skep --strong phr",
  .details = "Changes only the options that you give; an empty value restores the default. Changing "
@@ -851,6 +851,9 @@ static const struct verb_row verbs[] = {
  .details = "Use it for the dashboard of skep-web, for the client libraries, or as the password of "
             "a web function. It ends with your certificate.",
  OPTIONS(OPT("for", "TIME", "Lifetime of the token (default 8h, maximum 24h)"))},
+{"token", "print", "", JSON, "Print the token that skep login has saved", "-o json",
+ .run = verb_token_print,
+ .details = "Use it for curl, for the dashboard, or as the password of a web function."},
 {"token", "list", "", LISTS | QUALIFIED, "List API tokens and their last use", "--sort until",
  LIST("api_tokens", "no tokens", "token", "role", "scope", "state", "by", "until=until_ms",
       "used=used_ms", "user", "overlap_until=overlap_until_ms")},
@@ -903,6 +906,20 @@ static const struct verb_row verbs[] = {
  .section = "This machine", .run = verb_context_list},
 {"context", "use", "NAME", 0, "Switch the current context", "prod", .run = verb_context_use},
 {"context", "remove", "NAME", 0, "Remove a context", "staging", .run = verb_context_remove},
+{"login", NULL, "[URL|INVITATION]", ASKS, "Log in with an invitation, or by single sign-on",
+ "https://skep.example.com",
+ .details = "With an invitation of skep invite, or - to read that from stdin, gets an API token. "
+            "With the URL of skep-web, gets a short-lived personal token. With --address, gets a "
+            "short-lived certificate and creates a context. Later logins need no options. Without "
+            "a browser, open the printed address on any machine, and paste the address of the last "
+            "page.", .run = verb_login,
+ OPTIONS(OPT("address", "HOST:PORT", "A scheduler of a cluster that has no context yet"),
+         OPT("ca", "FILE", "The CA certificate of that cluster, or of the URL"),
+         OPT("no-browser", NULL, "Only print the address"),
+         OPT("timeout", "TIME", "How long to wait for you to sign in (default 10m)"))},
+{"logout", NULL, "", ASKS, "End your login on this machine",
+ "--all", .run = verb_logout,
+ OPTIONS(OPT("all", NULL, "Also revoke your logins on all machines"))},
 {"host", "init", "", JSON, "Bootstrap a cluster with this host as its first scheduler",
  "--cluster prod --root alice --web", .run = verb_host_init,
  .details = "Needs root. The cluster is encrypted and enforces access control. Prints a join token "

@@ -5,6 +5,7 @@
 #include "proto/message.h"
 
 #define TOKEN_REFUSAL_DETAIL "credential"
+#define TOKEN_REFUSAL_TEXT "the token is unknown, expired or revoked"
 
 static inline struct message token_refusal(uint64_t request)
 {
@@ -12,7 +13,8 @@ static inline struct message token_refusal(uint64_t request)
         .type = MESSAGE_REPLY,
         .request = request,
         .reply = {.code = STATUS_DENIED,
-                  .message = "the token is unknown, expired or revoked; see skep token list",
+                  .message =
+                      TOKEN_REFUSAL_TEXT "; see skep token list, or ask for a new invitation",
                   .leader = "",
                   .detail = bytes_of(TOKEN_REFUSAL_DETAIL, sizeof TOKEN_REFUSAL_DETAIL - 1)}};
 }

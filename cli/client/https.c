@@ -9,6 +9,7 @@
 
 enum {
     CONNECT_S = 10,
+    GET_S = 60,
     /* Below the idle timeout of any proxy: a request into a connection that is just being closed
      * has an unknown outcome. */
     IDLE_S_MAX = 3,
@@ -249,6 +250,62 @@ void https_post_close(struct https *h, struct https_post *p)
     buffer_close(&p->body);
     buffer_close(&p->received);
     buffer_close(&p->head);
+}
+
+/* ---- Small files ---- */
+
+static size_t on_file_piece(char *piece, size_t size, size_t count, void *data)
+{
+    const struct https_post *p = data;
+    return p->received.size + size * count <= HTTPS_GET_BYTES_MAX
+               ? on_body(piece, size, count, data)
+               : 0;
+}
+
+static void get_run(const char *url, const char *ca, struct https_post *p)
+{
+    long status = 0;
+    CURL *c = mem_must(curl_lib.easy_init());
+    https_connection_configure(c, ca == NULL ? "" : ca);
+    if (ca == NULL) {
+        (void)curl_lib.easy_setopt(c, CURLOPT_SSL_VERIFYPEER, 0L);
+        (void)curl_lib.easy_setopt(c, CURLOPT_SSL_VERIFYHOST, 0L);
+    }
+    (void)curl_lib.easy_setopt(c, CURLOPT_URL, url);
+    (void)curl_lib.easy_setopt(c, CURLOPT_USERAGENT, "skep");
+    (void)curl_lib.easy_setopt(c, CURLOPT_TIMEOUT, (long)GET_S);
+    (void)curl_lib.easy_setopt(c, CURLOPT_ERRORBUFFER, p->error);
+    (void)curl_lib.easy_setopt(c, CURLOPT_WRITEFUNCTION, on_file_piece);
+    (void)curl_lib.easy_setopt(c, CURLOPT_WRITEDATA, (void *)p);
+    post_end(p, curl_lib.easy_perform(c));
+    (void)curl_lib.easy_getinfo(c, CURLINFO_RESPONSE_CODE, &status);
+    p->status = (unsigned)status;
+    curl_lib.easy_cleanup(c);
+}
+
+struct status https_get(const char *url, const char *path, const char *ca, struct buffer *out,
+                        struct errmsg *msg)
+{
+    static const enum status_code codes[] = {[HTTPS_BROKEN] = STATUS_UNAVAILABLE,
+                                             [HTTPS_UNTRUSTED] = STATUS_DENIED,
+                                             [HTTPS_UNUSABLE] = STATUS_INVALID};
+    struct https_post p = {.once = false};
+    struct buffer whole = {0};
+    TRY(curl_lib_load(msg));
+    TRY(buffer_printf(&whole, "%s%s%c", url, path, 0));
+    get_run((const char *)whole.data, ca, &p);
+    buffer_close(&whole);
+    if (p.failure == HTTPS_NO_FAILURE && p.status == 200) {
+        buffer_close(out);
+        *out = p.received;
+        return status_ok();
+    }
+    buffer_close(&p.received);
+    return p.failure != HTTPS_NO_FAILURE
+               ? status_fail(msg, codes[p.failure], "%s%s: %s", url, path, p.error)
+               : status_fail(msg, p.status == 404 ? STATUS_UNSUPPORTED : STATUS_UNAVAILABLE,
+                             "%s%s: HTTP %u; check the URL, or upgrade skep-web", url, path,
+                             p.status);
 }
 
 /* ---- Opening and closing ---- */

@@ -12,7 +12,7 @@
 
 #include <uv.h>
 
-enum { HTTPS_CONNECTIONS_MAX = 64, HTTPS_ERROR_BYTES = 256 };
+enum { HTTPS_CONNECTIONS_MAX = 64, HTTPS_ERROR_BYTES = 256, HTTPS_GET_BYTES_MAX = 64 << 10 };
 
 struct https_target {
     const char *url;   /* https://HOST[:PORT][/PREFIX] */
@@ -57,6 +57,12 @@ void https_close(struct https *h);
 
 /* Gives another easy handle of libcurl the same rules for its connection. */
 void https_connection_configure(void *c, const char *ca);
+
+/* Replaces `out` with a small file that needs no token, and blocks meanwhile. ca is as in a target;
+ * NULL verifies no certificate, so the caller must verify the file. DENIED: the certificate is not
+ * trusted. UNSUPPORTED: there is no such file, or no libcurl. INVALID, UNAVAILABLE. */
+NODISCARD struct status https_get(const char *url, const char *path, const char *ca,
+                                  struct buffer *out, struct errmsg *msg);
 
 /* path: behind the target's URL. */
 void https_post_start(struct https *h, struct https_post *p, const char *path);

@@ -3,11 +3,15 @@
 #include "cli/client/gateway_failure.h"
 #include "cli/client/https.h"
 #include "cli/common/gateway_settings.h"
+#include "cli/common/invitation.h"
 #include "cli/common/login_wait.h"
 #include "common/dates.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/pki/login_request.h"
 #include "common/pki/token_form.h"
+#include "proto/invitation_token.h"
+#include "proto/token_refusal.h"
 #include "scheduler/state/values/sso_options.h"
 
 #include <errno.h>
@@ -16,6 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 enum { ANSWER_BYTES_MAX = 64 << 10, ANSWER_MS = 60 * 1000 };
 
@@ -171,13 +176,19 @@ static int login_print(const struct cli *cli, const struct web_file *f, const js
     struct pair fields[] = {{"user", text_of(made, "user"), 0},
                             {"cluster", text_of(made, "cluster"), 0},
                             {"url", f->url, 0},
+                            {"ca", f->ca, 0},
                             {"until_ms", until_ms, 1}};
     const char *advice = gateway_advice(f->url);
     if (advice != NULL) {
         (void)fprintf(stderr, "skep: %s export SKEP_URL=%s\n", advice, f->url);
     }
-    return output_done(cli, fields, sizeof fields / sizeof fields[0],
-                       "logged in as %s until %s, at %s", text_of(made, "user"), until, f->url);
+    const int code =
+        output_done(cli, fields, sizeof fields / sizeof fields[0],
+                    "logged in as %s until %s, at %s", text_of(made, "user"), until, f->url);
+    if (f->invited && f->ca[0] != '\0' && !cli->json) {
+        (void)printf("for curl: --cacert %s\n", f->ca);
+    }
+    return code;
 }
 
 int login_gateway(struct cli *cli, const char *url)
@@ -191,7 +202,166 @@ int login_gateway(struct cli *cli, const char *url)
     return status_is_ok(s) ? login_print(cli, &f, made) : cli_fail(s, msg.text);
 }
 
+/* ---- Invitations ---- */
+
+bool login_is_invitation(const char *word)
+{
+    return strcmp(word, "-") == 0 ||
+           strncmp(word, INVITATION_PREFIX, strlen(INVITATION_PREFIX)) == 0;
+}
+
+static struct status invitation_read(const char *word, struct invitation *out, struct errmsg *msg)
+{
+    char text[INVITATION_BYTES_MAX + 2] = "";
+    size_t size = 0;
+    if (strcmp(word, "-") != 0) {
+        return invitation_parse(bytes_of(word, strlen(word)), out, msg);
+    }
+    if (isatty(STDIN_FILENO) != 0) {
+        (void)fputs("Invitation: ", stderr);
+        size = fgets(text, sizeof text, stdin) == NULL ? 0 : strlen(text);
+    } else {
+        size = fread(text, 1, sizeof text, stdin);
+    }
+    return invitation_parse(bytes_of(text, size), out, msg);
+}
+
+/* The file's name comes from its content, so the CA of another login stays. */
+static struct status ca_save(const struct invitation *v, struct bytes ca, struct web_file *f,
+                             struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 32], name[DIGEST_STRING_BYTES];
+    struct digest digest;
+    TRY(digest_of(&ca, 1, &digest));
+    if (digest_compare(&digest, &v->ca) != 0) {
+        return status_fail(msg, STATUS_DENIED,
+                           "%s does not have the CA that the invitation names, so nothing was "
+                           "sent; another server may answer there, or the CA was replaced",
+                           v->url);
+    }
+    TRY(web_file_path(path, msg));
+    digest_format(&digest, name);
+    const size_t directory = strlen(path) - strlen(WEB_FILE);
+    (void)snprintf(path + directory, sizeof path - directory, "ca-%.16s.crt", name);
+    TRY(file_replace(path, 0644, ca, msg));
+    return gateway_target_read(v->url, path, f, msg);
+}
+
+/* An invitation works once, so this also checks that the login can be saved. */
+static struct status target_settle(const struct cli *cli, const struct invitation *v,
+                                   struct web_file *f, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    TRY(web_file_path(path, msg));
+    parents_make(path);
+    path[strlen(path) - strlen(WEB_FILE)] = '\0';
+    if (access(path[0] == '\0' ? "." : path, W_OK) != 0) {
+        return status_fail(msg, STATUS_IO, "%.300s: %s", path, strerror(errno));
+    }
+    if (digest_is_zero(&v->ca)) { /* The CA of an earlier login no longer applies. */
+        const char *given = cli->options.ca != NULL ? cli->options.ca : getenv("SKEP_CA");
+        return gateway_target_read(v->url, given != NULL ? given : "", f, msg);
+    }
+    struct buffer ca = {0};
+    struct status s = https_get(v->url, "/ca.crt", NULL, &ca, msg);
+    s = status_is_ok(s) ? ca_save(v, bytes_of(ca.data, ca.size), f, msg) : s;
+    buffer_close(&ca);
+    return s;
+}
+
+static struct status invitation_send(const struct invitation *v, const struct web_file *f,
+                                     const char *new_hash, struct errmsg *msg)
+{
+    char token[TOKEN_STRING_BYTES], secret[DIGEST_STRING_BYTES], for_ms[24];
+    struct digest hash;
+    struct client *c = NULL;
+    TRY(invitation_token(&v->secret, v->for_ms, token, &hash));
+    TRY(client_open_gateway(&c, &(struct https_target){f->url, token, f->ca}, msg));
+    digest_format(&v->secret, secret);
+    (void)snprintf(for_ms, sizeof for_ms, "%" PRIu64, v->for_ms);
+    struct pair args[] = {{"secret", secret, 0}, {"for_ms", for_ms, 0}, {"hash", new_hash, 0}};
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = "invitation.accept",
+                                        .name = "",
+                                        .args = args,
+                                        .args_count = sizeof args / sizeof args[0]}};
+    struct arena a = {0};
+    struct message answer;
+    struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    if (status_is_ok(s)) {
+        const char *text, *leader;
+        s = client_answer_status(&answer, &text, &leader);
+        s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
+    }
+    arena_close(&a);
+    client_close(c);
+    return s.code == STATUS_DENIED && strstr(msg->text, TOKEN_REFUSAL_TEXT) != NULL
+               ? status_fail(msg, s.code,
+                             "the invitation was used, has expired or was revoked; ask for a new "
+                             "invitation")
+               : s;
+}
+
+static struct status user_ask(const struct web_file *f, json_t *made, struct errmsg *msg)
+{
+    struct client *c = NULL;
+    struct arena a = {0};
+    struct records r = {.rows_count = 0};
+    TRY(client_open_gateway(&c, &(struct https_target){f->url, f->token, f->ca}, msg));
+    const struct status s = cli_records_ask(c, "whoami", "", &a, &r, msg);
+    if (status_is_ok(s) && r.rows_count == 1) {
+        (void)json_object_set_new(made, "user", json_string(record_value(&r.rows[0], "user")));
+        (void)json_object_set_new(made, "cluster", json_string(client_cluster(c)));
+    }
+    arena_close(&a);
+    client_close(c);
+    return s;
+}
+
+/* If the answer is lost, the new token shows whether the leader has accepted the invitation. */
+static struct status invitation_accept(const struct invitation *v, struct web_file *f, json_t *made,
+                                       struct errmsg *msg)
+{
+    char hash[DIGEST_STRING_BYTES];
+    TRY(api_token_make(f->token, hash, msg));
+    const struct status s = invitation_send(v, f, hash, msg);
+    if (!status_is_ok(s) &&
+        (s.code != STATUS_UNKNOWN || !status_is_ok(user_ask(f, made, &(struct errmsg){""})))) {
+        return s;
+    }
+    f->personal = false;
+    f->invited = true;
+    TRY(api_token_keep(msg));
+    TRY(web_file_save(f, msg));
+    return status_prefix(msg, user_ask(f, made, msg), "your login is saved, but");
+}
+
+int login_invited(struct cli *cli, const char *word)
+{
+    struct errmsg msg = {.text = ""};
+    struct invitation v = {.for_ms = 0};
+    struct web_file f = {.url = ""};
+    struct status s = invitation_read(word, &v, &msg);
+    json_auto_t *made = mem_must(
+        json_pack("{sI}", "until_ms", (json_int_t)time(NULL) * 1000 + (json_int_t)v.for_ms));
+    s = status_is_ok(s) ? target_settle(cli, &v, &f, &msg) : s;
+    s = status_is_ok(s) ? invitation_accept(&v, &f, made, &msg) : s;
+    mem_wipe(f.token, sizeof f.token);
+    return status_is_ok(s) ? login_print(cli, &f, made) : cli_fail(s, msg.text);
+}
+
 /* ---- The logout ---- */
+
+/* An API token cannot revoke itself, but the file has its only copy. */
+static int logout_invited(const struct cli *cli, struct web_file *saved)
+{
+    struct errmsg msg = {.text = ""};
+    mem_wipe(saved->token, sizeof saved->token);
+    const struct status s = web_file_save(saved, &msg);
+    return status_is_ok(s) ? output_done(cli, &(struct pair){"url", saved->url, 0}, 1,
+                                         "logged out of %s", saved->url)
+                           : cli_fail(s, msg.text);
+}
 
 /* A token that the cluster refuses has ended already. */
 int logout_gateway(struct cli *cli)
@@ -201,6 +371,12 @@ int logout_gateway(struct cli *cli)
     struct arena a = {0};
     struct message answer;
     int code = CLI_DONE;
+    if (status_is_ok(web_file_load(&saved, NULL)) && saved.invited) {
+        return cli->options.all == 0
+                   ? logout_invited(cli, &saved)
+                   : cli_usage("--all is for single sign-on; your inviter can end this login "
+                               "with skep token revoke");
+    }
     if (status_is_ok(web_file_load(&saved, NULL)) && saved.personal && saved.token[0] != '\0') {
         (void)unsetenv(GATEWAY_TOKEN_VARIABLE); /* The saved login must end, not that token. */
         (void)unsetenv("SKEP_TOKEN_FILE");

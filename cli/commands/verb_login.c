@@ -260,6 +260,9 @@ int verb_login(struct cli *cli)
     if (cli->argc > 0 && cli->options.address != NULL) {
         return cli_usage("give a URL or --address, not both");
     }
+    if (cli->argc > 0 && login_is_invitation(cli->args[0])) {
+        return login_invited(cli, cli->args[0]);
+    }
     if (cli->argc > 0 || (cli->options.address == NULL && gateway_takes_logins(cli))) {
         return login_gateway(cli, cli->argc > 0 ? cli->args[0] : NULL);
     }

@@ -42,7 +42,7 @@ static struct status web_file_plan(const struct cli *cli, struct web_file *f, st
         return status_prefix(msg, status_of(STATUS_INVALID),
                              "--save needs --url https://HOST:PORT");
     }
-    f->personal = false;
+    f->personal = f->invited = false;
     return o->ca == NULL ? status_ok() : ca_take(o->ca, f, msg);
 }
 

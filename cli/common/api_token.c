@@ -14,8 +14,8 @@
 
 enum { RANDOM_BYTES = 32, WEB_FILE_BYTES_MAX = 64 << 10 };
 
-static struct status token_make(char token[API_TOKEN_STRING_BYTES], char hash[DIGEST_STRING_BYTES],
-                                struct errmsg *msg)
+struct status api_token_make(char token[API_TOKEN_STRING_BYTES], char hash[DIGEST_STRING_BYTES],
+                             struct errmsg *msg)
 {
     uint8_t random[RANDOM_BYTES];
     struct digest digest;
@@ -32,8 +32,8 @@ static struct status token_make(char token[API_TOKEN_STRING_BYTES], char hash[DI
     return status_ok();
 }
 
-static struct status token_commit(struct client *c, const struct api_token_wish *wish,
-                                  const char *hash, struct errmsg *msg)
+struct status api_token_commit(struct client *c, const struct api_token_wish *wish,
+                               const char *hash, struct errmsg *msg)
 {
     char for_ms[24], overlap_ms[24];
     (void)snprintf(overlap_ms, sizeof overlap_ms, "%" PRIu64, wish->overlap_ms);
@@ -66,9 +66,9 @@ struct status api_token_create(struct client *c, const struct api_token_wish *wi
                                char out[API_TOKEN_STRING_BYTES], struct errmsg *msg)
 {
     char token[API_TOKEN_STRING_BYTES], hash[DIGEST_STRING_BYTES];
-    struct status s = token_make(token, hash, msg);
+    struct status s = api_token_make(token, hash, msg);
     if (status_is_ok(s)) {
-        s = token_commit(c, wish, hash, msg);
+        s = api_token_commit(c, wish, hash, msg);
     }
     if (status_is_ok(s)) {
         memcpy(out, token, sizeof token);
@@ -118,6 +118,9 @@ struct status web_file_write(const char *path, const struct web_file *f, struct 
     }
     if (f->personal) {
         (void)json_object_set_new(all, "personal", json_true());
+    }
+    if (f->invited) {
+        (void)json_object_set_new(all, "invited", json_true());
     }
     struct buffer text = {0};
     struct status s = buffer_append_json(&text, all, JSON_INDENT(2) | JSON_PRESERVE_ORDER);

@@ -28,12 +28,18 @@ struct api_token_wish {
  * the leader's answer, with its message. The caller wipes out when it is done with it. */
 NODISCARD struct status api_token_create(struct client *c, const struct api_token_wish *wish,
                                          char out[API_TOKEN_STRING_BYTES], struct errmsg *msg);
+/* The two steps of api_token_create. */
+NODISCARD struct status api_token_make(char token[API_TOKEN_STRING_BYTES],
+                                       char hash[DIGEST_STRING_BYTES], struct errmsg *msg);
+NODISCARD struct status api_token_commit(struct client *c, const struct api_token_wish *wish,
+                                         const char *hash, struct errmsg *msg);
 
 struct web_file {
     char url[WEB_URL_BYTES_MAX + 1];    /* where skep-web listens, as https://HOST:PORT */
     char token[API_TOKEN_STRING_BYTES]; /* may be empty when it is read */
     char ca[CONFIG_PATH_BYTES_MAX + 1]; /* the file of whom to trust there; "": the system's list */
-    bool personal;                      /* skep login has written it */
+    bool personal;                      /* skep login has written it, after a sign-on */
+    bool invited;                       /* or from an invitation, with an API token */
 };
 
 /* INVALID unless the text is http://HOST... or https://HOST..., without blanks. */

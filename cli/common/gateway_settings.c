@@ -32,7 +32,8 @@ static bool file_is_chosen(void)
 {
     struct web_file saved = {.url = ""};
     const bool usable = status_is_ok(web_file_load(&saved, NULL)) &&
-                        strncmp(saved.url, SCHEME, strlen(SCHEME)) == 0 && saved.personal;
+                        strncmp(saved.url, SCHEME, strlen(SCHEME)) == 0 &&
+                        (saved.personal || saved.invited);
     mem_wipe(saved.token, sizeof saved.token);
     return usable && !has_contexts();
 }
@@ -165,8 +166,11 @@ static struct status settings_take(const struct web_file *saved, struct web_file
     } else if (is_own(saved, out) && saved->token[0] != '\0') {
         TRY(token_take(WEB_FILE, bytes_of(saved->token, strlen(saved->token)), out, msg));
         out->personal = saved->personal;
+        out->invited = saved->invited;
     } else if (is_own(saved, out) && saved->personal) {
         return status_fail(msg, STATUS_DENIED, "you are logged out; run skep login");
+    } else if (is_own(saved, out) && saved->invited) {
+        return status_fail(msg, STATUS_DENIED, "you are logged out; ask for a new invitation");
     } else {
         return status_fail(msg, STATUS_INVALID,
                            "SKEP_URL is set, but neither SKEP_TOKEN nor SKEP_TOKEN_FILE; run skep "
@@ -214,9 +218,9 @@ bool gateway_has_login(void)
 bool gateway_takes_logins(const struct cli *cli)
 {
     struct web_file saved = {.url = ""}, chosen = {.url = ""};
-    const bool has_login = status_is_ok(web_file_load(&saved, NULL)) && saved.personal &&
-                           status_is_ok(url_take(NULL, &saved, &chosen, NULL)) &&
-                           is_own(&saved, &chosen);
+    const bool has_login =
+        status_is_ok(web_file_load(&saved, NULL)) && (saved.personal || saved.invited) &&
+        status_is_ok(url_take(NULL, &saved, &chosen, NULL)) && is_own(&saved, &chosen);
     mem_wipe(saved.token, sizeof saved.token);
     return gateway_is_chosen(cli) && (has_login || !has_contexts());
 }

@@ -54,6 +54,7 @@ static struct status fields_take(const json_t *from, struct web_file *out, struc
     TRY(field_take(from, "url", out->url, sizeof out->url, msg));
     TRY(status_prefix(msg, web_url_check(out->url, msg), "url"));
     out->personal = json_is_true(json_object_get(from, "personal"));
+    out->invited = json_is_true(json_object_get(from, "invited"));
     TRY(field_take(from, "ca", out->ca, sizeof out->ca, msg));
     return field_take(from, "token", out->token, sizeof out->token, msg);
 }

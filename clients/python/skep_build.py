@@ -1,6 +1,7 @@
 """The build backend (PEP 517) of the Python client, so that pip installs it from a checkout without fetching a build tool.
 
 The distribution is skep-client, because an unrelated project is published under the name skep.
+As a program, it writes the wheel into the directory that you name.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import hashlib
 import io
 import pathlib
 import re
+import sys
 import tarfile
 import zipfile
 
@@ -62,3 +64,7 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
             entry.size = len(data)
             archive.addfile(entry, io.BytesIO(data))
     return name
+
+
+if __name__ == "__main__":
+    build_wheel(sys.argv[1])

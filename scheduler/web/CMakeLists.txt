@@ -15,10 +15,17 @@ skep_library(scheduler_web_routing
   SOURCES function_login.c page_login.c route_table.c
   LINK skep_pki skep_http skep_function skep_message skep_common PkgConfig::openssl)
 
+set(wheel ${CMAKE_CURRENT_BINARY_DIR}/skep_client-${PROJECT_VERSION}-py3-none-any.whl)
+file(GLOB_RECURSE package CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/clients/python/*.py)
+add_custom_command(OUTPUT ${wheel}
+  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/clients/python/skep_build.py ${CMAKE_CURRENT_BINARY_DIR}
+  DEPENDS ${package} VERBATIM)
+install(FILES ${wheel} DESTINATION share/skep)
+
 file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)
 add_custom_command(OUTPUT page_files.c
-  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/page -D OUT=page_files.c -P ${CMAKE_CURRENT_SOURCE_DIR}/page_files.cmake
-  DEPENDS ${page} page_files.cmake VERBATIM)
+  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/page -D WHEEL=${wheel} -D OUT=page_files.c -P ${CMAKE_CURRENT_SOURCE_DIR}/page_files.cmake
+  DEPENDS ${page} ${wheel} page_files.cmake VERBATIM)
 
 skep_program(skep-web
   SOURCES

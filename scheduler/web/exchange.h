@@ -29,6 +29,7 @@ struct front {
     struct http_server *http;
     const char *name;
     const struct identity *identity; /* of the certificate from the cluster's CA */
+    char *const *ca;                 /* that CA's certificates, in PEM */
     int64_t http_expiry_s;           /* Unix time at which http.certificate expires; 0: not set */
     /* Of `skep dashboard`: the one token that is let in, to speak by our own certificate. NULL:
      * each token goes to the leader. */

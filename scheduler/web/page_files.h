@@ -1,4 +1,5 @@
-/* The files of scheduler/web/page, which page_files.cmake puts into the program.
+/* The files of scheduler/web/page and the wheel of the Python package, which page_files.cmake puts
+ * into the program.
  *
  * Thread: any; constants. */
 #ifndef SCHEDULER_WEB_PAGE_FILES_H
@@ -12,5 +13,6 @@ struct page_file {
 };
 
 extern const struct page_file page_files[];
+extern const struct page_file *const page_wheel; /* one of page_files */
 
 #endif

@@ -275,6 +275,11 @@ const struct route routes[] = {
           serve_status, ONE(STATUS), .open = true),
     ROUTE("GET", "/healthz", "getHealth", "Check whether the leader answers",
           serve_health, ONE(HEALTH), .open = true),
+    ROUTE("GET", "/ca.crt", "getCa", "Read the certificate of the cluster's CA",
+          serve_ca, .answer = ROUTE_TEXT, .open = true),
+    ROUTE("GET", ROUTE_ROOT "/python-package", "getPythonPackage",
+          "Show the name and the SHA-256 of the Python package's wheel, which is at /NAME",
+          serve_python_package, ONE(PYTHON_PACKAGE), .open = true),
     ROUTE("GET", ROUTE_ROOT "/openapi.json", "getOpenapi", "Read this document",
           serve_openapi, ONE(DOCUMENT), .open = true),
 };

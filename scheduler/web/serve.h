@@ -90,6 +90,8 @@ void serve_status(struct exchange *x);
 /* serve_own.c. serve_page has no route and no exchange; false: the page has no such file. */
 void serve_metrics(struct exchange *x);
 void serve_health(struct exchange *x);
+void serve_ca(struct exchange *x);
+void serve_python_package(struct exchange *x);
 void serve_openapi(struct exchange *x);
 bool serve_page(struct http_request *r);
 

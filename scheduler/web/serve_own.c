@@ -1,7 +1,8 @@
-/* What skep-web answers by itself: its health, the API's description, the page, and its own metrics
- * behind the cluster's. */
+/* What skep-web answers by itself: its health, the API's description, what a new user needs, the
+ * page, and its own metrics behind the cluster's. */
 #include "common/build_version.h"
 #include "common/metrics.h"
+#include "common/store/digest.h"
 #include "scheduler/web/endpoints.h"
 #include "scheduler/web/openapi.h"
 #include "scheduler/web/page_files.h"
@@ -42,6 +43,38 @@ void serve_openapi(struct exchange *x)
     }
     x->json.failed = document->failed;
     json_out_raw(&x->json, NULL, json_out_bytes(document));
+    exchange_json(x, NULL, 0);
+}
+
+/* ---- New users, who check each file against a digest that skep invite has printed ---- */
+
+void serve_ca(struct exchange *x)
+{
+    const char *ca = *x->front->ca;
+    if (strstr(ca, "PRIVATE KEY") != NULL) {
+        exchange_fail(x, status_of(STATUS_UNSUPPORTED),
+                      "the file of identity.ca has more than certificates");
+        return;
+    }
+    exchange_respond(x, &(struct http_answer){
+                            .status = 200, .type = "text/plain", .body = bytes_of(ca, strlen(ca))});
+}
+
+void serve_python_package(struct exchange *x)
+{
+    static struct digest digest; /* Strangers may ask, so it is computed once. */
+    char text[DIGEST_STRING_BYTES];
+    const struct status s =
+        digest_is_zero(&digest) ? digest_of(&page_wheel->content, 1, &digest) : status_ok();
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s, "");
+        return;
+    }
+    digest_format(&digest, text);
+    json_out_begin(&x->json, NULL, '{');
+    json_out_text(&x->json, "file", page_wheel->name);
+    json_out_text(&x->json, "sha256", text);
+    json_out_end(&x->json, '}');
     exchange_json(x, NULL, 0);
 }
 

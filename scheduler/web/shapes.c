@@ -23,6 +23,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_DOCUMENT] = {.name = "Document", TEXTS = "openapi",
         .fields[SHAPE_IS_OBJECT] = "info paths components",
         .fields[SHAPE_IS_OBJECTS] = "servers security"},
+    [SHAPE_PYTHON_PACKAGE] = {.name = "PythonPackage", TEXTS = "file sha256"},
 
     [SHAPE_FUNCTION] = {.name = "Function",
         TEXTS = "name runtime revision health? application? lease?",

@@ -287,6 +287,7 @@ struct status web_run(const struct web_plan *plan, struct errmsg *msg)
     struct web w = {.front = {.loop = &loop,
                               .name = plan->config->name.text,
                               .identity = &w.certificate.identity,
+                              .ca = &w.certificate.ca,
                               .own_token = plan->own_token,
                               .context = plan->context},
                     .plan = plan,

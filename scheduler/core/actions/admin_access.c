@@ -1,7 +1,9 @@
 /* Handlers of the access control actions. Each builds a command that is authorized again when it is
  * applied. */
 #include "common/units.h"
+#include "proto/invitation_token.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/audit.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/model/functions.h"
@@ -277,6 +279,51 @@ struct status make_api_token_rotate(const struct action *a, struct command *out)
     TRY(hash_take(a, &r->hash));
     TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &r->for_ms, a->msg));
     return number_take("overlap_ms", arg_find(a->admin, "overlap_ms"), &r->overlap_ms, a->msg);
+}
+
+/* The asker's token, if that is an invitation with this secret and this lifetime. A value that a
+ * rotation has replaced is none. */
+static struct status invitation_find(const struct action *a, uint64_t for_ms,
+                                     const struct access_token **out)
+{
+    const struct peer *p = a->core->gate.asker;
+    const struct access_token *k =
+        p != NULL && p->by_token ? access_token_find(&a->core->catalog.access, p->who.name.text)
+                                 : NULL;
+    char token[TOKEN_STRING_BYTES];
+    struct digest secret, hash;
+    if (k == NULL || for_ms == 0 ||
+        !status_is_ok(digest_parse(arg_find(a->admin, "secret"), &secret, NULL)) ||
+        !status_is_ok(invitation_token(&secret, for_ms, token, &hash)) ||
+        digest_compare(&hash, &p->token) != 0 || digest_compare(&hash, &k->hash) != 0) {
+        return status_fail(a->msg, STATUS_DENIED,
+                           "this request has no invitation; see skep invite");
+    }
+    *out = k;
+    return status_ok();
+}
+
+/* The rotation that the inviter has authorized. It is applied in the inviter's name, so the login
+ * never has more permissions than the inviter. */
+struct status make_invitation_accept(const struct action *a, struct command *out)
+{
+    const struct access_token *k = NULL;
+    struct command_api_token_rotate *r = &out->command_api_token_rotate;
+    TRY(begin(a, COMMAND_API_TOKEN_ROTATE, out));
+    *r = (struct command_api_token_rotate){.overlap_ms = 0};
+    TRY(hash_take(a, &r->hash));
+    TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &r->for_ms, a->msg));
+    TRY(invitation_find(a, r->for_ms, &k));
+    r->name = k->name;
+    r->scope = k->scope.text;
+    audit_note_in(
+        a->core, access_scope_is_cluster(&k->scope) ? NULL : &k->scope,
+        &(struct audit_entry){.who = out->by, .action = a->admin->action, .object = k->name});
+    const size_t size = sizeof "user/" + strlen(k->by);
+    char *inviter = mem_must(arena_alloc(a->arena, size));
+    (void)snprintf(inviter, size, "user/%s", k->by);
+    out->by = inviter;
+    return status_ok();
 }
 
 /* The token lasts no longer than the certificate or login that asks for it. */

@@ -24,6 +24,7 @@ skep_fuzz(cli_exercise_file_fuzz
   LINK skep_cli
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_exercise_file_fuzz)
 skep_fuzz(cli_gateway_fuzz SOURCES gateway_fuzz.c LINK skep_client CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_gateway_fuzz)
+skep_fuzz(invitation_fuzz SOURCES invitation_fuzz.c LINK skep_cli CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/invitation_fuzz)
 skep_fuzz(login_redirect_fuzz SOURCES login_redirect_fuzz.c LINK skep_cli CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/login_redirect_fuzz)
 skep_fuzz(cli_vuln_fuzz
   SOURCES vuln_fuzz.c

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import os
 import pathlib
 import shutil
 import sys
 
-from cluster import ClusterCase, run
+from cluster import DENIED, DONE, USAGE, ClusterCase, run
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 INSTALL_SECONDS = 120
@@ -67,6 +69,13 @@ process.stdout.write(await fn("hello").call("x"));
 """
 
 
+def altered(invitation: str, at: int) -> str:
+    """The invitation with one other byte, and a correct checksum."""
+    fields = bytearray(base64.urlsafe_b64decode(invitation.removeprefix("skepinv_") + "==")[:-4])
+    fields[at] ^= 1
+    return "skepinv_" + base64.urlsafe_b64encode(fields + hashlib.sha256(fields).digest()[:4]).decode().rstrip("=")
+
+
 class Installed(ClusterCase):
     SCHEDULERS, AGENTS = 1, 1
 
@@ -115,6 +124,40 @@ class Installed(ClusterCase):
         self.assertEqual(errors, "Failed Failed Crashed Invalid Invalid Invalid Denied NotEnded True False Canceled Gone")
         # The cluster tells what became of it, and skep.Final was the runner's.
         self.assertEqual(self.cluster.rows("result", failed, check=False)[0]["attempts"], 1)
+
+    def test_a_colleague_installs_from_the_gateway_and_uses_an_invitation_once(self) -> None:
+        home, cluster = self.project("colleague"), self.cluster
+        environ = {"HOME": str(home), "PATH": f"{os.path.dirname(sys.executable)}:/usr/bin:/bin", "PIP_TARGET": f"{home}/site", "PYTHONPATH": f"{home}/site"}
+
+        def bob(*args: str, code: int = DONE, says: str = "", **options: bytes) -> str:
+            done = run(list(args), timeout=INSTALL_SECONDS, cwd=home, env=environ, **options)
+            self.assertEqual((done.returncode, says in (done.stdout + done.stderr).decode()), (code, True), done)
+            return done.stdout.decode().strip()
+
+        (sent,) = cluster.rows("invite", "bob")
+        bob("sh", "-c", f'{sent["install"][:-65]}{"0" * 64}"', code=1, says="DO NOT MATCH THE HASHES")
+        bob("sh", "-c", sent["install"])
+        self.assertIn(b"--replace", cluster.skep("invite", "bob", check=False).stderr)
+        python, program = [sys.executable, "-m", "skep"], [f"{cluster.programs}/skep"]
+        for skep in python, program:
+            invitation = sent["invitation"]
+            bob(*skep, "login", invitation[:-3], code=USAGE, says="copy all of it")
+            bob(*skep, "login", altered(invitation, 39), code=DENIED, says="does not have the CA")
+            bob(*skep, "login", altered(invitation, 34), code=DENIED, says="was used")  # a longer login
+            ca = bob(*skep, "login", "-", input=f"{invitation}\r\n".encode(), says="logged in as token.bob until").partition("\nfor curl: --cacert ")[2]
+            bob(*skep, "login", invitation, code=DENIED, says="was used")
+            bob(*skep, "call", "hello", "--data", "bob", says="hello, bob")
+            self.assertGreater(*([row["until_ms"] for row in cluster.rows("token", "list") if row["token"] == "bob"] + [sent["until_ms"] + 86 * 86_400_000]))
+            bob("curl", "-sS", "--cacert", ca, "-H", f"Authorization: Bearer {bob(*skep, 'token', 'print')}", f"{sent['url']}/api/v1/actions/invitation.accept",
+                "-d", f'{{"args": {{"secret": "{"1" * 64}", "hash": "{"2" * 64}", "for_ms": "9"}}}}', says="this request has no invitation")
+            (sent,) = cluster.rows("invite", "bob", "--replace")
+            bob(*skep, "call", "hello", code=DENIED, says="ask for a new invitation")
+        cluster.skep("token", "revoke", "bob")
+        bob(*python, "login", sent["invitation"], code=DENIED, says="was revoked")
+        bob(*program, "logout")
+        bob(*python, "token", "print", code=DENIED, says="no token is saved")
+        accepted = [row for row in cluster.rows("audit", "list", "--object", "bob", "--in", "default") if row["action"] == "invitation.accept"]
+        self.assertEqual([row["who"] for row in accepted], ["user/token.bob"] * 2)
 
     def test_npm_installs_from_a_path_and_from_git_and_the_client_works(self) -> None:
         for name, source in (("path", str(self.checkout)), ("git", f"git+file://{self.checkout}")):

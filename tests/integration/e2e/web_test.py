@@ -235,6 +235,8 @@ class WebTest(WebCase):
         self.assertLessEqual({"s1", "n1", "w1"}, set(re.findall(r'daemon="(\w+)"', metrics)))
         self.assertEqual(api.ask("GET", "/healthz", token="").json, {"code": "OK"})
         api.ok("GET", "/openapi.json", token="")
+        self.assertIn(b"BEGIN CERTIFICATE", api.ask("GET", "/ca.crt", token="").body)
+        self.assertRegex(api.ok("GET", "/python-package", token="")["file"], r"^skep_client-.*\.whl$")
         self.a_failure_leads_to_its_attempt_and_lines()
         self.a_dead_letter_has_its_input_at_any_size()
         self.the_audit_log_is_paged_backwards()

@@ -19,6 +19,7 @@ skep_test(cli_leader_link_test
   LINK skep_config skep_message skep_common PkgConfig::jansson PkgConfig::libuv)
 skep_test(cli_cells_test SOURCES cells_test.c LINK skep_cli)
 skep_test(cli_gateway_test SOURCES gateway_test.c LINK skep_cli)
+skep_test(cli_invitation_test SOURCES invitation_test.c LINK skep_cli)
 skep_test(cli_remote_test SOURCES remote_test.c LINK skep_cli)
 skep_test(cli_user_files_test SOURCES user_files_test.c LINK skep_cli)
 skep_test(cli_verdict_test SOURCES verdict_test.c LINK skep_cli)

@@ -1,16 +1,20 @@
-"""login: gets a personal token by single sign-on, or saves an API token. Both go into web.json, which the clients and skep read."""
+"""login: accepts an invitation, gets a personal token by single sign-on, or saves an API token. The token goes into web.json, which the clients
+and skep read."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
 import getpass
+import hashlib
 import http.server
 import json
 import os
 import queue
 import re
+import secrets
 import socketserver
+import ssl
 import sys
 import threading
 import time
@@ -20,9 +24,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from .. import _client as skep
-from . import api, console
+from . import api, console, invitation
 
 _TOKEN = re.compile(r"skep_[0-9a-f]{64}")
+_CA_BYTES_MAX = 64 << 10
+_CA_WAIT_S = 60.0
 
 
 class _Client(skep.Client):
@@ -35,11 +41,36 @@ class _Client(skep.Client):
         return False
 
 
+class _UnverifiedClient(_Client):
+    """Has no token, and trusts any certificate."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__(url, None)
+        self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._tls.check_hostname, self._tls.verify_mode = False, ssl.CERT_NONE
+
+    async def read_ca(self) -> bytes:
+        connection = await self._reach(skep._BLOCKING, skep._Deadline(time.monotonic() + _CA_WAIT_S, 0.0))
+        with connection.sock:
+            await connection.send(f"GET {self._base.removesuffix('/api/v1')}/ca.crt HTTP/1.1\r\n{self._headers}\r\n".encode())
+            _, status, headers = await connection.head()
+            if status != 200 or not 0 < (size := int(headers.get("content-length", "0"))) <= _CA_BYTES_MAX:
+                raise ValueError(f"the answer (HTTP {status}) is not from skep-web")
+            return await connection.take(size)
+
+
 def _saved() -> dict[str, Any]:
     with contextlib.suppress(skep.Invalid, ValueError):
         if isinstance(saved := json.loads(skep._read_text(skep._web_file())), dict):
             return saved
     return {}
+
+
+def _replace(path: str, data: bytes) -> None:
+    temporary = f"{path}.{os.getpid()}.tmp"
+    with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.write(data)
+    os.replace(temporary, path)
 
 
 def _save(settings: dict[str, Any]) -> None:
@@ -49,10 +80,7 @@ def _save(settings: dict[str, Any]) -> None:
     if before.get("token") not in (None, "", settings["token"]) and not before.get("personal"):
         os.replace(path, copy := f"{path}.{int(time.time())}")
         console.warn(f"skep: programs on this machine now use your login; the API token that was saved is in {copy}")
-    temporary = f"{path}.{os.getpid()}.tmp"
-    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
-        print(json.dumps(settings, indent=2), file=file)
-    os.replace(temporary, path)
+    _replace(path, f"{json.dumps(settings, indent=2)}\n".encode())
 
 
 def _answer_of(address: str, state: str) -> dict[str, str] | None:
@@ -126,12 +154,63 @@ def _provider_code(begun: dict[str, Any], opens_browser: bool, wait_s: float) ->
     return answer["code"]
 
 
-def _with_token(url: str, ca: str | None) -> None:
+def _read_secret(prompt: str) -> str:
     if sys.stdin.isatty():
-        text = getpass.getpass("API token: ")
-    else:  # PowerShell may write UTF-16.
-        text = sys.stdin.buffer.read(4096).replace(b"\0", b"").decode("ascii", "ignore")
-    if not _TOKEN.fullmatch(token := text.strip()):
+        return getpass.getpass(prompt)
+    return sys.stdin.buffer.read(4096).replace(b"\0", b"").decode("ascii", "ignore")  # PowerShell may write UTF-16.
+
+
+def _date(unix_ms: float) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(unix_ms / 1000))
+
+
+def _ca_file(given: str | None) -> str | None:
+    ca = given or os.environ.get("SKEP_CA")
+    return ca and os.path.abspath(os.path.expanduser(ca))
+
+
+def _fetch_ca(url: str, digest: bytes, directory: str) -> str:
+    """Returns the path of the CA's file. Its name comes from its content, so the CA of another login stays."""
+    try:
+        ca = skep._run(_UnverifiedClient(url).read_ca())
+    except (OSError, ValueError) as error:
+        raise skep.Unreachable(f"{url}/ca.crt: {error}") from None
+    if hashlib.sha256(ca).digest() != digest:
+        raise skep.Denied(f"{url} does not have the CA that the invitation names, so nothing was sent; another server may answer there, "
+                          "or the CA was replaced")
+    _replace(path := os.path.join(directory, f"ca-{digest.hex()[:16]}.crt"), ca)
+    return path
+
+
+def _with_invitation(args: argparse.Namespace) -> str:
+    """Returns the URL."""
+    invited = invitation.parse(_read_secret("Invitation: ") if args.url == "-" else args.url)
+    directory = os.path.abspath(os.path.dirname(skep._web_file()))
+    os.makedirs(directory, 0o700, exist_ok=True)
+    if not os.access(directory, os.W_OK):  # The invitation works only once.
+        raise skep.Invalid(f"{directory}: the login cannot be saved there")
+    ca = _fetch_ca(invited.url, invited.ca, directory) if invited.ca else _ca_file(args.ca)
+    token = "skep_" + secrets.token_hex(32)
+    client = _Client(invited.url, ca, token)
+    arguments = {"secret": invited.secret.hex(), "for_ms": str(invited.for_ms), "hash": hashlib.sha256(token.encode()).hexdigest()}
+    try:
+        api.request(_Client(invited.url, ca, invited.token()), "POST", "/actions/invitation.accept", body={"args": arguments}, repeatable=False)
+    except skep.Unknown as lost:  # The new token shows whether the leader has accepted the invitation.
+        try:
+            api.query(client, "whoami")
+        except skep.Error:
+            raise lost from None
+    except skep.Denied as error:
+        raise skep.Denied("the invitation was used, has expired or was revoked; ask for a new invitation") if error._status == 401 else error from None
+    _save({"url": invited.url, "token": token, "ca": ca or "", "invited": True})
+    console.say(f"logged in as {api.query(client, 'whoami')[0]['user']} until {_date(time.time() * 1000 + invited.for_ms)}, at {invited.url}")
+    if ca:
+        console.say(f"for curl: --cacert {ca}")
+    return invited.url
+
+
+def _with_token(url: str, ca: str | None) -> None:
+    if not _TOKEN.fullmatch(token := _read_secret("API token: ").strip()):
         raise skep.Invalid("that is not an API token, which is skep_ and 64 hexadecimal digits; see skep token create")
     user = api.query(_Client(url, ca, token), "whoami")[0]["user"]
     _save({"url": url, "token": token, "ca": ca or ""})
@@ -147,21 +226,34 @@ def _with_provider(url: str, ca: str | None, args: argparse.Namespace) -> None:
     code = _provider_code(begun, not args.no_browser, wait_s)
     made = api.request(client, "POST", "/logins/token", body={"code": code, "verifier": begun["verifier"]}, repeatable=False)
     _save({"url": url, "token": made["token"], "ca": ca or "", "personal": True})
-    console.say(f"logged in as {made['user']} until {time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(made['until_ms'] / 1000))}, at {url}")
+    console.say(f"logged in as {made['user']} until {_date(made['until_ms'])}, at {url}")
 
 
-def run(args: argparse.Namespace) -> int:
+def _at_url(args: argparse.Namespace) -> str:
+    """Returns the URL."""
     saved = _saved()
     saved_url = str(saved.get("url") or "").strip().rstrip("/")
     url = (args.url or os.environ.get("SKEP_URL") or saved_url).strip().rstrip("/")
     if not url:
-        raise skep.Invalid("name the address of skep-web: python -m skep login https://HOST")
-    ca = args.ca or os.environ.get("SKEP_CA") or (skep._saved_ca(skep._web_file(), saved["ca"]) if url == saved_url and saved.get("ca") else None)
-    ca = ca and os.path.abspath(os.path.expanduser(ca))
+        raise skep.Invalid("name your invitation, or the address of skep-web: python -m skep login https://HOST")
+    ca = _ca_file(args.ca) or _ca_file(skep._saved_ca(skep._web_file(), saved["ca"]) if url == saved_url and saved.get("ca") else None)
     if args.with_token:
         _with_token(url, ca)
     else:
         _with_provider(url, ca, args)
+    return url
+
+
+def print_token(args: argparse.Namespace) -> int:
+    token = skep._saved(skep._web_file()).get("token")
+    if not token:
+        raise skep.Denied("no token is saved; run python -m skep login")
+    console.say(token)
+    return 0
+
+
+def run(args: argparse.Namespace) -> int:
+    url = _with_invitation(args) if args.url == "-" or (args.url or "").startswith(invitation.PREFIX) else _at_url(args)
     overriding = [name for name in ("SKEP_URL", "SKEP_TOKEN", "SKEP_TOKEN_FILE") if os.environ.get(name, "").rstrip("/") not in ("", url)]
     if overriding:
         console.warn(f"skep: to use this login, unset {' and '.join(overriding)}")

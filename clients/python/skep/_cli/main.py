@@ -103,12 +103,15 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
             added.add_argument("--in", "--namespace", dest="namespace", metavar="NAMESPACE", help="the namespace of NAME")
         return added.add_argument
 
-    add = command("login", login.run, "log in by single sign-on, or save an API token", named=False)
-    add("url", metavar="URL", nargs="?", help="the address of skep-web (default: that of the last login)")
+    add = command("login", login.run, "log in with an invitation or by single sign-on, or save an API token", named=False)
+    add("url", metavar="URL|INVITATION", nargs="?",
+        help="the address of skep-web (default: that of the last login), or an invitation; - reads the invitation from standard input")
     add("--ca", metavar="FILE", help="the CA certificate of that address")
     add("--with-token", action="store_true", help="ask for an API token, or read it from standard input")
     add("--no-browser", action="store_true", help="only print the address at which to sign in")
     add("--timeout", metavar="TIME", type=_duration, default="10m", help="how long to wait for the sign-in")
+
+    command("token", login.print_token, "print the token of your login, for curl or a browser", named=False, verb="print")
 
     for name, summary in (("run", "run an application in a Python file"), ("serve", "serve such an application, and reload it after each edit")):
         command(name, _needs_python_file, summary, named=False)("file", metavar="FILE.py", help="with the file, --help lists all options")

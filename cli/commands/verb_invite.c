@@ -1,0 +1,277 @@
+#include "cli/commands/verb_invite.h"
+
+#include "cli/client/https.h"
+#include "cli/common/gateway_settings.h"
+#include "cli/common/invitation.h"
+#include "common/cleanup.h"
+#include "common/dates.h"
+#include "common/mem.h"
+#include "proto/invitation_token.h"
+#include "scheduler/backup/curl_lib.h"
+#include "scheduler/state/access.h"
+
+#include <jansson.h>
+#include <openssl/rand.h>
+#include <string.h>
+#include <time.h>
+
+#define HOUR_MS (UINT64_C(3600) * 1000)
+#define FOR_MS_DEFAULT (2160 * HOUR_MS)
+#define VALID_MS_DEFAULT (72 * HOUR_MS)
+#define PACKAGE_PATH "/api/v1/python-package"
+#define WHEEL_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789._-"
+
+struct invite {
+    struct invitation invitation;
+    uint64_t valid_ms;
+    char trust[CONFIG_PATH_BYTES_MAX + 1]; /* our CA file for the gateway; "": the system's CAs */
+    char wheel[128];
+    struct digest wheel_digest;
+};
+
+static struct status options_read(const struct options *o, struct invite *v, struct errmsg *msg)
+{
+    if (o->force != 0 && o->role != NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--replace keeps the role; for another role, first skep token revoke");
+    }
+    TRY(lasting_of(o->lasting, FOR_MS_DEFAULT, &v->invitation.for_ms, msg));
+    TRY(duration_of("--valid", o->valid, VALID_MS_DEFAULT, &v->valid_ms, msg));
+    if (v->invitation.for_ms > ACCESS_FOR_MS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--for: ten years at most");
+    }
+    /* The invitation's token has the role, so it must not outlast the login. */
+    if (o->valid == NULL && v->valid_ms > v->invitation.for_ms) {
+        v->valid_ms = v->invitation.for_ms;
+    }
+    return v->valid_ms > 0 && v->valid_ms <= v->invitation.for_ms
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "--valid: give a time above 0, up to --for");
+}
+
+/* ---- The gateway ---- */
+
+static struct status url_take(const char *source, const char *url, struct invite *v,
+                              struct errmsg *msg)
+{
+    size_t size = strlen(url);
+    while (size > 0 && url[size - 1] == '/') {
+        size--;
+    }
+    TRY(status_prefix(msg, invitation_url_check(bytes_of(url, size), msg), "%s", source));
+    memcpy(v->invitation.url, url, size);
+    return status_ok();
+}
+
+static struct status url_ask(const struct cli *cli, struct client *c, struct invite *v,
+                             struct errmsg *msg)
+{
+    const char *in = cli->options.in;
+    char space[NAME_BYTES_MAX + 1] = NAMESPACE_DEFAULT;
+    if (in != NULL && strcmp(in, "cluster") != 0) {
+        (void)snprintf(space, sizeof space, "%.*s", (int)strcspn(in, "/"), in);
+    }
+    struct arena a = {0};
+    struct records r = {.rows_count = 0};
+    struct status s = cli_records_query(
+        c, (struct query){.what = "offers", .name = "", .space = space}, &a, &r, msg);
+    if (status_is_ok(s)) {
+        const char *url = r.rows_count == 1 ? record_value(&r.rows[0], "gateway") : "";
+        s = url[0] != '\0' ? url_take("the gateway's URL", url, v, msg)
+                           : status_fail(msg, STATUS_UNAVAILABLE,
+                                         "the leader knows no URL of skep-web; start skep-web, or "
+                                         "give --url https://HOST:PORT");
+    }
+    arena_close(&a);
+    return s;
+}
+
+static struct status gateway_find(const struct cli *cli, struct client *c, struct invite *v,
+                                  struct errmsg *msg)
+{
+    const struct options *o = &cli->options;
+    struct web_file own = {.url = ""};
+    const struct context *k = NULL;
+    TRY(client_has_gateway(c) ? gateway_target_read(NULL, NULL, &own, msg)
+                              : context_find(cli->contexts, o->context, &k, msg));
+    (void)snprintf(v->trust, sizeof v->trust, "%s",
+                   o->ca != NULL ? o->ca
+                   : k != NULL   ? k->ca
+                                 : own.ca);
+    return o->url != NULL ? url_take("--url", o->url, v, msg)
+           : k == NULL    ? url_take("your login's URL", own.url, v, msg)
+                          : url_ask(cli, c, v, msg);
+}
+
+/* The commands that are printed must be safe to paste, whatever the gateway answers. */
+static struct status package_take(const struct buffer *text, struct invite *v, struct errmsg *msg)
+{
+    json_auto_t *answer = json_loadb((const char *)text->data, text->size, 0, NULL);
+    const char *file = "", *sha256 = "";
+    if (answer == NULL || json_unpack(answer, "{ssss}", "file", &file, "sha256", &sha256) != 0 ||
+        strlen(file) >= sizeof v->wheel || file[strspn(file, WHEEL_CHARACTERS)] != '\0' ||
+        !status_is_ok(digest_parse(sha256, &v->wheel_digest, NULL))) {
+        return status_fail(msg, STATUS_UNSUPPORTED, "%s: the answer is not from skep-web",
+                           v->invitation.url);
+    }
+    (void)snprintf(v->wheel, sizeof v->wheel, "%s", file);
+    return status_ok();
+}
+
+/* The invitation names the cluster's CA only if that CA alone verifies the gateway. */
+static struct status package_fetch(struct invite *v, struct bytes ca, struct buffer *package,
+                                   struct errmsg *msg)
+{
+    char path[CURL_LIB_CA_PATH_BYTES];
+    AUTO_CLOSE int fd = -1;
+    TRY(curl_lib_ca_file((const char *)ca.data, &fd, path, msg));
+    const struct status s = https_get(v->invitation.url, PACKAGE_PATH, path, package, msg);
+    return status_is_ok(s) ? digest_of(&ca, 1, &v->invitation.ca)
+           : s.code == STATUS_DENIED
+               ? https_get(v->invitation.url, PACKAGE_PATH, v->trust, package, msg)
+               : s;
+}
+
+static struct status gateway_inspect(const struct options *o, struct invite *v, struct errmsg *msg)
+{
+    struct buffer ca = {0}, package = {0};
+    struct status s = https_get(v->invitation.url, "/ca.crt", v->trust, &ca, msg);
+    if (s.code == STATUS_DENIED && o->ca == NULL) {
+        struct errmsg public = {.text = ""};
+        v->trust[0] = '\0';
+        s = https_get(v->invitation.url, "/ca.crt", "", &ca, &public);
+        *msg = s.code == STATUS_DENIED ? *msg : public;
+    }
+    s = status_is_ok(s) ? buffer_append(&ca, "", 1) : s;
+    s = status_is_ok(s) ? package_fetch(v, bytes_of(ca.data, ca.size - 1), &package, msg) : s;
+    s = status_is_ok(s) ? package_take(&package, v, msg) : s;
+    buffer_close(&ca);
+    buffer_close(&package);
+    return status_prefix(msg, s, "nobody could log in (see --url and --ca)");
+}
+
+/* ---- The invitation ---- */
+
+static struct status token_put(const struct cli *cli, struct client *c, struct invite *v,
+                               struct errmsg *msg)
+{
+    const struct options *o = &cli->options;
+    const bool replaces = o->force != 0;
+    const struct api_token_wish wish = {.name = cli->args[0],
+                                        .role = o->role != NULL ? o->role : "developer",
+                                        .scope = o->in != NULL ? o->in
+                                                 : replaces    ? ""
+                                                               : NAMESPACE_DEFAULT,
+                                        .for_ms = v->valid_ms,
+                                        .rotate = replaces};
+    char token[TOKEN_STRING_BYTES], text[DIGEST_STRING_BYTES];
+    struct digest hash;
+    if (RAND_priv_bytes(v->invitation.secret.v, DIGEST_BYTES) != 1) {
+        return status_fail(msg, STATUS_INTERNAL, "no random bytes for an invitation");
+    }
+    TRY(invitation_token(&v->invitation.secret, v->invitation.for_ms, token, &hash));
+    mem_wipe(token, sizeof token);
+    digest_format(&hash, text);
+    const struct status s = api_token_commit(c, &wish, text, msg);
+    return s.code != STATUS_EXISTS
+               ? s
+               : status_fail(msg, s.code,
+                             "%s already has an invitation or an API token; --replace ends it, and "
+                             "makes a new invitation",
+                             wish.name);
+}
+
+/* pip checks the digest in the URL, so it need not trust the gateway's certificate. The variable
+ * lifts PEP 668's refusal; unlike the option, a pip before version 23 ignores it. */
+static struct status install_format(const struct invite *v, struct buffer *out)
+{
+    const char *url = v->invitation.url, *host = url + strlen("https://");
+    const char *quote = host[0] == '[' ? "\"" : "";
+    char digest[DIGEST_STRING_BYTES];
+    digest_format(&v->wheel_digest, digest);
+    return buffer_printf(out,
+                         "PIP_BREAK_SYSTEM_PACKAGES=1 python3 -m pip install --no-index "
+                         "--trusted-host %s%.*s%s \"%s/%s#sha256=%s\"%c",
+                         quote, (int)strcspn(host, "/"), host, quote, url, v->wheel, digest, 0);
+}
+
+static int invite_print(const struct cli *cli, const struct invite *v, const char *invitation,
+                        const char *install)
+{
+    char login[INVITATION_BYTES_MAX + 64], until_ms[24], until[DATE_STRING_BYTES];
+    const bool needs_file = digest_is_zero(&v->invitation.ca) && v->trust[0] != '\0';
+    const uint64_t end_ms = (uint64_t)time(NULL) * 1000 + v->valid_ms;
+    (void)snprintf(login, sizeof login, "python3 -m skep login %s%s",
+                   needs_file ? "--ca ca.crt " : "", invitation);
+    (void)snprintf(until_ms, sizeof until_ms, "%" PRIu64, end_ms);
+    date_format(end_ms, until);
+    struct pair fields[] = {{"name", cli->args[0], 0},     {"url", v->invitation.url, 0},
+                            {"invitation", invitation, 0}, {"install", install, 0},
+                            {"login", login, 0},           {"until_ms", until_ms, 1}};
+    if (needs_file) {
+        (void)fprintf(stderr,
+                      "skep: skep-web has a certificate of another private CA; also send %s, as "
+                      "ca.crt\n",
+                      v->trust);
+    }
+    if (strncmp(v->invitation.url, "https://127.", strlen("https://127.")) == 0) {
+        (void)fputs("skep: this URL works only on this machine; --url sets another\n", stderr);
+    }
+    output_keep_private();
+    if (cli->json) {
+        return output_done(cli, fields, sizeof fields / sizeof fields[0], "invited");
+    }
+    (void)printf("Send these commands to %s in private. The invitation works once, until %s.\n\n"
+                 "%s\n%s\n\nOn Windows, write py in place of everything before -m.\n",
+                 cli->args[0], until, install, login);
+    return CLI_DONE;
+}
+
+int verb_invite(struct cli *cli)
+{
+    struct errmsg msg = {.text = ""};
+    struct invite v = {.valid_ms = 0};
+    struct status s = options_read(&cli->options, &v, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    int code = CLI_DONE;
+    struct client *c = cli_connect(cli, &code);
+    if (c == NULL) {
+        return code;
+    }
+    struct buffer text = {0}, install = {0};
+    s = gateway_find(cli, c, &v, &msg);
+    s = status_is_ok(s) ? gateway_inspect(&cli->options, &v, &msg) : s;
+    s = status_is_ok(s) ? install_format(&v, &install) : s;
+    s = status_is_ok(s) ? token_put(cli, c, &v, &msg) : s;
+    s = status_is_ok(s) ? invitation_format(&v.invitation, &text) : s;
+    code = status_is_ok(s)
+               ? invite_print(cli, &v, (const char *)text.data, (const char *)install.data)
+               : cli_fail(s, msg.text);
+    secret_close(&text);
+    buffer_close(&install);
+    mem_wipe(&v, sizeof v);
+    client_close(c);
+    return code;
+}
+
+int verb_token_print(struct cli *cli)
+{
+    struct errmsg msg = {.text = ""};
+    struct web_file f = {.url = ""};
+    const struct status s = web_file_load(&f, &msg);
+    if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
+        return cli_fail(s, msg.text);
+    }
+    if (f.token[0] == '\0') {
+        return cli_fail(status_of(STATUS_DENIED),
+                        "no token is saved; run skep login, or with a certificate, skep token "
+                        "personal");
+    }
+    struct pair fields[] = {{"url", f.url, 0}, {"token", f.token, 0}, {"ca", f.ca, 0}};
+    output_keep_private();
+    const int code = output_done(cli, fields, sizeof fields / sizeof fields[0], "%s", f.token);
+    mem_wipe(f.token, sizeof f.token);
+    return code;
+}
