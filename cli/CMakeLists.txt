@@ -300,6 +300,7 @@ skep_library(skep_cli
     skep_digest skep_http_certificate skep_manifest_load skep_runner_protocol PkgConfig::jansson m)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
 add_dependencies(skep skep_probe skep_probe_web)
+install(PROGRAMS remote/programs/build_tools.sh DESTINATION lib/skep RENAME build-tools)
 
 # Man pages, and what shells complete its words by, come from the program's own tables of verbs and options.
 include(GNUInstallDirs)

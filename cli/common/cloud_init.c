@@ -1,6 +1,7 @@
 #include "cli/common/cloud_init.h"
 
 #include "cli/common/cli.h"
+#include "cli/common/programs.h"
 #include "common/fault_kind.h"
 
 #include <openssl/evp.h>
@@ -209,18 +210,6 @@ static struct status archive_format(const struct cloud_init *c, struct buffer *o
                          pinned ? c->archive_sha256 : "", pinned ? " > sum" : "");
 }
 
-/* Runs after the join, since a node is of use without these tools. */
-static const char BUILD_TOOLS_SCRIPT[] =
-    "# The tools for builds in the cluster.\n"
-    "export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1\n"
-    "if command -v npm && command -v skopeo; then :\n"
-    "elif command -v apt-get; then\n"
-    "    timeout 120 apt-get -q update || true\n"
-    "    nice apt-get -q -y --no-install-recommends --no-remove install npm skopeo perl || true\n"
-    "else\n"
-    "    nice dnf -q -y --setopt=install_weak_deps=False install npm skopeo || true\n"
-    "fi\n";
-
 struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, struct errmsg *msg)
 {
     TRY(cloud_init_check(c, msg));
@@ -233,6 +222,11 @@ struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, 
                            "umask 022\n"));
     TRY(is_given(c->apt_url) ? install_format(c, out) : status_ok());
     TRY(is_given(c->archive_url) ? archive_format(c, out, msg) : status_ok());
+    /* Before the join, since a node gets builds as soon as it is ready. */
+    if (is_given(c->apt_url) || is_given(c->archive_url)) {
+        TRY(buffer_printf(out, "sh <<'" DELIMITER "' || true\n%s" DELIMITER "\n",
+                          program_build_tools));
+    }
     TRY(buffer_printf(out, "mkdir -p /etc/skep\n"));
     if (c->allow_faults != NULL) {
         TRY(buffer_printf(out, "echo 'OPTIONS=--allow-faults %s' > /etc/skep/join.env\n",
@@ -244,8 +238,5 @@ struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, 
                       "mv /etc/skep/join.token.new /etc/skep/join.token\n"
                       "systemctl start --no-block skep-join.service\n",
                       c->token));
-    if (is_given(c->apt_url) || is_given(c->archive_url)) {
-        TRY(buffer_printf(out, "%s", BUILD_TOOLS_SCRIPT));
-    }
     return terminate(out);
 }

@@ -1,6 +1,6 @@
 /* The user data of a new machine: a shell script, which cloud-init runs once as root. It installs
- * the archive or the packages, unless the image has Skep, stores the join token, and starts
- * skep-join.service.
+ * the archive or the packages with the tools for builds, unless the image has Skep, stores the join
+ * token, and starts skep-join.service.
  *
  * Thread: any; no shared state. */
 #ifndef CLI_COMMON_CLOUD_INIT_H

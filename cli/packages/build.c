@@ -317,11 +317,20 @@ bool build_has_tool(struct build *b, const char *program)
     return false;
 }
 
+const char *build_tool_hint(void)
+{
+    return builder_own() == BUILDER_NONE
+               ? ""
+               : "; this build ran on a node of the cluster, and the setting builder.nodes can "
+                 "keep builds on nodes with the tool";
+}
+
 struct status build_need_tool(struct build *b, const char *program, const char *advice)
 {
-    return build_has_tool(b, program) ? status_ok()
-                                      : status_fail(b->msg, STATUS_UNSUPPORTED,
-                                                    "%s is not installed; %s", program, advice);
+    return build_has_tool(b, program)
+               ? status_ok()
+               : status_fail(b->msg, STATUS_UNSUPPORTED, "%s is not installed; %s%s", program,
+                             advice, build_tool_hint());
 }
 
 struct status build_run(struct build *b, const char *tool, const char *folder,

@@ -168,6 +168,8 @@ struct words build_list(struct build *b, const char *folder);
 bool build_has_tool(struct build *b, const char *program);
 /* UNSUPPORTED, with the advice, if the program is not on PATH. */
 NODISCARD struct status build_need_tool(struct build *b, const char *program, const char *advice);
+/* The end of a message about a missing tool; empty outside a builder. */
+const char *build_tool_hint(void);
 /* Runs a tool in a directory. Words before the program may set variables, as for env(1). FAILED. */
 NODISCARD struct status build_run(struct build *b, const char *tool, const char *folder,
                                   const struct words *command);

@@ -68,7 +68,8 @@ static struct status wish_read(struct build *b, struct wish *w)
     const char *path, *line = "";
     if ((w->own = program_ask(b, uv_host_python(b), &path)) == NULL) {
         return status_fail(b->msg, STATUS_UNSUPPORTED,
-                           "python3 is not installed; on Debian: apt install python3");
+                           "python3 is not installed; on Debian: apt install python3%s",
+                           build_tool_hint());
     }
     if (has_file(b, PYTHON_VERSION_FILE)) {
         char *text;
@@ -171,10 +172,11 @@ struct status python_version_choose(struct build *b, const struct words *nodes, 
         return status_ok();
     }
     const char *text = build_text(
-        b, "the project needs Python %s, but the nodes have %s. %s", version,
+        b, "the project needs Python %s, but the nodes have %s. %s%s", version,
         nodes->count > 0 ? nodes->items[0] : w.own,
         is_too_old ? "Skep brings only Python 3.10 or later"
-                   : "Skep brings it with micromamba, which is not installed; " MICROMAMBA_ADVICE);
+                   : "Skep brings it with micromamba, which is not installed; " MICROMAMBA_ADVICE,
+        is_too_old ? "" : build_tool_hint());
     if (use == CONDA_REQUIRED) {
         return status_fail(b->msg, STATUS_INVALID, "%s", text);
     }

@@ -1,6 +1,7 @@
 #include "cli/remote/build_tools.h"
 
 #include "cli/common/cli.h"
+#include "cli/common/programs.h"
 #include "common/cleanup.h"
 
 #include <fcntl.h>
@@ -13,34 +14,8 @@
 
 enum { COPY_MS = 15 * 60 * 1000 };
 
-/* Builders look for programs only in these two directories. Prints a space and the package of each
- * tool that stays missing. Only downloads have a time limit, so that no installation is cut off. */
-static const char INSTALL_SCRIPT[] = HOST_LOCK
-    "has() { [ -x /usr/bin/$1 ] || [ -x /usr/local/bin/$1 ]; }\n"
-    "missing() {\n"
-    "    for tool in npm skopeo micromamba; do has $tool || printf ' %s' $tool; done\n"
-    "}\n"
-    "export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1\n"
-    "apt='apt-get -q -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=600'\n"
-    "get() {\n"
-    "    if command -v apt-get; then\n"
-    "        for try in $(seq 20); do\n" /* On a new host, another apt may hold the lock. */
-    "            said=$(LC_ALL=C timeout 120 apt-get -q update 2>&1)\n"
-    "            [ $? != 124 ] || { echo 'apt-get update: no answer'; return; }\n"
-    "            case $said in *'not get lock'*) sleep 6 ;; *) break ;; esac\n"
-    "        done\n"
-    "        echo \"$said\"\n"
-    "        for package; do\n"
-    "            timeout 600 $apt --download-only install $package && $apt install $package\n"
-    "        done\n"
-    "    elif timeout 120 dnf -q makecache; then\n"
-    "        dnf='dnf -q -y --setopt=install_weak_deps=False install'\n"
-    "        for package; do timeout 600 $dnf --downloadonly $package && $dnf $package; done\n"
-    "    fi\n"
-    "}\n"
-    "set -- $(missing)\n"
-    "[ $# = 0 ] || get \"$@\" libarchive-tools perl </dev/null >" LOG_FILE " 2>&1 9>&-\n"
-    "missing\n";
+/* The argument is the script that the user data of pools runs too. */
+static const char INSTALL_SCRIPT[] = HOST_LOCK "sh -c \"$1\" 9>&-";
 
 /* A program for another architecture and a partial copy fail the test run. */
 static const char COPY_SCRIPT[] = HOST_LOCK "set -e\n"
@@ -56,8 +31,8 @@ enum step_result build_tools_install(struct remote_host *h)
     if (!h->item.started) {
         rolling_say(h->name, "installing the tools for builds in the cluster");
     }
-    const enum step_result result =
-        remote_host_run(h, INSTALL_SCRIPT, (const char *[]){NULL}, bytes_of(NULL, 0));
+    const enum step_result result = remote_host_run(
+        h, INSTALL_SCRIPT, (const char *[]){program_build_tools, NULL}, bytes_of(NULL, 0));
     if (result == STEP_WAIT) {
         return result;
     }

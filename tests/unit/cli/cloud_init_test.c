@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "cli/common/cloud_init.h"
+#include "cli/common/programs.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -34,7 +35,8 @@ static void the_script_installs_the_build_from_the_signed_repository(void **stat
     (void)state;
     assert_true(script_has(&(struct cloud_init){.token = "t", .allow_faults = "net.cut"},
                            "--allow-faults net.cut' >"));
-    assert_true(script_has(&good, " install npm skopeo perl || true\n"));
+    assert_true(script_has(&good, program_build_tools));
+    assert_true(script_has(&good, "missing\nSKEP_END\nmkdir -p /etc/skep\n")); /* before the join */
     assert_false(script_has(&good, "--allow-faults"));
     assert_true(script_has(&good, "<<'SKEP_END'\n" KEY "SKEP_END\n"));
     assert_true(script_has(
