@@ -257,6 +257,7 @@ skep_library(skep_cli
     cluster_file/entries.c
     cluster_file/entry_checks.c
     cluster_file/file_hosts.c
+    cluster_file/file_labels.c
     cluster_file/live_entries.c
     cluster_file/reservation_order.c
     cluster_file/verb_cluster_export.c
@@ -272,10 +273,14 @@ skep_library(skep_cli
     remote/rolling.c
     remote/ssh.c
     remote/test_call.c
+    remote/this_machine.c
     remote/up.c
+    remote/up_address.c
     remote/up_plan.c
+    remote/up_removal.c
     remote/up_restore.c
     remote/up_steps.c
+    remote/up_storage.c
     remote/upgrade_hosts.c
     remote/upgrade_plan.c
     remote/upgrade_steps.c

@@ -437,17 +437,20 @@ static const struct verb_row verbs[] = {
  .details = "Any scheduler can answer. Exits with code 1 if there is no leader.",
  OPTIONS(OPT("wait", NULL, "Wait until the cluster is healthy"),
          OPT("timeout", "TIME", "How long to wait (default 3s; 60s with --wait)"))},
-{"cluster", "up", "FILE|NAME", ASKS, "Install a cluster over ssh, or make it match a cluster file",
+{"cluster", "up", "FILE|NAME", ASKS, "Install a cluster, or make it match a cluster file",
  "prod.yaml --plan", .run = verb_cluster_up,
  .details = "With a file, --plan exits with code 1 if anything differs. With a NAME, the options "
-            "list the hosts: HOSTS is a comma-separated list of [NAME=][USER@]HOST. Each host "
-            "needs systemd, and a login as root or with passwordless sudo. Writes the cluster's "
-            "context.",
+            "list the hosts: HOSTS is a comma-separated list of [NAME=][USER@]HOST. Without hosts, "
+            "this machine gets all roles, and --advertise ADDRESS names its gateway. Each host "
+            "needs systemd. Other machines need an ssh login as root or with passwordless sudo. "
+            "Writes the cluster's context.",
  OPTIONS(OPT("schedulers", "HOSTS", "Hosts of the schedulers", .field = "scheduler-hosts"),
          OPT("agents", "HOSTS", "Hosts of the agents", .field = "agent-hosts"),
          OPT("web", "HOSTS", "Hosts of skep-web, named as clients call them", .field = "web-hosts"),
          OVER_SSH, OPT("root", "USER", "Your user name in the cluster (default: your login)"),
-         OPT("advertise", "NAME=IP,...", "Addresses at which the cluster reaches these hosts"),
+         OPT("advertise", "NAME=ADDR,...", "Addresses at which the cluster reaches these hosts"),
+         OPT("readmit", "NAME,...", "Let these hosts join although they were removed or revoked",
+             .field = "node"),
          OPT("recovery-file", "FILE", "Where the cluster's keys are kept (default NAME.recovery)"),
          OPT("backups", "TARGET", "Schedule backups to file:/PATH or s3://BUCKET/PREFIX"),
          OPT("restore", "BACKUP", "Restore latest, a name or a file; needs the recovery file",

@@ -182,6 +182,21 @@ static void pairs_prune(struct changes *c, struct draft *d, const struct entry *
     }
 }
 
+/* The leader does not say whether it has this content, so the file is sent at each run. */
+static void resend_add(struct changes *c, const struct entry *e, const struct entry_field *f)
+{
+    struct draft d = draft_of(c, e, verbs[e->kind].change, NULL);
+    struct change *row =
+        changes_note(c, "keep", entry_kind_name(e->kind), e->name,
+                     TEXT(c,
+                          e->kind == ENTRY_SSO ? "%s is sent again at each run"
+                                               : "%s is stored; an older leader cannot compare it",
+                          f->key));
+    field_add(c, &d, e, f);
+    row->words = e->kind == ENTRY_SSO ? d.words : NULL;
+    row->differs = false;
+}
+
 static struct status wanted_compare(struct changes *c, const struct entry *wanted,
                                     const struct entry *live, struct errmsg *msg)
 {
@@ -200,10 +215,7 @@ static struct status wanted_compare(struct changes *c, const struct entry *wante
         }
         if (!differs && live != NULL && f->row->type == FIELD_FILE && f->given != NULL &&
             wanted->kind != ENTRY_DOMAIN && strcmp(f->value, FIELD_STORED) == 0) {
-            changes_note(c, "keep", entry_kind_name(wanted->kind), wanted->name,
-                         TEXT(c, "%s is stored, and not compared; to replace it, use skep %s %s",
-                              f->key, d.words[0], d.words[1]))
-                ->differs = false;
+            resend_add(c, wanted, f);
         }
         /* An older leader needs a bucket's files with every change. */
         if (differs || verbs[wanted->kind].replaces || wanted->kind == ENTRY_BACKUP ||
@@ -492,6 +504,14 @@ struct status changes_run(struct changes *c, struct cluster_view *v, struct errm
     const char *caller = me.rows_count > 0 ? record_value(me.rows, "user") : "";
     for (const struct change *row = c->list; row != NULL; row = row->next) {
         if (row->words == NULL || is_implied(c, row->entry, caller)) {
+            continue;
+        }
+        /* A user who may not change the entry can still apply the rest of the file. */
+        if (strcmp(row->action, "keep") == 0) {
+            if (!status_is_ok(command_run(v, row->words, msg))) {
+                rolling_say(row->kind, "warning: the cluster keeps its stored value: %s",
+                            msg->text);
+            }
             continue;
         }
         rolling_say(row->kind, "%s%s%s", row->action, row->name[0] != '\0' ? " " : "", row->name);

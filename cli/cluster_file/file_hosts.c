@@ -4,6 +4,7 @@
 #include "cli/common/cloud_init.h"
 #include "cli/host/host_config.h"
 #include "common/config/config_edit.h"
+#include "common/function/labels.h"
 #include "common/mem.h"
 
 #include <string.h>
@@ -31,39 +32,6 @@ static struct status text_read(const struct cluster_file *f, const struct yamlno
 
 /* ---- Hosts ---- */
 
-static struct status lists_read(struct file_hosts *out, struct cluster_file *f,
-                                const struct yamlnode *hosts, struct remote_hosts *parsed,
-                                struct errmsg *msg)
-{
-    for (size_t role = 0; role < HOST_ROLES; role++) {
-        const struct yamlnode *n = yamlnode_child(hosts, file_hosts_key(role));
-        n = n == NULL && role == HOST_WEB ? yamlnode_child(hosts, file_hosts_key(HOST_SCHEDULER))
-                                          : n;
-        if (n == NULL || n->empty || (n->kind == YAMLNODE_LIST && n->count == 0)) {
-            continue;
-        }
-        TRY(cluster_file_join(f, n, ",", &out->lists[role], msg));
-        TRY(yamldoc_blame_node(
-            f->doc, n, remote_hosts_parse(parsed, out->lists[role], ROLE_BIT(role), out->user, msg),
-            msg));
-    }
-    const struct yamlnode *addresses = yamlnode_child(hosts, "advertise");
-    TRY(cluster_file_map(f, addresses, NULL, msg));
-    for (const struct yamlnode *n = addresses != NULL ? addresses->first : NULL; n != NULL;
-         n = n->next) {
-        TRY(cluster_file_scalar(f, n, msg));
-        if (remote_hosts_find(parsed, n->key) == NULL) {
-            return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
-                                     "no listed host has this name");
-        }
-        out->advertise = TEXT(f, "%s%s%s=%s", out->advertise != NULL ? out->advertise : "",
-                              out->advertise != NULL ? "," : "", n->key, n->text);
-    }
-    return parsed->count > 0 ? status_ok()
-                             : yamldoc_fail_node(f->doc, hosts, STATUS_INVALID, msg,
-                                                 "needs schedulers, agents or web");
-}
-
 /* The daemon's parser says "NAME:LINE: KEY: problem" about a text that the user has never seen. */
 static struct status config_blame(struct cluster_file *f, const struct yamlnode *map,
                                   struct errmsg *msg)
@@ -74,6 +42,9 @@ static struct status config_blame(struct cluster_file *f, const struct yamlnode 
         return yamldoc_blame_node(f->doc, map, status_of(STATUS_INVALID), msg);
     }
     *problem = '\0';
+    if (map->parent->parent->key == NULL) { /* of one host */
+        return yamldoc_fail_node(f->doc, map, STATUS_INVALID, msg, "%s: %s", key + 2, problem + 2);
+    }
     return yamldoc_fail(f->doc, TEXT(f, "hosts.config.%s.%s", map->key, key + 2), STATUS_INVALID,
                         msg, "%s", problem + 2);
 }
@@ -107,6 +78,162 @@ static struct status config_check(struct cluster_file *f, size_t role, const str
             : s;
     config_edit_close(e);
     return status_is_ok(s) ? s : config_blame(f, map, msg);
+}
+
+static struct status configs_read(struct cluster_file *f, const struct yamlnode *parent,
+                                  const struct yamlnode *out[HOST_ROLES], struct errmsg *msg)
+{
+    static const char *const roles[] = {"scheduler", "agent", "web", NULL};
+    const struct yamlnode *config = yamlnode_child(parent, "config");
+    TRY(cluster_file_map(f, config, roles, msg));
+    for (size_t role = 0; role < HOST_ROLES; role++) {
+        out[role] = yamlnode_child(config, host_roles[role].name);
+        TRY(out[role] != NULL ? config_check(f, role, out[role], msg) : status_ok());
+    }
+    return status_ok();
+}
+
+static struct status address_add(struct file_hosts *out, struct cluster_file *f, const char *name,
+                                 const struct yamlnode *n, struct errmsg *msg)
+{
+    TRY(cluster_file_scalar(f, n, msg));
+    if (strchr(n->text, '@') != NULL || !status_is_ok(ssh_destination_check(n->text, NULL))) {
+        return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
+                                 "expected a host name or an IP address, without a port");
+    }
+    out->advertise = TEXT(f, "%s%s%s=%s", out->advertise != NULL ? out->advertise : "",
+                          out->advertise != NULL ? "," : "", name, n->text);
+    return status_ok();
+}
+
+static struct status labels_check(struct cluster_file *f, const struct yamlnode *labels,
+                                  struct errmsg *msg)
+{
+    TRY(cluster_file_map(f, labels, NULL, msg));
+    for (const struct yamlnode *n = labels != NULL ? labels->first : NULL; n != NULL; n = n->next) {
+        TRY(cluster_file_scalar(f, n, msg));
+        TRY(yamldoc_blame_node(f->doc, n, label_check(n->key, n->text, msg), msg));
+    }
+    return status_ok();
+}
+
+/* The key host has been checked. */
+static struct status mapping_read(struct file_hosts *out, struct cluster_file *f,
+                                  const struct yamlnode *n, struct errmsg *msg)
+{
+    const struct yamlnode *address = yamlnode_child(n, "address"),
+                          *mark = yamlnode_child(n, "remove");
+    struct file_host h = {.node = n, .labels = yamlnode_child(n, "labels")};
+    struct remote_hosts one = {.count = 0};
+    const struct status s = remote_hosts_parse(&one, yamlnode_child(n, "host")->text, 0, NULL, msg);
+    h.name = status_is_ok(s) && one.count == 1 ? TEXT(f, "%s", one.items[0]->name) : NULL;
+    remote_hosts_close(&one);
+    if (h.name == NULL) {
+        return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg, "the key host takes one host");
+    }
+    for (const struct file_host *k = out->own; k != NULL; k = k->next) {
+        if (strcmp(k->name, h.name) == 0) {
+            return k->node == n
+                       ? status_ok() /* The schedulers are the gateways too. */
+                       : yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
+                                           "line %u describes %s too; write only its name here",
+                                           k->node->line, h.name);
+        }
+    }
+    if (mark != NULL && (mark->kind != YAMLNODE_SCALAR || mark->empty ||
+                         !yamldoc_bool(mark->text, &h.is_removed))) {
+        return yamldoc_fail_node(f->doc, mark, STATUS_INVALID, msg, "expected yes or no");
+    }
+    TRY(address != NULL ? address_add(out, f, h.name, address, msg) : status_ok());
+    TRY(labels_check(f, h.labels, msg));
+    TRY(configs_read(f, n, h.config, msg));
+    struct file_host *copy = mem_must(arena_alloc(&f->entries.arena, sizeof *copy));
+    *copy = h;
+    LL_APPEND(out->own, copy);
+    return status_ok();
+}
+
+struct listing {
+    size_t role;
+    struct remote_hosts *parsed;
+    struct buffer text; /* as an option takes the hosts */
+};
+
+static struct status item_read(struct file_hosts *out, struct cluster_file *f,
+                               const struct yamlnode *n, struct listing *l, struct errmsg *msg)
+{
+    static const char *const keys[] = {"host", "address", "labels", "config", "remove", NULL};
+    const bool is_mapping = n->kind == YAMLNODE_MAP && n->key == NULL;
+    const struct yamlnode *host = is_mapping ? yamlnode_child(n, "host") : n;
+    if (host == NULL) {
+        return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
+                                 "needs the key host, as in {host: n1, labels: {zone: a}}");
+    }
+    TRY(is_mapping ? cluster_file_map(f, n, keys, msg) : status_ok());
+    TRY(cluster_file_scalar(f, host, msg));
+    TRY(yamldoc_blame_node(
+        f->doc, host, remote_hosts_parse(l->parsed, host->text, ROLE_BIT(l->role), out->user, msg),
+        msg));
+    TRY(is_mapping ? mapping_read(out, f, n, msg) : status_ok());
+    return buffer_printf(&l->text, "%s%s", l->text.size > 0 ? "," : "", host->text);
+}
+
+static struct status mappings_check(const struct file_hosts *out, struct cluster_file *f,
+                                    const struct remote_hosts *parsed, struct errmsg *msg)
+{
+    for (const struct file_host *h = out->own; h != NULL; h = h->next) {
+        const unsigned roles = remote_hosts_find(parsed, h->name)->roles;
+        if (h->labels != NULL && (roles & ROLE_BIT(HOST_AGENT)) == 0) {
+            return yamldoc_fail_node(f->doc, h->labels, STATUS_INVALID, msg,
+                                     "%s is not among the agents", h->name);
+        }
+        for (size_t role = 0; role < HOST_ROLES; role++) {
+            if (h->config[role] != NULL && (roles & ROLE_BIT(role)) == 0) {
+                return yamldoc_fail_node(f->doc, h->config[role], STATUS_INVALID, msg,
+                                         "%s is not listed under %s", h->name,
+                                         file_hosts_key(role));
+            }
+        }
+    }
+    return status_ok();
+}
+
+static struct status lists_read(struct file_hosts *out, struct cluster_file *f,
+                                const struct yamlnode *hosts, struct remote_hosts *parsed,
+                                struct errmsg *msg)
+{
+    for (size_t role = 0; role < HOST_ROLES; role++) {
+        const struct yamlnode *n = yamlnode_child(hosts, file_hosts_key(role));
+        n = n == NULL && role == HOST_WEB ? yamlnode_child(hosts, file_hosts_key(HOST_SCHEDULER))
+                                          : n;
+        if (n == NULL || n->empty || (n->kind == YAMLNODE_LIST && n->count == 0)) {
+            continue;
+        }
+        struct listing l = {.role = role, .parsed = parsed};
+        struct status s = n->kind != YAMLNODE_LIST ? item_read(out, f, n, &l, msg) : status_ok();
+        for (const struct yamlnode *item = n->first; item != NULL && status_is_ok(s);
+             item = item->next) {
+            s = item_read(out, f, item, &l, msg);
+        }
+        out->lists[role] =
+            status_is_ok(s) ? TEXT(f, "%.*s", (int)l.text.size, (const char *)l.text.data) : NULL;
+        buffer_close(&l.text);
+        TRY(s);
+    }
+    const struct yamlnode *addresses = yamlnode_child(hosts, "advertise");
+    TRY(cluster_file_map(f, addresses, NULL, msg));
+    for (const struct yamlnode *n = addresses != NULL ? addresses->first : NULL; n != NULL;
+         n = n->next) {
+        if (remote_hosts_find(parsed, n->key) == NULL) {
+            return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
+                                     "no listed host has this name");
+        }
+        TRY(address_add(out, f, n->key, n, msg));
+    }
+    TRY(mappings_check(out, f, parsed, msg));
+    return parsed->count > 0 ? status_ok()
+                             : yamldoc_fail_node(f->doc, hosts, STATUS_INVALID, msg,
+                                                 "needs schedulers, agents or web");
 }
 
 static struct status certificate_read(struct host_wishes *w, struct cluster_file *f,
@@ -145,9 +272,7 @@ static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
     static const char *const keys[] = {
         "schedulers",   "agents",          "web",     "user",   "advertise",
         "allow_faults", "web_certificate", "web_key", "config", NULL};
-    static const char *const roles[] = {"scheduler", "agent", "web", NULL};
-    const struct yamlnode *config = yamlnode_child(hosts, "config"),
-                          *faults = yamlnode_child(hosts, "allow_faults");
+    const struct yamlnode *faults = yamlnode_child(hosts, "allow_faults");
     struct remote_hosts parsed = {.count = 0};
     TRY(cluster_file_map(f, hosts, keys, msg));
     TRY(text_read(f, hosts, "user", &out->user, msg));
@@ -159,11 +284,9 @@ static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
         TRY(yamldoc_blame_node(f->doc, faults,
                                host_config_check_faults(out->wishes.allow_faults, msg), msg));
     }
-    TRY(cluster_file_map(f, config, roles, msg));
+    TRY(configs_read(f, hosts, out->wishes.config, msg));
     for (size_t role = 0; role < HOST_ROLES; role++) {
-        const struct yamlnode *n = out->wishes.config[role] =
-            yamlnode_child(config, host_roles[role].name);
-        TRY(n != NULL ? config_check(f, role, n, msg) : status_ok());
+        const struct yamlnode *n = out->wishes.config[role];
         if (faults != NULL && yamlnode_child(yamlnode_child(n, "drill"), "allow") != NULL) {
             return yamldoc_fail_node(f->doc, faults, STATUS_INVALID, msg,
                                      "give this key or drill.allow, not both");

@@ -8,11 +8,20 @@
 #include "cli/cluster_file/live_entries.h"
 #include "cli/remote/host_setup.h"
 
+/* A host that is written as a mapping. */
+struct file_host {
+    const char *name;
+    const struct yamlnode *node, *labels, *config[HOST_ROLES]; /* all but node may be NULL */
+    bool is_removed;
+    struct file_host *next;
+};
+
 /* Texts are as the options of skep cluster up take them, or NULL. They live as long as the file. */
 struct file_hosts {
     bool present;
     const char *lists[HOST_ROLES], *user, *advertise;
     struct host_wishes wishes;
+    struct file_host *own;
 };
 
 /* The key of a role's hosts: schedulers, agents or web. */

@@ -3,9 +3,11 @@
 #include "cli/cluster_file/entry_checks.h"
 #include "cli/common/backup_source.h"
 #include "cli/remote/host_setup.h"
+#include "cli/remote/up_storage.h"
 #include "common/dates.h"
 #include "common/mem.h"
 #include "proto/probe.h"
+#include "proto/volumes.h"
 #include "scheduler/backup/s3.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/settings.h"
@@ -235,6 +237,11 @@ static bool tokens_read(struct reading *r)
 static void setting_take(struct reading *r, const struct record *row)
 {
     const char *key = record_value(row, "key");
+    /* skep cluster up sets this value itself, so no file has to. */
+    if (strcmp(key, SHARED_SETTING) == 0 && record_is(row, "value", LOCAL_VOLUMES) &&
+        r->file != NULL && !is_listed(r, ENTRY_SETTING, key)) {
+        return;
+    }
     if (entry_checks_allow_setting(key) &&
         status_is_ok(setting_check(key, record_value(row, "value"), NULL))) {
         entry_take(r, ENTRY_SETTING, key, row)->stays =

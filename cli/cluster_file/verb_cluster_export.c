@@ -1,6 +1,7 @@
 /* skep cluster export: prints what the cluster has as a cluster file. Secrets appear as the names
  * of files that need not exist. */
 #include "cli/cluster_file/file_hosts.h"
+#include "cli/cluster_file/file_labels.h"
 #include "common/formats/yaml_write.h"
 #include "common/mem.h"
 #include "scheduler/state/access.h"
@@ -12,6 +13,9 @@ struct export
 {
     const struct live_entries *live;
     struct entries *all;
+    struct cluster_view *view;
+    struct status status; /* of the questions about labels */
+    struct errmsg why;
     struct buffer text;
 };
 
@@ -40,6 +44,43 @@ static void list_add(struct export *x, int level, const char *key, const char *i
         must(x, buffer_printf(&x->text, rest != NULL ? ", " : ""));
     }
     must(x, buffer_printf(&x->text, "]\n"));
+}
+
+static void agent_add(struct export *x, const char *name, char *labels)
+{
+    must(x, buffer_printf(&x->text, labels[0] != '\0' ? "    - {host: " : "    - "));
+    must(x, yaml_write_scalar(&x->text, name));
+    for (char *rest = labels[0] != '\0' ? labels : NULL; rest != NULL;) {
+        must(x, buffer_printf(&x->text, rest == labels ? ", labels: {" : ", "));
+        char *value = strsep(&rest, ",");
+        must(x, yaml_write_scalar(&x->text, strsep(&value, "=")));
+        must(x, buffer_printf(&x->text, ": "));
+        must(x, yaml_write_scalar(&x->text, value != NULL ? value : ""));
+        must(x, buffer_printf(&x->text, "%s", rest == NULL ? "}}" : ""));
+    }
+    must(x, buffer_printf(&x->text, "\n"));
+}
+
+/* Without any labels, the list takes one line. */
+static void agents_add(struct export *x, const char *names)
+{
+    const size_t before = x->text.size;
+    bool has_labels = false;
+    line_add(x, 1, file_hosts_key(HOST_AGENT), NULL);
+    for (char *rest = entries_text(x->all, "%s", names);
+         rest != NULL && rest[0] != '\0' && status_is_ok(x->status);) {
+        const char *name = strsep(&rest, ",");
+        char *labels = NULL;
+        x->status = file_labels_read(x->all, x->view, name, &labels, &x->why);
+        if (status_is_ok(x->status)) {
+            has_labels = has_labels || labels[0] != '\0';
+            agent_add(x, name, labels);
+        }
+    }
+    if (!has_labels) {
+        x->text.size = before;
+        list_add(x, 1, file_hosts_key(HOST_AGENT), names);
+    }
 }
 
 static void fields_add(struct export *x, int level, const struct entry *e)
@@ -164,9 +205,9 @@ static void text_make(struct export *x, const char *cluster, const struct live_h
     line_add(x, 0, "cluster", cluster);
     if (!hosts->is_local) {
         line_add(x, 0, "hosts", NULL);
-        for (size_t role = 0; role < HOST_ROLES; role++) {
-            list_add(x, 1, file_hosts_key(role), hosts->names[role]);
-        }
+        list_add(x, 1, file_hosts_key(HOST_SCHEDULER), hosts->names[HOST_SCHEDULER]);
+        agents_add(x, hosts->names[HOST_AGENT]);
+        list_add(x, 1, file_hosts_key(HOST_WEB), hosts->names[HOST_WEB]);
     }
     line_add(x, 0, "settings", NULL);
     settings_add(x, 1, NULL);
@@ -185,12 +226,13 @@ int verb_cluster_export(struct cli *cli)
     struct cluster_view view;
     struct live_entries live = {.caller = NULL};
     struct live_hosts hosts;
-    struct export x = {.live = &live, .all = &live.entries};
+    struct export x = {.live = &live, .all = &live.entries, .view = &view};
     int code = CLI_DONE;
     if (cluster_view_open(&view, cli, &code) && live_entries_read(&live, &view, NULL, &code) &&
         live_hosts_read(&hosts, &view, &live.entries, &code)) {
         text_make(&x, hosts.cluster, &hosts);
-        (void)fwrite(x.text.data, 1, x.text.size, stdout);
+        code = status_is_ok(x.status) ? CLI_DONE : cli_fail(x.status, x.why.text);
+        (void)fwrite(x.text.data, 1, code == CLI_DONE ? x.text.size : 0, stdout);
     }
     buffer_close(&x.text);
     entries_close(&live.entries);

@@ -1,12 +1,14 @@
-/* skep cluster up: with a name, installs the hosts that the options list. With a file, also makes
- * the rest of the cluster as the file describes it. */
+/* skep cluster up: with a name, installs the hosts that the options list, or else this machine.
+ * With a file, also makes the rest of the cluster as the file describes it. */
 #include "cli/cluster_file/changes.h"
 #include "cli/cluster_file/file_hosts.h"
+#include "cli/cluster_file/file_labels.h"
 #include "cli/cluster_file/reservation_order.h"
 #include "cli/common/backup_source.h"
 #include "cli/common/cluster_context.h"
 #include "cli/common/gateway_settings.h"
 #include "cli/remote/up.h"
+#include "common/mem.h"
 
 #include <string.h>
 
@@ -19,6 +21,19 @@ struct apply {
     struct live_entries live;
 };
 
+static int hosts_print(const struct up *u)
+{
+    struct remote_hosts all = {.count = u->hosts.count + u->skipped.count};
+    all.items = mem_must(mem_zalloc(all.count + 1, sizeof(struct rolling_item *)));
+    for (size_t i = 0; i < all.count; i++) {
+        all.items[i] =
+            i < u->hosts.count ? u->hosts.items[i] : u->skipped.items[i - u->hosts.count];
+    }
+    const int code = remote_hosts_print(&all, u->cli->json);
+    mem_free(all.items);
+    return code;
+}
+
 static int options_run(struct cli *cli)
 {
     struct up u;
@@ -30,7 +45,8 @@ static int options_run(struct cli *cli)
     u.tests_always = true;
     code = code == CLI_DONE ? up_look(&u) : code;
     code = code == CLI_DONE && cli->options.plan == 0 ? up_run(&u) : code;
-    code = code == CLI_DONE ? remote_hosts_print(&u.hosts, cli->json) : code;
+    code = code == CLI_DONE ? hosts_print(&u) : code;
+    code = code == CLI_DONE && cli->options.plan == 0 ? up_finish(&u) : code;
     up_close(&u);
     return code;
 }
@@ -78,7 +94,7 @@ static bool lists(const struct remote_hosts *hosts, size_t role, const char *nam
     return false;
 }
 
-/* A host is never removed: its data may be needed for a quorum. */
+/* Only a mark removes a host: a line may be missing by mistake, and a quorum may need the host. */
 static int hosts_note(struct apply *a, bool exists)
 {
     struct live_hosts live = {.names = {"", "", ""}};
@@ -90,6 +106,17 @@ static int hosts_note(struct apply *a, bool exists)
                                h->name, h->action);
         }
     }
+    for (size_t i = 0; i < a->up.removed.count; i++) {
+        const struct remote_host *h = remote_host_of(a->up.removed.items[i]);
+        if (h->action[0] != '\0') {
+            (void)changes_note(&a->changes, "remove", "host", h->name, h->action);
+        }
+    }
+    for (size_t i = 0; i < a->up.skipped.count; i++) {
+        const struct remote_host *h = remote_host_of(a->up.skipped.items[i]);
+        changes_note(&a->changes, "keep", "host", h->name, h->action)->differs =
+            up_misses(&a->up, h);
+    }
     if (exists && !live_hosts_read(&live, &a->up.view, &a->file.entries, &code)) {
         return code;
     }
@@ -100,17 +127,32 @@ static int hosts_note(struct apply *a, bool exists)
         for (char *rest = entries_text(&a->file.entries, "%s", live.names[role]);
              is_covered && rest != NULL && rest[0] != '\0';) {
             const char *name = strsep(&rest, ",");
-            if (!lists(&a->up.hosts, role, name)) {
-                (void)changes_note(
-                    &a->changes, "keep", "host", name,
-                    entries_text(
-                        &a->file.entries,
-                        "not in the file; to remove it, run skep host leave --role %s there",
-                        host_roles[role].name));
+            if (!lists(&a->up.hosts, role, name) && !lists(&a->up.skipped, role, name) &&
+                remote_hosts_find(&a->up.removed, name) == NULL) {
+                (void)changes_note(&a->changes, "keep", "host", name,
+                                   entries_text(&a->file.entries,
+                                                "its %s is not in the file; to remove the host, "
+                                                "list it as {host: %s, remove: yes}",
+                                                host_roles[role].name, name));
             }
         }
     }
     return CLI_DONE;
+}
+
+/* A node that has joined keeps its name, whatever the file calls its host. */
+static struct status labels_plan(struct apply *a, bool exists, struct errmsg *msg)
+{
+    for (const struct file_host *k = a->hosts.own; k != NULL; k = k->next) {
+        const struct remote_host *h = remote_hosts_find(&a->up.hosts, k->name);
+        const char *node =
+            h != NULL && h->role_names[HOST_AGENT][0] != '\0' ? h->role_names[HOST_AGENT] : k->name;
+        TRY(k->labels != NULL && !k->is_removed
+                ? file_labels_compare(&a->changes, exists ? &a->up.view : NULL, node, k->labels,
+                                      msg)
+                : status_ok());
+    }
+    return status_ok();
 }
 
 /* exists: the view has a client. */
@@ -125,7 +167,8 @@ static int plan_make(struct apply *a, bool with_hosts, bool exists)
     } else if (code != CLI_DONE || !live_entries_read(&a->live, &a->up.view, &a->file, &code)) {
         return code;
     }
-    struct status s = changes_find(&a->changes, &a->live, &msg);
+    struct status s = labels_plan(a, exists, &msg);
+    s = status_is_ok(s) ? changes_find(&a->changes, &a->live, &msg) : s;
     s = status_is_ok(s) ? reservation_order_apply(&a->changes, &a->live.entries, &msg) : s;
     return status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
 }
@@ -140,6 +183,13 @@ static int hosts_apply(struct apply *a)
     int code = up_open(&a->up, a->cli, a->file.cluster.text);
     a->up.wishes = a->hosts.wishes;
     a->up.wishes.prunes_timers = a->up.wishes.prunes_timers && a->changes.prune;
+    a->up.backups = given(a->file.entries.of_kind[ENTRY_BACKUP], "to");
+    for (const struct file_host *k = a->hosts.own; k != NULL && code == CLI_DONE; k = k->next) {
+        memcpy(remote_hosts_find(&a->up.hosts, k->name)->setup.config, k->config, sizeof k->config);
+        if (k->is_removed) {
+            up_remove(&a->up, k->name);
+        }
+    }
     code = code == CLI_DONE ? up_look(&a->up) : code;
     const bool is_known = a->up.plan.start != UP_RECONNECT && o->restore_from == NULL;
     code = code == CLI_DONE && (o->plan != 0 || is_known)
@@ -158,8 +208,8 @@ static int cluster_connect(struct apply *a)
     const struct context *context = NULL;
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
-    if (cli->options.restore_from != NULL) {
-        return cli_usage("--restore needs the file's hosts");
+    if (cli->options.restore_from != NULL || cli->options.node != NULL) {
+        return cli_usage("--restore and --readmit need the file's hosts");
     }
     if (cli->options.context == NULL && !gateway_is_chosen(cli)) {
         struct status s = contexts_load(&cli->contexts, &msg);
@@ -219,6 +269,7 @@ static int file_run(struct cli *cli)
             stderr);
     }
     code = code == CLI_DONE ? changes_print(&a.changes, cli->json) : code;
+    code = code == CLI_DONE && o->plan == 0 ? up_finish(&a.up) : code;
     options_restore(cli, &given_options);
     entries_close(&a.live.entries);
     up_close(&a.up);

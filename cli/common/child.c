@@ -40,11 +40,12 @@ static struct status spawn(struct child *c, const char *const *argv, const int f
         }
     }
     const struct child_options files = {
-        .fds = {input, fds[1], fds[2]}, .count = 3, .detached = c->captured};
+        .fds = {input, fds[1], fds[2]}, .count = 3, .detached = c->detached};
     return child_spawn(argv[0], argv, &files, &c->pid, msg);
 }
 
-struct status child_start(struct child *c, const char *const *argv, int input, struct errmsg *msg)
+static struct status capture(struct child *c, const char *const *argv, int input, bool detached,
+                             struct errmsg *msg)
 {
     AUTO_CLOSE int output = -1;
     AUTO_CLOSE int errors = -1;
@@ -52,10 +53,22 @@ struct status child_start(struct child *c, const char *const *argv, int input, s
     TRY(child_input(bytes_of(NULL, 0), &output, msg));
     TRY(child_input(bytes_of(NULL, 0), &errors, msg));
     c->captured = true;
+    c->detached = detached;
     TRY(spawn(c, argv, (const int[]){input, output, errors}, msg));
     c->files[0] = fd_steal(&output);
     c->files[1] = fd_steal(&errors);
     return status_ok();
+}
+
+struct status child_start(struct child *c, const char *const *argv, int input, struct errmsg *msg)
+{
+    return capture(c, argv, input, true, msg);
+}
+
+struct status child_start_attached(struct child *c, const char *const *argv, int input,
+                                   struct errmsg *msg)
+{
+    return capture(c, argv, input, false, msg);
 }
 
 struct status child_start_visible(struct child *c, char *const *argv, int output,
@@ -140,21 +153,27 @@ bool child_has_ended(struct child *c)
     return true;
 }
 
-struct status child_run(struct child *c, const char *const *argv, int input, struct errmsg *msg)
+struct status child_finish(struct child *c, struct errmsg *msg)
 {
-    TRY(child_start(c, argv, input, msg));
     while (!child_has_ended(c)) {
         (void)poll(NULL, 0, POLL_MS);
     }
     return c->code == 0 ? status_ok() : status_fail(msg, STATUS_FAILED, "%s", c->said.text);
 }
 
+struct status child_run(struct child *c, const char *const *argv, int input, struct errmsg *msg)
+{
+    TRY(child_start(c, argv, input, msg));
+    return child_finish(c, msg);
+}
+
 void child_close(struct child *c)
 {
     if (c->pid != 0) {
         int outcome = 0;
-        (void)kill(c->captured ? -c->pid : c->pid, SIGKILL);
-        (void)waitpid(c->pid, &outcome, 0);
+        /* sudo takes no signal from its user, and is left to end by itself. */
+        const bool stays = kill(c->detached ? -c->pid : c->pid, SIGKILL) != 0 && errno == EPERM;
+        (void)waitpid(c->pid, &outcome, stays ? WNOHANG : 0);
         ended(c, outcome);
     }
     if (c->text.data != NULL) {

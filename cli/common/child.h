@@ -15,7 +15,7 @@ enum { CHILD_OUTPUT_BYTES_MAX = 8 << 20 }; /* a child that writes more is killed
 /* All zeros is a child that was not started. */
 struct child {
     pid_t pid; /* 0: not running */
-    bool captured;
+    bool captured, detached;
     int files[2];       /* standard output and error, while a captured child runs */
     int code;           /* once it has ended: the exit code, or 128 plus the signal */
     struct buffer text; /* once it has ended: standard output, with a NUL behind size */
@@ -26,6 +26,9 @@ struct child {
  * input: a file that the child reads from its beginning, or -1 for none. Closes *c first. */
 NODISCARD struct status child_start(struct child *c, const char *const *argv, int input,
                                     struct errmsg *msg);
+/* The same, but the child keeps our terminal, to which sudo ties a password that it has checked. */
+NODISCARD struct status child_start_attached(struct child *c, const char *const *argv, int input,
+                                             struct errmsg *msg);
 /* Starts a user's command without input. It writes to our standard error and to the descriptor
  * output, and gets our environment with the variable added. */
 NODISCARD struct status child_start_visible(struct child *c, char *const *argv, int output,
@@ -33,8 +36,9 @@ NODISCARD struct status child_start_visible(struct child *c, char *const *argv, 
                                             struct errmsg *msg);
 /* Does not block. */
 bool child_has_ended(struct child *c);
-/* Starts a child as child_start does and waits for it. FAILED with its last words unless it exits
- * with 0. */
+/* Waits for the child. FAILED with its last words unless it exits with 0. */
+NODISCARD struct status child_finish(struct child *c, struct errmsg *msg);
+/* child_start, and then child_finish. */
 NODISCARD struct status child_run(struct child *c, const char *const *argv, int input,
                                   struct errmsg *msg);
 /* Kills a child that still runs, and wipes its output. */

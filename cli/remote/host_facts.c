@@ -1,6 +1,7 @@
 #include "cli/remote/host_facts.h"
 
 #include "common/hash.h"
+#include "common/pki/pki.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -43,12 +44,20 @@ const char HOST_FACTS_SCRIPT[] =
     "done\n"
     "data=/var/lib/skep/scheduler\n"
     "for role in scheduler agent web; do\n"
+    "    config=/etc/skep/$role.yaml.left\n"
+    "    [ ! -f \"$config\" ] || echo \"$role.left=$(value cluster)\"\n"
     "    config=/etc/skep/$role.yaml\n"
     "    [ -f \"$config\" ] || continue\n"
     "    [ $role = scheduler ] && data=$(value data)\n"
     "    echo \"$role.name=$(value id)$(value name)\"\n"
     "    echo \"$role.cluster=$(value cluster)\"\n"
     "    echo \"$role.ca=$(tr -d '\\n' <\"$(value ca)\")\"\n"
+    "    echo \"$role.cert=$(tr '\\n' '|' <\"$(value cert)\")\"\n"
+    "    [ ! -s \"$(value ca_key)\" ] || echo ca_key=1\n"
+    "    address=$(value advertise)\n"
+    "    echo \"$role.advertise=$address\"\n"
+    "    grep -B1 'host LOCAL' /proc/net/fib_trie | grep -qwF -e \"${address%:*}\" ||\n"
+    "        echo $role.lacks_address=1\n"
     "    systemctl is-active -q skep-$role || continue\n"
     "    echo $role.active=1\n"
     "    case $(readlink \"/proc/$(systemctl show -p MainPID --value skep-$role)/exe\") in\n"
@@ -84,6 +93,19 @@ static void text_take(const struct line *l, const char *key, const char *wanted,
     }
 }
 
+/* The script has replaced each newline with a bar. */
+static void certificate_take(const struct line *l, struct identity *out)
+{
+    char pem[4096];
+    (void)snprintf(pem, sizeof pem, "%.*s", (int)l->whole_size, l->whole);
+    for (char *bar = strchr(pem, '|'); bar != NULL; bar = strchr(bar, '|')) {
+        *bar = '\n';
+    }
+    if (!status_is_ok(pki_identity_of(pem, out, NULL))) {
+        *out = (struct identity){.not_after_s = 0};
+    }
+}
+
 static void role_take(const struct line *l, size_t role, struct role_facts *f)
 {
     size_t prefix = strlen(host_roles[role].name);
@@ -97,6 +119,14 @@ static void role_take(const struct line *l, size_t role, struct role_facts *f)
     text_take(l, key, ".name", f->name);
     text_take(l, key, ".cluster", f->cluster);
     f->ca = strcmp(key, ".ca") == 0 ? host_facts_ca(l->whole, l->whole_size) : f->ca;
+    text_take(l, key, ".left", f->left);
+    if (strcmp(key, ".advertise") == 0) {
+        (void)snprintf(f->advertise, sizeof f->advertise, "%.*s", (int)l->whole_size, l->whole);
+    }
+    if (strcmp(key, ".cert") == 0) {
+        certificate_take(l, &f->certificate);
+    }
+    f->lacks_address |= strcmp(key, ".lacks_address") == 0;
     f->active |= strcmp(key, ".active") == 0;
     f->stale |= strcmp(key, ".stale") == 0;
 }
@@ -120,6 +150,7 @@ static void line_take(const struct line *l, struct host_facts *f)
     }
     f->systemd |= strcmp(l->key, "systemd") == 0;
     f->has_log |= strcmp(l->key, "log") == 0;
+    f->has_ca_key |= strcmp(l->key, "ca_key") == 0;
     f->has_newer |= strcmp(l->key, "newer") == 0;
     f->time_s = strcmp(l->key, "time") == 0 ? strtoull(l->value, NULL, 10) : f->time_s;
     f->free_kib = strcmp(l->key, "free") == 0 ? strtoull(l->value, NULL, 10) : f->free_kib;

@@ -25,6 +25,10 @@ struct role_facts {
     bool active; /* its unit runs */
     bool stale;  /* the unit runs a program that has been replaced on disk */
     bool port_in_use;
+    char advertise[2 * FACT_BYTES + 8]; /* HOST:PORT; may be empty */
+    bool lacks_address;                 /* that HOST is no IPv4 address of its interfaces */
+    char left[FACT_BYTES];              /* the cluster in which it has left this role */
+    struct identity certificate;        /* zeros: it has none */
 };
 
 struct host_facts {
@@ -40,8 +44,9 @@ struct host_facts {
     bool unverified;              /* UNVERIFIED_FILE */
     char gpus_before[FACT_BYTES]; /* its text: the counts of a node_proof, or none */
     bool systemd;
-    bool has_log;   /* a scheduler's data directory holds a Raft log */
-    bool has_newer; /* an installed package is newer than the version that the script was given */
+    bool has_log;    /* a scheduler's data directory holds a Raft log */
+    bool has_ca_key; /* which a scheduler gets once it is a member */
+    bool has_newer;  /* an installed package is newer than the version that the script was given */
     uint64_t time_s, free_kib;
     char installed[PACKAGES][FACT_BYTES]; /* the version; "broken" when half installed */
     struct role_facts roles[HOST_ROLES];

@@ -1,6 +1,7 @@
 #include "cli/remote/host_setup.h"
 
 #include "cli/host/host_config.h"
+#include "cli/remote/up_plan.h"
 #include "cli/remote/upgrade_plan.h"
 #include "cli/remote/upgrade_steps.h"
 #include "common/config/config_edit.h"
@@ -14,6 +15,7 @@
 
 #include <openssl/evp.h>
 #include <stdarg.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define CHAIN_FILE SETUP_WEB_DIRECTORY "/fullchain.pem"
@@ -32,7 +34,10 @@ static const char EXAMINE_SCRIPT[] =
     "    [ ! -L \"$unit\" ] || echo \"${unit##*/}=$(systemctl is-active \"${unit##*/}\")\"\n"
     "done\n"
     "for service in pool exercise; do\n"
-    "    [ ! -s /var/lib/skep/$service/.config/skep/contexts.yaml ] || echo $service=joined\n"
+    "    dir=/var/lib/skep/$service/.config/skep\n"
+    "    [ -s $dir/contexts.yaml ] || continue\n"
+    "    echo \"$service=$(tr -d '\\n' <$dir/contexts.yaml)\"\n"
+    "    [ -n \"$(find $dir -name '*.pem' -mtime -44)\" ] || echo $service.expired=1\n"
     "done\n";
 
 /* Standard input has commands that use these functions. A daemon that does not start with its new
@@ -103,7 +108,8 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
     bool wanted = has_role(h, HOST_WEB) || h->facts.unverified || w->allow_faults != NULL ||
                   (has_role(h, HOST_SCHEDULER) && (w->services != NULL || w->prunes_timers));
     for (size_t role = 0; role < HOST_ROLES; role++) {
-        wanted = wanted || (has_role(h, role) && w->config[role] != NULL);
+        wanted = wanted ||
+                 (has_role(h, role) && (w->config[role] != NULL || h->setup.config[role] != NULL));
     }
     const enum step_result result =
         wanted ? remote_host_run(h, EXAMINE_SCRIPT, (const char *[]){NULL}, bytes_of(NULL, 0))
@@ -194,21 +200,39 @@ static struct status faults_put(struct config_edit *e, const char *faults, struc
                : host_config_put_faults(e, faults, msg);
 }
 
-/* An operator who has listed a name, such as of a load balancer, keeps that list. */
-static struct status schedulers_put(struct config_edit *e, const struct records *members,
+static bool is_of_cluster(const struct host_wishes *w, const struct records *members,
+                          const char *address)
+{
+    char line[CONFIG_ADDRESS_BYTES_MAX + 3];
+    (void)snprintf(line, sizeof line, "\n%s\n", address);
+    return address[0] == '[' || address[strspn(address, "0123456789.:")] == '\0' ||
+           records_find(members, "address", address) != NULL ||
+           (w->former != NULL && strstr(w->former, line) != NULL);
+}
+
+/* An operator who has listed only other names, such as of a load balancer, keeps that list. A
+ * gateway that reaches its own host's scheduler over loopback goes on doing so. */
+static struct status schedulers_put(struct config_edit *e, const struct host_wishes *w,
+                                    const struct remote_host *h, const struct records *members,
                                     struct errmsg *msg)
 {
     const struct yamlnode *list = yamldoc_find(config_edit_doc(e), "schedulers");
+    const struct record *own = records_find(members, "name", h->facts.roles[HOST_SCHEDULER].name);
+    const char *port = own != NULL ? strrchr(record_value(own, "address"), ':') : NULL;
+    char loopback[32];
+    bool is_ours = list == NULL || list->first == NULL, has_loopback = false;
+    (void)snprintf(loopback, sizeof loopback, "127.0.0.1%.6s", port != NULL ? port : "");
     for (const struct yamlnode *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {
-        const char *address = n->text != NULL ? n->text : "";
-        if (address[0] != '[' && address[strspn(address, "0123456789.:")] != '\0' &&
-            records_find(members, "address", address) == NULL) {
-            return status_ok();
-        }
+        is_ours = is_ours || (n->text != NULL && is_of_cluster(w, members, n->text));
+        has_loopback = has_loopback || (n->text != NULL && strcmp(n->text, loopback) == 0);
+    }
+    if (!is_ours) {
+        return status_ok();
     }
     struct buffer text = {0};
-    for (size_t i = 0; i < members->rows_count; i++) {
-        add(&text, "%s\"%s\"", i == 0 ? "[" : ", ", record_value(&members->rows[i], "address"));
+    for (const struct record *m = members->rows; m < members->rows + members->rows_count; m++) {
+        add(&text, "%s\"%s\"", text.size == 0 ? "[" : ", ",
+            m == own && has_loopback ? loopback : record_value(m, "address"));
     }
     (void)mem_must(status_is_ok(buffer_append(&text, "]", 2)) ? e : NULL);
     const struct status s = members->rows_count > 0
@@ -218,19 +242,34 @@ static struct status schedulers_put(struct config_edit *e, const struct records 
     return s;
 }
 
-static struct status keys_put(struct config_edit *e, const struct host_wishes *w, size_t role,
+static struct status keys_put(struct config_edit *e, const struct host_wishes *w,
+                              const struct remote_host *h, size_t role,
                               const struct records *members, struct errmsg *msg)
 {
-    const struct yamlnode *own = w->config[role];
-    const bool names_schedulers = yamlnode_child(own, "schedulers") != NULL;
+    const struct yamlnode *all = w->config[role], *own = h->setup.config[role];
+    const bool names_schedulers =
+        yamlnode_child(all, "schedulers") != NULL || yamlnode_child(own, "schedulers") != NULL;
     TRY(role != HOST_WEB && w->allow_faults != NULL ? faults_put(e, w->allow_faults, msg)
                                                     : status_ok());
-    TRY(role == HOST_WEB && members != NULL && !names_schedulers ? schedulers_put(e, members, msg)
-                                                                 : status_ok());
+    TRY(role == HOST_WEB && members != NULL && !names_schedulers
+            ? schedulers_put(e, w, h, members, msg)
+            : status_ok());
     TRY(role == HOST_WEB && w->web_key != NULL
             ? text_merge(e, "http: {certificate: " CHAIN_FILE ", key: " KEY_FILE "}", msg)
             : status_ok());
+    TRY(all != NULL ? config_edit_merge(e, all, msg) : status_ok());
     return own != NULL ? config_edit_merge(e, own, msg) : status_ok();
+}
+
+/* Replaces *e by the original text with the final values. */
+static struct status edits_reduce(struct config_edit **e, const char *name, struct bytes original,
+                                  struct errmsg *msg)
+{
+    struct config_edit *edited = *e;
+    TRY(config_edit_parse(e, name, original, msg));
+    const struct status s = config_edit_merge(*e, config_edit_doc(edited)->root, msg);
+    config_edit_close(edited);
+    return s;
 }
 
 static struct status config_plan(const struct host_wishes *w, struct remote_host *h, size_t role,
@@ -244,7 +283,16 @@ static struct status config_plan(const struct host_wishes *w, struct remote_host
         return status_ok();
     }
     struct status s = config_edit_parse(&e, name, bytes_of(text.data, text.size), msg);
-    s = status_is_ok(s) ? keys_put(e, w, role, members, msg) : s;
+    s = status_is_ok(s) ? keys_put(e, w, h, role, members, msg) : s;
+    /* A host's own key may undo a key of all hosts, which is no change. */
+    if (status_is_ok(s) && h->setup.config[role] != NULL) {
+        s = edits_reduce(&e, name, bytes_of(text.data, text.size), msg);
+    }
+    if (status_is_ok(s) && role == HOST_WEB) {
+        const char *port = strrchr(config_edit_get(e, "http.listen"), ':');
+        h->setup.web_port =
+            port != NULL ? (uint16_t)strtoul(port + 1, NULL, 10) : host_roles[role].port;
+    }
     /* A host that has failed the checks after its last restart must pass them before the next. */
     if (status_is_ok(s) &&
         (config_edit_changed(e) || (h->facts.unverified && role == HOST_AGENT))) {
@@ -300,7 +348,25 @@ static void env_merge(struct buffer *out, const char *own, struct bytes had)
     }
 }
 
-static void service_plan(struct remote_host *h, const struct host_service *k)
+/* Whether a service's user needs a certificate, or the schedulers' present addresses. A user whom
+ * an operator has revoked gets neither. members may be NULL. */
+static bool service_joins(const struct host_wishes *w, const struct remote_host *h, bool is_pool,
+                          const struct records *members)
+{
+    char user[2 * NAME_BYTES_MAX];
+    const char *kind = is_pool ? "pool" : "exercise", *context = said(h, "%s=", kind);
+    bool outdated = context == NULL || said(h, "%s.expired=", kind) != NULL;
+    for (size_t i = 0; !outdated && members != NULL && i < members->rows_count; i++) {
+        const char *address = record_value(&members->rows[i], "address");
+        outdated = memmem(context, strcspn(context, "\n"), address, strlen(address)) == NULL;
+    }
+    (void)snprintf(user, sizeof user, "%s%s", is_pool ? SERVICE_POOL_USER : SERVICE_EXERCISE_USER,
+                   h->role_names[HOST_SCHEDULER]);
+    return context == NULL || (h->readmits & ROLE_BIT(HOST_SCHEDULER)) != 0 ||
+           (outdated && !up_plan_is_revoked(w->revoked, "user", user));
+}
+
+static void service_plan(struct remote_host *h, const struct host_service *k, bool joins)
 {
     const char *kind = k->is_pool ? "pool" : "exercise";
     char unit[NAME_BYTES_MAX + 32];
@@ -308,7 +374,6 @@ static void service_plan(struct remote_host *h, const struct host_service *k)
     (void)snprintf(unit, sizeof unit, "skep-%s@%s.%s", kind, k->name,
                    k->is_pool ? "service" : "timer");
     (void)file_take(said(h, "%s-%s.env=", kind, k->name), &env);
-    const bool joins = said(h, "%s=", kind) == NULL;
     env_merge(&wanted, k->env, bytes_of(env.data, env.size));
     if (joins || said(h, "%s=active", unit) == NULL || env.size != wanted.size ||
         (env.size > 0 && memcmp(env.data, wanted.data, env.size) != 0)) {
@@ -388,7 +453,7 @@ static struct status host_plan(const struct host_wishes *w, struct remote_hosts 
     for (const struct host_service *k = w->services; k != NULL && has_role(h, HOST_SCHEDULER);
          k = k->next) {
         if (k->is_pool || timer_host(hosts, k->name) == h) {
-            service_plan(h, k);
+            service_plan(h, k, service_joins(w, h, k->is_pool, members));
         }
     }
     if (w->prunes_timers && has_role(h, HOST_SCHEDULER)) {

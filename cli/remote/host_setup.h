@@ -34,6 +34,8 @@ struct host_wishes {
     bool keeps_web_certificate;
     struct host_service *services;
     bool prunes_timers; /* those of other exercises are disabled */
+    const char *former; /* addresses that schedulers give up, between newlines; may be NULL */
+    const struct records *revoked; /* may be NULL */
 };
 
 /* Reads the files of the hosts that have something to compare. Prints failures, and is false

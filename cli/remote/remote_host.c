@@ -1,11 +1,14 @@
 #include "cli/remote/remote_host.h"
 
 #include "cli/common/cli.h"
+#include "cli/host/host_address.h"
+#include "cli/remote/this_machine.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <string.h>
 #include <time.h>
 
@@ -109,6 +112,15 @@ void remote_hosts_remove(struct remote_hosts *l, size_t at)
     memmove(l->items + at, l->items + at + 1, (l->count - at) * sizeof(struct rolling_item *));
 }
 
+void remote_hosts_move(struct remote_hosts *l, size_t at, struct remote_hosts *to)
+{
+    to->items =
+        mem_must(mem_grow(to->items, to->count, &to->capacity, sizeof(struct rolling_item *)));
+    to->items[to->count++] = l->items[at];
+    l->count--;
+    memmove(l->items + at, l->items + at + 1, (l->count - at) * sizeof(struct rolling_item *));
+}
+
 void remote_hosts_close(struct remote_hosts *l)
 {
     while (l->count > 0) {
@@ -116,6 +128,17 @@ void remote_hosts_close(struct remote_hosts *l)
     }
     mem_free(l->items);
     *l = (struct remote_hosts){.count = 0};
+}
+
+void remote_host_add_action(struct remote_host *h, const char *format, ...)
+{
+    char text[sizeof h->action];
+    const size_t used = strlen(h->action);
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    (void)snprintf(h->action + used, sizeof h->action - used, "%s%s", used == 0 ? "" : ", ", text);
 }
 
 /* ---- Steps ---- */
@@ -140,7 +163,7 @@ enum step_result remote_host_run(struct remote_host *h, const char *script, cons
             return STEP_FAILED;
         }
     }
-    return child_await(h, "a command over ssh has not finished");
+    return child_await(h, "a command on the host has not finished");
 }
 
 enum step_result remote_host_examine(struct remote_host *h, const char *version)
@@ -152,6 +175,10 @@ enum step_result remote_host_examine(struct remote_host *h, const char *version)
     }
     if (!status_is_ok(host_facts_parse(ssh_output(&h->item.child), &h->facts, &h->item.why))) {
         return STEP_FAILED;
+    }
+    struct host_address own;
+    if (this_machine_is(h->destination) && status_is_ok(host_address_default(1, &own, NULL))) {
+        (void)snprintf(h->facts.address, sizeof h->facts.address, "%.127s", own.host);
     }
     /* The host has read its clock at some moment of the step. */
     int64_t theirs_s = (int64_t)(h->facts.time_s & INT64_MAX / 2), end_s = (int64_t)time(NULL);

@@ -8,6 +8,7 @@
 #include "cli/remote/package_set.h"
 #include "cli/remote/rolling.h"
 #include "cli/remote/ssh.h"
+#include "common/formats/yamldoc.h"
 
 #define ROLE_BIT(role) (1U << (role))
 
@@ -27,6 +28,15 @@ struct host_setup {
     size_t action_size;       /* of the host's action without the edits */
     unsigned restarts;        /* ROLE_BITs */
     bool joins[2];            /* the user of exercises, and that of pools, needs a certificate */
+    uint16_t web_port;        /* of its gateway; 0: unknown */
+    const struct yamlnode *config[HOST_ROLES]; /* its own keys; borrowed, may be NULL */
+};
+
+/* up_removal.h */
+struct host_removal {
+    unsigned parts;     /* what the cluster still has of the host */
+    unsigned roles;     /* ROLE_BITs that the machine still has */
+    bool leaves_itself; /* its scheduler is connected */
 };
 
 struct remote_host {
@@ -39,9 +49,14 @@ struct remote_host {
     struct node_proof proof; /* of its node, before an upgrade */
     struct host_facts facts;
     struct host_setup setup;
-    int64_t clock_ahead_s;                           /* of ours, at least; negative: behind */
-    char action[512];                                /* what the plan says, or what was done */
-    char missing_tools[64];                          /* build_tools.h */
+    struct host_removal removal;
+    char address[SSH_DESTINATION_BYTES_MAX + 1]; /* up_address.h; may be empty */
+    unsigned moves;         /* ROLE_BITs that get that address; a gateway gets another name */
+    unsigned readmits;      /* ROLE_BITs that join again by --readmit */
+    bool is_barred;         /* it is skipped because an operator has removed or revoked it */
+    int64_t clock_ahead_s;  /* of ours, at least; negative: behind */
+    char action[512];       /* what the plan says, or what was done */
+    char missing_tools[64]; /* build_tools.h */
     char role_names[HOST_ROLES][NAME_BYTES_MAX + 1]; /* in the cluster, for each of its roles */
 };
 
@@ -66,9 +81,15 @@ NODISCARD struct status remote_hosts_add(struct remote_hosts *l, const char *nam
 NODISCARD struct status remote_hosts_parse(struct remote_hosts *l, const char *text, unsigned roles,
                                            const char *user, struct errmsg *msg);
 void remote_hosts_remove(struct remote_hosts *l, size_t at);
+/* Moves a host to the end of another list. */
+void remote_hosts_move(struct remote_hosts *l, size_t at, struct remote_hosts *to);
 /* NULL: there is none. */
 struct remote_host *remote_hosts_find(const struct remote_hosts *l, const char *name);
 void remote_hosts_close(struct remote_hosts *l);
+
+/* Appends to the host's action, after a comma. */
+void remote_host_add_action(struct remote_host *h, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 
 /* A step that runs a script. The call that begins it reads the arguments; input may be empty. */
 enum step_result remote_host_run(struct remote_host *h, const char *script, const char *const *args,

@@ -1,8 +1,11 @@
 #include "cli/remote/ssh.h"
 
+#include "cli/remote/this_machine.h"
 #include "common/mem.h"
 
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define MARK "skep-output-begins"
 
@@ -13,12 +16,22 @@ static const char AS_ROOT[] =
 /* Enterprise Linux's sudo leaves out the directory of the archive's programs. */
 static const char WITH_PATH[] = "PATH=$PATH:/usr/local/bin exec \"$@\"";
 
+/* The programs are those that a login would find, and not those of the unpacked archive. */
+static const char AS_LOGIN[] =
+    "echo " MARK "; cd / && exec env -i HOME=/root "
+    "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \"$@\"";
+
+const char *ssh_host_of(const char *destination)
+{
+    const char *at = strrchr(destination, '@');
+    return at == NULL ? destination : at + 1;
+}
+
 struct status ssh_destination_check(const char *destination, struct errmsg *msg)
 {
     static const char allowed[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@:";
-    const char *at = strrchr(destination, '@'), *host = at == NULL ? destination : at + 1;
-    const char *colon = strchr(host, ':');
+    const char *host = ssh_host_of(destination), *colon = strchr(host, ':');
     size_t size = strlen(destination);
     if (size > SSH_DESTINATION_BYTES_MAX || strspn(destination, allowed) != size ||
         host[0] == '\0' || host[0] == '-' || destination[0] == '-' || destination[0] == '@') {
@@ -30,6 +43,30 @@ struct status ssh_destination_check(const char *destination, struct errmsg *msg)
                            "\"%.80s\" has a port: set Port in your ssh configuration", destination);
     }
     return status_ok();
+}
+
+void ssh_target_find(const char *destination, struct ssh_target *out)
+{
+    struct child c = {.pid = 0};
+    *out = (struct ssh_target){.is_direct = true};
+    (void)snprintf(out->host, sizeof out->host, "%s", ssh_host_of(destination));
+    const bool told = status_is_ok(
+        child_run(&c, (const char *[]){"ssh", "-G", "--", destination, NULL}, -1, NULL));
+    for (char *rest = told ? (char *)c.text.data : NULL; rest != NULL;) {
+        char *value = strsep(&rest, "\n");
+        const char *key = strsep(&value, " ");
+        if (value != NULL && strcmp(key, "hostname") == 0 &&
+            status_is_ok(ssh_destination_check(value, NULL))) {
+            (void)snprintf(out->host, sizeof out->host, "%s", value);
+        } else if (value != NULL && strcmp(key, "user") == 0) {
+            (void)snprintf(out->user, sizeof out->user, "%s", value);
+        } else if (value != NULL &&
+                   (strcmp(key, "proxyjump") == 0 || strcmp(key, "proxycommand") == 0 ||
+                    (strcmp(key, "port") == 0 && strcmp(value, "22") != 0))) {
+            out->is_direct = false;
+        }
+    }
+    child_close(&c);
 }
 
 static void put(struct buffer *out, const char *text, size_t size)
@@ -65,10 +102,35 @@ void ssh_command(const char *script, const char *const *args, struct buffer *out
     put(out, "", 1);
 }
 
+/* The script has a session of its own, so Ctrl-C interrupts it as little as one on another host. */
+static struct status start_here(struct child *c, const char *script, const char *const *args,
+                                int input, struct errmsg *msg)
+{
+    enum { SUDO_WORDS = 5 };
+    const char *const words[] = {"sudo",   "-n", "--", "setsid", "-w",   "sh", "-c",
+                                 AS_LOGIN, "sh", "sh", "-c",     script, "sh"};
+    const size_t fixed = sizeof words / sizeof words[0];
+    size_t count = 0;
+    TRY(this_machine_sudo(msg));
+    while (args[count] != NULL) {
+        count++;
+    }
+    const char **argv = mem_must(mem_zalloc(fixed + count + 1, sizeof *argv));
+    memcpy(argv, words, sizeof words);
+    memcpy(argv + fixed, args, count * sizeof *argv);
+    const struct status s = geteuid() == 0 ? child_start(c, argv + SUDO_WORDS, input, msg)
+                                           : child_start_attached(c, argv, input, msg);
+    mem_free(argv);
+    return s;
+}
+
 struct status ssh_start(struct child *c, const char *destination, const char *script,
                         const char *const *args, int input, struct errmsg *msg)
 {
     TRY(ssh_destination_check(destination, msg));
+    if (this_machine_is(destination)) {
+        return start_here(c, script, args, input, msg);
+    }
     struct buffer command = {0};
     ssh_command(script, args, &command);
     const char *const argv[] = {"ssh",

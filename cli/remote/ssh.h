@@ -1,6 +1,7 @@
 /* Runs a shell script as root on another host, with the system's ssh and the user's ssh
  * configuration. Neither ssh nor sudo may prompt. Every word is quoted, so a script sees its
  * arguments as they are; they appear in process lists, so secrets belong on standard input.
+ * On this machine, the script runs through sudo alone (this_machine.h).
  *
  * Thread: one. */
 #ifndef CLI_REMOTE_SSH_H
@@ -13,6 +14,18 @@ enum { SSH_DESTINATION_BYTES_MAX = 255, SSH_UNREACHABLE = 255 /* the exit code o
 /* INVALID unless the text is [USER@]HOST of characters that neither ssh nor a ProxyCommand
  * interprets. */
 NODISCARD struct status ssh_destination_check(const char *destination, struct errmsg *msg);
+
+/* The destination without its user. */
+const char *ssh_host_of(const char *destination);
+
+/* Where the user's ssh configuration sends a destination. */
+struct ssh_target {
+    char host[SSH_DESTINATION_BYTES_MAX + 1], user[SSH_DESTINATION_BYTES_MAX + 1];
+    bool is_direct; /* to port 22, and without a proxy */
+};
+
+/* Connects to nothing. Without ssh, the host is the destination's, and the user is empty. */
+void ssh_target_find(const char *destination, struct ssh_target *out);
 
 /* The line that the remote login shell gets, with a NUL behind it. args ends with NULL. */
 void ssh_command(const char *script, const char *const *args, struct buffer *out);

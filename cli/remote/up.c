@@ -4,7 +4,11 @@
 #include "cli/common/gateway_settings.h"
 #include "cli/host/host_config.h"
 #include "cli/remote/test_call.h"
+#include "cli/remote/this_machine.h"
+#include "cli/remote/up_address.h"
+#include "cli/remote/up_removal.h"
 #include "cli/remote/up_restore.h"
+#include "cli/remote/up_storage.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 
@@ -14,6 +18,7 @@
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 enum { LEADER_MS = 10000, HEALTHY_MS = 2 * 60 * 1000, AGAIN_MS = 250 };
 
@@ -21,14 +26,26 @@ static void survey_close(struct survey *s)
 {
     health_close(&s->health);
     arena_close(&s->arena);
+    arena_close(&s->revoked_arena);
     *s = (struct survey){.nodes = {.rows_count = 0}};
+}
+
+static void staying_find(const struct up *u, struct survey *s)
+{
+    const struct records *all = &s->health.rows;
+    s->staying.rows = mem_must(arena_zalloc(&s->arena, all->rows_count + 1, sizeof *all->rows));
+    for (size_t i = 0; i < all->rows_count; i++) {
+        if (remote_hosts_find(&u->removed, record_value(&all->rows[i], "name")) == NULL) {
+            s->staying.rows[s->staying.rows_count++] = all->rows[i];
+        }
+    }
 }
 
 /* Waits until the cluster is at least in that state; known.members is NULL if it never is. */
 static int survey_take(struct up *u, struct survey *s, enum health_state wanted, uint64_t wait_ms)
 {
     int code = CLI_DONE;
-    u->known.members = u->known.nodes = NULL;
+    u->known.members = u->known.nodes = u->known.revoked = NULL;
     for (uint64_t until_ms = rolling_now_ms() + wait_ms;;
          client_pause(u->view.link.client, AGAIN_MS)) {
         survey_close(s);
@@ -37,9 +54,13 @@ static int survey_take(struct up *u, struct survey *s, enum health_state wanted,
             break;
         }
     }
-    if (s->health.state >= wanted && cluster_view_nodes(&u->view, &s->arena, &s->nodes, &code)) {
+    if (s->health.state >= wanted && cluster_view_nodes(&u->view, &s->arena, &s->nodes, &code) &&
+        cli_records(u->cli, u->view.link.client, "revoked", "", &s->revoked_arena, &s->revoked,
+                    &code)) {
         u->known.members = &s->health.rows;
         u->known.nodes = &s->nodes;
+        u->known.revoked = &s->revoked;
+        staying_find(u, s);
     }
     return code;
 }
@@ -57,6 +78,29 @@ static int survey_require(struct up *u, struct survey *s, enum health_state want
 
 /* ---- Options ---- */
 
+/* The gateway's name is what colleagues type, so it is an address unless --advertise gives a name:
+ * other machines seldom resolve a host name. */
+static struct status this_machine_add(struct up *u, struct errmsg *msg)
+{
+    const char *given = u->cli->options.advertise;
+    char name[NAME_BYTES_MAX + 1];
+    struct name gateway = {.text = ""};
+    host_short_name(name);
+    this_machine_claim();
+    u->is_hostless = true;
+    const bool is_valid =
+        status_is_ok(name_parse("name", name, strlen(name), &(struct name){.text = ""}, NULL));
+    TRY(given != NULL ? name_parse("--advertise", given, strlen(given), &gateway, msg)
+                      : status_ok());
+    TRY(remote_hosts_add(&u->hosts, is_valid ? name : THIS_MACHINE, THIS_MACHINE, NULL, msg));
+    struct remote_host *h = remote_host_of(u->hosts.items[0]);
+    h->roles = ROLE_BIT(HOST_ROLES) - 1;
+    memcpy(h->role_names[HOST_SCHEDULER], h->name, sizeof h->name);
+    memcpy(h->role_names[HOST_AGENT], h->name, sizeof h->name);
+    memcpy(h->role_names[HOST_WEB], gateway.text, sizeof gateway.text);
+    return status_ok();
+}
+
 static struct status hosts_read(struct up *u, struct errmsg *msg)
 {
     const struct options *o = &u->cli->options;
@@ -69,13 +113,9 @@ static struct status hosts_read(struct up *u, struct errmsg *msg)
         struct status s =
             remote_hosts_parse(&u->hosts, lists[role].text, ROLE_BIT(role), o->user, msg);
         TRY(status_prefix(msg, s, "%s", lists[role].option));
-        if (role == HOST_SCHEDULER && u->hosts.count > CONFIG_SCHEDULERS_MAX) {
-            return status_fail(msg, STATUS_INVALID, "--schedulers: at most %d",
-                               CONFIG_SCHEDULERS_MAX);
-        }
     }
     if (u->hosts.count == 0) {
-        return status_fail(msg, STATUS_INVALID, "give hosts with --schedulers, --agents or --web");
+        return this_machine_add(u, msg);
     }
     TRY(status_prefix(msg, remote_hosts_parse(&u->addresses, o->advertise, 0, NULL, msg),
                       "--advertise"));
@@ -84,6 +124,41 @@ static struct status hosts_read(struct up *u, struct errmsg *msg)
             return status_fail(msg, STATUS_INVALID,
                                "--advertise: no listed host is named %s; write NAME=ADDRESS",
                                u->addresses.items[i]->name);
+        }
+    }
+    return status_ok();
+}
+
+void up_remove(struct up *u, const char *name)
+{
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        if (strcmp(u->hosts.items[i]->name, name) == 0) {
+            remote_hosts_move(&u->hosts, i, &u->removed);
+            return;
+        }
+    }
+}
+
+static bool is_readmitted(const struct up *u, const struct remote_host *h)
+{
+    return remote_hosts_find(&u->readmitted, h->name) != NULL;
+}
+
+static struct status hosts_check(struct up *u, struct errmsg *msg)
+{
+    size_t schedulers = 0;
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        schedulers += (remote_host_of(u->hosts.items[i])->roles & ROLE_BIT(HOST_SCHEDULER)) != 0;
+    }
+    if (schedulers > CONFIG_SCHEDULERS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--schedulers: at most %d", CONFIG_SCHEDULERS_MAX);
+    }
+    TRY(status_prefix(msg, remote_hosts_parse(&u->readmitted, u->cli->options.node, 0, NULL, msg),
+                      "--readmit"));
+    for (size_t i = 0; i < u->readmitted.count; i++) {
+        if (remote_hosts_find(&u->hosts, u->readmitted.items[i]->name) == NULL) {
+            return status_fail(msg, STATUS_INVALID, "--readmit: no listed host is named %s",
+                               u->readmitted.items[i]->name);
         }
     }
     return status_ok();
@@ -112,6 +187,20 @@ static struct status options_read(struct up *u, struct errmsg *msg)
 
 /* ---- The plan ---- */
 
+/* A new context is for the same user, unless --root names another. */
+static void context_identify(struct up *u, const struct context *context)
+{
+    char *pem = NULL;
+    struct identity id;
+    u->known.context = context;
+    if (context->cert != NULL && status_is_ok(pki_read(context->cert, false, &pem, NULL)) &&
+        status_is_ok(pki_identity_of(pem, &id, NULL))) {
+        u->known.context_expired = id.not_after_s < (int64_t)time(NULL);
+        u->root = u->cli->options.root == NULL && !u->known.restore ? id.name : u->root;
+    }
+    mem_free(pem);
+}
+
 static int context_look(struct up *u, struct survey *s)
 {
     const struct context *context = NULL;
@@ -124,7 +213,8 @@ static int context_look(struct up *u, struct survey *s)
     if (!status_is_ok(st)) {
         return cli_fail(status_prefix(&msg, st, "context %s", u->known.cluster), msg.text);
     }
-    if (!cluster_view_open(&u->view, u->cli, &code)) {
+    context_identify(u, context);
+    if (u->known.context_expired || !cluster_view_open(&u->view, u->cli, &code)) {
         return code;
     }
     if (strcmp(client_cluster(u->view.link.client), u->known.cluster) != 0) {
@@ -163,8 +253,121 @@ static bool hosts_plan(struct up *u)
 
 static bool setup_plan(struct up *u)
 {
+    u->wishes.former = (const char *)u->former.data;
+    u->wishes.revoked = u->known.revoked;
     return host_setup_examine(&u->wishes, &u->hosts) &&
-           host_setup_plan(&u->wishes, &u->hosts, u->known.members);
+           host_setup_plan(&u->wishes, &u->hosts,
+                           u->known.members != NULL ? &u->survey.staying : NULL);
+}
+
+/* Takes from a host the roles that an operator has ended, and with them all that it would join. */
+static void host_bar(struct up *u, struct remote_host *h)
+{
+    const char *why = NULL;
+    size_t first = 0;
+    unsigned roles = 0;
+    for (size_t role = HOST_ROLES; role-- > 0;) {
+        const char *bar = (h->roles & ROLE_BIT(role)) != 0 ? up_plan_bar(h, role, &u->known) : NULL;
+        if (bar != NULL && is_readmitted(u, h)) {
+            h->readmits |= ROLE_BIT(role);
+        } else if (bar != NULL) {
+            why = bar;
+            first = role;
+            roles |= ROLE_BIT(role);
+        }
+    }
+    if (why == NULL ||
+        !status_is_ok(remote_hosts_add(&u->skipped, h->name, h->destination, NULL, NULL))) {
+        return;
+    }
+    struct remote_host *skipped = remote_host_of(u->skipped.items[u->skipped.count - 1]);
+    skipped->roles = roles | up_plan_roles(h, &u->known);
+    skipped->is_barred = true;
+    memcpy(skipped->role_names, h->role_names, sizeof h->role_names);
+    h->roles &= ~skipped->roles;
+    h->moves = 0;
+    remote_host_add_action(skipped, "skipped: its %s %s; --readmit %s lets it join again",
+                           host_roles[first].name, why, h->name);
+    rolling_say(h->name, "%s", skipped->action);
+}
+
+static void former_add(struct up *u, const char *name)
+{
+    const struct record *member = records_find(u->known.members, "name", name);
+    if (member != NULL) {
+        (void)mem_must(status_is_ok(buffer_printf(&u->former, "\n%s\n%c",
+                                                  record_value(member, "address"), '\0'))
+                           ? u
+                           : NULL);
+        u->former.size--;
+    }
+}
+
+/* A machine that has only some roles in a larger cluster gets no others. */
+static void hostless_limit(struct up *u)
+{
+    struct remote_host *h = remote_host_of(u->hosts.items[0]);
+    const size_t own_nodes = h->facts.roles[HOST_AGENT].name[0] != '\0';
+    for (size_t role = 0; role < HOST_ROLES; role++) {
+        if (h->facts.roles[role].name[0] == '\0' &&
+            (u->known.members->rows_count > 1 || u->known.nodes->rows_count > own_nodes)) {
+            h->roles &= ~ROLE_BIT(role);
+        }
+    }
+}
+
+/* The part of the plan that needs the cluster's answers. */
+static struct status cluster_consult(struct up *u, struct errmsg *msg)
+{
+    if (u->is_hostless) {
+        hostless_limit(u);
+    }
+    for (size_t i = u->hosts.count; i-- > 0;) {
+        struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        former_add(u, h->facts.roles[HOST_SCHEDULER].name);
+        host_bar(u, h);
+        if (h->roles == 0 && h != u->plan.first) {
+            remote_hosts_remove(&u->hosts, i);
+        }
+    }
+    for (size_t i = 0; i < u->removed.count; i++) {
+        former_add(u, u->removed.items[i]->name);
+    }
+    return up_removal_plan(u, msg);
+}
+
+/* A forgotten option or ending must not turn a workstation into a host. */
+static struct status hostless_check(const struct up *u, struct errmsg *msg)
+{
+    const struct host_facts *f = &remote_host_of(u->hosts.items[0])->facts;
+    char file[NAME_BYTES_MAX + 8];
+    (void)snprintf(file, sizeof file, "%.63s.yaml", u->known.cluster);
+    if (f->roles[HOST_SCHEDULER].name[0] != '\0') {
+        return status_ok();
+    }
+    if (u->known.members != NULL) {
+        return status_fail(
+            msg, STATUS_INVALID,
+            "cluster %s runs elsewhere; give hosts with --schedulers, --agents or --web",
+            u->known.cluster);
+    }
+    if (access(file, F_OK) == 0 && !u->known.restore) {
+        return status_fail(msg, STATUS_INVALID,
+                           "this would install %s on this machine; to apply the file, run skep "
+                           "cluster up %s, or else move the file away",
+                           u->known.cluster, file);
+    }
+    return f->address[0] != '\0' ? status_ok()
+                                 : status_fail(msg, STATUS_INVALID,
+                                               "cannot tell this machine's address; give it with "
+                                               "--schedulers, --agents and --web");
+}
+
+static struct status plan_begin(struct up *u, struct errmsg *msg)
+{
+    TRY(up_plan_start(&u->hosts, &u->known, &u->plan, msg));
+    TRY(recovery_path_check(u, msg));
+    return u->plan.start == UP_EXISTS ? cluster_consult(u, msg) : status_ok();
 }
 
 static int plan_make(struct up *u)
@@ -174,10 +377,9 @@ static int plan_make(struct up *u)
                 u->hosts.count == 1 ? "" : "s");
     bool good = up_steps_examine(u);
     struct status s = good ? up_plan_merge(&u->hosts, &msg) : status_ok();
-    if (good && status_is_ok(s)) {
-        s = up_plan_start(&u->hosts, &u->known, &u->plan, &msg);
-        s = status_is_ok(s) ? recovery_path_check(u, &msg) : s;
-    }
+    s = good && status_is_ok(s) && u->is_hostless ? hostless_check(u, &msg) : s;
+    good = good && status_is_ok(s) && up_address_choose(u);
+    s = good ? plan_begin(u, &msg) : s;
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
@@ -202,7 +404,7 @@ static struct status context_join(struct up *u, struct errmsg *msg)
     return contexts_load(&u->cli->contexts, msg);
 }
 
-/* Gives the context the addresses of all members. */
+/* Gives the context the addresses of the members that stay. */
 static struct status context_update(struct up *u, struct errmsg *msg)
 {
     const struct context *found = NULL;
@@ -212,9 +414,9 @@ static struct status context_update(struct up *u, struct errmsg *msg)
     struct context context = *found;
     context.schedulers = addresses;
     context.schedulers_count = 0;
-    for (size_t i = 0; i < u->known.members->rows_count && i < CONFIG_SCHEDULERS_MAX; i++) {
+    for (size_t i = 0; i < u->survey.staying.rows_count && i < CONFIG_SCHEDULERS_MAX; i++) {
         addresses[context.schedulers_count++] =
-            (char *)(uintptr_t)record_value(&u->known.members->rows[i], "address");
+            (char *)(uintptr_t)record_value(&u->survey.staying.rows[i], "address");
     }
     TRY(context_put(u->cli->contexts, &context, false, msg));
     return contexts_save(u->cli->contexts, msg);
@@ -241,8 +443,41 @@ static int cluster_start(struct up *u, struct survey *s)
         (void)cli_fail(st, msg.text);
         return stopped();
     }
+    u->known.context_ca = u->plan.ca != 0 ? u->plan.ca : u->known.context_ca;
     return cluster_view_open(&u->view, u->cli, &code) ? survey_require(u, s, HEALTH_DEGRADED)
                                                       : code;
+}
+
+/* A scheduler whose new address the cluster does not list yet; NULL: there is none. */
+static const struct remote_host *mover_find(const struct up *u)
+{
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        const struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        char address[UP_ADDRESS_BYTES];
+        if ((h->moves & h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0 &&
+            up_address_format(h, HOST_SCHEDULER, address) &&
+            records_find(u->known.members, "address", address) == NULL) {
+            return h;
+        }
+    }
+    return NULL;
+}
+
+/* The context, the gateways and the join tokens take their addresses from the cluster. */
+static int moves_await(struct up *u, struct survey *s, enum health_state wanted)
+{
+    int code = survey_require(u, s, wanted);
+    for (const uint64_t until_ms = rolling_now_ms() + HEALTHY_MS;
+         code == CLI_DONE && mover_find(u) != NULL;) {
+        if (rolling_now_ms() >= until_ms) {
+            rolling_say(mover_find(u)->name,
+                        "the cluster still lists its former address; see skep cluster status");
+            return stopped();
+        }
+        client_pause(u->view.link.client, AGAIN_MS);
+        code = survey_require(u, s, wanted);
+    }
+    return code;
 }
 
 static int schedulers_add(struct up *u, struct survey *s)
@@ -252,12 +487,19 @@ static int schedulers_add(struct up *u, struct survey *s)
         return stopped();
     }
     /* Agents can be added while a scheduler is down. */
-    int code = survey_require(
+    int code = moves_await(
         u, s, u->cli->options.scheduler_hosts != NULL ? HEALTH_DATA_LOST : HEALTH_DEGRADED);
     if (code != CLI_DONE) {
         return code;
     }
     struct status st = context_update(u, &msg);
+    /* The connection must outlast the removal of all schedulers that it knew. */
+    if (status_is_ok(st) && u->removed.count > 0) {
+        cluster_view_close(&u->view);
+        if (!cluster_view_open(&u->view, u->cli, &code)) {
+            return code;
+        }
+    }
     st = status_is_ok(st) ? up_restore_run(u, &msg) : st;
     if (!status_is_ok(st)) {
         (void)cli_fail(st, msg.text);
@@ -340,6 +582,7 @@ static int cluster_test(struct up *u, struct survey *s)
     if (!status_is_ok(st)) {
         return cli_fail(st, msg.text);
     }
+    up_storage_volumes(u);
     rolling_say(u->known.cluster, "%s: %s", health_name(s->health.state), s->health.why);
     alerts_tell(u);
     firewalls_tell(u);
@@ -354,7 +597,14 @@ int up_run(struct up *u)
     }
     int code = u->plan.start == UP_EXISTS ? CLI_DONE : cluster_start(u, s);
     /* Only now can the hosts' names be compared with those that the cluster has. */
-    if (code == CLI_DONE && u->plan.start == UP_RECONNECT && !(hosts_plan(u) && setup_plan(u))) {
+    if (code == CLI_DONE && u->plan.start == UP_RECONNECT) {
+        struct errmsg msg = {.text = ""};
+        const struct status st = cluster_consult(u, &msg);
+        code = !status_is_ok(st)                ? cli_fail(st, msg.text)
+               : hosts_plan(u) && setup_plan(u) ? CLI_DONE
+                                                : stopped();
+    }
+    if (code == CLI_DONE && !up_removal_run(u, true)) {
         return stopped();
     }
     code = code == CLI_DONE ? schedulers_add(u, s) : code;
@@ -362,13 +612,60 @@ int up_run(struct up *u)
         return stopped();
     }
     code = code == CLI_DONE ? hosts_set_up(u, s) : code;
+    if (code == CLI_DONE && !up_removal_run(u, false)) {
+        return stopped();
+    }
     return code == CLI_DONE ? cluster_test(u, s) : code;
+}
+
+bool up_is_one_machine(const struct up *u)
+{
+    const unsigned both = ROLE_BIT(HOST_SCHEDULER) | ROLE_BIT(HOST_AGENT);
+    return u->hosts.count == 1 && u->skipped.count == 0 && u->removed.count == 0 &&
+           (remote_host_of(u->hosts.items[0])->roles & both) == both && u->known.members != NULL &&
+           u->known.members->rows_count == 1 && u->known.nodes->rows_count == 1;
+}
+
+bool up_misses(const struct up *u, const struct remote_host *h)
+{
+    return h->is_barred || u->plan.start == UP_BOOTSTRAP || u->known.nodes == NULL ||
+           ((h->roles & ROLE_BIT(HOST_AGENT)) != 0 &&
+            records_find(u->known.nodes, "name", h->role_names[HOST_AGENT]) == NULL);
+}
+
+int up_finish(const struct up *u)
+{
+    int code = CLI_DONE;
+    (void)fflush(stdout);
+    for (size_t i = 0; i < u->skipped.count; i++) {
+        const struct remote_host *h = remote_host_of(u->skipped.items[i]);
+        if (up_misses(u, h)) {
+            struct errmsg msg;
+            code = cli_fail(status_fail(&msg, STATUS_FAILED,
+                                        "all is done, except that %s was skipped", h->name),
+                            msg.text);
+        }
+    }
+    for (size_t i = 0; i < u->hosts.count && code == CLI_DONE; i++) {
+        const struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        if (h->setup.web_port != 0) {
+            rolling_say(u->known.cluster, "the dashboard and the API are at https://%s:%u",
+                        h->role_names[HOST_WEB], h->setup.web_port);
+            if (up_is_one_machine(u)) {
+                rolling_say(u->known.cluster, "to give a colleague access, run skep invite NAME");
+            }
+            break;
+        }
+    }
+    return code;
 }
 
 int up_look(struct up *u)
 {
     struct errmsg msg = {.text = ""};
-    const int code = context_look(u, &u->survey);
+    const struct status listed = hosts_check(u, &msg);
+    const int code =
+        status_is_ok(listed) ? context_look(u, &u->survey) : cli_fail(listed, msg.text);
     if (code != CLI_DONE) {
         return code;
     }
@@ -412,5 +709,9 @@ void up_close(struct up *u)
     recovery_file_close(&u->recovery);
     remote_hosts_close(&u->hosts);
     remote_hosts_close(&u->addresses);
+    remote_hosts_close(&u->removed);
+    remote_hosts_close(&u->skipped);
+    remote_hosts_close(&u->readmitted);
+    buffer_close(&u->former);
     cluster_view_close(&u->view);
 }

@@ -31,6 +31,9 @@ static struct status merge(struct remote_host *into, const struct remote_host *h
         if ((h->roles & ROLE_BIT(role)) != 0) {
             memcpy(into->role_names[role], h->role_names[role], sizeof h->role_names[role]);
         }
+        if (h->setup.config[role] != NULL) {
+            into->setup.config[role] = h->setup.config[role];
+        }
     }
     return status_ok();
 }
@@ -84,6 +87,18 @@ static struct status traces_check(const struct remote_hosts *hosts, const struct
     return status_ok();
 }
 
+/* Whether the context explains why no leader answers. Otherwise the cluster is at fault. */
+static bool context_is_outdated(const struct remote_host *holder, const struct up_known *k)
+{
+    const struct role_facts *f = &holder->facts.roles[HOST_SCHEDULER];
+    bool knows = k->context == NULL || f->advertise[0] == '\0';
+    for (size_t i = 0; !knows && i < k->context->schedulers_count; i++) {
+        knows = strcmp(k->context->schedulers[i], f->advertise) == 0;
+    }
+    return f->ca == k->context_ca &&
+           (k->context_expired || !knows || (holder->moves & ROLE_BIT(HOST_SCHEDULER)) != 0);
+}
+
 static struct status reconnect(struct remote_host *holder, const struct up_known *k,
                                struct up_plan *out, struct errmsg *msg)
 {
@@ -93,7 +108,13 @@ static struct status reconnect(struct remote_host *holder, const struct up_known
                            is_configured(holder, HOST_SCHEDULER) ? "is not among --schedulers"
                                                                  : "no /etc/skep/scheduler.yaml");
     }
-    if (k->context_ca != 0 && !k->restore) {
+    if (k->context_ca != 0 && k->context_ca != ca && !k->restore) {
+        return status_fail(
+            msg, STATUS_CONFLICT,
+            "the context %s belongs to another cluster than that on %s; run skep context remove %s",
+            k->cluster, holder->name, k->cluster);
+    }
+    if (k->context_ca != 0 && !k->restore && !context_is_outdated(holder, k)) {
         return status_fail(
             msg, STATUS_CONFLICT,
             "%s has a cluster's data, but no leader answers in the context %s; see "
@@ -147,6 +168,53 @@ static const struct record *row_of(const struct remote_host *h, size_t role,
     return rows == NULL ? NULL : records_find(rows, "name", h->role_names[role]);
 }
 
+bool up_plan_is_revoked(const struct records *revoked, const char *role, const char *name)
+{
+    char who[2 * FACT_BYTES];
+    (void)snprintf(who, sizeof who, "%s/%s", role, name);
+    const struct record *row = revoked != NULL ? records_find(revoked, "revoked", who) : NULL;
+    return row != NULL && record_is(row, "except_family", "");
+}
+
+/* The name counts even if the host looks new, since a stolen host can erase its files. A restore
+ * is itself the order to take former schedulers back. */
+const char *up_plan_bar(const struct remote_host *h, size_t role, const struct up_known *k)
+{
+    const struct role_facts *f = &h->facts.roles[role];
+    const char *name = is_configured(h, role) ? f->name : h->role_names[role];
+    if (k->revoked == NULL) {
+        return NULL;
+    }
+    if (up_plan_is_revoked(k->revoked, host_roles[role].name, name)) {
+        return "was removed or revoked";
+    }
+    for (size_t i = 0; i < k->revoked->rows_count && f->certificate.serial[0] != '\0'; i++) {
+        const char *what = record_value(&k->revoked->rows[i], "revoked");
+        if (strcmp(what, f->certificate.serial) == 0 ||
+            (serial_has_family(what) && serial_has_family(f->certificate.serial) &&
+             strncmp(what, f->certificate.serial, SERIAL_FAMILY_DIGITS) == 0)) {
+            return "has a revoked certificate";
+        }
+    }
+    if (k->restore) {
+        return NULL;
+    }
+    if (!is_configured(h, role)) {
+        return strcmp(f->left, k->cluster) == 0 ? "has left the cluster" : NULL;
+    }
+    return role == HOST_SCHEDULER && h->facts.has_ca_key && f->ca == k->context_ca &&
+                   records_find(k->members, "name", name) == NULL
+               ? "was removed"
+               : NULL;
+}
+
+/* A scheduler signs its own certificates. */
+static bool has_expired(const struct remote_host *h, size_t role)
+{
+    const int64_t end_s = h->facts.roles[role].certificate.not_after_s;
+    return role != HOST_SCHEDULER && end_s > 0 && (uint64_t)end_s < h->facts.time_s;
+}
+
 unsigned up_plan_roles(const struct remote_host *h, const struct up_known *k)
 {
     unsigned roles = 0;
@@ -155,9 +223,10 @@ unsigned up_plan_roles(const struct remote_host *h, const struct up_known *k)
         bool listed = role == HOST_WEB || k->members == NULL ||
                       (row != NULL && (role == HOST_AGENT ? node_is_connected(row)
                                                           : record_is(row, "role", "voter")));
-        roles |= h->facts.roles[role].active && listed ? 0 : ROLE_BIT(role);
+        roles |=
+            h->facts.roles[role].active && listed && !has_expired(h, role) ? 0 : ROLE_BIT(role);
     }
-    return roles & h->roles;
+    return (roles | h->moves | h->readmits) & h->roles;
 }
 
 unsigned up_plan_packages(const struct remote_host *h, const char *version)
@@ -186,7 +255,9 @@ static struct status configured_check(struct remote_host *h, size_t role,
                            "its %s belongs to another cluster, named %s; run skep host leave there",
                            host_roles[role].name, f->cluster);
     }
-    (void)snprintf(h->role_names[role], sizeof h->role_names[role], "%.63s", f->name);
+    if (role != HOST_WEB || (h->moves & ROLE_BIT(role)) == 0) {
+        (void)snprintf(h->role_names[role], sizeof h->role_names[role], "%.63s", f->name);
+    }
     return status_ok();
 }
 
@@ -209,17 +280,11 @@ static struct status new_role_check(const struct remote_host *h, size_t role,
         return status_fail(
             msg, STATUS_CONFLICT,
             "is new, but the cluster still has a scheduler %s; if this host replaces "
-            "it, run skep cluster remove %s first",
-            name, name);
+            "it, give it another name and mark %s with remove: yes, or first run skep cluster "
+            "remove %s",
+            name, name, name);
     }
     return status_ok();
-}
-
-static void action_add(struct remote_host *h, const char *verb, const char *object)
-{
-    size_t used = strlen(h->action);
-    (void)snprintf(h->action + used, sizeof h->action - used, "%s%s%s", used == 0 ? "" : ", ", verb,
-                   object);
 }
 
 static void action_set(struct remote_host *h, const struct up_plan *plan, const struct up_known *k,
@@ -228,23 +293,32 @@ static void action_set(struct remote_host *h, const struct up_plan *plan, const 
     unsigned roles = up_plan_roles(h, k);
     h->action[0] = '\0';
     if (up_plan_packages(h, version) != 0) {
-        action_add(h, "install", "");
+        remote_host_add_action(h, "install");
     }
     if (up_plan_adds_tools(h, k)) {
-        action_add(h, "add build tools", "");
+        remote_host_add_action(h, "add build tools");
     }
+    if ((h->moves & ~ROLE_BIT(HOST_WEB)) != 0) {
+        remote_host_add_action(h, "move to %s", h->address);
+    }
+    if ((h->moves & ROLE_BIT(HOST_WEB)) != 0) {
+        remote_host_add_action(h, "rename the gateway to %s", h->role_names[HOST_WEB]);
+    }
+    roles &= ~h->moves;
     if (h == plan->first) {
-        action_add(h, plan->start == UP_BOOTSTRAP ? "bootstrap" : "get a context", "");
+        remote_host_add_action(h, plan->start == UP_BOOTSTRAP ? "bootstrap" : "get a context");
         roles &= ~ROLE_BIT(HOST_SCHEDULER);
     }
     for (size_t role = 0; role < HOST_ROLES; role++) {
         if ((roles & ROLE_BIT(role)) != 0) {
-            action_add(h, "join as ", host_roles[role].name);
+            remote_host_add_action(h, "join as %s%s", host_roles[role].name,
+                                   has_expired(h, role) ? " (expired)" : "");
         }
     }
     if (h->action[0] == '\0') {
-        action_add(h, "none",
-                   remote_host_outdated(h, version) == 0 ? "" : " (see skep cluster upgrade)");
+        remote_host_add_action(
+            h, "none%s",
+            remote_host_outdated(h, version) == 0 ? "" : " (see skep cluster upgrade)");
     }
 }
 

@@ -13,6 +13,9 @@ struct up_known {
     bool restore, build_tools;
     uint64_t context_ca, recovery_ca;      /* host_facts_ca; 0: there is no such context or file */
     const struct records *members, *nodes; /* NULL: no leader answers in the context */
+    const struct records *revoked;         /* NULL likewise */
+    const struct context *context; /* NULL: there is none; borrowed until the plan is made */
+    bool context_expired;
 };
 
 enum up_start {
@@ -40,6 +43,11 @@ NODISCARD struct status up_plan_start(const struct remote_hosts *hosts, const st
 NODISCARD struct status up_plan_host(struct remote_host *h, const struct up_plan *plan,
                                      const struct up_known *k, const struct package_set *p,
                                      struct errmsg *msg);
+
+/* Whether all certificates of that name are revoked. revoked may be NULL. */
+bool up_plan_is_revoked(const struct records *revoked, const char *role, const char *name);
+/* Why the host must not get the role back unasked: an operator has ended it. NULL: it may. */
+const char *up_plan_bar(const struct remote_host *h, size_t role, const struct up_known *k);
 
 /* ROLE_BITs of the roles in which the host does not serve yet. */
 unsigned up_plan_roles(const struct remote_host *h, const struct up_known *k);

@@ -1,9 +1,11 @@
 #include "cli/remote/up_steps.h"
 
 #include "cli/remote/build_tools.h"
+#include "cli/remote/up_address.h"
+#include "cli/remote/up_storage.h"
 #include "common/mem.h"
+#include "common/seal/wrap.h"
 
-#include <arpa/inet.h>
 #include <jansson.h>
 #include <string.h>
 #include <time.h>
@@ -30,16 +32,30 @@ static const char INIT_SCRIPT[] = HOST_LOCK PRIVATE_DIRECTORY
     "skep host init -o json --recovery-file \"$dir/recovery\" \"$@\" 9>&-\n"
     "cat \"$dir/recovery\"\n";
 
-/* Standard input is the token on one line, and then the cluster key, if there is any. */
+/* Standard input is the token on one line, and then the cluster key, if there is any. The first
+ * argument may be "rename": a gateway takes another name only without a certificate. The second may
+ * name a further file for the key. */
 static const char JOIN_SCRIPT[] = HOST_LOCK PRIVATE_DIRECTORY
     "IFS= read -r token\n"
     "(umask 077 && cat >\"$dir/key\")\n"
+    "[ \"$1\" != rename ] || rm -f /var/lib/skep/web/pki/cert.pem\n"
+    "[ ! -s \"$dir/key\" ] || [ -z \"$2\" ] || [ -e \"$2\" ] ||\n"
+    "    install -D -o skep -g skep -m 600 \"$dir/key\" \"$2\"\n"
+    "shift 2\n"
     "[ ! -s \"$dir/key\" ] || set -- --cluster-key \"$dir/key\" \"$@\"\n"
     "skep host join --token-file - \"$@\" 9>&- <<END\n"
     "$token\n"
     "END\n";
 
-static const char KEY_SCRIPT[] = "[ ! -f /etc/skep/cluster.key ] || cat /etc/skep/cluster.key";
+/* Prints the key that scheduler.yaml names. Nothing can be read from a PKCS#11 token. */
+static const char KEY_SCRIPT[] =
+    "key=$(sed -n 's/^ *#.*//; s/ #.*//; s/.*cluster_key: "
+    "*[\"'\\'']\\?\\([^\"'\\'',}]*\\).*/\\1/p' \\\n"
+    "    /etc/skep/scheduler.yaml | sed 's/ *$//;q')\n"
+    "case $key in\n"
+    "file:*) cat \"${key#*:}\" ;;\n"
+    "credential:*) cat \"/run/credentials/skep-scheduler.service/${key#*:}\" ;;\n"
+    "esac\n";
 
 static void append(struct buffer *b, const void *data, size_t size)
 {
@@ -61,13 +77,37 @@ static bool run_on(struct up *u, const struct rolling_step *steps,
 
 static enum step_result step_examine(void *data, struct rolling_item *item)
 {
-    return remote_host_examine(remote_host_of(item), ((struct up *)data)->packages.version);
+    const struct up *u = data;
+    struct remote_host *h = remote_host_of(item);
+    const enum step_result result = remote_host_examine(h, u->packages.version);
+    if (result != STEP_FAILED || item->child.code != SSH_UNREACHABLE) {
+        return result;
+    }
+    if ((h->roles & ROLE_BIT(HOST_SCHEDULER)) == 0) {
+        return STEP_SKIP_REST;
+    }
+    return u->known.members == NULL
+               ? result
+               : step_because(item, result,
+                              "%.300s; if it is dead, write {host: %s, remove: yes} in the cluster "
+                              "file; --no-hosts applies the rest of a file",
+                              item->why.text, h->name);
 }
 
 bool up_steps_examine(struct up *u)
 {
     static const struct rolling_step steps[] = {{step_examine, REMOTE_EXAMINE_MS}, {NULL, 0}};
-    return run_on(u, steps, u->hosts.items, u->hosts.count, REMOTE_AT_ONCE);
+    const bool good = run_on(u, steps, u->hosts.items, u->hosts.count, REMOTE_AT_ONCE);
+    for (size_t i = 0; i < u->hosts.count;) {
+        struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        if (h->item.state == ROLLING_SKIPPED) {
+            (void)snprintf(h->action, sizeof h->action, "skipped: %.400s", h->item.why.text);
+            remote_hosts_move(&u->hosts, i, &u->skipped);
+        } else {
+            i++;
+        }
+    }
+    return good;
 }
 
 static enum step_result step_install(void *data, struct rolling_item *item)
@@ -116,35 +156,21 @@ static enum step_result step_micromamba(void *data, struct rolling_item *item)
     return build_tools_complete(remote_host_of(item));
 }
 
+static enum step_result step_backups(void *data, struct rolling_item *item)
+{
+    return up_storage_backups(data, remote_host_of(item));
+}
+
 bool up_steps_prepare(struct up *u)
 {
-    static const struct rolling_step steps[] = {{step_install, REMOTE_INSTALL_MS},
-                                                {step_check, HOST_COMMAND_MS},
-                                                {step_tools, REMOTE_INSTALL_MS},
-                                                {step_micromamba, HOST_COMMAND_MS},
-                                                {NULL, 0}};
+    static const struct rolling_step steps[] = {
+        {step_install, REMOTE_INSTALL_MS}, {step_check, HOST_COMMAND_MS},
+        {step_tools, REMOTE_INSTALL_MS},   {step_micromamba, HOST_COMMAND_MS},
+        {step_backups, HOST_COMMAND_MS},   {NULL, 0}};
     return run_on(u, steps, u->hosts.items, u->hosts.count, REMOTE_AT_ONCE);
 }
 
 /* ---- The bootstrap ---- */
-
-/* NULL: the host chooses. */
-static const char *address_given(const struct up *u, const struct remote_host *h)
-{
-    const struct remote_host *given = remote_hosts_find(&u->addresses, h->name);
-    return given == NULL ? NULL : given->destination;
-}
-
-/* The first scheduler has no route to another one to go by. This machine must reach it, and has
- * reached the address that ssh connected to. */
-static const char *first_address(const struct up *u, const struct remote_host *h)
-{
-    struct in_addr address;
-    bool usable = inet_pton(AF_INET, h->facts.address, &address) == 1 &&
-                  ntohl(address.s_addr) >> 24 != IN_LOOPBACKNET;
-    const char *given = address_given(u, h);
-    return given != NULL ? given : usable ? h->facts.address : NULL;
-}
 
 static struct status init_take(struct up *u, const char *output, struct errmsg *msg)
 {
@@ -175,9 +201,10 @@ static enum step_result step_init(void *data, struct rolling_item *item)
     const char *args[12] = {"--cluster",  u->known.cluster, "--root",
                             u->root.text, "--name",         h->role_names[HOST_SCHEDULER]};
     size_t count = 6;
-    if (h->facts.roles[HOST_SCHEDULER].name[0] == '\0' && first_address(u, h) != NULL) {
+    char address[UP_ADDRESS_BYTES];
+    if (up_address_format(h, HOST_SCHEDULER, address)) {
         args[count++] = "--address";
-        args[count++] = first_address(u, h);
+        args[count++] = address;
     }
     if (bootstrap && u->cli->options.allow_faults != NULL) {
         args[count++] = "--allow-faults";
@@ -221,14 +248,20 @@ static enum step_result step_key(void *data, struct rolling_item *item)
     return result;
 }
 
-/* A member's key is the current one, and the recovery file may be in its safe. */
+/* A running member's key is the one in use, also if that member is about to be removed. The
+ * recovery file may be older, or in its safe. */
 static bool key_fetch(struct up *u)
 {
     static const struct rolling_step steps[] = {{step_key, REMOTE_EXAMINE_MS}, {NULL, 0}};
-    for (size_t i = 0; i < u->hosts.count && u->cluster_key.size == 0; i++) {
-        const struct remote_host *h = remote_host_of(u->hosts.items[i]);
-        bool member = (h->roles & ~up_plan_roles(h, &u->known) & ROLE_BIT(HOST_SCHEDULER)) != 0;
-        if (member && !run_on(u, steps, &u->hosts.items[i], 1, 1)) {
+    for (size_t i = 0; i < u->hosts.count + u->removed.count && u->cluster_key.size == 0; i++) {
+        struct rolling_item *item =
+            i < u->hosts.count ? u->hosts.items[i] : u->removed.items[i - u->hosts.count];
+        const struct remote_host *h = remote_host_of(item);
+        const struct role_facts *f = &h->facts.roles[HOST_SCHEDULER];
+        const struct record *row = records_find(u->known.members, "name", f->name);
+        const bool member = h == u->plan.first || (f->active && f->ca == u->plan.ca &&
+                                                   row != NULL && record_is(row, "role", "voter"));
+        if (member && !run_on(u, steps, &item, 1, 1)) {
             return false;
         }
     }
@@ -249,18 +282,39 @@ static struct status join_input(struct up *u, const struct remote_host *h, struc
     TRY(status_prefix(msg, cluster_view_act(&u->view, &action, &token, msg), "join token"));
     append(input, token.data, token.size);
     append(input, "\n", token.size > 0 && token.data[token.size - 1] == '\n' ? 0 : 1);
-    append(input, u->cluster_key.data, u->role == HOST_SCHEDULER ? u->cluster_key.size : 0);
+    const bool only_moves =
+        (h->moves & ROLE_BIT(HOST_SCHEDULER)) != 0 && h->facts.roles[HOST_SCHEDULER].active;
+    append(input, u->cluster_key.data,
+           u->role == HOST_SCHEDULER && !only_moves ? u->cluster_key.size : 0);
     return status_ok();
+}
+
+/* The file that the cluster file's `config` names for the cluster key, or "". */
+static const char *key_path_wanted(const struct up *u, const struct remote_host *h)
+{
+    const struct yamlnode *const configs[] = {h->setup.config[HOST_SCHEDULER],
+                                              u->wishes.config[HOST_SCHEDULER]};
+    for (size_t i = 0; i < 2; i++) {
+        const struct yamlnode *n =
+            yamlnode_child(yamlnode_child(configs[i], "seal"), "cluster_key");
+        if (n != NULL && n->text != NULL) {
+            const char *path = wrap_after(n->text, WRAP_FROM_FILE);
+            return path != NULL ? path : "";
+        }
+    }
+    return "";
 }
 
 static enum step_result step_join(void *data, struct rolling_item *item)
 {
     struct up *u = data;
     struct remote_host *h = remote_host_of(item);
-    const char *address = u->role == HOST_WEB ? NULL : address_given(u, h);
-    const char *args[7] = {"--name", h->role_names[u->role]};
-    size_t count = 2;
-    if (address != NULL) {
+    const bool moves = (h->moves & ROLE_BIT(u->role)) != 0;
+    const char *args[9] = {moves && u->role == HOST_WEB ? "rename" : "", key_path_wanted(u, h),
+                           "--name", h->role_names[u->role]};
+    size_t count = 4;
+    char address[UP_ADDRESS_BYTES];
+    if (up_address_format(h, u->role, address)) {
         args[count++] = "--address";
         args[count++] = address;
     }
@@ -270,7 +324,8 @@ static enum step_result step_join(void *data, struct rolling_item *item)
     }
     struct buffer input = {0};
     if (!item->started) {
-        rolling_say(h->name, "joining as %s %s", host_roles[u->role].name, h->role_names[u->role]);
+        rolling_say(h->name, "%s %s %s", moves && u->role != HOST_WEB ? "moving" : "joining as",
+                    host_roles[u->role].name, h->role_names[u->role]);
         if (!status_is_ok(join_input(u, h, &input, &item->why))) {
             return STEP_FAILED;
         }
@@ -285,10 +340,15 @@ bool up_steps_join(struct up *u, size_t role)
 {
     static const struct rolling_step steps[] = {{step_join, HOST_COMMAND_MS}, {NULL, 0}};
     struct rolling_item **items =
-        mem_must(mem_zalloc(u->hosts.count, sizeof(struct rolling_item *)));
+        mem_must(mem_zalloc(u->hosts.count + 1, sizeof(struct rolling_item *)));
     size_t count = 0;
     for (size_t i = 0; i < u->hosts.count; i++) {
-        if ((up_plan_roles(remote_host_of(u->hosts.items[i]), &u->known) & ROLE_BIT(role)) != 0) {
+        struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        const bool has_moved =
+            role == HOST_SCHEDULER && h == u->plan.first && (h->moves & ROLE_BIT(role)) != 0;
+        if ((up_plan_roles(h, &u->known) & ROLE_BIT(role)) != 0 && !has_moved) {
+            u->adds_node =
+                u->adds_node || (role == HOST_AGENT && h->facts.roles[role].name[0] == '\0');
             items[count++] = u->hosts.items[i];
         }
     }

@@ -13,8 +13,9 @@
 /* The cluster's last answers, which up_known points into. */
 struct survey {
     struct health health;
-    struct records nodes;
-    struct arena arena;
+    struct records nodes, revoked;
+    struct records staying; /* the members that are not marked for removal */
+    struct arena arena, revoked_arena;
 };
 
 struct up {
@@ -22,8 +23,15 @@ struct up {
     struct cluster_view view; /* without a client until the cluster answers */
     struct package_set packages;
     struct remote_hosts hosts;
-    struct remote_hosts addresses; /* --advertise; a destination is an address */
+    struct remote_hosts addresses;  /* --advertise; a destination is an address */
+    struct remote_hosts removed;    /* up_removal.h */
+    struct remote_hosts skipped;    /* unreachable or barred; the action says why */
+    struct remote_hosts readmitted; /* --readmit */
     struct host_wishes wishes;
+    struct buffer former; /* wishes.former */
+    const char *backups;  /* the cluster file's target; may be NULL */
+    bool is_hostless;     /* no host was named, so this machine takes all roles */
+    bool adds_node;
     bool tests_always; /* also when no host has changed */
     struct up_known known;
     struct survey survey;
@@ -38,7 +46,7 @@ struct up {
 };
 
 /* Each prints its failures, and is false then. */
-/* Reads the facts of all hosts. */
+/* Reads the facts of all hosts. One that ssh does not reach is skipped, unless it is a scheduler. */
 bool up_steps_examine(struct up *u);
 /* Installs the packages on all hosts, has those check themselves that get a role, and gives new
  * nodes the tools for builds. */

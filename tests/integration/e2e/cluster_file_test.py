@@ -109,6 +109,18 @@ class ClusterFile(RoutesCase):
         self.cluster.transfer(self.cluster.followers()[0])
         self.assertEqual(self.up(self.text), [])
 
+    def test_a_host_has_labels_and_its_mistakes_name_their_line(self):
+        text = "cluster: dev\nhosts:\n  agents:\n    - {host: n1, %s}\n"
+        changed = [("change", "labels", "n1")]
+        self.assertEqual(self.up(text % "labels: {zone: a, row: '1'}", "--no-hosts"), changed)
+        self.assertEqual(self.up(text % "labels: {zone: a}", "--no-hosts"), [])
+        self.assertEqual(self.up(text % "labels: {zone: b}", "--no-hosts", "--prune"), changed)
+        self.assertEqual(self.cluster.rows("node", "show", "n1")[0]["label_sources"].count("operator"), 1)
+        self.assertEqual(self.up(text % "labels: {}", "--no-hosts", "--prune"), changed)
+        for wrong, says in [("lables: {}", "labels"), ("remove: maybe", "yes or no"), ("address: 'a:1'", "without a port"), ("config: {web: {}}", "not listed"),
+                            ("config: {agent: {lisen: x}}", "lisen"), ("labels: {a: 'b c'}", "labels.a")]:
+            self.fails(USAGE, "cluster", "up", self.save(text % wrong), "--no-hosts", says=f"dev.yaml:4: .*{says}")
+
     def test_editors_forms_are_the_same_file(self):
         crlf = self.text.replace("\n", "\r\n")
         for form in crlf.encode(), crlf.encode("utf-8-sig"), crlf.encode("utf-16"), b"\xfe\xff" + crlf.encode("utf-16-be"), self.text.rstrip().encode():

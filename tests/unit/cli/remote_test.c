@@ -295,6 +295,57 @@ static void up_refuses_hosts_that_cannot_take_their_roles(void **state)
     refused(up_plan_host(host("h3"), &plan, &k, &packages, &msg), "port 7400");
 }
 
+static void up_gets_a_new_context_only_if_the_context_is_at_fault(void **state)
+{
+    (void)state;
+    const struct context context = {.schedulers = (char *[]){"10.0.0.1:7400"},
+                                    .schedulers_count = 1};
+    struct up_known k = {.cluster = "prod", .context = &context, .context_ca = CA};
+    struct up_plan plan;
+    hosts_add("h1", HOST_SCHEDULER);
+    configure("h1", HOST_SCHEDULER, "1");
+    struct role_facts *f = &host("h1")->facts.roles[HOST_SCHEDULER];
+    (void)snprintf(f->advertise, sizeof f->advertise, "10.0.0.1:7400");
+    refused(up_plan_start(&hosts, &k, &plan, &msg), "no leader answers");
+    k.context_expired = true;
+    assert_true(status_is_ok(up_plan_start(&hosts, &k, &plan, &msg)));
+    k.context_expired = false;
+    (void)snprintf(f->advertise, sizeof f->advertise, "10.0.0.2:7400");
+    assert_true(status_is_ok(up_plan_start(&hosts, &k, &plan, &msg)));
+    assert_int_equal(plan.start, UP_RECONNECT);
+    k.context_ca = OTHER_CA;
+    refused(up_plan_start(&hosts, &k, &plan, &msg), "belongs to another cluster");
+}
+
+static void up_bars_what_an_operator_has_ended(void **state)
+{
+    (void)state;
+    struct record revoked[] = {
+        ROW(F("revoked", "agent/erased")),
+        ROW(F("revoked", "agent/reused"), F("except_family", "4000000000000001")),
+        ROW(F("revoked", "abc123"))};
+    const struct records list = RECORDS(revoked), none = {.rows_count = 0};
+    const struct up_known k = {
+        .cluster = "prod", .context_ca = CA, .members = &none, .nodes = &none, .revoked = &list};
+    hosts_add("erased,reused,serial", HOST_AGENT);
+    hosts_add("s1,s2", HOST_SCHEDULER);
+    assert_non_null(up_plan_bar(host("erased"), HOST_AGENT, &k));
+    assert_null(up_plan_bar(host("erased"), HOST_WEB, &k));
+    assert_null(up_plan_bar(host("reused"), HOST_AGENT, &k));
+    configure("serial", HOST_AGENT, "1");
+    assert_null(up_plan_bar(host("serial"), HOST_AGENT, &k));
+    memcpy(host("serial")->facts.roles[HOST_AGENT].certificate.serial, "abc123", 7);
+    assert_non_null(up_plan_bar(host("serial"), HOST_AGENT, &k));
+    configure("s1", HOST_SCHEDULER, "1");
+    assert_null(up_plan_bar(host("s1"), HOST_SCHEDULER, &k)); /* Its join was interrupted. */
+    host("s1")->facts.has_ca_key = true;
+    assert_non_null(up_plan_bar(host("s1"), HOST_SCHEDULER, &k));
+    memcpy(host("s2")->facts.roles[HOST_SCHEDULER].left, "test", 5);
+    assert_null(up_plan_bar(host("s2"), HOST_SCHEDULER, &k));
+    memcpy(host("s2")->facts.roles[HOST_SCHEDULER].left, "prod", 5);
+    assert_non_null(up_plan_bar(host("s2"), HOST_SCHEDULER, &k));
+}
+
 /* ---- upgrade ---- */
 
 static void an_upgrade_begins_with_what_is_down_and_ends_with_gateways(void **state)
@@ -377,6 +428,8 @@ int main(void)
         T(up_finds_the_cluster_behind_a_new_first_host),
         T(up_repeats_an_interrupted_bootstrap_on_its_host),
         T(up_refuses_hosts_that_cannot_take_their_roles),
+        T(up_gets_a_new_context_only_if_the_context_is_at_fault),
+        T(up_bars_what_an_operator_has_ended),
         T(an_upgrade_begins_with_what_is_down_and_ends_with_gateways),
         T(an_upgrade_tests_a_node_that_is_not_reserved),
         T(pools_replace_only_machines_of_another_build),

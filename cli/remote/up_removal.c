@@ -1,0 +1,253 @@
+#include "cli/remote/up_removal.h"
+
+#include <string.h>
+
+enum { LEAVE_MS = 20 * 60 * 1000, WHO_BYTES = 2 * NAME_BYTES_MAX };
+
+/* The arguments are the roles, and further options. */
+static const char LEAVE_SCRIPT[] =
+    HOST_LOCK "set -e\n"
+              "skep host leave --yes --role \"$@\" 9>&-\n"
+              "case $1 in *scheduler*)\n"
+              "    rm -f /etc/systemd/system/*.wants/skep-pool@* "
+              "/etc/systemd/system/*.wants/skep-exercise@*\n"
+              "    systemctl stop 'skep-pool@*' 'skep-exercise@*'\n"
+              "    rm -rf /var/lib/skep/pool/.config/skep /var/lib/skep/exercise/.config/skep\n"
+              "esac\n";
+
+/* What a host has in the cluster, in the order of removal. */
+enum part { PART_NODE, PART_MEMBER, PART_SCHEDULER, PART_WEB, PART_POOL, PART_EXERCISE, PARTS };
+
+static const struct {
+    const char *action, *prefix; /* of the host's name, in the action */
+    const char *words;           /* before that, in a plan */
+} parts[PARTS] = {
+    [PART_NODE] = {"node.remove", "", "remove node"},
+    [PART_MEMBER] = {NULL, "", "remove scheduler"},
+    [PART_SCHEDULER] = {"ca.revoke", "scheduler/", "revoke"},
+    [PART_WEB] = {"ca.revoke", "web/", "revoke"},
+    [PART_POOL] = {"user.remove", SERVICE_POOL_USER, "remove user and roles of"},
+    [PART_EXERCISE] = {"user.remove", SERVICE_EXERCISE_USER, "remove user and roles of"},
+};
+
+static const char *who_of(const struct remote_host *h, enum part part, char out[WHO_BYTES])
+{
+    (void)snprintf(out, WHO_BYTES, "%s%s", parts[part].prefix, h->name);
+    return out;
+}
+
+static bool has_part(const struct remote_host *h, enum part part)
+{
+    return (h->removal.parts & 1U << part) != 0;
+}
+
+/* ---- The plan ---- */
+
+/* The leader lists gateways as NAME=BUILD,NAME=BUILD. */
+static bool gateway_is_connected(const struct up_known *k, const char *name)
+{
+    const char *at = record_value(k->members->rows, "web_builds");
+    while (*at != '\0' && (strncmp(at, name, strlen(name)) != 0 || at[strlen(name)] != '=')) {
+        at += strcspn(at, ",");
+        at += strspn(at, ",");
+    }
+    return *at != '\0';
+}
+
+static void parts_find(struct remote_host *h, const struct up_known *k, const struct records *users)
+{
+    char who[WHO_BYTES];
+    const struct record *member = records_find(k->members, "name", h->name);
+    bool has[PARTS] = {
+        [PART_NODE] = records_find(k->nodes, "name", h->name) != NULL,
+        [PART_MEMBER] = member != NULL,
+        [PART_SCHEDULER] = (member != NULL || (h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0) &&
+                           !up_plan_is_revoked(k->revoked, "scheduler", h->name),
+        [PART_WEB] = (gateway_is_connected(k, h->name) || (h->roles & ROLE_BIT(HOST_WEB)) != 0) &&
+                     !up_plan_is_revoked(k->revoked, "web", h->name)};
+    for (enum part part = PART_POOL; part < PARTS; part++) {
+        const struct record *user = records_find(users, "user", who_of(h, part, who));
+        has[part] =
+            user != NULL && !(record_is(user, "state", "revoked") && record_is(user, "roles", ""));
+    }
+    h->removal.parts = 0;
+    h->removal.leaves_itself = member != NULL && record_is(member, "connected", "true");
+    h->action[0] = '\0';
+    for (enum part part = 0; part < PARTS; part++) {
+        if (has[part]) {
+            h->removal.parts |= 1U << part;
+            remote_host_add_action(h, "%s %s", parts[part].words, who_of(h, part, who));
+        }
+    }
+}
+
+/* The roles that the machine has in this cluster under the marked name. */
+static unsigned roles_found(const struct up *u, const struct remote_host *h)
+{
+    unsigned roles = 0;
+    for (size_t role = 0; role < HOST_ROLES && h->examined; role++) {
+        const struct role_facts *f = &h->facts.roles[role];
+        roles |= f->ca == u->plan.ca && strcmp(f->name, h->name) == 0 ? ROLE_BIT(role) : 0;
+    }
+    return roles;
+}
+
+/* A mark may stay in the file, so a host that is gone from the cluster is not contacted. */
+static enum step_result step_examine(void *data, struct rolling_item *item)
+{
+    const struct up *u = data;
+    struct remote_host *h = remote_host_of(item);
+    if (h->removal.parts == 0) {
+        return STEP_DONE;
+    }
+    if (remote_host_examine(h, "") == STEP_WAIT) {
+        return STEP_WAIT;
+    }
+    h->removal.roles = roles_found(u, h);
+    remote_host_add_action(h, h->removal.roles != 0 ? "drain and clear the host"
+                              : h->examined         ? "leave the machine at its address as it is"
+                                                    : "leave the host's disk, since ssh fails");
+    return STEP_DONE;
+}
+
+struct status up_removal_plan(struct up *u, struct errmsg *msg)
+{
+    static const struct rolling_step steps[] = {{step_examine, REMOTE_EXAMINE_MS}, {NULL, 0}};
+    struct arena a = {0};
+    struct records users;
+    if (u->removed.count == 0) {
+        return status_ok();
+    }
+    const struct status s = cli_records_ask(u->view.link.client, "users", "", &a, &users, msg);
+    size_t schedulers = u->known.members->rows_count;
+    for (size_t i = 0; i < u->removed.count && status_is_ok(s); i++) {
+        parts_find(remote_host_of(u->removed.items[i]), &u->known, &users);
+        schedulers -= has_part(remote_host_of(u->removed.items[i]), PART_MEMBER);
+    }
+    arena_close(&a);
+    TRY(status_prefix(msg, s, "list the users of the hosts to remove"));
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        schedulers += (remote_host_of(u->hosts.items[i])->roles & ROLE_BIT(HOST_SCHEDULER)) != 0;
+    }
+    if (schedulers == 0) {
+        return status_fail(msg, STATUS_INVALID,
+                           "every scheduler is marked for removal; list one that stays");
+    }
+    /* A host that times out counts as dead. */
+    (void)rolling_run(&(struct rolling){.steps = steps,
+                                        .data = u,
+                                        .client = u->view.link.client,
+                                        .keep_going = true,
+                                        .batch = REMOTE_AT_ONCE},
+                      u->removed.items, u->removed.count);
+    return status_ok();
+}
+
+/* ---- The removal ---- */
+
+/* The cluster removes the host whatever the host does, so a failure is only a warning. */
+static enum step_result leave(struct remote_host *h, unsigned roles, const char *option)
+{
+    char text[ROLES_TEXT_BYTES];
+    if (roles == 0) {
+        return STEP_DONE;
+    }
+    remote_roles_format(roles, text);
+    if (!h->item.started) {
+        rolling_say(h->name, "leaving as %s", text);
+    }
+    const enum step_result result =
+        remote_host_run(h, LEAVE_SCRIPT, (const char *[]){text, option, NULL}, bytes_of(NULL, 0));
+    if (result == STEP_WAIT && rolling_now_ms() - h->item.since_ms < LEAVE_MS) {
+        return STEP_WAIT;
+    }
+    if (result != STEP_DONE) {
+        rolling_say(h->name, "warning: skep host leave has failed: %s", h->item.why.text);
+        return STEP_DONE;
+    }
+    h->removal.roles &= ~roles;
+    h->removal.parts &= h->removal.leaves_itself && (roles & ROLE_BIT(HOST_SCHEDULER)) != 0
+                            ? ~(1U << PART_MEMBER)
+                            : ~0U;
+    return STEP_DONE;
+}
+
+static enum step_result step_leave(void *data, struct rolling_item *item)
+{
+    (void)data;
+    struct remote_host *h = remote_host_of(item);
+    return leave(h, h->removal.roles & (h->removal.leaves_itself ? ~0U : ~ROLE_BIT(HOST_SCHEDULER)),
+                 NULL);
+}
+
+/* The command's output warns if the scheduler may have the only copy of some data. */
+static struct status member_remove(struct up *u, struct remote_host *h, struct errmsg *msg)
+{
+    struct child c = {.pid = 0};
+    const struct status s = cluster_view_command(
+        u->cli, &c, (const char *[]){"cluster", "remove", "--yes", h->name, NULL}, -1, msg);
+    const char *warning = !status_is_ok(s) ? NULL
+                          : strstr(c.said.text, "warning") != NULL
+                              ? c.said.text
+                              : strstr((const char *)c.text.data, "warning");
+    if (warning != NULL) {
+        rolling_say(h->name, "%.*s", (int)strcspn(warning, "\n"), warning);
+    }
+    child_close(&c);
+    return s;
+}
+
+static enum step_result step_forget(void *data, struct rolling_item *item)
+{
+    struct up *u = data;
+    struct remote_host *h = remote_host_of(item);
+    struct pair args[] = {{.key = "unseen", .value = "yes"},
+                          {.key = "reason", .value = "host removed"}};
+    for (enum part part = 0; part < PARTS; part++) {
+        char who[WHO_BYTES];
+        const struct admin action = {.action = parts[part].action,
+                                     .name = who_of(h, part, who),
+                                     .args = args,
+                                     .args_count = part == PART_NODE ? 0 : 2};
+        if (!has_part(h, part)) {
+            continue;
+        }
+        rolling_say(h->name, "%s %s", parts[part].words, who);
+        const struct status s = part == PART_MEMBER
+                                    ? member_remove(u, h, &item->why)
+                                    : cluster_view_act(&u->view, &action, NULL, &item->why);
+        if (!status_is_ok(s) && !(part == PART_NODE && s.code == STATUS_NOT_FOUND)) {
+            return STEP_FAILED;
+        }
+    }
+    return STEP_DONE;
+}
+
+/* The scheduler is revoked by now, so it sets its data aside instead of deleting it. */
+static enum step_result step_clear(void *data, struct rolling_item *item)
+{
+    (void)data;
+    return leave(remote_host_of(item), remote_host_of(item)->removal.roles, "--force");
+}
+
+bool up_removal_run(struct up *u, bool dead)
+{
+    static const struct rolling_step steps[] = {{step_leave, STEP_NO_LIMIT},
+                                                {step_forget, STEP_NO_LIMIT},
+                                                {step_clear, STEP_NO_LIMIT},
+                                                {NULL, 0}};
+    const struct rolling loop = {
+        .steps = steps, .data = u, .client = u->view.link.client, .batch = 1};
+    for (size_t i = 0; i < u->removed.count; i++) {
+        struct remote_host *h = remote_host_of(u->removed.items[i]);
+        const bool is_dead =
+            has_part(h, PART_MEMBER) ? !h->removal.leaves_itself : h->removal.roles == 0;
+        if (h->removal.parts != 0 && is_dead == dead) {
+            if (!rolling_run(&loop, &u->removed.items[i], 1)) {
+                return false;
+            }
+            h->removal.parts = 0;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,102 @@
+#include "cli/remote/up_storage.h"
+
+#include "cli/remote/up.h"
+#include "proto/volumes.h"
+
+#include <string.h>
+
+/* The unit sees the file system read-only. A directory that exists keeps its owner, and a scheduler
+ * that runs needs no restart. */
+static const char BACKUPS_SCRIPT[] =
+    HOST_LOCK "set -e\n"
+              "show() { systemctl show -p $1 --value skep-scheduler; }\n"
+              "[ -e \"$1\" ] || install -d -o skep -g skep -m 700 \"$1\"\n"
+              "[ \"$(show ProtectSystem)\" = strict ] || exit 0\n"
+              "case \" $(show ReadWritePaths) \" in *[\\ -]\"$1 \"*) exit 0 ;; esac\n"
+              "dir=/etc/systemd/system/skep-scheduler.service.d\n"
+              "mkdir -p $dir\n"
+              "printf '[Service]\\nReadWritePaths=\"-%s\"\\n' \"$1\" >>$dir/backups.conf\n"
+              "systemctl daemon-reload\n"
+              "! systemctl is-active -q skep-scheduler || systemctl bind skep-scheduler \"$1\" ||\n"
+              "    { echo \"restart skep-scheduler, so that it can write to $1\" >&2; exit 1; }\n";
+
+/* The arguments are the cluster's ID, and "create" if the directory may be new. */
+static const char VOLUMES_SCRIPT[] =
+    HOST_LOCK "set -e\n"
+              "[ \"$2\" = create ] || [ -d " LOCAL_VOLUMES " ] || exit 0\n"
+              "mkdir -p " LOCAL_VOLUMES "\n"
+              "marker=" LOCAL_VOLUMES "/" SHARED_MARKER "\n"
+              "[ \"$(cat $marker 2>/dev/null)\" != \"$1\" ] || exit 0\n"
+              "echo \"$1\" >$marker\n"
+              "echo new\n";
+
+enum step_result up_storage_backups(struct up *u, struct remote_host *h)
+{
+    const char *target = u->cli->options.backups != NULL ? u->cli->options.backups : u->backups;
+    const char *path = target == NULL ? u->is_hostless ? LOCAL_BACKUPS : ""
+                       : strncmp(target, "file:/", strlen("file:/")) == 0 ? target + strlen("file:")
+                                                                          : "";
+    /* systemd would interpret these characters. */
+    return (h->roles & ROLE_BIT(HOST_SCHEDULER)) == 0 || path[0] == '\0' ||
+                   strpbrk(path, "\"\\%\n") != NULL
+               ? STEP_DONE
+               : remote_host_run(h, BACKUPS_SCRIPT, (const char *[]){path, NULL},
+                                 bytes_of(NULL, 0));
+}
+
+struct marking {
+    struct up *up;
+    bool is_set; /* the setting names the directory */
+};
+
+/* A marker that was there means that an operator has cleared the setting. */
+static enum step_result step_volumes(void *data, struct rolling_item *item)
+{
+    const struct marking *m = data;
+    const char *args[] = {record_value(m->up->known.members->rows, "cluster_id"),
+                          m->is_set ? "keep" : "create", NULL};
+    const enum step_result result =
+        remote_host_run(remote_host_of(item), VOLUMES_SCRIPT, args, bytes_of(NULL, 0));
+    if (result != STEP_DONE || m->is_set || strcmp(ssh_output(&item->child), "new\n") != 0) {
+        return result == STEP_FAILED
+                   ? step_because(item, STEP_SKIP_REST, "shared volumes: %s", item->why.text)
+                   : result;
+    }
+    const struct admin set = {.action = "setting.set",
+                              .name = SHARED_SETTING,
+                              .args = &(struct pair){.key = "value", .value = LOCAL_VOLUMES},
+                              .args_count = 1};
+    if (!status_is_ok(cluster_view_act(&m->up->view, &set, NULL, &item->why))) {
+        return step_because(item, STEP_SKIP_REST,
+                            "skep setting set " SHARED_SETTING " " LOCAL_VOLUMES ": %s",
+                            item->why.text);
+    }
+    rolling_say(item->name, "shared volumes are stored in " LOCAL_VOLUMES);
+    return STEP_DONE;
+}
+
+/* Only the first machine ever gets the marker, so no other node uses its own disk in its place. */
+void up_storage_volumes(struct up *u)
+{
+    static const struct rolling_step steps[] = {{step_volumes, REMOTE_EXAMINE_MS}, {NULL, 0}};
+    struct records settings;
+    if (!status_is_ok(cluster_view_ask(&u->view, "settings", "", &settings, NULL))) {
+        return;
+    }
+    const struct record *setting = records_find(&settings, "key", SHARED_SETTING);
+    const struct marking m = {
+        .up = u, .is_set = setting != NULL && record_is(setting, "value", LOCAL_VOLUMES)};
+    if (up_is_one_machine(u) && (setting == NULL || (m.is_set && u->known.restore)) &&
+        record_number(u->known.members->rows, "cluster_version") >= SHARED_VOLUMES_VERSION) {
+        (void)rolling_run(&(struct rolling){.steps = steps,
+                                            .data = (void *)(uintptr_t)&m,
+                                            .client = u->view.link.client,
+                                            .batch = 1},
+                          u->hosts.items, 1);
+    } else if (m.is_set && u->adds_node && !up_is_one_machine(u)) {
+        rolling_say(u->known.cluster,
+                    "warning: shared volumes are in " LOCAL_VOLUMES " on the first machine. Other "
+                    "nodes run no function with a shared volume until they mount that directory; "
+                    "see skep volume check");
+    }
+}

@@ -1,0 +1,19 @@
+/* The directories that skep cluster up creates: for file: backups, and on a cluster of one machine
+ * for shared volumes.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_REMOTE_UP_STORAGE_H
+#define CLI_REMOTE_UP_STORAGE_H
+
+#include "cli/remote/up_steps.h"
+
+#define LOCAL_VOLUMES "/var/lib/skep/volumes"
+#define LOCAL_BACKUPS "/srv/backups"
+
+/* A step that lets a scheduler write to the directory of the backup target. */
+enum step_result up_storage_backups(struct up *u, struct remote_host *h);
+/* Gives a cluster of one machine shared volumes, or says that further nodes lack them. The survey
+ * must be fresh. A failure is only a warning. */
+void up_storage_volumes(struct up *u);
+
+#endif
