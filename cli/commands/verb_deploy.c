@@ -148,7 +148,7 @@ static void commit_tell(struct deployment *d, bool deployed, json_t *rows)
         }
         (void)fflush(stdout);
     }
-    if (d->spec.web && (url[0] == '\0' || d->spec.web_hosts_count > 0)) {
+    if (d->spec.web) {
         function_url_warn(d->client, d->spec.name);
     }
     /* Nothing else notices a mistyped directory, or a root that is read-only after all. */

@@ -82,7 +82,8 @@ enum decision_rank { RANK_CAUSE, RANK_DETAIL, RANK_PAST, RANKS };
 
 static enum decision_rank decision_rank_of(const struct record *row)
 {
-    static const char *const details[] = {"share", "holders", "preemption", "no_url"};
+    static const char *const details[] = {"share", "holders", "preemption", "no_url",
+                                          "url_pending"};
     for (size_t i = 0; i < sizeof details / sizeof details[0]; i++) {
         if (record_is(row, "kind", details[i])) {
             return RANK_DETAIL;

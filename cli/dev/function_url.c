@@ -7,8 +7,9 @@
 
 #include <string.h>
 
-/* The skep-web of a development cluster that has just started may not have reached the leader. */
-enum { DEV_ASKS_MAX = 50, DEV_ASK_EVERY_MS = 100 };
+/* A new function gets its port a moment after the deploy. Also, the skep-web of a development
+ * cluster that has just started may not have reached the leader. */
+enum { ASKS_MAX = 50, ASK_EVERY_MS = 100 };
 
 static bool token_file_find(const struct cli *cli, char out[CONFIG_PATH_BYTES_MAX + 1])
 {
@@ -18,12 +19,27 @@ static bool token_file_find(const struct cli *cli, char out[CONFIG_PATH_BYTES_MA
            dev_web_token_file(k, out);
 }
 
+static bool url_is_pending(struct client *c, const char *function)
+{
+    struct arena a = {0};
+    struct records r = {.rows_count = 0};
+    struct errmsg msg = {.text = ""};
+    const bool answered = status_is_ok(cli_records_ask(c, "why", function, &a, &r, &msg));
+    bool pending = false;
+    for (size_t i = 0; answered && i < r.rows_count; i++) {
+        pending = pending || record_is(&r.rows[i], "kind", "url_pending");
+    }
+    arena_close(&a);
+    return pending;
+}
+
 void function_url_ask(struct cli *cli, struct client *c, const char *function,
                       char out[FUNCTION_URL_BYTES])
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
+    const bool is_dev = token_file_find(cli, path);
     out[0] = '\0';
-    for (int left = token_file_find(cli, path) ? DEV_ASKS_MAX : 1; left > 0; left--) {
+    for (int left = ASKS_MAX; left > 0; left--) {
         struct arena a = {0};
         struct records r;
         struct errmsg msg = {.text = ""};
@@ -37,7 +53,10 @@ void function_url_ask(struct cli *cli, struct client *c, const char *function,
         if (!answered || out[0] != '\0' || left == 1) {
             return;
         }
-        client_pause(c, DEV_ASK_EVERY_MS);
+        if (!is_dev && !url_is_pending(c, function)) {
+            left = 2; /* The port may have come between the two questions. */
+        }
+        client_pause(c, ASK_EVERY_MS);
     }
 }
 

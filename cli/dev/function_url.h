@@ -15,7 +15,7 @@ void function_url_ask(struct cli *cli, struct client *c, const char *function,
  * a key (common/pki/browser_key.h). */
 void function_url_open(struct cli *cli, const char *url, bool is_public,
                        char out[FUNCTION_URL_BYTES]);
-/* Says on standard error why the function has no URL, or a host of it is not served. */
+/* Says on standard error why the function has no URL, or why a host or port of it does not work. */
 void function_url_warn(struct client *c, const char *function);
 
 #endif

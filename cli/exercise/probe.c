@@ -3,6 +3,7 @@
 #include "cli/common/leader_link.h"
 #include "cli/common/usable_nodes.h"
 #include "cli/deploy/deployment.h"
+#include "cli/dev/function_url.h"
 
 #include <inttypes.h>
 #include <libgen.h>
@@ -165,15 +166,14 @@ static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, st
 struct status probe_web_deploy(struct cli *cli, struct client *c, struct trial *t, const char **url,
                                struct errmsg *msg)
 {
-    struct arena a = {0};
+    char found[FUNCTION_URL_BYTES];
     TRY(deploy(cli, t, 0, msg));
-    const struct records r = query(c, "function", PROBE_WEB, &a);
-    *url = trial_text(t, "%s", r.rows_count > 0 ? record_value(&r.rows[0], "url") : "");
-    arena_close(&a);
+    function_url_ask(cli, c, PROBE_WEB, found);
+    *url = trial_text(t, "%s", found);
     return strstr(*url, "://") != NULL ? status_ok()
                                        : status_fail(msg, STATUS_NOT_FOUND,
                                                      "functions have no URL, which needs a "
-                                                     "skep-web and the setting functions.domain");
+                                                     "skep-web with ports or a functions.domain");
 }
 
 bool probe_web_slots(struct client *c, uint32_t within_ms, uint64_t *slots)

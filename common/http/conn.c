@@ -117,6 +117,7 @@ static bool session_begin(struct http_conn *c)
         http_conn_close(c);
         return false;
     }
+    c->session.side_port = c->side_port;
     move(c, HTTP_CONN_OPEN);
     return true;
 }
@@ -443,6 +444,7 @@ struct http_conn *http_conn_accept(struct http_listener *li)
     li->waiting = false;
     c->server = server;
     c->secure = li->secure;
+    c->side_port = li->side_port;
     c->state_ms = c->active_ms = server->shared.now_ms;
     c->rate_ms = -1;
     CHECK(uv_tcp_init(server->loop, &c->tcp) == 0);

@@ -38,6 +38,7 @@ struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_c
                     .version = s->protocol->version,
                     .secure = s->secure && !s->forwarded,
                     .forwarded = s->forwarded,
+                    .side_port = s->side_port,
                     .length = -1,
                     .body_bytes_max = s->shared->config.limits.body_bytes_max},
         .session = s,

@@ -28,11 +28,11 @@
 #include <uv.h>
 
 enum {
-    HTTP_HEAD_BYTES_MAX = 16 << 10, /* a request's line and headers; more: 431, or 414 */
-    HTTP_HEADERS_MAX = 100,         /* of a request; more: 431 */
-    HTTP_ANSWER_HEADERS_MAX = 137,  /* of an answer, with those of http_config */
-    HTTP_STREAMS_MAX = 128,         /* requests at once on a connection of HTTP/2 */
-    HTTP_LISTENERS_MAX = 8,
+    HTTP_HEAD_BYTES_MAX = 16 << 10,     /* a request's line and headers; more: 431, or 414 */
+    HTTP_HEADERS_MAX = 100,             /* of a request; more: 431 */
+    HTTP_ANSWER_HEADERS_MAX = 137,      /* of an answer, with those of http_config */
+    HTTP_STREAMS_MAX = 128,             /* requests at once on a connection of HTTP/2 */
+    HTTP_LISTENERS_MAX = 8,             /* of http_server_listen */
     HTTP_STREAM_QUEUE_BYTES = 64 << 10, /* the usual cap of a streamed answer */
     HTTP_ADDRESS_BYTES = 56,
 };
@@ -86,6 +86,7 @@ struct http_request {
     const struct http_header *headers;
     size_t headers_count;
     unsigned version;      /* 1 or 2 */
+    uint16_t side_port;    /* of http_server_side_open, if the request came there; otherwise 0 */
     bool old;              /* HTTP/1.0 */
     bool secure;           /* it came over TLS */
     bool forwarded;        /* it came after http_forward_begin */
@@ -289,6 +290,15 @@ enum http_transport {
 NODISCARD struct status http_server_listen(struct http_server *s, const char *address,
                                            enum http_transport transport, uint16_t *port,
                                            struct errmsg *msg);
+
+/* Writes the IP address of the first listener with TLS; "" if there is none. */
+void http_server_address(const struct http_server *s, char out[HTTP_ADDRESS_BYTES]);
+/* Listens with TLS on another port of that address. UNAVAILABLE after http_server_stop, or what the
+ * system says. */
+NODISCARD struct status http_server_side_open(struct http_server *s, uint16_t port,
+                                              struct errmsg *msg);
+/* Closes that listener, if there is any. Its connections stay open. */
+void http_server_side_close(struct http_server *s, uint16_t port);
 
 /* The limits in force, with the defaults filled in. Borrowed for the server's life. */
 const struct http_limits *http_server_limits(const struct http_server *s);

@@ -156,6 +156,7 @@ static void admit(struct http_listener *li)
     }
     ticker_start(s);
     struct http_conn *c = half_open_make_room(s) ? http_conn_accept(li) : NULL;
+    s->crowded = s->crowded || li->waiting;
     if (c != NULL && s->shared.stats.connections > s->shared.config.limits.connections_max) {
         http_conn_refuse(displaced_by(s, c), HTTP_CAUSE_CROWD, "too many connections");
     }
@@ -251,12 +252,18 @@ static void on_listener_closed(uv_handle_t *handle)
     http_server_handle_closed(s);
 }
 
+static void listener_close(struct http_listener *li)
+{
+    DL_DELETE(li->server->listeners, li);
+    uv_close((uv_handle_t *)&li->tcp, on_listener_closed);
+}
+
 static void stop_step(struct http_server *s)
 {
     if (s->state == HTTP_SERVER_STOP_ASKED) {
         s->state = HTTP_SERVER_STOPPING;
-        while (s->listeners_count > 0) {
-            uv_close((uv_handle_t *)&s->listeners[--s->listeners_count]->tcp, on_listener_closed);
+        while (s->listeners != NULL) {
+            listener_close(s->listeners);
         }
         s->shared.stopping = true;
         s->grace_ms = s->shared.now_ms + s->tick_ms;
@@ -287,8 +294,9 @@ static void on_turn(uv_idle_t *turn)
         http_conn_greet(s->queues[HTTP_QUEUE_GREETING]);
         flush_all(s);
     }
-    for (size_t i = 0; i < s->listeners_count; i++) {
-        admit(s->listeners[i]);
+    struct http_listener *li = s->crowded ? s->listeners : NULL;
+    for (s->crowded = false; li != NULL; li = li->next) {
+        admit(li);
     }
     if (s->state != HTTP_SERVER_RUNNING) {
         stop_step(s);
@@ -308,11 +316,7 @@ void http_server_wake(struct http_server *s)
 static void on_tick(uv_timer_t *timer)
 {
     struct http_server *s = timer->data;
-    bool needed = s->queues[HTTP_QUEUE_ALL] != NULL;
-    for (size_t i = 0; i < s->listeners_count; i++) {
-        needed |= s->listeners[i]->waiting;
-    }
-    if (!needed) {
+    if (s->queues[HTTP_QUEUE_ALL] == NULL && !s->crowded) {
         (void)uv_timer_stop(timer);
     }
     s->shared.now_ms += s->tick_ms;
@@ -498,6 +502,31 @@ static struct status socket_listen(union socket_address *a, socklen_t size, bool
     return status_ok();
 }
 
+static struct status listener_open(struct http_server *s, union socket_address *a, socklen_t size,
+                                   bool secure, uint16_t side_port, struct errmsg *msg)
+{
+    int fd = -1;
+    TRY(socket_listen(a, size, secure && side_port == 0, &fd, msg));
+    struct http_listener *li = mem_zalloc(1, sizeof *li);
+    if (li == NULL) {
+        (void)close(fd);
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    li->server = s;
+    li->secure = secure;
+    li->side_port = side_port;
+    CHECK(uv_tcp_init(s->loop, &li->tcp) == 0 && uv_tcp_open(&li->tcp, fd) == 0);
+    li->tcp.data = li;
+    s->handles++;
+    int rv = uv_listen((uv_stream_t *)&li->tcp, INT_MAX, on_client);
+    if (rv != 0) {
+        uv_close((uv_handle_t *)&li->tcp, on_listener_closed);
+        return status_fail(msg, status_from_errno(-rv), "%s", uv_strerror(rv));
+    }
+    DL_APPEND(s->listeners, li);
+    return status_ok();
+}
+
 static struct status listener_add(struct http_server *s, const char *address,
                                   enum http_transport transport, uint16_t *port, struct errmsg *msg)
 {
@@ -518,24 +547,8 @@ static struct status listener_add(struct http_server *s, const char *address,
     if (transport == HTTP_PLAIN && !is_loopback(&a)) {
         return status_fail(msg, STATUS_INVALID, "HTTP without TLS is for loopback only");
     }
-    int fd = -1;
-    TRY(socket_listen(&a, size, secure, &fd, msg));
-    struct http_listener *li = mem_zalloc(1, sizeof *li);
-    if (li == NULL) {
-        (void)close(fd);
-        return status_fail(msg, STATUS_NOMEM, "out of memory");
-    }
-    li->server = s;
-    li->secure = secure;
-    CHECK(uv_tcp_init(s->loop, &li->tcp) == 0 && uv_tcp_open(&li->tcp, fd) == 0);
-    li->tcp.data = li;
-    s->handles++;
-    int rv = uv_listen((uv_stream_t *)&li->tcp, INT_MAX, on_client);
-    if (rv != 0) {
-        uv_close((uv_handle_t *)&li->tcp, on_listener_closed);
-        return status_fail(msg, status_from_errno(-rv), "%s", uv_strerror(rv));
-    }
-    s->listeners[s->listeners_count++] = li;
+    TRY(listener_open(s, &a, size, secure, 0, msg));
+    s->listeners_count++;
     if (port != NULL) {
         *port = ntohs(a.any.sa_family == AF_INET6 ? a.v6.sin6_port : a.v4.sin_port);
     }
@@ -548,4 +561,43 @@ struct status http_server_listen(struct http_server *s, const char *address,
     CHECK(s->state == HTTP_SERVER_RUNNING);
     struct status status = listener_add(s, address, transport, port, msg);
     return status_is_ok(status) ? status : status_prefix(msg, status, "listen on %.300s", address);
+}
+
+/* Returns the size of the address; 0: no listener has TLS. */
+static socklen_t secure_address(const struct http_server *s, union socket_address *out)
+{
+    const struct http_listener *li;
+    DL_SEARCH_SCALAR(s->listeners, li, secure, true);
+    int size = sizeof *out;
+    return li != NULL && uv_tcp_getsockname(&li->tcp, &out->any, &size) == 0 ? (socklen_t)size : 0;
+}
+
+void http_server_address(const struct http_server *s, char out[HTTP_ADDRESS_BYTES])
+{
+    union socket_address a = {0};
+    if (secure_address(s, &a) == 0 || uv_ip_name(&a.any, out, HTTP_ADDRESS_BYTES) != 0) {
+        out[0] = '\0';
+    }
+}
+
+struct status http_server_side_open(struct http_server *s, uint16_t port, struct errmsg *msg)
+{
+    CHECK(port != 0);
+    union socket_address a = {0};
+    const socklen_t size = s->state == HTTP_SERVER_RUNNING ? secure_address(s, &a) : 0;
+    if (size == 0) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the server is stopping");
+    }
+    *(a.any.sa_family == AF_INET6 ? &a.v6.sin6_port : &a.v4.sin_port) = htons(port);
+    return listener_open(s, &a, size, true, port, msg);
+}
+
+void http_server_side_close(struct http_server *s, uint16_t port)
+{
+    CHECK(port != 0);
+    struct http_listener *li;
+    DL_SEARCH_SCALAR(s->listeners, li, side_port, port);
+    if (li != NULL) {
+        listener_close(li);
+    }
 }

@@ -40,6 +40,7 @@ struct http_conn {
         struct http_conn *prev, *next; /* prev is NULL outside the queue */
     } queues[HTTP_QUEUE_MAX_];
     bool secure, reading, client_done;
+    uint16_t side_port;
     bool resets;                 /* closing the socket sends RST, also when the process is killed */
     int64_t state_ms, active_ms; /* since when it is in its state; its last read or write */
     int64_t rate_ms;             /* since when the rate of answers counts; -1: none waits */
@@ -58,7 +59,9 @@ struct http_listener {
     uv_tcp_t tcp;
     struct http_server *server;
     bool secure;
-    bool waiting; /* a client waits for room among the half-open connections */
+    bool waiting;       /* a client waits for room among the half-open connections */
+    uint16_t side_port; /* 0: it is of http_server_listen */
+    struct http_listener *prev, *next;
 };
 
 /* RUNNING -> STOP_ASKED -> STOPPING -> CLOSING */
@@ -74,8 +77,9 @@ struct http_server {
     uv_loop_t *loop;
     enum http_server_state state;
     struct http_certificate *certificate;
-    struct http_listener *listeners[HTTP_LISTENERS_MAX];
-    size_t listeners_count;
+    struct http_listener *listeners;
+    size_t listeners_count; /* of http_server_listen */
+    bool crowded;           /* a listener may have a waiting client */
     struct http_conn *queues[HTTP_QUEUE_MAX_];
     uv_idle_t turn; /* runs while something is due, behind the loop's reads */
     uv_timer_t ticker;

@@ -4,6 +4,8 @@ skep_library(skep_pki
   SOURCES
     browser_key.c
     file.c
+    host_list.c
+    https.c
     login_request.c
     pair.c
     pki.c

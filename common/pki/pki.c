@@ -74,35 +74,6 @@ struct status pki_request_create(char **csr_pem, char **key_pem, struct errmsg *
     return give_texts(csr_pem, text, key, key_pem, msg);
 }
 
-/* The request, which must be signed by the key it brings: whoever asks has that key. */
-static struct status request_read(const char *csr_pem, X509_REQ **out, struct errmsg *msg)
-{
-    ERR_clear_error();
-    size_t size = strnlen(csr_pem, PKI_PEM_BYTES_MAX + 1);
-    if (size > PKI_PEM_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "certificate request: over %d bytes",
-                           PKI_PEM_BYTES_MAX);
-    }
-    AUTO_BIO BIO *bio = BIO_new_mem_buf(csr_pem, (int)size);
-    AUTO_X509_REQ X509_REQ *request =
-        bio == NULL ? NULL : PEM_read_bio_X509_REQ(bio, NULL, NULL, (void *)"");
-    if (request == NULL) {
-        return x509_fail(msg, STATUS_INVALID, "certificate request: not readable");
-    }
-    EVP_PKEY *key = X509_REQ_get0_pubkey(request);
-    if (key == NULL || !x509_key_is_p256(key)) {
-        ERR_clear_error();
-        return status_fail(msg, STATUS_INVALID, "certificate request: its key is not a P-256 key");
-    }
-    if (X509_REQ_verify(request, key) != 1) {
-        ERR_clear_error();
-        return status_fail(msg, STATUS_DENIED,
-                           "certificate request: not signed by the key it asks for");
-    }
-    *out = PTR_STEAL(request);
-    return status_ok();
-}
-
 struct status pki_sign(const char *ca_cert_pem, const char *ca_key_pem, const char *csr_pem,
                        const struct identity *id, int64_t now_s, int64_t valid_s, char **cert_pem,
                        struct errmsg *msg)
@@ -129,7 +100,7 @@ struct status pki_renew(const char *ca_cert_pem, const char *ca_key_pem, const c
                         struct errmsg *msg)
 {
     AUTO_X509_REQ X509_REQ *request = NULL;
-    TRY(request_read(csr_pem, &request, msg));
+    TRY(x509_request_read(csr_pem, &request, msg));
     struct serial serial;
     TRY(serial_make_next(old->serial, &serial, msg));
     struct signer signer = {0};

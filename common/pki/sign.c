@@ -246,6 +246,16 @@ static struct status limit_end(X509 *cert, const X509 *ca, struct errmsg *msg)
     return status_ok();
 }
 
+static bool add_leaf_extensions(X509 *cert, X509 *ca, const char *usage)
+{
+    return X509_set_issuer_name(cert, X509_get_subject_name(ca)) == 1 &&
+           add_extension(cert, ca, NID_basic_constraints, "critical,CA:FALSE") &&
+           add_extension(cert, ca, NID_key_usage, "critical,digitalSignature") &&
+           add_extension(cert, ca, NID_ext_key_usage, usage) &&
+           add_extension(cert, ca, NID_subject_key_identifier, "hash") &&
+           add_extension(cert, ca, NID_authority_key_identifier, "keyid:always");
+}
+
 struct status signer_sign(const struct signer *s, EVP_PKEY *subject_key, const struct identity *id,
                           const struct serial *serial, int64_t now_s, int64_t valid_s, X509 **out,
                           struct errmsg *msg)
@@ -265,13 +275,43 @@ struct status signer_sign(const struct signer *s, EVP_PKEY *subject_key, const s
     bool ok = add_name(subject, NID_organizationName, id->cluster.text) &&
               add_name(subject, NID_organizationalUnitName, role_name(id->role)) &&
               add_name(subject, NID_commonName, id->name.text) &&
-              X509_set_issuer_name(cert, X509_get_subject_name(s->cert)) == 1 &&
-              add_extension(cert, s->cert, NID_basic_constraints, "critical,CA:FALSE") &&
-              add_extension(cert, s->cert, NID_key_usage, "critical,digitalSignature") &&
-              add_extension(cert, s->cert, NID_ext_key_usage, extended_usage(id->role)) &&
-              add_extension(cert, s->cert, NID_subject_key_identifier, "hash") &&
-              add_extension(cert, s->cert, NID_authority_key_identifier, "keyid:always") &&
+              add_leaf_extensions(cert, s->cert, extended_usage(id->role)) &&
               add_names(cert, uri, id) && X509_sign(cert, s->key, EVP_sha256()) > 0;
+    if (!ok) {
+        return x509_fail(msg, STATUS_INTERNAL, "sign certificate");
+    }
+    *out = PTR_STEAL(cert);
+    return status_ok();
+}
+
+static bool add_hosts(X509 *cert, const char *list)
+{
+    GENERAL_NAMES *names = GENERAL_NAMES_new();
+    bool ok = names != NULL;
+    for (char host[HOST_LIST_ENTRY_BYTES]; ok && host_list_next(&list, host);) {
+        const bool is_name = host_kind_of(host) == HOST_NAME || strcmp(host, "localhost") == 0;
+        ok = name_push(names, is_name ? GEN_DNS : GEN_IPADD, host);
+    }
+    ok = ok && sk_GENERAL_NAME_num(names) > 0 &&
+         X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1;
+    GENERAL_NAMES_free(names);
+    return ok;
+}
+
+struct status signer_sign_https(const struct signer *s, EVP_PKEY *subject_key,
+                                const struct https_terms *terms, X509 **out, struct errmsg *msg)
+{
+    struct serial serial;
+    TRY(serial_make(&serial, msg));
+    AUTO_X509 X509 *cert = NULL;
+    TRY(cert_start(subject_key, &serial, terms->not_before_s,
+                   terms->not_after_s - terms->not_before_s, &cert, msg));
+    TRY(limit_end(cert, s->cert, msg));
+    X509_NAME *subject = X509_get_subject_name(cert);
+    const bool ok = add_name(subject, NID_organizationalUnitName, SIGN_HTTPS_UNIT) &&
+                    add_name(subject, NID_commonName, terms->gateway.text) &&
+                    add_leaf_extensions(cert, s->cert, "serverAuth") &&
+                    add_hosts(cert, terms->hosts.text) && X509_sign(cert, s->key, EVP_sha256()) > 0;
     if (!ok) {
         return x509_fail(msg, STATUS_INTERNAL, "sign certificate");
     }

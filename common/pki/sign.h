@@ -4,6 +4,7 @@
 #ifndef COMMON_PKI_SIGN_H
 #define COMMON_PKI_SIGN_H
 
+#include "common/pki/https.h"
 #include "common/pki/identity.h"
 #include "common/status.h"
 
@@ -39,6 +40,12 @@ void signer_close(struct signer *s);
 NODISCARD struct status signer_sign(const struct signer *s, EVP_PKEY *subject_key,
                                     const struct identity *id, const struct serial *serial,
                                     int64_t now_s, int64_t valid_s, X509 **out, struct errmsg *msg);
+
+#define SIGN_HTTPS_UNIT "https" /* in the subject, where an identity has its role */
+/* The same for a certificate of https.h. */
+NODISCARD struct status signer_sign_https(const struct signer *s, EVP_PKEY *subject_key,
+                                          const struct https_terms *terms, X509 **out,
+                                          struct errmsg *msg);
 
 /* A fresh P-256 key, which the caller frees. */
 NODISCARD struct status key_make(EVP_PKEY **out, struct errmsg *msg);

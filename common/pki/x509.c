@@ -249,3 +249,31 @@ struct status x509_identity(const X509 *cert, struct identity *out, struct errms
     *out = found;
     return status_ok();
 }
+
+struct status x509_request_read(const char *csr_pem, X509_REQ **out, struct errmsg *msg)
+{
+    ERR_clear_error();
+    size_t size = strnlen(csr_pem, PKI_PEM_BYTES_MAX + 1);
+    if (size > PKI_PEM_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "certificate request: over %d bytes",
+                           PKI_PEM_BYTES_MAX);
+    }
+    AUTO_BIO BIO *bio = BIO_new_mem_buf(csr_pem, (int)size);
+    AUTO_X509_REQ X509_REQ *request =
+        bio == NULL ? NULL : PEM_read_bio_X509_REQ(bio, NULL, NULL, (void *)"");
+    if (request == NULL) {
+        return x509_fail(msg, STATUS_INVALID, "certificate request: not readable");
+    }
+    EVP_PKEY *key = X509_REQ_get0_pubkey(request);
+    if (key == NULL || !x509_key_is_p256(key)) {
+        ERR_clear_error();
+        return status_fail(msg, STATUS_INVALID, "certificate request: its key is not a P-256 key");
+    }
+    if (X509_REQ_verify(request, key) != 1) {
+        ERR_clear_error();
+        return status_fail(msg, STATUS_DENIED,
+                           "certificate request: not signed by the key it asks for");
+    }
+    *out = PTR_STEAL(request);
+    return status_ok();
+}

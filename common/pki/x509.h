@@ -82,4 +82,7 @@ static inline void x509_cleanup_certs(STACK_OF(X509) * *p)
 #define AUTO_BIO __attribute__((cleanup(x509_cleanup_bio)))
 #define AUTO_CERTS __attribute__((cleanup(x509_cleanup_certs)))
 
+/* Reads a request, which must be signed by its own P-256 key. INVALID, DENIED, LIMIT. */
+NODISCARD struct status x509_request_read(const char *csr_pem, X509_REQ **out, struct errmsg *msg);
+
 #endif

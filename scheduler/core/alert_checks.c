@@ -133,6 +133,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     }
     unstored_alert(c, now);
     gateways_alert(c, now);
+    function_ports_alert(c, now);
     check_access(c, now);
     access_alerts_raise(c, now);
     expiry_alerts_raise(c, now);

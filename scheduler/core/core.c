@@ -178,6 +178,15 @@ void core_peer_carry(struct core *c, uint64_t peer, uint64_t gateway)
     peer_find(c, peer)->carrier = gateway;
 }
 
+void core_peer_host(struct core *c, uint64_t peer, const char *host)
+{
+    struct peer *p = peer_find(c, peer);
+    const size_t size = strspn(host, "abcdefghijklmnopqrstuvwxyz0123456789.-_:[]");
+    const size_t kept = host[size] == '\0' && size < sizeof p->host ? size : 0;
+    memcpy(p->host, host, kept);
+    p->host[kept] = '\0';
+}
+
 void core_user_speaks(struct core *c, uint64_t peer, uint32_t version_max)
 {
     peer_find(c, peer)->notices = version_max >= ACCESS_VERSION;
@@ -307,6 +316,7 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
     case MESSAGE_WEB_LIST_GET:
     case MESSAGE_WEB_REPORT:
         gateways_receive(c, now, peer, m);
+        function_ports_step(c, now);
         break;
     case MESSAGE_ACTIVITY_COPIES:
         activity_copies_receive(c, m);
@@ -493,6 +503,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
         c->leader = false;
         alerts_clear(c);
         gateways_forget(c, 0);
+        c->ports = (struct function_ports){.tries = 0};
         pool_sizing_clear(c);
         pool_states_clear(c);
         dispatch_fail_all(c, now);
@@ -559,6 +570,7 @@ void core_tick(struct core *c, struct core_time now)
     rounds_tick(c, now);
     usage_tick(c, now);
     gateways_tick(c, now);
+    function_ports_step(c, now);
     gateway_routes_tick(c, now);
     uploads_tick(c, now);
     step_builders_tick(c, now);

@@ -183,6 +183,9 @@ void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
                      const struct digest *hash);
 /* Notes the gateway whose connection the session of a token shares. */
 void core_peer_carry(struct core *c, uint64_t peer, uint64_t gateway);
+/* Notes the host name by which the peer has reached a gateway, for the URLs that the peer is shown.
+ * A text that is no host name counts as none. */
+void core_peer_host(struct core *c, uint64_t peer, const char *host);
 /* The hash of the token of a peer that is open; zero if it has shown a certificate. */
 const struct digest *core_peer_token(const struct core *c, uint64_t peer);
 /* What a user has said in his hello: without it, he gets no notices. */

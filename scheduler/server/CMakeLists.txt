@@ -67,6 +67,7 @@ skep_library(scheduler_server
     deploy/save_jobs.c
     members/ca_key.c
     members/domain_check.c
+    members/gateway_hosts.c
     members/joins.c
     members/logins.c
     members/member_versions.c

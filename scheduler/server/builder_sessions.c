@@ -76,6 +76,7 @@ void builder_sessions_receive(struct server *s, struct session *from, const stru
     status = status_is_ok(status) ? builder_request_check(s->core, instance, &inner, &msg) : status;
     struct session *p = status_is_ok(status) ? session_of(s, from, instance, owner) : NULL;
     if (p != NULL) {
+        core_peer_host(s->core, p->handle, owner->host);
         requests_receive(s, p, &inner);
         return;
     }

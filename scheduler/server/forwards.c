@@ -141,6 +141,9 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
         return;
     }
     (void)snprintf(p->address, sizeof p->address, "%s", m->forward.address);
+    if (m->forward.host[0] != '\0') { /* The gateway's own requests for the token name none. */
+        core_peer_host(s->core, p->handle, m->forward.host);
+    }
     inner.request = m->request;
     requests_receive(s, p, &inner);
 }

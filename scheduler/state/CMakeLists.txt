@@ -67,6 +67,7 @@ skep_library(scheduler_state
     sso.c
     sso_apply.c
     values/node_selectors.c
+    values/port_table.c
     values/sso_options.c
     sso_snapshot.c
     user_certificates.c

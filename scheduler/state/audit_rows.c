@@ -534,6 +534,7 @@ ROW(command_access_used, NO_RECORD) /* The uses have records or counts of their 
 ROW(command_domain_put, tell(t, "domain.add", m->host), with_domain(t, c, m->host, m->space),
     with_number(t, "expires_ms", m->expires_ms))
 ROW(command_domain_delete, tell(t, "domain.remove", m->host), with_domain(t, c, m->host, ""))
+ROW(command_function_port, tell(t, "function.port", m->function), with_number(t, "port", m->port))
 ROW(command_secret_put, tell(t, "secret.set", m->name), with(t, "lease", m->lease))
 ROW(command_secret_delete, tell(t, "secret.delete", m->name), with(t, "lease", m->lease))
 /* clang-format on */

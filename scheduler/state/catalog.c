@@ -106,6 +106,7 @@ void catalog_close(struct catalog *c)
     exercises_close(c);
     vulns_close(c);
     domains_close(c);
+    port_table_close(&c->ports);
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_labels_clear(c, n);
     }
@@ -233,7 +234,9 @@ static struct status setting_store(struct catalog *c, unsigned max, const char *
     if (strcmp(key, RETENTION_SETTING) == 0) {
         c->jobs.retention_ms = setting_duration_ms(value);
     } else if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0 ||
-               strcmp(key, SANDBOXES_DOMAIN_SETTING) == 0) {
+               strcmp(key, SANDBOXES_DOMAIN_SETTING) == 0 ||
+               strcmp(key, FUNCTIONS_PORTS_SETTING) == 0 ||
+               strcmp(key, GATEWAY_NAMES_SETTING) == 0) {
         c->routes_index = c->index;
     }
     return status_ok();
@@ -332,6 +335,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     TRY(access_apply(c, cmd, msg));
     images_namespace_end(c, cmd->command_namespace_end.name);
     domains_namespace_end(c, cmd->command_namespace_end.name);
+    port_table_forget_namespace(&c->ports, cmd->command_namespace_end.name);
     struct catalog_setting *s, *next;
     HASH_ITER(hh, c->settings, s, next) {
         struct name space;
@@ -530,6 +534,7 @@ static bool keeps_rights(enum command_type type)
                                                     [COMMAND_MACHINE_MOVE] = true,
                                                     [COMMAND_REVISION_RECORD] = true,
                                                     [COMMAND_FUNCTION_SCALE] = true,
+                                                    [COMMAND_FUNCTION_PORT] = true,
                                                     [COMMAND_EXERCISE] = true,
                                                     [COMMAND_VULN_REPORT] = true,
                                                     [COMMAND_IMAGE_GC] = true,
@@ -555,6 +560,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_DEPLOY] = catalog_apply_deploy,
         [COMMAND_FUNCTION_DELETE] = catalog_apply_function_delete,
         [COMMAND_FUNCTION_ROLLBACK] = catalog_apply_function_rollback,
+        [COMMAND_FUNCTION_PORT] = catalog_apply_function_port,
         [COMMAND_FUNCTION_SCALE] = scale_overrides_apply,
         [COMMAND_FUNCTION_RESTART] = revision_history_restart,
         [COMMAND_RELEASE_MOVE] = releases_apply_move,

@@ -20,6 +20,7 @@
 #include "scheduler/state/secrets.h"
 #include "scheduler/state/values/keys.h"
 #include "scheduler/state/values/lease_term.h"
+#include "scheduler/state/values/port_table.h"
 
 enum {
     CATALOG_FUNCTIONS_MAX = 10000,
@@ -156,6 +157,7 @@ struct catalog {
     struct catalog_exercise *exercises; /* exercises.h */
     struct vulns *vulns;                /* vulns.h; NULL until the first inventory or scan */
     struct domain *domains;             /* domains.h */
+    struct port_table ports;
     /* As chunks_index, for changes of the web routes and of the domains. */
     uint64_t routes_index, domains_index;
     struct catalog_token *tokens;

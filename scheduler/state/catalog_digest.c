@@ -189,6 +189,7 @@ uint64_t catalog_digest(const struct catalog *c)
     }
     h = access_digest(h, &c->access);
     h = domains_digest(c, secrets_digest(&c->secrets, h));
+    h = port_table_digest(&c->ports, h);
     h = hash_count(backup_spec_digest(c, h), c->schedulers_most);
     h = state_hash(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {

@@ -287,9 +287,21 @@ struct status catalog_apply_function_delete(struct catalog *c, const struct comm
     jobs_schedules_keep(&c->jobs, f->name, NULL);
     jobs_uploads_forget_function(&c->jobs, f->name);
     exercises_forget_function(c, f->name);
+    port_table_release(&c->ports, f->name, c->time_ms);
     c->routes_index = catalog_current(f)->spec.web ? c->index : c->routes_index;
     image_uses_end(c, &catalog_current(f)->spec);
     catalog_function_remove(c, f);
+    return status_ok();
+}
+
+struct status catalog_apply_function_port(struct catalog *c, const struct command *cmd,
+                                          struct errmsg *msg)
+{
+    const struct command_function_port *p = &cmd->command_function_port;
+    struct catalog_function *f;
+    TRY(function_or_fail(c, p->function, &f, msg));
+    TRY(port_table_put(&c->ports, f->name, p->port, c->time_ms, msg));
+    c->routes_index = c->index;
     return status_ok();
 }
 

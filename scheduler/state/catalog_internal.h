@@ -33,6 +33,8 @@ struct status catalog_apply_deploy(struct catalog *c, const struct command *cmd,
                                    struct errmsg *msg);
 struct status catalog_apply_function_delete(struct catalog *c, const struct command *cmd,
                                             struct errmsg *msg);
+struct status catalog_apply_function_port(struct catalog *c, const struct command *cmd,
+                                          struct errmsg *msg);
 struct status catalog_apply_function_rollback(struct catalog *c, const struct command *cmd,
                                               struct errmsg *msg);
 

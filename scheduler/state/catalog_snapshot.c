@@ -155,6 +155,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     out->leases_kept = bytes_of(c->lease_term.kept.data, c->lease_term.kept.size);
     TRY(secrets_export(&c->secrets, a, out));
     TRY(domains_export(c, a, out));
+    TRY(port_table_export(&c->ports, a, out));
     TRY(pools_export(c, a, out));
     TRY(exercises_export(c, a, out));
     TRY(vulns_export(c, a, out));
@@ -310,6 +311,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(access_import(&c->access, s, msg));
     TRY(secrets_import(&c->secrets, s, msg));
     TRY(domains_import(c, s, msg));
+    TRY(port_table_import(&c->ports, s, msg));
     TRY(pools_import(c, s, msg));
     TRY(exercises_import(c, s, msg));
     TRY(vulns_import(c, s, msg));

@@ -19,7 +19,9 @@
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/values/node_selectors.h"
+#include "scheduler/state/values/port_table.h"
 
+#include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -290,6 +292,25 @@ static struct status nodes_check(const char *value, struct errmsg *msg)
     return label_check(part.text, equals + 1, msg);
 }
 
+static struct status ports_check(const char *value, struct errmsg *msg)
+{
+    struct port_range range;
+    return port_range_parse(value, &range, msg);
+}
+
+static struct status hosts_check(const char *value, struct errmsg *msg)
+{
+    for (const char *at = value; *(at += strspn(at, ", ")) != '\0'; at += strcspn(at, ", ")) {
+        char host[WEB_HOST_BYTES_MAX + 2];
+        struct in6_addr address;
+        (void)snprintf(host, sizeof host, "%.*s", (int)strcspn(at, ", "), at);
+        if (inet_pton(strchr(host, ':') != NULL ? AF_INET6 : AF_INET, host, &address) != 1) {
+            TRY(host[0] == '*' ? web_domain_check(host, msg) : web_base_check(host, msg));
+        }
+    }
+    return status_ok();
+}
+
 #define BUILDER_VARIABLE_ROW "builder.env.NAME"
 
 static bool is_builder_variable(const char *key)
@@ -328,6 +349,8 @@ static const struct {
     {"cluster.finalize_after", duration_check, UNIT_DURATION, "24h"},
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT, "yes"},
     {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT, ""},
+    {FUNCTIONS_PORTS_SETTING, ports_check, UNIT_COUNT, PORT_RANGE_DEFAULT},
+    {GATEWAY_NAMES_SETTING, hosts_check, UNIT_COUNT, ""},
     {GPU_NAMES_SETTING, gpu_names_check, UNIT_COUNT, ""},
     {BUILT_IMAGES_SETTING, required_check, UNIT_COUNT, "optional"},
     {"isolation.interval", duration_check, UNIT_DURATION, "10m"},
@@ -561,7 +584,8 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
         uint64_t amount;
         if (matches(settings[i].key, key) && settings[i].check != reason_check &&
             settings[i].check != web_parent_check && settings[i].check != variable_check &&
-            settings[i].check != node_selectors_check && !is_plain(settings[i].unit, value) &&
+            settings[i].check != node_selectors_check && settings[i].check != hosts_check &&
+            !is_plain(settings[i].unit, value) &&
             status_is_ok(unit_parse(settings[i].unit, value, strlen(value), &amount, NULL))) {
             unit_format(settings[i].unit, amount, out);
             return out;

@@ -66,6 +66,10 @@ bool setting_logs_subject(const char *key, struct name *space);
 #define BACKUP_STORED_SETTING "backup.stored"
 /* The parent of the default hosts, for each skep-web whose web.yaml has none. */
 #define FUNCTIONS_DOMAIN_SETTING "functions.domain"
+/* The ports that web functions get while there is no such domain: values/port_table.h. */
+#define FUNCTIONS_PORTS_SETTING "functions.ports"
+/* Further names, wildcards and addresses that the CA signs for gateways, as a comma list. */
+#define GATEWAY_NAMES_SETTING "gateways.names"
 /* The domain in a web.yaml and its skep-web: "fn.example.com w1". The leader sets it, and a restore
  * makes it the setting above. */
 #define GATEWAY_DOMAIN_SETTING "functions.gateway_domain"

@@ -39,6 +39,7 @@ skep_program(skep-web
     main.c
     openapi.c
     openapi_requests.c
+    port_listeners.c
     request_records.c
     route_follower.c
     router.c
@@ -59,6 +60,7 @@ skep_program(skep-web
     serve_stream.c
     serve_work.c
     shapes.c
+    signed_certificates.c
     web.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
   LINK skep_build_stamp scheduler_web_upstream scheduler_web_formats scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common

@@ -87,6 +87,14 @@ static bool is_concealed(const struct endpoints *e, const char *host)
            strstr(label, "--") != NULL && !route_table_has_public(&e->follower.routes, label);
 }
 
+static bool is_in_http_certificate(const struct endpoints *e, const char *host)
+{
+    return e->config->http_certificate != NULL &&
+           http_certificate_covers(http_server_certificate(e->front->http), host);
+}
+
+/* An operator's certificate goes before the CA's. A proxy that asks for localhost expects
+ * http.certificate if that is set. */
 const struct http_certificate *endpoints_certificate(const struct endpoints *e, const char *name)
 {
     char host[WEB_HOST_BYTES_MAX + 1];
@@ -95,7 +103,10 @@ const struct http_certificate *endpoints_certificate(const struct endpoints *e, 
     }
     const struct http_certificate *c =
         is_api_name(e, host) ? NULL : route_follower_certificate(&e->follower, host);
-    return c != NULL ? c : certificate_files_find(&e->files, host);
+    c = c != NULL ? c : certificate_files_find(&e->files, host);
+    return c != NULL || strcmp(host, "localhost") == 0 || is_in_http_certificate(e, host)
+               ? c
+               : signed_certificates_find(&e->signed_by_ca, host);
 }
 
 /* Without a connected leader, the leader's version is not known either. */
@@ -103,18 +114,14 @@ bool endpoints_certificate_is_pending(const struct endpoints *e, const char *nam
 {
     char host[WEB_HOST_BYTES_MAX + 1];
     const uint32_t speaks = upstream_leader_speaks(e->front->upstream);
-    return e->follower.domain_list.index == 0 && (speaks == 0 || speaks >= WEB_VERSION) &&
-           web_host_of(name, host) && !is_api_name(e, host) &&
-           certificate_files_find(&e->files, host) == NULL &&
-           !http_certificate_covers(http_server_certificate(e->front->http), host);
-}
-
-static void on_domains(void *data)
-{
-    const struct endpoints *e = data;
-    if (e->front->http != NULL) {
-        http_server_resume_handshakes(e->front->http);
+    if (!web_host_of(name, host) || is_api_name(e, host)) {
+        return false;
     }
+    if (e->follower.domain_list.index == 0 && (speaks == 0 || speaks >= WEB_VERSION)) {
+        return certificate_files_find(&e->files, host) == NULL && !is_in_http_certificate(e, host);
+    }
+    return signed_certificates_await(&e->signed_by_ca, host) &&
+           endpoints_certificate(e, host) == NULL && !is_in_http_certificate(e, host);
 }
 
 /* address: as in struct http_request. */
@@ -177,6 +184,14 @@ void endpoints_caller(const struct endpoints *e, const struct http_request *r,
     }
 }
 
+void endpoints_direct_host(const struct endpoints *e, const struct http_request *r,
+                           char out[WEB_HOST_BYTES_MAX + 1])
+{
+    if (e == NULL || is_proxy(e->config, r->address) || !web_host_of(r->host, out)) {
+        out[0] = '\0';
+    }
+}
+
 bool endpoints_serves_host(const struct endpoints *e, const char *host)
 {
     char plain[WEB_HOST_BYTES_MAX + 1], label[WEB_LABEL_BYTES_MAX + 1];
@@ -192,6 +207,10 @@ bool endpoints_serves_host(const struct endpoints *e, const char *host)
 static bool logs_paths(const struct endpoints *e, const struct http_request *r)
 {
     char host[WEB_HOST_BYTES_MAX + 1], label[WEB_LABEL_BYTES_MAX + 1];
+    if (r->side_port != 0) {
+        route_table_port_host(r->side_port, host);
+        return route_table_logs_paths(&e->follower.routes, host);
+    }
     return web_host_of(r->host, host) &&
            route_table_logs_paths(&e->follower.routes, label_take(e, host, label) ? label : host);
 }
@@ -242,7 +261,7 @@ static void key_keep(struct endpoints *e, struct http_request *r, const char *fu
 
 static bool has_logins(const struct endpoints *e, const struct http_request *r)
 {
-    return r->secure && e->follower.login_url[0] != '\0';
+    return r->secure && r->side_port == 0 && e->follower.login_url[0] != '\0';
 }
 
 /* finishes: the browser has come back from the dashboard. */
@@ -284,6 +303,9 @@ static void serve(struct endpoints *e, struct http_request *r, const char *host,
                   const struct function_route *route)
 {
     struct function_target target = target_of(e, r, route);
+    if (r->side_port != 0) {
+        function_header_rules_share_host(&target.headers, r->side_port, route->function);
+    }
     struct browser_key own = {.key = ""};
     const enum login_way way = login_token_find(r, own.token);
     const char *token_file = e->config->functions_token_file, *rest = NULL;
@@ -294,7 +316,7 @@ static void serve(struct endpoints *e, struct http_request *r, const char *host,
     const bool in_cookie = keyed && !in_query && login_key_in_cookie(r, own.key);
     char of_page[PAGE_CREDENTIAL_BYTES];
     target.by_cookie = way == LOGIN_NONE && route->public_credential == NULL && r->secure &&
-                       page_credential_find(r, host, of_page);
+                       r->side_port == 0 && page_credential_find(r, host, of_page);
     target.headers.drop_authorization = way == LOGIN_BEARER || way == LOGIN_BASIC;
     target.anonymous = route->public_credential != NULL;
     target.concealed =
@@ -351,6 +373,27 @@ static void preview_serve(struct endpoints *e, struct http_request *r, const cha
     }
 }
 
+/* The listener decides, so no Host header leads to the API or to another function. A connection
+ * may outlive its listener. */
+static void port_serve(struct endpoints *e, struct http_request *r, const char *host)
+{
+    const struct route_table *table = &e->follower.routes;
+    char key[ROUTE_PORT_HOST_BYTES];
+    route_table_port_host(r->side_port, key);
+    const bool open = port_set_has(&e->ports.open, r->side_port);
+    const struct function_route *route = open ? route_table_find(table, key, r->path) : NULL;
+    const bool climbs = route != NULL && route->confined && web_path_climbs(r->path);
+    if (open && (route == NULL || climbs) && !route_table_has_public(table, key)) {
+        serve(e, r, host, &(struct function_route){.function = ""});
+    } else if (climbs) {
+        refuse(e, r, route->function, PROBLEM(400, INVALID, "the path has a \"..\" segment"));
+    } else if (route != NULL) {
+        serve(e, r, host, route);
+    } else {
+        refuse(e, r, "", PROBLEM(404, NOT_FOUND, "no function serves this port and path"));
+    }
+}
+
 /* Whether the API answers on a name that is neither its own nor a function's. Until the routes have
  * arrived, the name may be a custom host, whose clients must get an error that they retry. */
 static bool takes_other_names(const struct endpoints *e, const struct http_request *r)
@@ -372,8 +415,8 @@ bool endpoints_take(struct endpoints *e, struct http_request *r)
         refuse(e, r, "", PROBLEM(400, INVALID, "Host: the name is too long"));
         return true;
     }
-    if (e->preview) {
-        preview_serve(e, r, host);
+    if (e->preview || r->side_port != 0) {
+        (e->preview ? preview_serve : port_serve)(e, r, host);
         return true;
     }
     const char *of_sandboxes =
@@ -448,6 +491,86 @@ static bool disk_note(struct endpoints *e)
     return low != was_low;
 }
 
+/* Returns whether the report has changed. */
+static bool ports_note(struct endpoints *e)
+{
+    const struct port_set *wanted =
+        functions_domain(e)[0] == '\0' ? &e->follower.routes.ports : NULL;
+    const bool changed = port_listeners_follow(&e->ports, e->front->http, wanted);
+    e->gateway.blocked_ports = bytes_of(e->ports.blocked, e->ports.blocked_size);
+    return changed;
+}
+
+static bool is_certified(const struct endpoints *e, const char *host)
+{
+    return endpoints_certificate(e, host) != NULL ||
+           http_certificate_covers(http_server_certificate(e->front->http), host);
+}
+
+/* A proxy shows certificates of its own, and http.certificates may name single functions. */
+static void uncertified_find(const struct endpoints *e, char out[HOST_LIST_ENTRY_BYTES])
+{
+    const struct web_config *c = e->config;
+    const char *domain = functions_domain(e);
+    out[0] = '\0';
+    if (c->http_proxies_count > 0) {
+        return;
+    }
+    if (domain[0] != '\0' && !web_host_is_within(domain, "localhost") &&
+        c->http_certificates_count == 0) {
+        (void)snprintf(out, HOST_LIST_ENTRY_BYTES, "a.%s", domain);
+        out[0] = is_certified(e, out) ? '\0' : '*';
+    }
+    for (size_t i = 0; i < c->http_hosts_count && out[0] == '\0'; i++) {
+        if (!is_certified(e, c->http_hosts[i])) {
+            (void)snprintf(out, HOST_LIST_ENTRY_BYTES, "%s", c->http_hosts[i]);
+        }
+    }
+}
+
+/* Returns whether the report has changed. */
+static bool hosts_note(struct endpoints *e)
+{
+    char host[HOST_LIST_ENTRY_BYTES] = "", uncertified[HOST_LIST_ENTRY_BYTES] = "";
+    const struct signed_certificates *s = &e->signed_by_ca;
+    signed_certificates_url_host(s, host);
+    if (s->asked == &s->main) { /* The answer may change it. */
+        memcpy(uncertified, e->uncertified, sizeof uncertified);
+    } else if (s->main.answered) {
+        uncertified_find(e, uncertified);
+    }
+    const bool changed = strcmp(host, e->url_host) != 0 || strcmp(uncertified, e->uncertified) != 0;
+    memcpy(e->url_host, host, sizeof host);
+    memcpy(e->uncertified, uncertified, sizeof uncertified);
+    return changed;
+}
+
+static void on_signed(void *data)
+{
+    struct endpoints *e = data;
+    if (e->front->http == NULL) {
+        return;
+    }
+    http_server_resume_handshakes(e->front->http);
+    if (hosts_note(e)) {
+        route_follower_announce(&e->follower);
+    }
+}
+
+static void on_list(void *data, bool of_domains)
+{
+    struct endpoints *e = data;
+    if (e->front->http == NULL) {
+        return;
+    }
+    signed_certificates_follow(&e->signed_by_ca, &e->follower, of_domains);
+    if (of_domains) {
+        http_server_resume_handshakes(e->front->http);
+    } else {
+        (void)ports_note(e);
+    }
+}
+
 void endpoints_certificate_changed(struct endpoints *e)
 {
     api_hosts_fill(e);
@@ -470,16 +593,26 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
                              .port = c->functions_port != 0 ? c->functions_port : port,
                              .local_port = local_port,
                              .follows_setting = true,
+                             .serves_ports = true,
+                             .blocked_why = e->ports.blocked_why.text,
+                             .host = e->url_host,
+                             .uncertified = e->uncertified,
                              .hosts = e->api_hosts};
     api_hosts_fill(e);
     e->files.config = c;
     (void)expiry_note(e);
     (void)disk_note(e);
     TRY(acme_start(&e->acme, e->front->loop, c, e->gateway.port, msg));
-    e->follower = (struct route_follower){.upstream = e->front->upstream,
-                                          .gateway = &e->gateway,
-                                          .on_domains = on_domains,
-                                          .data = e};
+    e->follower = (struct route_follower){
+        .upstream = e->front->upstream, .gateway = &e->gateway, .on_list = on_list, .data = e};
+    e->signed_by_ca = (struct signed_certificates){.config = c,
+                                                   .upstream = e->front->upstream,
+                                                   .http = &e->front->http,
+                                                   .ca_pem = e->ca_pem,
+                                                   .on_answer = on_signed,
+                                                   .data = e};
+    signed_certificates_start(&e->signed_by_ca);
+    (void)hosts_note(e);
     route_follower_ask(&e->follower);
     return status_ok();
 }
@@ -497,8 +630,12 @@ void endpoints_look(struct endpoints *e)
     if (e->preview) {
         return;
     }
-    const bool disk_changed = disk_note(e);
-    if (expiry_note(e) || disk_changed) {
+    signed_certificates_look(&e->signed_by_ca);
+    bool changed = disk_note(e);
+    changed |= expiry_note(e);
+    changed |= ports_note(e);
+    changed |= hosts_note(e);
+    if (changed) {
         route_follower_announce(&e->follower);
     }
     route_follower_ask(&e->follower);
@@ -514,6 +651,7 @@ bool endpoints_are_ready(const struct endpoints *e)
 void endpoints_close(struct endpoints *e)
 {
     acme_stop(&e->acme);
+    signed_certificates_close(&e->signed_by_ca);
     route_follower_close(&e->follower);
     request_records_close(&e->records);
     certificate_files_close(&e->files);

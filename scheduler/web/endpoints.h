@@ -4,6 +4,7 @@
  * A host is the API's or a function's, never both, so a function's page never shares an origin with
  * the dashboard. In this order:
  *
+ *     any host, on the port of a function               that function
  *     a port of a sandbox                               sandbox_visits.h
  *     an IP address, localhost, `name`, http.hosts      the API
  *     without http.hosts, a name of http.certificate    the API; wildcards do not count
@@ -17,13 +18,16 @@
 
 #include "scheduler/web/acme.h"
 #include "scheduler/web/certificate_files.h"
+#include "scheduler/web/port_listeners.h"
 #include "scheduler/web/request_records.h"
 #include "scheduler/web/route_follower.h"
+#include "scheduler/web/signed_certificates.h"
 
-/* Set front and config, and zero the rest. */
+/* Set the first three members, and zero the rest. */
 struct endpoints {
     struct front *front;
     const struct web_config *config;
+    char *const *ca_pem; /* follows the renewals of the gateway's identity */
     bool preview; /* of `skep run --port`: one function on each loopback name, without a token */
     struct web_gateway gateway;
     struct text api_hosts[CONFIG_WEB_HOSTS_MAX + 1];
@@ -31,6 +35,9 @@ struct endpoints {
     struct route_follower follower;
     struct request_records records;
     struct certificate_files files;
+    struct signed_certificates signed_by_ca;
+    struct port_listeners ports;
+    char url_host[HOST_LIST_ENTRY_BYTES], uncertified[HOST_LIST_ENTRY_BYTES]; /* for `gateway` */
     struct acme acme;
 };
 
@@ -39,7 +46,7 @@ struct endpoints {
 NODISCARD struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg *msg);
 /* Serves only that function instead, by the certificate of a user. NOMEM. */
 NODISCARD struct status endpoints_preview(struct endpoints *e, const struct web_route *route);
-/* Once a second: reports the counts, and looks at the certificate files. */
+/* Once a second: reports the counts, looks at the certificates, and retries blocked ports. */
 void endpoints_look(struct endpoints *e);
 /* After http.certificate was read again. */
 void endpoints_certificate_changed(struct endpoints *e);
@@ -52,12 +59,16 @@ bool endpoints_take(struct endpoints *e, struct http_request *r);
  * such a proxy. e may be NULL. */
 void endpoints_caller(const struct endpoints *e, const struct http_request *r,
                       char out[HTTP_ADDRESS_BYTES]);
+/* Writes the host by which the client has reached this gateway; "" behind http.proxies, which may
+ * not pass other ports. e may be NULL. */
+void endpoints_direct_host(const struct endpoints *e, const struct http_request *r,
+                           char out[WEB_HOST_BYTES_MAX + 1]);
 /* Whether the text is a host that only functions are served on. It does not tell whether a function
  * exists. */
 bool endpoints_serves_host(const struct endpoints *e, const char *host);
 /* For http_config.certificate_find. */
 const struct http_certificate *endpoints_certificate(const struct endpoints *e, const char *name);
-/* Whether the name may belong to a domain that has not arrived from the leader yet. */
+/* Whether the name may belong to a domain or a certificate that has not arrived yet. */
 bool endpoints_certificate_is_pending(const struct endpoints *e, const char *name);
 /* False while the routes that the leader has are still to come. */
 bool endpoints_are_ready(const struct endpoints *e);

@@ -17,6 +17,7 @@ struct exchange *exchange_new(struct front *f, struct http_request *r, const str
         x->route = route;
         x->upstream_request.data = x;
         x->upstream_request.address = x->address;
+        x->upstream_request.host = x->host;
     }
     return x;
 }

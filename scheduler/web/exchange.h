@@ -5,6 +5,7 @@
 #ifndef SCHEDULER_WEB_EXCHANGE_H
 #define SCHEDULER_WEB_EXCHANGE_H
 
+#include "common/function/web_address.h"
 #include "common/http/http.h"
 #include "common/pki/identity.h"
 #include "common/pki/token_form.h"
@@ -54,6 +55,7 @@ struct exchange {
     struct id128 id;                  /* where that is an id */
     enum message_type message_type;   /* where that is a message */
     char address[HTTP_ADDRESS_BYTES]; /* of the caller, also behind a trusted proxy */
+    char host[WEB_HOST_BYTES_MAX + 1]; /* as in struct upstream_request; may be empty */
     struct params params;
     struct arena arena;
     struct upstream_request upstream_request; /* its data is the exchange */

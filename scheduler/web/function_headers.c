@@ -1,4 +1,5 @@
 #include "scheduler/web/function_headers.h"
+#include "common/hash.h"
 #include "common/pki/token_form.h"
 #include "common/runner/upload.h"
 #include "proto/sandbox_link.h"
@@ -9,6 +10,7 @@
 #include <strings.h>
 
 #define BLANKS " \t"
+#define SUFFIX_MARK ".skep-"
 
 enum {
     OPTIONS_BYTES = 256,
@@ -77,6 +79,33 @@ static bool cookie_is_own(const char *pair, const char *name)
            (name != NULL && pair_is_named(pair, name));
 }
 
+void function_header_rules_share_host(struct function_header_rules *rules, uint16_t port,
+                                      const char *function)
+{
+    const uint64_t h = hash_fnv1a(HASH_FNV1A, function, strlen(function));
+    (void)snprintf(rules->cookie_suffix, sizeof rules->cookie_suffix, SUFFIX_MARK "%u-%08x", port,
+                   (unsigned)(h >> 32));
+}
+
+/* pair: without leading blanks. */
+static size_t cookie_name_size(const char *pair)
+{
+    size_t size = strcspn(pair, "=;");
+    while (size > 0 && strchr(BLANKS, pair[size - 1]) != NULL) {
+        size--;
+    }
+    return size;
+}
+
+/* On a shared host: whether the cookie has a function's suffix, or is one of function_affinity.h. */
+static bool cookie_is_reserved(const char *pair)
+{
+    static const char *const starts[] = {"skep-instance-", "skep-release-"};
+    return strncmp(pair, starts[0], strlen(starts[0])) == 0 ||
+           strncmp(pair, starts[1], strlen(starts[1])) == 0 ||
+           memmem(pair, cookie_name_size(pair), SUFFIX_MARK, strlen(SUFFIX_MARK)) != NULL;
+}
+
 /* Every file of an image or a layer has this date (cli/image/image.c), so a validator that a server
  * derives from it stays the same when the file changes. */
 static bool has_image_date(const struct http_header *h, size_t count, const char *name)
@@ -113,18 +142,26 @@ static void header_put(struct buffer *out, const char *name, const char *value)
     text_put(out, "\r\n");
 }
 
-static void cookies_put(struct buffer *out, const char *list, const char *except)
+static void cookies_put(struct buffer *out, const char *list,
+                        const struct function_header_rules *rules)
 {
+    const size_t suffix_size = strlen(rules->cookie_suffix);
     bool any = false;
     while (*list != '\0') {
-        size_t size = strcspn(list, ";");
-        if (!cookie_is_own(list, except)) {
-            size_t blanks = any ? 0 : strspn(list, BLANKS);
+        const char *name = list + strspn(list, BLANKS), *end = list + strcspn(list, ";");
+        const size_t name_size = cookie_name_size(name);
+        const char *rest = name + name_size;
+        const bool suffixed = suffix_size > 0 && name_size > suffix_size &&
+                              memcmp(rest - suffix_size, rules->cookie_suffix, suffix_size) == 0;
+        if (!cookie_is_own(list, rules->own_cookie) &&
+            (suffix_size == 0 || suffixed || !cookie_is_reserved(name))) {
+            const char *begin = any ? list : name;
             text_put(out, any ? ";" : "cookie: ");
-            put(out, list + blanks, size - blanks);
+            put(out, begin, (size_t)(rest - begin) - (suffixed ? suffix_size : 0));
+            put(out, rest, (size_t)(end - rest));
             any = true;
         }
-        list += size + (list[size] == ';');
+        list = end + (*end == ';');
     }
     text_put(out, any ? "\r\n" : "");
 }
@@ -273,7 +310,7 @@ struct status function_request_write(const struct http_request *r,
             continue;
         }
         if (strcmp(h->name, "cookie") == 0) {
-            cookies_put(out, h->value, rules->own_cookie);
+            cookies_put(out, h->value, rules);
         } else if (visits && name_is_among(h->name, sources)) {
             source_put(out, h, r->host, local);
         } else {
@@ -297,10 +334,14 @@ struct status function_request_write(const struct http_request *r,
 /* ---- The response ---- */
 
 /* Copies the value of Set-Cookie without its Domain, which could cover the API's host or another
- * namespace's. The cookie still works on the function's own host. */
-static const char *cookie_confine(struct buffer *text, const char *value)
+ * namespace's. The cookie still works on the function's own host. The suffix goes behind its name. */
+static const char *cookie_confine(struct buffer *text, const char *value, const char *suffix)
 {
     const char *copy = (const char *)text->data + text->size;
+    const size_t name_size = cookie_name_size(value);
+    put(text, value, name_size);
+    text_put(text, suffix);
+    value += name_size;
     size_t size = strcspn(value, ";");
     put(text, value, size);
     for (value += size; *value == ';'; value += 1 + size) {
@@ -317,6 +358,50 @@ static const char *cookie_confine(struct buffer *text, const char *value)
 static bool sets_cookie(const char *value, const char *name)
 {
     return cookie_is_own(value + strspn(value, "=" BLANKS), name);
+}
+
+/* Returns what follows the name of the attribute, without blanks; NULL: the cookie lacks it. */
+static const char *cookie_attribute(const char *value, const char *name)
+{
+    for (const char *at = strchr(value, ';'); at != NULL; at = strchr(at, ';')) {
+        at += 1 + strspn(at + 1, BLANKS);
+        if (cookie_name_size(at) == strlen(name) && strncasecmp(at, name, strlen(name)) == 0) {
+            return at + strlen(name) + strspn(at + strlen(name), "=" BLANKS);
+        }
+    }
+    return NULL;
+}
+
+/* Frameworks delete a cookie by a Max-Age of 0, or by an empty value or the year 1970 with
+ * Expires. */
+static bool cookie_is_deletion(const char *value)
+{
+    const char *age = cookie_attribute(value, "max-age");
+    const char *expires = cookie_attribute(value, "expires");
+    if (age != NULL) {
+        return age[0] == '0' || age[0] == '-';
+    }
+    return expires != NULL && (strncmp(value + strcspn(value, "=;"), "=;", 2) == 0 ||
+                               memmem(expires, strcspn(expires, ";"), "1970", 4) != NULL);
+}
+
+/* Writes the headers for one Set-Cookie, and returns their number. A deletion need not repeat
+ * HttpOnly, so it gets a second header for the other name, if `spare` allows. */
+static size_t cookie_headers(const struct http_header *h, const struct function_header_rules *rules,
+                             bool spare, struct buffer *text, struct http_header *out)
+{
+    const char *suffix = rules->cookie_suffix;
+    if (rules->stateless || sets_cookie(h->value, rules->own_cookie) ||
+        (suffix[0] != '\0' && cookie_is_reserved(h->value + strspn(h->value, "=" BLANKS)))) {
+        return 0;
+    }
+    const bool hidden = suffix[0] != '\0' && cookie_attribute(h->value, "httponly") != NULL;
+    out[0] = (struct http_header){h->name, cookie_confine(text, h->value, hidden ? suffix : "")};
+    if (suffix[0] == '\0' || !spare || !cookie_is_deletion(h->value)) {
+        return 1;
+    }
+    out[1] = (struct http_header){h->name, cookie_confine(text, h->value, hidden ? "" : suffix)};
+    return 2;
 }
 
 /* A server of a sandbox builds its redirects from the local name. */
@@ -354,26 +439,31 @@ struct status function_response_headers(const struct http_response *response,
     char options[OPTIONS_BYTES];
     options_join(response->headers, response->headers_count, options);
     text->size = 0;
-    TRY(buffer_reserve(text, response->text.size + sizeof "?" SANDBOX_LINK_NAME "=" +
+    const bool shares_host = rules->cookie_suffix[0] != '\0';
+    const size_t cookie_bytes =
+        shares_host ? response->text.size + response->headers_count * sizeof rules->cookie_suffix
+                    : 0;
+    TRY(buffer_reserve(text, response->text.size + cookie_bytes + sizeof "?" SANDBOX_LINK_NAME "=" +
                                  SANDBOX_LINK_BYTES));
     const char *link = response->status / 100 == 3 ? rules->query_link : NULL;
     size_t kept = 0;
     /* These reach beyond the origin, or would send its link to another server. */
     static const char *const far_reaching[] = {"alt-svc", "clear-site-data", "nel", "report-to",
                                                NULL};
+    static const char *const of_host[] = {"clear-site-data", "strict-transport-security", NULL};
     const bool visits = rules->sandbox_port != 0;
     static const char *const validators[] = {"etag", "last-modified", NULL};
     const bool undated =
         has_image_date(response->headers, response->headers_count, "last-modified");
     for (const struct http_header *h = response->headers; h < end; h++) {
         if ((undated && name_is_among(h->name, validators)) ||
-            (visits && name_is_among(h->name, far_reaching))) {
+            (visits && name_is_among(h->name, far_reaching)) ||
+            (shares_host && name_is_among(h->name, of_host))) {
             continue;
         }
         if (strcmp(h->name, "set-cookie") == 0) {
-            if (!rules->stateless && !sets_cookie(h->value, rules->own_cookie)) {
-                out[kept++] = (struct http_header){h->name, cookie_confine(text, h->value)};
-            }
+            const bool spare = kept + (size_t)(end - h) < HTTP_RESPONSE_HEADERS_MAX;
+            kept += cookie_headers(h, rules, spare, text, out + kept);
         } else if (visits && strcmp(h->name, "location") == 0) {
             const char *url = location_of(h->value, rules->sandbox_port);
             out[kept++] = (struct http_header){h->name, location_link(text, url, &link)};

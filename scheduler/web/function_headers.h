@@ -19,7 +19,15 @@ struct function_header_rules {
     uint16_t sandbox_port;
     const char *query_link; /* the visit's link, if the query had it: a local redirect keeps it */
     bool stateless; /* other servers share the host, so a browser's cookies and cache stay out */
+    char cookie_suffix[sizeof ".skep-65535-01234567"]; /* see below; may be empty */
 };
+
+/* For a function that shares its host name with the functions on other ports. Browsers send all
+ * cookies of a host to each of its ports. So the function's HttpOnly cookies get a suffix on their
+ * way to the browser, and reach only that function again. Other cookies keep their names, because
+ * scripts read them. */
+void function_header_rules_share_host(struct function_header_rules *rules, uint16_t port,
+                                      const char *function);
 
 /* Finds the first parameter that carries a link to a sandbox; NULL: there is none. */
 const char *function_query_link(const char *query);
@@ -34,7 +42,7 @@ NODISCARD struct status function_request_write(const struct http_request *r,
                                                const struct function_header_rules *rules,
                                                struct buffer *out);
 
-/* Fills `out`, which has room for all of the response's headers, with those that the client gets.
+/* Fills `out`, which holds HTTP_RESPONSE_HEADERS_MAX headers, with those that the client gets.
  * They borrow from the response and from `text`, which is overwritten. NOMEM. */
 NODISCARD struct status function_response_headers(const struct http_response *response,
                                                   const struct function_header_rules *rules,

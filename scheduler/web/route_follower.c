@@ -115,6 +115,16 @@ const struct http_certificate *route_follower_certificate(const struct route_fol
     return own != NULL ? own : certificate_of(domain_find(f, wildcard));
 }
 
+void route_follower_bare_domains(const struct route_follower *f,
+                                 void (*fn)(void *data, const char *domain), void *data)
+{
+    for (const struct followed_domain *d = f->domains; d != NULL; d = d->hh.next) {
+        if (d->chain == NULL && d->certificate == NULL) {
+            fn(data, d->host);
+        }
+    }
+}
+
 /* ---- Following ---- */
 
 static void on_page(struct upstream_request *r, const struct message *m);
@@ -191,10 +201,9 @@ static void on_page(struct upstream_request *r, const struct message *m)
                        m->web_list.sandboxes_domain);
         (void)snprintf(f->login_url, sizeof f->login_url, "%s", m->web_list.login_url);
     }
-    const bool is_first = l->index == 0;
     l->index = l->pass_index;
-    if (is_first && domains && f->on_domains != NULL) {
-        f->on_domains(f->data);
+    if (f->on_list != NULL) {
+        f->on_list(f->data, domains);
     }
     page_ask(f, l, "");
 }

@@ -23,8 +23,9 @@ struct followed_list {
 /* Set the first four members, and zero the rest. */
 struct route_follower {
     struct upstream *upstream;
-    struct web_gateway *gateway;    /* borrowed; goes with each request */
-    void (*on_domains)(void *data); /* after the first list of domains; may be NULL */
+    struct web_gateway *gateway; /* borrowed; goes with each request */
+    /* After a list was replaced, and before *gateway is sent again. May be NULL. */
+    void (*on_list)(void *data, bool of_domains);
     void *data;
     struct followed_list route_list, domain_list;
     struct route_table routes, arriving;
@@ -45,6 +46,9 @@ void route_follower_close(struct route_follower *f);
 bool route_follower_is_ready(const struct route_follower *f);
 /* Whether a domain covers the host, or a route has it. */
 bool route_follower_knows(const struct route_follower *f, const char *host);
+/* Calls fn for each domain without a certificate of its own. */
+void route_follower_bare_domains(const struct route_follower *f,
+                                 void (*fn)(void *data, const char *domain), void *data);
 /* Finds the certificate of the host's domain, else of the wildcard above it; NULL: there is
  * none. */
 const struct http_certificate *route_follower_certificate(const struct route_follower *f,

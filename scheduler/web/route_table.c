@@ -63,6 +63,11 @@ static struct status host_add(struct route_table *t, const char *name, const str
     return status_ok();
 }
 
+void route_table_port_host(uint16_t port, char out[ROUTE_PORT_HOST_BYTES])
+{
+    (void)snprintf(out, ROUTE_PORT_HOST_BYTES, ":%u", port);
+}
+
 struct status route_table_add(struct route_table *t, const struct web_route *r)
 {
     struct name space;
@@ -87,6 +92,12 @@ struct status route_table_add(struct route_table *t, const struct web_route *r)
     for (size_t i = 0; i < r->hosts_count; i++) {
         TRY(host_add(t, r->hosts[i].text, r, route));
     }
+    if (r->port > 0 && r->port <= UINT16_MAX && !port_set_has(&t->ports, (uint16_t)r->port)) {
+        char host[ROUTE_PORT_HOST_BYTES];
+        route_table_port_host((uint16_t)r->port, host);
+        port_set_flip(&t->ports, (uint16_t)r->port);
+        TRY(host_add(t, host, r, route));
+    }
     return host_add(t, r->label, r, route);
 }
 
@@ -97,6 +108,7 @@ void route_table_close(struct route_table *t)
     }
     HASH_CLEAR(hh, t->hosts);
     arena_close(&t->arena);
+    memset(&t->ports, 0, sizeof t->ports);
 }
 
 /* Tries the path's own prefixes, so the work does not grow with the functions on the host. */

@@ -16,11 +16,31 @@ struct function_route {
     bool confined; /* its web.paths leave some paths out */
 };
 
+enum { ROUTE_PORT_HOST_BYTES = sizeof ":65535" };
+
+struct port_set {
+    uint64_t words[(UINT16_MAX + 1) / 64];
+};
+
 /* All zeros is empty. */
 struct route_table {
+    struct port_set ports; /* that functions have */
     struct arena arena;
     struct route_host *hosts;
 };
+
+static inline bool port_set_has(const struct port_set *s, uint16_t port)
+{
+    return (s->words[port / 64] >> port % 64 & 1) != 0;
+}
+
+static inline void port_set_flip(struct port_set *s, uint16_t port)
+{
+    s->words[port / 64] ^= UINT64_C(1) << port % 64;
+}
+
+/* Writes the text that stands for a function's port where the table takes a host. */
+void route_table_port_host(uint16_t port, char out[ROUTE_PORT_HOST_BYTES]);
 
 /* Copies the route. NOMEM; the table may have a part of it then. */
 NODISCARD struct status route_table_add(struct route_table *t, const struct web_route *r);

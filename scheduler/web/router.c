@@ -384,6 +384,7 @@ static void on_head(void *data, struct http_request *r)
     r->body_holder = body_holder_of_token(x->token);
     r->data = x;
     endpoints_caller(f->endpoints, r, x->address);
+    endpoints_direct_host(f->endpoints, r, x->host);
     if (p.route->body == ROUTE_MESSAGE && serve_has_frames(r)) {
         x->upstream_request.hurry_ms = SERVE_FRAMES_PATIENCE_MS;
     }

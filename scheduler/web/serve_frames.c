@@ -200,6 +200,7 @@ static void message_send(struct exchange *x, struct relayed *i, const struct mes
     struct errmsg msg = {.text = ""};
     *i = (struct relayed){.upstream_request = {.credential = exchange_credential(x),
                                                .address = x->address,
+                                               .host = x->host,
                                                .hurry_ms = SERVE_FRAMES_PATIENCE_MS,
                                                .patient = true,
                                                .relayed = true,

@@ -121,6 +121,7 @@ static struct status envelope_make(struct upstream *u, const struct upstream_req
                                     .request = m->request,
                                     .forward = {.credential = r->credential,
                                                 .address = r->address,
+                                                .host = r->host,
                                                 .message = bytes_of(u->inner.data, u->inner.size)}};
     return message_encode(&forward, out);
 }

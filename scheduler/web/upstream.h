@@ -37,12 +37,13 @@ struct upstream_request {
     /* Set by the owner. */
     const char *credential; /* borrowed; NULL: the message is our own */
     const char *address;    /* borrowed; of the caller, for the audit log; may be NULL */
-    bool patient;           /* the leader may take longer than UPSTREAM_ANSWER_MS */
-    bool relayed;           /* it gets the leader's notices, and hurry_ms holds for every wait */
-    unsigned turn;          /* 0: to the leader; else to each scheduler in turn */
-    uint32_t hurry_ms;      /* not 0: it waits for a leader no longer than this */
-    unsigned retries;       /* of a call without an item so far, after UNKNOWN or CRASHED */
-    uint32_t version_min;   /* it waits for a scheduler that speaks this version */
+    const char *host;     /* borrowed; by which the caller has reached us, for URLs; may be NULL */
+    bool patient;         /* the leader may take longer than UPSTREAM_ANSWER_MS */
+    bool relayed;         /* it gets the leader's notices, and hurry_ms holds for every wait */
+    unsigned turn;        /* 0: to the leader; else to each scheduler in turn */
+    uint32_t hurry_ms;    /* not 0: it waits for a leader no longer than this */
+    unsigned retries;     /* of a call without an item so far, after UNKNOWN or CRASHED */
+    uint32_t version_min; /* it waits for a scheduler that speaks this version */
     /* Once, but for logs: until log_data has `end`, or a message of another type comes. The items
      * and credits of a call come before its reply. */
     void (*answered)(struct upstream_request *r, const struct message *answer);

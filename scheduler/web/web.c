@@ -60,13 +60,16 @@ static void expiry_warn(struct web *w)
              LOG_STR("path", w->plan->config->http_certificate), LOG_STR("expires", date));
 }
 
-/* What clients are shown: the files that the configuration names, else our own certificate. */
+/* What clients are shown: the files that the configuration names, else the certificate that the
+ * leader has signed for them, and without that our identity. */
 static struct status shown_load(struct web *w, struct errmsg *msg)
 {
     const struct web_config *c = w->plan->config;
     if (c->http_certificate == NULL) {
-        return http_server_certificate_put(w->front.http, w->certificate.cert, w->certificate.key,
-                                           msg);
+        return signed_certificates_have_main(&w->endpoints.signed_by_ca)
+                   ? status_ok()
+                   : http_server_certificate_put(w->front.http, w->certificate.cert,
+                                                 w->certificate.key, msg);
     }
     char *chain = NULL, *key = NULL;
     w->shown_stamp = certificate_files_stamp(c->http_certificate, c->http_key);
@@ -269,7 +272,8 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
                            msg));
     }
     if (!plain || w->plan->preview != NULL) {
-        w->endpoints = (struct endpoints){.front = &w->front, .config = c};
+        w->endpoints =
+            (struct endpoints){.front = &w->front, .config = c, .ca_pem = &w->certificate.ca};
         w->front.endpoints = &w->endpoints;
         TRY(plain ? endpoints_preview(&w->endpoints, w->plan->preview)
                   : endpoints_start(&w->endpoints, port, msg));

@@ -27,7 +27,9 @@ void builder_owner_note(const struct core *c, struct core_time now, struct insta
         return;
     }
     i->owner = i->owner != NULL ? i->owner : mem_must(mem_alloc(sizeof *i->owner));
-    *i->owner = (struct builder_owner){caller->who, caller->token, now.mono_us};
+    *i->owner =
+        (struct builder_owner){.who = caller->who, .token = caller->token, .seen_us = now.mono_us};
+    memcpy(i->owner->host, caller->host, sizeof caller->host);
 }
 
 const struct builder_owner *builder_owner_find(const struct core *c, struct core_time now,

@@ -6,6 +6,7 @@
 #ifndef SCHEDULER_CORE_ACCESS_BUILDER_RIGHTS_H
 #define SCHEDULER_CORE_ACCESS_BUILDER_RIGHTS_H
 
+#include "common/function/web_address.h"
 #include "scheduler/core/base/parts.h"
 
 struct peer;
@@ -14,6 +15,7 @@ struct builder_owner {
     struct identity who;
     struct digest token; /* zero: the owner has a certificate */
     uint64_t seen_us;
+    char host[WEB_HOST_BYTES_MAX + 1]; /* as in struct peer */
 };
 
 /* The kind of the function of that name; BUILDER_NONE if there is no such function. */

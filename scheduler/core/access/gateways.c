@@ -8,7 +8,6 @@
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
-#include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/settings.h"
@@ -18,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 enum { WITHHELD_SHIFT = 48, RECORD_AGAIN_US = 5000000 };
 
@@ -57,17 +57,6 @@ static struct entry *entries_list(const struct catalog *k, bool domains, const c
     return all;
 }
 
-/* Any stored revision counts, since an earlier revision or a canary may serve. */
-static bool is_confidential(const struct catalog *k, const struct catalog_function *f)
-{
-    const struct access_scope scope = access_scope_of(f->name);
-    const struct catalog_revision *r = f->revisions;
-    while (r != NULL && !spec_is_sensitive(&r->spec)) {
-        r = r->next;
-    }
-    return r != NULL || access_is_private(&k->access, &scope);
-}
-
 static struct status route_fill(const struct core *c, const struct catalog_function *f,
                                 struct arena *a, struct web_route *out, size_t *bytes)
 {
@@ -83,7 +72,8 @@ static struct status route_fill(const struct core *c, const struct catalog_funct
                               .is_public = spec_is_public(spec) && !public_calls_withheld(c, f),
                               .idle_ms = spec_web_idle_ms(spec),
                               .affinity = spec->web_affinity,
-                              .is_confidential = is_confidential(&c->catalog, f)};
+                              .is_confidential = function_is_confidential(&c->catalog, f),
+                              .port = function_port(&c->catalog, f)};
     if (out->label == NULL || out->hosts == NULL) {
         return status_of(STATUS_NOMEM);
     }
@@ -202,6 +192,13 @@ static const char *text_keep(struct arena *a, const char *text)
     return mem_must(arena_text(a, text, strnlen(text, WEB_HOST_BYTES_MAX)));
 }
 
+/* The text becomes part of URLs that users open, or of a command that operators paste. */
+static const char *host_keep(struct arena *a, const char *text)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyz0123456789.-_:[]*";
+    return text_keep(a, text != NULL && text[strspn(text, allowed)] == '\0' ? text : "");
+}
+
 static void said_keep(struct gateway *g, const struct web_gateway *said)
 {
     arena_close(&g->arena);
@@ -212,6 +209,12 @@ static void said_keep(struct gateway *g, const struct web_gateway *said)
     g->said.router = text_keep(&g->arena, said->router == NULL ? "" : said->router);
     g->said.certificate = text_keep(&g->arena, said->certificate);
     g->said.disk_low = text_keep(&g->arena, said->disk_low == NULL ? "" : said->disk_low);
+    g->said.blocked_why = text_keep(&g->arena, said->blocked_why == NULL ? "" : said->blocked_why);
+    g->said.host = host_keep(&g->arena, said->host);
+    g->said.uncertified = host_keep(&g->arena, said->uncertified);
+    const size_t blocked = MIN(said->blocked_ports.size, PORT_RANGE_MAX * sizeof(uint16_t));
+    const char *ports = blocked > 0 ? (const char *)said->blocked_ports.data : "";
+    g->said.blocked_ports = bytes_of(mem_must(arena_text(&g->arena, ports, blocked)), blocked);
     g->said.hosts_count =
         said->hosts_count < GATEWAY_HOSTS_MAX ? said->hosts_count : GATEWAY_HOSTS_MAX;
     g->said.hosts = mem_must(arena_zalloc(&g->arena, g->said.hosts_count + 1, sizeof(struct text)));
@@ -227,6 +230,9 @@ static void list_get(struct core *c, struct core_time now, const struct peer *p,
     struct gateway *g = gateway_put(c, p);
     said_keep(g, get->gateway);
     bits_give(c);
+    if (!get->domains && get->index != 0) {
+        g->routes_index = get->index % (UINT64_C(1) << WITHHELD_SHIFT) - 1;
+    }
     const bool waits = get->after[0] == '\0' && get->index == list_index(c, get->domains);
     g->waits[get->domains] =
         (struct gateway_wait){.request = waits ? m->request : 0,
@@ -409,4 +415,24 @@ const struct gateway *gateways_reserving(const struct core *c, const char *host)
         }
     }
     return NULL;
+}
+
+struct status gateway_certificate_check(const struct core *c, const struct gateway *g,
+                                        struct errmsg *msg)
+{
+    const char *name = g->said.uncertified;
+    const char *allowed = catalog_setting_find(&c->catalog, GATEWAY_NAMES_SETTING, "");
+    if (name[0] == '\0') {
+        return status_ok();
+    }
+    if (name[0] == '*' && !status_is_ok(web_domain_check(name, NULL))) {
+        return status_fail(msg, STATUS_INVALID,
+                           "clients accept no certificate for %s; choose a functions.domain of at "
+                           "least two labels",
+                           name);
+    }
+    return status_fail(msg, STATUS_NOT_FOUND,
+                       "skep-web %s has no certificate for %s; to let the cluster's CA sign that "
+                       "name: skep setting set " GATEWAY_NAMES_SETTING " '%s%s%s'",
+                       g->name.text, name, allowed, allowed[0] != '\0' ? "," : "", name);
 }

@@ -25,6 +25,7 @@ struct gateway {
     uint64_t peer;
     struct name name;
     uint64_t revoked_index;  /* of the revocations that it has been sent */
+    uint64_t routes_index;   /* the catalog's, of the routes that it serves */
     uint32_t bit;            /* in function_route.gateways; 0: it does not route */
     struct web_gateway said; /* in arena */
     struct arena arena;
@@ -47,6 +48,9 @@ void gateways_forget(struct core *c, uint64_t peer);
 
 /* NULL: the peer is no gateway. */
 struct gateway *gateways_find(const struct core *c, uint64_t peer);
+/* Fails with the remedy if the gateway serves a name that none of its certificates covers. */
+NODISCARD struct status gateway_certificate_check(const struct core *c, const struct gateway *g,
+                                                  struct errmsg *msg);
 /* Returns the domain of its web.yaml, or else the setting that it follows. May be empty. */
 const char *gateway_domain(const struct core *c, const struct gateway *g);
 /* Finds a skep-web that has the host as a name of the API, or below its functions.domain. */

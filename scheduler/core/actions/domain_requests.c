@@ -71,6 +71,13 @@ void certificate_alerts(struct core *c, struct core_time now)
                     found.count > 1 ? ", and others follow within 14 days" : "");
     }
     for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        struct errmsg missing;
+        if (!status_is_ok(gateway_certificate_check(c, g, &missing))) {
+            found = (struct alert_found){.kind = ALERT_CERTIFICATE_MISSING,
+                                         .object = g->name.text,
+                                         .command = "skep setting list"};
+            alert_raise(c, now, &found, "%s", missing.text);
+        }
         const uint64_t expires_ms = g->said.expires_ms;
         if (expires_ms != 0 && now.unix_ms + CERTIFICATE_WARN_MS >= expires_ms) {
             found = (struct alert_found){.kind = ALERT_CERTIFICATE_EXPIRES,

@@ -3,9 +3,11 @@
 #ifndef SCHEDULER_CORE_BASE_CORE_INTERNAL_H
 #define SCHEDULER_CORE_BASE_CORE_INTERNAL_H
 
+#include "common/function/web_address.h"
 #include "common/stream_window.h"
 #include "scheduler/core/access/access_notes.h"
 #include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/function_ports.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/decisions.h"
@@ -41,6 +43,8 @@ struct peer {
     uint64_t carrier; /* the gateway that forwards for the token; 0: none */
     bool notices;     /* he reads them */
     uint32_t told;    /* the rights that notices have named */
+    char host[WEB_HOST_BYTES_MAX +
+              1]; /* by which the last request reached a gateway; may be empty */
     UT_hash_handle hh;
 };
 
@@ -116,6 +120,7 @@ struct core {
     uint64_t gateways_changes;    /* of those that route */
     uint64_t routes_news_us;      /* gateway_routes.c, like the next */
     struct name routes_swept;
+    struct function_ports ports;
     struct fleet *fleet;
     enum fleet_policy policy;
     uint64_t fleet_changes;   /* of nodes, and of what is held on them */

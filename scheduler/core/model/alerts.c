@@ -43,6 +43,8 @@ static const struct {
     [ALERT_NODE_LOST] = {"node_lost", 0},
     [ALERT_NODE_UNUSABLE] = {"node_unusable", 0},
     [ALERT_GATEWAY_UNREACHABLE] = {"gateway_unreachable", 60},
+    [ALERT_URL_UNAVAILABLE] = {"url_unavailable", 5},
+    [ALERT_CERTIFICATE_MISSING] = {"certificate_missing", 60},
     [ALERT_EGRESS_BLOCKED] = {"egress_blocked", 0},
     [ALERT_VOLUMES_UNAVAILABLE] = {"volumes_unavailable", 10},
     [ALERT_POOL_NO_RUNNER] = {"pool_no_runner", 60},

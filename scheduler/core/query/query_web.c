@@ -20,20 +20,70 @@ static bool host_is_served(const struct core *c, const char *function, const cha
     return domains_grant(&c->catalog, function, host) && gateways_reserving(c, host) == NULL;
 }
 
-/* The first skep-web with a functions.domain, else the first of all. */
+/* A skep-web with a functions.domain comes first. The name decides among equals, so that URLs do
+ * not change with the order in which the gateways connect. */
 static const struct gateway *gateway_for_urls(const struct core *c)
 {
-    const struct gateway *g = c->gateways;
-    while (g != NULL && gateway_domain(c, g)[0] == '\0') {
-        g = g->next;
+    const struct gateway *best = NULL;
+    int best_rank = -1;
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        const int rank = gateway_domain(c, g)[0] != '\0' ? 2 : g->said.serves_ports;
+        if (best == NULL || rank > best_rank ||
+            (rank == best_rank && strcmp(g->name.text, best->name.text) < 0)) {
+            best = g;
+            best_rank = rank;
+        }
     }
-    return g != NULL ? g : c->gateways;
+    return best;
 }
 
 /* Whether the skep-web belongs to a development cluster. */
 static bool is_local(const struct core *c, const struct gateway *g)
 {
     return g->said.local_port != 0 && web_host_is_within(gateway_domain(c, g), "localhost");
+}
+
+static bool listens_on_loopback(const struct gateway *g)
+{
+    return strncmp(g->said.host, "127.", strlen("127.")) == 0 || strcmp(g->said.host, "[::1]") == 0;
+}
+
+/* NULL: none is known. The first host is the name of the skep-web, which need not be in DNS. */
+static const char *api_host(const struct gateway *g)
+{
+    const struct text *hosts = g->said.hosts;
+    for (size_t i = 1; i < g->said.hosts_count; i++) {
+        if (hosts[i].text[0] != '*') {
+            return hosts[i].text;
+        }
+    }
+    const bool has_host = g->said.host[0] != '\0';
+    if ((!has_host || listens_on_loopback(g)) && g->said.hosts_count > 0 &&
+        strchr(hosts[0].text, '.') != NULL) {
+        return hosts[0].text;
+    }
+    return has_host ? g->said.host : NULL;
+}
+
+/* The host by which the user has reached a gateway is known to work. The names of the API belong to
+ * a proxy if the gateway listens on loopback. */
+static const char *port_host(const struct core *c, const struct gateway *g)
+{
+    if (c->gate.asker != NULL && c->gate.asker->host[0] != '\0') {
+        return c->gate.asker->host;
+    }
+    const char *host = listens_on_loopback(g) ? g->said.host : api_host(g);
+    return host != NULL ? host : g->name.text;
+}
+
+/* 0: the function's URL has no port of its own. */
+static uint32_t port_in_url(const struct core *c, const struct gateway *g, const char *function)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, function);
+    return f != NULL && g != NULL && g->said.serves_ports && gateway_domain(c, g)[0] == '\0' &&
+                   !function_port_is_on_trial(c, function)
+               ? function_port(&c->catalog, f)
+               : 0;
 }
 
 /* A custom host comes first, but on a development cluster, whose default hosts need no DNS. */
@@ -55,10 +105,12 @@ static void url_say(const struct core *c, const struct function_spec *spec, stru
     if (l->used == 0 && domain[0] != '\0') {
         line_say(l, "%s://%s.%s", local ? "http" : "https", label, domain);
     }
-    if (l->used == 0) {
+    const uint32_t port = l->used == 0 ? port_in_url(c, g, spec->name) : 0;
+    if (port != 0) {
+        line_say(l, "https://%s:%u", port_host(c, g), port);
+    } else if (l->used == 0) {
         return;
-    }
-    if (local || said->port != HTTPS_PORT) {
+    } else if (local || said->port != HTTPS_PORT) {
         line_say(l, ":%u", local ? said->local_port : said->port);
     }
     size_t count;
@@ -74,25 +126,11 @@ void put_url(const struct core *c, struct table *t, const struct function_spec *
     }
 }
 
-/* NULL: none is known. The first host is the name of the skep-web, which need not be in DNS. */
-static const char *api_host(const struct core *c, const struct gateway *g)
-{
-    const struct text *hosts = g->said.hosts;
-    for (size_t i = 1; i < g->said.hosts_count; i++) {
-        if (hosts[i].text[0] != '*') {
-            return hosts[i].text;
-        }
-    }
-    if (g->said.hosts_count > 0 && strchr(hosts[0].text, '.') != NULL) {
-        return hosts[0].text;
-    }
-    return is_local(c, g) ? "127.0.0.1" : NULL;
-}
-
 void put_gateway(const struct core *c, struct table *t)
 {
     const struct gateway *g = gateway_for_urls(c);
-    const char *host = g != NULL ? api_host(c, g) : NULL;
+    const char *host = g != NULL ? api_host(g) : NULL;
+    host = host == NULL && g != NULL && is_local(c, g) ? "127.0.0.1" : host;
     struct line url = {.used = 0};
     if (host != NULL) {
         line_say(&url, "https://%s", host);
@@ -145,6 +183,47 @@ static void why_relayed(const struct core *c, const char *function, struct table
     }
 }
 
+static void why_no_url(const struct core *c, const struct catalog_function *f, struct table *t)
+{
+    struct line l = {.used = 0};
+    struct errmsg why = {
+        .text = "no skep-web that serves functions is connected; start or upgrade skep-web"};
+    if (c->gateways != NULL && status_is_ok(function_port_check(c, t->now, f, &why))) {
+        line_say(&l, "%s is getting a port for its URL", f->name);
+        line_row(t, f->name, "url_pending", &l);
+    } else {
+        line_say(&l, "%s has no URL: %s", f->name, why.text);
+        line_row(t, f->name, "no_url", &l);
+    }
+}
+
+static void why_url(const struct core *c, const struct catalog_function *f, struct table *t)
+{
+    struct line url = {.used = 0}, l = {.used = 0};
+    url_say(c, &catalog_current(f)->spec, &url);
+    if (url.used == 0) {
+        why_no_url(c, f, t);
+        return;
+    }
+    const struct gateway *g = gateway_for_urls(c);
+    const uint32_t port = port_in_url(c, g, f->name);
+    const struct gateway *blocker = port != 0 ? function_port_blocker(c, port) : NULL;
+    const char *uncertified = g->said.uncertified;
+    struct errmsg why;
+    if (blocker != NULL) {
+        line_say(&l,
+                 "skep-web %s cannot open the port %u of %s: %s; an operator can stop the program "
+                 "that has the port, or change the setting functions.ports",
+                 blocker->name.text, port, f->name, blocker->said.blocked_why);
+    } else if (strstr(url.text, uncertified + (uncertified[0] == '*')) != NULL &&
+               !status_is_ok(gateway_certificate_check(c, g, &why))) {
+        line_say(&l, "%s", why.text);
+    }
+    if (l.used > 0) {
+        line_row(t, f->name, "no_url", &l);
+    }
+}
+
 void why_web(const struct core *c, const char *function, struct table *t)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
@@ -153,17 +232,8 @@ void why_web(const struct core *c, const char *function, struct table *t)
     if (spec == NULL || !spec->web) {
         return;
     }
-    struct line l = {.used = 0};
     why_relayed(c, function, t);
-    url_say(c, spec, &l);
-    if (l.used == 0) {
-        line_say(&l, "%s has no URL: %s", function,
-                 c->gateways == NULL
-                     ? "no skep-web that serves functions is connected; start or upgrade skep-web"
-                     : "no skep-web has a domain for default hosts; set functions.domain in "
-                       "web.yaml or with skep setting set, or use web.hosts");
-        line_row(t, function, "no_url", &l);
-    }
+    why_url(c, f, t);
     for (size_t i = 0; i < spec->web_hosts_count && gate_reads_code(c, &scope); i++) {
         if (!host_is_served(c, function, spec->web_hosts[i].text)) {
             why_host(c, function, spec->web_hosts[i].text, t);

@@ -4,10 +4,12 @@
 #include "common/hex.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/pki/https.h"
 #include "common/pki/pki.h"
 #include "common/store/digest.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/members/gateway_hosts.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/pool_certificates.h"
@@ -19,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 enum {
@@ -359,6 +362,52 @@ static struct status renewable(const struct session *from, int64_t now_s, struct
                                         "join again with a token from 'skep ca token'");
 }
 
+/* *cert stays NULL if the gateway's current certificate needs no replacement. A new certificate
+ * lives as long as the gateway's identity did. */
+static struct status https_renew(struct server *s, const struct session *from,
+                                 const struct renew *r, char **cert, struct errmsg *msg)
+{
+    const struct identity *id = link_peer(from->link);
+    if (id->role != ROLE_WEB) {
+        return status_fail(msg, STATUS_DENIED, "only skep-web gets a certificate for HTTPS");
+    }
+    const int64_t now_s = (int64_t)time(NULL);
+    const int64_t life_s = id->not_after_s - id->not_before_s - PKI_BACKDATE_S;
+    struct https_terms current = {.not_after_s = 0};
+    struct https_terms next = {.gateway = id->name,
+                               .not_before_s = now_s,
+                               .not_after_s = now_s + MIN(MAX(life_s, 1), valid_s_of(s, id))};
+    const bool has_current =
+        status_is_ok(https_read(s->ca_pem, r->current, &id->name, now_s, &current, NULL));
+    struct host_list own = {""};
+    host_list_add_interfaces(&own, true);
+    const struct gateway_claim claim = {.gateway = id->name.text,
+                                        .peer = link_address(from->link),
+                                        .own = own.text,
+                                        .certified = current.hosts.text,
+                                        .domain = r->domain,
+                                        .addresses = r->addresses};
+    TRY(gateway_hosts_list(core_catalog(s->core), &claim, &next.hosts, msg));
+    if (has_current && strcmp(current.hosts.text, next.hosts.text) == 0 &&
+        !pki_due(current.not_before_s, current.not_after_s, now_s)) {
+        return status_ok();
+    }
+    TRY(https_sign(s->ca_pem, s->ca_key_pem, r->csr, &next, cert, msg));
+    LOG_INFO("HTTPS certificate signed", LOG_STR("gateway", id->name.text),
+             LOG_STR("hosts", next.hosts.text));
+    return status_ok();
+}
+
+static void https_answer(struct server *s, const struct session *from, const struct message *m)
+{
+    struct errmsg msg = {.text = ""};
+    char *cert = NULL;
+    const struct status status = https_renew(s, from, &m->renew, &cert, &msg);
+    const struct join_reply reply = {.code = status.code, .message = msg.text, .cert = cert};
+    join_answer(s, from->handle, m->request, &reply);
+    mem_free(cert);
+}
+
 void renew_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
@@ -386,6 +435,10 @@ void renew_receive(struct server *s, struct session *from, const struct message 
     if (!status_is_ok(signs)) {
         join_fail(s, from->handle, m->request, signs.code, msg.text);
         link_close(from->link, true, "the certificate has expired");
+        return;
+    }
+    if (m->renew.https) {
+        https_answer(s, from, m);
         return;
     }
     /* Daemons still renew, because the nodes must stay connected to confirm the clock. */

@@ -44,6 +44,8 @@ const KINDS = new Map(Object.entries({
   node_lost: ["bad", "node", "is lost"],
   node_unusable: ["bad", "node", "cannot start cells"],
   gateway_unreachable: ["warn", "node", "cannot connect to a gateway"],
+  url_unavailable: ["warn", "cluster", "A web function lacks its port"],
+  certificate_missing: ["warn", "cluster", "A name has no certificate"],
   volumes_unavailable: ["warn", "node", "cannot use shared volumes"],
   egress_blocked: ["warn", "node", "has a firewall that blocks egress"],
   pool_no_runner: ["bad", "pool", "has no runner"],

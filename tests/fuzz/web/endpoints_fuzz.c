@@ -252,6 +252,27 @@ static void response_header_check(const struct http_header *h)
     }
 }
 
+/* On a function's port, a response sets no hidden cookie of another function. */
+static void shared_host_check(const struct http_request *r, const struct http_response *response)
+{
+    struct function_header_rules rules = *(const struct function_header_rules *)r->data;
+    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX];
+    struct buffer text = {0};
+    size_t count = 0;
+    function_header_rules_share_host(&rules, UINT16_MAX, "f");
+    request_check(r, &rules);
+    world.reserved = 0;
+    CHECK(status_is_ok(function_response_headers(response, &rules, &text, headers, &count)));
+    CHECK(text.size <= world.reserved && count <= HTTP_RESPONSE_HEADERS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        const char *value = headers[i].value;
+        const char *mark = memmem(value, strcspn(value, "=;"), ".skep-", strlen(".skep-"));
+        CHECK_IMPLIES(strcmp(headers[i].name, "set-cookie") == 0 && mark != NULL,
+                      begins(mark, rules.cookie_suffix));
+    }
+    buffer_close(&text);
+}
+
 static void on_proxied(struct http_request *r)
 {
     struct http_response response;
@@ -265,6 +286,7 @@ static void on_proxied(struct http_request *r)
         world.reserved = 0;
         CHECK(status_is_ok(function_response_headers(&response, r->data, &text, headers, &count)));
         CHECK(text.size <= world.reserved && count <= response.headers_count);
+        shared_host_check(r, &response);
     }
     for (size_t i = 0; i < count; i++) {
         response_header_check(&headers[i]);
@@ -464,6 +486,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct front front;
     static struct web_config config = {
         .name = {"web"},
+        .data = folder,
         .identity.cert = token_file,
         .http_hosts = {"api.test"},
         .http_proxies = {{true, {0x20, 0x01, 0x0d, 0xb8}, 32}, {false, {198, 51, 100}, 24}},

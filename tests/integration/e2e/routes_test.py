@@ -236,6 +236,12 @@ class Routes(RoutesCase):
             os.kill(self.cluster.pid("s1"), signal.SIGCONT)
         self.shown("early.test", chain)
 
+    def test_the_clusters_ca_signs_a_domain_without_a_certificate(self):
+        self.cluster.skep("domain", "add", "bare.test", "--in", "shop")
+        self.assertEqual(self.shown("bare.test", self.web["ca"]).status, 404)
+        self.deploy("shop/eager", "{hosts: [eager.test]}")
+        self.assertRaises(ssl.SSLCertVerificationError, self.get, "eager.test", trust=self.web["ca"])
+
     def test_a_job_renews_a_certificate_through_the_api(self):
         def put(body, token=None):
             return self.get("localhost", path, token or self.web["token"], method="PUT", body=json.dumps(body)).status

@@ -188,6 +188,31 @@ static void a_long_connection_header_is_not_searched(void **state)
                    GET "a: 1\r\n" OURS "\r\n");
 }
 
+static void a_function_on_a_port_gets_only_its_own_hidden_cookies(void **state)
+{
+    const struct function_header_rules rules = {.cookie_suffix = ".skep-8501-a"};
+    const struct http_header headers[] = {
+        {"cookie",
+         "id.skep-8502-b=1; id.skep-8501-a=2; csrf=3; skep-instance-0=4; id.skep-8501-b=5"},
+        {"cookie", "__Host-skep-login=6; skep-release-0=7"}};
+    (void)state;
+    request_expect(request_of(headers, COUNT(headers)), rules,
+                   GET "cookie: id=2; csrf=3\r\n" OURS "\r\n");
+}
+
+static void a_function_on_a_port_sets_only_its_own_hidden_cookies(void **state)
+{
+    const struct function_header_rules rules = {.cookie_suffix = ".skep-8501-a"};
+    (void)state;
+    response_expect("HTTP/1.1 200 X\r\nSet-Cookie: id=1; httponly\r\nSet-Cookie: csrf=HttpOnly\r\n"
+                    "Set-Cookie: id.skep-8502-b=2\r\nSet-Cookie: =id.skep-8502-b=3\r\n"
+                    "Set-Cookie: skep-instance-0=4\r\nClear-Site-Data: \"*\"\r\n"
+                    "Strict-Transport-Security: max-age=0\r\n\r\n",
+                    rules, "set-cookie: id.skep-8501-a=1; httponly|set-cookie: csrf=HttpOnly|");
+    response_expect("HTTP/1.1 200 X\r\nSet-Cookie: id=\"\"; Max-Age=0\r\n\r\n", rules,
+                    "set-cookie: id=\"\"; Max-Age=0|set-cookie: id.skep-8501-a=\"\"; Max-Age=0|");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +224,8 @@ int main(void)
         cmocka_unit_test(a_redirect_keeps_the_link_only_on_its_host),
         cmocka_unit_test(the_date_of_an_images_files_validates_nothing),
         cmocka_unit_test(a_cookie_stays_on_the_functions_host),
+        cmocka_unit_test(a_function_on_a_port_gets_only_its_own_hidden_cookies),
+        cmocka_unit_test(a_function_on_a_port_sets_only_its_own_hidden_cookies),
         cmocka_unit_test(a_long_connection_header_is_not_searched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

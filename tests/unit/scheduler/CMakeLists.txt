@@ -69,6 +69,9 @@ target_link_options(scheduler_member_reports_test PRIVATE LINKER:--wrap=server_n
 skep_test(scheduler_chunk_pull_test SOURCES chunk_pull_test.c LINK scheduler_world scheduler_server)
 target_link_options(scheduler_chunk_pull_test PRIVATE LINKER:--wrap=server_now,--wrap=session_send,--wrap=chunk_queue_put)
 skep_test(scheduler_domains_test SOURCES domains_test.c LINK scheduler_world)
+skep_test(scheduler_function_ports_test SOURCES function_ports_test.c LINK scheduler_world)
+skep_test(scheduler_gateway_hosts_test
+  SOURCES gateway_hosts_test.c ${CMAKE_SOURCE_DIR}/scheduler/server/members/gateway_hosts.c LINK scheduler_state skep_pki)
 skep_test(scheduler_usage_test SOURCES usage_test.c LINK scheduler_world)
 skep_test(scheduler_series_test SOURCES series_test.c LINK scheduler_world)
 skep_test(scheduler_activity_test SOURCES activity_test.c LINK scheduler_world)

@@ -1,0 +1,86 @@
+#include "scheduler/server/members/gateway_hosts.h"
+
+#include "proto/sandbox_link.h"
+#include "scheduler/state/domains.h"
+#include "scheduler/state/settings.h"
+#include "scheduler/state/sso.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* An address stays confirmed while the gateway has it, so that it does not come and go with the
+ * leader. */
+static void addresses_add(const struct gateway_claim *claim, struct host_list *out)
+{
+    struct host_list peer = {""};
+    host_list_add_authority(&peer, claim->peer);
+    const bool is_here =
+        host_kind_of(peer.text) == HOST_LOOPBACK || host_list_has(claim->own, peer.text);
+    const char *at = claim->addresses;
+    char host[HOST_LIST_ENTRY_BYTES];
+    for (unsigned i = 0; i < HOST_LIST_INTERFACES_MAX && host_list_next(&at, host); i++) {
+        const bool confirmed = strcmp(host, peer.text) == 0 ||
+                               host_list_has(claim->certified, host) ||
+                               (is_here && host_list_has(claim->own, host));
+        const enum host_kind kind = host_kind_of(host);
+        if (kind != HOST_NAME && (kind != HOST_PUBLIC_ADDRESS || confirmed)) {
+            host_list_add(out, host);
+        }
+    }
+}
+
+static void wildcard_add(const struct catalog *c, const char *setting, struct host_list *out)
+{
+    char wildcard[CATALOG_TEXT_BYTES_MAX + 2];
+    const char *parent = catalog_setting_find(c, setting, "");
+    (void)snprintf(wildcard, sizeof wildcard, "*.%s", parent);
+    if (strchr(parent, '.') != NULL) { /* Clients refuse a wildcard before a single label. */
+        host_list_add(out, wildcard);
+    }
+}
+
+static void operators_names_add(const struct catalog *c, const char *gateway, struct host_list *out)
+{
+    const char *at = catalog_setting_find(c, GATEWAY_NAMES_SETTING, "");
+    for (char host[HOST_LIST_ENTRY_BYTES]; host_list_next(&at, host);) {
+        host_list_add(out, host);
+    }
+    const struct sso_options *sso = sso_options_find(&c->access);
+    const char *url = sso != NULL ? strstr(sso_option_get(sso, SSO_URL), "://") : NULL;
+    if (url != NULL) {
+        host_list_add_authority(out, url + strlen("://"));
+    }
+    /* The daemons of a host share its name. */
+    const struct catalog_setting *scheduler;
+    HASH_FIND_STR(c->schedulers, gateway, scheduler);
+    if (scheduler != NULL) {
+        host_list_add_authority(out, scheduler->value);
+    }
+}
+
+struct status gateway_hosts_list(const struct catalog *c, const struct gateway_claim *claim,
+                                 struct host_list *out, struct errmsg *msg)
+{
+    if (claim->domain[0] != '\0' && domains_find(c, claim->domain) == NULL) {
+        return status_fail(msg, STATUS_DENIED, "no domain is named %.253s", claim->domain);
+    }
+    out->text[0] = '\0';
+    if (claim->domain[0] != '\0') {
+        host_list_add(out, claim->domain);
+        return status_ok();
+    }
+    operators_names_add(c, claim->gateway, out);
+    const bool is_qualified = strchr(claim->gateway, '.') != NULL;
+    host_list_add(out, is_qualified ? claim->gateway : "");
+    addresses_add(claim, out);
+    char multicast[NAME_BYTES_MAX + sizeof ".local"];
+    (void)snprintf(multicast, sizeof multicast, "%s.local", claim->gateway);
+    const char *const last[] = {claim->gateway, is_qualified ? "" : multicast, "localhost",
+                                "127.0.0.1", "::1"};
+    for (size_t i = 0; i < sizeof last / sizeof last[0]; i++) {
+        host_list_add(out, last[i]);
+    }
+    wildcard_add(c, FUNCTIONS_DOMAIN_SETTING, out);
+    wildcard_add(c, SANDBOXES_DOMAIN_SETTING, out);
+    return status_ok();
+}

@@ -1,0 +1,105 @@
+/* Which hosts the CA signs for a gateway, and what such a certificate is good for. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/mem.h"
+#include "common/pki/https.h"
+#include "common/pki/pki.h"
+#include "scheduler/server/members/gateway_hosts.h"
+
+#include <string.h>
+
+#define OWN "box,box.local,localhost,127.0.0.1,::1"
+
+static void hosts_expect(const struct catalog *c, struct gateway_claim claim, const char *wanted)
+{
+    struct host_list out;
+    claim.gateway = "box";
+    claim.domain = "";
+    claim.own = "198.51.100.1";
+    claim.certified = claim.certified != NULL ? claim.certified : "";
+    assert_int_equal(gateway_hosts_list(c, &claim, &out, NULL).code, STATUS_OK);
+    assert_string_equal(out.text, wanted);
+}
+
+static void a_gateway_chooses_no_name_and_no_public_address(void **state)
+{
+    const struct catalog c = {0};
+    const char *const claimed = "bank.test,*.test,10.0.0.2,203.0.113.9,198.51.100.1,2001:db8::1";
+    (void)state;
+    hosts_expect(&c, (struct gateway_claim){.peer = "10.0.0.2:1", .addresses = claimed},
+                 "10.0.0.2," OWN);
+    hosts_expect(&c, (struct gateway_claim){.peer = "[::ffff:203.0.113.9]:1", .addresses = claimed},
+                 "10.0.0.2,203.0.113.9," OWN);
+    hosts_expect(&c, (struct gateway_claim){.peer = "127.0.0.1:1", .addresses = claimed},
+                 "10.0.0.2,198.51.100.1," OWN);
+    hosts_expect(&c,
+                 (struct gateway_claim){.peer = "10.0.0.2:1",
+                                        .certified = "bank.test,2001:db8::1,192.0.2.1",
+                                        .addresses = claimed},
+                 "10.0.0.2,2001:db8::1," OWN);
+}
+
+static void an_operator_adds_names(void **state)
+{
+    struct catalog c = {0};
+    struct host_list out;
+    const struct command scheduler = {.type = COMMAND_SCHEDULER_PUT,
+                                      .by = "",
+                                      .command_scheduler_put = {"box", "192.0.2.7:7400"}};
+    (void)state;
+    assert_true(status_is_ok(catalog_apply(&c, 1, &scheduler, NULL)));
+    assert_true(status_is_ok(catalog_setting_put(&c, "gateways.names", "a.test, fd00:0::1", NULL)));
+    assert_true(status_is_ok(catalog_setting_put(&c, "functions.domain", "fn.test", NULL)));
+    hosts_expect(&c, (struct gateway_claim){.peer = "10.0.0.2:1", .addresses = ""},
+                 "a.test,fd00::1,192.0.2.7," OWN ",*.fn.test");
+    assert_int_equal(
+        gateway_hosts_list(&c, &(struct gateway_claim){.domain = "b.test"}, &out, NULL).code,
+        STATUS_DENIED);
+    catalog_close(&c);
+}
+
+static void the_certificate_is_no_identity_and_belongs_to_one_gateway(void **state)
+{
+    enum { NOW_S = 1800000000 };
+    const struct https_terms terms = {.gateway = {"box"},
+                                      .hosts = {"10.0.0.2," OWN ",*.fn.test"},
+                                      .not_before_s = NOW_S,
+                                      .not_after_s = NOW_S + 60};
+    char *ca, *ca_key, *other, *other_key, *csr, *key, *cert;
+    struct https_terms read;
+    struct identity id;
+    (void)state;
+    assert_true(status_is_ok(pki_ca_create(&(struct name){"c"}, NOW_S, 999, &ca, &ca_key, NULL)));
+    assert_true(
+        status_is_ok(pki_ca_create(&(struct name){"c"}, NOW_S, 999, &other, &other_key, NULL)));
+    assert_true(status_is_ok(pki_request_create(&csr, &key, NULL)));
+    assert_true(status_is_ok(https_sign(ca, ca_key, csr, &terms, &cert, NULL)));
+    assert_true(status_is_ok(https_read(ca, cert, &terms.gateway, NOW_S, &read, NULL)));
+    assert_string_equal(read.hosts.text, terms.hosts.text);
+    assert_int_equal(pki_identity_of(cert, &id, NULL).code, STATUS_INVALID);
+    assert_int_equal(https_read(ca, cert, &(struct name){"w2"}, NOW_S, &read, NULL).code,
+                     STATUS_DENIED);
+    assert_int_equal(https_read(other, cert, &terms.gateway, NOW_S, &read, NULL).code,
+                     STATUS_DENIED);
+    assert_int_equal(https_read(ca, cert, &terms.gateway, NOW_S + 61, &read, NULL).code,
+                     STATUS_DENIED);
+    char *const texts[] = {ca, ca_key, other, other_key, csr, key, cert};
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        mem_free(texts[i]);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_gateway_chooses_no_name_and_no_public_address),
+        cmocka_unit_test(an_operator_adds_names),
+        cmocka_unit_test(the_certificate_is_no_identity_and_belongs_to_one_gateway),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
