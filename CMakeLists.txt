@@ -21,7 +21,7 @@ option(SKEP_COVERAGE "Build with coverage counters" OFF)
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
-foreach(lib libuv libprotobuf-c openssl liblz4 cmocka libseccomp libcap libarchive cjose jansson popt libcurl libzstd)
+foreach(lib libuv libprotobuf-c openssl cmocka libseccomp libcap libarchive cjose jansson popt libcurl libzstd)
   string(REPLACE "-" "_" var ${lib})
   pkg_check_modules(${var} REQUIRED IMPORTED_TARGET ${lib})
 endforeach()

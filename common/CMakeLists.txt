@@ -42,6 +42,7 @@ skep_library(skep_common
     units.c
     utf8.c
     wall.c
+    write_back.c
   LINK)
 add_subdirectory(formats)
 add_subdirectory(vuln)

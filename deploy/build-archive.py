@@ -31,7 +31,7 @@ VERSIONED = ("skep", "skep-scheduler", "skep-agent", "skep-web")
 VERSION_BYTES = 48
 GLIBC_MAX, OPENSSL_MAX = (2, 34), (3, 0, 0)
 # Each static library with those that it needs.
-STATIC = {name: [name] for name in ("zstd", "popt", "yaml", "protobuf-c", "jansson", "lz4", "nghttp2")} | {
+STATIC = {name: [name] for name in ("zstd", "popt", "yaml", "protobuf-c", "jansson", "nghttp2")} | {
     "uv": ["uv_a"], "nng": ["nng", "mbedtls", "mbedx509", "mbedcrypto"], "cjose": ["cjose", "jansson"]}
 # Debian has no static libmnl and no static mkfs.erofs.
 COPIED = {"lib/skep/libmnl.so.0": "libmnl0", "lib/skep/mkfs.erofs": "erofs-utils"}

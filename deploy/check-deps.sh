@@ -27,15 +27,15 @@ has_llhttp() {
 }
 
 has_raft() {
-    [ -f "$cache/skep-raft/usr/include/raft.h" ] || has_archive libraft.a
+    [ -n "${SKEP_LIBRAFT_SOURCE:-}" ] || "$(dirname "${BASH_SOURCE[0]}")/fetch-libraft.sh" --check "$cache/skep-libraft"
 }
 
-for program in gcc ninja pkg-config protoc-c mkfs.erofs; do
+for program in gcc ninja patch pkg-config protoc-c mkfs.erofs; do
     need "the program $program" command -v "$program"
 done
 need "CMake 3.25 or later" at_least 3.25 "$(cmake --version 2>/dev/null | sed -n 's/^cmake version //p')"
 need "Python 3.11 or later" python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'
-for library in libuv libprotobuf-c 'openssl >= 3' liblz4 cmocka libseccomp libcap libarchive cjose jansson popt libcurl libzstd yaml-0.1 \
+for library in libuv libprotobuf-c 'openssl >= 3' cmocka libseccomp libcap libarchive cjose jansson popt libcurl libzstd yaml-0.1 \
     libnghttp2 libnftables libmnl; do
     need "the development files of $library" pkg-config --exists "$library"
 done
@@ -47,7 +47,7 @@ for archive in libc.a libnettle.a; do
     need "the static library $archive" has_archive "$archive"
 done
 need "llhttp, as a library or as Debian's package node-llhttp, unpacked into $cache/skep-llhttp" has_llhttp
-need "libraft 0.15, as Debian 12's package libraft-dev, unpacked into $cache/skep-raft" has_raft
+need "libraft's source archive, in $cache/skep-libraft or named by SKEP_LIBRAFT_SOURCE; see deploy/fetch-libraft.sh" has_raft
 
 if [ "${#missing[@]}" -ne 0 ]; then
     {

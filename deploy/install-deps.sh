@@ -78,11 +78,10 @@ os_field() {
     sed -n "s/^$1=\"\{0,1\}\([^\"]*\)\"\{0,1\}\$/\1/p" "$os_release"
 }
 
-# Where the releases differ: the libraries' names, what the compiler's and Python's packages are called, libraft and llhttp.
+# Where the releases differ: the libraries' names, what the compiler's and Python's packages are called, and llhttp.
 case "$(os_field ID) $(os_field VERSION_ID)" in
 "debian 12")
     t64=
-    raft_packages=(libraft-dev)
     prometheus_packages=(prometheus)
     llhttp_run_packages=()
     llhttp_packages=()
@@ -91,7 +90,6 @@ case "$(os_field ID) $(os_field VERSION_ID)" in
     ;;
 "debian 13")
     t64=t64
-    raft_packages=()
     prometheus_packages=(prometheus promtool)
     llhttp_run_packages=(libllhttp9.2)
     llhttp_packages=(libllhttp-dev)
@@ -110,18 +108,17 @@ esac
 # What the programs load and start.
 run_packages=(
     "libuv1$t64" libnng1 "libssl3$t64" libprotobuf-c1 libyaml-0-2 libjansson4 libpopt0
-    libzstd1 liblz4-1 "libarchive13$t64" "libcurl4$t64" libnftables1 libmnl0 libcjose0
+    libzstd1 "libarchive13$t64" "libcurl4$t64" libnftables1 libmnl0 libcjose0
     libnghttp2-14 "${llhttp_run_packages[@]}"
     python3 erofs-utils e2fsprogs ca-certificates git
 )
 build_packages=(
-    gcc libc6-dev make cmake ninja-build pkg-config protobuf-c-compiler
-    libuv1-dev libnng-dev libssl-dev liblz4-dev libprotobuf-c-dev libyaml-dev libcmocka-dev
+    gcc libc6-dev make patch cmake ninja-build pkg-config protobuf-c-compiler
+    libuv1-dev libnng-dev libssl-dev libprotobuf-c-dev libyaml-dev libcmocka-dev
     libseccomp-dev libcap-dev libarchive-dev libjansson-dev uthash-dev libbsd-dev libpopt-dev
     libzstd-dev libcurl4-openssl-dev libnghttp2-dev "${llhttp_packages[@]}"
     libnftables-dev libmnl-dev libcjose-dev nettle-dev tzdata valgrind
     python3 python3-pil python3-pip openssl iproute2 erofs-utils
-    "${raft_packages[@]}"
 )
 packaging_packages=(debhelper git apt-utils gpg gpg-agent)
 dev_packages=(
@@ -268,32 +265,22 @@ with_sources() {
     return "$status"
 }
 
-# Debian 13's libraft loses commands (scheduler/replica/guard.h), so the build links Debian 12's. The machine's apt does not know
-# its version: that takes Debian 12's lists, which are fetched again when root runs this script after an `apt-get update`.
-raft=$cache/skep-raft
-raft_check_is_due() {
-    local lists
-    eval "$(apt-config shell lists Dir::State::Lists/d)"
-    [ "$(id -u)" -eq 0 ] && [ "$lists" -nt "$raft" ]
+# Without this copy of libraft's source, CMake downloads it for each build directory.
+keep_libraft() {
+    local fetch scratch archive status=0
+    fetch=$(dirname "${BASH_SOURCE[0]}")/fetch-libraft.sh
+    ! "$fetch" --check "$cache/skep-libraft" || return 0
+    can_be_root && scratch=$(mktemp -d) || return
+    need_root "libraft's source in $cache/skep-libraft"
+    echo "install-deps: downloading libraft's source into $cache/skep-libraft"
+    { [ -n "${SKEP_LIBRAFT_SOURCE:-}" ] || refresh; } &&
+        archive=$("$fetch" "$scratch") &&
+        "${as_root[@]}" install -D -m 644 -t "$cache/skep-libraft" "$archive" || status=$?
+    rm -rf "$scratch"
+    return "$status"
 }
-unpack_known_raft() {
-    candidates libraft-dev >/dev/null && unpack "$raft" true libraft-dev
-}
-unpack_raft() {
-    local sources problem=
-    need_root "Debian 12's libraft-dev"
-    [ -d "$raft" ] || refresh
-    if ! sources=$(debian_sources trixie bookworm | grep ' bookworm main$'); then
-        problem="apt has no source of Debian 13's own packages, and so none of Debian 12's"
-    elif ! with_sources "$raft.apt" "$sources" unpack_known_raft; then
-        problem="apt's mirror does not give Debian 12's packages"
-    fi
-    [ -d "$raft" ] || fail "$problem: unpack Debian 12's package libraft-dev 0.15 into $raft by hand (dpkg-deb -x)"
-    [ -z "$problem" ] || echo "install-deps: warning: could not check $raft for an update: $problem" >&2
-    "${as_root[@]}" touch "$raft"
-}
-if $with_build && [ "${#raft_packages[@]}" -eq 0 ] && { [ ! -d "$raft" ] || raft_check_is_due; }; then
-    unpack_raft
+if $with_build; then
+    keep_libraft || echo "install-deps: warning: could not download libraft's source into $cache/skep-libraft; the build tries again" >&2
 fi
 
 # Debian 12 has llhttp only as sources, in a package that depends on Node.js.

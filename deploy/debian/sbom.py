@@ -48,6 +48,7 @@ class Origin:
     source: str = ""
     source_version: str = ""
     notice: str = ""
+    source_files: tuple[Path, ...] = ()  # of a library that Skep patches and compiles itself; they are shipped
 
 
 Found = dict[tuple[Origin, str], set[str]]  # by package and linkage, the files that use it
@@ -127,6 +128,7 @@ class Build:
         self.directory = directory.resolve()
         home = re.search(r"^CMAKE_HOME_DIRECTORY:INTERNAL=(.*)$", (directory / "CMakeCache.txt").read_text(), re.M)
         self.sources = Path(home[1]) if home else self.directory
+        self.libraft_directory = self.directory / "libraft"
         self.rules = dict(re.findall(r"^(.+): (\S+)$", self.ninja("targets", "all"), re.M))
         self.programs = [output for output, rule in self.rules.items()
                          if re.search("EXECUTABLE|MODULE_LIBRARY", rule) and not output.startswith(("tests/", "fuzz/")) and (directory / output).exists()]
@@ -135,7 +137,17 @@ class Build:
         return run(["ninja", "-n", "-t", *tool], self.directory)
 
     def is_ours(self, path: Path) -> bool:
-        return path.is_relative_to(self.directory) or path.is_relative_to(self.sources)
+        return not path.is_relative_to(self.libraft_directory) and (path.is_relative_to(self.directory) or path.is_relative_to(self.sources))
+
+    def origin(self, path: Path) -> Origin:
+        return self.libraft() if path.is_relative_to(self.libraft_directory) else origin(path)
+
+    @functools.cache
+    def libraft(self) -> Origin:
+        """scheduler/replica/libraft builds it from Debian's source package."""
+        version = re.findall(r"^version=(.*)", (self.sources / "deploy/fetch-libraft.sh").read_text(), re.M)[0]
+        files = (*self.libraft_directory.glob("raft_*.orig.tar.gz"), *sorted((self.sources / "scheduler/replica/libraft").iterdir()))
+        return Origin("libraft", version, "raft", version, str(self.libraft_directory / "source/LICENSE"), files)
 
     def path(self, text: str) -> Path:
         return Path(os.path.normpath(self.directory / text))
@@ -211,8 +223,8 @@ def parts(build: Build, file: Path, output: str) -> Iterator[tuple[Origin, str]]
     libraries = {(library_origin(name, SHARED), SHARED) for name in needed}
     libraries |= {(library_origin(name, ON_DEMAND), ON_DEMAND) for name in named - needed}
     yield from libraries
-    yield from ((origin(path), COMPILED_IN) for path in code)
-    yield from ((origin(path), HEADERS) for path in headers)
+    yield from ((build.origin(path), COMPILED_IN) for path in code)
+    yield from ((build.origin(path), HEADERS) for path in headers)
 
 
 def settled(packages: dict[str, Found]) -> Iterator[tuple[str, Found]]:
@@ -248,6 +260,10 @@ def component(package: Origin, linkage: str, files: Iterable[str], architecture:
                                  "scope": "required" if package.version else "optional"}
     if package.version and not package.source:
         result.update(type="application" if package.name == "uv" else "library", version=package.version, purl=f"pkg:pypi/{package.name}@{package.version}")
+    elif package.source_files:
+        result.update(version=package.version, purl=purl("debian", package.source, package.source_version, arch="source", distro="debian-12"))
+        properties.insert(1, ("skep:source", f"{package.source} {package.source_version}"))
+        properties += [("skep:patch", file.name) for file in package.source_files if file.suffix == ".patch"]
     elif package.version:
         system = platform.freedesktop_os_release()
         result["version"] = package.version
@@ -276,6 +292,9 @@ def notices_write(docs: Path, inside: set[Origin]) -> None:
     (docs / "licenses").mkdir(exist_ok=True)
     for each in inside:
         shutil.copyfile(each.notice, docs / "licenses" / each.name)
+        for file in each.source_files:
+            (docs / "licenses" / f"{each.name}-source").mkdir(exist_ok=True)
+            shutil.copyfile(file, docs / "licenses" / f"{each.name}-source" / file.name)
         for bill in () if each.source else Path(each.notice).parents[1].glob("sboms/*.json"):
             shutil.copyfile(bill, docs / "licenses" / bill.name)
         for notice in () if each.source else Path(each.notice).parent.glob("NOTICE"):

@@ -5,6 +5,7 @@
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/store/disk_space.h"
+#include "common/write_back.h"
 #include "scheduler/backup/s3.h"
 
 #include <dirent.h>
@@ -594,7 +595,8 @@ struct status target_upload_commit(struct target_upload *u, struct errmsg *msg)
 {
     struct target *t = u->target;
     if (t->folder != NULL) {
-        return file_draft_commit(&u->draft, bytes_of(NULL, 0), FILE_SYNCED)
+        return write_back(u->draft.fd) &&
+                       file_draft_commit(&u->draft, bytes_of(NULL, 0), FILE_SYNCED)
                    ? status_ok()
                    : folder_fail(t, u->path, errno, msg);
     }

@@ -1,5 +1,5 @@
 /* Disk work that is due now and then, or that may take long, done together on another thread:
- *   - kernel AIO contexts are destroyed, removed files closed (uv_workarounds.h);
+ *   - kernel AIO contexts are destroyed (uv_workarounds.h);
  *   - the mark is written, the free space read, the ballast made or deleted.
  *
  * Thread: disk_maintenance_run on any thread, the rest on the loop's, never both at a time. */

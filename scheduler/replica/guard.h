@@ -27,12 +27,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#ifdef RAFT_VERSION_NUMBER
-/* Of several commands in one raft_apply 0.22 keeps the first alone and reports success; it opens
- * the folders of 0.15, so that a build with it would lose commands of a cluster that works. */
-#error "libraft after 0.15 loses commands: build with 0.15, which deploy/install-deps.sh brings"
-#endif
-
 /* The rules. Names in notes of bugs: S1 hold, S2 clamp, S3 stale, S4 tick, S5 vote,
  * D1 and D2 fatal and close, D3 serial, D4 mark, P prefix, M conf. */
 enum guard_cure {

@@ -1,10 +1,10 @@
 #include "scheduler/replica/space_waits.h"
+#include "scheduler/replica/uv_workarounds.h"
 
 #include <errno.h>
 #include <stdatomic.h>
 #include <sys/vfs.h>
 #include <unistd.h>
-#include <uv.h>
 
 enum {
     PAUSE_MS = 100,
@@ -31,13 +31,13 @@ bool space_waits_any(void)
     return atomic_load(&waiting) > 0;
 }
 
-static bool may_wait(int result)
+static bool may_wait(ssize_t result)
 {
     return (result == -ENOSPC || result == -EDQUOT) && !is_loop && atomic_load(&hosts) > 0;
 }
 
 /* Returns whether a call with this result is repeated, and pauses if so. */
-static bool repeats(int result)
+static bool repeats(ssize_t result)
 {
     const bool again = may_wait(result);
     if (again && !is_waiting) {
@@ -63,7 +63,7 @@ static bool is_worth_trying(int fd, uint64_t bytes)
 }
 
 /* Frees what a failed call has taken. Worker threads write only new files. */
-static int undo(int fd, off_t offset, int result)
+static ssize_t undo(int fd, off_t offset, ssize_t result)
 {
     return may_wait(result) && ftruncate(fd, offset) != 0 ? -errno : result;
 }
@@ -74,36 +74,34 @@ static int short_write_cause(int fd, off_t end)
     return pwrite(fd, "", 1, end) < 0 ? -errno : -ENOSPC;
 }
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*,readability-identifier-naming) */
-int __real_UvOsFallocate(int fd, off_t offset, off_t bytes);
-int __wrap_UvOsFallocate(int fd, off_t offset, off_t bytes);
-int __real_UvOsWrite(int fd, const uv_buf_t *bufs, unsigned count, int64_t offset);
-int __wrap_UvOsWrite(int fd, const uv_buf_t *bufs, unsigned count, int64_t offset);
-int __real_UvOsOpen(const char *path, int flags, int mode, int *fd);
-int __wrap_UvOsOpen(const char *path, int flags, int mode, int *fd);
-int __real_UvOsRename(const char *from, const char *to);
-int __wrap_UvOsRename(const char *from, const char *to);
-
-int __wrap_UvOsFallocate(int fd, off_t offset, off_t bytes)
+int space_waits_fallocate(int fd, off_t offset, off_t bytes)
 {
-    int result;
+    ssize_t result;
     do {
         result = is_worth_trying(fd, (uint64_t)bytes + SLACK_BYTES)
-                     ? undo(fd, offset, __real_UvOsFallocate(fd, offset, bytes))
+                     ? undo(fd, offset, uv_workarounds_fallocate(fd, offset, bytes))
                      : -ENOSPC;
     } while (repeats(result));
-    return result;
+    return (int)result;
 }
 
-int __wrap_UvOsWrite(int fd, const uv_buf_t *bufs, unsigned count, int64_t offset)
+/* The int that uv_fs_write returns cannot hold a count of 2 GiB. */
+static ssize_t write_once(int fd, const uv_buf_t *bufs, unsigned count, int64_t offset)
+{
+    uv_fs_t request = {.result = 0};
+    const int result = uv_fs_write(NULL, &request, fd, bufs, count, offset, NULL);
+    return request.result > 0 ? request.result : result;
+}
+
+ssize_t space_waits_write(int fd, const uv_buf_t *bufs, unsigned count, int64_t offset)
 {
     uint64_t bytes = 0;
     for (unsigned i = 0; i < count; i++) {
         bytes += bufs[i].len;
     }
-    int result;
+    ssize_t result;
     do {
-        result = is_worth_trying(fd, bytes) ? __real_UvOsWrite(fd, bufs, count, offset) : -ENOSPC;
+        result = is_worth_trying(fd, bytes) ? write_once(fd, bufs, count, offset) : -ENOSPC;
         if (result >= 0 && (uint64_t)result < bytes && may_wait(-ENOSPC)) {
             result = short_write_cause(fd, offset + result);
         }
@@ -112,21 +110,26 @@ int __wrap_UvOsWrite(int fd, const uv_buf_t *bufs, unsigned count, int64_t offse
     return result;
 }
 
-int __wrap_UvOsOpen(const char *path, int flags, int mode, int *fd)
+int space_waits_open(const char *path, int flags, int mode, int *fd)
 {
+    uv_fs_t request;
     int result;
     do {
-        result = __real_UvOsOpen(path, flags, mode, fd);
+        result = uv_fs_open(NULL, &request, path, flags, mode, NULL);
     } while (repeats(result));
-    return result;
+    if (result < 0) {
+        return result;
+    }
+    *fd = result;
+    return 0;
 }
 
-int __wrap_UvOsRename(const char *from, const char *to)
+int space_waits_rename(const char *from, const char *to)
 {
+    uv_fs_t request;
     int result;
     do {
-        result = __real_UvOsRename(from, to);
+        result = uv_fs_rename(NULL, &request, from, to, NULL);
     } while (repeats(result));
     return result;
 }
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl*,readability-identifier-naming) */

@@ -70,9 +70,24 @@ static void dummy_close(struct raft_uv_transport *t, raft_uv_transport_close_cb 
     cb(t);
 }
 
+static void operations_replace(void)
+{
+    static const struct raft_uv_os operations = {
+        .open = space_waits_open,
+        .fallocate = space_waits_fallocate,
+        .write = space_waits_write,
+        .fsync = uv_workarounds_fsync,
+        .rename = space_waits_rename,
+        .io_destroy = uv_workarounds_io_destroy,
+    };
+    raft_uv_set_os(&operations);
+}
+
 int uv_disk_init(struct raft_io *io, struct raft_uv_transport *transport, uv_loop_t *loop,
                  const char *folder)
 {
+    static uv_once_t once = UV_ONCE_INIT;
+    uv_once(&once, operations_replace);
     *transport = (struct raft_uv_transport){
         .init = dummy_init,
         .listen = dummy_listen,
@@ -86,11 +101,7 @@ int uv_disk_init(struct raft_io *io, struct raft_uv_transport *transport, uv_loo
     io->version = 2;
     raft_uv_set_segment_size(io, SEGMENT_BYTES);
     raft_uv_set_auto_recovery(io, false);
-    rv = raft_uv_set_snapshot_compression(io, false);
-    if (rv != 0) {
-        raft_uv_close(io);
-    }
-    return rv;
+    return 0;
 }
 
 /* SplitMix64 (Steele, Lea, Flood 2014): only spreads elections. */

@@ -26,6 +26,7 @@ steps='
     PATH="/opt/any where/skep/bin:$PATH" skep="/opt/any where/skep"
     grep -q nng "$skep/sbom.cdx.json"
     ls "$skep/licenses" | grep -q nng
+    ls "$skep"/licenses/libraft-source/{raft_*.tar.gz,*.patch} >/dev/null
     "$skep/lib/skep/uv" --version
     test -s "$skep/lib/skep/e2b_dockerfile_utils.whl"
     getconf GNU_LIBC_VERSION

@@ -62,11 +62,3 @@ skep_test(test_guard_cures
   SOURCES test_guard_cures.c
   LINK sim_raft
   LABELS component)
-
-# With a later libraft the compiler says why not.
-add_test(NAME replica_refuses_later_libraft
-  COMMAND ${CMAKE_C_COMPILER} -fsyntax-only -DRAFT_VERSION_NUMBER=2201 -I${CMAKE_SOURCE_DIR}
-    -I$<TARGET_PROPERTY:raft::raft,INTERFACE_INCLUDE_DIRECTORIES> -x c ${CMAKE_SOURCE_DIR}/scheduler/replica/guard.h)
-set_tests_properties(replica_refuses_later_libraft PROPERTIES
-  PASS_REGULAR_EXPRESSION "libraft after 0.15 loses commands"
-  LABELS component)

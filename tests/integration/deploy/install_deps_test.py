@@ -1,11 +1,14 @@
 """deploy/install-deps.sh keeps its unpacked packages current. It runs in a scratch directory, with fakes of apt, dpkg and sudo."""
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
 import unittest
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "deploy/install-deps.sh"
+PIN = re.search(r"^sha256=(.*)", SCRIPT.with_name("fetch-libraft.sh").read_text(), re.M)[1]
+LIBRAFT = "raft_0.15.0.orig.tar.gz"
 
 # $FAKE/known/PACKAGE is the version in the machine's lists, $FAKE/bookworm/PACKAGE the version in lists of the script's own.
 # A package is a text file with its name and version. Whatever needs root or the network is written to $FAKE/calls.
@@ -19,13 +22,14 @@ FAKES = {
         printf conda | tee bin/{rclone,osv-scanner,ptxas} targets/x86_64-linux/include/{cuda,nvml}.h libcuda.so.{575,595}.1 >/dev/null
         """,
     "pip3": 'echo "pip3 $*" >>"$FAKE/calls"; [ ! -e "$FAKE/offline" ] && touch "${!#}/uv.whl"',
-    "apt-config": 'echo "lists=$FAKE/known"',
+    "sha256sum": f'grep -qx pinned && echo "{PIN}  -"',
     "apt-cache": """
         [[ $* == *Dir::State::Lists* ]] && lists=bookworm || lists=known
         version=$(cat "$FAKE/$lists/${!#}" 2>/dev/null) || exit 0
         [ "$1" = depends ] && echo "  Depends: linux-image-$version" || echo "  Candidate: $version"
         """,
     "apt-get": """
+        [ "$*" != 'indextargets --format $(REPO_URI) Created-By: Packages Label: Debian' ] || { echo "file:$FAKE/mirror/"; exit; }
         [ "$1" != indextargets ] || { echo "file:/mirror trixie main /dev/null:1"; exit; }
         echo "apt-get $*" >>"$FAKE/calls"
         [ ! -e "$FAKE/offline" ] || exit 100
@@ -45,7 +49,7 @@ FAKES = {
         """,
 }
 UNPACKED = {"node-llhttp": "skep-llhttp", "linux-image-amd64": "skep-kernel", "prometheus": "skep-prometheus", "promtool": "skep-prometheus",
-            "libraft-dev": "skep-raft", "nginx": "skep-proxies", "haproxy": "skep-proxies"}
+            "nginx": "skep-proxies", "haproxy": "skep-proxies"}
 
 
 class InstallDeps(unittest.TestCase):
@@ -60,7 +64,9 @@ class InstallDeps(unittest.TestCase):
             (self.root / "bin" / name).chmod(0o755)
         self.write("uid", "1000")
         self.write("os-release", "ID=debian\nVERSION_ID=12\n")
-        self.write("bookworm/libraft-dev", "0.15.0-1")
+        self.mirrored = self.root / "mirror/pool/main/r/raft" / LIBRAFT
+        self.mirrored.parent.mkdir(parents=True)
+        self.mirrored.write_text("pinned")
         self.write("bookworm/libcuda1", "535.1")
         for package in UNPACKED:
             self.write(f"known/{package}", "1")
@@ -68,9 +74,9 @@ class InstallDeps(unittest.TestCase):
     def write(self, name, text):
         (self.root / name).write_text(text)
 
-    def install(self, *options, code=0):
+    def install(self, *options, code=0, source=""):
         self.write("calls", "")
-        env = {**os.environ, "PATH": f"{self.root}/bin:{os.environ['PATH']}", "FAKE": str(self.root),
+        env = {**os.environ, "PATH": f"{self.root}/bin:{os.environ['PATH']}", "FAKE": str(self.root), "SKEP_LIBRAFT_SOURCE": source,
                "SKEP_DEPS_CACHE": str(self.root / "cache"), "SKEP_OS_RELEASE": str(self.root / "os-release"),
                "BASH_FUNC_dpkg-query%%": "() { printf installed; }"}  # A function, since it runs once for each package.
         done = subprocess.run([SCRIPT, *options], env=env, capture_output=True, text=True, check=False)
@@ -82,14 +88,15 @@ class InstallDeps(unittest.TestCase):
         return self.root / "cache" / UNPACKED[package] / package
 
     def test_a_second_run_needs_neither_root_nor_the_network(self):
-        for release, unpacked in ((12, "node-llhttp"), (13, "libraft-dev")):
+        for release, unpacked in ((12, "node-llhttp"), (13, "prometheus promtool")):
             self.write("os-release", f"ID=debian\nVERSION_ID={release}\n")
             self.assertEqual(self.install("--dev"), "")
             self.assertIn(f"download {unpacked}", self.calls)
             self.assertEqual(self.install("--dev"), "")
             self.assertEqual(self.calls, "")
         self.assertEqual(self.file("promtool").read_text(), "1")
-        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda", "skep-wheels"}))
+        self.assertCountEqual(os.listdir(self.root / "cache"),
+                              {*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda", "skep-wheels", "skep-libraft"})
 
     def test_another_version_replaces_only_its_own_directory(self):
         self.install("--dev")
@@ -163,20 +170,26 @@ class InstallDeps(unittest.TestCase):
         self.assertIn("could not unpack linux-image-amd64", self.install("--dev", code=1))
         self.assertFalse((self.root / "cache/skep-kernel").exists())
 
-    def test_libraft_follows_debian_12_after_an_update_of_the_lists(self):
-        self.write("os-release", "ID=debian\nVERSION_ID=13\n")
-        self.write("uid", "0")
-        self.install()
-        self.write("bookworm/libraft-dev", "0.15.0-2")
-        self.install()
-        self.assertEqual((self.calls, self.file("libraft-dev").read_text()), ("", "0.15.0-1"))
-        os.utime(self.root / "cache/skep-raft", (0, 0))  # The machine's lists are newer than the last check.
-        self.write("offline", "")
-        self.assertIn("warning: could not check", self.install())
-        (self.root / "offline").unlink()
-        os.utime(self.root / "cache/skep-raft", (0, 0))
-        self.install()
-        self.assertEqual(self.file("libraft-dev").read_text(), "0.15.0-2")
+    def test_only_the_pinned_source_of_libraft_is_kept(self):
+        kept = self.root / "cache/skep-libraft" / LIBRAFT
+        self.mirrored.write_text("changed")
+        self.assertIn("wrong checksum", self.install())
+        self.assertIn(f"its SHA-256 must be {PIN}", self.install(source=str(self.mirrored)))
+        self.assertFalse(kept.exists())
+        self.mirrored.write_text("pinned")
+        self.assertEqual(self.install(), "")
+        kept.write_text("damaged")
+        self.assertEqual(self.install(), "")
+        self.assertEqual(kept.read_text(), "pinned")
+
+    def test_a_path_or_url_supplies_libraft_once_the_mirrors_lack_it(self):
+        kept = self.root / "cache/skep-libraft" / LIBRAFT
+        own = self.mirrored.rename(self.root / "own.tar.gz")
+        self.assertIn("set SKEP_LIBRAFT_SOURCE", self.install())
+        for source in str(own), f"file:{own}":
+            self.assertEqual(self.install(source=source), "")
+            self.assertEqual(kept.read_text(), "pinned")
+            kept.unlink()
 
 
 if __name__ == "__main__":

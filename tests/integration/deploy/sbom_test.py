@@ -56,13 +56,22 @@ class Sbom(unittest.TestCase):
     def test_code_that_is_compiled_in_is_named_for_its_programs_only(self):
         scheduler = self.components("skep-scheduler", "compiled-in", "/usr/bin/skep-scheduler")
         web = self.components("skep-scheduler", "compiled-in", "/usr/bin/skep-web")
-        self.assertLessEqual({"libraft-dev", "uthash-dev", "libbsd-dev"}, scheduler.keys())
-        self.assertTrue(scheduler["libraft-dev"]["version"].startswith("0.15"))
+        self.assertLessEqual({"libraft", "uthash-dev", "libbsd-dev"}, scheduler.keys())
+        self.assertTrue(scheduler["libraft"]["version"].startswith("0.15"))
         self.assertEqual(scheduler["uthash-dev"]["version"], run("dpkg-query", "-W", "-f", "${Version}", "uthash-dev"))
         self.assertRegex(" ".join([*web, *self.components("skep-scheduler", "shared", "/usr/bin/skep-web")]), "llhttp")
         self.assertLessEqual({"libc6-dev", "nettle-dev"}, self.components("skep-agent", "compiled-in", "/usr/bin/skep-cell").keys())
         for others in web, self.components("skep-agent", "compiled-in"):
-            self.assertFalse({"libraft-dev", "libssl-dev", "linux-libc-dev"} & others.keys())
+            self.assertFalse({"libraft", "libssl-dev", "linux-libc-dev"} & others.keys())
+
+    def test_libraft_comes_with_the_source_that_was_compiled(self):
+        for package in "skep", "skep-scheduler":
+            shipped = self.scratch / package / f"usr/share/doc/{package}/licenses/libraft-source"
+            patches = [p["value"] for p in self.components(package, "compiled-in")["libraft"]["properties"] if p["name"] == "skep:patch"]
+            self.assertEqual(patches, sorted(file.name for file in shipped.glob("*.patch")))
+            run("sh", "-e", "-c", "\n".join(re.findall(r"^    (.*)", (shipped / "README.md").read_text(), re.M)), cwd=shipped)
+            source, = shipped.glob("raft-*")
+            run("diff", "--recursive", "--exclude=stamp", source, BUILD / "libraft/source")
 
     def test_shared_libraries_are_those_that_the_package_depends_on(self):
         for package in PACKAGES[:3]:
