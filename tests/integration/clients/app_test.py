@@ -15,6 +15,7 @@ import textwrap
 import unittest
 from unittest import mock
 
+import mock_api
 import skep
 from skep._cli import entry_options
 from skep.app import cluster, deploy_tool, handlers, local_files, manifest, place, values
@@ -272,6 +273,19 @@ class Calls(Case):
         f, target = skep.Function.from_name("a", "f"), mock.Mock(map=lambda payloads, **_: map(double, payloads), amap=amap)
         with mock.patch.object(cluster, "caller", lambda: mock.Mock(function=lambda *_, **__: target)):
             self.assertEqual((list(f.map(f.map([1, 2]))), asyncio.run(looped())), ([4, 8], [4, 8]))
+
+    def test_only_the_output_of_a_durable_remote_call_is_evictable_once_read(self):
+        server = mock_api.Mock(None)
+        self.addCleanup(server.stop)
+        os.environ.update(mock_api.NO_PROXIES)
+        client, text = skep.Client(url=server.url, token=mock_api.TOKEN), "x" * 20000
+        f = skep.Function.from_name("a", "f")
+        f._unit.has_retries = True
+        with mock.patch.object(cluster, "caller", lambda: client), mock.patch.object(f._unit, "name", lambda: "echo"):
+            self.assertEqual(f.spawn(text).get()[2], [text])
+            self.assertEqual(server.facts["echo"]["evictable"], 0)
+            self.assertEqual(f.remote(text)[2], [text])
+            self.assertEqual(server.facts["echo"]["evictable"], 1)
 
 
 class Types(unittest.TestCase):

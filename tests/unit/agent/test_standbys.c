@@ -48,12 +48,15 @@ void instance_table_end_standbys(struct instance_table *t, const struct digest *
     *waiting(t, revision) = 0;
 }
 
+struct snapshots {
+    bool is_missing;
+};
+
 bool snapshots_share(struct snapshots *t, const struct digest *revision, struct cell_restore *files)
 {
-    (void)t;
     (void)revision;
     *files = (struct cell_restore){-1, -1};
-    return true;
+    return !t->is_missing;
 }
 
 static uint64_t memory_left(void *data)
@@ -66,9 +69,11 @@ static uint64_t memory_left(void *data)
 struct fixture {
     uv_loop_t loop;
     struct instance_table instances;
+    struct snapshots snapshots;
     struct standbys *standbys;
     struct function_spec spec;
     struct start starts[REVISIONS];
+    size_t waiting_at_marker;
     bool closed;
 };
 
@@ -82,6 +87,7 @@ static int setup(void **state)
     assert_int_equal(uv_loop_init(&f.loop), 0);
     const struct standbys_config config = {.loop = &f.loop,
                                            .instances = &f.instances,
+                                           .snapshots = &f.snapshots,
                                            .each_max = 1,
                                            .data = &f.instances,
                                            .memory_left = memory_left};
@@ -149,6 +155,32 @@ static void one_that_ended_is_lost(void **state)
     assert_int_equal(f->instances.waiting[0], 0);
 }
 
+static void on_marker(uv_timer_t *timer)
+{
+    struct fixture *f = timer->data;
+    f->waiting_at_marker = f->instances.waiting[0];
+    uv_close((uv_handle_t *)timer, NULL);
+    uv_stop(&f->loop);
+}
+
+/* Timers run in the order in which they are due, however slow the machine is. */
+static void a_new_snapshot_gets_a_standby_before_the_periodic_check(void **state)
+{
+    struct fixture *f = *state;
+    static uv_timer_t marker;
+    f->snapshots.is_missing = true;
+    standbys_started(f->standbys, &f->starts[0], false);
+    look(f);
+    assert_int_equal(f->instances.waiting[0], 0);
+    f->snapshots.is_missing = false;
+    standbys_look(f->standbys);
+    marker.data = f;
+    assert_int_equal(uv_timer_init(&f->loop, &marker), 0);
+    assert_int_equal(uv_timer_start(&marker, on_marker, STANDBY_DELAY_MS + 1, 0), 0);
+    (void)uv_run(&f->loop, UV_RUN_DEFAULT);
+    assert_int_equal(f->waiting_at_marker, 1);
+}
+
 static void keep(struct fixture *f, uint64_t from_ms, uint64_t to_ms)
 {
     struct keep_window window = {from_ms, to_ms};
@@ -179,6 +211,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(one_that_was_taken_is_not_lost, setup, teardown),
         cmocka_unit_test_setup_teardown(one_that_ended_is_lost, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_new_snapshot_gets_a_standby_before_the_periodic_check,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(a_plan_decides_until_the_next_start, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

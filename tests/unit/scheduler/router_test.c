@@ -314,17 +314,52 @@ static void nothing_starts_and_streams_end_after_offline_for(void **state)
     expect(b, "ask");
 }
 
-static void a_denied_permit_ends_its_stream(void **state)
+/* The token loses its right, and the grace period passes. */
+static void right_end(struct bench *b)
 {
-    struct bench *b = *state;
-    struct permit denied = {.index = INDEX + 1, .user = ""};
-    stream_open(b);
-    b->rights_index++;
+    struct permit denied = {.index = ++b->rights_index, .user = ""};
     pass(b, ROUTER_TICK_MS);
     router_permits_answer(b->router, b->now,
                           &(struct message){.type = MESSAGE_PERMITS, .permits = {&denied, 1}});
     pass(b, 6000);
+}
+
+static void a_denied_permit_ends_its_stream(void **state)
+{
+    struct bench *b = *state;
+    stream_open(b);
+    right_end(b);
     expect(b, "cancel DENIED");
+}
+
+static void plain_start(struct bench *b, bool body_follows)
+{
+    const struct call call = {.function = "f",
+                              .kind = ITEM_KIND_HTTP,
+                              .stream = STREAM_OFF,
+                              .body_follows = body_follows,
+                              .payload =
+                                  bytes_of(REQUEST_LINE "\r\n", strlen(REQUEST_LINE "\r\n"))};
+    b->call = router_call_start(
+        b->router, b->now, &(struct router_request){.token = token, .call = &call, .owner = b});
+    expect(b, "try");
+}
+
+static void a_denied_permit_ends_a_call_whose_input_follows(void **state)
+{
+    struct bench *b = *state;
+    plain_start(b, true);
+    right_end(b);
+    expect(b, "cancel DENIED");
+}
+
+static void a_denied_permit_lets_a_plain_call_finish(void **state)
+{
+    struct bench *b = *state;
+    plain_start(b, false);
+    right_end(b);
+    result(b, STATUS_OK);
+    expect(b, "OK");
 }
 
 static void a_late_call_does_not_start(void **state)
@@ -573,6 +608,8 @@ int main(void)
         TEST(a_gateway_whose_permits_are_refused_is_not_healthy),
         TEST(nothing_starts_and_streams_end_after_offline_for),
         TEST(a_denied_permit_ends_its_stream),
+        TEST(a_denied_permit_ends_a_call_whose_input_follows),
+        TEST(a_denied_permit_lets_a_plain_call_finish),
         TEST(the_router_names_the_caller_for_an_older_agent),
         TEST(a_late_call_does_not_start),
         TEST(a_silent_agent_times_a_call_out_but_not_an_event_stream),

@@ -243,6 +243,33 @@ static void upload(struct world *w, enum stream_mode mode)
     core_receive(w->core, w->now, 1, &m);
 }
 
+/* With all but one of the streams open, a plain call whose input follows takes the last. */
+static void a_call_whose_input_follows_counts_as_a_stream(void **state)
+{
+    struct world *w = *state;
+    struct message large = {.type = MESSAGE_CALL,
+                            .request = 8,
+                            .call = {.function = "g", .overflows = true, .body_follows = true}};
+    w->spec.queue_max = 2 * STREAMS_MAX;
+    world_deploy(w, "g", 1);
+    for (uint64_t n = 2; n < STREAMS_MAX; n++) {
+        call(w, 100 + n, "g", STREAM_ALL);
+    }
+    core_receive(w->core, w->now, 1, &large);
+    forget_lines(w);
+    assert_int_equal(core_stats(w->core).streams_open, STREAMS_MAX);
+    large.request = 9;
+    for (int i = 0; i < 2; i++) {
+        large.call.stream = i == 1 ? STREAM_EXPLICIT : STREAM_OFF;
+        core_receive(w->core, w->now, 1, &large);
+        expect(w, "u1 call_reply 9 LIMIT namespace default has reached its limit of open streams "
+                  "and HTTP requests (8192); try again\n");
+    }
+    user_close(w, 1);
+    forget_lines(w);
+    assert_int_equal(core_stats(w->core).streams_open, 0);
+}
+
 /* As setup, for an upload that has waited for the instance. */
 static int setup_upload(void **state)
 {
@@ -335,6 +362,7 @@ int main(void)
         TEST(input_follows_the_first_item),
         TEST(input_before_the_first_item_ends_the_call),
         TEST(a_namespace_has_a_bound_of_streams),
+        TEST(a_call_whose_input_follows_counts_as_a_stream),
         UPLOAD(a_body_follows_the_first_credit_also_through_a_former_leader),
         UPLOAD(a_body_before_the_first_credit_ends_the_call),
         UPLOAD(an_upload_is_queued_again_before_the_first_credit),
