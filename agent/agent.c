@@ -774,6 +774,9 @@ static struct status open_exchange(struct agent *a, struct errmsg *msg)
     if (a->config->listen == NULL) {
         return status_ok();
     }
+    if (a->config->advertise != NULL) {
+        own_address_init(&a->advertised, a->config->listen, a->config->advertise, a->config->data);
+    }
     const struct tls_identity own = certificate_tls(&a->certificate);
     const struct snapshot_exchange_config config = {
         .loop = a->loop,
@@ -781,7 +784,7 @@ static struct status open_exchange(struct agent *a, struct errmsg *msg)
         .images = a->images,
         .own = &own,
         .listen = a->config->listen,
-        .advertise = a->config->advertise,
+        .advertise = a->config->advertise != NULL ? a->advertised.text : NULL,
         .env = {a, exchange_revoked, exchange_missed},
     };
     TRY(snapshot_exchange_open(&a->exchange, &config, msg));
@@ -794,6 +797,11 @@ CLOSE_WHERE_PRESENT(exchange, exchange, snapshot_exchange_close)
 static void tick_exchange(struct agent *a)
 {
     snapshot_exchange_tick(a->exchange);
+    /* The leader takes the address from the first registration of a connection. */
+    if (a->exchange != NULL && own_address_refresh(&a->advertised, uv_now(a->loop))) {
+        snapshot_exchange_advertise(a->exchange, a->advertised.text);
+        uplink_drop(a->uplink, agent_core_leader(a->core), "this machine's address has changed");
+    }
 }
 
 static void exchange_image(void *data, uint64_t ticket, struct status s, struct bytes chunk,

@@ -36,6 +36,7 @@
 #include "agent/warm/snapshot_maker.h"
 #include "agent/warm/spare_gpus.h"
 #include "agent/warm/standbys.h"
+#include "common/net/own_address.h"
 
 enum cluster_key_state { CLUSTER_KEY_UNKNOWN, CLUSTER_KEY_ABSENT, CLUSTER_KEY_PRESENT };
 
@@ -52,6 +53,7 @@ struct agent {
     const struct agent_paths *paths;
     int lock_fd;
     struct certificate certificate;
+    struct own_address advertised; /* zero without the key advertise */
     struct agent_core *core;
     struct pair labels[CONFIG_LABELS_MAX];
     struct vault vault;

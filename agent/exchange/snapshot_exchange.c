@@ -416,6 +416,11 @@ const char *snapshot_exchange_address(const struct snapshot_exchange *x)
     return x != NULL ? x->address : "";
 }
 
+void snapshot_exchange_advertise(struct snapshot_exchange *x, const char *address)
+{
+    (void)snprintf(x->address, sizeof x->address, "%s", address);
+}
+
 void snapshot_exchange_consider(struct snapshot_exchange *x, const struct start *s)
 {
     if (x != NULL && x->snapshots != NULL) {

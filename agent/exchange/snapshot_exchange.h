@@ -61,6 +61,8 @@ void snapshot_exchange_close(struct snapshot_exchange *x, void (*closed)(void *d
 /* Returns the address where other agents reach this one, for the module's life; "" without a
  * module. */
 const char *snapshot_exchange_address(const struct snapshot_exchange *x);
+/* Replaces that text in place. */
+void snapshot_exchange_advertise(struct snapshot_exchange *x, const char *address);
 /* As snapshot_fetcher_consider and snapshot_fetcher_expects. */
 void snapshot_exchange_consider(struct snapshot_exchange *x, const struct start *s);
 bool snapshot_exchange_expects(struct snapshot_exchange *x, const struct digest *revision);

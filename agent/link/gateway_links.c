@@ -4,6 +4,7 @@
 #include "common/build_version.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/net/own_address.h"
 #include "proto/codec.h"
 #include "proto/routed.h"
 #include "proto/version.h"
@@ -23,7 +24,8 @@ enum {
 struct place {
     char *address; /* NULL: free */
     struct name name;
-    bool dialed;
+    char loopback[sizeof "127.0.0.1:65535"]; /* dialled in place of the address; may be empty */
+    bool dialed, failed;
     uint32_t unwanted; /* lists in a row */
     struct link *link;
     uint64_t handle; /* 0 until the hellos are exchanged */
@@ -143,20 +145,56 @@ static bool on_allow(void *data, const struct identity *peer)
 
 /* ---- Who the gateways are ---- */
 
+static const char *place_target(const struct place *p)
+{
+    return p->loopback[0] != '\0' ? p->loopback : p->address;
+}
+
+static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
+{
+    struct gateway_links *g = data;
+    (void)why;
+    (void)reason;
+    for (struct place *p = g->places; p < g->places + PLACES; p++) {
+        p->failed = p->failed || (p->dialed && strcmp(place_target(p), address) == 0);
+    }
+}
+
 static void place_dial(struct gateway_links *g, struct place *p)
 {
     const struct identity expect = {
         .cluster = link_hub_own(g->hub)->cluster, .role = ROLE_WEB, .name = p->name};
     if (p->address != NULL && !p->dialed) {
         p->dialed = status_is_ok(
-            link_hub_dial(g->hub, p->address, &expect, (uint64_t)(p - g->places), NULL));
+            link_hub_dial(g->hub, place_target(p), &expect, (uint64_t)(p - g->places), NULL));
     }
+}
+
+/* A machine may be unable to reach its own translated address, so loopback takes turns with it. */
+static void place_turn(struct gateway_links *g, struct place *p)
+{
+    const bool turns = p->failed && p->link == NULL &&
+                       (p->loopback[0] != '\0' || uplink_shares_host(g->uplink, p->address));
+    p->failed = false;
+    if (!turns) {
+        return;
+    }
+    link_hub_undial(g->hub, place_target(p), (uint64_t)(p - g->places));
+    if (p->loopback[0] != '\0') {
+        p->loopback[0] = '\0';
+    } else {
+        (void)snprintf(p->loopback, sizeof p->loopback, "%s%.6s",
+                       p->address[0] == '[' ? "[::1]" : "127.0.0.1",
+                       p->address + address_host_size(p->address));
+    }
+    p->dialed = false;
+    place_dial(g, p);
 }
 
 static void place_drop(struct gateway_links *g, struct place *p)
 {
     if (p->dialed) {
-        link_hub_undial(g->hub, p->address, (uint64_t)(p - g->places));
+        link_hub_undial(g->hub, place_target(p), (uint64_t)(p - g->places));
     }
     place_leave(g, p);
     mem_free(p->address);
@@ -203,6 +241,7 @@ void gateway_links_learn(struct gateway_links *g, const struct gateway_list *lis
             (++p->unwanted > UNWANTED_LISTS_MAX || (p->link == NULL && has_moved(p, list)))) {
             place_drop(g, p);
         }
+        place_turn(g, p);
     }
     for (size_t i = 0; i < list->gateways_count && i < ROUTED_GATEWAYS_MAX; i++) {
         struct place *p = place_put(g, &list->gateways[i]);
@@ -254,6 +293,7 @@ struct status gateway_links_open(struct gateway_links **out, uv_loop_t *loop,
                                      .on_open = on_open,
                                      .on_message = on_message,
                                      .on_close = on_close,
+                                     .on_dial_failed = on_dial_failed,
                                      .allow = on_allow};
     g->uplink = uplink;
     g->boot = boot;

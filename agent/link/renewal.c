@@ -6,6 +6,8 @@
 
 #include <time.h>
 
+enum { LEADER_WAIT_S = 5 };
+
 static int64_t now_s(void)
 {
     return (int64_t)time(NULL);
@@ -35,6 +37,12 @@ static void on_answer(void *data, struct status s, const struct message *m)
     if (s.code == STATUS_CANCELED) { /* The uplink closes. */
         return;
     }
+    if (m != NULL && m->type == MESSAGE_JOIN_REPLY && m->join_reply.code == STATUS_NOT_LEADER &&
+        r->turn >= uplink_peers_count(r->uplink)) { /* The schedulers have only just started. */
+        r->turn = 0;
+        r->next_s = now_s() + LEADER_WAIT_S;
+        return;
+    }
     if (!status_is_ok(s) && ++r->turn <= uplink_peers_count(r->uplink)) {
         LOG_WARN("certificate not renewed; trying another scheduler", LOG_STR("why", msg.text));
         r->next_s = 0;
@@ -52,12 +60,15 @@ static void on_answer(void *data, struct status s, const struct message *m)
     LOG_INFO("certificate renewed", LOG_INT("expires_s", expires_s));
 }
 
-/* The leader is asked first, then one scheduler after the other: not every scheduler can sign. */
+/* The leader is asked first, then one scheduler after the other: not every scheduler can sign. The
+ * daily renewal waits for a leader. */
 void renewal_tick(struct renewal *r, uint64_t leader)
 {
     uint64_t signer = uplink_server(r->uplink, leader, 0, r->turn + 1);
-    if (r->key != NULL || signer == 0 || now_s() < r->next_s ||
-        !certificate_due(r->certificate, now_s())) {
+    const struct identity *id = &r->certificate->identity;
+    const bool due = leader != 0 ? certificate_due(r->certificate, now_s())
+                                 : pki_due(id->not_before_s, id->not_after_s, now_s());
+    if (r->key != NULL || signer == 0 || now_s() < r->next_s || !due) {
         return;
     }
     r->next_s = now_s() + RENEWAL_RETRY_S;

@@ -5,6 +5,7 @@
 #include "common/check.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/net/own_address.h"
 #include "common/net/revocations.h"
 #include "proto/codec.h"
 #include "proto/version.h"
@@ -22,7 +23,8 @@ static_assert(UPLINK_PEERS_MAX < 1 << SLOT_BITS, "a handle holds a slot");
 struct peer {
     struct link *link; /* NULL: free */
     uint64_t handle;
-    bool open; /* hellos exchanged */
+    bool open;                          /* hellos exchanged */
+    char advertised[OWN_ADDRESS_BYTES]; /* by a scheduler that is connected over loopback */
     uint32_t reads;
     struct fair_queue queue;
     uint64_t chunk_ms; /* when it last answered a request for a chunk */
@@ -233,6 +235,9 @@ static void hello_take(struct uplink *u, struct peer *p, const struct hello *h)
                  LOG_STR("address", link_address(p->link)), LOG_STR("why", msg.text));
         link_close(p->link, true, "no common protocol version");
         return;
+    }
+    if (address_is_loopback(link_address(p->link)) && address_is_for_others(h->address)) {
+        (void)snprintf(p->advertised, sizeof p->advertised, "%s", h->address);
     }
     if (p->open || !is_only_one(u, p)) {
         return;
@@ -501,6 +506,17 @@ void uplink_revoke_one(struct uplink *u, const char *what)
 }
 
 /* ---- The rest ---- */
+
+bool uplink_shares_host(const struct uplink *u, const char *address)
+{
+    const size_t size = (size_t)address_host_size(address) + 1;
+    for (const struct peer *p = u->peers; p < u->peers + UPLINK_PEERS_MAX; p++) {
+        if (p->open && p->advertised[0] != '\0' && strncmp(p->advertised, address, size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
 
 uint32_t uplink_reads(const struct uplink *u, uint64_t peer)
 {

@@ -65,6 +65,8 @@ void uplink_revoke_one(struct uplink *u, const char *what);
 
 /* Whether the peer is revoked, by the leader's last list. */
 bool uplink_revoked(const struct uplink *u, const struct identity *peer);
+/* Whether HOST:PORT has the host that a scheduler on this machine advertises. */
+bool uplink_shares_host(const struct uplink *u, const char *address);
 /* Only the connection to this scheduler outlasts a short silence from now on. */
 void uplink_follow(struct uplink *u, uint64_t leader);
 

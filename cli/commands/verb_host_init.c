@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 #define DAY_S (INT64_C(24) * 3600)
-enum { CA_VALID_DAYS = 3650, SCHEDULER_VALID_DAYS = 7, ROOT_VALID_S = 3600 };
+enum { CA_VALID_DAYS = 3650, ROOT_VALID_S = 3600 };
 
 static const struct host_role *const scheduler = &host_roles[HOST_SCHEDULER];
 static const struct name emergency_users[] = {{"safe-1"}, {"safe-2"}};
@@ -39,7 +39,7 @@ struct init {
     struct asker asker;
     char *token;
     char web[CONFIG_ADDRESS_BYTES_MAX + 16];
-    bool configured, changed;
+    bool configured, moves, changed;
 };
 
 /* ---- Keys ---- */
@@ -152,8 +152,8 @@ static struct status scheduler_write(const struct init *in, struct errmsg *msg)
 {
     struct pki_token issued = {.addresses_count = 0};
     struct config_edit *e = NULL;
-    struct status s = recovery_file_issue(&in->keys, ROLE_SCHEDULER, &in->name,
-                                          SCHEDULER_VALID_DAYS * DAY_S, &issued, msg);
+    struct status s =
+        recovery_file_issue(&in->keys, ROLE_SCHEDULER, &in->name, PKI_VALID_S, &issued, msg);
     const struct join_result own = {.identity = {.cluster = in->cluster, .name = in->name},
                                     .cert_pem = issued.cert_pem,
                                     .key_pem = issued.key_pem,
@@ -269,8 +269,11 @@ static struct status gateway_join(struct init *in, struct errmsg *msg)
 static struct status cluster_finish(struct init *in, struct errmsg *msg)
 {
     TRY(recovery_file_issue(&in->keys, ROLE_USER, &in->root, ROOT_VALID_S, &in->as_root, msg));
-    (void)snprintf(in->as_root.addresses[0], sizeof in->as_root.addresses[0], "%s",
-                   in->keys.scheduler);
+    struct membership own;
+    const struct status s = membership_read(&own, &in->host, scheduler, msg);
+    memcpy(in->as_root.addresses[0], own.credentials.addresses[0], sizeof in->as_root.addresses[0]);
+    membership_close(&own);
+    TRY(s);
     in->as_root.addresses_count = 1;
     in->asker =
         (struct asker){.link.credentials = &in->as_root, .patience_ms = in->host.timeout_ms};
@@ -293,15 +296,16 @@ static struct status identity_keep(struct init *in, const struct membership *own
 {
     const struct options *o = in->options;
     if (strcmp(own->cluster.text, in->cluster.text) != 0 ||
-        (o->name != NULL && strcmp(o->name, own->name.text) != 0) ||
-        (o->address != NULL && strcmp(in->address.text, own->address) != 0)) {
+        (o->name != NULL && strcmp(o->name, own->name.text) != 0)) {
         return status_fail(
             msg, STATUS_CONFLICT,
             "this host is scheduler %s of cluster %s at %s: first run skep host leave",
             own->name.text, own->cluster.text, own->address);
     }
     in->name = own->name;
-    return host_address_parse(own->address, scheduler->port, &in->address, msg);
+    in->moves = o->address != NULL && strcmp(in->address.text, own->address) != 0;
+    return in->moves ? status_ok()
+                     : host_address_parse(own->address, scheduler->port, &in->address, msg);
 }
 
 static struct status identity_choose(struct init *in, struct errmsg *msg)
@@ -360,7 +364,9 @@ static struct status init_run(struct init *in, struct errmsg *msg)
     in->changed = host_exists(in->pending) || !host_unit_is_active(&in->host, scheduler->program);
     TRY(host_data_prepare(&in->host, scheduler, msg));
     const struct host_wish wish = {.allow_faults = in->options->allow_faults};
-    TRY(host_config_apply(&in->host, scheduler, NULL, &wish, &in->changed, msg));
+    TRY(host_config_apply(&in->host, scheduler,
+                          &(struct host_places){.own = in->moves ? &in->address : NULL}, &wish,
+                          &in->changed, msg));
     TRY(host_start(&in->host, scheduler, msg));
     return cluster_finish(in, msg);
 }

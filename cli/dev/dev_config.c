@@ -18,7 +18,7 @@
 
 enum {
     PORT_TRIES_MAX = 100, /* the kernel may offer one twice */
-    CERTIFICATE_DAYS = 30,
+    CERTIFICATE_DAYS = 45,
 };
 
 #define ALLOW_FAULTS "drill: {allow: [all]}\n"

@@ -1,6 +1,7 @@
 #include "cli/host/host_address.h"
 
 #include "common/cleanup.h"
+#include "common/net/own_address.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -30,12 +31,18 @@ struct status host_address_parse(const char *text, uint16_t port, struct host_ad
         return status_fail(msg, STATUS_INVALID, "--address: other machines cannot connect to %s",
                            a.host);
     }
-    bool loopback = strncmp(a.host, "127.", 4) == 0 || strcmp(a.host, "[::1]") == 0 ||
-                    strcmp(a.host, "localhost") == 0;
     const char *all = a.host[0] == '[' ? "[::]" : "0.0.0.0";
-    (void)snprintf(a.listen, sizeof a.listen, "%s%.6s", loopback ? a.host : all, colon);
+    (void)snprintf(a.listen, sizeof a.listen, "%s%.6s", address_is_loopback(a.text) ? a.host : all,
+                   colon);
     *out = a;
     return status_ok();
+}
+
+bool host_address_loopback(const char *listen, char out[HOST_LOOPBACK_BYTES])
+{
+    (void)snprintf(out, HOST_LOOPBACK_BYTES, "%s%.6s", listen[0] == '[' ? "[::1]" : "127.0.0.1",
+                   listen + address_host_size(listen));
+    return config_address_is_any(listen);
 }
 
 /* NULL when HOST:PORT does not resolve. */

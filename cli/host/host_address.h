@@ -7,6 +7,8 @@
 
 #include "common/config/config.h"
 
+enum { HOST_LOOPBACK_BYTES = sizeof "127.0.0.1:65535" };
+
 struct host_address {
     char host[CONFIG_ADDRESS_BYTES_MAX + 1];    /* IPv6 in brackets */
     char text[CONFIG_ADDRESS_BYTES_MAX + 16];   /* HOST:PORT */
@@ -16,6 +18,9 @@ struct host_address {
 /* Takes HOST or HOST:PORT. INVALID. */
 NODISCARD struct status host_address_parse(const char *text, uint16_t port,
                                            struct host_address *out, struct errmsg *msg);
+/* Where this host reaches its own daemon, whatever becomes of the host's address. False unless the
+ * daemon listens on all interfaces. */
+bool host_address_loopback(const char *listen, char out[HOST_LOOPBACK_BYTES]);
 /* This host's address on the route to a peer, given as HOST:PORT. UNAVAILABLE. */
 NODISCARD struct status host_address_towards(const char *peer, uint16_t port,
                                              struct host_address *out, struct errmsg *msg);

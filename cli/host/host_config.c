@@ -100,14 +100,40 @@ struct status host_config_put_faults(struct config_edit *e, const char *text, st
     return config_edit_put(e, "drill", value, msg);
 }
 
+static struct status loopback_put(struct config_edit *e, const struct host_route *local,
+                                  struct errmsg *msg)
+{
+    const struct yamlnode *list = yamldoc_find(config_edit_doc(e), "schedulers");
+    struct buffer text = {0};
+    struct status s = buffer_printf(&text, "[\"%s\"", local->loopback);
+    bool listed = false;
+    for (const struct yamlnode *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {
+        const char *address = n->text != NULL ? n->text : "";
+        listed = listed || strcmp(address, local->advertised) == 0;
+        if (status_is_ok(s) && strcmp(address, local->advertised) != 0 &&
+            strcmp(address, local->loopback) != 0) {
+            s = buffer_printf(&text, ", \"%s\"", address);
+        }
+    }
+    s = status_is_ok(s) ? buffer_append(&text, "]", 2) : s; /* with the NUL */
+    if (status_is_ok(s) && listed) {
+        s = config_edit_put(e, "schedulers", (const char *)text.data, msg);
+    }
+    buffer_close(&text);
+    return s;
+}
+
 struct status host_config_apply(const struct host *h, const struct host_role *r,
-                                const struct host_address *address, const struct host_wish *wish,
+                                const struct host_places *addresses, const struct host_wish *wish,
                                 bool *changed, struct errmsg *msg)
 {
     const struct host_path path = host_config(h, r);
     struct config_edit *e;
     TRY(config_edit_open(&e, path.text, msg));
-    struct status s = address == NULL ? status_ok() : address_put(e, r, address, msg);
+    struct status s = addresses->own == NULL ? status_ok() : address_put(e, r, addresses->own, msg);
+    if (status_is_ok(s) && addresses->scheduler != NULL) {
+        s = loopback_put(e, addresses->scheduler, msg);
+    }
     if (status_is_ok(s) && wish->labels_count > 0) {
         s = labels_put(e, path.text, wish, msg);
     }

@@ -14,10 +14,21 @@ NODISCARD struct status host_config_check_faults(const char *text, struct errmsg
 NODISCARD struct status host_config_put_faults(struct config_edit *e, const char *text,
                                                struct errmsg *msg);
 
-/* Sets the address (NULL: unchanged), and the wish's labels and faults. If that changes the file,
+/* This host's scheduler, for its agent and its gateway. */
+struct host_route {
+    char advertised[CONFIG_ADDRESS_BYTES_MAX + 1], loopback[HOST_LOOPBACK_BYTES];
+};
+
+/* NULL: unchanged. */
+struct host_places {
+    const struct host_address *own;
+    const struct host_route *scheduler; /* loopback replaces its address in `schedulers` */
+};
+
+/* Sets the addresses, and the wish's labels and faults. If that changes the file,
  * the unit is stopped first: an interrupted run then leaves no daemon running with the old file. */
 NODISCARD struct status host_config_apply(const struct host *h, const struct host_role *r,
-                                          const struct host_address *address,
+                                          const struct host_places *addresses,
                                           const struct host_wish *wish, bool *changed,
                                           struct errmsg *msg);
 

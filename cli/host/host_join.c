@@ -13,7 +13,8 @@
 struct joiner {
     const struct host *host;
     const struct host_wish *wish;
-    struct pki_token token;
+    struct pki_token token;  /* with loopback for this host's scheduler */
+    struct host_route local; /* that scheduler; empty if there is none */
     struct name cluster;
     const struct host_role *role;
     /* What the leader says of the token. */
@@ -29,6 +30,31 @@ struct joiner {
 };
 
 /* ---- The token ---- */
+
+/* This host may be unable to reach its own advertised address, which may also change. */
+static void token_localize(struct joiner *j)
+{
+    struct membership m;
+    struct host_route local;
+    const bool found =
+        status_is_ok(membership_read(&m, j->host, &host_roles[HOST_SCHEDULER], NULL)) &&
+        host_address_loopback(m.listen, local.loopback);
+    for (size_t i = 0; found && i < j->token.addresses_count; i++) {
+        if (strcmp(j->token.addresses[i], m.address) == 0) {
+            memcpy(local.advertised, m.address, sizeof local.advertised);
+            memcpy(j->token.addresses[i], local.loopback, sizeof local.loopback);
+            j->local = local;
+        }
+    }
+    membership_close(&m);
+}
+
+/* The token's address as the cluster advertises it. */
+static const char *token_address(const struct joiner *j, size_t i)
+{
+    const char *address = j->token.addresses[i];
+    return strcmp(address, j->local.loopback) == 0 ? j->local.advertised : address;
+}
 
 static struct status token_ask(struct joiner *j, struct errmsg *msg)
 {
@@ -125,7 +151,8 @@ static bool knows_schedulers(const struct joiner *j)
 {
     size_t known = 0;
     for (size_t i = 0; i < j->token.addresses_count; i++) {
-        known += membership_knows(&j->own, j->token.addresses[i]);
+        known += membership_knows(&j->own, j->token.addresses[i]) ||
+                 membership_knows(&j->own, token_address(j, i));
     }
     return j->role->role == ROLE_SCHEDULER ||
            known >= (j->role->role == ROLE_WEB ? j->token.addresses_count : 1);
@@ -190,11 +217,8 @@ static struct status address_choose(struct joiner *j, struct errmsg *msg)
     const bool keeps = j->configured && j->own.address[0] != '\0' && !j->displaced;
     if (j->wish->address != NULL) {
         TRY(host_address_parse(j->wish->address, port, &j->address, msg));
-        bool moves = !keeps || strcmp(j->address.text, j->own.address) != 0;
-        j->sets_address = moves;
-        return scheduler && moves && j->member && !j->outside
-                   ? refuse_other(j, ", at another address", msg)
-                   : status_ok();
+        j->sets_address = !keeps || strcmp(j->address.text, j->own.address) != 0;
+        return status_ok();
     }
     if (j->role->role == ROLE_WEB || keeps) {
         return scheduler ? host_address_parse(j->own.address, port, &j->address, msg) : status_ok();
@@ -203,7 +227,7 @@ static struct status address_choose(struct joiner *j, struct errmsg *msg)
     j->sets_address = !j->member || !host_unit_is_active(j->host, j->role->program);
     struct status s = status_of(STATUS_UNAVAILABLE);
     for (size_t i = 0; i < j->token.addresses_count && s.code == STATUS_UNAVAILABLE; i++) {
-        s = host_address_towards(j->token.addresses[i], port, &j->address, msg);
+        s = host_address_towards(token_address(j, i), port, &j->address, msg);
     }
     return s;
 }
@@ -263,11 +287,14 @@ static struct status daemon_join(const struct joiner *j, struct errmsg *msg)
         argv[count++] = "--cluster-key";
         argv[count++] = key;
     }
+    char *token = NULL;
     TRY(join_data_forget_token(data.text, msg));
+    TRY(pki_token_format(&j->token, &token, msg));
     /* The child holds the host's lock too, since it finishes even if this program is killed. */
     int lock = dup(j->host->lock_fd);
-    struct status s = host_run(argv, j->wish->token, msg);
+    struct status s = host_run(argv, bytes_of(token, strlen(token)), msg);
     cleanup_close(&lock);
+    pki_key_free(token);
     return !status_is_ok(s) && j->spent
                ? status_fail(
                      msg, STATUS_DENIED,
@@ -361,6 +388,7 @@ static struct status join_steps(struct joiner *j, struct host_joined *out, struc
     TRY(pki_token_parse((const char *)j->wish->token.data, j->wish->token.size, &j->token, msg));
     TRY(pki_identity_of(j->token.cert_pem, &id, msg));
     j->cluster = id.cluster;
+    token_localize(j);
     TRY(host_config_check_faults(j->wish->allow_faults, msg));
     TRY(examine(j, msg));
     TRY(address_choose(j, msg));
@@ -375,8 +403,10 @@ static struct status join_steps(struct joiner *j, struct host_joined *out, struc
     TRY(j->member ? join_data_finish(host_data(j->host, j->role, "").text, &j->token, msg)
                   : join_anew(j, msg));
     bool changed = !j->member || j->outside || !host_unit_is_active(j->host, j->role->program);
-    TRY(host_config_apply(j->host, j->role, j->sets_address ? &j->address : NULL, j->wish, &changed,
-                          msg));
+    const bool is_beside = j->role->role != ROLE_SCHEDULER && j->local.loopback[0] != '\0';
+    const struct host_places places = {.own = j->sets_address ? &j->address : NULL,
+                                       .scheduler = is_beside ? &j->local : NULL};
+    TRY(host_config_apply(j->host, j->role, &places, j->wish, &changed, msg));
     TRY(host_start(j->host, j->role, msg));
     TRY(arrival_wait(j, msg));
     *out = (struct host_joined){.role = j->role,

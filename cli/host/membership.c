@@ -1,7 +1,9 @@
 #include "cli/host/membership.h"
 
+#include "cli/host/host_address.h"
 #include "common/cleanup.h"
 #include "common/config/config_web.h"
+#include "common/net/own_address.h"
 #include "common/store/disk_space.h"
 
 #include <string.h>
@@ -52,10 +54,13 @@ static void files_read(struct membership *m, const char *data, const struct conf
     }
 }
 
-static void addresses_take(struct membership *m, const char *listen, const char *advertise)
+static void addresses_take(struct membership *m, const char *listen, const char *advertise,
+                           const char *data)
 {
+    struct own_address now;
     (void)snprintf(m->listen, sizeof m->listen, "%s", listen == NULL ? "" : listen);
-    (void)snprintf(m->address, sizeof m->address, "%s", advertise == NULL ? "" : advertise);
+    own_address_init(&now, m->listen, advertise == NULL ? "" : advertise, data);
+    (void)snprintf(m->address, sizeof m->address, "%s", now.text);
 }
 
 static struct status scheduler_read(struct membership *m, const char *path, struct errmsg *msg)
@@ -65,9 +70,10 @@ static struct status scheduler_read(struct membership *m, const char *path, stru
     m->cluster = c->cluster;
     m->name = c->id;
     m->raft_free_min = c->free_bytes_min;
-    addresses_take(m, c->listen, c->advertise);
+    addresses_take(m, c->listen, c->advertise, c->data);
     files_read(m, c->data, &c->identity);
-    membership_learn(m, c->advertise);
+    char loopback[HOST_LOOPBACK_BYTES];
+    membership_learn(m, host_address_loopback(c->listen, loopback) ? loopback : m->address);
     for (size_t i = 0; i < c->peers_count; i++) {
         membership_learn(m, c->peers[i].address);
     }
@@ -84,7 +90,7 @@ static struct status agent_read(struct membership *m, const char *path, struct e
     m->cluster = c->cluster;
     m->name = c->name;
     m->raft_free_min = DISK_RESERVE_BYTES;
-    addresses_take(m, c->listen, c->advertise != NULL ? c->advertise : c->listen);
+    addresses_take(m, c->listen, c->advertise != NULL ? c->advertise : c->listen, c->data);
     files_read(m, c->data, &c->identity);
     (void)snprintf(learnt, sizeof learnt, "%s/schedulers", c->data);
     AUTO_FILE FILE *f = fopen(learnt, "re");
@@ -105,7 +111,7 @@ static struct status web_read(struct membership *m, const char *path, struct err
     TRY(web_config_load(path, &c, msg));
     m->cluster = c->cluster;
     m->name = c->name;
-    addresses_take(m, c->http_listen, NULL);
+    addresses_take(m, c->http_listen, NULL, c->data);
     const char *port = strrchr(m->listen, ':');
     (void)snprintf(m->address, sizeof m->address, "%s%.6s", c->name.text, port == NULL ? "" : port);
     files_read(m, c->data, &c->identity);

@@ -9,12 +9,12 @@
 
 struct membership {
     struct name cluster, name;
-    char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* advertised; may be empty */
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* advertised now; may be empty */
     char listen[CONFIG_ADDRESS_BYTES_MAX + 1];  /* may be empty */
     char data[CONFIG_PATH_BYTES_MAX + 1];
     uint64_t raft_free_min; /* 0 unless it is a scheduler */
-    /* With the schedulers that it knows. ca_pem is NULL if unreadable; cert_pem is NULL without a
-     * usable certificate, and `why` has the reason. */
+    /* With the schedulers that it knows; a scheduler's own address is first. ca_pem is NULL if
+     * unreadable; cert_pem is NULL without a usable certificate, and `why` has the reason. */
     struct pki_token credentials;
     struct errmsg why;
 };

@@ -166,23 +166,13 @@ static struct status access_check(const struct yamldoc *d, const struct config_a
 }
 
 /* Only a scheduler that is among the peers may bootstrap. */
-static struct status peers_finish(const struct yamldoc *d, struct scheduler_config *c,
-                                  struct errmsg *msg)
+static bool is_peer(const struct scheduler_config *c)
 {
     size_t own = 0;
     while (own < c->peers_count && strcmp(c->peers[own].id.text, c->id.text) != 0) {
         own++;
     }
-    if (own == c->peers_count) {
-        c->bootstrap = false;
-    } else if (strcmp(c->peers[own].address, c->advertise) != 0) {
-        char path[YAMLDOC_PATH_BYTES];
-        (void)snprintf(path, sizeof path, "peers[%zu].address", own);
-        return yamldoc_fail(d, path, STATUS_INVALID, msg,
-                            "is this scheduler's, but differs from its advertised address %s",
-                            c->advertise);
-    }
-    return status_ok();
+    return own < c->peers_count;
 }
 
 static struct status scheduler_finish(const struct yamldoc *d, void *record, struct errmsg *msg)
@@ -199,7 +189,7 @@ static struct status scheduler_finish(const struct yamldoc *d, void *record, str
                             "is needed when listen has port 0");
     }
     TRY(config_text_default(&c->advertise, c->listen));
-    TRY(peers_finish(d, c, msg));
+    c->bootstrap = c->bootstrap && is_peer(c);
     if (c->heartbeat_ms * CONFIG_HEARTBEATS_MIN > c->election_timeout_ms) {
         return yamldoc_fail(
             d, "raft.heartbeat", STATUS_INVALID, msg,

@@ -58,7 +58,8 @@ struct tls_identity certificate_tls(const struct certificate *c)
 
 bool certificate_due(const struct certificate *c, int64_t now_s)
 {
-    return pki_due(c->identity.not_before_s, c->identity.not_after_s, now_s);
+    return pki_due(c->identity.not_before_s, c->identity.not_after_s, now_s) ||
+           pki_due_daily(&c->identity, now_s);
 }
 
 /* ca may be empty: unchanged. */

@@ -1,5 +1,5 @@
 /* The certificate of an agent or skep-web: read at start, and replaced on the disk by each renewal,
- * which is due when two thirds of its life are over.
+ * which is due daily, or when two thirds of its life are over.
  *
  * Whenever the process is killed, the disk holds one certificate and key that fit together
  * (pki_pair_write).
@@ -30,7 +30,7 @@ NODISCARD struct status certificate_open(struct certificate *c, const struct con
 /* Frees the certificates and the key. Safe on zeroed memory and twice. */
 void certificate_close(struct certificate *c);
 struct tls_identity certificate_tls(const struct certificate *c);
-/* Whether the certificate is due for renewal, as pki_due judges. */
+/* Whether the certificate is due for renewal, as pki_due and pki_due_daily judge. */
 bool certificate_due(const struct certificate *c, int64_t now_s);
 /* Puts the certificate of a scheduler's answer into use and onto the disk, with the key that
  * belongs to it (taken: freed in any case). DENIED when the scheduler has not signed; DENIED or

@@ -1,6 +1,7 @@
 #include "common/join/join_config.h"
 
 #include "common/config/config.h"
+#include "common/net/own_address.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -31,7 +32,8 @@ static struct status put_file(struct config_edit *e, const char *key, const char
     return join_config_text(e, key, path, msg);
 }
 
-/* One that listens elsewhere than people reach it goes on doing so, while the port stays. */
+/* One that listens elsewhere than people reach it goes on doing so, while the port stays. A name
+ * may resolve to loopback on its own host, and a translated address cannot be bound. */
 static struct status put_addresses(struct config_edit *e, const char *address, struct errmsg *msg)
 {
     const char *listen = config_edit_get(e, "listen"), *reached = config_edit_get(e, "advertise");
@@ -40,7 +42,11 @@ static struct status put_addresses(struct config_edit *e, const char *address, s
     const char *port = strrchr(address, ':'),
                *old = strrchr(reached[0] != '\0' ? reached : listen, ':');
     if (!apart || port == NULL || old == NULL || strcmp(old, port) != 0) {
-        TRY(join_config_text(e, "listen", address, msg));
+        char any[sizeof "0.0.0.0:65535"];
+        (void)snprintf(any, sizeof any, "%s%.6s", address[0] == '[' ? "[::]" : "0.0.0.0",
+                       address + address_host_size(address));
+        const bool binds = address_is_loopback(address) || address_is_local(address);
+        TRY(join_config_text(e, "listen", binds ? address : any, msg));
     }
     return join_config_text(e, "advertise", address, msg);
 }

@@ -11,6 +11,7 @@ skep_library(skep_net
     listener.c
     lobby.c
     mailbox.c
+    own_address.c
     refusals.c
     resolver.c
     revocations.c

@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/hash.h"
 #include "common/mem.h"
 #include "common/pki/sign.h"
 #include "common/pki/x509.h"
@@ -131,6 +132,15 @@ struct status pki_identity_of(const char *cert_pem, struct identity *out, struct
 bool pki_due(int64_t not_before_s, int64_t not_after_s, int64_t now_s)
 {
     return now_s < not_before_s || now_s >= not_before_s + (not_after_s - not_before_s) / 3 * 2;
+}
+
+bool pki_due_daily(const struct identity *id, int64_t now_s)
+{
+    enum { HALF_DAY_S = 12 * 3600 };
+    const int64_t life_s = id->not_after_s - id->not_before_s;
+    const uint64_t spread_s = hash_fnv1a(HASH_FNV1A, id->serial, strlen(id->serial)) % HALF_DAY_S;
+    return life_s >= PKI_WEEK_S && life_s <= PKI_VALID_S + PKI_BACKDATE_S &&
+           now_s - id->not_before_s >= HALF_DAY_S + (int64_t)spread_s;
 }
 
 enum { SPAN_STRING_BYTES = 32, TIME_STRING_BYTES = 32, SUBJECT_STRING_BYTES = 128 };
@@ -274,7 +284,7 @@ struct status pki_check(const char *ca_pem, const char *cert_pem, const char *ke
             ? "renew it: skep login, or join again with a token from 'skep ca token'. "
               "If no administrator has access, use the recovery file: "
               "skep ca unpack NAME.recovery --dir keys"
-            : "renew it: join again with a token from 'skep ca token'";
+            : "renew it: run skep cluster up, or join again with a token from 'skep ca token'";
     TRY(check_cas(cas, now_s, msg));
     TRY(check_times(cert, subject, cure, now_s, msg));
     return check_chain(cert, cas, chain, subject, now_s, msg);

@@ -24,6 +24,9 @@ enum {
     /* Certificates are valid from this long before they are signed, for peers whose clock is
        behind. */
     PKI_BACKDATE_S = 300,
+    PKI_VALID_S = 45 * 24 * 3600, /* of the certificates that schedulers sign */
+    PKI_WEEK_S =
+        7 * 24 * 3600, /* the same in older clusters; a shorter lifetime is an operator's */
 };
 #define PKI_VALID_S_MAX (INT64_C(100) * 366 * 86400)
 
@@ -68,6 +71,9 @@ NODISCARD struct status pki_identity_of(const char *cert_pem, struct identity *o
 /* Is a certificate to be renewed? When two thirds of its life are over, and when it starts in the
  * future: the clock was ahead when it was signed, and nobody accepts it now. */
 bool pki_due(int64_t not_before_s, int64_t not_after_s, int64_t now_s);
+/* Is a certificate of between a week and PKI_VALID_S due for its daily renewal? That is at an age
+ * of 12 to 24 hours, by its serial, so that machines that started together do not ask together. */
+bool pki_due_daily(const struct identity *id, int64_t now_s);
 
 /* Does the key belong to the certificate, and does a CA of ca_pem vouch for it now? For start-up,
  * where the message tells people the cure. INVALID (unreadable, or key and certificate do not
@@ -92,6 +98,10 @@ NODISCARD struct status pki_token_create(const char *ca_cert_pem, const char *ca
                                          const struct name *cluster, const char *const *addresses,
                                          size_t addresses_count, int64_t now_s, int64_t valid_s,
                                          char **text, char id[SERIAL_STRING_BYTES],
+                                         struct errmsg *msg);
+
+/* Makes the text of a parsed token again, with the addresses that it has now. Errors as above. */
+NODISCARD struct status pki_token_format(const struct pki_token *t, char **text,
                                          struct errmsg *msg);
 
 /* Bounded decoder of outside input: size bytes, white space and line ends anywhere are skipped.

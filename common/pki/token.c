@@ -237,6 +237,23 @@ struct status pki_token_create(const char *ca_cert_pem, const char *ca_key_pem,
     return status_ok();
 }
 
+struct status pki_token_format(const struct pki_token *t, char **text, struct errmsg *msg)
+{
+    const char *addresses[PKI_ADDRESSES_MAX];
+    for (size_t i = 0; i < t->addresses_count; i++) {
+        addresses[i] = t->addresses[i];
+    }
+    TRY(check_addresses(addresses, t->addresses_count, msg));
+    AUTO_CERTS STACK_OF(X509) *cas = NULL;
+    AUTO_KEY EVP_PKEY *key = NULL;
+    AUTO_X509 X509 *cert = NULL;
+    TRY(x509_read_all("CA certificate", t->ca_pem, &cas, msg));
+    TRY(x509_read("certificate", t->cert_pem, &cert, msg));
+    TRY(x509_key_read("private key", t->key_pem, &key, msg));
+    return token_encode(&(struct token_parts){addresses, t->addresses_count, cas, cert, key}, text,
+                        msg);
+}
+
 static struct status fail_cut(struct errmsg *msg)
 {
     return status_fail(msg, STATUS_CORRUPT,

@@ -74,7 +74,7 @@ static void check_clock(struct core *c, struct core_time now)
             : k->unconfirmed
                 ? "the leader's clock is ahead of cluster time, and too few nodes confirm it, "
                   "so results, schedules and retention are late; correct the clock, or start or "
-                  "remove the missing nodes"
+                  "remove the missing nodes (after 44 days: skep cluster up)"
             : k->slow
                 ? "cluster time is ahead of the clocks and runs at half speed until they catch up"
                 : "the leader's clock is behind cluster time and is ignored");
@@ -199,7 +199,8 @@ static void check_lost(struct core *c, struct core_time now, const struct catalo
     bool is_lost = n != NULL ? n->lost : now.mono_us >= heard_by_us;
     if (is_lost && known->mode != NODE_MODE_DRAINING) {
         alert_raise(c, now, &lost,
-                    "its agent does not respond: restart the agent, or remove the node");
+                    "its agent does not respond: restart it (after 44 days: skep cluster up), or "
+                    "remove the node");
     }
 }
 

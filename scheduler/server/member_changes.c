@@ -40,8 +40,9 @@ static void record(struct server *s, const char *name, const char *address)
     core_submit(s->core, server_now(s), &cmd, on_recorded, s);
 }
 
-/* Every leader sees to it that the catalog knows all members, itself last: once the leader is in
- * the list, the list is whole, and only then do agents hear it (lead_messages.c). */
+/* Every leader sees to it that the catalog has the addresses at which it reaches the members, and
+ * its own last: once the leader is in the list, the list is whole, and only then do agents hear it
+ * (lead_messages.c). */
 static void record_members(struct server *s)
 {
     struct replica_member members[REPLICA_MEMBERS_MAX];
@@ -54,10 +55,11 @@ static void record_members(struct server *s)
     for (size_t i = 0; i < count; i++) {
         const char *name = members_name(s, members[i].id);
         if (name[0] != '\0' && strcmp(name, s->config->id.text) != 0) {
-            record(s, name, members[i].address);
+            record(s, name, members_address(s, members[i].id, members[i].address));
         }
     }
-    record(s, s->config->id.text, s->config->advertise);
+    record(s, s->config->id.text,
+           members_address(s, member_id_of(s->config->id.text), s->advertised.text));
 }
 
 /* A removal would cut this scheduler off from the agents that run its calls, so the other members
@@ -80,7 +82,8 @@ void members_role(struct server *s)
     const char *name = st.leader ? s->config->id.text : members_name(s, st.leader_id);
     LOG_INFO("role", LOG_BOOL("leader", st.leader), LOG_UINT("term", st.term),
              LOG_STR("leader_name", name));
-    core_role(s->core, server_now(s), st.leader, st.term, name, members_leader_address(s));
+    (void)snprintf(s->role_address, sizeof s->role_address, "%s", members_leader_address(s));
+    core_role(s->core, server_now(s), st.leader, st.term, name, s->role_address);
     calls_tell(s);
     versions_tell(s); /* A new cluster gets its version before anything else is written. */
     if (st.leader) {
@@ -88,8 +91,23 @@ void members_role(struct server *s)
     }
 }
 
+/* The other schedulers dial the new address, and a gateway on this machine advertises it. */
+static void move_tell(struct server *s)
+{
+    struct session *p, *next;
+    HASH_ITER(hh, s->sessions, p, next) {
+        if (p->hello && (p->who.role == ROLE_SCHEDULER || p->who.role == ROLE_WEB)) {
+            session_hello(s, p, p->told_index, bytes_of(NULL, 0));
+        }
+    }
+    s->recorded_us = 0;
+}
+
 void members_maintain(struct server *s)
 {
+    if (own_address_refresh(&s->advertised, server_now(s).mono_us / 1000)) {
+        move_tell(s);
+    }
     members_dial(s);
     versions_tell(s);
     core_voters(s->core, members_voters(s));
@@ -102,6 +120,11 @@ void members_maintain(struct server *s)
             record_members(s);
         }
         return;
+    }
+    const struct replica_status st = replica_status(s->replica);
+    if (st.leader_id != 0 && st.leader_id != member_id_of(s->config->id.text) &&
+        strcmp(s->role_address, members_leader_address(s)) != 0) {
+        members_role(s); /* The leader has moved. */
     }
     for (size_t i = 0; i < OUTBOUND_MAX; i++) {
         s->outbound[i].silent_since_us = 0; /* a new leader counts anew */
@@ -153,6 +176,24 @@ static void on_put_then_add(void *data, struct status status, const char *messag
     }
 }
 
+/* Raft refuses another address for a member, and a member's first address for a newcomer, even if
+ * that member has moved away. Such a newcomer gets its name there, which is never dialled. */
+static void first_address_put(struct server *s, const struct catalog_setting *known,
+                              struct replica_member *m)
+{
+    struct replica_member members[REPLICA_MEMBERS_MAX];
+    const size_t count = replica_members(s->replica, members);
+    const char *address = known->value;
+    for (size_t i = 0; i < count; i++) {
+        if (members[i].id == m->id) {
+            address = members[i].address;
+            break;
+        }
+        address = strcmp(members[i].address, known->value) == 0 ? known->key : address;
+    }
+    (void)snprintf(m->address, sizeof m->address, "%s", address);
+}
+
 static void add_member(struct change_job *job)
 {
     struct server *s = job->server;
@@ -163,7 +204,7 @@ static void add_member(struct change_job *job)
         return;
     }
     struct replica_member m = {.id = member_id_of(job->name), .role = REPLICA_VOTER};
-    (void)snprintf(m.address, sizeof m.address, "%s", known->value);
+    first_address_put(s, known, &m);
     nonmembers_tell_named(s, job->name);
     replica_add(s->replica, &m, on_changed, job);
     members_dial(s);
@@ -177,13 +218,13 @@ static struct status check_add(struct server *s, const char *name, const char *a
     struct replica_member members[REPLICA_MEMBERS_MAX];
     size_t count = replica_members(s->replica, members);
     for (size_t i = 0; i < count; i++) {
-        bool same = members[i].id == member_id_of(name),
-             there = strcmp(members[i].address, address) == 0;
+        const char *now = members_address(s, members[i].id, members[i].address);
+        bool same = members[i].id == member_id_of(name), there = strcmp(now, address) == 0;
         if (same && !there) {
-            return status_fail(msg, STATUS_EXISTS,
-                               "%s is a member at %s; remove it before it is added at another "
-                               "address",
-                               name, members[i].address);
+            return status_fail(
+                msg, STATUS_EXISTS,
+                "%s is a member at %s; to move it, restart it with another advertise address", name,
+                now);
         }
         if (there && !same) {
             return status_fail(msg, STATUS_EXISTS, "%s is the address of scheduler %s", address,

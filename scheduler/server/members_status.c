@@ -134,7 +134,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
     build_version_release(out->release, build);
     const struct pair fields[ROW_FIELDS] = {
         {"name", members_name(s, m->id), 0},
-        {"address", m->address, 0},
+        {"address", members_address(s, m->id, m->address), 0},
         {"role", roles[m->role], 0},
         {"leader", truth(st.leader ? self : m->id == st.leader_id), 2},
         {"connected", truth(self || to != NULL), 2},

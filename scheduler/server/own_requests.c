@@ -68,13 +68,29 @@ static void token_state(struct server *s, struct session *from, const struct mes
 
 /* ---- Agents ---- */
 
+/* The peer's IP address; empty on this machine, whose programs connect over loopback or not. */
+static void machine_of(const struct link *l, char out[LINK_HOST_BYTES])
+{
+    char own[LINK_HOST_BYTES];
+    link_own_host(l, own);
+    (void)snprintf(out, LINK_HOST_BYTES, "%.*s", address_host_size(link_address(l)),
+                   link_address(l));
+    if (strcmp(out, own) == 0 || strcmp(out, "127.0.0.1") == 0) {
+        out[0] = '\0';
+    }
+}
+
 /* The agent of this name runs on another host: the asker has a copy of its disk. */
 static bool is_clone(struct server *s, const struct session *from)
 {
+    char asker[LINK_HOST_BYTES], agent[LINK_HOST_BYTES];
     const struct session *holder = session_find(s, core_node_peer(s->core, from->who.name.text));
-    const char *address = link_address(from->link), *port = strrchr(address, ':');
-    return holder != NULL && port != NULL &&
-           strncmp(address, link_address(holder->link), (size_t)(port - address) + 1) != 0;
+    if (holder == NULL) {
+        return false;
+    }
+    machine_of(from->link, asker);
+    machine_of(holder->link, agent);
+    return strcmp(asker, agent) != 0;
 }
 
 static void node_state(struct server *s, struct session *from, const struct message *m)

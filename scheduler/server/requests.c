@@ -139,7 +139,7 @@ static void on_answer(struct server *s, struct session *from, const struct messa
 
 static void on_reply(struct server *s, struct session *from, const struct message *m)
 {
-    if (!relays_answer(s, from, m)) {
+    if (!members_hear_of_leader(s, from, m) && !relays_answer(s, from, m)) {
         to_core(s, from, m);
     }
 }

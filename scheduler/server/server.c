@@ -229,6 +229,8 @@ struct status server_open(struct server **out, uv_loop_t *loop,
     }
     s->loop = loop;
     s->config = config;
+    s->opened_us = server_now(s).mono_us;
+    own_address_init(&s->advertised, config->listen, config->advertise, config->data);
     s->on_stopped = events->on_stopped;
     s->on_fatal = events->on_fatal;
     s->data = events->data;

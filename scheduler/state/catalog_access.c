@@ -58,9 +58,9 @@ static uint64_t needed_until_ms(const struct catalog *c, const struct catalog_re
 {
     const bool of_user =
         strchr(r->what, '/') == NULL || access_actor(&(struct command){.by = r->what})[0] != '\0';
-    return r->time_ms + (of_user && catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS
-                             ? CATALOG_REVOKED_USER_MS_MIN
-                             : CATALOG_REVOKED_MS_MIN);
+    const uint32_t since = of_user ? ACCESS_VERSION_PRINCIPALS : REVOKED_LONG_VERSION;
+    return r->time_ms + (catalog_cluster_version(c) >= since ? CATALOG_REVOKED_USER_MS_MIN
+                                                             : CATALOG_REVOKED_MS_MIN);
 }
 
 /* The oldest goes, once no certificate can live that schedulers signed before. Certificates that

@@ -8,6 +8,7 @@
 
 enum {
     REVOKED_RANGES_VERSION = 7,   /* agents read ranges and single changes from this version on */
+    REVOKED_LONG_VERSION = 20,    /* the revocations of daemons stay as long as those of users */
     REVOKED_FAMILIES_MAX = 10000, /* that an older agent gets in place of the ranges */
 };
 

@@ -574,9 +574,11 @@ static void hello_take(struct upstream *u, struct upstream_scheduler *from, cons
     }
     if (!status_is_ok(s)) {
         link_close(from->link, true, msg.text);
-    } else if (!from->ready) {
+        return;
+    }
+    upstream_router_meet(u, from->link, h->address);
+    if (!from->ready) {
         LOG_INFO("scheduler connected", LOG_STR("address", from->address));
-        upstream_router_meet(u, from->link);
         from->ready = true;
         from->speaks = h->version_max;
         from->queue.takes_pieces = h->version_max >= FAIR_QUEUE_PIECES_VERSION;

@@ -65,8 +65,9 @@ NODISCARD struct status upstream_router_start(struct upstream *u, struct upstrea
                                               const struct message *m, struct errmsg *msg);
 void upstream_router_cancel(struct upstream_request *r);
 void upstream_router_tell(struct upstream_request *r, const struct message *m);
-/* Settles the address for agents, which is by default in the network of that scheduler. */
-void upstream_router_meet(struct upstream *u, const struct link *scheduler);
+/* Settles the address for agents, which is by default in the network of that scheduler. Over
+ * loopback, that is the host which the scheduler advertises. */
+void upstream_router_meet(struct upstream *u, const struct link *scheduler, const char *advertised);
 /* Takes a router_news, a route_update, or a lead, which has only the revocations. */
 void upstream_router_hear(struct upstream *u, const struct message *m);
 NODISCARD struct status upstream_router_renew(struct upstream *u, const struct tls_identity *own,

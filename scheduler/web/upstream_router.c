@@ -10,6 +10,7 @@
 #include "common/config/config.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/net/own_address.h"
 #include "common/net/revocations.h"
 #include "common/runner/item_kind.h"
 #include "common/store/digest.h"
@@ -51,6 +52,8 @@ struct upstream_router {
     struct upstream_routing plan;
     uint16_t port;                              /* 0: it does not listen yet */
     char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* for agents; empty until a scheduler answers */
+    bool is_scheduler_host;      /* the address has the host of a scheduler on this machine */
+    char bound[LINK_HOST_BYTES]; /* the host on which it listens by default */
     uv_timer_t tick;
     struct agent_link *links;
     struct revocations *revoked;
@@ -467,37 +470,67 @@ struct status upstream_route(struct upstream *u, const struct tls_identity *own,
 static struct status default_listen(struct upstream_router *g, const char *host, struct errmsg *msg)
 {
     char address[sizeof g->address];
+    if (g->port != 0 && strcmp(host, g->bound) == 0) {
+        return status_ok();
+    }
+    link_hub_unlisten(g->hub);
+    g->port = 0;
+    (void)snprintf(g->bound, sizeof g->bound, "%s", host);
     (void)snprintf(address, sizeof address, "%s:%d", host, PORT_DEFAULT);
     const struct status s = link_hub_listen(g->hub, address, &g->port, msg);
     (void)snprintf(address, sizeof address, "%s:0", host);
     return s.code == STATUS_EXISTS ? link_hub_listen(g->hub, address, &g->port, msg) : s;
 }
 
-void upstream_router_meet(struct upstream *u, const struct link *scheduler)
+static bool dials_loopback(const struct upstream *u)
+{
+    size_t i = 0;
+    while (i < u->configured && !address_is_loopback(u->schedulers[i].address)) {
+        i++;
+    }
+    return i < u->configured;
+}
+
+/* Routes to the schedulers may differ, so an address stays while this machine has it. */
+void upstream_router_meet(struct upstream *u, const struct link *scheduler, const char *advertised)
 {
     struct upstream_router *g = u->router;
     struct errmsg msg = {.text = ""};
-    char host[LINK_HOST_BYTES];
-    if (g == NULL || g->address[0] != '\0') {
+    char own[LINK_HOST_BYTES], host[sizeof g->address], address[sizeof g->address];
+    const bool is_scheduler_host = g != NULL && address_is_loopback(link_address(scheduler)) &&
+                                   address_is_for_others(advertised);
+    if (g == NULL ||
+        (!is_scheduler_host && (g->is_scheduler_host || address_is_local(g->address)))) {
         return;
     }
     const char *listen = g->plan.listen;
-    link_own_host(scheduler, host);
-    if (g->port == 0 && !status_is_ok(default_listen(g, host, &msg))) {
+    link_own_host(scheduler, own);
+    (void)snprintf(host, sizeof host, "%.*s",
+                   is_scheduler_host ? address_host_size(advertised) : (int)sizeof own,
+                   is_scheduler_host ? advertised : own);
+    /* Beside a scheduler it listens as that does, since the host may be a name or translated. */
+    const char *at = !dials_loopback(u) || !address_is_for_others(advertised) ? own
+                     : own[0] == '['                                          ? "[::]"
+                                                                              : "0.0.0.0";
+    if (listen == NULL && !status_is_ok(default_listen(g, at, &msg))) {
         LOG_WARN("cannot listen for agents, so the leader relays all calls",
                  LOG_STR("why", msg.text));
         return;
     }
+    g->is_scheduler_host = is_scheduler_host;
     if (g->plan.advertise != NULL) {
-        (void)snprintf(g->address, sizeof g->address, "%s", g->plan.advertise);
+        (void)snprintf(address, sizeof address, "%s", g->plan.advertise);
     } else if (listen == NULL || config_address_is_any(listen)) {
-        (void)snprintf(g->address, sizeof g->address, "%s:%u", host, g->port);
+        (void)snprintf(address, sizeof address, "%.249s:%u", host, g->port);
     } else {
-        (void)snprintf(g->address, sizeof g->address, "%.*s:%u",
-                       (int)(strrchr(listen, ':') - listen), listen, g->port);
+        (void)snprintf(address, sizeof address, "%.*s:%u", address_host_size(listen), listen,
+                       g->port);
     }
-    LOG_INFO("listening for agents", LOG_STR("address", g->address));
-    g->plan.addressed(g->plan.data, g->address);
+    if (strcmp(address, g->address) != 0) {
+        memcpy(g->address, address, sizeof g->address);
+        LOG_INFO("listening for agents", LOG_STR("address", g->address));
+        g->plan.addressed(g->plan.data, g->address);
+    }
 }
 
 struct status upstream_router_renew(struct upstream *u, const struct tls_identity *own,

@@ -266,7 +266,7 @@ static void on_restored(void *data, struct status status, const char *message, u
         /* The usual cause is a context that still selects the old cluster. */
         (void)snprintf(text, sizeof text, "cannot restore into cluster %s (scheduler %s at %s): %s",
                        r->server->config->cluster.text, r->server->config->id.text,
-                       r->server->config->advertise, message);
+                       r->server->advertised.text, message);
         message = text;
     }
     session_reply_detail(r->server, r->session, r->request, status, message, index,

@@ -2,6 +2,7 @@
  * where the leader is. */
 #include "scheduler/server/base/server_internal.h"
 
+#include "common/pki/pki.h"
 #include <errno.h>
 #include <openssl/rand.h>
 #include <stdio.h>
@@ -82,12 +83,44 @@ const char *nonmembers_way(const struct server *s)
     return "";
 }
 
+const char *members_recorded(const struct server *s, uint64_t id)
+{
+    const struct catalog_setting *k = core_catalog(s->core)->schedulers;
+    while (k != NULL && member_id_of(k->key) != id) {
+        k = k->hh.next;
+    }
+    return k != NULL ? k->value : NULL;
+}
+
+const char *members_address(const struct server *s, uint64_t id, const char *first)
+{
+    if (id == member_id_of(s->config->id.text) && !config_address_is_any(s->advertised.text)) {
+        return s->advertised.text;
+    }
+    for (const struct outbound *o = s->outbound; o < s->outbound + OUTBOUND_MAX; o++) {
+        if (o->used && o->member_id == id && o->sessions[0] != NULL) {
+            return o->address;
+        }
+    }
+    const char *recorded = members_recorded(s, id);
+    return recorded != NULL ? recorded : first;
+}
+
 const char *members_leader_address(struct server *s)
 {
     struct replica_status st = replica_status(s->replica);
-    (void)snprintf(s->leader_address, sizeof s->leader_address, "%s",
-                   st.leader                      ? s->config->advertise
-                   : st.leader_address[0] == '\0' ? nonmembers_way(s)
-                                                  : st.leader_address);
+    (void)snprintf(
+        s->leader_address, sizeof s->leader_address, "%s",
+        st.leader ? members_address(s, member_id_of(s->config->id.text), s->advertised.text)
+        : st.leader_address[0] == '\0' ? nonmembers_way(s)
+                                       : members_address(s, st.leader_id, st.leader_address));
     return s->leader_address;
+}
+
+/* A follower's cluster time may be stale, so it relies on what the leader has recorded. */
+bool server_clock_is_unconfirmed(struct server *s)
+{
+    const struct core_time now = server_now(s);
+    return (core_is_leader(s->core) || core_catalog(s->core)->clock_ahead_ms != 0) &&
+           now.unix_ms > core_wall_ms(s->core, now) + PKI_BACKDATE_S * UINT64_C(1000);
 }

@@ -10,6 +10,7 @@
 #include "common/manifest/release.h"
 #include "common/metrics.h"
 #include "common/net/fair_queue.h"
+#include "common/net/own_address.h"
 #include "common/net/revocations.h"
 #include "common/net/tls.h"
 #include "common/seal/payload_name.h"
@@ -39,7 +40,6 @@ enum {
     DEPLOY_TIMEOUT_MS = 30000, /* without any progress */
     DEPLOY_ASK_MS = 2000,      /* until a question to another scheduler is put again */
     DEPLOY_BATCH = 32,         /* chunks that another scheduler is asked about at once */
-    CERTIFICATE_VALID_S = 7 * 24 * 3600,
     RENEW_CHECK_MS = 60 * 1000,
     MAINTENANCE_MS = 250,
     FORWARDS_PRUNE_MS = 10000,
@@ -106,10 +106,14 @@ struct session {
  * and chunks. */
 struct outbound {
     uint64_t member_id;
-    char name[NAME_BYTES_MAX + 1]; /* empty: not known yet */
-    char address[CONFIG_ADDRESS_BYTES_MAX + 1];
-    struct session *sessions[2]; /* [1] is the bulk one; NULL while not connected */
-    uint64_t silent_since_us;    /* while [0] is NULL and this scheduler leads; 0: not */
+    char name[NAME_BYTES_MAX + 1];              /* empty: not known yet */
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* that is dialled: see members_dial.c */
+    char moved[CONFIG_ADDRESS_BYTES_MAX + 1];   /* what it advertises, unless Raft has that */
+    uint64_t told_by;                           /* the session on which it said so */
+    uint64_t turn_us;                           /* when another address is tried, if need be */
+    uint64_t tell_us;                           /* when it may be told of the leader again */
+    struct session *sessions[2];                /* [1] is the bulk one; NULL while not connected */
+    uint64_t silent_since_us; /* while [0] is NULL and this scheduler leads; 0: not */
     struct member_storage storage;
     uint64_t reported_by; /* the session on which that report came */
     bool used;
@@ -214,6 +218,7 @@ struct server {
     unsigned ca_key_asked;   /* so many times */
     uint64_t ca_key_next_us; /* not before this */
     struct identity own;
+    struct own_address advertised;
     int64_t expiry_told_s; /* when the last warning was logged */
     uint64_t handle_last, request_last;
     struct session *sessions;
@@ -227,8 +232,9 @@ struct server {
     uint64_t outside_index;                     /* the highest that a member told */
     bool outside;                               /* of the cluster: see nonmembers.c */
     char sent_on[CONFIG_ADDRESS_BYTES_MAX + 1]; /* where the core sends agents and people then */
-    struct removal *removals;                   /* member_removals.h */
-    struct member_storage storage;              /* member_reports.h */
+    char role_address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* the leader's, as the core has it */
+    struct removal *removals;                        /* member_removals.h */
+    struct member_storage storage;                   /* member_reports.h */
     struct log_reserve log_reserve;
     uint64_t followed_us; /* when it last did not lead */
     uint64_t handover_us; /* a full disk causes no handover before this time */
@@ -248,7 +254,7 @@ struct server {
     struct fair_queue_pool answers; /* see answers.h */
     uint64_t answers_dropped;
     uv_timer_t tick, maintenance;
-    uint64_t renewed_check_us;
+    uint64_t opened_us, renewed_check_us;
     struct chunk_pull *pull;
     struct proof_queue proofs;
     struct fixed_chunks fixed_chunks; /* belongs to the thread of chunk_reads */
@@ -297,7 +303,14 @@ bool server_is_caught_up(struct server *s);
 uint64_t core_env_random(void *server);
 /* Where one outside of the cluster sends whoever asks it; "" when it knows no member, or is one. */
 const char *nonmembers_way(const struct server *s);
+/* The catalog's address of a scheduler; NULL if it has none. Borrowed until the next command. */
+const char *members_recorded(const struct server *s, uint64_t id);
+/* Where a member is reached now. Raft keeps the address with which a member was added, given as
+ * `first`, also after the member has moved. Borrowed until the next event. */
+const char *members_address(const struct server *s, uint64_t id, const char *first);
 const char *members_leader_address(struct server *s);
+/* Would a certificate signed now start in the future, with the clock set back to cluster time? */
+bool server_clock_is_unconfirmed(struct server *s);
 
 /* core_env.c */
 /* What the core and the replica call, without their data: the server. */
@@ -453,6 +466,8 @@ NODISCARD struct status exercise_metrics_print(const struct core *c, struct buff
 /* members_dial.c */
 /* Dials the current members, and stops dialling former members. */
 void members_dial(struct server *s);
+/* Takes a reply to no request, by which a member says where the leader is. False: it is another. */
+bool members_hear_of_leader(struct server *s, const struct session *from, const struct message *m);
 /* A scheduler has said hello, over a connection that either side made. */
 void members_connected(struct server *s, struct session *p);
 /* Any session has ended. */

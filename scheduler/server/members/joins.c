@@ -15,6 +15,7 @@
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pool_joins.h"
 #include "scheduler/state/pools.h"
+#include "scheduler/state/revoked_list.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
 
@@ -30,10 +31,11 @@ enum {
     TOKEN_VALID_S_MAX = 24 * 3600,
     REUSABLE_TOKEN_VALID_S_MAX = 366 * 24 * 3600,
 };
-_Static_assert((CERTIFICATE_VALID_S + PKI_BACKDATE_S) * 1000LL < CATALOG_REVOKED_MS_MIN,
+_Static_assert((int)PKI_VALID_S == (int)USER_CERTIFICATE_S, "the state knows the lifetime");
+_Static_assert((PKI_WEEK_S + PKI_BACKDATE_S) * 1000LL < CATALOG_REVOKED_MS_MIN,
                "a revocation stays as long as what it revokes");
 _Static_assert((USER_CERTIFICATE_S + PKI_BACKDATE_S) * UINT64_C(1000) < CATALOG_REVOKED_USER_MS_MIN,
-               "so does the revocation of a user");
+               "also with the longer lifetime");
 _Static_assert((int)ACCESS_BACKDATE_S == (int)PKI_BACKDATE_S,
                "the state can tell when a certificate was signed");
 
@@ -46,36 +48,34 @@ struct join_job {
     int64_t begins_s; /* of the certificate */
 };
 
-/* A daemon renews by itself, but a person may be on holiday. */
+/* An older cluster may drop a revocation after CATALOG_REVOKED_MS_MIN. */
 static int64_t valid_s_of(const struct server *s, const struct identity *id)
 {
-    return id->role == ROLE_USER && core_cluster_version(s->core) >= ACCESS_VERSION_PRINCIPALS
-               ? USER_CERTIFICATE_S
-               : CERTIFICATE_VALID_S;
+    const uint32_t since = id->role == ROLE_USER ? ACCESS_VERSION_PRINCIPALS : REVOKED_LONG_VERSION;
+    return core_cluster_version(s->core) >= since ? PKI_VALID_S : PKI_WEEK_S;
 }
 
-/* Would a certificate signed now start in the future, if the clock were set back to cluster time?
- * A follower's cluster time may be stale, so it relies on what the leader has recorded. */
-static bool clock_is_unconfirmed(struct server *s)
+static bool admits_agents(struct server *s, const struct identity *user)
 {
-    const struct core_time now = server_now(s);
-    return (core_is_leader(s->core) || core_catalog(s->core)->clock_ahead_ms != 0) &&
-           now.unix_ms > core_wall_ms(s->core, now) + PKI_BACKDATE_S * UINT64_C(1000);
+    const struct access_user *u = access_user_find(&core_catalog(s->core)->access, user->name.text);
+    const uint32_t needed = access_joiner_rights(role_name(ROLE_AGENT));
+    return (access_rights(u, &access_cluster, server_now(s).unix_ms) & needed) == needed;
 }
 
 /* Chooses when a joiner's certificate begins. Under an unconfirmed clock that is cluster time, so
  * that the certificate works by both times and outlasts its lifetime by neither. If the two are too
- * far apart for that, only daemons join, since they must connect to confirm the clock. */
+ * far apart for that, only daemons join, since they must connect to confirm the clock, and the
+ * users who can give expired daemons their tokens. */
 static struct status join_date(struct server *s, struct join_job *job, struct errmsg *msg)
 {
     job->begins_s = (int64_t)time(NULL);
-    if (!clock_is_unconfirmed(s)) {
+    if (!server_clock_is_unconfirmed(s)) {
         return status_ok();
     }
     const int64_t cluster_s = (int64_t)(core_wall_ms(s->core, server_now(s)) / 1000);
     if (cluster_s + valid_s_of(s, &job->id) >= job->begins_s + JOIN_USABLE_S_MIN) {
         job->begins_s = cluster_s;
-    } else if (job->id.role == ROLE_USER) {
+    } else if (job->id.role == ROLE_USER && !admits_agents(s, &job->id)) {
         return status_fail(msg, STATUS_CONFLICT,
                            "the nodes have not confirmed the scheduler's clock; join after they "
                            "have connected, or after the clock is corrected");
@@ -109,7 +109,11 @@ static size_t scheduler_pairs(struct server *s, struct pair out[CATALOG_SCHEDULE
     size_t count = 0;
     for (struct catalog_setting *k = core_catalog(s->core)->schedulers; k != NULL; k = k->hh.next) {
         if (count < CATALOG_SCHEDULERS_MAX) {
-            out[count++] = (struct pair){.key = k->key, .value = k->value};
+            const bool own =
+                strcmp(k->key, s->config->id.text) == 0; /* Its record may be in flight. */
+            out[count++] = (struct pair){
+                .key = k->key,
+                .value = own ? members_address(s, member_id_of(k->key), k->value) : k->value};
         }
     }
     return count;
@@ -408,12 +412,27 @@ static void https_answer(struct server *s, const struct session *from, const str
     mem_free(cert);
 }
 
+/* Only a certificate that was made short keeps its lifetime. A week was the default once. */
+static bool keeps_lifetime(const struct identity *id)
+{
+    const int64_t life_s = id->not_after_s - id->not_before_s;
+    return life_s < PKI_WEEK_S || (id->role != ROLE_USER && life_s > PKI_WEEK_S + PKI_BACKDATE_S);
+}
+
 void renew_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
     struct status signs = ca_key_check(s, &msg);
     if (!status_is_ok(signs)) {
         join_fail(s, from->handle, m->request, signs.code, msg.text);
+        return;
+    }
+    /* The log has the revocations, and the cluster version that decides the lifetime. A short
+     * certificate cannot wait for a leader. */
+    if (from->who.role != ROLE_USER && !server_is_caught_up(s) &&
+        from->who.not_after_s - from->who.not_before_s >= PKI_WEEK_S) {
+        join_fail(s, from->handle, m->request, STATUS_NOT_LEADER,
+                  "this scheduler waits for a leader");
         return;
     }
     const struct access *access = &core_catalog(s->core)->access;
@@ -442,7 +461,7 @@ void renew_receive(struct server *s, struct session *from, const struct message 
         return;
     }
     /* Daemons still renew, because the nodes must stay connected to confirm the clock. */
-    if (from->who.role == ROLE_USER && clock_is_unconfirmed(s)) {
+    if (from->who.role == ROLE_USER && server_clock_is_unconfirmed(s)) {
         join_fail(s, from->handle, m->request, STATUS_CONFLICT,
                   "the nodes have not confirmed the scheduler's clock, so you keep your current "
                   "certificate; see skep why cluster");
@@ -450,8 +469,8 @@ void renew_receive(struct server *s, struct session *from, const struct message 
     }
     char *cert = NULL;
     struct identity fresh, old = *link_peer(from->link);
-    if (old.not_after_s - old.not_before_s >= CERTIFICATE_VALID_S) {
-        old.not_after_s = 0; /* Only a certificate that was made short keeps its lifetime. */
+    if (!keeps_lifetime(&old)) {
+        old.not_after_s = 0;
     }
     struct status status = pki_renew(s->ca_pem, s->ca_key_pem, m->renew.csr, &old, now_s,
                                      valid_s_of(s, &old), &cert, &msg);

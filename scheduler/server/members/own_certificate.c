@@ -10,7 +10,7 @@
 #include <string.h>
 #include <time.h>
 
-enum { PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16, EXPIRY_TOLD_EVERY_S = 3600 };
+enum { PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16, EXPIRY_TOLD_EVERY_S = 3600, SETTLED_S = 3600 };
 
 struct own {
     struct pki_pair pair;
@@ -68,7 +68,7 @@ static struct status own_make(const struct server *s, struct own *o, struct errm
     old.not_after_s = 0; /* Whoever has the CA's key needs no limit of its own. */
     TRY(pki_request_create(&csr, &o->pair.key_pem, msg));
     struct status status = pki_renew(s->ca_pem, s->ca_key_pem, csr, &old, (int64_t)time(NULL),
-                                     CERTIFICATE_VALID_S, &o->pair.cert_pem, msg);
+                                     PKI_VALID_S, &o->pair.cert_pem, msg);
     mem_free(csr);
     return status_is_ok(status) ? own_check(s, o, msg) : status;
 }
@@ -152,10 +152,19 @@ static void warn_of_expiry(struct server *s, int64_t now)
     }
 }
 
+/* Nobody accepts a certificate that was signed under a wrong date, and a date is most often wrong
+ * after a boot. The daily renewal can wait, since own_revive covers any downtime. */
+static bool renews_daily(struct server *s)
+{
+    return s->ca_key_pem != NULL && !server_clock_is_unconfirmed(s) &&
+           server_now(s).mono_us - s->opened_us >= SETTLED_S * UINT64_C(1000000);
+}
+
 void own_certificate_renew(struct server *s)
 {
     int64_t now = (int64_t)time(NULL);
-    if (!pki_due(s->own.not_before_s, s->own.not_after_s, now)) {
+    if (!pki_due(s->own.not_before_s, s->own.not_after_s, now) &&
+        !(pki_due_daily(&s->own, now) && renews_daily(s))) {
         return;
     }
     if (s->ca_key_pem == NULL) {

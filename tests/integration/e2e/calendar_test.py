@@ -41,8 +41,8 @@ class CalendarCase(ClusterCase):
         return self.cluster.skep("whoami", env=env, check=False).returncode == DONE
 
     def renewed(self, name):
-        """Whether the daemon's certificate lasts beyond the next step."""
-        command = ["openssl", "x509", "-checkend", STEP * 86400 + 3600, "-in", f"{self.cluster.data}/{name}/cert.pem"]
+        """Whether the daemon has renewed its certificate of 45 days since the last step."""
+        command = ["openssl", "x509", "-checkend", 44 * 86400, "-in", f"{self.cluster.data}/{name}/cert.pem"]
         return run(command, env=self.cluster.environ).returncode == 0
 
     def setUp(self) -> None:

@@ -80,7 +80,7 @@ static void a_new_scheduler_does_not_found(void **state)
 {
     (void)state;
     join(ROLE_SCHEDULER, "a:7400", "a:7400", "file:/k");
-    expect_file("cluster: prod\nid: s1\n" FILES "listen: \"a:7400\"\nadvertise: \"a:7400\"\n"
+    expect_file("cluster: prod\nid: s1\n" FILES "listen: \"0.0.0.0:7400\"\nadvertise: \"a:7400\"\n"
                 "ca_key: \"/d/pki/ca.key\"\nseal: {cluster_key: \"file:/k\"}\n"
                 "peers: [{id: s2, address: \"b:7400\"}]\n");
 }

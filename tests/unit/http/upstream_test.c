@@ -151,6 +151,17 @@ struct status link_hub_listen(struct link_hub *hub, const char *address, uint16_
     return status_fail(msg, STATUS_UNSUPPORTED, "the test cannot listen on %s", address);
 }
 
+void link_hub_unlisten(struct link_hub *hub)
+{
+    (void)hub;
+}
+
+const char *link_address(const struct link *l)
+{
+    (void)l;
+    return "";
+}
+
 void link_own_host(const struct link *l, char out[LINK_HOST_BYTES])
 {
     (void)l;

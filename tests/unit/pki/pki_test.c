@@ -442,6 +442,31 @@ static void renewal_is_due_after_two_thirds_of_a_life(void **state)
     assert_true(pki_due(1000, 1900, 2000));
 }
 
+static void daily_renewals_are_spread_over_half_a_day(void **state)
+{
+    (void)state;
+    enum { COUNT = 1200 };
+    struct errmsg msg;
+    struct identity id = {.not_after_s = PKI_VALID_S + PKI_BACKDATE_S};
+    unsigned due = 0;
+    for (unsigned i = 0; i < COUNT; i++) {
+        assert_ok(pki_serial_draw(id.serial, &msg), &msg);
+        assert_false(pki_due_daily(&id, DAY_S / 2 - 1));
+        assert_true(pki_due_daily(&id, DAY_S));
+        due += pki_due_daily(&id, DAY_S / 4 * 3);
+    }
+    assert_in_range(due, COUNT / 4, COUNT / 4 * 3);
+}
+
+static void short_and_long_certificates_are_not_renewed_daily(void **state)
+{
+    (void)state;
+    assert_false(pki_due_daily(&(struct identity){.not_after_s = PKI_WEEK_S - 1}, DAY_S));
+    assert_true(pki_due_daily(&(struct identity){.not_after_s = PKI_WEEK_S}, DAY_S));
+    assert_false(
+        pki_due_daily(&(struct identity){.not_after_s = PKI_VALID_S + PKI_BACKDATE_S + 1}, DAY_S));
+}
+
 /* The clock was ahead when it was signed, and is right again. */
 static void renewal_is_due_before_a_life_has_begun(void **state)
 {
@@ -455,8 +480,10 @@ static void check_says_expired_and_the_cure(void **state)
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct errmsg msg = {""};
     assert_int_equal(check(&p, NOW_S + 3 * DAY_S + HOUR_S, &msg).code, STATUS_DENIED);
-    assert_string_equal(msg.text, "the certificate of agent n1 expired 2 days ago; renew it: join "
-                                  "again with a token from 'skep ca token'");
+    assert_string_equal(
+        msg.text,
+        "the certificate of agent n1 expired 2 days ago; renew it: run skep cluster up, or join "
+        "again with a token from 'skep ca token'");
     pair_free(&p);
 }
 
@@ -682,6 +709,8 @@ int main(void)
         cmocka_unit_test(a_renewal_is_of_the_same_family),
         cmocka_unit_test(renewal_is_due_after_two_thirds_of_a_life),
         cmocka_unit_test(renewal_is_due_before_a_life_has_begun),
+        cmocka_unit_test(daily_renewals_are_spread_over_half_a_day),
+        cmocka_unit_test(short_and_long_certificates_are_not_renewed_daily),
         cmocka_unit_test(check_says_expired_and_the_cure),
         cmocka_unit_test(check_says_the_clock_is_off),
         cmocka_unit_test(check_names_the_expired_ca_first),

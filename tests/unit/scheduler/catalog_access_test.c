@@ -292,10 +292,26 @@ static void the_oldest_revocation_makes_room_when_no_certificate_needs_it(void *
     assert_null(r);
 }
 
+static void the_revocation_of_a_removed_node_stays_for_46_days(void **state)
+{
+    struct fixture *f = *state;
+    have_version(f, REVOKED_LONG_VERSION);
+    APPLY(f, named(COMMAND_NODE_ADMIT, "n1"));
+    APPLY(f, named(COMMAND_NODE_REMOVE, "n1"));
+    revoke_many(f, CATALOG_REVOKED_MAX - 1);
+    f->time_ms += CATALOG_REVOKED_USER_MS_MIN - 1;
+    refused(f, revoke("more", ""), STATUS_LIMIT, "try again in 1 hours");
+    assert_non_null(catalog_revoked_find(&f->catalog, "agent", "n1"));
+    f->time_ms += 1;
+    APPLY(f, revoke("more", ""));
+    assert_null(catalog_revoked_find(&f->catalog, "agent", "n1"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_token_is_used_once),
+        TEST(the_revocation_of_a_removed_node_stays_for_46_days),
         TEST(a_removal_ends_the_token_that_the_scheduler_joined_by),
         TEST(a_token_is_for_its_role_and_name),
         TEST(a_token_expires_after_its_time),

@@ -59,6 +59,7 @@ static void limits_of_version_3_stay(void **state)
     (void)state;
     assert_int_equal(CATALOG_SPEC_BYTES_MAX, 256 << 20);
     assert_int_equal(CATALOG_REVOKED_MS_MIN, 8 * 24 * 3600 * 1000);
+    assert_int_equal(CATALOG_REVOKED_USER_MS_MIN, UINT64_C(46) * 24 * 3600 * 1000);
     assert_int_equal(KEYS_USED_MS_MAX, 8 * 24 * 3600 * 1000);
     assert_int_equal(SPAWN_KEPT_MS_MAX, 7 * 24 * 3600 * 1000);
     assert_int_equal(SPAWN_END_MS, 3600 * 1000);
