@@ -213,9 +213,17 @@ static struct status paths_find(const struct options *o, const struct agent_conf
 
 static struct status users_check(const struct agent_config *config, struct errmsg *msg)
 {
-    return geteuid() == 0 ? cell_users_check("uids", config->cells_uid_first,
-                                             config->cells_uid_count, &host_user_files, msg)
-                          : status_ok();
+    const uint32_t first = config->cells_uid_first, count = config->cells_uid_count;
+    if (geteuid() != 0) {
+        return status_ok();
+    }
+    if (first - ID_NAMESPACES_FIRST < ID_NAMESPACES_COUNT || ID_NAMESPACES_FIRST - first < count) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "cells.uids overlaps the %d IDs from %u, which shared volumes use; "
+                           "choose other IDs",
+                           ID_NAMESPACES_COUNT, ID_NAMESPACES_FIRST);
+    }
+    return cell_users_check("uids", first, count, &host_user_files, msg);
 }
 
 /* What must be known of the machine before anything else runs, and before there are threads. */

@@ -10,7 +10,7 @@
 #   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider; and the glibc of Amazon Linux
 #   deploy/install-deps.sh --s3        also SeaweedFS, an S3 server, to test backups
 #   deploy/install-deps.sh --web       also npm's Express, to test web functions
-#   deploy/install-deps.sh --projects  also uv, Poetry, PDM, pnpm, Yarn, skopeo, a registry, MooseFS and Debian 13's runsc, to test deploys and shared volumes
+#   deploy/install-deps.sh --projects  also uv, Poetry, PDM, pnpm, Yarn, skopeo, a registry, MooseFS, NFS and Debian 13's runsc, to test deploys and volumes
 #   deploy/install-deps.sh --buildah   also buildah, to compare the images of Dockerfiles
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --packages  also to make Debian packages
@@ -366,6 +366,11 @@ finish_moosefs() {
     mapfile -t libraries < <(LC_ALL=C apt-cache depends moosefs-client | sed -n 's/^ *Depends: \(lib.*\)/\1/p')
     apt install --no-install-recommends "${libraries[@]}"
 }
+finish_nfs() {
+    local libraries
+    mapfile -t libraries < <(LC_ALL=C apt-cache depends nfs-kernel-server | sed -n 's/^ *Depends: \(lib.*\)/\1/p')
+    apt install --no-install-recommends "${libraries[@]}"
+}
 # Debian 12's runsc cannot write to MooseFS (agent/gvisor/late_close.h).
 unpack_new_runsc() {
     local sources
@@ -379,6 +384,7 @@ unpack_new_runsc() {
 if $with_projects; then
     unpack "$cache/skep-registry" finish_registry skopeo docker-registry
     unpack "$cache/skep-moosefs" finish_moosefs moosefs-master moosefs-chunkserver moosefs-client
+    unpack "$cache/skep-nfs" finish_nfs nfs-kernel-server
     unpack_new_runsc
     from_npm pnpm 10
     from_npm yarn 1

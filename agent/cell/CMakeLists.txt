@@ -16,6 +16,7 @@ skep_library(cell_builder
     layer_stack.c
     mount_point.c
     mount_staging.c
+    namespace_user.c
     plan.c
     restorer_rights.c
     root_scan.c

@@ -1,12 +1,14 @@
 #include "agent/cell/id_map.h"
 
 #include "agent/cell/common/id_range.h"
+#include "common/check.h"
 #include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/sched.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/syscall.h>
@@ -30,6 +32,13 @@ static uint32_t swap_apply(struct swap s, uint32_t id, uint32_t *run)
     return id - s.a < s.count ? id - s.a + s.b : id - s.b < s.count ? id - s.b + s.a : id;
 }
 
+static void line_add(struct id_map *map, uint32_t id, uint32_t host, uint32_t count)
+{
+    const size_t used = strlen(map->text);
+    CHECK(sizeof map->text - used > 3 * sizeof "4294967295");
+    (void)snprintf(map->text + used, sizeof map->text - used, "%u %u %u\n", id, host, count);
+}
+
 /* Applies both swaps in order, and omits host IDs from `end` on. */
 static struct id_map map_of_swaps(struct swap first, struct swap second, uint32_t end)
 {
@@ -37,20 +46,40 @@ static struct id_map map_of_swaps(struct swap first, struct swap second, uint32_
     for (uint32_t id = 0; id < UINT32_MAX;) {
         uint32_t run = UINT32_MAX - id;
         const uint32_t host = swap_apply(second, swap_apply(first, id, &run), &run);
-        const size_t used = strlen(map.text);
         if (host < end) {
-            (void)snprintf(map.text + used, sizeof map.text - used, "%u %u %u\n", id, host, run);
+            line_add(&map, id, host, run);
         }
         id += run;
     }
     return map;
 }
 
-struct id_map id_map_of_image(uint32_t first_id)
+struct id_map id_map_share(struct id_map map, uint32_t host, uint32_t shared)
 {
-    struct id_map map;
-    (void)snprintf(map.text, sizeof map.text, "0 %u %d\n", first_id, CELL_IDS);
-    return map;
+    const struct swap swap = {host, shared, 1};
+    struct id_map out = {""};
+    for (char *at = map.text; *at != '\0'; at++) {
+        const uint32_t id = (uint32_t)strtoul(at, &at, 10), to = (uint32_t)strtoul(at, &at, 10);
+        const uint32_t count = (uint32_t)strtoul(at, &at, 10);
+        for (uint32_t done = 0, run = 0; done < count; done += run) {
+            run = count - done;
+            const uint32_t swapped = shared != 0 ? swap_apply(swap, to + done, &run) : to;
+            line_add(&out, id + done, swapped, run);
+        }
+    }
+    return out;
+}
+
+struct host_ids id_map_ids(const struct cell_spec *spec, uint32_t first_id)
+{
+    return (struct host_ids){first_id, spec->namespace_user, spec->user, spec->group};
+}
+
+struct id_map id_map_of_image(uint32_t first_id, uint32_t own, uint32_t shared)
+{
+    struct id_map map = {""};
+    line_add(&map, 0, first_id, CELL_IDS);
+    return id_map_share(map, first_id + own, shared);
 }
 
 struct id_map id_map_of_owner(uint32_t owner, uint32_t id)

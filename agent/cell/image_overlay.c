@@ -59,13 +59,13 @@ struct status image_overlay_add_root(struct image_overlay *o, const struct cell_
 }
 
 /* The upper directory gives "/" its owner and mode. Every user can enter it. */
-static bool upper_make(const char *upper, uint32_t first_id)
+static bool upper_make(const char *upper, struct host_ids ids)
 {
     struct stat top;
     return stat("0", &top) == 0 && mkdir(upper, 0700) == 0 &&
-           chown(upper, top.st_uid - first_id < CELL_IDS ? top.st_uid : first_id,
-                 top.st_gid - first_id < CELL_IDS ? top.st_gid : first_id) == 0 &&
-           chmod(upper, (top.st_mode & 07777) | 0755) == 0;
+           chown(upper, host_ids_user(ids, host_ids_inside_user(ids, top.st_uid)),
+                 host_ids_group(ids, host_ids_inside_group(ids, top.st_gid))) == 0 &&
+           chmod(upper, (top.st_mode & 07777) | 0755) == 0 && host_ids_record(ids, upper);
 }
 
 static bool point_mount(unsigned long flags, const char *options)
@@ -87,7 +87,7 @@ bool image_overlay_mount(struct image_overlay *o, const char *upper, bool has_in
                    "upperdir=%s,workdir=%s,volatile," OPTIONS ",index=%s,lowerdir=%s%s%s", upper,
                    work, has_index ? "on" : "off", o->top != NULL ? o->top : "",
                    o->top != NULL ? ":" : "", o->names);
-    return upper_make(upper, o->first_id) && mkdir(work, 0700) == 0 && point_mount(0, options);
+    return upper_make(upper, o->owners) && mkdir(work, 0700) == 0 && point_mount(0, options);
 }
 
 /* ---- A read-only root ---- */

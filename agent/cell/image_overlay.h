@@ -9,14 +9,15 @@
 
 #include "agent/cell/common/cell.h"
 #include "agent/cell/mount_staging.h"
+#include "agent/layer/host_ids.h"
 
 /* The mount point, in the working directory. */
 #define IMAGE_OVERLAY_POINT "root"
 
 /* The lower directories are named 0 (the top), 1 and so on. The instance can read these names. */
 struct image_overlay {
-    int ids;           /* the user namespace that maps the images' owners, or -1 */
-    uint32_t first_id; /* the host's ID of user 0 */
+    int ids;                /* the user namespace that maps the images' owners, or -1 */
+    struct host_ids owners; /* what that namespace maps them to */
     unsigned count;
     char names[(CELL_ROOT_LAYERS_MAX + 2) * sizeof ":999"];
     const char *top; /* a former upper directory that lies above the images, or NULL */

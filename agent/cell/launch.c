@@ -4,6 +4,7 @@
 #include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/fd_packet.h"
 #include "agent/cell/common/id_range.h"
+#include "agent/cell/id_map.h"
 #include "agent/cell/image_overlay.h"
 #include "agent/cell/root_scan.h"
 #include "agent/cell/sentry/sentry.h"
@@ -48,7 +49,7 @@ static struct status step_fail(struct errmsg *msg, const char *step, int error)
     return status_fail(msg, status_from_errno(error), "step %s: %s", step, strerror(error));
 }
 
-/* *uid is the host ID of the cell's only user, or of its user 0. */
+/* *uid is the host ID of the cell's only user, or the first of its range. */
 static struct status uid_choose(const struct cell_spec *spec, uint32_t *uid, struct errmsg *msg)
 {
     if (cell_has_users(spec)) {
@@ -58,7 +59,8 @@ static struct status uid_choose(const struct cell_spec *spec, uint32_t *uid, str
                    : id_range_take(locks, spec->id_ranges_first, spec->id_ranges_count, uid, msg);
     }
     if (geteuid() == 0) {
-        *uid = spec->uid != 0 ? spec->uid : OUTSIDE_UID_DEFAULT;
+        const uint32_t own = spec->uid != 0 ? spec->uid : OUTSIDE_UID_DEFAULT;
+        *uid = spec->namespace_user != 0 ? spec->namespace_user : own;
         return status_ok();
     }
     if (spec->uid != 0 && spec->uid != geteuid()) {
@@ -78,18 +80,22 @@ static struct status proc_write(pid_t pid, const char *file, const char *text, s
                                                     : file_error(msg, "step user map:", file);
 }
 
-static struct status maps_write(pid_t pid, uint32_t uid, bool has_users, struct errmsg *msg)
+static struct status maps_write(pid_t pid, uint32_t uid, const struct walls *w, struct errmsg *msg)
 {
-    const int first = has_users ? 0 : CELL_INSIDE_UID, count = has_users ? CELL_IDS : 1;
-    char text[64];
+    struct id_map users, groups;
     if (geteuid() != 0) {
         TRY(proc_write(pid, "setgroups", "deny", msg));
     }
-    uint32_t gid = geteuid() == 0 ? uid : getegid();
-    (void)snprintf(text, sizeof text, "%d %u %d\n", first, gid, count);
-    TRY(proc_write(pid, "gid_map", text, msg));
-    (void)snprintf(text, sizeof text, "%d %u %d\n", first, uid, count);
-    return proc_write(pid, "uid_map", text, msg);
+    if (w->has_users) {
+        users = id_map_of_image(uid, w->ids.user, w->ids.shared);
+        groups = id_map_of_image(uid, w->ids.group, w->ids.shared);
+    } else {
+        (void)snprintf(users.text, sizeof users.text, "%d %u 1\n", CELL_INSIDE_UID, uid);
+        (void)snprintf(groups.text, sizeof groups.text, "%d %u 1\n", CELL_INSIDE_UID,
+                       geteuid() == 0 ? uid : getegid());
+    }
+    TRY(proc_write(pid, "gid_map", groups.text, msg));
+    return proc_write(pid, "uid_map", users.text, msg);
 }
 
 static struct status oom_score_write(pid_t pid, int score, struct errmsg *msg)
@@ -374,7 +380,7 @@ static struct status start(const struct walls *w, struct ends *e, uint32_t uid, 
         s = process_1_await(e, &made, msg);
     }
     if (status_is_ok(s)) {
-        s = maps_write(made.pid, uid, w->has_users, msg);
+        s = maps_write(made.pid, uid, w, msg);
     }
     if (status_is_ok(s)) {
         s = oom_score_write(made.pid, w->oom_score, msg);
@@ -450,8 +456,9 @@ static struct status workdir_make(const struct cell_spec *spec, uint32_t uid,
                                   struct workdir_trees *out, struct errmsg *msg)
 {
     const bool has_users = cell_has_users(spec);
-    const int error = workdir_open(spec, uid + (has_users ? spec->user : 0),
-                                   uid + (has_users ? spec->group : 0), out);
+    const struct host_ids ids = id_map_ids(spec, uid);
+    const int error = workdir_open(spec, has_users ? host_ids_user(ids, spec->user) : uid,
+                                   has_users ? host_ids_group(ids, spec->group) : uid, out);
     return error == 0 ? status_ok() : step_fail(msg, "prepare the writable /app", error);
 }
 
@@ -503,6 +510,7 @@ static struct status launch_on_root(const struct cell_spec *spec, int channel_fd
             .drop_groups = geteuid() == 0,
             .has_netns = facts.has_netns,
             .has_users = cell_has_users(spec),
+            .ids = id_map_ids(spec, uid),
             .owner = cell_has_users(spec) ? uid : 0,
             .channel_fd = channel_fd,
         };

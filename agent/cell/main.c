@@ -199,6 +199,7 @@ static struct status cell_run(struct cell *c, struct errmsg *msg)
     }
     if (!c->was_blank) {
         const int memory_fd = c->spec.restore != 0 ? c->packet.with.fds[2] : -1;
+        TRY(volume_user_find(&c->spec, msg));
         TRY(launch(&c->spec, c->runner_fd, memory_fd, &c->cgroup, &c->launched, msg));
     }
     /* The agent must see the end of the channel when the runner ends. */

@@ -430,8 +430,11 @@ static void add_ahead(struct builder *b, const struct cell_spec *spec,
     }
     add_sources(b, spec, facts, trees);
     const bool has_users = cell_has_users(spec);
-    add(b, (struct step){.kind = STEP_IDENTITY, .value = has_users ? 0 : CELL_INSIDE_UID});
-    add(b, (struct step){.kind = STEP_KEYRING});
+    const struct step identity = {.kind = STEP_IDENTITY, .value = has_users ? 0 : CELL_INSIDE_UID};
+    const struct step keyring = {.kind = STEP_KEYRING};
+    /* A user may own 200 keys, which would limit the cells of a namespace. Root may own more. */
+    add(b, spec->namespace_user != 0 ? keyring : identity);
+    add(b, spec->namespace_user != 0 ? identity : keyring);
     add(b, (struct step){.kind = STEP_OPEN_PROC, .path = "/proc", .spec = spec});
     add_root(b, spec, facts, trees);
     add(b, (struct step){.kind = STEP_STDIO, .path = "/dev/null"});

@@ -92,9 +92,12 @@ static int cache_open(const struct step_mounts *s, const char *source)
 {
     char volume[CELL_STRING_BYTES_MAX];
     const char *slash = strrchr(source, '/');
-    const struct id_map map = id_map_of_users(CELL_INSIDE_UID, s->first_id, 0);
+    const struct host_ids o = s->owners;
+    const struct id_map map = id_map_of_users(CELL_INSIDE_UID, o.first, 0);
+    const struct id_map users = id_map_share(map, o.first + o.user, o.shared);
+    const struct id_map groups = id_map_share(map, o.first + o.group, o.shared);
     (void)snprintf(volume, sizeof volume, "%.*s", (int)(slash - source), source);
-    AUTO_CLOSE int ids = id_map_open(&map, &map);
+    AUTO_CLOSE int ids = id_map_open(&users, &groups);
     AUTO_CLOSE int tree = ids >= 0 ? mount_staging_clone(volume, 0) : -1;
     if (tree < 0 || !id_map_apply(ids, tree) || !tree_place(tree, "volume")) {
         return -1;
@@ -109,7 +112,7 @@ static int cache_open(const struct step_mounts *s, const char *source)
 static int image_open(const struct step_mounts *s, size_t index)
 {
     const struct cell_mount *all = s->spec->step_mounts;
-    struct image_overlay o = {.ids = s->ids, .first_id = s->first_id};
+    struct image_overlay o = {.ids = s->ids, .owners = s->owners};
     size_t at = index;
     while (at > 0 && all[at - 1].step.kind == CELL_STEP_LOWER) {
         at--;
@@ -136,7 +139,9 @@ static int source_open(const struct step_mounts *s, size_t index)
     AUTO_CLOSE int fd = m->step.kind == CELL_STEP_CACHE       ? cache_open(s, m->source)
                         : m->step.kind == CELL_STEP_DIRECTORY ? directory_open(AT_FDCWD, "tmp")
                                                               : file_open(index);
-    return fd >= 0 && fchown(fd, s->first_id + m->step.user, s->first_id + m->step.group) == 0 &&
+    return fd >= 0 &&
+                   fchown(fd, host_ids_user(s->owners, m->step.user),
+                          host_ids_group(s->owners, m->step.group)) == 0 &&
                    fchmod(fd, m->step.mode) == 0
                ? fd_steal(&fd)
                : -1;
@@ -195,7 +200,7 @@ static int point_open(const struct step_mounts *s, int root_fd, size_t index)
     const uint64_t flags = m->step.kind == CELL_STEP_FILE ? O_NOFOLLOW : 0;
     struct stat st;
     return fstat(s->trees[index], &st) == 0 &&
-                   mount_point_make(root_fd, m->target, !S_ISDIR(st.st_mode), flags, s->first_id)
+                   mount_point_make(root_fd, m->target, !S_ISDIR(st.st_mode), flags, &s->owners)
                ? root_open_path(root_fd, m->target, flags, 0)
                : -1;
 }

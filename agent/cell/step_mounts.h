@@ -9,12 +9,13 @@
 #define AGENT_CELL_STEP_MOUNTS_H
 
 #include "agent/cell/common/cell.h"
+#include "agent/layer/host_ids.h"
 
 /* The caller sets the first three members, and zeros the others. */
 struct step_mounts {
     const struct cell_spec *spec;
     int ids; /* this and the next: as in struct image_overlay */
-    uint32_t first_id;
+    struct host_ids owners;
     int trees[CELL_STEP_MOUNTS_MAX]; /* by the index in the specification; 0: none */
 };
 

@@ -2,6 +2,7 @@
 
 #include "agent/cell/common/id_range.h"
 #include "agent/cell/id_map.h"
+#include "agent/cell/namespace_user.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -20,8 +21,6 @@
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-
-enum { NOBODY = 65534 };
 
 /* A function may write to a directory above the operator's, and could put a link in its place. */
 static int source_open(const char *path, bool links)
@@ -145,13 +144,13 @@ static uint32_t owner_of(uint32_t top, uint32_t first_owner, uint32_t user)
 {
     const bool given = top - ID_RANGE_STORED < CELL_IDS && top != ID_RANGE_STORED + user;
     const uint32_t owner = given ? first_owner : top;
-    return owner != 0 ? owner : NOBODY;
+    return owner != 0 ? owner : ID_NOBODY;
 }
 
 /* A shared volume begins with the owner of its namespace's directory. */
 static bool first_owner_find(const struct cell_mount *m, int source, struct stat *out)
 {
-    const uint32_t owner = (m->volume & CELL_VOLUME_DIRECTORY) != 0 ? NOBODY : CELL_INSIDE_UID;
+    const uint32_t owner = (m->volume & CELL_VOLUME_DIRECTORY) != 0 ? ID_NOBODY : CELL_INSIDE_UID;
     *out = (struct stat){.st_uid = owner, .st_gid = owner};
     return (m->volume & CELL_VOLUME_SHARED) == 0 || fstatat(source, "..", out, 0) == 0;
 }
@@ -170,11 +169,13 @@ static bool owners_map(const struct cell_spec *spec, const struct cell_mount *m,
         }
         users = id_map_of_users(owner_of(top.st_uid, first.st_uid, spec->user), id, spec->user);
         groups = id_map_of_users(owner_of(top.st_gid, first.st_gid, spec->group), id, spec->group);
+        users = id_map_share(users, id + spec->user, spec->namespace_user);
+        groups = id_map_share(groups, id + spec->group, spec->namespace_user);
     } else if (top.st_uid == id && top.st_gid == id) {
         return true;
     } else {
-        users = id_map_of_owner(top.st_uid != 0 ? top.st_uid : NOBODY, id);
-        groups = id_map_of_owner(top.st_gid != 0 ? top.st_gid : NOBODY, id);
+        users = id_map_of_owner(top.st_uid != 0 ? top.st_uid : ID_NOBODY, id);
+        groups = id_map_of_owner(top.st_gid != 0 ? top.st_gid : ID_NOBODY, id);
     }
     AUTO_CLOSE int ids = id_map_open(&users, &groups);
     return ids >= 0 && id_map_apply(ids, tree);
@@ -187,17 +188,19 @@ static void child_enter(int *fd, const char *name, mode_t mode, bool create)
 {
     const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
                                  .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
-    const bool made = *fd >= 0 && create && mkdirat(*fd, name, 0700) == 0;
-    const int child = *fd >= 0 && (made || !create || errno == EEXIST)
-                          ? (int)syscall(SYS_openat2, *fd, name, &how, sizeof how)
-                          : -1;
+    int child = *fd >= 0 ? (int)syscall(SYS_openat2, *fd, name, &how, sizeof how) : -1;
+    const bool missing = *fd >= 0 && child < 0 && errno == ENOENT && create;
+    const bool made = missing && mkdirat(*fd, name, 0700) == 0;
+    if (made || (missing && errno == EEXIST)) {
+        child = (int)syscall(SYS_openat2, *fd, name, &how, sizeof how);
+    }
     const int error = errno;
     struct stat st, parent;
     if (child >= 0 && fstat(child, &st) == 0 && (made || st.st_uid == 0) &&
         fstat(*fd, &parent) == 0) {
         (void)fchmod(child, mode);
-        (void)!fchown(child, parent.st_uid != 0 ? parent.st_uid : NOBODY,
-                      parent.st_gid != 0 ? parent.st_gid : NOBODY);
+        (void)!fchown(child, parent.st_uid != 0 ? parent.st_uid : ID_NOBODY,
+                      parent.st_gid != 0 ? parent.st_gid : ID_NOBODY);
     }
     cleanup_close(fd);
     *fd = child;
@@ -226,32 +229,99 @@ static int part_open(const struct cell_mount *m, int volume)
                        : -1;
     if (fd >= 0 && made) {
         (void)fchmod(fd, top.st_mode & 07777);
-        (void)!fchown(fd, top.st_uid != 0 ? top.st_uid : NOBODY,
-                      top.st_gid != 0 ? top.st_gid : NOBODY);
+        (void)!fchown(fd, top.st_uid != 0 ? top.st_uid : ID_NOBODY,
+                      top.st_gid != 0 ? top.st_gid : ID_NOBODY);
     }
     return fd;
 }
 
-/* Opens the whole volume. *out is -1 with errno set if that fails. The mode of a namespace's
- * directory keeps the host's users out. */
-static struct status mount_source_open(const struct cell_mount *m, int *out, struct errmsg *msg)
+/* A mount's source, as a directory that exists and the parts below it that may be missing. */
+struct source {
+    char root[CELL_STRING_BYTES_MAX];
+    const char *parts[2]; /* the namespace's directory, and the volume */
+    size_t count;
+};
+
+/* *out is -1 with errno set if the directory cannot be opened. */
+static struct status source_root_open(const struct cell_mount *m, struct source *s, int *out,
+                                      struct errmsg *msg)
 {
-    char root[sizeof m->source], *parts[2] = {NULL, NULL};
-    memcpy(root, m->source, sizeof root);
-    char *last = strrchr(root, '/');
+    memcpy(s->root, m->source, sizeof s->root);
+    char *last = strrchr(s->root, '/');
     if ((m->volume & CELL_VOLUME_SUBDIRECTORY) != 0 && last != NULL) {
         *last = '\0';
     }
-    const size_t count = (size_t)((m->volume & CELL_VOLUME_NAMESPACE) != 0) +
-                         ((m->volume & CELL_VOLUME_SHARED) != 0);
-    for (size_t i = count; i-- > 0 && (parts[i] = strrchr(root, '/')) != NULL;) {
-        *parts[i]++ = '\0';
+    s->count = (size_t)((m->volume & CELL_VOLUME_NAMESPACE) != 0) +
+               ((m->volume & CELL_VOLUME_SHARED) != 0);
+    s->parts[0] = s->parts[1] = "";
+    for (size_t i = s->count; i-- > 0 && (last = strrchr(s->root, '/')) != NULL;) {
+        *last = '\0';
+        s->parts[i] = last + 1;
     }
-    *out = source_open(root, (m->volume & CELL_VOLUME_DIRECTORY) == 0);
-    TRY(m->mount_id != 0 ? mount_verify(m, root, *out, msg) : status_ok());
-    for (size_t i = 0; i < count; i++) {
-        child_enter(out, parts[i] != NULL ? parts[i] : "", i == 0 ? 0700 : 0777,
-                    i == 0 || (m->volume & CELL_VOLUME_EXISTING) == 0);
+    *out = source_open(s->root, (m->volume & CELL_VOLUME_DIRECTORY) == 0);
+    return m->mount_id != 0 ? mount_verify(m, s->root, *out, msg) : status_ok();
+}
+
+static struct status volume_fail(const struct cell_mount *m, struct errmsg *msg)
+{
+    return status_fail(msg, status_from_errno(errno), "step volume %.200s: %s", m->target,
+                       strerror(errno));
+}
+
+/* For a namespace's directory that was refused. */
+static struct status refusal_explain(const struct cell_mount *m, const struct source *s,
+                                     struct errmsg *msg)
+{
+    struct stat st;
+    AUTO_CLOSE int root = source_open(s->root, false);
+    if (fstatat(root, s->parts[0], &st, AT_SYMLINK_NOFOLLOW) == 0) {
+        return status_fail(msg, STATUS_DENIED,
+                           "step volume %.40s: user %u owns %.90s; export with all_squash to that "
+                           "user, or give the directory to a user from %u on",
+                           m->target, st.st_uid, s->parts[0], ID_NAMESPACES_FIRST);
+    }
+    return status_fail(msg, STATUS_DENIED,
+                       "step volume %.40s: the top directory of " SHARED_SETTING " is not "
+                       "writable; on the file server, run chown nobody on it (with all_squash: "
+                       "chown to the export's anonuid)",
+                       m->target);
+}
+
+/* Opens the whole volume, and what the sandbox gets of it. The mode of a namespace's directory
+ * keeps the host's users out. The caller closes both, also after a failure. */
+static struct status mount_open(const struct cell_spec *spec, const struct cell_mount *m,
+                                int *volume, int *part, struct errmsg *msg)
+{
+    struct source s;
+    TRY(source_root_open(m, &s, volume, msg));
+    const uint32_t user = s.count > 0 ? spec->namespace_user : 0;
+    bool refused = false;
+    namespace_user_enter(user);
+    if (s.count > 0 && *volume >= 0) {
+        child_enter(volume, s.parts[0], 0700, true);
+        refused = *volume < 0 && errno == EACCES && geteuid() == 0;
+    }
+    if (s.count > 1) {
+        child_enter(volume, s.parts[1], 0777, (m->volume & CELL_VOLUME_EXISTING) == 0);
+    }
+    *part = part_open(m, *volume);
+    namespace_user_leave(user);
+    return *part >= 0 ? status_ok() : refused ? refusal_explain(m, &s, msg) : volume_fail(m, msg);
+}
+
+/* All shared volumes of an instance are in one directory. */
+struct status volume_user_find(struct cell_spec *spec, struct errmsg *msg)
+{
+    for (const struct cell_mount *m = spec->mounts; m < spec->mounts + spec->mounts_count; m++) {
+        if ((m->volume & CELL_VOLUME_NAMESPACE) != 0 && geteuid() == 0) {
+            struct source s;
+            AUTO_CLOSE int root = -1;
+            TRY(source_root_open(m, &s, &root, msg));
+            TRY(root >= 0 ? status_ok() : volume_fail(m, msg));
+            return status_prefix(msg,
+                                 namespace_user_find(root, s.parts[0], &spec->namespace_user, msg),
+                                 "step volume");
+        }
     }
     return status_ok();
 }
@@ -266,16 +336,14 @@ static struct status tree_open(const struct cell_spec *spec, size_t index, uint3
     attributes.attr_set |= (m->volume & CELL_VOLUME_WRITE) == 0 ? MOUNT_ATTR_RDONLY : 0;
     attributes.attr_set |= (m->volume & CELL_VOLUME_EXEC) == 0 ? MOUNT_ATTR_NOEXEC : 0;
     AUTO_CLOSE int source = -1;
-    TRY(mount_source_open(m, &source, msg));
-    AUTO_CLOSE int part = part_open(m, source);
-    AUTO_CLOSE int tree =
-        part < 0 ? -1 : open_tree(part, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    AUTO_CLOSE int part = -1;
+    TRY(mount_open(spec, m, &source, &part, msg));
+    AUTO_CLOSE int tree = open_tree(part, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
     const bool made =
         tree >= 0 && mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) == 0;
     const bool mapped = made && owners_map(spec, m, source, tree, uid);
     if (!mapped && !(made && directory && (errno == EINVAL || errno == EPERM))) {
-        return status_fail(msg, status_from_errno(errno), "step volume %.200s: %s", m->target,
-                           strerror(errno));
+        return volume_fail(m, msg);
     }
     out->unmapped |= !mapped;
     out->fds[index] = fd_steal(&tree);
@@ -298,14 +366,9 @@ struct status volume_shared_make(const struct cell_spec *spec, struct errmsg *ms
 {
     for (const struct cell_mount *m = spec->mounts; m < spec->mounts + spec->mounts_count; m++) {
         AUTO_CLOSE int source = -1;
-        if ((m->volume & (CELL_VOLUME_NAMESPACE | CELL_VOLUME_SUBDIRECTORY)) == 0) {
-            continue;
-        }
-        TRY(mount_source_open(m, &source, msg));
-        AUTO_CLOSE int part = part_open(m, source);
-        if (part < 0) {
-            return status_fail(msg, status_from_errno(errno), "step volume %.200s: %s", m->target,
-                               strerror(errno));
+        AUTO_CLOSE int part = -1;
+        if ((m->volume & (CELL_VOLUME_NAMESPACE | CELL_VOLUME_SUBDIRECTORY)) != 0) {
+            TRY(mount_open(spec, m, &source, &part, msg));
         }
     }
     return status_ok();

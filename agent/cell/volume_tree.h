@@ -3,7 +3,8 @@
  * Each cell has its own user outside, but a volume's files outlive it and are shared. So the mount
  * is id-mapped: the sandbox's user and the owner of the volume's top directory swap their IDs. For
  * a directory of root that owner is nobody, so that no function makes files of root. A filesystem
- * without id-mapping, such as NFS, sees the sandbox's own ID. A sandbox's further users get fixed
+ * without id-mapping, such as NFS, sees the sandbox's host ID, which for shared volumes is the
+ * namespace's user (namespace_user.h). A sandbox's further users get fixed
  * IDs on the disk (id_map.h).
  *
  * These calls wait as long as the filesystem does, which is why the agent makes none of them.
@@ -21,8 +22,10 @@ struct volume_trees {
     bool unmapped; /* a directory's filesystem has no ID-mapped mounts */
 };
 
+/* Sets spec->namespace_user, and may create the namespace's directory. Call it before the start. */
+NODISCARD struct status volume_user_find(struct cell_spec *spec, struct errmsg *msg);
 /* Makes mounts that are attached nowhere (see move_mount). uid: the sandbox's user and group
- * outside; with cell_has_users, those of its user 0. Close *out in every case. */
+ * outside; with cell_has_users, the first of its range. Close *out in every case. */
 NODISCARD struct status volume_trees_open(struct volume_trees *out, const struct cell_spec *spec,
                                           uint32_t uid, struct errmsg *msg);
 void volume_trees_close(struct volume_trees *t);

@@ -17,6 +17,7 @@
 
 #include "agent/cell/filter/filter.h"
 #include "agent/cell/plan.h"
+#include "agent/layer/host_ids.h"
 
 enum { WALLS_READY = 'X', WALLS_GO = 'g', WALLS_SECRETS = 's', WALLS_PATH_BYTES_MAX = 160 };
 
@@ -28,12 +29,13 @@ struct walls_report {
 
 struct walls {
     const struct plan *plan;
-    bool drop_groups; /* the parent was privileged: supplementary groups can and must go */
-    bool has_netns;   /* the parent is in the cell's network namespace */
-    bool has_users;   /* as cell_has_users */
-    uint32_t owner;   /* of the user namespace; 0: skep-cell's user */
-    int oom_score;    /* of process 1; the parent sets it */
-    int order_fd;     /* packets come there */
+    bool drop_groups;    /* the parent was privileged: supplementary groups can and must go */
+    bool has_netns;      /* the parent is in the cell's network namespace */
+    bool has_users;      /* as cell_has_users */
+    struct host_ids ids; /* with has_users */
+    uint32_t owner;      /* of the user namespace; 0: skep-cell's user */
+    int oom_score;       /* of process 1; the parent sets it */
+    int order_fd;        /* packets come there */
     int report_fd;
     int log_fd;     /* becomes 1 and 2 */
     int channel_fd; /* becomes 3 */

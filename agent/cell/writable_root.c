@@ -20,7 +20,6 @@
 #include <unistd.h>
 
 #define STEP "step writable root:"
-#define SAME_OWNER UINT32_MAX
 
 enum {
     INODES_MIN = 16 << 10,
@@ -32,13 +31,13 @@ enum {
 int writable_root_point(int root_fd, const char *path, bool is_file)
 {
     const mode_t mask = umask(022);
-    const int error = mount_point_make(root_fd, path, is_file, O_NOFOLLOW, SAME_OWNER) ? 0 : errno;
+    const int error = mount_point_make(root_fd, path, is_file, O_NOFOLLOW, NULL) ? 0 : errno;
     (void)umask(mask);
     return error;
 }
 
-static struct status target_make(int root_fd, const struct cell_mount *m, uint32_t owner,
-                                 struct errmsg *msg)
+static struct status target_make(int root_fd, const struct cell_mount *m,
+                                 const struct host_ids *ids, struct errmsg *msg)
 {
     struct stat st;
     if (m->volume != 0) {
@@ -50,13 +49,13 @@ static struct status target_make(int root_fd, const struct cell_mount *m, uint32
         }
     }
     const bool is_file = m->volume == 0 && lstat(m->source, &st) == 0 && !S_ISDIR(st.st_mode);
-    return mount_point_make(root_fd, m->target, is_file, O_NOFOLLOW, owner)
+    return mount_point_make(root_fd, m->target, is_file, O_NOFOLLOW, ids)
                ? status_ok()
                : file_error(msg, STEP " create", m->target);
 }
 
-static struct status points_make(int root_fd, const struct cell_spec *spec, uint32_t owner,
-                                 struct errmsg *msg)
+static struct status points_make(int root_fd, const struct cell_spec *spec,
+                                 const struct host_ids *ids, struct errmsg *msg)
 {
     const bool is_step = spec->build_step != 0;
     const struct {
@@ -75,13 +74,13 @@ static struct status points_make(int root_fd, const struct cell_spec *spec, uint
     for (size_t i = 0; i < sizeof points / sizeof points[0]; i++) {
         const char *path = points[i].path;
         if (!points[i].skipped &&
-            (!mount_point_make(root_fd, path, points[i].is_file, O_NOFOLLOW, owner) ||
+            (!mount_point_make(root_fd, path, points[i].is_file, O_NOFOLLOW, ids) ||
              (points[i].shared && fchmodat(root_fd, path + 1, SHARED_MODE, 0) != 0))) {
             return file_error(msg, STEP " create", path);
         }
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
-        TRY(target_make(root_fd, &spec->mounts[i], owner, msg));
+        TRY(target_make(root_fd, &spec->mounts[i], ids, msg));
     }
     return status_ok();
 }
@@ -132,7 +131,7 @@ static struct status overlay_make(const struct cell_spec *spec, struct image_ove
         return file_error(msg, STEP " mount", "the overlay");
     }
     TRY(mounts != NULL ? step_mounts_points_make(mounts, root, msg) : status_ok());
-    return points_make(root, spec, o->first_id, msg);
+    return points_make(root, spec, &o->owners, msg);
 }
 
 /* The first upper directory takes the mount points, and then becomes a lower one. */
@@ -140,7 +139,7 @@ static struct status step_overlay_make(const struct cell_spec *spec, struct imag
                                        struct errmsg *msg)
 {
     __attribute__((cleanup(step_mounts_close))) struct step_mounts mounts = {
-        .spec = spec, .ids = o->ids, .first_id = o->first_id};
+        .spec = spec, .ids = o->ids, .owners = o->owners};
     TRY(step_mounts_open(&mounts, msg));
     TRY(overlay_make(spec, o, "points", &mounts, msg));
     o->top = "points";
@@ -154,10 +153,12 @@ static struct status step_overlay_make(const struct cell_spec *spec, struct imag
 static struct status root_make(const struct cell_spec *spec, uint32_t first_id, int top_tree,
                                int *root_fd, struct errmsg *msg)
 {
-    const struct id_map map = id_map_of_image(first_id);
-    AUTO_CLOSE int ids = first_id != 0 ? id_map_open(&map, &map) : -1;
-    struct image_overlay o = {.ids = ids, .first_id = first_id};
-    if (first_id != 0 && ids < 0) {
+    const struct id_map users = id_map_of_image(first_id, spec->user, spec->namespace_user);
+    const struct id_map groups = id_map_of_image(first_id, spec->group, spec->namespace_user);
+    const bool is_mapped = first_id != 0 || spec->namespace_user != 0;
+    AUTO_CLOSE int ids = is_mapped ? id_map_open(&users, &groups) : -1;
+    struct image_overlay o = {.ids = ids, .owners = id_map_ids(spec, first_id)};
+    if (is_mapped && ids < 0) {
         return file_error(msg, STEP " map", "user IDs");
     }
     if (!(spec->root_disk[0] != '\0' ? disk_enter(spec->root_disk) : memory_enter(spec))) {

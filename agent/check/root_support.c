@@ -54,7 +54,7 @@ static struct status ranges_check(const struct agent_config *c, struct errmsg *m
         return status_fail(msg, STATUS_INVALID,
                            "cells.id_ranges overlaps the %d IDs from %u, which volumes use; choose "
                            "other ranges",
-                           CELL_IDS, ID_RANGE_STORED);
+                           CELL_IDS + ID_NAMESPACES_COUNT, ID_RANGE_STORED);
     }
     if (c->cells_uid_first - first < ids || first - c->cells_uid_first < c->cells_uid_count) {
         return status_fail(msg, STATUS_CONFLICT,

@@ -156,7 +156,7 @@ static json_t *user_of(const struct cell_spec *spec)
 
 static json_t *capabilities_of(const struct cell_spec *spec)
 {
-    json_t *set = identity_user(spec) != 0
+    json_t *set = !identity_has_capabilities(spec)
                       ? json_array()
                       : json_pack("[sssssss]", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER",
                                   "CAP_FSETID", "CAP_KILL", "CAP_SETGID", "CAP_SETUID");
@@ -185,15 +185,37 @@ static json_t *process_of(const struct cell_spec *spec)
                      capabilities_of(spec), "rlimits", limits);
 }
 
-static json_t *config_of(const struct cell_spec *spec, const char *root, const struct config *c)
+static json_t *mapping_of(uint32_t inside, uint32_t host, uint32_t count)
+{
+    return json_pack("{sI sI sI}", "containerID", (json_int_t)inside, "hostID", (json_int_t)host,
+                     "size", (json_int_t)count);
+}
+
+/* The user namespace is that of identity.h. */
+static json_t *linux_of(const struct cell_spec *spec)
 {
     const char *netns = spec->netns[0] != '\0' ? spec->netns : NULL;
-    return json_pack("{ss so s{ss sb} ss sO sO s{s[{ss} {ss ss*} {ss} {ss} {ss}]}}", "ociVersion",
-                     "1.0.2", "process", process_of(spec), "root", "path", root, "readonly",
-                     spec->writable_root == 0, "hostname", identity_hostname(spec), "mounts",
-                     c->mounts, "annotations", c->annotations, "linux", "namespaces", "type", "pid",
-                     "type", "network", "path", netns, "type", "ipc", "type", "uts", "type",
-                     "mount");
+    const uint32_t id = spec->namespace_user;
+    json_auto_t *namespaces =
+        json_pack("[{ss} {ss ss*} {ss} {ss} {ss}]", "type", "pid", "type", "network", "path", netns,
+                  "type", "ipc", "type", "uts", "type", "mount");
+    if (id == 0) {
+        return json_pack("{sO}", "namespaces", namespaces);
+    }
+    json_auto_t *map =
+        json_pack("[o o o]", mapping_of(0, id, 1), mapping_of(1, 1, id - 1), mapping_of(id, 0, 1));
+    return json_array_append_new(namespaces, json_pack("{ss}", "type", "user")) == 0
+               ? json_pack("{sO sO sO}", "namespaces", namespaces, "uidMappings", map,
+                           "gidMappings", map)
+               : NULL;
+}
+
+static json_t *config_of(const struct cell_spec *spec, const char *root, const struct config *c)
+{
+    return json_pack("{ss so s{ss sb} ss sO sO so}", "ociVersion", "1.0.2", "process",
+                     process_of(spec), "root", "path", root, "readonly", spec->writable_root == 0,
+                     "hostname", identity_hostname(spec), "mounts", c->mounts, "annotations",
+                     c->annotations, "linux", linux_of(spec));
 }
 
 static struct status config_put(const struct cell_spec *spec, const struct config *c,
@@ -328,8 +350,10 @@ static struct status etc_put(int root_fd, const struct cell_spec *spec, struct e
         return status_ok();
     }
     (void)snprintf(hosts, sizeof hosts, CELL_ETC_HOSTS "127.0.0.1 %s\n", identity_hostname(spec));
-    TRY(file_put(root_fd, "/etc/passwd", CELL_ETC_PASSWD, msg));
-    TRY(file_put(root_fd, "/etc/group", CELL_ETC_GROUP, msg));
+    const bool is_0 = spec->namespace_user != 0;
+    TRY(file_put(root_fd, "/etc/passwd", is_0 ? "cell:x:0:0:cell:/tmp:/bin/sh\n" : CELL_ETC_PASSWD,
+                 msg));
+    TRY(file_put(root_fd, "/etc/group", is_0 ? "cell:x:0:\n" : CELL_ETC_GROUP, msg));
     return file_put(root_fd, "/etc/hosts", hosts, msg);
 }
 

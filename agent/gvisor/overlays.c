@@ -72,7 +72,7 @@ struct status overlays_open(struct overlays *o, const struct cell_spec *spec, st
     const struct cell_mount *code = workdir_find(spec);
     if (code != NULL) {
         struct workdir_trees trees;
-        errno = workdir_open(spec, identity_user(spec), identity_group(spec), &trees);
+        errno = workdir_open(spec, identity_host_user(spec), identity_host_group(spec), &trees);
         if (errno != 0) {
             return file_error(msg, "step mount", code->target);
         }

@@ -107,7 +107,8 @@ static struct status files_make(const struct cell_spec *spec, struct command *c,
     TRY(bundle_make(spec, &c->overlays, &c->config, &c->binds, msg));
     c->oom_score = cell_oom_score(spec);
     c->writes_directory = volume_directory_is_written(spec);
-    TRY(volume_trees_open(&c->volumes, spec, cell_has_users(spec) ? 0 : CELL_INSIDE_UID, msg));
+    TRY(volume_trees_open(&c->volumes, spec, cell_has_users(spec) ? 0 : identity_host_user(spec),
+                          msg));
     if (c->volumes.unmapped && !identity_is_restricted(spec)) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "step volume: a mount changed during the start");
@@ -359,8 +360,8 @@ struct status sandbox_secrets_folder(const struct cell_spec *spec, int *fd, stru
 {
     char options[96];
     (void)snprintf(options, sizeof options, "mode=%s,size=%d,uid=%u,gid=%u",
-                   cell_has_users(spec) ? "0755" : "0700", CELL_SECRETS_BYTES, identity_user(spec),
-                   identity_group(spec));
+                   cell_has_users(spec) ? "0755" : "0700", CELL_SECRETS_BYTES,
+                   identity_host_user(spec), identity_host_group(spec));
     bool made =
         (mkdir(BUNDLE_SECRETS, 0700) == 0 || errno == EEXIST) && unshare(CLONE_NEWNS) == 0 &&
         mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0 &&

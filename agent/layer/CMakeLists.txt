@@ -1,6 +1,7 @@
 # The changes of a writable root as a layer: packed, verified and mounted.
 skep_library(agent_layer
   SOURCES
+    host_ids.c
     layer_image.c
     layer_mount.c
     layer_pack.c

@@ -157,11 +157,6 @@ static struct status content_pack(struct packer *p, int directory, uint32_t inde
     return done(p, fd >= 0 && data_copy(p, fd, (off_t)bytes, (off_t)at));
 }
 
-static uint16_t id_inside(uint32_t first_id, uint32_t id)
-{
-    return id >= first_id && id - first_id <= UINT16_MAX ? (uint16_t)(id - first_id) : 0;
-}
-
 static bool is_app(const struct packer *p, uint32_t parent, const char *name)
 {
     return p->how.app != NULL && parent == 0 && strcmp(name, APP_NAME) == 0;
@@ -173,14 +168,14 @@ static struct status entry_pack(struct packer *p, const struct layer_view *in, u
     struct stat st = {0};
     const bool app = is_app(p, e->parent, name_of(p, index));
     const int directory = app ? in->fds[0] : layer_view_find(in, name_of(p, index), &st);
-    const uint32_t first_id = directory == in->fds[0] ? p->how.first_id : 0;
+    const struct host_ids ids = directory == in->fds[0] ? p->how.ids : (struct host_ids){0};
     TRY(done(p, app ? fstat(*p->how.app, &st) == 0 : directory >= 0));
     if (S_ISBLK(st.st_mode) || (S_ISCHR(st.st_mode) && st.st_rdev != 0)) {
         return status_fail(p->msg, STATUS_UNSUPPORTED, "a device file in the root");
     }
     e->mode = st.st_mode;
-    e->user = id_inside(first_id, st.st_uid);
-    e->group = id_inside(first_id, st.st_gid);
+    e->user = (uint16_t)host_ids_inside_user(ids, st.st_uid);
+    e->group = (uint16_t)host_ids_inside_group(ids, st.st_gid);
     e->seconds = st.st_mtim.tv_sec;
     e->nanoseconds = (uint32_t)st.st_mtim.tv_nsec;
     e->bytes = S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0;

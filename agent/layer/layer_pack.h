@@ -10,6 +10,7 @@
 #ifndef AGENT_LAYER_LAYER_PACK_H
 #define AGENT_LAYER_LAYER_PACK_H
 
+#include "agent/layer/host_ids.h"
 #include "common/status.h"
 
 #include <stdatomic.h>
@@ -18,10 +19,10 @@
 enum { LAYER_DEPTH_MAX = 256 };
 
 struct layer_packing {
-    int upper;          /* the directory */
-    int image;          /* an empty file */
-    uint32_t first_id;  /* the host's ID for user and group 0; IDs outside its range become 0 */
-    uint64_t bytes_max; /* of the files' contents, with their holes */
+    int upper;           /* the directory */
+    int image;           /* an empty file */
+    struct host_ids ids; /* of the owners in `upper` and `app`; other IDs become 0 */
+    uint64_t bytes_max;  /* of the files' contents, with their holes */
 
     /* The rest is optional. */
     const int *lowers; /* the roots of all lower layers, the top one first, without mapped IDs */

@@ -97,7 +97,7 @@ static void frozen_pack(void *data)
     const struct save_source *s = &p->source;
     struct layer_packing how = {.upper = s->app,
                                 .image = p->fd,
-                                .first_id = s->first_id,
+                                .ids = s->ids,
                                 .bytes_max = p->reserved_bytes,
                                 .plain = s->root < 0,
                                 .needed_bytes = &p->needed_bytes,

@@ -46,16 +46,19 @@ static int inner_app_open(const struct instance *i)
 }
 
 /* gVisor stores the instance's own IDs. */
-static struct status first_id_read(const struct instance *i, struct save_source *s,
-                                   struct errmsg *msg)
+static struct status ids_read(const struct instance *i, struct save_source *s, struct errmsg *msg)
 {
     char path[PATH_BYTES], text[128] = "";
     struct stat upper;
-    s->first_id = 0;
+    s->ids.first = 0;
+    if (!host_ids_recall(s->layers.fds[0], &s->ids)) {
+        return file_error(msg, "read", "the users of the root");
+    }
     (void)snprintf(path, sizeof path, "/proc/%d/uid_map", i->runner_pid);
-    return (fstat(s->layers.fds[0], &upper) == 0 && upper.st_uid < CELL_IDS) ||
+    return s->ids.shared != 0 ||
+                   (fstat(s->layers.fds[0], &upper) == 0 && upper.st_uid < CELL_IDS) ||
                    (file_read_path(AT_FDCWD, path, 0, text, sizeof text - 1) > 0 &&
-                    sscanf(text, " 0 %u", &s->first_id) == 1)
+                    sscanf(text, " 0 %u", &s->ids.first) == 1)
                ? status_ok()
                : file_error(msg, "read", path);
 }
@@ -84,7 +87,7 @@ static struct status root_open(const struct instance *i, const struct save_order
             return file_error(msg, "open", path);
         }
     }
-    return first_id_read(i, s, msg);
+    return ids_read(i, s, msg);
 }
 
 struct status save_source_open(const struct instance_table *t, const struct save_order *order,
@@ -94,7 +97,7 @@ struct status save_source_open(const struct instance_table *t, const struct save
     struct cell_pid supervisor;
     TRY(cell_pid_read(i->folder, &supervisor, msg));
     *out = (struct save_source){
-        .supervisor = supervisor.pid, .root = -1, .app = -1, .first_id = UINT32_MAX};
+        .supervisor = supervisor.pid, .root = -1, .app = -1, .ids = {.first = UINT32_MAX}};
     if (geteuid() == 0) {
         TRY(kept_open(out, CELL_MERGED_FD, &out->root, msg));
         TRY(order->with_app ? kept_open(out, CELL_WORKDIR_FD, &out->app, msg) : status_ok());

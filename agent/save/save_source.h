@@ -6,15 +6,16 @@
 #define AGENT_SAVE_SAVE_SOURCE_H
 
 #include "agent/instance/instance_table.h"
+#include "agent/layer/host_ids.h"
 #include "agent/layer/layer_view.h"
 
 struct save_source {
     pid_t supervisor; /* 0: nothing is open */
     /* The upper directory, and then the root's images. Empty if the root is read-only. */
     struct layer_view layers;
-    int root;          /* the overlay of those, or -1 */
-    int app;           /* the working directory if it is a separate mount, or -1 */
-    uint32_t first_id; /* as in layer_packing */
+    int root;            /* the overlay of those, or -1 */
+    int app;             /* the working directory if it is a separate mount, or -1 */
+    struct host_ids ids; /* as in layer_packing */
 };
 
 /* The function of a held instance that is running and was not told to stop, or NULL. */

@@ -8,27 +8,34 @@
 
 #include <string.h>
 
-#define SQUASH                                                                                     \
-    "each instance has its own user, so let user 1000 own the top directory, and export with "     \
-    "all_squash,anonuid=1000,anongid=1000 (NFS) or mapall=1000:1000 (MooseFS)"
+#define OWNERS                                                                                     \
+    "upgrade all agents; if the namespace's directory is older than that, or than the export's "   \
+    "options, give it to a user from 2147418112 on with chown -R"
+#define SQUASHED                                                                                   \
+    "git refuses such files unless safe.directory is set; export without all_squash, and give "    \
+    "the namespace's directory to a user from 2147418112 on with chown -R"
 
 /* A step that begins with 2 runs on the second node. */
 static const struct test {
     const char *name, *remedy;
     const char *steps[5];
+    const char *caveat; /* a step whose failure is only a warning, with the remedy SQUASHED */
 } tests[] = {
-    {"writing", "export the filesystem writable; " SQUASH, {"1begin"}},
-    {"ownership", SQUASH, {"2miss", "1create", "2append"}},
+    {"writing", "export the filesystem writable; " OWNERS, {"1begin"}, NULL},
+    {"ownership", OWNERS, {"2miss", "1create", "2append"}, "2own"},
     {"visibility",
      "turn off the client's caches: on NFS, mount with lookupcache=positive and without nocto",
-     {"2see create", "1overwrite", "2see overwrite"}},
+     {"2see create", "1overwrite", "2see overwrite"},
+     NULL},
     {"rename",
      "use a filesystem with atomic renames; a mounted bucket has none",
-     {"1rename", "2see rename"}},
-    {"links", "use a filesystem with symbolic and hard links", {"1link", "2see link"}},
+     {"1rename", "2see rename"},
+     NULL},
+    {"links", "use a filesystem with symbolic and hard links", {"1link", "2see link"}, NULL},
     {"locks",
      "on NFS, mount without nolock and local_lock; on other filesystems, turn on flock",
-     {"1lock", "2see lock"}},
+     {"1lock", "2see lock"},
+     NULL},
 };
 enum { TESTS = sizeof tests / sizeof tests[0] };
 
@@ -49,17 +56,19 @@ static const char *keep(struct check *c, const char *text)
     return mem_must(arena_text(&c->arena, text, strlen(text)));
 }
 
-static void row_add(struct check *c, const char *test, const char *where, const char *problem)
+static void row_add(struct check *c, const char *test, const char *where, const char *problem,
+                    bool warns)
 {
+    const char *result = problem[0] == '\0' ? "ok" : warns ? "warning" : "failed";
     const struct pair fields[] = {{.key = "test", .value = test},
                                   {.key = "nodes", .value = keep(c, where)},
-                                  {.key = "result", .value = problem[0] == '\0' ? "ok" : "failed"},
+                                  {.key = "result", .value = result},
                                   {.key = "problem", .value = keep(c, problem)}};
     struct pair *copy = mem_must(arena_alloc(&c->arena, sizeof fields));
     memcpy(copy, fields, sizeof fields);
     c->rows.rows[c->rows.rows_count++] =
         (struct record){.fields = copy, .fields_count = sizeof fields / sizeof fields[0]};
-    c->failed = c->failed || problem[0] != '\0';
+    c->failed = c->failed || (problem[0] != '\0' && !warns);
 }
 
 /* A node reports a new setting, mount or marker only with one of its next heartbeats. */
@@ -92,7 +101,8 @@ static struct status node_check(struct check *c, const struct record *node, stru
         row_add(c, "mount", name,
                 available          ? ""
                 : state[0] != '\0' ? state
-                                   : SHARED_SETTING " is not set, or the agent is too old");
+                                   : SHARED_SETTING " is not set, or the agent is too old",
+                false);
     }
     if (available && c->nodes[1] == NULL && node_is_usable_by(node, c->space, c->confined)) {
         c->nodes[c->nodes[0] != NULL] = keep(c, name);
@@ -152,8 +162,11 @@ static struct status tests_run(struct check *c, struct errmsg *msg)
             TRY(c->tools[(*step)[0] == '2'].answered && s.code != STATUS_CANCELED ? status_ok()
                                                                                   : s);
         }
-        (void)snprintf(problem, sizeof problem, "%s; %s", msg->text, t->remedy);
-        row_add(c, t->name, where, status_is_ok(s) ? "" : problem);
+        const bool passed = status_is_ok(s);
+        const struct status caveat = passed && t->caveat != NULL ? step_run(c, t->caveat, msg) : s;
+        TRY(caveat.code != STATUS_CANCELED ? status_ok() : caveat);
+        (void)snprintf(problem, sizeof problem, "%s; %s", msg->text, passed ? SQUASHED : t->remedy);
+        row_add(c, t->name, where, status_is_ok(caveat) ? "" : problem, passed);
     }
 
     return status_ok();

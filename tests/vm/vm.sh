@@ -2,10 +2,11 @@
 # Runs a command under Debian 12's own kernel: in a virtual machine that sees this one's files, as root, and has two processors, cgroup v2 and no
 # network. What it writes is gone when it ends. The exit status is the command's; 124: it was not done in time.
 #
-#     tests/vm/vm.sh [--lean] [--systemd] SECONDS COMMAND [ARGUMENT...]
+#     tests/vm/vm.sh [--lean] [--steady] [--systemd] SECONDS COMMAND [ARGUMENT...]
 #
 # With --systemd the machine starts as Debian does, and the command is one of its services; without, there is nothing but the command.
 # With --lean it lacks the toolchains of this one: an agent looks at each of their files before its first snapshot, for minutes.
+# With --steady it has one processor, and its clock counts instructions, so that a busy host causes no timeouts in it.
 #
 # The processor is emulated (SKEP_VM_ACCEL=kvm: not), since KVM does not work in every virtual machine: all takes many times as long.
 # SKEP_VM_MEMORY sets its memory; the default is 4G.
@@ -16,6 +17,11 @@ systemd=false
 hidden=()
 if [ "$1" = --lean ]; then
     hidden=(/usr/local/cuda* /usr/lib/{jvm,libreoffice,node_modules} /usr/share/{java,nodejs})
+    shift
+fi
+processors=(-smp 2)
+if [ "$1" = --steady ]; then
+    [ "${SKEP_VM_ACCEL:-tcg}" != tcg ] || processors=(-smp 1 -icount shift=0)
     shift
 fi
 if [ "$1" = --systemd ]; then
@@ -114,8 +120,8 @@ EOF
 
 # In the background: a signal is heard at once then, and ends the machine.
 qemu() {
-    exec timeout --kill-after 5 "$seconds" qemu-system-x86_64 -accel "${SKEP_VM_ACCEL:-tcg}" -cpu max -smp 2 -m "${SKEP_VM_MEMORY:-4G}" -nodefaults -no-reboot \
-        -display none -serial stdio -kernel "$(ls "$kernel"/boot/vmlinuz-*)" -initrd "$folder/initrd" \
+    exec timeout --kill-after 5 "$seconds" qemu-system-x86_64 -accel "${SKEP_VM_ACCEL:-tcg}" -cpu max "${processors[@]}" -m "${SKEP_VM_MEMORY:-4G}" \
+        -nodefaults -no-reboot -display none -serial stdio -kernel "$(ls "$kernel"/boot/vmlinuz-*)" -initrd "$folder/initrd" \
         -append "console=ttyS0 quiet loglevel=1 panic=-1 systemd.show_status=false" \
         -fsdev local,id=host,path=/,security_model=none,readonly=on,multidevs=remap -device virtio-9p-pci,fsdev=host,mount_tag=host \
         -drive "file=$folder/disk,if=none,id=disk,format=raw,cache=unsafe" -device virtio-blk-pci,drive=disk </dev/null

@@ -251,6 +251,9 @@ struct cell_spec {
     /* Outside uid and gid the cell's user maps to; 0: the caller's when unprivileged, 65534
      * otherwise. */
     uint32_t uid;
+    /* Not encoded: the supervisor finds it (agent/cell/namespace_user.h). If it is not 0, it is the
+     * host's ID for the user and the group of process 1. */
+    uint32_t namespace_user;
     /* Walls that are not to be built on this machine; every other one must stand. */
     wall_set walls_not_needed;
     uint64_t io_bps; /* bytes a second from and to each disk, 0: no limit */

@@ -14,13 +14,16 @@
 /* The range that volumes store for an instance's further users. No process runs with these IDs:
  * systemd reserves them for the files of containers. */
 #define ID_RANGE_STORED UINT32_C(0x7ffe0000)
+/* The users of namespaces (agent/cell/namespace_user.h) follow that range. */
+#define ID_NAMESPACES_FIRST UINT32_C(0x7fff0000)
+enum { ID_NAMESPACES_COUNT = 65535, ID_NOBODY = 65534 };
 
-/* Whether `count` ranges from `first` on are valid IDs, without root and the stored range. */
+/* Whether `count` ranges from `first` on are valid IDs, without root and the two ranges above. */
 static inline bool id_ranges_are_valid(uint32_t first, uint32_t count)
 {
     const uint64_t end = first + (uint64_t)count * CELL_IDS;
     return first >= CELL_IDS && end < UINT32_MAX &&
-           (end <= ID_RANGE_STORED || first >= ID_RANGE_STORED + CELL_IDS);
+           (end <= ID_RANGE_STORED || first >= ID_NAMESPACES_FIRST + ID_NAMESPACES_COUNT);
 }
 
 /* Opens ID_RANGE_LOCKS. Returns -1 and errno on failure. */

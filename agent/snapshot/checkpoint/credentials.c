@@ -29,13 +29,15 @@ static bool ids_are(const char *line, uint64_t expected)
     return count == 4;
 }
 
-/* Whether each number of `part` plus part_base equals a number of `whole` plus whole_base. */
-static bool is_subset(const char *part, uint32_t part_base, const char *whole, uint32_t whole_base)
+/* Whether `whole` has each group of `part`. The IDs say how each list stands for the host's. */
+static bool is_subset(const char *part, struct host_ids part_ids, const char *whole,
+                      struct host_ids whole_ids)
 {
     for (uint64_t id = 0, other = 0; number_next(&part, &id);) {
         bool found = false;
         for (const char *at = whole; !found && number_next(&at, &other);) {
-            found = id + part_base == other + whole_base;
+            found = host_ids_group(part_ids, (uint32_t)id) ==
+                    host_ids_group(whole_ids, (uint32_t)other);
         }
         if (!found) {
             return false;
@@ -50,15 +52,18 @@ static uint64_t set_of(const char *status, const char *key)
     return at != NULL ? strtoull(at, NULL, 16) : UINT64_MAX;
 }
 
-const char *credentials_changed(const char *status, const char *identity, uint32_t first_id)
+const char *credentials_changed(const char *status, const char *identity, struct host_ids ids)
 {
+    const struct host_ids host = {0};
     uint64_t user = 0, group = 0;
-    if (!number_next(&identity, &user) || !ids_are(proc_find(status, "Uid"), first_id + user)) {
+    if (!number_next(&identity, &user) ||
+        !ids_are(proc_find(status, "Uid"), host_ids_user(ids, (uint32_t)user))) {
         return "user";
     }
     const char *groups = proc_find(status, "Groups");
-    if (!number_next(&identity, &group) || !ids_are(proc_find(status, "Gid"), first_id + group) ||
-        !is_subset(groups, 0, identity, first_id) || !is_subset(identity, first_id, groups, 0)) {
+    if (!number_next(&identity, &group) ||
+        !ids_are(proc_find(status, "Gid"), host_ids_group(ids, (uint32_t)group)) ||
+        !is_subset(groups, host, identity, ids) || !is_subset(identity, ids, groups, host)) {
         return "groups";
     }
     /* User 0 starts with the bounding set, which lacks the capability to change that set. */
@@ -69,13 +74,13 @@ const char *credentials_changed(const char *status, const char *identity, uint32
 }
 
 static struct status threads_check(const struct tree_process *p, const char *identity,
-                                   uint32_t first_id, struct buffer *text, struct errmsg *msg)
+                                   struct host_ids ids, struct buffer *text, struct errmsg *msg)
 {
     for (size_t i = 0; i < p->frozen.count; i++) {
         char name[64];
         (void)snprintf(name, sizeof name, "task/%d/status", (int)p->frozen.threads[i].tid);
         TRY(proc_read(p->pid, name, text, msg));
-        const char *what = credentials_changed((const char *)text->data, identity, first_id);
+        const char *what = credentials_changed((const char *)text->data, identity, ids);
         if (what != NULL) {
             return status_fail(msg, STATUS_UNSUPPORTED,
                                "a thread that has changed its %s; set USER in the image, or make "
@@ -86,16 +91,13 @@ static struct status threads_check(const struct tree_process *p, const char *ide
     return status_ok();
 }
 
-struct status credentials_check(const struct tree *t, const char *identity, uint32_t *first_id,
+struct status credentials_check(const struct tree *t, const char *identity, struct host_ids ids,
                                 struct errmsg *msg)
 {
     struct buffer text = {0};
-    struct status s = proc_read(t->items[0].pid, "uid_map", &text, msg);
-    if (status_is_ok(s) && sscanf((const char *)text.data, " 0 %u", first_id) != 1) {
-        s = status_fail(msg, STATUS_IO, "the cell has no user 0");
-    }
+    struct status s = status_ok();
     for (const struct tree_process *p = t->items; p < t->items + t->count && status_is_ok(s); p++) {
-        s = tree_blame(p, threads_check(p, identity, *first_id, &text, msg), msg);
+        s = tree_blame(p, threads_check(p, identity, ids, &text, msg), msg);
     }
     buffer_close(&text);
     return s;

@@ -7,15 +7,15 @@
 #ifndef AGENT_SNAPSHOT_CHECKPOINT_CREDENTIALS_H
 #define AGENT_SNAPSHOT_CHECKPOINT_CREDENTIALS_H
 
+#include "agent/layer/host_ids.h"
 #include "agent/snapshot/checkpoint/tree.h"
 
 /* Returns what differs in the text of /proc/TID/status, such as "user", or NULL. `identity` is the
- * user, the group and the supplementary groups inside the cell, separated by spaces. first_id is
- * the host's ID for 0. */
-const char *credentials_changed(const char *status, const char *identity, uint32_t first_id);
+ * user, the group and the supplementary groups inside the cell, separated by spaces. */
+const char *credentials_changed(const char *status, const char *identity, struct host_ids ids);
 
-/* Checks all threads, and returns the cell's first_id. UNSUPPORTED, IO. */
+/* Checks all threads. UNSUPPORTED, IO. */
 NODISCARD struct status credentials_check(const struct tree *t, const char *identity,
-                                          uint32_t *first_id, struct errmsg *msg);
+                                          struct host_ids ids, struct errmsg *msg);
 
 #endif

@@ -15,6 +15,7 @@
 #ifndef AGENT_SNAPSHOT_CHECKPOINT_DESCRIPTORS_H
 #define AGENT_SNAPSHOT_CHECKPOINT_DESCRIPTORS_H
 
+#include "agent/layer/host_ids.h"
 #include "agent/snapshot/checkpoint/memory.h"
 #include "agent/snapshot/checkpoint/tree.h"
 
@@ -61,9 +62,11 @@ NODISCARD struct status descriptors_open(struct descriptors *all, struct tree *t
                                          struct errmsg *msg);
 void descriptors_close(struct descriptors *all);
 
+/* Finds the host's IDs of a cell with a writable root, by its process 1. IO. */
+NODISCARD struct status root_files_ids(pid_t pid, struct host_ids *out, struct errmsg *msg);
 /* Packs the changes of a writable root into the empty memory, and marks the maps of its files.
- * first_id is the host's ID for user 0. UNSUPPORTED: the changes exceed a limit. */
-NODISCARD struct status root_files_write(struct descriptors *all, uint32_t first_id,
+ * UNSUPPORTED: the changes exceed a limit. */
+NODISCARD struct status root_files_write(struct descriptors *all, struct host_ids ids,
                                          struct errmsg *msg);
 
 /* Adds rows for maps of shared memory that other processes map too, or have a descriptor of, and

@@ -60,8 +60,9 @@ static struct status write_all(struct tree *t, struct descriptors *d, struct mem
     const size_t prefix = strlen(SNAPSHOT_WRITABLE_PREFIX);
     const bool writable =
         volumes != NULL && strncmp(*volumes, SNAPSHOT_WRITABLE_PREFIX, prefix) == 0;
-    uint32_t first_id = 0;
-    TRY(writable ? credentials_check(t, *volumes + prefix, &first_id, msg) : status_ok());
+    struct host_ids ids = {0};
+    TRY(writable ? root_files_ids(t->items[0].pid, &ids, msg) : status_ok());
+    TRY(writable ? credentials_check(t, *volumes + prefix, ids, msg) : status_ok());
     TRY(system_v_refuse(t->items[0].pid, msg));
     for (size_t i = 0; i < t->count; i++) {
         struct tree_process *p = &t->items[i];
@@ -69,7 +70,7 @@ static struct status write_all(struct tree *t, struct descriptors *d, struct mem
     }
     TRY(descriptors_open(d, t, memory, msg));
     d->volumes = writable ? volumes + 1 : volumes;
-    TRY(writable ? root_files_write(d, first_id, msg) : status_ok());
+    TRY(writable ? root_files_write(d, ids, msg) : status_ok());
     TRY(descriptors_share(d, msg));
     TRY(volumes_map(d, msg));
     for (size_t i = 0; i < t->count; i++) {

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -19,10 +20,21 @@ int proc_open(pid_t pid, const char *name, int flags)
     return open(path, flags | O_CLOEXEC);
 }
 
+/* A file server may refuse root what it allows the process's user. */
 int proc_open_inside(pid_t pid, const char *path)
 {
+    struct stat process;
     AUTO_CLOSE int root = proc_open(pid, "root", O_PATH);
-    return root >= 0 ? root_open_path(root, path, O_NOFOLLOW, 0) : -1;
+    int fd = root >= 0 ? root_open_path(root, path, O_NOFOLLOW, 0) : -1;
+    AUTO_CLOSE int own = root >= 0 && fd < 0 && errno == EACCES ? proc_open(pid, ".", O_PATH) : -1;
+    if (own >= 0 && fstat(own, &process) == 0) {
+        const gid_t group = (gid_t)setfsgid(process.st_gid);
+        const uid_t user = (uid_t)setfsuid(process.st_uid);
+        fd = root_open_path(root, path, O_NOFOLLOW, 0);
+        (void)setfsuid(user);
+        (void)setfsgid(group);
+    }
+    return fd;
 }
 
 bool proc_path_leads_to(pid_t pid, const char *path, dev_t device, uint64_t inode)

@@ -57,7 +57,24 @@ static struct status upper_open(pid_t pid, int *fd, struct errmsg *msg)
     return s;
 }
 
-struct status root_files_write(struct descriptors *all, uint32_t first_id, struct errmsg *msg)
+struct status root_files_ids(pid_t pid, struct host_ids *out, struct errmsg *msg)
+{
+    struct buffer text = {0};
+    struct host_ids ids = {0};
+    AUTO_CLOSE int upper = -1;
+    struct status s = proc_read(pid, "uid_map", &text, msg);
+    if (status_is_ok(s) && sscanf((const char *)text.data, " 0 %u", &ids.first) != 1) {
+        s = status_fail(msg, STATUS_IO, "the cell has no user 0");
+    }
+    buffer_close(&text);
+    TRY(s);
+    TRY(upper_open(pid, &upper, msg));
+    TRY(host_ids_recall(upper, &ids) ? status_ok() : file_error(msg, "read", "the root's users"));
+    *out = ids;
+    return status_ok();
+}
+
+struct status root_files_write(struct descriptors *all, struct host_ids ids, struct errmsg *msg)
 {
     struct statx top;
     AUTO_CLOSE int root = proc_open(all->pid, "root", O_PATH);
@@ -71,10 +88,8 @@ struct status root_files_write(struct descriptors *all, uint32_t first_id, struc
     }
     AUTO_CLOSE int upper = -1;
     TRY(upper_open(all->pid, &upper, msg));
-    const struct layer_packing how = {.upper = upper,
-                                      .image = all->memory->fd,
-                                      .first_id = first_id,
-                                      .bytes_max = all->memory->left};
+    const struct layer_packing how = {
+        .upper = upper, .image = all->memory->fd, .ids = ids, .bytes_max = all->memory->left};
     const struct status s = layer_pack(&how, msg);
     if (s.code == STATUS_LIMIT) {
         return status_fail(msg, STATUS_UNSUPPORTED,

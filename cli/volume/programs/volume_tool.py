@@ -161,6 +161,9 @@ def check(path: str, request: Table, _data: bytes) -> Answer:
     elif step == "append":
         put(file, "", "a")
         put(f"{path}/old/other", "")
+    elif step == "own":
+        if any(os.stat(name).st_uid != os.geteuid() for name in (file, f"{path}/old/other")):
+            raise OSError(errno.EPERM, "a function sees another user as the owner of its files")
     elif step == "rename":
         put(f"{path}/old/part", step)
         os.replace(f"{path}/old/part", f"{path}/old/file")

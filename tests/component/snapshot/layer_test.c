@@ -53,7 +53,7 @@ static enum status_code pack(uint32_t first_id, uint64_t bytes_max, int *image)
     cleanup_close(image);
     *image = memfd_create("layer", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     const struct layer_packing how = {
-        .upper = upper, .image = *image, .first_id = first_id, .bytes_max = bytes_max};
+        .upper = upper, .image = *image, .ids = {.first = first_id}, .bytes_max = bytes_max};
     return layer_pack(&how, &msg).code;
 }
 

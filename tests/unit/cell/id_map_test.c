@@ -51,12 +51,40 @@ static void no_user_stands_for_another_user_of_the_host(void **state)
     }
 }
 
+static void the_namespaces_user_replaces_only_the_first_user(void **state)
+{
+    (void)state;
+    const uint32_t shared = ID_NAMESPACES_FIRST + 7;
+    static const uint32_t users[] = {0, 1, 33, 65535};
+    for (uint32_t first = 0; first <= FIRST; first += FIRST) {
+        for (const uint32_t *own = users; own < users + 4; own++) {
+            const struct host_ids ids = {first, shared, *own, 5};
+            const struct id_map image = id_map_of_image(first, *own, shared);
+            const struct id_map cache =
+                id_map_share(id_map_of_users(1000, first, *own), first + *own, shared);
+            for (const uint32_t *n = users; n < users + 4; n++) {
+                const uint32_t host = n == own ? shared : first + *n;
+                assert_int_equal(host_of(image, *n), host);
+                assert_int_equal(host_of(cache, n == own ? 1000 : ID_RANGE_STORED + *n), host);
+                assert_int_equal(host_ids_user(ids, *n), host);
+                assert_int_equal(host_ids_inside_user(ids, host), *n);
+            }
+            assert_int_equal(host_of(image, CELL_IDS), NONE);
+            assert_int_equal(host_ids_group(ids, 5), shared);
+            assert_int_equal(host_ids_inside_group(ids, shared), 5);
+        }
+    }
+    assert_string_equal(id_map_of_image(FIRST, 33, 0).text, "0 2013265920 65536\n");
+}
+
 static void ranges_avoid_reserved_ids(void **state)
 {
     (void)state;
     assert_true(id_ranges_are_valid(FIRST, 2046));
     assert_false(id_ranges_are_valid(FIRST, 2047));
     assert_false(id_ranges_are_valid(0, 1));
+    assert_false(id_ranges_are_valid(ID_NAMESPACES_FIRST, 1));
+    assert_true(id_ranges_are_valid(0x80000000, 1));
     assert_false(id_ranges_are_valid(0xffff0000, 1));
 }
 
@@ -66,6 +94,7 @@ int main(void)
         cmocka_unit_test(one_user_swaps_with_the_owner),
         cmocka_unit_test(further_users_have_fixed_ids),
         cmocka_unit_test(no_user_stands_for_another_user_of_the_host),
+        cmocka_unit_test(the_namespaces_user_replaces_only_the_first_user),
         cmocka_unit_test(ranges_avoid_reserved_ids),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
