@@ -6,9 +6,9 @@
  * the token, all that was made until then goes again. Stop: the supervisor, the other processes
  * (cli/dev/dev_process.h), then the folder and the context.
  *
- * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
- * control groups, has those that stand, and is told what is weaker, unless --sudo runs the agents
- * as root (cli/dev/dev_sudo.h). */
+ * Cells do without the cgroups that the machine refuses, and skep dev tells what is weaker. Root
+ * must name any other missing layer in --walls-not-needed. So must --sudo, for cgroups too: it runs
+ * the agents as root, with configurations that are written before (cli/dev/dev_sudo.h). */
 #include "cli/client/health.h"
 #include "cli/common/cli.h"
 #include "cli/dev/dev_config.h"
@@ -398,9 +398,8 @@ static struct status check_program(const struct dev *d, const char *name, const 
     return status_ok();
 }
 
-/* Which walls the cells will do without. Only who is not root does without those that are not
- * named: root can put right what keeps one from standing. */
-static struct status check_layers(struct dev *d, struct errmsg *msg)
+/* Finds the layers that the cells will do without. Those outside `excused` must be named. */
+static struct status check_layers(struct dev *d, wall_set excused, struct errmsg *msg)
 {
     char agent[CONFIG_PATH_BYTES_MAX + 1], text[DEV_WALLS_TEXT_BYTES];
     bool root = geteuid() == 0;
@@ -408,11 +407,11 @@ static struct status check_layers(struct dev *d, struct errmsg *msg)
     (void)snprintf(agent, sizeof agent, "%s/skep-agent", d->bin);
     TRY(dev_walls_find(agent, &walls, msg));
     if (walls.needed != 0) {
-        dev_walls_forbidden(&walls, "/proc/sys", root, text);
+        dev_walls_forbidden(&walls, "/proc/sys", root, d->bin, text);
         return status_fail(msg, STATUS_FAILED, "%s", text);
     }
     wall_set unnamed = walls.missing & ~d->walls_not_needed;
-    if (root && unnamed != 0) {
+    if ((unnamed & ~excused) != 0) {
         char names[WALLS_TEXT_BYTES];
         walls_format(unnamed, names);
         return status_fail(msg, STATUS_FAILED,
@@ -420,7 +419,7 @@ static struct status check_layers(struct dev *d, struct errmsg *msg)
                            "without them: --walls-not-needed \"%s\"",
                            names);
     }
-    dev_walls_weaker(unnamed, "/sys/fs/cgroup", d->weaker);
+    dev_walls_weaker(unnamed, root ? NULL : "/sys/fs/cgroup", d->weaker);
     d->walls_not_needed |= unnamed;
     return root ? check_readable(d, msg) : status_ok();
 }
@@ -436,7 +435,8 @@ static struct status check_machine(struct dev *d, struct errmsg *msg)
         TRY(check_program(d, DEV_PROVIDER, "skep-agent", msg));
     }
     /* With --sudo, root checks the layers. */
-    return d->root[0] != '\0' ? status_ok() : check_layers(d, msg);
+    const wall_set excused = geteuid() == 0 ? WALLS_CGROUP : ~(wall_set)0;
+    return d->root[0] != '\0' ? status_ok() : check_layers(d, excused, msg);
 }
 
 static struct status check_numbers(struct dev *d, const struct options *o, struct errmsg *msg)
@@ -563,7 +563,7 @@ static struct status start_agents(struct dev *d, const struct options *o, struct
     TRY(check_walls(d, o->walls_not_needed, msg));
     TRY(dev_find(d, o->data, msg));
     TRY(dev_find_programs(d, msg));
-    TRY(check_layers(d, msg));
+    TRY(check_layers(d, 0, msg));
     d->schedulers = 0;
     dev_name_daemons(d);
     /* No signal may come between the start of an agent and its line in dev.state. */

@@ -103,7 +103,11 @@ void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_T
                                      rows[i].text);
         }
     }
-    if (used > 0) {
+    if (used > 0 && groups == NULL) {
+        used += (size_t)snprintf(out + used, DEV_WALLS_TEXT_BYTES - used,
+                                 "; full limits need writable cgroups, which a container has when "
+                                 "it is started with --privileged");
+    } else if (used > 0) {
         used += (size_t)snprintf(
             out + used, DEV_WALLS_TEXT_BYTES - used,
             "; for full limits, egress and writable roots run skep dev --sudo%s",
@@ -130,7 +134,7 @@ static bool setting_is(const char *settings, const char *name, int value)
 }
 
 void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool root,
-                         char out[DEV_WALLS_TEXT_BYTES])
+                         const char *bin, char out[DEV_WALLS_TEXT_BYTES])
 {
     static const struct {
         const char *path;
@@ -143,9 +147,6 @@ void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool r
          "user.max_user_namespaces=10000"},
         {"kernel/unprivileged_userns_clone", 0, false,
          "the machine allows user namespaces only for root", "kernel.unprivileged_userns_clone=1"},
-        {"kernel/apparmor_restrict_unprivileged_userns", 1, false,
-         "AppArmor allows user namespaces only for root",
-         "kernel.apparmor_restrict_unprivileged_userns=0"},
     };
     char names[WALLS_TEXT_BYTES];
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -155,6 +156,15 @@ void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool r
                            rows[i].cause, rows[i].cure);
             return;
         }
+    }
+    if (!root && setting_is(settings, "kernel/apparmor_restrict_unprivileged_userns", 1)) {
+        (void)snprintf(
+            out, DEV_WALLS_TEXT_BYTES,
+            "AppArmor allows user namespaces only for root; use --sudo, or run: echo "
+            "'abi <abi/4.0>, profile skep \"%.150s/skep*\" flags=(unconfined) { userns, }' "
+            "| sudo tee /etc/apparmor.d/skep && sudo apparmor_parser -r /etc/apparmor.d/skep",
+            bin);
+        return;
     }
     walls_format(w->needed, names);
     (void)snprintf(out, DEV_WALLS_TEXT_BYTES,

@@ -24,12 +24,13 @@ void dev_walls_read(const char *table, struct dev_walls *out);
 
 /* One line: what is weaker without the walls, and what brings it back. "": nothing that a function
  * or its neighbours would notice. groups: where control groups are; systemd hands some of them over
- * to a user who asks for it. */
+ * to a user who asks for it. NULL for root, whom neither sudo nor systemd can help. */
 void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_TEXT_BYTES]);
 
 /* One line for a machine on which no cell runs: the cause, and the command that cures it. settings
- * is /proc/sys, or a test's own; root: some settings are for others alone. */
+ * is /proc/sys, or a test's own; root: some settings are for others alone; bin: the directory of
+ * Skep's programs. */
 void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool root,
-                         char out[DEV_WALLS_TEXT_BYTES]);
+                         const char *bin, char out[DEV_WALLS_TEXT_BYTES]);
 
 #endif

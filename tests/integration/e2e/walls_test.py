@@ -235,6 +235,17 @@ class Walls(ClusterCase):
         self.assertFalse(os.path.exists(folder))
         self.assertFalse(os.path.exists(env["SKEP_CONTEXTS"]))
 
+    def test_skep_dev_excuses_missing_cgroups_for_root(self):
+        where = ["--data", os.path.join(self.cluster.folder, "ungrouped")]
+        env = {**self.cluster.environ, "SKEP_CONTEXTS": os.path.join(self.cluster.folder, "ungrouped.yaml")}
+        said = run([WITHOUT, "cgroups", "--", os.path.join(BIN, "skep"), "dev", *where, "--detach"], env=env)
+        self.assertEqual(said.returncode, 0, said.stderr)
+        try:
+            self.assertRegex(said.stderr.decode(), "resource limits are weaker here: .*; full limits need writable cgroups")
+            self.assertRegex(self.cluster.skep("node", "show", "n1", env=env).stdout.decode(), r"(?m)^walls +not needed: cgroup_memory")
+        finally:
+            self.cluster.skep("dev", "stop", *where, env=env)
+
     def test_skep_dev_tells_root_when_cells_cannot_get_to_the_programs(self):
         closed = os.path.join(self.cluster.folder, "closed")
         os.mkdir(closed, 0o700)

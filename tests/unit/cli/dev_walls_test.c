@@ -126,17 +126,17 @@ static void the_setting_that_forbids_cells_is_named_with_its_cure(void **state)
                                 .why = "Operation not permitted"};
     char text[DEV_WALLS_TEXT_BYTES];
     put("kernel/apparmor_restrict_unprivileged_userns", "1\n");
-    dev_walls_forbidden(&w, folder, false, text);
+    dev_walls_forbidden(&w, folder, false, "/opt/bin", text);
     assert_non_null(strstr(text, "AppArmor"));
-    assert_non_null(strstr(text, "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"));
+    assert_non_null(strstr(text, "profile skep \"/opt/bin/skep*\" flags=(unconfined) { userns, }"));
     put("kernel/unprivileged_userns_clone", "0\n");
-    dev_walls_forbidden(&w, folder, false, text);
+    dev_walls_forbidden(&w, folder, false, "/opt/bin", text);
     assert_non_null(strstr(text, "sudo sysctl -w kernel.unprivileged_userns_clone=1"));
     /* Neither holds for root. */
-    dev_walls_forbidden(&w, folder, true, text);
+    dev_walls_forbidden(&w, folder, true, "/opt/bin", text);
     assert_null(strstr(text, "sysctl"));
     put("user/max_user_namespaces", "0\n");
-    dev_walls_forbidden(&w, folder, true, text);
+    dev_walls_forbidden(&w, folder, true, "/opt/bin", text);
     assert_non_null(strstr(text, "sudo sysctl -w user.max_user_namespaces=10000"));
 }
 
@@ -148,7 +148,7 @@ static void without_such_a_setting_the_kernels_answer_is_told(void **state)
     char text[DEV_WALLS_TEXT_BYTES];
     put("user/max_user_namespaces", "96357\n");
     put("kernel/unprivileged_userns_clone", "1\n");
-    dev_walls_forbidden(&w, folder, false, text);
+    dev_walls_forbidden(&w, folder, false, "/opt/bin", text);
     assert_non_null(strstr(text, "user_namespace (Operation not permitted)"));
 }
 
