@@ -32,6 +32,7 @@ find_program(PROTOC_C protoc-c REQUIRED)
 find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 
 include(deploy/cmake/CompilerCache.cmake)
+include(deploy/cmake/DebianTree.cmake)
 include(deploy/cmake/ProjectOptions.cmake)
 include(deploy/cmake/BuildStamp.cmake)
 

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""Makes the release archive skep-VERSION-linux-x86_64.tar.gz and its checksum, on Debian 12, for any Linux with glibc 2.34 or later.
+"""Makes the release archive skep-VERSION-linux-x86_64.tar.gz and its checksum, for any Linux with glibc 2.34 or later.
 
 The programs are linked again from the build's objects, with the small libraries inside. glibc, OpenSSL, libcurl, libarchive and
 libnftables come from the host, which thus supplies their security updates. Archives of earlier versions stay in the directory.
+On systems other than Debian 12, the build runs in a private Debian 12 tree (deploy/debian-tree.sh).
 """
 
 from __future__ import annotations
@@ -19,20 +20,19 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
+from typing import NoReturn
 
 ROOT = Path(__file__).resolve().parent.parent
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "deploy/debian"))
 
 import sbom  # noqa: E402
+import static_link  # noqa: E402
 
 PREFIX = "usr/local/lib/skep/current"
 VERSIONED = ("skep", "skep-scheduler", "skep-agent", "skep-web")
 VERSION_BYTES = 48
 GLIBC_MAX, OPENSSL_MAX = (2, 34), (3, 0, 0)
-# Each static library with those that it needs.
-STATIC = {name: [name] for name in ("zstd", "popt", "yaml", "protobuf-c", "jansson", "nghttp2")} | {
-    "uv": ["uv_a"], "nng": ["nng", "mbedtls", "mbedx509", "mbedcrypto"], "cjose": ["cjose", "jansson"]}
 # Debian has no static libmnl and no static mkfs.erofs.
 COPIED = {"lib/skep/libmnl.so.0": "libmnl0", "lib/skep/mkfs.erofs": "erofs-utils"}
 OF_HOSTS = re.compile(r"ld-linux-x86-64\.so\.2|lib(c|m)\.so\.6|lib(ssl|crypto)\.so\.3|libmnl\.so\.0")
@@ -41,14 +41,7 @@ OF_MKFS = {"libuuid.so.1", "libselinux.so.1", "liblz4.so.1"}
 
 class StaticBuild(sbom.Build):
     def link_command(self, program: str) -> list[str]:
-        words = super().link_command(program)
-        for i, word in enumerate(words):
-            shared = re.fullmatch(r"(/.*)/lib([\w-]+)\.so[.\d]*", word)
-            if shared and shared[2] in STATIC:
-                words[i] = "\0".join(f"{shared[1]}/lib{name}.a" for name in STATIC[shared[2]])
-        has_mnl = any("/libmnl.so" in word for word in words)
-        has_openssl = any("/libcrypto.so" in word for word in words)
-        return "\0".join(words).split("\0") + ["-lcrypto"] * has_openssl + ["-Wl,--enable-new-dtags,-rpath,$ORIGIN/../lib/skep"] * has_mnl
+        return static_link.rewritten(super().link_command(program))
 
 
 def problems(file: Path) -> Iterator[str]:
@@ -110,21 +103,40 @@ def pack(stage: Path, version: str, out: Path) -> Path:
     return unfinished.replace(archive)
 
 
+def debian_release() -> str | None:
+    system = dict(re.findall(r'^(ID|VERSION_ID)="?([^"\n]*)', Path("/etc/os-release").read_text(), re.M))
+    return system.get("VERSION_ID") if system.get("ID") == "debian" else None
+
+
+def continue_in_tree(args: argparse.Namespace) -> NoReturn:
+    args.out.mkdir(parents=True, exist_ok=True)
+    options = [f"--from={args.built.resolve()}"] if args.built else []
+    options += [f"--version={args.version}"] if args.version else []
+    # Debian 13 uses build/release for its own compiler and libraries.
+    options += ["--build-dir=build/debian-12"] if debian_release() == "13" else []
+    script, out = str(ROOT / "deploy/debian-tree.sh"), str(args.out.resolve())
+    os.execv(script, [script, "--share", out, "deploy/build-archive.py", *options, out])
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--from", dest="built", metavar="BUILD_DIR", type=Path, help="pack this build directory as it is")
     parser.add_argument("--version", help="give the programs this version, for example to tell uncommitted changes apart")
+    parser.add_argument("--build-dir", default="build/release", help=argparse.SUPPRESS)
     parser.add_argument("out", metavar="DIR", nargs="?", type=Path, default=ROOT / "build/archives", help="default: build/archives")
     args = parser.parse_args()
     if args.version is not None and not re.fullmatch(r"[0-9][A-Za-z0-9.+~]{0,46}", args.version):
         parser.error("--version: use a digit, then at most 46 letters, digits and the characters .+~")
     os.umask(0o022)
+    if debian_release() != "12":
+        continue_in_tree(args)
     if args.built is None:
         parts = [f"{part}/all" for part in "agent cli common deploy proto scheduler simulations".split()]
-        for command in ["deploy/install-deps.sh"], ["cmake", "--preset", "release"], ["cmake", "--build", "--preset", "release", "--target", *parts]:
+        for command in (["deploy/install-deps.sh"], ["cmake", "--preset", "release", "-B", args.build_dir],
+                        ["cmake", "--build", args.build_dir, "--parallel", str(len(os.sched_getaffinity(0))), "--target", *parts]):
             if subprocess.run(command, cwd=ROOT, stdout=sys.stderr, check=False).returncode != 0:
                 sys.exit(f"build-archive: {command[0]} failed")
-    built = (args.built or ROOT / "build/release").resolve()
+    built = (args.built or ROOT / args.build_dir).resolve()
     if not all((built / "bin" / program).exists() for program in VERSIONED):
         sys.exit(f"build-archive: {built} lacks programs: build it first")
     versions = {sbom.run([str(built / "bin" / program), "--version"]).split()[1] for program in VERSIONED}
@@ -137,7 +149,7 @@ def main() -> None:
         found = relink(StaticBuild(built), stage)
         wrong = [f"{file.relative_to(stage)} {text}" for file in sbom.binaries(stage) if file.suffix != ".a" for text in problems(file)]
         if wrong:
-            sys.exit("build-archive: these would not load on all supported hosts; build on Debian 12:\n  " + "\n  ".join(wrong))
+            sys.exit("build-archive: these would not load on all supported hosts:\n  " + "\n  ".join(wrong))
         describe(stage, found, version)
         print(pack(stage, version, args.out.resolve()))
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what Skep needs from the packages of Debian 12 or 13. A few packages are unpacked into /var/cache/skep-* instead.
-# On any other system it only names what a build lacks (deploy/check-deps.sh).
+# On any other system it installs them into a private Debian 12 (deploy/debian-tree.sh), and only those of --run on the machine itself.
 # Running it again changes nothing, unless `apt-get update` has found another version of an unpacked package: that is unpacked again.
 #   deploy/install-deps.sh             to build and run
 #   deploy/install-deps.sh --dev       also to lint, test and fuzz
@@ -13,6 +13,7 @@
 #   deploy/install-deps.sh --projects  also uv, Poetry, PDM, pnpm, Yarn, skopeo, a registry, MooseFS, NFS and Debian 13's runsc, to test deploys and volumes
 #   deploy/install-deps.sh --buildah   also buildah, to compare the images of Dockerfiles
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
+#   deploy/install-deps.sh --foreign   also an older glibc and Python, to imitate other distributions
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
 # With --list it installs nothing and prints the packages' names, one a line.
@@ -20,6 +21,8 @@ set -euo pipefail
 umask 022 # what root unpacks is for everybody
 # shellcheck source=deploy/debian_sources.sh
 . "$(dirname "${BASH_SOURCE[0]}")/debian_sources.sh"
+# shellcheck source=deploy/host_system.sh
+. "$(dirname "${BASH_SOURCE[0]}")/host_system.sh"
 
 fail() {
     echo "install-deps: $*" >&2
@@ -27,7 +30,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--projects] [--buildah] [--opentelemetry] [--packages] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--projects] [--buildah] [--opentelemetry] [--foreign] [--packages] [--list]"
 }
 
 with_build=true
@@ -42,6 +45,7 @@ with_trust=false
 with_web=false
 with_projects=false
 with_buildah=false
+with_foreign=false
 with_packaging=false
 only_list=false
 for option in "$@"; do
@@ -58,6 +62,7 @@ for option in "$@"; do
     --projects) with_projects=true ;;
     --buildah) with_buildah=true ;;
     --opentelemetry) with_opentelemetry=true ;;
+    --foreign) with_foreign=true ;;
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
     -h | --help)
@@ -70,13 +75,6 @@ for option in "$@"; do
         ;;
     esac
 done
-
-# A test names another file; every distribution has the default.
-os_release=${SKEP_OS_RELEASE:-/etc/os-release}
-[ -r "$os_release" ] || fail "no $os_release: Skep is built on Debian 12 and 13"
-os_field() {
-    sed -n "s/^$1=\"\{0,1\}\([^\"]*\)\"\{0,1\}\$/\1/p" "$os_release"
-}
 
 # Where the releases differ: the libraries' names, what the compiler's and Python's packages are called, and llhttp.
 case "$(os_field ID) $(os_field VERSION_ID)" in
@@ -97,11 +95,13 @@ case "$(os_field ID) $(os_field VERSION_ID)" in
     haproxy_libraries=(liblua5.4-0 libjemalloc2)
     ;;
 *)
-    if $only_list || $with_dev || ! $with_build; then
-        fail "this is $(os_field ID) $(os_field VERSION_ID); the packages for tests have names only for Debian 12 (bookworm) and 13 (trixie)." \
-            "Use such a machine or container."
-    fi
-    exec "$(dirname "${BASH_SOURCE[0]}")/check-deps.sh"
+    ! $only_list || fail "this is $(os_field ID) $(os_field VERSION_ID); --list has names only for Debian 12 (bookworm) and 13 (trixie)"
+    ! $with_build || exec "$(dirname "${BASH_SOURCE[0]}")/debian-tree.sh" --root deploy/install-deps.sh "$@"
+    [ "$#" -eq 1 ] || fail "on this system, --run goes with no other option"
+    # The programs have the other libraries inside (deploy/static_link.py).
+    host_install libssl.so.3 libcurl.so.4 libarchive.so.13 libnftables.so.1 python3 python-3.10 certificates mkfs.ext4 git
+    echo "install-deps: this machine has all that Skep needs to run"
+    exit 0
     ;;
 esac
 
@@ -434,7 +434,7 @@ fi
 copy_glibc() {
     "${as_root[@]}" cp -rLT "$1/x86_64-conda-linux-gnu/sysroot/lib64" "$2"
 }
-! $with_ec2 || from_conda_forge 'glibc 2.34' "$cache/skep-glibc-2.34" copy_glibc sysroot_linux-64=2.34
+! { $with_ec2 || $with_foreign; } || from_conda_forge 'glibc 2.34' "$cache/skep-glibc-2.34" copy_glibc sysroot_linux-64=2.34
 
 # Debian 12 has no OpenTelemetry. Its modules are pure Python, so any interpreter can use a copy.
 copy_python_modules() {
@@ -470,6 +470,7 @@ conda_environment() {
 # Debian 12 has neither moto nor uv, and its Poetry and PDM cannot read today's lock files. PDM 2.29 allows hishel 2, but fails with it.
 ! $with_ec2 || conda_environment EC2 "$cache/skep-moto" 'moto>=5' flask flask-cors
 ! $with_projects || conda_environment 'lock file' "$cache/skep-lockers" uv 'poetry>=2' pdm 'hishel<2' python=3.11
+! $with_foreign || conda_environment 'Ubuntu 22.04' "$cache/skep-python-3.10" python=3.10
 # Debian 12's buildah knows neither heredocs nor COPY --exclude.
 ! $with_buildah || conda_environment Dockerfile "$cache/skep-buildah" 'buildah>=1.41'
 

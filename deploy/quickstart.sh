@@ -2,7 +2,9 @@
 # From a fresh checkout to the first answer of a function: installs packages, builds, starts a cluster on this machine,
 # deploys an example and calls it. Running it again is safe.
 #
-# The script uses sudo for missing packages and, if you agree, for the cluster's agent. Everything else belongs to you.
+# Systems other than Debian 12 and 13 build in a private Debian tree (deploy/debian-tree.sh); the programs run on the machine itself.
+#
+# The script uses sudo for missing packages, for that tree and, if you agree, for the cluster's agent. Everything else belongs to you.
 # --sudo and --no-sudo answer the question about the agent. Without a terminal, the answer is no.
 set -euo pipefail
 
@@ -16,6 +18,8 @@ case "$*" in
     ;;
 esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# shellcheck source=deploy/host_system.sh
+. deploy/host_system.sh
 root=$PWD
 PATH=$root/build/release/bin:$PATH
 
@@ -58,19 +62,39 @@ if [ "$(id -u)" -ne 0 ]; then
     fi
 fi
 
+step "Check this machine"
+libc=$(getconf GNU_LIBC_VERSION 2>/dev/null || true)
+if ! sort -V -C <<<"glibc 2.34"$'\n'"$libc"; then
+    echo "quickstart: Skep needs glibc 2.34 or later, as in Ubuntu 22.04 or Enterprise Linux 9; this machine has ${libc:-another C library}" >&2
+    exit 1
+fi
+with_sudo=()
+if skep dev status >/dev/null 2>&1; then
+    echo "a cluster runs here"
+else
+    ! wants_sudo || with_sudo=(--sudo)
+    deploy/check-sandbox.sh "${with_sudo[@]}"
+    echo "sandboxes can run here"
+fi
+
 step "Packages"
-deploy/install-deps.sh
+builder=()
+if builds_natively; then
+    deploy/install-deps.sh
+else
+    deploy/install-deps.sh --run
+    builder=(deploy/debian-tree.sh)
+fi
 
 step "Build (preset release, into build/release)"
-cmake --preset release
 # Ninja has a target for each directory: all but the tests, which are more than half of the work.
-cmake --build --preset release --target {agent,cli,common,deploy,proto,scheduler,simulations}/all
+"${builder[@]}" bash -ec 'cmake --preset release; cmake --build --preset release --target {agent,cli,common,deploy,proto,scheduler,simulations}/all'
 
 step "Start a cluster on this machine"
 if skep dev status >/dev/null 2>&1; then
     echo "a cluster is already running"
     [ "$answer" != yes ] || echo "--sudo does not change it; for a new cluster, first run: build/release/bin/skep dev stop"
-elif wants_sudo; then
+elif [ "${#with_sudo[@]}" -ne 0 ]; then
     echo "skep dev --detach --sudo"
     skep dev --detach --sudo || {
         echo "quickstart: to continue without root, run: deploy/quickstart.sh --no-sudo" >&2

@@ -401,21 +401,5 @@ class Packages(unittest.TestCase):
         self.assertEqual(packages.owners(["/usr/bin/bash", "/bin/bash", "/no/such"]), {"/usr/bin/bash": "bash", "/bin/bash": "bash"})
 
 
-class Guards(unittest.TestCase):
-    def test_other_systems_are_judged_by_their_libraries(self):
-        def install(*options, **environ):
-            return subprocess.run([os.path.join(ROOT, "deploy/install-deps.sh"), *options], env={**os.environ, "SKEP_OS_RELEASE": f.name, **environ},
-                                  capture_output=True, text=True, check=False)
-
-        with tempfile.NamedTemporaryFile("w", suffix=".release", encoding="utf-8") as f:
-            f.write('ID=ubuntu\nVERSION_ID="24.04"\n')
-            f.flush()
-            whole, lacking, for_tests = install(), install(PKG_CONFIG_LIBDIR=f.name, PKG_CONFIG_PATH=""), install("--dev")
-        self.assertEqual([done.returncode for done in (whole, lacking, for_tests)], [0, 1, 1], whole.stderr)
-        self.assertIn("the development files of libuv", lacking.stderr)
-        self.assertIn("this is ubuntu 24.04", for_tests.stderr)
-        self.assertIn("Debian 12 (bookworm) and 13 (trixie)", for_tests.stderr)
-
-
 if __name__ == "__main__":
     unittest.main()

@@ -13,6 +13,7 @@ import xml.etree.ElementTree
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+import machine
 import skips
 from tiers import Test
 
@@ -116,7 +117,8 @@ def run_tests(preset: str, tests: Sequence[Test]) -> Results:
     (directory / "Temporary/CTestCostData.txt").write_text(known + "---\n", encoding="utf-8")
     report = directory / "junit.xml"
     report.unlink(missing_ok=True)
-    command = [sys.executable, "tests/runner/contained.py", *launcher(preset), "ctest", "--preset", preset, "--output-junit", str(report),
+    container = [sys.executable, "tests/runner/contained.py"] if machine.has_proc() else []
+    command = [*container, *launcher(preset), "ctest", "--preset", preset, "--output-junit", str(report),
                "-R", "^(" + "|".join(test.name for test in tests) + ")$"]
     left_behind = False
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace") as ctest:

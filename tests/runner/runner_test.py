@@ -164,7 +164,7 @@ class EmptyTiers(unittest.TestCase):
 class SharedRuns(unittest.TestCase):
     def test_tiers_that_run_together_share_one_ctest_in_each_preset(self):
         with mock.patch("presets.tests_of", return_value=TESTS), mock.patch("presets.build", return_value=True), \
-                mock.patch("presets.building_ahead") as ahead, \
+                mock.patch("presets.building_ahead") as ahead, mock.patch("machine.has_sandboxes", return_value=True), \
                 mock.patch("presets.run_tests", return_value=presets.Results()) as run, contextlib.redirect_stdout(io.StringIO()):
             session.Session(TIERS, retries=False, only=None).run_tiers([TIERS["ci"], TIERS["vm"]])
         self.assertEqual([(preset, [test.name for test in tests]) for (preset, tests), _ in run.call_args_list],
@@ -173,6 +173,27 @@ class SharedRuns(unittest.TestCase):
 
     def test_a_test_with_several_processors_starts_before_its_equals(self):
         self.assertGreater(Test("escape", timeout_s=900, processors=2).cost(), Test("e2e_web", timeout_s=900).cost())
+
+
+class Containers(unittest.TestCase):
+    def split(self, ci=False, proc=True):
+        """The tests that run without namespaces, and the lines for the others."""
+        run = session.Session(TIERS, retries=ci, only=None)
+        with mock.patch("machine.has_sandboxes", return_value=False), mock.patch("machine.has_proc", return_value=proc):
+            return [test.name for test in run.runnable("release", [Test("vault", ("unit", "sandbox")), Test("arena"), WEB])], run.skipped
+
+    def test_what_needs_namespaces_is_named_and_the_rest_runs(self):
+        self.assertEqual(self.split(), (["vault", "arena"], ["e2e_web (release): needs namespaces"]))
+
+    def test_ci_leaves_out_nothing(self):
+        self.assertEqual(self.split(ci=True), (["vault", "arena", "e2e_web"], []))
+
+    def test_without_proc_only_programs_run_that_do_not_name_it(self):
+        with tempfile.TemporaryDirectory() as scratch, contextlib.chdir(scratch):
+            os.makedirs("build/release/tests")
+            pathlib.Path("build/release/tests/vault").write_bytes(b"\0/proc/self/fd\0")
+            pathlib.Path("build/release/tests/arena").write_bytes(b"\0process\0")
+            self.assertEqual(self.split(proc=False), (["arena"], ["vault (release): may need /proc", "e2e_web (release): may need /proc"]))
 
 
 class Interrupts(unittest.TestCase):

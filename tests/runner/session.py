@@ -8,6 +8,7 @@ import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
 
+import machine
 import presets
 import tiers
 from tiers import Test, Tier
@@ -25,7 +26,7 @@ def may_retry(test: Test, output: str) -> bool:
 
 class Session:
     def __init__(self, all_tiers: Mapping[str, Tier], retries: bool, only: str | None) -> None:
-        """retries: a failed end-to-end theme runs once more, alone. only: a pattern; other tests and all commands are left out."""
+        """retries: as in CI, a failed end-to-end theme runs once more, alone. only: a pattern; other tests and all commands are left out."""
         self.tiers = all_tiers
         self.retries = retries
         self.only = only
@@ -99,8 +100,14 @@ class Session:
             self.command(f"{tier.name}: {name}", line)
         return tests
 
+    def runnable(self, preset: str, tests: Sequence[Test]) -> list[Test]:
+        """The summary names the others. CI leaves out nothing."""
+        obstacles = {test: None if self.retries else machine.obstacle(preset, test) for test in tests}
+        self.skipped += [f"{test.name} ({preset}): {obstacle}" for test, obstacle in obstacles.items() if obstacle]
+        return [test for test in tests if not obstacles[test]]
+
     def run_preset(self, together: Sequence[Tier], preset: str) -> None:
-        tests = [test for tier in together for test in self.prepare_preset(tier, preset)]
+        tests = self.runnable(preset, [test for tier in together for test in self.prepare_preset(tier, preset)])
         asan_follows = preset == "release" and self.only is None and any("asan" in tier.patterns for tier in together)
 
         def run() -> bool:

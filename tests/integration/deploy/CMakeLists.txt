@@ -1,5 +1,7 @@
 add_test(NAME install_deps COMMAND ${Python3_EXECUTABLE} -B -m unittest -v install_deps_test WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
 set_tests_properties(install_deps PROPERTIES TIMEOUT 300 LABELS integration)
+add_test(NAME other_systems COMMAND ${Python3_EXECUTABLE} -B -m unittest -v other_systems_test WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+set_tests_properties(other_systems PROPERTIES TIMEOUT 300 LABELS integration)
 add_test(NAME release_files COMMAND ${Python3_EXECUTABLE} -B -m unittest -v release_files_test WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
 set_tests_properties(release_files PROPERTIES TIMEOUT 300 LABELS integration)
 # Packages are made only of builds without sanitizers.
