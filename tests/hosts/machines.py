@@ -220,6 +220,19 @@ class Site:
         self.ssh(host, "systemctl reboot", check=False)  # The connection may end first.
         wait_for(lambda: self.boot_id(host) not in ("", before), f"{host} has rebooted", DEADLINE_S, 0.3)
 
+    def address(self, host):
+        return next(line.split()[0] for line in read(self.path("hosts")).splitlines() if line.split()[1] == host)
+
+    def move(self, host):
+        """Gives a running host another address, as DHCP would, and returns it. The host's name follows."""
+        old = self.address(host)
+        new = f"{SUBNET}.{int(old.rpartition('.')[2]) + 100}"
+        self.ssh(host, f"sed -i 's|={old}/|={new}/|' /etc/systemd/network/10-site.network; "
+                       "systemd-run --on-active=1 --timer-property=AccuracySec=1ms networkctl reload")
+        write(self.path("hosts"), read(self.path("hosts")).replace(f"{old} ", f"{new} "))
+        self.wait_booted(host)
+        return new
+
     def close(self):
         if pid := self.pid():
             os.kill(pid, signal.SIGKILL)  # The kernel ends all other processes of its namespace.
