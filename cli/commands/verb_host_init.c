@@ -303,7 +303,8 @@ static struct status identity_keep(struct init *in, const struct membership *own
             own->name.text, own->cluster.text, own->address);
     }
     in->name = own->name;
-    in->moves = o->address != NULL && strcmp(in->address.text, own->address) != 0;
+    in->moves =
+        o->address != NULL && (own->has_followed || strcmp(in->address.text, own->address) != 0);
     return in->moves ? status_ok()
                      : host_address_parse(own->address, scheduler->port, &in->address, msg);
 }

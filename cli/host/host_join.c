@@ -217,7 +217,8 @@ static struct status address_choose(struct joiner *j, struct errmsg *msg)
     const bool keeps = j->configured && j->own.address[0] != '\0' && !j->displaced;
     if (j->wish->address != NULL) {
         TRY(host_address_parse(j->wish->address, port, &j->address, msg));
-        j->sets_address = !keeps || strcmp(j->address.text, j->own.address) != 0;
+        j->sets_address =
+            !keeps || j->own.has_followed || strcmp(j->address.text, j->own.address) != 0;
         return status_ok();
     }
     if (j->role->role == ROLE_WEB || keeps) {

@@ -61,6 +61,7 @@ static void addresses_take(struct membership *m, const char *listen, const char 
     (void)snprintf(m->listen, sizeof m->listen, "%s", listen == NULL ? "" : listen);
     own_address_init(&now, m->listen, advertise == NULL ? "" : advertise, data);
     (void)snprintf(m->address, sizeof m->address, "%s", now.text);
+    m->has_followed = strcmp(now.text, now.configured) != 0;
 }
 
 static struct status scheduler_read(struct membership *m, const char *path, struct errmsg *msg)

@@ -11,6 +11,7 @@ struct membership {
     struct name cluster, name;
     char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* advertised now; may be empty */
     char listen[CONFIG_ADDRESS_BYTES_MAX + 1];  /* may be empty */
+    bool has_followed; /* the address is its interface's new one, and the file has the former */
     char data[CONFIG_PATH_BYTES_MAX + 1];
     uint64_t raft_free_min; /* 0 unless it is a scheduler */
     /* With the schedulers that it knows; a scheduler's own address is first. ca_pem is NULL if
