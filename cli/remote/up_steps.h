@@ -46,7 +46,8 @@ struct up {
 };
 
 /* Each prints its failures, and is false then. */
-/* Reads the facts of all hosts. One that ssh does not reach is skipped, unless it is a scheduler. */
+/* Reads the facts of all hosts. A host that ssh does not reach is skipped, unless it is a
+ * scheduler. */
 bool up_steps_examine(struct up *u);
 /* Installs the packages on all hosts, has those check themselves that get a role, and gives new
  * nodes the tools for builds. */
