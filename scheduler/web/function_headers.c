@@ -97,7 +97,7 @@ static size_t cookie_name_size(const char *pair)
     return size;
 }
 
-/* On a shared host: whether the cookie has a function's suffix, or is one of function_affinity.h. */
+/* On a shared host: whether the cookie has a function's suffix, or is of function_affinity.h. */
 static bool cookie_is_reserved(const char *pair)
 {
     static const char *const starts[] = {"skep-instance-", "skep-release-"};
@@ -334,7 +334,7 @@ struct status function_request_write(const struct http_request *r,
 /* ---- The response ---- */
 
 /* Copies the value of Set-Cookie without its Domain, which could cover the API's host or another
- * namespace's. The cookie still works on the function's own host. The suffix goes behind its name. */
+ * namespace's. The cookie still works on the function's own host. The suffix follows its name. */
 static const char *cookie_confine(struct buffer *text, const char *value, const char *suffix)
 {
     const char *copy = (const char *)text->data + text->size;

@@ -60,7 +60,7 @@ bool signed_certificates_await(const struct signed_certificates *s, const char *
 
 bool signed_certificates_have_main(const struct signed_certificates *s)
 {
-    return now_s() < s->terms.not_after_s;
+    return now_s() >= s->terms.not_before_s && now_s() < s->terms.not_after_s;
 }
 
 void signed_certificates_url_host(const struct signed_certificates *s,
@@ -220,7 +220,8 @@ static struct signed_certificate *due_find(struct signed_certificates *s, int64_
             found = c;
         }
     }
-    s->main.ask_at_s = MIN(s->main.ask_at_s, now + MAIN_ASK_S);
+    s->main.ask_at_s =
+        MIN(s->main.ask_at_s, now + (now < s->terms.not_before_s ? FAILED_ASK_S : MAIN_ASK_S));
     return found;
 }
 

@@ -1,6 +1,6 @@
-/* The HTTPS certificates that the cluster's CA signs for this gateway (common/pki/https.h): the main
- * certificate for the gateway's own names, and another for each domain that has none. A scheduler
- * decides their hosts, and whether they need a replacement.
+/* The HTTPS certificates that the cluster's CA signs for this gateway (common/pki/https.h): the
+ * main certificate for the gateway's own names, and another for each domain that has none. A
+ * scheduler decides their hosts, and whether they need a replacement.
  *
  * The main certificate is also kept in DATA/https.pem, for the clients that come after a restart
  * and before the leader's answer.
@@ -55,7 +55,7 @@ const struct http_certificate *signed_certificates_find(const struct signed_cert
                                                         const char *host);
 /* Whether the first request for the host's domain is still to be answered. */
 bool signed_certificates_await(const struct signed_certificates *s, const char *host);
-/* Whether the main certificate exists, and has not expired. */
+/* Whether the main certificate exists, and is valid now. */
 bool signed_certificates_have_main(const struct signed_certificates *s);
 /* Writes the gateway's best host for URLs; "" if none is known. */
 void signed_certificates_url_host(const struct signed_certificates *s,

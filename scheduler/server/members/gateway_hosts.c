@@ -8,20 +8,40 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Whether the gateway runs on the machine of this scheduler. */
+static bool is_here(const struct gateway_claim *claim)
+{
+    struct host_list peer = {""};
+    host_list_add_authority(&peer, claim->peer);
+    return host_kind_of(peer.text) == HOST_LOOPBACK || host_list_has(claim->own, peer.text);
+}
+
+/* Finds the scheduler on the gateway's machine, in a way that does not depend on who leads. */
+static const struct catalog_setting *neighbor_find(const struct catalog *c,
+                                                   const struct gateway_claim *claim)
+{
+    for (const struct catalog_setting *s = c->schedulers; s != NULL; s = s->hh.next) {
+        struct host_list host = {""};
+        host_list_add_authority(&host, s->value);
+        if (strcmp(s->key, claim->gateway) == 0 || strcmp(host.text, claim->gateway) == 0) {
+            return s;
+        }
+    }
+    return HASH_COUNT(c->schedulers) == 1 && is_here(claim) ? c->schedulers : NULL;
+}
+
 /* An address stays confirmed while the gateway has it, so that it does not come and go with the
  * leader. */
 static void addresses_add(const struct gateway_claim *claim, struct host_list *out)
 {
     struct host_list peer = {""};
     host_list_add_authority(&peer, claim->peer);
-    const bool is_here =
-        host_kind_of(peer.text) == HOST_LOOPBACK || host_list_has(claim->own, peer.text);
     const char *at = claim->addresses;
     char host[HOST_LIST_ENTRY_BYTES];
     for (unsigned i = 0; i < HOST_LIST_INTERFACES_MAX && host_list_next(&at, host); i++) {
         const bool confirmed = strcmp(host, peer.text) == 0 ||
                                host_list_has(claim->certified, host) ||
-                               (is_here && host_list_has(claim->own, host));
+                               (is_here(claim) && host_list_has(claim->own, host));
         const enum host_kind kind = host_kind_of(host);
         if (kind != HOST_NAME && (kind != HOST_PUBLIC_ADDRESS || confirmed)) {
             host_list_add(out, host);
@@ -39,7 +59,7 @@ static void wildcard_add(const struct catalog *c, const char *setting, struct ho
     }
 }
 
-static void operators_names_add(const struct catalog *c, const char *gateway, struct host_list *out)
+static void operators_names_add(const struct catalog *c, struct host_list *out)
 {
     const char *at = catalog_setting_find(c, GATEWAY_NAMES_SETTING, "");
     for (char host[HOST_LIST_ENTRY_BYTES]; host_list_next(&at, host);) {
@@ -50,11 +70,15 @@ static void operators_names_add(const struct catalog *c, const char *gateway, st
     if (url != NULL) {
         host_list_add_authority(out, url + strlen("://"));
     }
-    /* The daemons of a host share its name. */
-    const struct catalog_setting *scheduler;
-    HASH_FIND_STR(c->schedulers, gateway, scheduler);
-    if (scheduler != NULL) {
-        host_list_add_authority(out, scheduler->value);
+}
+
+static void machine_name_add(const char *name, struct host_list *out)
+{
+    char multicast[CATALOG_TEXT_BYTES_MAX + sizeof ".local"];
+    (void)snprintf(multicast, sizeof multicast, "%s.local", name);
+    host_list_add(out, name);
+    if (strchr(name, '.') == NULL) {
+        host_list_add(out, multicast);
     }
 }
 
@@ -69,17 +93,24 @@ struct status gateway_hosts_list(const struct catalog *c, const struct gateway_c
         host_list_add(out, claim->domain);
         return status_ok();
     }
-    operators_names_add(c, claim->gateway, out);
-    const bool is_qualified = strchr(claim->gateway, '.') != NULL;
-    host_list_add(out, is_qualified ? claim->gateway : "");
-    addresses_add(claim, out);
-    char multicast[NAME_BYTES_MAX + sizeof ".local"];
-    (void)snprintf(multicast, sizeof multicast, "%s.local", claim->gateway);
-    const char *const last[] = {claim->gateway, is_qualified ? "" : multicast, "localhost",
-                                "127.0.0.1", "::1"};
-    for (size_t i = 0; i < sizeof last / sizeof last[0]; i++) {
-        host_list_add(out, last[i]);
+    operators_names_add(c, out);
+    const struct catalog_setting *neighbor = neighbor_find(c, claim);
+    host_list_add_authority(out, neighbor != NULL ? neighbor->value : "");
+    /* A single label need not be in DNS, and a private address may be an
+     * earlier address of the machine. */
+    if (strchr(claim->gateway, '.') != NULL &&
+        (host_kind_of(claim->gateway) != HOST_PRIVATE_ADDRESS ||
+         host_list_has(claim->addresses, claim->gateway))) {
+        host_list_add(out, claim->gateway);
     }
+    addresses_add(claim, out);
+    machine_name_add(claim->gateway, out);
+    if (neighbor != NULL) {
+        machine_name_add(neighbor->key, out);
+    }
+    host_list_add(out, "localhost");
+    host_list_add(out, "127.0.0.1");
+    host_list_add(out, "::1");
     wildcard_add(c, FUNCTIONS_DOMAIN_SETTING, out);
     wildcard_add(c, SANDBOXES_DOMAIN_SETTING, out);
     return status_ok();

@@ -122,7 +122,7 @@ class Ports(RoutesCase):
         last = self.serve("last")
         with socket.create_server(("127.0.0.1", last + 1)):
             self.assertEqual(self.serve("next"), last + 2)
-        self.cluster.skep("function", "delete", "last")
+        self.cluster.skep("function", "delete", "last", "--yes")
         wait_for(lambda: not self.opens(last), "the port is closed")
         self.cluster.kill("w1", signal.SIGTERM)
         with socket.create_server(("127.0.0.1", self.closed)):

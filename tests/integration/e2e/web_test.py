@@ -867,9 +867,11 @@ class ServiceTest(unittest.TestCase):
         # One of a minute is due at once.
         cluster.skep("ca", "issue", "web", "api.example.org", "--cluster", "dev", "--dir", f"{cluster.data}/ca", "--out", f"{folder}/data/pki",
                      "--valid", "60s")
-        short = run(["openssl", "x509", "-noout", "-serial", "-in", f"{folder}/data/pki/cert.pem"]).stdout.decode()
+        serial = ["openssl", "x509", "-noout", "-serial", "-in", f"{folder}/data/pki/cert.pem"]
+        short = run(serial).stdout.decode()
         port = self.serve("w2")
-        wait_for(lambda: self.shown(port, "api.example.org", file["ca"])["serialNumber"] not in short, "a renewed certificate")
+        wait_for(lambda: self.shown(port, "api.example.org", file["ca"])["serialNumber"] not in short, "a certificate for HTTPS")
+        wait_for(lambda: run(serial).stdout.decode() != short, "a renewed certificate")
         with self.assertRaisesRegex(OSError, "mismatch"):
             self.shown(port, "bank.example.org", file["ca"])
         self.assertEqual(Api(f"https://localhost:{port}", file["token"], file["ca"]).ok("GET", "/functions/hello")["name"], "hello")

@@ -18,7 +18,7 @@
 static void hosts_expect(const struct catalog *c, struct gateway_claim claim, const char *wanted)
 {
     struct host_list out;
-    claim.gateway = "box";
+    claim.gateway = claim.gateway != NULL ? claim.gateway : "box";
     claim.domain = "";
     claim.own = "198.51.100.1";
     claim.certified = claim.certified != NULL ? claim.certified : "";
@@ -63,6 +63,22 @@ static void an_operator_adds_names(void **state)
     catalog_close(&c);
 }
 
+static void a_gateway_that_is_named_by_an_address_follows_its_machine(void **state)
+{
+    struct catalog c = {0};
+    const struct command scheduler = {
+        .type = COMMAND_SCHEDULER_PUT, .by = "", .command_scheduler_put = {"box", "10.0.0.3:7400"}};
+    struct gateway_claim claim = {
+        .gateway = "10.0.0.2", .peer = "127.0.0.1:1", .addresses = "172.17.0.1,10.0.0.3"};
+    (void)state;
+    assert_true(status_is_ok(catalog_apply(&c, 1, &scheduler, NULL)));
+    hosts_expect(&c, claim, "10.0.0.3,172.17.0.1,10.0.0.2," OWN);
+    claim.peer = "10.0.0.4:1";
+    claim.addresses = "10.0.0.4";
+    hosts_expect(&c, claim, "10.0.0.4,10.0.0.2,localhost,127.0.0.1,::1");
+    catalog_close(&c);
+}
+
 static void the_certificate_is_no_identity_and_belongs_to_one_gateway(void **state)
 {
     enum { NOW_S = 1800000000 };
@@ -99,6 +115,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_gateway_chooses_no_name_and_no_public_address),
         cmocka_unit_test(an_operator_adds_names),
+        cmocka_unit_test(a_gateway_that_is_named_by_an_address_follows_its_machine),
         cmocka_unit_test(the_certificate_is_no_identity_and_belongs_to_one_gateway),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
