@@ -273,6 +273,12 @@ static struct status refusal_explain(const struct cell_mount *m, const struct so
                                      struct errmsg *msg)
 {
     struct stat st;
+    if (errno == EROFS) {
+        return status_fail(msg, STATUS_DENIED,
+                           "step volume %.40s: " SHARED_SETTING " is read-only; export and mount "
+                           "it with rw",
+                           m->target);
+    }
     AUTO_CLOSE int root = source_open(s->root, false);
     if (fstatat(root, s->parts[0], &st, AT_SYMLINK_NOFOLLOW) == 0) {
         return status_fail(msg, STATUS_DENIED,
@@ -299,7 +305,7 @@ static struct status mount_open(const struct cell_spec *spec, const struct cell_
     namespace_user_enter(user);
     if (s.count > 0 && *volume >= 0) {
         child_enter(volume, s.parts[0], 0700, true);
-        refused = *volume < 0 && errno == EACCES && geteuid() == 0;
+        refused = *volume < 0 && (errno == EACCES || errno == EROFS) && geteuid() == 0;
     }
     if (s.count > 1) {
         child_enter(volume, s.parts[1], 0777, (m->volume & CELL_VOLUME_EXISTING) == 0);

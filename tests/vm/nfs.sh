@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Who owns the files of shared volumes on the kernel's NFS server, with its default export options and with others.
 #
-#     tests/vm/nfs.sh BUILD            in the virtual machine
+#     tests/vm/nfs.sh BUILD            in the virtual machine: tests/vm/vm.sh --lean --steady 2400 bash tests/vm/nfs.sh BUILD
 #     tests/vm/nfs.sh BUILD --ramfs    in a mount namespace; like NFS with no_root_squash, ramfs has no ID-mapped mounts
 # shellcheck disable=SC2016 # Quoted scripts run in functions.
 set -Eeuo pipefail
@@ -71,10 +71,13 @@ else
     exports=exports
     mkdir -p exports/{plain,trusting,squashing} mount/{trusting,squashing} /var/lib/nfs/v4recovery
     chown 1000:1000 exports/squashing
+    for name in plain trusting squashing; do
+        mount --bind "exports/$name" "exports/$name" # The server enters another export only at a mount point.
+    done
     touch /var/lib/nfs/etab
     mount -t nfsd nfsd /proc/fs/nfsd
-    printf '%s 127.0.0.1(no_subtree_check,%s)\n' "$folder/exports" fsid=0,ro "$folder/exports/plain" rw "$folder/exports/trusting" rw,no_root_squash \
-        "$folder/exports/squashing" rw,all_squash,anonuid=1000,anongid=1000 >/etc/exports
+    printf '%s 127.0.0.1(no_subtree_check,%s)\n' "$folder/exports" fsid=0,ro "$folder/exports/plain" fsid=1,rw \
+        "$folder/exports/trusting" fsid=2,rw,no_root_squash "$folder/exports/squashing" fsid=3,rw,all_squash,anonuid=1000,anongid=1000 >/etc/exports
     "$server/exportfs" -a
     "$server/rpc.mountd" --no-nfs-version 3 --manage-gids
     "$server/rpc.nfsd" --no-nfs-version 3 --host 127.0.0.1 --grace-time 10
