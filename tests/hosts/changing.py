@@ -180,7 +180,7 @@ class Changing(lifecycle.Lifecycle):
         check.assertIn("--readmit h2", rows["keep", "host", "h2"])
         check.assertIn(("add", "access", "bob as viewer in cluster"), rows)
         check.assertFalse("h2" in self.nodes() or self.has_gateway("h2"))
-        self.apply("--readmit", "h2")
+        self.apply("--readmit", "h2", "--prune")
         self.wait(lambda: self.is_ready("h2") and self.has_gateway("h2"), "h2 is back")
 
     def one_edit_and_one_command_replace_a_dead_host(self):
