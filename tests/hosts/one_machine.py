@@ -1,0 +1,119 @@
+"""Types docs/operate/one-machine.md on two hosts with systemd (machines.py): the cluster's machine, and a colleague's laptop with only Python and pip.
+
+usage: one_machine.py BUILD_DIR
+
+Neither host has ssh or openssl, or knows the other's name.
+"""
+import os
+import re
+import select
+import shutil
+import subprocess
+import sys
+
+import lifecycle
+from lifecycle import LONG_COMMAND_S, check
+from machines import SOURCE, SUBNET, WORKSTATION, read
+
+import transcripts
+
+PAGE = read(f"{SOURCE}/docs/operate/one-machine.md").replace("192.168.1.20", f"{SUBNET}.11")
+PIP = "/usr/lib/python3/dist-packages/pip"
+# The ssh session that runs this stays open. An app in one file has egress, which needs a resolver's address, though none answers there.
+STRIP = rf"""
+systemctl disable --quiet --now ssh
+rm /usr/sbin/sshd /usr/bin/ssh /usr/bin/openssl
+printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$(hostname)" >/run/hosts
+mount --bind /run/hosts /etc/hosts
+echo "nameserver {WORKSTATION}" >/etc/resolv.conf
+"""
+DONE = re.compile(rb"(.*)\nexit code (\d+) of the command\n", re.S)
+
+
+class Terminal:
+    """A user's shell on a host."""
+
+    def __init__(self, test, host, user):
+        self.test, self.home = test, test.site.path(f"{host}/root/home/{user}")
+        self.shell = test.cleanups.enter_context(subprocess.Popen(test.site.command(["ssh", "-o", "BatchMode=yes", host, "bash"]), bufsize=0,
+                                                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        test.cleanups.callback(self.shell.kill)
+        self.run(f"sudo bash -e <<'END'\n{STRIP}id {user} || useradd --create-home --shell /bin/bash {user}\nEND")
+        self.shell.stdin.write(f"exec sudo --login --user {user} bash\n".encode())
+        check.assertEqual(self.run("whoami; ! command -v skep ssh openssl"), f"{user}\n")
+
+    def run(self, command):
+        code, output = self.enter(command)
+        check.assertEqual(code, 0, f"{command}\n{output}")
+        return output
+
+    def enter(self, command):
+        """Returns the exit code and the output."""
+        self.shell.stdin.write(f"{{ {command}\n}} </dev/null 2>&1; printf '\\nexit code %d of the command\\n' $?\n".encode())
+        output = b""
+        while not (done := DONE.fullmatch(output)):
+            more = select.select([self.shell.stdout], [], [], LONG_COMMAND_S)[0] and self.shell.stdout.read(1 << 16)
+            check.assertTrue(more, f"{command} does not return:\n{output.decode()}")
+            output += more
+        return int(done[2]), done[1].decode()
+
+    def type(self, heading, pasted=()):
+        """Types a section of the page, and returns the last output. A command with ... is the line of `pasted` that it abbreviates."""
+        section = PAGE.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
+        for language, block in re.findall(r"^```(\w+)\n(.*?)^```$", section, re.S | re.M):
+            if language != "console":
+                path = block.split()[1]
+                self.run(f"mkdir -p ./{os.path.dirname(path)}; cat >{path} <<'END'\n{block}END")
+            for command, shown in re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", block, re.M):
+                if "..." in command:
+                    (command,) = [line for line in pasted if transcripts.matches(command, line)]
+                if command.endswith(" list"):  # It shows what the cluster is still working on.
+                    self.test.wait(lambda: transcripts.matches(shown, self.run(command)), command)
+                output = self.run(command)
+                print(f"$ {command}\n{output}", end="", flush=True)
+                check.assertTrue(transcripts.matches(shown, output), f"the page shows:\n{shown}")
+        return output
+
+
+class OneMachine(lifecycle.Lifecycle):
+    def hosts_boot(self):
+        self.cleanups.callback(self.site.close)
+        self.site.open()
+        self.boot(["box", "laptop"])
+        shutil.copytree(PIP, self.site.path(f"laptop/root{PIP}"))
+        self.owner, self.colleague = Terminal(self, "box", "admin"), Terminal(self, "laptop", "bob")
+
+    def the_archive_makes_a_cluster(self):
+        archive = subprocess.check_output([f"{SOURCE}/deploy/build-archive.py", "--from", self.build, self.home], text=True).strip()
+        shutil.copy(archive, self.owner.home)
+        self.owner.type("Start the cluster")
+        self.owner.run("test -s skep/share/skep/skep_client-*-py3-none-any.whl")
+
+    def a_colleague_installs_logs_in_and_opens_two_apps(self):
+        sent = self.owner.type("Invite a colleague").splitlines()
+        self.colleague.type("Install, log in and deploy", sent)
+        self.colleague.type("Open an app in a browser")
+
+    def the_apps_need_the_ca_and_a_token_that_is_not_revoked(self):
+        status = f"curl -s -o /dev/null -w '%{{http_code}}' --user any:$(python3 -m skep token print) https://{SUBNET}.11:8501/"
+        check.assertEqual(self.colleague.enter(status), (60, "000"))
+        status += " --cacert ~/.config/skep/ca-*.crt"
+        check.assertEqual(self.colleague.run(status), "200")
+        self.owner.run("skep token revoke bob")
+        self.wait(lambda: self.colleague.run(status) == "401", "the token is refused")
+
+    def volumes_and_backups_have_directories(self):
+        self.owner.type("Store files and backups")
+        self.owner.run("sudo find /srv/backups -name '*.skepbackup' -size +0 | grep .")
+
+    STEPS = [hosts_boot, the_archive_makes_a_cluster, a_colleague_installs_logs_in_and_opens_two_apps,
+             the_apps_need_the_ca_and_a_token_that_is_not_revoked, volumes_and_backups_have_directories]
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    if "VERSION_CODENAME=bookworm" not in read("/etc/os-release"):
+        print("SKIP: needs Debian 12, where the archive is built")
+        sys.exit(77)
+    sys.exit(lifecycle.main(sys.argv[1], OneMachine))
