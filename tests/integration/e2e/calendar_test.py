@@ -50,7 +50,7 @@ class CalendarCase(ClusterCase):
         cluster, self.clock = self.cluster, Path(self.cluster.folder, "clock")
         self.set_day(0)
         self.enterContext(mock.patch.dict(cluster.environ, LD_PRELOAD=FAKETIME, FAKETIME_TIMESTAMP_FILE=str(self.clock), FAKETIME_NO_CACHE="1",
-                                          DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1"))
+                                          DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1", FAKETIME_FORCE_MONOTONIC_FIX="0"))
         for name in ("n1", "w1", "s1"):
             cluster.kill(name, signal.SIGTERM)
             cluster.restart(name)

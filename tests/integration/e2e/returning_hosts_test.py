@@ -155,7 +155,7 @@ class Addresses(ReturnCase):
 @unittest.skipUnless(FAKETIME, "needs faketime's library")
 class Downtime(ReturnCase):
     def set_day(self, day):
-        self.environ.update(LD_PRELOAD=FAKETIME, FAKETIME=f"+{day}d", DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1")
+        self.environ.update(LD_PRELOAD=FAKETIME, FAKETIME=f"+{day}d", DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1", FAKETIME_FORCE_MONOTONIC_FIX="0")
 
     def lasts(self, host, role, days):
         certificate = host / f"var/lib/skep/{role}/pki/cert.pem"

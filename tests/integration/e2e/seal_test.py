@@ -260,7 +260,7 @@ class Rotated(SealCase):
         self.assertEqual(len(self.keys()), self.KEYS)
         self.fails(FAILED, "key", "rotate", says="data key 2 may still be needed for 192 hours; rotate again then")
         cluster.environ |= {"LD_PRELOAD": FAKETIME, "FAKETIME": "+9d", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-                            "DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1",
+                            "DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0",
                             "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
         # The node restarts with the same clock, and confirms the jump.
         cluster.kill("n1")

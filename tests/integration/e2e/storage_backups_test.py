@@ -255,7 +255,7 @@ class WrongClock(BackupCase):
         expired, upload = self.directory / "dev-20200102T000000Z-7.skepbackup", self.directory / f".new.{fresh[0]}"
         expired.touch()
         upload.touch()
-        with mock.patch.dict(cluster.environ, LD_PRELOAD=FAKETIME, FAKETIME="+8d", DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1"):
+        with mock.patch.dict(cluster.environ, LD_PRELOAD=FAKETIME, FAKETIME="+8d", DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1", FAKETIME_FORCE_MONOTONIC_FIX="0"):
             cluster.restart(follower)
         wait_for(lambda: "old backups removed" in cluster.log(follower), "the follower removes a backup")
         self.assertEqual([row["name"] for row in cluster.rows("backup", "list")], fresh)
