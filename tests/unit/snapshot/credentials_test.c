@@ -14,11 +14,13 @@
     "\nCapInh:\t0\nCapPrm:\tfb\nCapEff:\tfb\nCapBnd:\tfb\n"
 #define USER "Uid:\t533\t533\t533\t533\nGroups:\t504 507 \nCapPrm:\t0\nCapEff:\t0\n" ROOT
 
+static const struct host_ids ids = {.first = 500};
+
 static void the_first_credentials_pass(void **state)
 {
     (void)state;
-    assert_null(credentials_changed(ROOT, "0 0", 500));
-    assert_null(credentials_changed(USER, "33 0 7 4 7", 500));
+    assert_null(credentials_changed(ROOT, "0 0", ids));
+    assert_null(credentials_changed(USER, "33 0 7 4 7", ids));
 }
 
 static void each_change_is_named(void **state)
@@ -36,7 +38,7 @@ static void each_change_is_named(void **state)
         {"CapPrm:\tfb\n" USER, "33 0 4 7", "capabilities"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const char *what = credentials_changed(cases[i][0], cases[i][1], 500);
+        const char *what = credentials_changed(cases[i][0], cases[i][1], ids);
         assert_string_equal(what != NULL ? what : "nothing", cases[i][2]);
     }
 }
