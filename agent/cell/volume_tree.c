@@ -164,7 +164,11 @@ static bool owners_map(const struct cell_spec *spec, const struct cell_mount *m,
         return false;
     }
     if (cell_has_users(spec)) {
-        if (!first_owner_find(m, source, &first)) {
+        /* A squashed root cannot look up ".." in a volume with mode 0700. */
+        namespace_user_enter(spec->namespace_user);
+        const bool found = first_owner_find(m, source, &first);
+        namespace_user_leave(spec->namespace_user);
+        if (!found) {
             return false;
         }
         users = id_map_of_users(owner_of(top.st_uid, first.st_uid, spec->user), id, spec->user);

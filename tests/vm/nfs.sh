@@ -126,7 +126,9 @@ skep image import root root
 skep image import user user
 deploy root "$volume" 'image: root' 'root: writable'
 deploy user 'volumes: {/v: {shared: data}, /c: {cache: tools, size: 16Mi}}' 'image: user' 'root: writable'
+skep call one --data 'chmod 700 /v' # as PostgreSQL does; a squashed root cannot enter it
 same 0 skep call root --data "touch /srv/new; $commit"
+skep call one --data 'chmod 777 /v'
 same 33 skep call user --data "touch /home/new /c/new; test ! -w /srv; $commit"
 skep exec --save-as kept user -- touch /home/kept </dev/null
 same $'33:44\n0:0' skep exec --saved kept root -- stat -c %u:%g /home/kept /srv </dev/null
