@@ -66,6 +66,7 @@ if $imitated; then
     exports=mount
 else
     modprobe -a loop erofs nfsd nfsv4
+    mount --bind /var/cache/skep-runsc/usr/bin/runsc /usr/bin/runsc # Debian 12's cannot create git's read-only files on NFS.
     mke2fs -q -t ext4 exports.img 128M
     mount -o loop exports.img exports
     exports=exports
