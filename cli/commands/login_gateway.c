@@ -17,6 +17,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <openssl/rand.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -270,7 +271,7 @@ static struct status target_settle(const struct cli *cli, const struct invitatio
 }
 
 static struct status invitation_send(const struct invitation *v, const struct web_file *f,
-                                     const char *new_hash, struct errmsg *msg)
+                                     const char *seed, struct errmsg *msg)
 {
     char token[TOKEN_STRING_BYTES], secret[DIGEST_STRING_BYTES], for_ms[24];
     struct digest hash;
@@ -279,7 +280,7 @@ static struct status invitation_send(const struct invitation *v, const struct we
     TRY(client_open_gateway(&c, &(struct https_target){f->url, token, f->ca}, msg));
     digest_format(&v->secret, secret);
     (void)snprintf(for_ms, sizeof for_ms, "%" PRIu64, v->for_ms);
-    struct pair args[] = {{"secret", secret, 0}, {"for_ms", for_ms, 0}, {"hash", new_hash, 0}};
+    struct pair args[] = {{"secret", secret, 0}, {"for_ms", for_ms, 0}, {"seed", seed, 0}};
     const struct message m = {.type = MESSAGE_ADMIN,
                               .admin = {.action = "invitation.accept",
                                         .name = "",
@@ -322,9 +323,14 @@ static struct status user_ask(const struct web_file *f, json_t *made, struct err
 static struct status invitation_accept(const struct invitation *v, struct web_file *f, json_t *made,
                                        struct errmsg *msg)
 {
-    char hash[DIGEST_STRING_BYTES];
-    TRY(api_token_make(f->token, hash, msg));
-    const struct status s = invitation_send(v, f, hash, msg);
+    char text[DIGEST_STRING_BYTES];
+    struct digest seed, hash;
+    if (RAND_priv_bytes(seed.v, DIGEST_BYTES) != 1) {
+        return status_fail(msg, STATUS_INTERNAL, "no random bytes for a token");
+    }
+    TRY(invitation_token(&seed, 0, f->token, &hash));
+    digest_format(&seed, text);
+    const struct status s = invitation_send(v, f, text, msg);
     if (!status_is_ok(s) &&
         (s.code != STATUS_UNKNOWN || !status_is_ok(user_ask(f, made, &(struct errmsg){""})))) {
         return s;

@@ -84,7 +84,7 @@ static const struct pair arguments[] = {
     {.key = "cluster.transfer", .value = ""},
     {.key = "cluster.finalize", .value = ""},
     {.key = "personal_token.end", .value = ""},
-    {.key = "invitation.accept", .value = "secret for_ms hash"},
+    {.key = "invitation.accept", .value = "secret for_ms seed"},
 };
 
 /* Their rows ask for no permission, but they are about a person's own account. */

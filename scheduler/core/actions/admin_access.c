@@ -303,6 +303,17 @@ static struct status invitation_find(const struct action *a, uint64_t for_ms,
     return status_ok();
 }
 
+/* The login's token is derived with the lifetime 0, which no invitation has. A client that chose
+ * the hash could make its login another invitation, of any lifetime. */
+static struct status login_hash_take(const struct action *a, struct digest *out)
+{
+    char token[TOKEN_STRING_BYTES];
+    struct digest seed;
+    return status_is_ok(digest_parse(arg_find(a->admin, "seed"), &seed, NULL))
+               ? invitation_token(&seed, 0, token, out)
+               : status_fail(a->msg, STATUS_INVALID, "seed: not 64 hex digits");
+}
+
 /* The rotation that the inviter has authorized. It is applied in the inviter's name, so the login
  * never has more permissions than the inviter. */
 struct status make_invitation_accept(const struct action *a, struct command *out)
@@ -311,7 +322,7 @@ struct status make_invitation_accept(const struct action *a, struct command *out
     struct command_api_token_rotate *r = &out->command_api_token_rotate;
     TRY(begin(a, COMMAND_API_TOKEN_ROTATE, out));
     *r = (struct command_api_token_rotate){.overlap_ms = 0};
-    TRY(hash_take(a, &r->hash));
+    TRY(login_hash_take(a, &r->hash));
     TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &r->for_ms, a->msg));
     TRY(invitation_find(a, r->for_ms, &k));
     r->name = k->name;

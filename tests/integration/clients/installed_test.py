@@ -148,8 +148,11 @@ class Installed(ClusterCase):
             bob(*skep, "login", invitation, code=DENIED, says="was used")
             bob(*skep, "call", "hello", "--data", "bob", says="hello, bob")
             self.assertGreater(*([row["until_ms"] for row in cluster.rows("token", "list") if row["token"] == "bob"] + [sent["until_ms"] + 86 * 86_400_000]))
-            bob("curl", "-sS", "--cacert", ca, "-H", f"Authorization: Bearer {bob(*skep, 'token', 'print')}", f"{sent['url']}/api/v1/actions/invitation.accept",
-                "-d", f'{{"args": {{"secret": "{"1" * 64}", "hash": "{"2" * 64}", "for_ms": "9"}}}}', says="this request has no invitation")
+            accept = ["curl", "-sS", "--cacert", ca, "-H", f"Authorization: Bearer {bob(*skep, 'token', 'print')}",
+                      f"{sent['url']}/api/v1/actions/invitation.accept", "-d"]
+            bob(*accept, f'{{"args": {{"secret": "{"1" * 64}", "seed": "{"2" * 64}", "for_ms": "9"}}}}', says="this request has no invitation")
+            # With a hash of its own choice, a client could make its login another invitation.
+            bob(*accept, f'{{"args": {{"secret": "{"1" * 64}", "hash": "{"2" * 64}", "for_ms": "9"}}}}', says="INVALID")
             (sent,) = cluster.rows("invite", "bob", "--replace")
             bob(*skep, "call", "hello", code=DENIED, says="ask for a new invitation")
         cluster.skep("token", "revoke", "bob")

@@ -190,9 +190,10 @@ def _with_invitation(args: argparse.Namespace) -> str:
     if not os.access(directory, os.W_OK):  # The invitation works only once.
         raise skep.Invalid(f"{directory}: the login cannot be saved there")
     ca = _fetch_ca(invited.url, invited.ca, directory) if invited.ca else _ca_file(args.ca)
-    token = "skep_" + secrets.token_hex(32)
+    seed = secrets.token_bytes(32)
+    token = invited._replace(secret=seed, for_ms=0).token()  # The leader derives the same token.
     client = _Client(invited.url, ca, token)
-    arguments = {"secret": invited.secret.hex(), "for_ms": str(invited.for_ms), "hash": hashlib.sha256(token.encode()).hexdigest()}
+    arguments = {"secret": invited.secret.hex(), "for_ms": str(invited.for_ms), "seed": seed.hex()}
     try:
         api.request(_Client(invited.url, ca, invited.token()), "POST", "/actions/invitation.accept", body={"args": arguments}, repeatable=False)
     except skep.Unknown as lost:  # The new token shows whether the leader has accepted the invitation.
