@@ -23,6 +23,7 @@ static int setup_as(void **state, const char *section, const char *ca_key)
     struct server_fixture *f = mem_must(mem_zalloc(1, sizeof *f));
     f->ca_key = ca_key;
     server_fixture_open(f, section, NULL);
+    link_hub_unlisten(f->net.server.hub); /* s2 would dial s1 back, and s1 tracks one link. */
     *state = f;
     return 0;
 }

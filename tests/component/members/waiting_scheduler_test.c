@@ -76,6 +76,7 @@ static int setup_as(void **state, const char *section)
 {
     struct server_fixture *f = mem_must(mem_zalloc(1, sizeof *f));
     server_fixture_open(f, section, NULL);
+    link_hub_unlisten(f->net.server.hub); /* s2 would dial s1 back, and s1 tracks one link. */
     *state = f;
     return 0;
 }
