@@ -18,6 +18,7 @@
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 enum { LEADER_MS = 10000, HEALTHY_MS = 2 * 60 * 1000, AGAIN_MS = 250 };
@@ -340,8 +341,7 @@ static struct status cluster_consult(struct up *u, struct errmsg *msg)
 static struct status hostless_check(const struct up *u, struct errmsg *msg)
 {
     const struct host_facts *f = &remote_host_of(u->hosts.items[0])->facts;
-    char file[NAME_BYTES_MAX + 8];
-    (void)snprintf(file, sizeof file, "%.63s.yaml", u->known.cluster);
+    static const char *const endings[] = {".yaml", ".yml", ""};
     if (f->roles[HOST_SCHEDULER].name[0] != '\0') {
         return status_ok();
     }
@@ -351,11 +351,22 @@ static struct status hostless_check(const struct up *u, struct errmsg *msg)
             "cluster %s runs elsewhere; give hosts with --schedulers, --agents or --web",
             u->known.cluster);
     }
-    if (access(file, F_OK) == 0 && !u->known.restore) {
+    for (size_t i = 0; i < sizeof endings / sizeof endings[0] && !u->known.restore; i++) {
+        char file[NAME_BYTES_MAX + 8];
+        struct stat found;
+        (void)snprintf(file, sizeof file, "%.63s%s", u->known.cluster, endings[i]);
+        if (stat(file, &found) == 0 && S_ISREG(found.st_mode)) {
+            return status_fail(msg, STATUS_INVALID,
+                               "this would install %s on this machine; to apply the file, run skep "
+                               "cluster up %s%s, or else move the file away",
+                               u->known.cluster, endings[i][0] == '\0' ? "./" : "", file);
+        }
+    }
+    if (strchr(u->known.cluster, '.') != NULL && !u->known.restore) {
         return status_fail(msg, STATUS_INVALID,
-                           "this would install %s on this machine; to apply the file, run skep "
-                           "cluster up %s, or else move the file away",
-                           u->known.cluster, file);
+                           "%s looks like a mistyped file name; to install a cluster on this "
+                           "machine, choose a name without a dot",
+                           u->known.cluster);
     }
     return f->address[0] != '\0' ? status_ok()
                                  : status_fail(msg, STATUS_INVALID,
