@@ -237,9 +237,11 @@ static bool tokens_read(struct reading *r)
 static void setting_take(struct reading *r, const struct record *row)
 {
     const char *key = record_value(row, "key");
-    /* skep cluster up sets this value itself, so no file has to. */
-    if (strcmp(key, SHARED_SETTING) == 0 && record_is(row, "value", LOCAL_VOLUMES) &&
-        r->file != NULL && !is_listed(r, ENTRY_SETTING, key)) {
+    /* skep cluster up sets these values itself, so no file has to. */
+    const bool is_own =
+        strcmp(key, GATEWAY_NAMES_SETTING) == 0 ||
+        (strcmp(key, SHARED_SETTING) == 0 && record_is(row, "value", LOCAL_VOLUMES));
+    if (is_own && r->file != NULL && !is_listed(r, ENTRY_SETTING, key)) {
         return;
     }
     if (entry_checks_allow_setting(key) &&

@@ -9,6 +9,7 @@
 #include "cli/common/gateway_settings.h"
 #include "cli/remote/up.h"
 #include "common/mem.h"
+#include "scheduler/state/settings.h"
 
 #include <string.h>
 
@@ -183,6 +184,8 @@ static int hosts_apply(struct apply *a)
     int code = up_open(&a->up, a->cli, a->file.cluster.text);
     a->up.wishes = a->hosts.wishes;
     a->up.wishes.prunes_timers = a->up.wishes.prunes_timers && a->changes.prune;
+    a->up.keeps_gateway_names =
+        entries_find(&a->file.entries, ENTRY_SETTING, GATEWAY_NAMES_SETTING) != NULL;
     a->up.backups = given(a->file.entries.of_kind[ENTRY_BACKUP], "to");
     for (const struct file_host *k = a->hosts.own; k != NULL && code == CLI_DONE; k = k->next) {
         memcpy(remote_hosts_find(&a->up.hosts, k->name)->setup.config, k->config, sizeof k->config);

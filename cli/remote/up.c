@@ -619,6 +619,9 @@ int up_run(struct up *u)
         return stopped();
     }
     code = code == CLI_DONE ? schedulers_add(u, s) : code;
+    if (code == CLI_DONE) {
+        up_address_certify(u);
+    }
     if (code == CLI_DONE && !(up_steps_join(u, HOST_AGENT) && up_steps_join(u, HOST_WEB))) {
         return stopped();
     }

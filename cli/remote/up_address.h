@@ -17,5 +17,8 @@ enum { UP_ADDRESS_BYTES = SSH_DESTINATION_BYTES_MAX + 16 };
 bool up_address_choose(struct up *u);
 /* The value of --address for the role. False: the host keeps or chooses its address. */
 bool up_address_format(const struct remote_host *h, size_t role, char out[UP_ADDRESS_BYTES]);
+/* Adds to the setting gateways.names the names that lead to gateways, and that the leader does not
+ * know. A failure is printed as a warning. */
+void up_address_certify(struct up *u);
 
 #endif

@@ -32,7 +32,8 @@ struct up {
     const char *backups;  /* the cluster file's target; may be NULL */
     bool is_hostless;     /* no host was named, so this machine takes all roles */
     bool adds_node;
-    bool tests_always; /* also when no host has changed */
+    bool keeps_gateway_names; /* the cluster file has the setting gateways.names */
+    bool tests_always;        /* also when no host has changed */
     struct up_known known;
     struct survey survey;
     struct up_plan plan;
