@@ -263,6 +263,7 @@ static struct status role_clear(const struct host *h, const struct host_role *r,
     TRY(r->role == ROLE_AGENT       ? agent_clear(h, m, msg)
         : r->role == ROLE_SCHEDULER ? scheduler_clear(h, m, confirmed, msg)
                                     : folder_delete(m->data, "pki", msg));
+    TRY(r == &host_roles[HOST_WEB] ? folder_delete(m->data, "https.pem", msg) : status_ok());
     if (rename(config.text, left) != 0) {
         return status_fail(msg, STATUS_IO, "rename %s: %s", config.text, strerror(errno));
     }
