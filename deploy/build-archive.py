@@ -91,6 +91,8 @@ def describe(stage: Path, found: sbom.Found, version: str) -> None:
     sbom.notices_write(stage, {each for each, linkage in found if linkage in (sbom.COMPILED_IN, sbom.INCLUDED)})
     shutil.copy(ROOT / "LICENSE", stage)
     shutil.copy(ROOT / "deploy/archive/install", stage)
+    for name, place in ("Dockerfile", ""), ("compose.yaml", ""), ("entrypoint.py", "lib/skep/container"):
+        shutil.copy(ROOT / "deploy/container" / name, stage / place)
 
 
 def pack(stage: Path, version: str, out: Path) -> Path:

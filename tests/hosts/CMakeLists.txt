@@ -11,3 +11,5 @@ set_tests_properties(hosts hosts_changing hosts_from_file hosts_one_machine PROP
   RUN_SERIAL ON
   SKIP_RETURN_CODE 77
   LABELS "hosts;sandbox")
+add_test(NAME hosts_containers COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/containers.py ${CMAKE_BINARY_DIR})
+set_tests_properties(hosts_containers PROPERTIES TIMEOUT 1500 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS "hosts;sandbox")

@@ -114,9 +114,9 @@ class Site:
         self.cgroup = f"skep-site-{name}"
         self.children = []
 
-    def open(self, detached=False):
+    def open(self, detached=False, suite="bookworm", packages=PACKAGES):
         """Unless it is detached, the site ends with this process, however that ends."""
-        archive = subprocess.run([f"{SOURCE}/tests/clean/root.sh", "--archive", "bookworm", *PACKAGES], check=True, text=True, stdout=subprocess.PIPE).stdout
+        archive = subprocess.run([f"{SOURCE}/tests/clean/root.sh", "--archive", suite, *packages], check=True, text=True, stdout=subprocess.PIPE).stdout
         first = subprocess.Popen(["unshare", "--mount", "--net", "--pid", "--fork", "--mount-proc", "bash", "-c",
                                   "echo; sleep infinity & wait" if detached else "echo; read -r"], cwd="/",
                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True)

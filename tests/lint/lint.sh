@@ -14,7 +14,7 @@ general_linters() {
     mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy --enable-incomplete-feature=Unpack --exclude /_runner/ \
         clients/python/{skep,skep_build.py} proto/generate.py deploy/{mkdocs_hooks.py,static_link.py,tree} cli/*/programs || bad=1
     mypy --strict --python-version 3.10 --no-error-summary --cache-dir build/mypy --follow-imports silent clients/python/skep/_runner \
-        agent/runners/python/skep_site.py || bad=1
+        agent/runners/python/skep_site.py deploy/container/entrypoint.py || bad=1
     mapfile -t scripts < <(tests/lint/files.sh shell)
     shellcheck --external-sources "${scripts[@]}" || bad=1
     return "$bad"
