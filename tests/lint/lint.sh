@@ -12,7 +12,7 @@ general_linters() {
     mapfile -t modules < <(tests/lint/files.sh python)
     flake8 "${modules[@]}" || bad=1
     mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy --enable-incomplete-feature=Unpack --exclude /_runner/ \
-        clients/python/{skep,skep_build.py} proto/generate.py deploy/{mkdocs_hooks.py,static_link.py,tree} cli/*/programs || bad=1
+        clients/python/{skep,skep_build.py} proto/generate.py deploy/{mkdocs_hooks.py,static_link.py,tree} cli/{build,packages,volume}/programs || bad=1
     mypy --strict --python-version 3.10 --no-error-summary --cache-dir build/mypy --follow-imports silent clients/python/skep/_runner \
         agent/runners/python/skep_site.py deploy/container/entrypoint.py || bad=1
     mapfile -t scripts < <(tests/lint/files.sh shell)

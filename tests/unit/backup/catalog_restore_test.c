@@ -288,6 +288,8 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
     backup.lost_tokens_count = 1;
     backup.clock_ahead_ms = 1;
     backup.clock_since_ms = 2 * NOW_MS;
+    backup.ports = &(struct state_port){.port = 8501, .function = "shop/f"};
+    backup.ports_count = 1;
     backup.lease_term = 7;
     backup.leases_kept = bytes_of(kept, sizeof kept);
     OK(restore_as(RESTORE_SAME_CA));
