@@ -86,9 +86,10 @@ static void with_port(const struct remote_host *h, size_t role, const char *addr
                       char out[UP_ADDRESS_BYTES])
 {
     const char *port = strrchr(h->facts.roles[role].advertise, ':');
+    const uint16_t number =
+        port != NULL ? (uint16_t)strtoul(port + 1, NULL, 10) : host_roles[role].port;
     (void)snprintf(out, UP_ADDRESS_BYTES,
-                   strchr(address, ':') != NULL ? "[%.255s]:%hu" : "%.255s:%hu", address,
-                   port != NULL ? (uint16_t)strtoul(port + 1, NULL, 10) : host_roles[role].port);
+                   strchr(address, ':') != NULL ? "[%.255s]:%hu" : "%.255s:%hu", address, number);
 }
 
 bool up_address_format(const struct remote_host *h, size_t role, char out[UP_ADDRESS_BYTES])
