@@ -240,13 +240,18 @@ void instance_table_stop(struct instance_table *t, struct id128 instance, bool k
 
 /* ---- Invocations ---- */
 
-/* Empty for a runner that takes no trace context. */
+/* Leaves out what the runner does not take. */
 static struct bytes trace_of(const struct instance *i, const struct invoke *v,
                              uint8_t room[RUNNER_TRACE_BYTES_MAX])
 {
-    const struct runner_trace trace = {trace_context_checked(v->trace), v->queue_us, v->cold};
-    const bool takes = (attempt_file_features(&i->attempts) & RUNNER_HAS_TRACE) != 0;
-    return takes && trace.context.size > 0 ? runner_trace_encode(&trace, room) : bytes_of(NULL, 0);
+    const uint8_t features = attempt_file_features(&i->attempts);
+    const struct runner_trace trace = {
+        .context = trace_context_checked(v->trace),
+        .queue_us = v->queue_us,
+        .cold = v->cold,
+        .scheduled_ms = (features & RUNNER_HAS_SCHEDULED_TIME) != 0 ? v->scheduled_ms : 0};
+    return (features & RUNNER_HAS_TRACE) != 0 ? runner_trace_encode(&trace, room)
+                                              : bytes_of(NULL, 0);
 }
 
 static struct status invoke_pass(struct instance_table *t, const struct invoke *v, uint64_t term,
@@ -295,7 +300,7 @@ static struct status invoke_pass(struct instance_table *t, const struct invoke *
         frame.invocation = v->invocation;
     }
     uint8_t trace[RUNNER_TRACE_BYTES_MAX];
-    if (v->trace.size > 0 && !id_is_zero(frame.invocation)) {
+    if ((v->trace.size > 0 || v->scheduled_ms != 0) && !id_is_zero(frame.invocation)) {
         frame.trace = trace_of(i, v, trace);
     }
     instance_span_begin(i, v->invocation, v->attempt);

@@ -350,6 +350,7 @@ int verb_snapshot_query(struct cli *cli);
 int verb_spawn(struct cli *cli);
 int verb_sso_set(struct cli *cli);
 int verb_stats(struct cli *cli);
+int verb_support_bundle(struct cli *cli);
 int verb_token_create(struct cli *cli);
 int verb_token_personal(struct cli *cli);
 int verb_token_rotate(struct cli *cli);

@@ -57,8 +57,7 @@ static struct status name_read(struct runner_header *h, struct reader *r, struct
 static struct status trace_read(struct runner_header *h, struct reader *r, struct errmsg *msg)
 {
     h->trace = reader_bytes(r, reader_u16(r));
-    if (r->failed || id_is_zero(h->invocation) || h->trace.size < RUNNER_TRACE_BYTES_MIN ||
-        h->trace.size > RUNNER_TRACE_BYTES_MAX) {
+    if (r->failed || id_is_zero(h->invocation) || !runner_trace_is_valid(h->trace)) {
         return status_fail(msg, STATUS_INVALID, "traced packet lacks its name or its trace");
     }
     h->size = (uint32_t)r->rest.size;

@@ -17,6 +17,7 @@
  *
  * To a runner with the feature RUNNER_HAS_TRACE, that packet may have the type RUNNER_INVOKE_TRACED
  * instead. Behind the id come a u16 and so many bytes (runner_trace.h), also not of the frame.
+ * They include a scheduled time only if the runner also has RUNNER_HAS_SCHEDULED_TIME.
  *
  * A runner of version 2 also takes a bundle where a packet is due: the byte RUNNER_BUNDLE and whole
  * INVOKE packets behind it, at most RUNNER_PACKET_BYTES_MAX bytes in all. It means the same as
@@ -128,7 +129,9 @@ enum {
     RUNNER_HAS_EXTRA = 16, /* It takes input up to STREAM_WINDOW_EXTRA_MAX beyond its credit. */
     /* With RUNNER_FLAG_INPUT_IN_PARTS and no data, it takes a call's input as items (upload.h). */
     RUNNER_HAS_CALL_UPLOADS = 32,
-    RUNNER_FEATURES = RUNNER_HAS_ITEMS | RUNNER_HAS_PARTS | RUNNER_HAS_TRACE,
+    RUNNER_HAS_SCHEDULED_TIME = 64,
+    RUNNER_FEATURES =
+        RUNNER_HAS_ITEMS | RUNNER_HAS_PARTS | RUNNER_HAS_TRACE | RUNNER_HAS_SCHEDULED_TIME,
     RUNNER_WEB_FEATURES = RUNNER_FEATURES | RUNNER_HAS_UPLOADS | RUNNER_HAS_EXTRA,
     RUNNER_KNOWN_FEATURES = RUNNER_WEB_FEATURES | RUNNER_HAS_CALL_UPLOADS,
 };

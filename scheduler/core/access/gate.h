@@ -22,6 +22,7 @@ struct gate {
     uint64_t rights_due_us;   /* open_work.h, like the next two */
     uint32_t cancels_pending;
     bool secret_is_new; /* since the last check */
+    bool redacts;       /* the message is a query with `redacted` */
 };
 
 /* Whether people are refused what no binding allows. */

@@ -187,7 +187,8 @@ void attempt_send(struct core *c, struct core_time now, struct attempt *a,
                    .slots = i->node->routed_us != 0 && !i->spent ? i->concurrency : 0,
                    .hold = i->spent && a->job != NULL ? a->id : a->hold,
                    .payload_ref = input->ref,
-                   .payload_bytes = input->ref_bytes}};
+                   .payload_bytes = input->ref_bytes,
+                   .scheduled_ms = input->scheduled_ms}};
     if (a->leased) {
         m.invoke.lease_us = attempt_leases_end_us(c, now, i->node);
     }

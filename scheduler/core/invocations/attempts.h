@@ -129,6 +129,7 @@ struct attempt_input {
     struct bytes payload;
     struct digest ref;
     uint64_t ref_bytes;
+    uint64_t scheduled_ms; /* of a scheduled run; otherwise 0 */
 };
 /* Sends the attempt, as the next one of its invocation, to a free slot of i. */
 void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct instance *i,

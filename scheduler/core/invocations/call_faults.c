@@ -164,7 +164,8 @@ void call_faults_release(struct core *c, struct core_time now, struct attempt *a
     if (durable) {
         struct state_job content;
         jobs_content(&c->catalog.jobs, a->job, &arena, &content);
-        input = (struct attempt_input){content.payload, content.payload_ref, content.payload_bytes};
+        input = (struct attempt_input){content.payload, content.payload_ref, content.payload_bytes,
+                                       content.scheduled_ms};
     }
     a->held = HELD_NOT;
     due_at(c, a, a->due_us);

@@ -139,7 +139,8 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
     if (attempt == 0) {
         const struct attempt_input input = {.payload = content->payload,
                                             .ref = content->payload_ref,
-                                            .ref_bytes = content->payload_bytes};
+                                            .ref_bytes = content->payload_bytes,
+                                            .scheduled_ms = content->scheduled_ms};
         a->leased = attempt_leases_apply(c, i);
         a->attempt = j->attempt > j->attempts ? j->attempt : j->attempts;
         attempt_run(c, now, a, i, &input);

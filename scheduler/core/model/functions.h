@@ -71,8 +71,11 @@ struct function_state {
     enum hold_kind hold;
     struct function_state *base; /* of a state for holds: the function's own, which outlives it */
     struct function_state *holds[HOLD_KINDS]; /* NULL until such a hold needs an instance */
-    struct catalog_revision *derived;         /* what `current` of a state for holds points to */
-    struct hold_shares *hold_shares;          /* scaling/hold_shares.h; one block, or NULL */
+    struct catalog_revision *derived;         /* of a state for holds: `current`, then the canary */
+    /* Of a state for holds: the canary's side, which only holds that name it use. `canary` stays
+     * NULL, because holds take no part in the release. NULL like the function's `canary`. */
+    struct revision_state *held_canary;
+    struct hold_shares *hold_shares; /* scaling/hold_shares.h; one block, or NULL */
     struct id128 next_hold; /* that the next start is dedicated to (hold_starts.h), or zero */
     bool dedicates;         /* a hold with options may wait, or have an instance that starts */
 
@@ -91,7 +94,7 @@ struct function_state {
     bool is_changed_member; /* it counts in release_group.changed */
     bool runs_new_code;     /* release_group_is_bystander */
     uint64_t application;
-    /* side or canary: the revision of the next start, which the claim and the group are for */
+    /* side, canary or held_canary: the revision of the next start, its claim and its group */
     struct revision_state *next;
     uint64_t index;        /* of the command that made it current */
     uint64_t used_ms;      /* the catalog's time when current became that, or when it was loaded */

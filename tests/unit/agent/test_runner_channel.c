@@ -312,7 +312,7 @@ static void what_does_not_fit_waits_and_arrives_in_order(void **state)
 static bool gather(struct fixture *f, uint64_t id, size_t size)
 {
     uint8_t data[RUNNER_CHANNEL_GATHER_BYTES_MAX + 1];
-    uint8_t trace[RUNNER_TRACE_BYTES_MIN];
+    uint8_t trace[RUNNER_TRACE_HEAD_BYTES + 8 + TRACE_PARENT_BYTES]; /* valid with any flags */
     memset(data, (uint8_t)id, size);
     memset(trace, (uint8_t)id, sizeof trace);
     const struct runner_frame frame = {.type = RUNNER_INVOKE,

@@ -126,7 +126,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.user = "";
         m.invoke.parent_count = 0;
         m.invoke.streamed_count = 0;
-        m.invoke.lease_us = 0;
+        m.invoke.lease_us = m.invoke.scheduled_ms = 0;
         m.invoke.hold = (struct id128){0};
     }
     if (type == MESSAGE_RESULT) {

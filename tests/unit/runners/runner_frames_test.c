@@ -169,7 +169,7 @@ static void a_trace_survives_with_data_of_all_sizes(void **state)
 {
     (void)state;
     uint8_t trace[RUNNER_TRACE_BYTES_MAX];
-    memset(trace, 't', sizeof trace);
+    memset(trace, 'v', sizeof trace); /* As flags, it announces a scheduled time. */
     const size_t fits = RUNNER_PACKET_BYTES_MAX - RUNNER_HEADER_BYTES_MAX;
     const size_t sizes[] = {0, fits, fits + 1, RUNNER_FRAME_BYTES_MAX};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
@@ -183,17 +183,39 @@ static void a_traced_packet_needs_a_name_and_a_trace_within_bounds(void **state)
     static const char why[] = "traced packet lacks its name or its trace";
     const uint8_t named = RUNNER_FLAG_FIRST | RUNNER_FLAG_NAMED;
     uint8_t data[RUNNER_NAME_BYTES + 2 + RUNNER_TRACE_BYTES_MAX + 1] = {1};
-    const size_t sizes[] = {RUNNER_TRACE_BYTES_MIN - 1, RUNNER_TRACE_BYTES_MAX + 1};
+    const size_t sizes[] = {RUNNER_TRACE_HEAD_BYTES + TRACE_PARENT_BYTES - 1,
+                            RUNNER_TRACE_HEAD_BYTES + TRACE_CONTEXT_BYTES_MAX + 1};
     for (size_t i = 0; i < 2; i++) {
         data[RUNNER_NAME_BYTES] = (uint8_t)sizes[i];
         data[RUNNER_NAME_BYTES + 1] = (uint8_t)(sizes[i] >> 8);
         expect_refused(make(RUNNER_INVOKE_TRACED, named, 1, data, sizeof data), why);
     }
     data[RUNNER_NAME_BYTES]--;
-    expect_refused(make(RUNNER_INVOKE_TRACED, named, 1, data, sizeof data - 2), why);
+    expect_refused(make(RUNNER_INVOKE_TRACED, named, 1, data, RUNNER_NAME_BYTES + sizes[1]), why);
     expect_refused(make(RUNNER_INVOKE_TRACED, RUNNER_FLAG_FIRST, 1, data + RUNNER_NAME_BYTES,
                         sizeof data - RUNNER_NAME_BYTES),
                    why);
+}
+
+static void a_scheduled_time_travels_with_or_without_a_context(void **state)
+{
+    (void)state;
+    static const char parent[] = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+    uint8_t room[RUNNER_TRACE_BYTES_MAX];
+    struct runner_trace t = {0};
+    assert_int_equal(runner_trace_encode(&t, room).size, 0);
+    t.scheduled_ms = 0x0102030405;
+    struct bytes made = runner_trace_encode(&t, room);
+    assert_int_equal(made.size, 17);
+    assert_memory_equal(made.data, "\0\0\0\0\0\0\0\0\2\5\4\3\2\1\0\0\0", 17);
+    round_trip_with(3, (struct id128){1, 2}, made);
+    for (size_t size = 0; size < made.size; size++) {
+        assert_false(runner_trace_is_valid(bytes_of(made.data, size)));
+    }
+    t.context = bytes_of(parent, strlen(parent));
+    const struct runner_trace back = runner_trace_decode(runner_trace_encode(&t, room));
+    assert_int_equal(back.scheduled_ms, t.scheduled_ms);
+    assert_true(bytes_equal(back.context, t.context));
 }
 
 static void frames_of_all_sizes_survive(void **state)
@@ -380,6 +402,7 @@ int main(void)
         cmocka_unit_test(golden_bytes),
         cmocka_unit_test(an_invocation_has_its_name_in_front),
         cmocka_unit_test(refuses_malformed_packets),
+        cmocka_unit_test(a_scheduled_time_travels_with_or_without_a_context),
         cmocka_unit_test(frames_of_all_sizes_survive),
         cmocka_unit_test(a_trace_survives_with_data_of_all_sizes),
         cmocka_unit_test(a_traced_packet_needs_a_name_and_a_trace_within_bounds),
