@@ -9,12 +9,22 @@ enum { EXERCISE_RUN_PREFIX = 'x' };
 #define FAULT_CALLS_FAIL "calls.fail"
 #define FAULT_CALLS_SLOW "calls.slow"
 
+/* What a run judges is this, or "function NAME", or a text that begins with "check ". */
+#define EXERCISE_PLATFORM "the platform"
+#define EXERCISE_FUNCTION "function "
+#define EXERCISE_PLATFORM_ONLY "passed (platform only)"
+
 enum {
     EXERCISE_VERSION = 7, /* of the cluster, and of a daemon that takes a `drill` */
     EXERCISE_TARGETS_MAX = 1024,
     EXERCISE_LEASE_MS = 4000, /* after the last renewal, or the end of the last fault */
     EXERCISE_RENEW_MS = 1000, /* how often the CLI renews the lease */
-    DRILL_HOLD_MS_MAX = 5 * 60 * 1000,
+    /* The cluster version with held faults, and with the whole outcome of a run in its record. */
+    EXERCISE_OUTCOME_VERSION = 20,
+    EXERCISE_SUBJECTS_MAX = 1024,       /* that the end of a run names as passed, or as failed */
+    EXERCISE_RELEASE_MS = 3000,         /* how long schedulers repeat the end of a held fault */
+    DRILL_HOLD_MS_MAX = 5 * 60 * 1000,  /* of the time for which a fault is planned */
+    DRILL_HELD_MS_MAX = 30 * 60 * 1000, /* of a fault that is held until functions recover */
     DRILL_ARGS_MAX = 32,
     DRILL_FAULT_BYTES = 32, /* of a fault's name, with its NUL */
 };

@@ -35,8 +35,8 @@ struct link_fault {
 void link_fault_start(struct link_fault *fault);
 /* Held frames follow later, from the loop. Call it before the hubs are closed. */
 void link_fault_end(void);
-/* From now on, tells the peers that poll this hub to end the network faults of the run. A run of
- * zero means every fault that has started by now. */
+/* From now on, tells the peers that poll this hub to end the run's network faults that have
+ * started by now. A run of zero means every run. */
 void link_fault_recall(struct link_hub *hub, struct id128 run);
 
 #endif
