@@ -535,6 +535,9 @@ ROW(command_domain_put, tell(t, "domain.add", m->host), with_domain(t, c, m->hos
     with_number(t, "expires_ms", m->expires_ms))
 ROW(command_domain_delete, tell(t, "domain.remove", m->host), with_domain(t, c, m->host, ""))
 ROW(command_function_port, tell(t, "function.port", m->function), with_number(t, "port", m->port))
+ROW(command_gateway, tell(t, m->forget ? "gateway.remove" : "gateway.admit", m->name))
+ROW(command_webhook, tell(t, m->url[0] != '\0' ? "webhook.set" : "webhook.remove", m->name))
+ROW(command_alerts_posted, NO_RECORD)
 ROW(command_secret_put, tell(t, "secret.set", m->name), with(t, "lease", m->lease))
 ROW(command_secret_delete, tell(t, "secret.delete", m->name), with(t, "lease", m->lease))
 /* clang-format on */

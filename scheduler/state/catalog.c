@@ -66,6 +66,13 @@ struct catalog_node *catalog_node_find(const struct catalog *c, const char *name
     return n;
 }
 
+bool catalog_has_gateway(const struct catalog *c, const char *name)
+{
+    struct catalog_setting *g;
+    HASH_FIND_STR(c->gateways, name, g);
+    return g != NULL;
+}
+
 struct catalog_token *catalog_token_find(const struct catalog *c, const char *id)
 {
     struct catalog_token *t;
@@ -107,6 +114,7 @@ void catalog_close(struct catalog *c)
     vulns_close(c);
     domains_close(c);
     port_table_close(&c->ports);
+    webhook_table_close(&c->webhooks);
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_labels_clear(c, n);
     }
@@ -116,6 +124,7 @@ void catalog_close(struct catalog *c)
     REMOVE_ALL(c->revoked, catalog_revoked);
     REMOVE_ALL(c->settings, catalog_setting);
     REMOVE_ALL(c->schedulers, catalog_setting);
+    REMOVE_ALL(c->gateways, catalog_setting);
     jobs_close(&c->jobs);
     keys_close(&c->keys);
     audit_chain_close(&c->audit);
@@ -209,8 +218,7 @@ struct status catalog_texts_put(struct catalog_setting **table, unsigned max, co
     return status_ok();
 }
 
-/* False: there is none with this key. */
-static bool texts_remove(struct catalog_setting **table, const char *key)
+bool catalog_texts_remove(struct catalog_setting **table, const char *key)
 {
     struct catalog_setting *s;
     HASH_FIND_STR(*table, key, s);
@@ -227,7 +235,7 @@ static struct status setting_store(struct catalog *c, unsigned max, const char *
                                    const char *value, struct errmsg *msg)
 {
     if (value[0] == '\0') {
-        (void)texts_remove(&c->settings, key);
+        (void)catalog_texts_remove(&c->settings, key);
     } else {
         TRY(catalog_texts_put(&c->settings, max, "setting", key, value, msg));
     }
@@ -322,6 +330,8 @@ static struct status apply_setting(struct catalog *c, const struct command *cmd,
         domains_follow_setting(c, cmd, before);
     } else if (strcmp(key, SANDBOXES_DOMAIN_SETTING) == 0) {
         domains_follow_sandboxes(c, cmd, before);
+    } else if (strcmp(key, HOLD_SETTING) == 0 && cmd->command_setting.value[0] == '\0') {
+        webhook_table_release(&c->webhooks);
     }
     log_export_follow_setting(c, key, before);
     exercises_follow_setting(c, cmd->by);
@@ -361,7 +371,7 @@ static struct status apply_scheduler_remove(struct catalog *c, const struct comm
                                             struct errmsg *msg)
 {
     const char *name = cmd->command_scheduler_remove.name;
-    if (!texts_remove(&c->schedulers, name)) {
+    if (!catalog_texts_remove(&c->schedulers, name)) {
         return status_fail(msg, STATUS_NOT_FOUND, "no scheduler is named %.80s", name);
     }
     if (catalog_cluster_version(c) >= BACKUP_SPEC_VERSION &&
@@ -512,6 +522,19 @@ static struct status apply_lease_term(struct catalog *c, const struct command *c
                                 cmd->command_lease_term.kept, msg);
 }
 
+static struct status apply_webhook(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    return webhook_table_set(&c->webhooks, cmd, c->index, c->time_ms, msg);
+}
+
+static struct status apply_alerts_posted(struct catalog *c, const struct command *cmd,
+                                         struct errmsg *msg)
+{
+    (void)msg;
+    webhook_table_record(&c->webhooks, &cmd->command_alerts_posted);
+    return status_ok();
+}
+
 /* The frequent commands that are known to end no right. */
 static bool keeps_rights(enum command_type type)
 {
@@ -535,6 +558,7 @@ static bool keeps_rights(enum command_type type)
                                                     [COMMAND_REVISION_RECORD] = true,
                                                     [COMMAND_FUNCTION_SCALE] = true,
                                                     [COMMAND_FUNCTION_PORT] = true,
+                                                    [COMMAND_ALERTS_POSTED] = true,
                                                     [COMMAND_EXERCISE] = true,
                                                     [COMMAND_VULN_REPORT] = true,
                                                     [COMMAND_IMAGE_GC] = true,
@@ -602,6 +626,9 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_IMAGE_GC] = apply_image_gc,
         [COMMAND_IMAGE_USE] = image_uses_apply,
         [COMMAND_BACKUP_SCHEDULE] = backup_spec_apply,
+        [COMMAND_GATEWAY] = catalog_apply_gateway,
+        [COMMAND_WEBHOOK] = apply_webhook,
+        [COMMAND_ALERTS_POSTED] = apply_alerts_posted,
         [COMMAND_DOMAIN_PUT] = domains_apply_put,
         [COMMAND_DOMAIN_DELETE] = domains_apply_delete,
         [COMMAND_SECRET_PUT] = secrets_put,

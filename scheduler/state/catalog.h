@@ -21,6 +21,7 @@
 #include "scheduler/state/values/keys.h"
 #include "scheduler/state/values/lease_term.h"
 #include "scheduler/state/values/port_table.h"
+#include "scheduler/state/values/webhook_table.h"
 
 enum {
     CATALOG_FUNCTIONS_MAX = 10000,
@@ -32,6 +33,8 @@ enum {
     /* From then on, of the keys that name a tenant, or a namespace that does not exist. */
     CATALOG_NAMED_SETTINGS_MAX = 10000,
     CATALOG_SCHEDULERS_MAX = 16,
+    CATALOG_GATEWAYS_MAX = 256,
+    CATALOG_VERSION_GATEWAYS = 20,
     CATALOG_TEXT_BYTES_MAX = 256,
     /* Longer than certificates live that schedulers sign. */
     CATALOG_REVOKED_MS_MIN = 8 * 24 * 3600 * 1000,
@@ -158,6 +161,8 @@ struct catalog {
     struct vulns *vulns;                /* vulns.h; NULL until the first inventory or scan */
     struct domain *domains;             /* domains.h */
     struct port_table ports;
+    struct catalog_setting *gateways; /* The keys are their names; the values are empty. */
+    struct webhook_table webhooks;
     /* As chunks_index, for changes of the web routes and of the domains. */
     uint64_t routes_index, domains_index;
     struct catalog_token *tokens;
@@ -205,6 +210,7 @@ struct catalog_revision *catalog_current(const struct catalog_function *f);
 /* The revision that gets a share of the calls in an open release; NULL without one. */
 struct catalog_revision *catalog_canary(const struct catalog_function *f);
 struct catalog_node *catalog_node_find(const struct catalog *c, const char *name);
+bool catalog_has_gateway(const struct catalog *c, const char *name);
 struct catalog_token *catalog_token_find(const struct catalog *c, const char *id);
 /* What the log and the files may hold (proto/version.h): 1 or more, and it never falls. */
 uint32_t catalog_cluster_version(const struct catalog *c);

@@ -105,6 +105,9 @@ static struct status revoked_put(struct catalog *c, const char *what, const char
     TRY(known == NULL ? revoked_make_room(c, msg) : status_ok());
     personal_tokens_revoke(&c->access, &r);
     user_certificates_revoke(&c->access, what);
+    if (kept[0] == '\0' && strncmp(what, "web/", strlen("web/")) == 0) {
+        (void)catalog_texts_remove(&c->gateways, what + strlen("web/"));
+    }
     if (known == NULL) {
         known = mem_must(mem_dup(&r, sizeof r));
         HASH_ADD_STR(c->revoked, what, known);
@@ -190,6 +193,29 @@ struct status catalog_apply_node_remove(struct catalog *c, const struct command 
     }
     TRY(catalog_node_forget(c, name, msg));
     machines_follow_node(c, name);
+    return status_ok();
+}
+
+struct status catalog_apply_gateway(struct catalog *c, const struct command *cmd,
+                                    struct errmsg *msg)
+{
+    const struct command_gateway *g = &cmd->command_gateway;
+    struct name name;
+    TRY(name_parse("gateway name", g->name, strlen(g->name), &name, msg));
+    if (!g->forget) {
+        const struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_WEB), g->name);
+        return r != NULL && r->kept[0] == '\0'
+                   ? status_fail(msg, STATUS_DENIED, "gateway %s is revoked", g->name)
+                   : catalog_texts_put(&c->gateways, CATALOG_GATEWAYS_MAX, "gateway", g->name, "",
+                                       msg);
+    }
+    if (!catalog_has_gateway(c, g->name)) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no gateway is named %s", g->name);
+    }
+    char who[CATALOG_TEXT_BYTES_MAX];
+    who_format(role_name(ROLE_WEB), g->name, who);
+    TRY(g->revoke ? revoked_put(c, who, "gateway removed", "", msg) : status_ok());
+    (void)catalog_texts_remove(&c->gateways, g->name);
     return status_ok();
 }
 

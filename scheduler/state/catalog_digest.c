@@ -190,6 +190,8 @@ uint64_t catalog_digest(const struct catalog *c)
     h = access_digest(h, &c->access);
     h = domains_digest(c, secrets_digest(&c->secrets, h));
     h = port_table_digest(&c->ports, h);
+    h = webhook_table_digest(&c->webhooks, h);
+    h = c->gateways == NULL ? h : hash_settings(h, c->gateways);
     h = hash_count(backup_spec_digest(c, h), c->schedulers_most);
     h = state_hash(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {

@@ -10,6 +10,8 @@ struct status catalog_take_text(const char *what, const char *text, char *out, s
 /* Inserts or replaces, in a table of at most max. LIMIT; nothing is changed then. */
 struct status catalog_texts_put(struct catalog_setting **table, unsigned max, const char *what,
                                 const char *key, const char *value, struct errmsg *msg);
+/* False: the table has no such key. */
+bool catalog_texts_remove(struct catalog_setting **table, const char *key);
 /* As catalog_setting_put, without the limits: a stored state must always load. */
 struct status catalog_setting_load(struct catalog *c, const char *key, const char *value,
                                    struct errmsg *msg);
@@ -45,6 +47,8 @@ bool catalog_revocation_is_automatic(const char *reason);
 struct status catalog_node_forget(struct catalog *c, const char *name, struct errmsg *msg);
 struct status catalog_apply_node_remove(struct catalog *c, const struct command *cmd,
                                         struct errmsg *msg);
+struct status catalog_apply_gateway(struct catalog *c, const struct command *cmd,
+                                    struct errmsg *msg);
 struct status catalog_apply_token_create(struct catalog *c, const struct command *cmd,
                                          struct errmsg *msg);
 struct status catalog_apply_token_use(struct catalog *c, const struct command *cmd,

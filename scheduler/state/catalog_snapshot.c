@@ -156,6 +156,8 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(secrets_export(&c->secrets, a, out));
     TRY(domains_export(c, a, out));
     TRY(port_table_export(&c->ports, a, out));
+    TRY(webhook_table_export(&c->webhooks, a, out));
+    TRY(export_texts(c->gateways, a, &out->gateways, &out->gateways_count));
     TRY(pools_export(c, a, out));
     TRY(exercises_export(c, a, out));
     TRY(vulns_export(c, a, out));
@@ -312,6 +314,12 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(secrets_import(&c->secrets, s, msg));
     TRY(domains_import(c, s, msg));
     TRY(port_table_import(&c->ports, s, msg));
+    TRY(webhook_table_import(&c->webhooks, s, msg));
+    for (size_t i = 0; i < s->gateways_count; i++) {
+        const char *key = s->gateways[i].key;
+        TRY(name_parse("gateway name", key, strlen(key), &name, msg));
+        TRY(catalog_texts_put(&c->gateways, CATALOG_GATEWAYS_MAX, "gateway", key, "", msg));
+    }
     TRY(pools_import(c, s, msg));
     TRY(exercises_import(c, s, msg));
     TRY(vulns_import(c, s, msg));

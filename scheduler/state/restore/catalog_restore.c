@@ -42,6 +42,7 @@ static void identity_edit(struct merge *m)
     m->out.cluster_version = m->own.cluster_version;
     m->out.schedulers_most = m->own.schedulers_most;
     LIST_KEEP(schedulers);
+    LIST_KEEP(gateways); /* The backup's gateways become members if they connect. */
     LIST_KEEP(keys);
     LIST_KEEP(audit); /* The schedulers' audit files already hold the start of this chain. */
     m->out.uploads_count = 0;
@@ -200,9 +201,40 @@ static void schedule_edit(struct merge *m)
     LIST_ADD(backup, k);
 }
 
+/* Returns why the restored cluster holds its work; empty if it does not. */
+static const char *hold_of(const struct merge *m)
+{
+    const char *hold = m->cmd->command_restore.hold;
+    return hold != NULL && hold[0] != '\0' ? hold
+                                           : catalog_setting_find(&m->saved, HOLD_SETTING, "");
+}
+
+/* This cluster's URLs win. A copy must neither page people, nor send the heartbeat of a cluster
+ * that still runs. */
+static void webhooks_edit(struct merge *m)
+{
+    LIST_KEEP(posted_alerts);
+    LIST_BEGIN(webhooks);
+    LIST_ADD_IF(webhooks, own, true)
+    for (size_t i = 0; i < m->backup.webhooks_count; i++) {
+        struct state_webhook w = m->backup.webhooks[i];
+        enum webhook_kind kind = WEBHOOK_ALERTS;
+        if (status_is_ok(webhook_parse(w.name, &kind, NULL)) &&
+            m->cluster->webhooks.of[kind].url == NULL) {
+            w.index = m->own.index;
+            w.pause = m->kind == RESTORE_SAME_CA ? w.pause : WEBHOOK_UNTIL_SET;
+            LIST_ADD(webhooks, w);
+        }
+    }
+    for (size_t i = 0; i < m->out.webhooks_count && hold_of(m)[0] != '\0'; i++) {
+        struct state_webhook *w = &m->out.webhooks[i];
+        w->pause = w->pause == WEBHOOK_ACTIVE ? WEBHOOK_UNTIL_RELEASE : w->pause;
+    }
+}
+
 static void (*const edits[])(struct merge *m) = {
-    identity_edit, bounded_lists_edit, nodes_edit,    namespaces_edit,     secrets_edit,
-    pools_edit,    vulns_edit,         schedule_edit, restore_access_edit,
+    identity_edit, bounded_lists_edit, nodes_edit,    namespaces_edit, secrets_edit,
+    pools_edit,    vulns_edit,         schedule_edit, webhooks_edit,   restore_access_edit,
 };
 
 /* ---- Additions ---- */
@@ -215,10 +247,7 @@ static struct status unless_limit(struct status s)
 /* The hold comes before the other settings, which are left out when there are too many. */
 static struct status hold_add(struct merge *m, struct errmsg *msg)
 {
-    const char *hold = m->cmd->command_restore.hold;
-    if (hold == NULL || hold[0] == '\0') {
-        hold = catalog_setting_find(&m->saved, HOLD_SETTING, "");
-    }
+    const char *hold = hold_of(m);
     return hold[0] == '\0' ? status_ok() : catalog_setting_put(&m->next, HOLD_SETTING, hold, msg);
 }
 

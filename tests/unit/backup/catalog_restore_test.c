@@ -228,9 +228,12 @@ static const struct {
     {"leases_kept", true},
     {"clock_ahead_ms", true}, /* Nobody can confirm the clock of the backup's leader. */
     {"clock_since_ms", true},
-    {"uploads", true},           /* Backups leave out the parts of unfinished uploads. */
-    {"jobs_count", true},        /* The core loads invocations, which restore_test.c compares. */
-    {"personal_tokens", true},   /* Their users may be other people now. */
+    {"uploads", true},         /* Backups leave out the parts of unfinished uploads. */
+    {"jobs_count", true},      /* The core loads invocations, which restore_test.c compares. */
+    {"personal_tokens", true}, /* Their users may be other people now. */
+    {"gateways", true},        /* Hosts that were lost with the cluster must not count as failed. */
+    {"posted_alerts", true},
+    {"webhooks", false},         /* They get an index of the new log. */
     {"audit", false},            /* The new log names the head of the old log. */
     {"pool_family_next", false}, /* It skips the machines that joined after the backup. */
     {"machines", false},         /* A machine has joined only when its node returns. */
@@ -290,6 +293,10 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
     backup.clock_since_ms = 2 * NOW_MS;
     backup.ports = &(struct state_port){.port = 8501, .function = "shop/f"};
     backup.ports_count = 1;
+    backup.gateways = &(struct pair){.key = "w1", .value = ""};
+    backup.webhooks = &(struct state_webhook){"alerts", "https://a.example/b", "", "", 9, 1, 0};
+    backup.posted_alerts = &(struct state_posted_alert){"node_lost/n1", "", 1};
+    backup.gateways_count = backup.webhooks_count = backup.posted_alerts_count = 1;
     backup.lease_term = 7;
     backup.leases_kept = bytes_of(kept, sizeof kept);
     OK(restore_as(RESTORE_SAME_CA));
