@@ -4,6 +4,7 @@
 #include "proto/volumes.h"
 #include "scheduler/core/access/access_alerts.h"
 #include "scheduler/core/access/expiry_alerts.h"
+#include "scheduler/core/access/gateway_members.h"
 #include "scheduler/core/access/gateways.h"
 #include "scheduler/core/actions/domain_requests.h"
 #include "scheduler/core/actions/vuln_requests.h"
@@ -11,6 +12,7 @@
 #include "scheduler/core/base/memory_room.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/cluster/namespace_usage.h"
+#include "scheduler/core/cluster/webhook_posts.h"
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/invocations/work_bounds.h"
@@ -133,6 +135,8 @@ void alert_check_cluster(struct core *c, struct core_time now)
     }
     unstored_alert(c, now);
     gateways_alert(c, now);
+    gateway_members_alert(c, now);
+    webhook_posts_alert(c, now);
     function_ports_alert(c, now);
     check_access(c, now);
     access_alerts_raise(c, now);

@@ -4,6 +4,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/alert_checks.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/webhook_posts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
 
@@ -76,6 +77,7 @@ static void pass_go_on(struct core *c, struct core_time now, size_t left)
     if (s->stage == ALERTS_AT_REST) {
         alerts_announce(c, now);
         alerts_sweep(s);
+        webhook_posts_follow(c, now);
     }
     s->due_us = now.mono_us + (s->stage == ALERTS_AT_REST ? PASS_REST_US : SLICE_EVERY_US);
 }

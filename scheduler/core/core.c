@@ -5,6 +5,7 @@
 #include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/gateway_members.h"
 #include "scheduler/core/access/gateways.h"
 #include "scheduler/core/access/permits.h"
 #include "scheduler/core/actions/vuln_requests.h"
@@ -19,6 +20,7 @@
 #include "scheduler/core/cluster/quotes.h"
 #include "scheduler/core/cluster/step_builders.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/cluster/webhook_posts.h"
 #include "scheduler/core/handlers.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
@@ -133,6 +135,7 @@ void core_free(struct core *c)
     }
     exercise_runs_close(c);
     alerts_clear(c);
+    webhook_posts_clear(c);
     decisions_close(&c->decisions);
     conflicts_clear(c);
     access_notes_close(&c->access_notes);
@@ -502,6 +505,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     if (c->leader) {
         c->leader = false;
         alerts_clear(c);
+        webhook_posts_clear(c);
         gateways_forget(c, 0);
         c->ports = (struct function_ports){.tries = 0};
         pool_sizing_clear(c);
@@ -570,6 +574,7 @@ void core_tick(struct core *c, struct core_time now)
     rounds_tick(c, now);
     usage_tick(c, now);
     gateways_tick(c, now);
+    gateway_members_tick(c, now);
     function_ports_step(c, now);
     gateway_routes_tick(c, now);
     uploads_tick(c, now);
@@ -588,6 +593,8 @@ struct core_stats core_stats(const struct core *c)
     s.queued = 0;
     s.instances_ready = 0;
     s.nodes_ready = 0;
+    s.gateways = c->leader ? HASH_COUNT(c->catalog.gateways) : 0;
+    s.gateways_ready = gateway_members_ready(c);
     s.isolation_nodes_breached = 0;
     for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         s.queued += f->queued + f->pinned + f->named;

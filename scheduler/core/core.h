@@ -128,6 +128,8 @@ struct core_stats {
     uint64_t releases_open, releases_promoted, releases_rolled_back, attempts_canary_retried;
     uint64_t streams_open, streams_broken, stream_items;
     uint64_t queued, running, instances, instances_ready, nodes_ready;
+    uint64_t gateways, gateways_ready;
+    uint64_t alert_posts, alert_posts_failed, alerts_unposted, heartbeats, heartbeats_failed;
     uint64_t spawns, spawns_limit, jobs_done, jobs_dead, jobs_canceled, attempts_durable,
         attempts_lost, attempts_preempted, schedules_fired;
     uint64_t jobs, jobs_queued, jobs_late, jobs_bytes, work_held;

@@ -19,6 +19,8 @@ skep_library(scheduler_server
     server.c
     session_events.c
     stopping.c
+    webhook_request.c
+    webhooks.c
     archive/audit_files.c
     archive/audit_leader.c
     archive/audit_owed.c

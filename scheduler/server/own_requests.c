@@ -229,9 +229,24 @@ static void member_remove(struct server *s, struct session *from, const struct m
     }
 }
 
+/* ---- Gateways ---- */
+
 static void gateway_state(struct server *s, struct session *from, const struct message *m)
 {
     send_row(s, from, m, &(struct pair){"state", "accepted", 0}, 1);
+}
+
+/* Its certificate stays valid, so a gateway that keeps running becomes a member again. */
+static void gateway_leave(struct server *s, struct session *from, const struct message *m)
+{
+    const char *name = from->who.name.text;
+    if (catalog_has_gateway(core_catalog(s->core), name)) {
+        node_submit(s, from, m,
+                    (struct command){.type = COMMAND_GATEWAY,
+                                     .command_gateway = {.name = name, .forget = true}});
+    } else {
+        session_reply(s, from, m->request, STATUS_OK, "");
+    }
 }
 
 static const struct own_row {
@@ -249,6 +264,7 @@ static const struct own_row {
     {ROLE_SCHEDULER, MESSAGE_ADMIN, "own.add", member_add},
     {ROLE_SCHEDULER, MESSAGE_ADMIN, "own.remove", member_remove},
     {ROLE_WEB, MESSAGE_QUERY, "own", gateway_state},
+    {ROLE_WEB, MESSAGE_ADMIN, "own.remove", gateway_leave},
 };
 
 bool own_requests_take(struct server *s, struct session *from, const struct message *m)

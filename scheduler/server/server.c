@@ -27,6 +27,7 @@
 #include "scheduler/server/members/seals.h"
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/stopping.h"
+#include "scheduler/server/webhooks.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -82,6 +83,7 @@ static void on_maintenance(uv_timer_t *timer)
     chunk_encryption_tick(s);
     chunk_queue_tick(s);
     logins_tick(s, now);
+    webhooks_tick(s);
     member_reports_tick(s);
     member_removals_tick(s);
     open_uploads_tick(s, now.mono_us);
@@ -354,6 +356,11 @@ static void stop_backups(struct server *s)
     backups_stop(s, stop_audit);
 }
 
+static void stop_webhooks(struct server *s)
+{
+    webhooks_stop(s, stop_backups);
+}
+
 static void on_hub_closed(void *data)
 {
     struct server *s = data;
@@ -362,7 +369,7 @@ static void on_hub_closed(void *data)
         HASH_DEL(s->sessions, p);
         mem_free(p);
     }
-    logins_stop(s, stop_backups);
+    logins_stop(s, stop_webhooks);
 }
 
 static void close_now(struct server *s)

@@ -120,6 +120,7 @@
     A("offers", SOME, SOMEWHERE, NONE, QUERY(ask_offers))                                          \
     A("nodes", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_nodes))                                      \
     A("node", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_node))                                        \
+    A("gateways", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_gateways))                                \
     A("drain", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_drain))                                      \
     A("pools", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pools))                                      \
     A("pool", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pool))                                        \
@@ -138,6 +139,7 @@
     A("retention", CLUSTER_READ, CLUSTER, NONE, SERVER(surveys_query))                             \
     A("retention_verify", CLUSTER_READ, CLUSTER, NOTED, SERVER(surveys_verify))                    \
     A("alerts", CLUSTER_READ, CLUSTER, NONE, CORE(alerts_query))                                   \
+    A("webhooks", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_webhooks))                                \
     A("tenants", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_tenants))                                  \
     A("settings", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_settings))                                \
     A("keys", CLUSTER_READ, CLUSTER, NONE, SERVER(seals_query))                                    \
@@ -198,6 +200,7 @@
     A("node.drain", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_drain))                       \
     A("node.label", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_label))                       \
     A("node.remove", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_remove))                     \
+    A("gateway.remove", MEMBER_CHANGE, CLUSTER, APPLIED, COMMAND(make_gateway_remove))             \
     A("pool.set", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_set))                           \
     A("pool.delete", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_delete))                     \
     A("pool.pause", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_pause))                       \
@@ -216,6 +219,10 @@
     A("vuln.rate", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_vuln_rate))                      \
     A("vuln.except", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_vuln_except))                  \
     A("alert.take", NODE_CHANGE, CLUSTER, NOTED, CORE(alerts_take))                                \
+    A("webhook.set", SETTING_CHANGE, CLUSTER, APPLIED,                                             \
+      CHECKED(webhooks_check_set, make_webhook_set))                                               \
+    A("webhook.remove", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_webhook_remove))            \
+    A("webhook.test", SETTING_CHANGE, CLUSTER, NOTED, SERVER(webhooks_test))                       \
     A("evidence.begin", AUDIT_READ, CLUSTER, NOTED, CORE(evidence_begin))                          \
     A("evidence.export", AUDIT_READ, CLUSTER, NOTED, CORE(evidence_export))                        \
     A("setting.set", SETTING_CHANGE, SETTING, APPLIED, COMMAND(make_setting_set))                  \

@@ -3,7 +3,8 @@
  *
  *     web_list_get -> (waits while the list has not changed) -> web_list, a page at a time
  *
- * All of this is soft state. Each skep-web asks a new leader at once. */
+ * All of this is soft state. Each skep-web asks a new leader at once. gateway_members.h
+ * remembers the gateways that are not connected. */
 #ifndef SCHEDULER_CORE_ACCESS_GATEWAYS_H
 #define SCHEDULER_CORE_ACCESS_GATEWAYS_H
 
@@ -31,6 +32,7 @@ struct gateway {
     struct arena arena;
     struct gateway_wait waits[2]; /* for the routes, and for the domains */
     uint64_t record_us;           /* when its domain may be proposed again */
+    uint64_t admit_us;            /* the same for its membership */
     struct gateway *prev, *next;
 };
 

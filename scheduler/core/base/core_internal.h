@@ -82,6 +82,7 @@ struct core {
     struct upgrade upgrade;
     struct encryption encryption;
     struct alerts alerts;
+    struct webhook_posts *posts;  /* webhook_posts.h; NULL until a URL is set */
     struct cluster_id cluster_id; /* conflicts.h, like the next */
     struct conflict *conflicts;
     struct gate gate;

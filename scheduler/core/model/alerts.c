@@ -36,10 +36,13 @@ static const struct {
     [ALERT_BACKUP_OVERDUE] = {"backup_overdue", 0},
     [ALERT_BACKUP_FAILS] = {"backup_fails", 0},
     [ALERT_BACKUP_VERSIONS_KEPT] = {"backup_versions_kept", 0},
+    [ALERT_WEBHOOK_FAILS] = {"webhook_fails", 30},
+    [ALERT_WEBHOOK_PAUSED] = {"webhook_paused", 0},
     [ALERT_NO_REDUNDANCY] = {"no_redundancy", 10},
     [ALERT_CERTIFICATE_EXPIRES] = {"certificate_expires", 0},
     [ALERT_CREDENTIAL_EXPIRES] = {"credential_expires", 0},
     [ALERT_CLOCK_APART] = {"clock_apart", 0},
+    [ALERT_GATEWAY_LOST] = {"gateway_lost", 45},
     [ALERT_NODE_LOST] = {"node_lost", 0},
     [ALERT_NODE_UNUSABLE] = {"node_unusable", 0},
     [ALERT_GATEWAY_UNREACHABLE] = {"gateway_unreachable", 60},
@@ -233,6 +236,11 @@ uint64_t alerts_firing(const struct core *c, enum alert_kind kind, struct core_t
 const char *alert_kind_name(enum alert_kind kind)
 {
     return kinds[kind].name;
+}
+
+const char *alert_namespace(const struct alert *a)
+{
+    return a->share->space.text;
 }
 
 void function_alerts_each(const struct core *c, struct core_time now,

@@ -35,10 +35,13 @@ enum alert_kind {
     ALERT_BACKUP_OVERDUE,
     ALERT_BACKUP_FAILS,
     ALERT_BACKUP_VERSIONS_KEPT,
+    ALERT_WEBHOOK_FAILS,
+    ALERT_WEBHOOK_PAUSED,
     ALERT_NO_REDUNDANCY,
     ALERT_CERTIFICATE_EXPIRES,
     ALERT_CREDENTIAL_EXPIRES,
     ALERT_CLOCK_APART,
+    ALERT_GATEWAY_LOST,
     ALERT_NODE_LOST,
     ALERT_NODE_UNUSABLE,
     ALERT_GATEWAY_UNREACHABLE,
@@ -146,6 +149,8 @@ void alerts_clear(struct core *c);
 /* How many alerts of the kind are shown, as the last pass found them. */
 uint64_t alerts_firing(const struct core *c, enum alert_kind kind, struct core_time now);
 const char *alert_kind_name(enum alert_kind kind);
+/* The namespace whose share the alert takes. */
+const char *alert_namespace(const struct alert *a);
 /* Whether an alert that began at since_us is shown by now. */
 bool alert_has_lasted(enum alert_kind kind, uint64_t since_us, struct core_time now);
 /* NULL: the last pass found no such alert. */

@@ -188,7 +188,14 @@ static void why_no_url(const struct core *c, const struct catalog_function *f, s
     struct line l = {.used = 0};
     struct errmsg why = {
         .text = "no skep-web that serves functions is connected; start or upgrade skep-web"};
-    if (c->gateways != NULL && status_is_ok(function_port_check(c, t->now, f, &why))) {
+    const struct catalog_setting *member = c->catalog.gateways;
+    if (c->gateways == NULL && member != NULL) {
+        line_say(&l,
+                 "no gateway serves %s: gateway %s%s not connected; an operator must restart "
+                 "skep-web (see skep cluster status)",
+                 f->name, member->key, member->hh.next != NULL ? " and the others are" : " is");
+        line_row(t, f->name, "no_url", &l);
+    } else if (c->gateways != NULL && status_is_ok(function_port_check(c, t->now, f, &why))) {
         line_say(&l, "%s is getting a port for its URL", f->name);
         line_row(t, f->name, "url_pending", &l);
     } else {

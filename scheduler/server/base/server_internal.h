@@ -273,7 +273,11 @@ struct server {
         struct login_job *jobs;
         uint64_t sweep_us;
         void (*stopped)(struct server *s);
-    } logins;               /* logins.h */
+    } logins; /* logins.h */
+    struct {
+        struct webhook_job *jobs;
+        void (*stopped)(struct server *s);
+    } webhooks;             /* webhooks.h */
     struct making *makings; /* backups that are being made */
     uint64_t random[RANDOM_POOL];
     size_t random_left;

@@ -44,6 +44,10 @@ struct stat_row {
 #define MESSAGES_REFUSED {"skep_messages_refused_total", "Messages refused.", 1, NULL, 0}, "reason"
 #define INVOCATIONS                                                                                \
     {"skep_durable_ended_total", "Finished durable invocations.", 1, NULL, 0}, "outcome"
+#define ALERT_POSTS                                                                                \
+    {"skep_webhook_posts_total", "Posts to the alert webhook.", 1, NULL, 0}, "outcome"
+#define HEARTBEATS                                                                                 \
+    {"skep_webhook_heartbeats_total", "Posts to the heartbeat URL.", 1, NULL, 0}, "outcome"
 #define PLAIN(name, help) {name, help, 1, NULL, 0}, NULL, NULL
 #define SECONDS(name, help, parts) {name, help, parts, NULL, 0}, NULL, NULL
 
@@ -90,6 +94,15 @@ static const struct stat_row rows[] = {
     {PLAIN("skep_instances", "Instances in any state."), CORE(instances), true},
     {PLAIN("skep_instances_ready", "Ready instances."), CORE(instances_ready), true},
     {PLAIN("skep_nodes_ready", "Nodes that accept work."), CORE(nodes_ready), true},
+    {PLAIN("skep_gateways", "Gateways that are members of the cluster."), CORE(gateways), true},
+    {PLAIN("skep_gateways_ready", "Gateways that are connected to the leader."),
+     CORE(gateways_ready), true},
+    {ALERT_POSTS, "ok", CORE(alert_posts), false},
+    {ALERT_POSTS, "failed", CORE(alert_posts_failed), false},
+    {PLAIN("skep_webhook_queued", "Beginnings and ends of alerts that wait to be posted."),
+     CORE(alerts_unposted), true},
+    {HEARTBEATS, "ok", CORE(heartbeats), false},
+    {HEARTBEATS, "failed", CORE(heartbeats_failed), false},
     {LINKS_REFUSED, "no_certificate", LINK(refused_no_certificate), false},
     {LINKS_REFUSED, "untrusted", LINK(refused_untrusted), false},
     {LINKS_REFUSED, "expired", LINK(refused_expired), false},

@@ -1,0 +1,113 @@
+#include "scheduler/core/access/gateway_members.h"
+
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/gateways.h"
+#include "scheduler/core/base/answer_table.h"
+#include "scheduler/core/base/core_internal.h"
+
+#include <string.h>
+
+enum { ADMIT_AGAIN_US = 5000000 };
+
+static bool is_connected(const struct core *c, const char *name)
+{
+    const struct gateway *g = c->gateways;
+    while (g != NULL && strcmp(g->name.text, name) != 0) {
+        g = g->next;
+    }
+    return g != NULL;
+}
+
+uint64_t gateway_members_ready(const struct core *c)
+{
+    uint64_t count = 0;
+    for (const struct catalog_setting *m = c->catalog.gateways; m != NULL; m = m->hh.next) {
+        count += is_connected(c, m->key);
+    }
+    return count;
+}
+
+static void on_admitted(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)data; /* A later tick repeats a proposal that failed. */
+    (void)s;
+    (void)message;
+    (void)index;
+}
+
+void gateway_members_tick(struct core *c, struct core_time now)
+{
+    if (catalog_cluster_version(&c->catalog) < CATALOG_VERSION_GATEWAYS ||
+        HASH_COUNT(c->catalog.gateways) >= CATALOG_GATEWAYS_MAX) {
+        return;
+    }
+    for (struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if (now.mono_us >= g->admit_us && !catalog_has_gateway(&c->catalog, g->name.text)) {
+            const struct command cmd = {
+                .type = COMMAND_GATEWAY, .by = "scheduler", .command_gateway.name = g->name.text};
+            g->admit_us = now.mono_us + ADMIT_AGAIN_US;
+            core_submit(c, now, &cmd, on_admitted, NULL);
+        }
+    }
+}
+
+void gateway_members_alert(struct core *c, struct core_time now)
+{
+    for (const struct catalog_setting *m = c->catalog.gateways; m != NULL; m = m->hh.next) {
+        const struct alert_found lost = {.kind = ALERT_GATEWAY_LOST,
+                                         .object = m->key,
+                                         .command = "skep gateway remove",
+                                         .options = ""};
+        if (!is_connected(c, m->key)) {
+            alert_raise(c, now, &lost,
+                        "the gateway is not connected%s: restart skep-web on its host (after 44 "
+                        "days: skep cluster up), or remove the gateway",
+                        c->gateways == NULL ? ", and no other gateway serves the URLs and the API"
+                                            : "");
+        }
+    }
+}
+
+/* ---- Requests ---- */
+
+static void member_row(const struct core *c, struct table *t, const char *name)
+{
+    const bool connected = is_connected(c, name);
+    const struct alert *a = connected ? NULL : alert_find(&c->alerts, ALERT_GATEWAY_LOST, name);
+    const bool lost = a != NULL && alert_has_lasted(ALERT_GATEWAY_LOST, a->since_us, t->now);
+    row_begin(t);
+    put(t, "name", VALUE_TEXT, name);
+    put(t, "state", VALUE_TEXT, connected ? "ready" : lost ? "lost" : "away");
+    put_number(t, "missed_ms", a != NULL ? a->since_ms : 0);
+}
+
+/* Also lists the connected gateways that the catalog lacks, as it does before its version. */
+struct status ask_gateways(const struct core *c, const struct query *q, struct table *t,
+                           struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (const struct catalog_setting *m = c->catalog.gateways; m != NULL; m = m->hh.next) {
+        member_row(c, t, m->key);
+    }
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if (!catalog_has_gateway(&c->catalog, g->name.text)) {
+            member_row(c, t, g->name.text);
+        }
+    }
+    return status_ok();
+}
+
+struct status make_gateway_remove(const struct action *a, struct command *out)
+{
+    const char *name = a->admin->name;
+    if (is_connected(a->core, name)) {
+        return status_fail(a->msg, STATUS_CONFLICT,
+                           "gateway %s is connected: run skep host leave on its host, or stop it "
+                           "first",
+                           name);
+    }
+    out->type = COMMAND_GATEWAY;
+    out->command_gateway = (struct command_gateway){.name = name, .forget = true, .revoke = true};
+    return status_ok();
+}
