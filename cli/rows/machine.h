@@ -1,0 +1,81 @@
+/* Rows of the command table (cli/syntax_rows.c): this machine. */
+#ifndef CLI_ROWS_MACHINE_H
+#define CLI_ROWS_MACHINE_H
+
+/* clang-format off */
+{"context", "list", "", JSON | TAKES_WATCH, "List contexts (known clusters)", "-o json",
+ .section = "This machine", .run = verb_context_list},
+{"context", "use", "NAME", 0, "Switch the current context", "prod", .run = verb_context_use},
+{"context", "remove", "NAME", 0, "Remove a context", "staging", .run = verb_context_remove},
+{"login", NULL, "[URL|INVITATION]", ASKS, "Log in with an invitation, or by single sign-on",
+ "https://skep.example.com",
+ .details = "With an invitation of skep invite, or - to read that from stdin, gets an API token. "
+            "With the URL of skep-web, gets a short-lived personal token. With --address, gets a "
+            "short-lived certificate and creates a context. Later logins need no options. Without "
+            "a browser, open the printed address on any machine, and paste the address of the last "
+            "page.", .run = verb_login,
+ OPTIONS(OPT("address", "HOST:PORT", "A scheduler of a cluster that has no context yet"),
+         OPT("ca", "FILE", "The CA certificate of that cluster, or of the URL"),
+         OPT("no-browser", NULL, "Only print the address"),
+         OPT("timeout", "TIME", "How long to wait for you to sign in (default 10m)"))},
+{"logout", NULL, "", ASKS, "End your login on this machine",
+ "--all", .run = verb_logout,
+ OPTIONS(OPT("all", NULL, "Also revoke your logins on all machines"))},
+{"host", "init", "", JSON, "Bootstrap a cluster with this host as its first scheduler",
+ "--cluster prod --root alice --web", .run = verb_host_init,
+ .details = "Needs root. The cluster is encrypted and enforces access control. Prints a join token "
+            "for the root user, also when you repeat the command.",
+ OPTIONS(OPT("cluster", "NAME", "Cluster name (required)"),
+         OPT("root", "USER", "The first user with the role root (required)"),
+         OPT("name", "NAME", "The scheduler's name (default: the host name)"),
+         OPT("address", "HOST[:PORT]", "Address for other hosts (default: by the default route)"),
+         OPT("web", NULL, "Also start the HTTPS API and the dashboard"),
+         OPT("allow-faults", "FAULTS", "Faults that exercises may inject: names, all or none"),
+         OPT("recovery-file", "FILE", "Where to write the keys (default CLUSTER.recovery)"),
+         OPT("restore", NULL, "Read the keys from the recovery file instead; - is stdin"),
+         OPT("timeout", "TIME", "Time limit of each wait (default 2m)"))},
+{"host", "join", "", JSON, "Join this host as a scheduler, agent or gateway",
+ "--token-file token --label zone=a", .run = verb_host_join,
+ .details = "Needs root. The token decides the role. Returns when the daemon is ready.",
+ OPTIONS(OPT("token-file", "FILE", "File with the join token; - is stdin (required)"),
+         OPT("name", "NAME", "Name (default: the token's, else the host name)"),
+         OPT("label", "KEY=VALUE", "A label of the agent's node; may be repeated"),
+         OPT("allow-faults", "FAULTS", "Faults that exercises may inject: names, all or none"),
+         OPT("address", "HOST[:PORT]", "Address for other hosts (default: by the route to them)"),
+         OPT("recovery-file", "FILE", "For a scheduler: the recovery file; - is stdin"),
+         OPT("cluster-key", "FILE", "For a scheduler: the cluster key instead; - is stdin"),
+         OPT("timeout", "TIME", "Time limit of each wait (default 2m)"))},
+{"host", "check", "", JSON, "Check this host, its daemons and its GPUs", "--role agent",
+ .details = "As root, it starts a cell, mounts an image, restores a snapshot, and runs CUDA on "
+            "each free GPU. Exits with code 1 if there is a problem.", .run = verb_host_check,
+ OPTIONS(OPT("role", "ROLES", "Also check for these roles: scheduler,agent,web"),
+         OPT("config", "FILE", "The agent's configuration (default /etc/skep/agent.yaml)"),
+         OPT("quick", NULL, "Start a cell, but leave out the image, the snapshot and the GPUs"),
+         OPT("timeout", "TIME", "Time limit of each check (default 1m)"))},
+{"host", "drain", "", JSON, "Drain this host's node, as a shutdown does", "--timeout 5m",
+ .run = verb_host_drain,
+ OPTIONS(OPT("timeout", "TIME", "Terminate invocations that still run then (default 60s)"))},
+{"host", "resume", "", JSON, "End the drain of skep host drain, as a boot does", "--timeout 1m",
+ .details = "An operator's cordon or drain stays.", .run = verb_host_resume,
+ OPTIONS(OPT("timeout", "TIME", "How long to wait for a leader (default: without limit)"))},
+{"host", "leave", "", JSON | TAKES_YES, "Remove this host from its cluster", "--role agent --yes",
+ .confirm = "Remove this host from its cluster, and delete its keys and data?",
+ .details = "Needs root. An agent drains first.", .run = verb_host_leave,
+ OPTIONS(OPT("role", "ROLES", "Only these roles: scheduler,agent,web"),
+         OPT("force", NULL, "Also if the cluster does not answer, or this is its last scheduler"),
+         OPT("timeout", "TIME", "Terminate invocations that still run then (default 10m)"))},
+{"init", NULL, "[DIR]", 0, "Write a skep.yaml for a Dockerfile or a Python handler", "./greet",
+ .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)"))},
+{"serve", NULL, "FILE.py", TAKES_CONTEXT, "Serve a Python application, and reload its edits",
+ "app.py", .run = verb_serve,
+ .details = "Its functions get temporary names, and end with this command. skep serve --help "
+            "FILE.py lists the options."},
+{"completion", NULL, "bash|zsh|fish", 0, "Print a shell completion script", "bash > skep.bash",
+ .details = "To load the script: source <(skep completion bash). The package installs the scripts.",
+ .run = verb_completion},
+{"manual", NULL, "DIR", 0, "Write the man pages to an existing directory", "./man1",
+ .run = verb_manual},
+{"version", NULL, "", JSON, "Print the version", "-o json", .run = verb_version},
+/* clang-format on */
+
+#endif
