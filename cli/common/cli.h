@@ -50,7 +50,7 @@ struct options {
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
     int payloads, no_payloads, instance_role, partial;
     char *zone, *share, *scale, *check, *except;
-    char *grep, *range, *state;
+    char *grep, *range, *state, *month, *by;
     int attempt, limit, no_wait;
     int locked, rebuild, remote;
     char *build_env;
@@ -350,6 +350,7 @@ int verb_snapshot_query(struct cli *cli);
 int verb_spawn(struct cli *cli);
 int verb_sso_set(struct cli *cli);
 int verb_stats(struct cli *cli);
+int verb_usage(struct cli *cli);
 int verb_support_bundle(struct cli *cli);
 int verb_token_create(struct cli *cli);
 int verb_token_personal(struct cli *cli);

@@ -69,6 +69,7 @@ skep_library(scheduler_state
     values/node_selectors.c
     values/port_table.c
     values/sso_options.c
+    values/usage_ledger.c
     values/webhook_table.c
     sso_snapshot.c
     user_certificates.c

@@ -457,6 +457,7 @@ ROW(command_expire, NO_RECORD)
 ROW(command_lease_term, NO_RECORD)
 ROW(command_hold_renew, NO_RECORD) /* A program may renew at each request that it serves. */
 ROW(command_clock, NO_RECORD)
+ROW(command_usage, NO_RECORD)
 ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires. */
     tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)),
     with_function(t, c, m->invocation))

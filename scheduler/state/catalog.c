@@ -21,6 +21,7 @@
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/values/node_selectors.h"
+#include "scheduler/state/values/usage_ledger.h"
 #include "scheduler/state/vulns.h"
 
 #include <stdio.h>
@@ -115,6 +116,7 @@ void catalog_close(struct catalog *c)
     domains_close(c);
     port_table_close(&c->ports);
     webhook_table_close(&c->webhooks);
+    usage_ledger_free(&c->usage);
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_labels_clear(c, n);
     }
@@ -535,6 +537,13 @@ static struct status apply_alerts_posted(struct catalog *c, const struct command
     return status_ok();
 }
 
+static struct status apply_usage(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    (void)msg;
+    usage_ledger_apply(&c->usage, &cmd->command_usage, c->time_ms);
+    return status_ok();
+}
+
 /* The frequent commands that are known to end no right. */
 static bool keeps_rights(enum command_type type)
 {
@@ -550,6 +559,7 @@ static bool keeps_rights(enum command_type type)
                                                     [COMMAND_PART] = true,
                                                     [COMMAND_AUDIT] = true,
                                                     [COMMAND_ACCESS_USED] = true,
+                                                    [COMMAND_USAGE] = true,
                                                     [COMMAND_NODE_ADMIT] = true,
                                                     [COMMAND_NODE_SET] = true,
                                                     [COMMAND_NODE_INVENTORY] = true,
@@ -618,6 +628,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_RELEASE] = apply_release,
         [COMMAND_EXPIRE] = apply_expire,
         [COMMAND_LEASE_TERM] = apply_lease_term,
+        [COMMAND_USAGE] = apply_usage,
         [COMMAND_CLOCK] = access_clock_apply,
         [COMMAND_KEY_PUT] = apply_key_put,
         [COMMAND_AUDIT] = audit_chain_apply,
@@ -662,11 +673,13 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
     if (cmd->time_ms > c->time_ms) {
         c->time_ms = cmd->time_ms; /* A new leader's clock may be behind the old one's. */
     }
+    usage_ledger_expire(c->usage, c->time_ms);
     if (appliers[cmd->type] == NULL) {
         return status_fail(msg, STATUS_UNSUPPORTED, "no state is changed by %s",
                            command_type_name(cmd->type));
     }
     TRY(appliers[cmd->type](c, cmd, msg));
+    usage_ledger_expire(c->usage, c->time_ms); /* COMMAND_CLOCK advances the time itself. */
     c->rights_index = keeps_rights(cmd->type) ? c->rights_index : index;
     access_callers_follow(c, cmd, msg);
     vulns_follow(c, cmd);

@@ -163,6 +163,7 @@ struct catalog {
     struct port_table ports;
     struct catalog_setting *gateways; /* The keys are their names; the values are empty. */
     struct webhook_table webhooks;
+    struct usage_ledger *usage; /* values/usage_ledger.h; NULL until something was counted */
     /* As chunks_index, for changes of the web routes and of the domains. */
     uint64_t routes_index, domains_index;
     struct catalog_token *tokens;

@@ -13,6 +13,7 @@
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/usage_ledger.h"
 #include "scheduler/state/vulns.h"
 
 #include <string.h>
@@ -192,6 +193,7 @@ uint64_t catalog_digest(const struct catalog *c)
     h = port_table_digest(&c->ports, h);
     h = webhook_table_digest(&c->webhooks, h);
     h = c->gateways == NULL ? h : hash_settings(h, c->gateways);
+    h = usage_ledger_digest(c->usage, h);
     h = hash_count(backup_spec_digest(c, h), c->schedulers_most);
     h = state_hash(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {

@@ -13,6 +13,7 @@
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/values/deploy_lease.h"
+#include "scheduler/state/values/usage_ledger.h"
 #include "scheduler/state/vulns.h"
 
 #include <stdio.h>
@@ -158,6 +159,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(port_table_export(&c->ports, a, out));
     TRY(webhook_table_export(&c->webhooks, a, out));
     TRY(export_texts(c->gateways, a, &out->gateways, &out->gateways_count));
+    TRY(usage_ledger_export(c->usage, a, out));
     TRY(pools_export(c, a, out));
     TRY(exercises_export(c, a, out));
     TRY(vulns_export(c, a, out));
@@ -320,6 +322,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
         TRY(name_parse("gateway name", key, strlen(key), &name, msg));
         TRY(catalog_texts_put(&c->gateways, CATALOG_GATEWAYS_MAX, "gateway", key, "", msg));
     }
+    usage_ledger_import(&c->usage, s);
     TRY(pools_import(c, s, msg));
     TRY(exercises_import(c, s, msg));
     TRY(vulns_import(c, s, msg));

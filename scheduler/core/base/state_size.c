@@ -3,6 +3,7 @@
 #include "common/backup/backup.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/values/function_spec.h"
+#include "scheduler/state/values/usage_ledger.h"
 #include "scheduler/state/vulns.h"
 
 #include <inttypes.h>
@@ -21,6 +22,7 @@ _Static_assert(STATE_SIZE_OUTPUTS_BYTES_MAX + REST_BYTES <= BACKUP_STATE_BYTES_M
 static uint64_t catalog_bytes(const struct core *c)
 {
     return c->catalog.spec_bytes + c->catalog.secrets.bytes + vulns_bytes(&c->catalog) +
+           usage_ledger_bytes(c->catalog.usage) +
            HASH_COUNT(c->catalog.functions) * (uint64_t)FUNCTION_OVERHEAD_BYTES;
 }
 

@@ -111,6 +111,7 @@ struct node {
     uint64_t agent_clock_us; /* as in its last heartbeat or registration */
     struct heartbeat beat;   /* the last one, without its lists */
     struct meter *meter;     /* usage_levels.h; may be NULL */
+    uint64_t counted_term;   /* the last term in which it was lost with counted instances */
     UT_hash_handle hh;
 };
 

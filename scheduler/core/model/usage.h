@@ -29,6 +29,8 @@ struct usage {
     struct usage_totals totals;
     struct web_totals *web;    /* NULL until its first HTTP request */
     struct usage *prev, *next; /* of usages.active or usages.quiet */
+    /* usage_accounts.h; NULL while it is quiet */
+    struct usage_account *account;
 };
 
 /* All zeros is the beginning. */
@@ -43,6 +45,8 @@ struct usages {
     struct meter *open;  /* the oldest step first */
     uint64_t now_ms;     /* the Unix time of the last tick or count */
     uint64_t settled_ms; /* since when this leader knows what runs; 0: it does not yet */
+    /* usage_accounts.h; NULL unless this scheduler leads */
+    struct usage_accounts *accounts;
 };
 
 /* A call or a durable attempt has ended, or a call was refused (LIMIT) without being timed. */

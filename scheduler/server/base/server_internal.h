@@ -269,6 +269,7 @@ struct server {
     struct backups *backups;
     struct audit_files *audit;
     struct surveys *surveys;
+    struct stats_file *stats_file;
     struct {
         struct login_job *jobs;
         uint64_t sweep_us;

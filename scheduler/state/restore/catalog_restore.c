@@ -20,6 +20,7 @@
 #include "scheduler/state/restore/restore_merge.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/values/usage_ledger.h"
 #include "scheduler/state/vulns.h"
 
 #include <inttypes.h>
@@ -374,6 +375,7 @@ static struct status records_add(struct merge *m, struct errmsg *msg)
         r.faults_until_ms = 0; /* Its targets are daemons of the backup's cluster. */
         exercises_put_if_free(&m->next, &r);
     }
+    usage_ledger_restore(&m->next.usage, m->cluster->usage, m->out.time_ms);
     revision_history_begin(&m->next);
     if (m->backup.vulns_count > 0) {
         inventories_sweep(&m->next);

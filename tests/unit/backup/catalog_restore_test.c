@@ -10,6 +10,7 @@
 #include "scheduler/state/pools.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/values/usage_ledger.h"
 #include "scheduler/state/vulns.h"
 
 #include <setjmp.h>
@@ -297,6 +298,13 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
     backup.webhooks = &(struct state_webhook){"alerts", "https://a.example/b", "", "", 9, 1, 0};
     backup.posted_alerts = &(struct state_posted_alert){"node_lost/n1", "", 1};
     backup.gateways_count = backup.webhooks_count = backup.posted_alerts_count = 1;
+    struct usage_namespace used = {.name = "shop",
+                                   .functions = &(struct usage_function){.name = "f", .calls = 3},
+                                   .functions_count = 1};
+    backup.usage = &(struct usage_month){
+        .month = ledger_month_of(backup.time_ms), .namespaces = &used, .namespaces_count = 1};
+    backup.usage_count = 1;
+    backup.usage_counted_ms = 1;
     backup.lease_term = 7;
     backup.leases_kept = bytes_of(kept, sizeof kept);
     OK(restore_as(RESTORE_SAME_CA));
