@@ -363,6 +363,8 @@ int verb_volume_get(struct cli *cli);
 int verb_volume_list(struct cli *cli);
 int verb_volume_ls(struct cli *cli);
 int verb_volume_put(struct cli *cli);
+int verb_webhook_set(struct cli *cli);
+int verb_webhook_test(struct cli *cli);
 int verb_why(struct cli *cli);
 int verb_vuln_list(struct cli *cli);
 int verb_vuln_scan(struct cli *cli);
