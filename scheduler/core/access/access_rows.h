@@ -95,6 +95,7 @@
     A("release", FUNCTION_READ, NAMED, NONE, QUERY(ask_release))                                   \
     A("recent", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent))                                     \
     A("recent_functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent_functions))                 \
+    A("usage", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_usage))                                   \
     A("outages", FUNCTION_READ, NAMED, NONE, QUERY(ask_outages))                                   \
     A("stranded", FUNCTION_READ, NAMED, NONE, QUERY(ask_stranded))                                 \
     A("instances", FUNCTION_READ, NAMED, NONE, QUERY(ask_instances))                               \
