@@ -100,6 +100,21 @@ static uint64_t hash_lease(uint64_t h, const struct catalog_function *f)
     return hash_count(hash_count(hash_text(h, f->lease.text), f->lease_detached), f->deleting);
 }
 
+static uint64_t hash_tokens(uint64_t h, const struct catalog *c)
+{
+    h = hash_count(h, HASH_COUNT(c->tokens));
+    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+        h = hash_text(hash_text(hash_text(h, t->id), t->role), t->name);
+        h = hash_text(hash_text(hash_text(h, t->used_by), t->by), t->grant);
+        h = hash_text(hash_text(h, t->family), t->ended);
+        h = t->used_family[0] == '\0' ? h : hash_text(h, t->used_family);
+        h = hash_count(hash_count(hash_text(h, t->pool), t->uses), t->uses_max);
+        h = state_hash(h, &t->expires_ms, sizeof t->expires_ms);
+        h = t->provisional ? hash_text(h, "provisional") : h;
+    }
+    return h;
+}
+
 /* Field by field: struct padding is not part of the state. */
 uint64_t catalog_digest(const struct catalog *c)
 {
@@ -146,16 +161,7 @@ uint64_t catalog_digest(const struct catalog *c)
             h = hash_text(hash_text(h, n->labels[i].key), n->labels[i].value);
         }
     }
-    h = hash_count(h, HASH_COUNT(c->tokens));
-    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
-        h = hash_text(hash_text(hash_text(h, t->id), t->role), t->name);
-        h = hash_text(hash_text(hash_text(h, t->used_by), t->by), t->grant);
-        h = hash_text(hash_text(h, t->family), t->ended);
-        h = t->used_family[0] == '\0' ? h : hash_text(h, t->used_family);
-        h = hash_count(hash_count(hash_text(h, t->pool), t->uses), t->uses_max);
-        h = state_hash(h, &t->expires_ms, sizeof t->expires_ms);
-        h = t->provisional ? hash_text(h, "provisional") : h;
-    }
+    h = hash_tokens(h, c);
     h = pool_certificates_digest(c, h);
     h = hash_count(h, HASH_COUNT(c->revoked));
     for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {

@@ -2,7 +2,6 @@
 
 #include "common/mem.h"
 #include "common/store/digest.h"
-#include "scheduler/state/state_hash.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -227,12 +226,12 @@ uint64_t webhook_table_digest(const struct webhook_table *t, uint64_t h)
         const struct webhook *w = &t->of[kind];
         if (w->url != NULL) {
             const uint64_t numbers[] = {kind, w->index, w->time_ms, w->pause};
-            h = state_hash(state_hash(h, numbers, sizeof numbers), w->by, strlen(w->by) + 1);
+            h = hash_fnv1a(hash_fnv1a(h, numbers, sizeof numbers), w->by, strlen(w->by) + 1);
         }
     }
     for (const struct posted_alert *p = t->posted; p != NULL; p = p->hh.next) {
-        h = state_hash(state_hash_word(h, p->since_ms), p->id, strlen(p->id) + 1);
-        h = state_hash(h, p->space.text, strlen(p->space.text) + 1);
+        h = hash_fnv1a(hash_fnv1a(h, &p->since_ms, sizeof p->since_ms), p->id, strlen(p->id) + 1);
+        h = hash_fnv1a(h, p->space.text, strlen(p->space.text) + 1);
     }
     return h;
 }
