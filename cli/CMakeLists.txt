@@ -97,6 +97,7 @@ skep_library(skep_cli
     commands/verb_setting.c
     commands/verb_why.c
     commands/verb_token.c
+    commands/verb_webhook.c
     common/api_token.c
     common/backup_feed.c
     common/backup_file.c
@@ -132,6 +133,7 @@ skep_library(skep_cli
     common/text_file.c
     common/trace_option.c
     common/web_file.c
+    common/webhook_files.c
     common/workspace_roots.c
     deploy/application.c
     deploy/build_context.c

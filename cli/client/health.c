@@ -306,6 +306,47 @@ void health_judge(struct health *h, uint64_t followed)
     }
 }
 
+/* The leader lists them as NAME=STATE,NAME=STATE. */
+static void gateways_read(struct health *h)
+{
+    struct arena *a = &h->survey.arena;
+    const char *list = h->rows.rows_count > 0 ? value(h->rows.rows, "gateways") : "";
+    h->gateways = (struct records){
+        .rows = mem_must(arena_zalloc(a, strlen(list) + 1, sizeof(struct record)))};
+    char *rest = mem_must(arena_text(a, list, strlen(list)));
+    while (rest != NULL && rest[0] != '\0') {
+        char *state = strsep(&rest, ",");
+        struct record *r = &h->gateways.rows[h->gateways.rows_count++];
+        r->fields = mem_must(arena_zalloc(a, 2, sizeof(struct pair)));
+        set(r, "name", strsep(&state, "="), 0);
+        set(r, "state", state != NULL ? state : "", 0);
+    }
+}
+
+void health_judge_gateways(struct health *h)
+{
+    struct list missing = {.used = 0};
+    size_t count = 0;
+    gateways_read(h);
+    for (size_t i = 0; i < h->gateways.rows_count; i++) {
+        if (strcmp(value(&h->gateways.rows[i], "state"), "ready") != 0) {
+            list_add(&missing, value(&h->gateways.rows[i], "name"));
+            count++;
+        }
+    }
+    if (count == 0 || h->state < HEALTH_DEGRADED) {
+        return;
+    }
+    char why[sizeof h->why + sizeof missing.text + 64];
+    (void)snprintf(why, sizeof why, "gateway%s %s %s not connected; %s", count == 1 ? "" : "s",
+                   missing.text, count == 1 ? "is" : "are", h->why);
+    (void)snprintf(h->why, sizeof h->why, "%.*s", (int)sizeof h->why - 1, why);
+    h->state = HEALTH_DEGRADED;
+    for (size_t i = 0; i < h->rows.rows_count; i++) {
+        set(&h->rows.rows[i], "health", health_name(h->state), 0);
+    }
+}
+
 /* Whom the answers name: members, and where those who are none send us. */
 static void add_named(struct health *h)
 {
@@ -356,6 +397,7 @@ void health_look(struct health *h, struct client *c, uint64_t followed)
 {
     if (!client_has_gateway(c)) {
         health_ask(h, c, HEALTH_ASK_MS, followed);
+        health_judge_gateways(h);
         return;
     }
     const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "cluster", .name = ""}};
@@ -368,6 +410,7 @@ void health_look(struct health *h, struct client *c, uint64_t followed)
             (struct fanout_scheduler){.over = true, .answered = true, .records = answer.records};
     }
     health_judge(h, followed);
+    health_judge_gateways(h);
     if (!status_is_ok(s)) {
         h->state = s.code == STATUS_DENIED ? HEALTH_DENIED : HEALTH_UNKNOWN;
         (void)snprintf(h->why, sizeof h->why, "%s", msg.text);

@@ -28,6 +28,7 @@ struct health {
     bool relayed;         /* only the leader was asked, and speaks for those it is connected to */
     struct fanout survey; /* rows live in its arena */
     struct records rows;  /* the members, with what each said of itself */
+    struct records gateways; /* name and state; only after health_judge_gateways */
 };
 
 enum { HEALTH_ASK_MS = 3000, HEALTH_BEHIND_MAX = 1000 };
@@ -36,12 +37,16 @@ enum { HEALTH_ASK_MS = 3000, HEALTH_BEHIND_MAX = 1000 };
  * it has all entries and data up to `followed`; 0: nearly all that the leader has committed. Close
  * it with health_close, whatever came. */
 void health_ask(struct health *h, const struct client *c, uint32_t timeout_ms, uint64_t followed);
-/* The same, but also with a gateway, which asks only the leader. Not during another request. */
+/* The same, but it also judges the gateways, and works through a gateway, which asks only the
+ * leader. Not during another request. */
 void health_look(struct health *h, struct client *c, uint64_t followed);
 void health_close(struct health *h);
 
 /* The part that asks nobody: makes rows, state and why from the answers in the survey. */
 void health_judge(struct health *h, uint64_t followed);
+/* After that: a gateway that is not connected makes the cluster degraded. Changes to the schedulers
+ * and the nodes do not depend on it. */
+void health_judge_gateways(struct health *h);
 
 const char *health_name(enum health_state state);
 

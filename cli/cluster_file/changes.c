@@ -21,6 +21,7 @@ static const struct {
     [ENTRY_DOMAIN] = {"add", "add", "remove", true},
     [ENTRY_POOL] = {"set", "set", "delete", false},
     [ENTRY_BACKUP] = {"schedule", "schedule", NULL, false},
+    [ENTRY_WEBHOOK] = {"set", "set", "remove", true},
 };
 
 struct change *changes_note(struct changes *c, const char *action, const char *kind,
@@ -214,7 +215,8 @@ static struct status wanted_compare(struct changes *c, const struct entry *wante
                        f->row->type == FIELD_AMOUNT ? f->given : f->value);
         }
         if (!differs && live != NULL && f->row->type == FIELD_FILE && f->given != NULL &&
-            wanted->kind != ENTRY_DOMAIN && strcmp(f->value, FIELD_STORED) == 0) {
+            wanted->kind != ENTRY_DOMAIN && wanted->kind != ENTRY_WEBHOOK &&
+            strcmp(f->value, FIELD_STORED) == 0) {
             resend_add(c, wanted, f);
         }
         /* An older leader needs a bucket's files with every change. */
@@ -345,7 +347,7 @@ static void surplus_add(struct changes *c, const struct entries *live, const str
     }
     const char *target = e->kind != ENTRY_BINDING ? e->name : e->id != NULL ? e->id : "BINDING";
     struct draft d = draft_of(c, e, verbs[e->kind].remove, NULL);
-    if (e->kind == ENTRY_DOMAIN || e->kind == ENTRY_POOL) {
+    if (e->kind == ENTRY_DOMAIN || e->kind == ENTRY_POOL || e->kind == ENTRY_WEBHOOK) {
         d.words[d.count++] = "--yes";
     }
     d.words[d.count++] = TEXT(c, "%s", target);

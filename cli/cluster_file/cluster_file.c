@@ -2,6 +2,7 @@
 
 #include "cli/cluster_file/entry_checks.h"
 #include "cli/common/cli.h"
+#include "cli/common/webhook_files.h"
 #include "common/dates.h"
 #include "common/http/certificate.h"
 #include "common/mem.h"
@@ -153,6 +154,9 @@ static struct status value_read(struct cluster_file *f, const struct field_row *
     uint64_t amount = 0;
     if (row->type == FIELD_FILE) {
         out->value = FIELD_STORED;
+        if (row->kind == ENTRY_WEBHOOK && n->kind == YAMLNODE_SCALAR) {
+            TRY(yamldoc_blame_node(f->doc, n, webhook_files_check_path(n->text, msg), msg));
+        }
         return cluster_file_path(f, n, &out->given, msg);
     }
     if (row->type == FIELD_LIST) {
@@ -325,10 +329,10 @@ static struct status namespace_read(struct cluster_file *f, const struct yamlnod
 static const struct {
     const char *key;
     enum entry_kind kind;
-} sections[] = {{"roles", ENTRY_ROLE},       {"namespaces", ENTRY_NAMESPACE},
-                {"sso", ENTRY_SSO},          {"access", ENTRY_BINDING},
-                {"settings", ENTRY_SETTING}, {"domains", ENTRY_DOMAIN},
-                {"pools", ENTRY_POOL},       {"backup", ENTRY_BACKUP}};
+} sections[] = {
+    {"roles", ENTRY_ROLE},     {"namespaces", ENTRY_NAMESPACE}, {"sso", ENTRY_SSO},
+    {"access", ENTRY_BINDING}, {"settings", ENTRY_SETTING},     {"domains", ENTRY_DOMAIN},
+    {"pools", ENTRY_POOL},     {"backup", ENTRY_BACKUP},        {"webhooks", ENTRY_WEBHOOK}};
 
 static struct status section_read(struct cluster_file *f, enum entry_kind kind,
                                   const struct yamlnode *n, struct errmsg *msg)
@@ -353,9 +357,9 @@ static struct status section_read(struct cluster_file *f, enum entry_kind kind,
 struct status cluster_file_parse(struct cluster_file *f, const char *path, struct bytes text,
                                  struct errmsg *msg)
 {
-    static const char *const keys[] = {"cluster",    "hosts", "exercises", "roles",
-                                       "namespaces", "sso",   "access",    "settings",
-                                       "domains",    "pools", "backup",    NULL};
+    static const char *const keys[] = {"cluster", "hosts",    "exercises", "roles",   "namespaces",
+                                       "sso",     "access",   "settings",  "domains", "pools",
+                                       "backup",  "webhooks", NULL};
     const char *slash = strrchr(path, '/');
     *f = (struct cluster_file){.doc = NULL};
     f->directory =

@@ -58,13 +58,15 @@ const struct field_row field_rows[] = {
     {ENTRY_BACKUP, "endpoint", .type = FIELD_TEXT},
     {ENTRY_BACKUP, "endpoint_ca", .type = FIELD_FILE},
     {ENTRY_BACKUP, "region", .type = FIELD_TEXT},
+    {ENTRY_WEBHOOK, "url_file", .type = FIELD_FILE},
+    {ENTRY_WEBHOOK, "ca", .type = FIELD_FILE},
     {.key = NULL},
 };
 
 const char *entry_kind_name(enum entry_kind kind)
 {
-    static const char *const names[ENTRY_KINDS] = {"role",    "namespace", "sso",  "access",
-                                                   "setting", "domain",    "pool", "backup"};
+    static const char *const names[ENTRY_KINDS] = {
+        "role", "namespace", "sso", "access", "setting", "domain", "pool", "backup", "webhook"};
     return names[kind];
 }
 

@@ -19,6 +19,7 @@ enum entry_kind {
     ENTRY_DOMAIN,
     ENTRY_POOL,
     ENTRY_BACKUP,
+    ENTRY_WEBHOOK,
     ENTRY_KINDS
 };
 

@@ -1,6 +1,7 @@
 #include "cli/cluster_file/entry_checks.h"
 
 #include "cli/common/backup_source.h"
+#include "cli/common/webhook_files.h"
 #include "cli/exercise/exercise_source.h"
 #include "common/function/web_address.h"
 #include "common/mem.h"
@@ -189,6 +190,25 @@ static struct status backup_check(struct cluster_file *f, struct entry *e, struc
     return s;
 }
 
+/* A missing file may stand for the URL that the cluster has. */
+static struct status webhook_entry_check(struct cluster_file *f, struct entry *e,
+                                         struct errmsg *msg)
+{
+    (void)f;
+    enum webhook_kind kind = WEBHOOK_ALERTS;
+    TRY(webhook_parse(e->name, &kind, msg));
+    if (entry_field(e, "url_file") == NULL) {
+        return status_fail(msg, STATUS_INVALID, "needs the key url_file");
+    }
+    struct webhook_files files = {.url = {0}};
+    const struct status s =
+        given(e, "url_file") != NULL
+            ? webhook_files_read(&files, given(e, "url_file"), given(e, "ca"), msg)
+            : status_ok();
+    webhook_files_close(&files);
+    return s;
+}
+
 struct status entry_check(struct cluster_file *f, struct entry *e, struct errmsg *msg)
 {
     static struct status (*const checks[ENTRY_KINDS])(struct cluster_file *, struct entry *,
@@ -196,7 +216,7 @@ struct status entry_check(struct cluster_file *f, struct entry *e, struct errmsg
         [ENTRY_ROLE] = role_check,     [ENTRY_NAMESPACE] = namespace_check,
         [ENTRY_SSO] = sso_check,       [ENTRY_SETTING] = setting_take,
         [ENTRY_DOMAIN] = domain_check, [ENTRY_POOL] = pool_check,
-        [ENTRY_BACKUP] = backup_check};
+        [ENTRY_BACKUP] = backup_check, [ENTRY_WEBHOOK] = webhook_entry_check};
     const struct status s = checks[e->kind](f, e, msg);
     return status_is_ok(s) ? s
                            : yamldoc_blame_node(f->doc, e->node, status_of(STATUS_INVALID), msg);

@@ -431,8 +431,11 @@ bool live_hosts_read(struct live_hosts *out, struct cluster_view *v, struct entr
         name_add(texts, &out->names[HOST_SCHEDULER], record_value(m, "name"), NAME_BYTES_MAX);
         out->is_local = strncmp(record_value(m, "address"), "127.", strlen("127.")) == 0;
     }
-    /* The leader lists gateways as NAME=BUILD,NAME=BUILD. */
-    for (const char *at = members.rows_count > 0 ? record_value(members.rows, "web_builds") : "";
+    /* Both lists are NAME=VALUE,NAME=VALUE. An older leader knows only the connected gateways. */
+    const char *list = members.rows_count > 0 && record_is(members.rows, "gateways", "")
+                           ? "web_builds"
+                           : "gateways";
+    for (const char *at = members.rows_count > 0 ? record_value(members.rows, list) : "";
          *at != '\0'; at += strspn(at, ",")) {
         name_add(texts, &out->names[HOST_WEB], at, strcspn(at, "=,"));
         at += strcspn(at, ",");

@@ -2,6 +2,7 @@
 
 #include "cli/cluster_file/entry_checks.h"
 #include "cli/common/backup_source.h"
+#include "cli/common/webhook_files.h"
 #include "cli/remote/host_setup.h"
 #include "cli/remote/up_storage.h"
 #include "common/dates.h"
@@ -356,6 +357,44 @@ static void backup_take(struct reading *r, const struct record *row)
     }
 }
 
+/* Asks whether the cluster has the URL and the CA of these files. */
+static bool webhook_matches(struct reading *r, const char *name, const char *url_path,
+                            const char *ca_path)
+{
+    struct webhook_files f = {.url = {0}};
+    struct errmsg msg;
+    char fingerprint[DIGEST_STRING_BYTES];
+    struct records found;
+    const bool asked = status_is_ok(webhook_files_read(&f, url_path, ca_path, &msg)) &&
+                       status_is_ok(webhook_fingerprint((const char *)f.url.data,
+                                                        (const char *)f.ca.data, fingerprint)) &&
+                       ask(r, "webhooks", fingerprint, &found);
+    webhook_files_close(&f);
+    const struct record *row = asked ? records_find(&found, "name", name) : NULL;
+    return row != NULL && record_is(row, "matches", "true");
+}
+
+/* The URL and its CA are replaced together, so a file that omits the CA removes it. */
+static void webhook_take(struct reading *r, const struct record *row)
+{
+    if (record_is(row, "state", "unset")) {
+        return;
+    }
+    struct entry *e = entry_take(r, ENTRY_WEBHOOK, record_value(row, "name"), row);
+    field_set(e, "url_file", FIELD_STORED, entries_text(r->all, "%s.url", e->name));
+    const struct entry *wanted =
+        r->file != NULL ? entries_find(&r->file->entries, ENTRY_WEBHOOK, e->name) : NULL;
+    const struct entry_field *url = entry_field(wanted, "url_file"),
+                             *ca = entry_field(wanted, "ca");
+    if (url == NULL || url->given == NULL || (ca != NULL && ca->given == NULL)) {
+        return;
+    }
+    entry_field(e, "ca")->given = NULL;
+    if (!webhook_matches(r, e->name, url->given, ca != NULL ? ca->given : NULL)) {
+        entry_field(e, "url_file")->value = record_is(row, "state", "paused") ? "paused" : "other";
+    }
+}
+
 static const struct {
     const char *query;
     void (*take)(struct reading *r, const struct record *row);
@@ -369,6 +408,7 @@ static const struct {
     [ENTRY_DOMAIN] = {"domains", domain_take, {"domains"}},
     [ENTRY_POOL] = {"pools", pool_take, {"pools"}},
     [ENTRY_BACKUP] = {"backup_schedule", backup_take, {"backup"}},
+    [ENTRY_WEBHOOK] = {"webhooks", webhook_take, {"webhooks"}},
 };
 
 static bool is_needed(const struct cluster_file *file, enum entry_kind kind)
@@ -385,10 +425,12 @@ static bool kind_read(struct reading *r, enum entry_kind kind)
 {
     struct records found = {.rows_count = 0};
     struct errmsg msg = {.text = ""};
-    if (kind == ENTRY_BACKUP) {
+    if (kind == ENTRY_BACKUP || kind == ENTRY_WEBHOOK) {
+        /* There may be no schedule, and an older leader knows no webhooks. */
+        const enum status_code none = kind == ENTRY_BACKUP ? STATUS_NOT_FOUND : STATUS_INVALID;
         const struct status s =
             live_entries_ask(r->all, r->view, kinds[kind].query, "", &found, &msg);
-        r->code = status_is_ok(s) || s.code == STATUS_NOT_FOUND ? CLI_DONE : cli_fail(s, msg.text);
+        r->code = status_is_ok(s) || s.code == none ? CLI_DONE : cli_fail(s, msg.text);
     } else if (!ask(r, kinds[kind].query, "", &found)) {
         return false;
     }

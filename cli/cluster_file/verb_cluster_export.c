@@ -180,7 +180,7 @@ static void section_add(struct export *x, const char *key, enum entry_kind kind)
 {
     const struct entry *e = x->all->of_kind[kind];
     const bool is_single = kind == ENTRY_SSO || kind == ENTRY_BACKUP;
-    if (e != NULL || !is_single) {
+    if (e != NULL || (!is_single && kind != ENTRY_WEBHOOK)) {
         line_add(x, 0, key, NULL);
     }
     for (; e != NULL; e = e->next) {
@@ -218,6 +218,7 @@ static void text_make(struct export *x, const char *cluster, const struct live_h
     section_add(x, "domains", ENTRY_DOMAIN);
     section_add(x, "pools", ENTRY_POOL);
     section_add(x, "backup", ENTRY_BACKUP);
+    section_add(x, "webhooks", ENTRY_WEBHOOK);
     unlisted_add(x);
 }
 

@@ -137,7 +137,9 @@ static void look(const struct cli *cli, struct client *c, uint64_t timeout_ms, s
     health_look(h, c, 0);
     uint64_t commit = h->commit, commit_ms = now_ms();
     bool sure = !wait;
-    while (!(is_settled(h, wait) && sure) && h->state != HEALTH_DENIED && now_ms() < until_ms) {
+    /* A gateway needs a moment to find a new leader. */
+    while ((!is_settled(h, wait) || !sure || records_find(&h->gateways, "state", "away") != NULL) &&
+           h->state != HEALTH_DENIED && now_ms() < until_ms) {
         if (wait && h->state != HEALTH_GOOD && now_ms() >= tell_ms && strcmp(told, h->why) != 0) {
             memcpy(told, h->why, sizeof told);
             (void)fputs("skep: waiting for a healthy cluster: ", stderr);
@@ -186,6 +188,11 @@ static int print_status(struct cli *cli, const struct health *h)
                                           "build",
                                           NULL};
     int code = output_records(stdout, cli->json, &h->rows, columns);
+    if (!cli->json && h->gateways.rows_count > 0 && code == CLI_DONE) {
+        (void)putchar('\n');
+        code = output_records(stdout, false, &h->gateways,
+                              (const char *const[]){"gateway=name", "state", NULL});
+    }
     if (!cli->json && h->rows.rows_count > 0) {
         print_version(&h->rows.rows[0]);
         print_ids(&h->rows);

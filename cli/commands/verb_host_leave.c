@@ -152,6 +152,21 @@ static struct status scheduler_leave(const struct membership *m, struct asker *a
     return s.code == STATUS_NOT_FOUND ? status_ok() : s;
 }
 
+/* A gateway holds nothing of the cluster's, so it can leave without a leader. */
+static struct status gateway_leave(const struct membership *m, struct asker *a)
+{
+    struct errmsg why = {.text = ""};
+    struct status s = need_certificate(m, &why);
+    s = status_is_ok(s) ? own_act(a, "own.remove", &why) : s;
+    if (!status_is_ok(s) && s.code != STATUS_UNSUPPORTED) {
+        (void)fprintf(stderr,
+                      "skep: if the cluster still lists this gateway, run skep gateway remove %s "
+                      "(%s)\n",
+                      m->name.text, why.text);
+    }
+    return status_ok();
+}
+
 /* ---- Clearing the host ---- */
 
 static struct status folder_delete(const char *data, const char *name, struct errmsg *msg)
@@ -295,13 +310,13 @@ static struct status role_leave(const struct host *h, const struct host_role *r,
 {
     struct membership m;
     struct asker a = {.link.credentials = &m.credentials,
-                      .patience_ms = force ? LEADER_MS : CLIENT_REQUEST_MS};
+                      .patience_ms = force || r->role == ROLE_WEB ? LEADER_MS : CLIENT_REQUEST_MS};
     struct status s = membership_read(&m, h, r, msg);
     s = status_is_ok(s) ? data_check(h, r, &m, msg) : s;
     if (status_is_ok(s)) {
         struct status told = r->role == ROLE_AGENT       ? node_leave(h, &m, &a, msg)
                              : r->role == ROLE_SCHEDULER ? scheduler_leave(&m, &a, msg)
-                                                         : status_ok();
+                                                         : gateway_leave(&m, &a);
         asker_close(&a);
         if (!status_is_ok(told) && force) {
             (void)fprintf(stderr, "skep: the cluster has not removed %s %s: %s\n", r->name,

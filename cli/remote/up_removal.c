@@ -43,10 +43,10 @@ static bool has_part(const struct remote_host *h, enum part part)
 
 /* ---- The plan ---- */
 
-/* The leader lists gateways as NAME=BUILD,NAME=BUILD. */
-static bool gateway_is_connected(const struct up_known *k, const char *name)
+/* The leader has two lists of gateways, each as NAME=VALUE,NAME=VALUE. */
+static bool gateway_is_listed(const struct up_known *k, const char *list, const char *name)
 {
-    const char *at = record_value(k->members->rows, "web_builds");
+    const char *at = record_value(k->members->rows, list);
     while (*at != '\0' && (strncmp(at, name, strlen(name)) != 0 || at[strlen(name)] != '=')) {
         at += strcspn(at, ",");
         at += strspn(at, ",");
@@ -58,13 +58,15 @@ static void parts_find(struct remote_host *h, const struct up_known *k, const st
 {
     char who[WHO_BYTES];
     const struct record *member = records_find(k->members, "name", h->name);
-    bool has[PARTS] = {
-        [PART_NODE] = records_find(k->nodes, "name", h->name) != NULL,
-        [PART_MEMBER] = member != NULL,
-        [PART_SCHEDULER] = (member != NULL || (h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0) &&
+    bool has[PARTS] = {[PART_NODE] = records_find(k->nodes, "name", h->name) != NULL,
+                       [PART_MEMBER] = member != NULL,
+                       [PART_SCHEDULER] =
+                           (member != NULL || (h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0) &&
                            !up_plan_is_revoked(k->revoked, "scheduler", h->name),
-        [PART_WEB] = (gateway_is_connected(k, h->name) || (h->roles & ROLE_BIT(HOST_WEB)) != 0) &&
-                     !up_plan_is_revoked(k->revoked, "web", h->name)};
+                       [PART_WEB] = (gateway_is_listed(k, "gateways", h->name) ||
+                                     gateway_is_listed(k, "web_builds", h->name) ||
+                                     (h->roles & ROLE_BIT(HOST_WEB)) != 0) &&
+                                    !up_plan_is_revoked(k->revoked, "web", h->name)};
     for (enum part part = PART_POOL; part < PARTS; part++) {
         const struct record *user = records_find(users, "user", who_of(h, part, who));
         has[part] =

@@ -305,6 +305,21 @@ static const char *key_path_wanted(const struct up *u, const struct remote_host 
     return "";
 }
 
+/* A gateway's former name would count as lost. Its host may get that name again, so nothing is
+ * revoked. If this fails, the alert names the command. */
+static void former_gateway_forget(struct up *u, const struct remote_host *h)
+{
+    const char *former = h->facts.roles[HOST_WEB].name;
+    const struct admin forget = {.action = "gateway.remove",
+                                 .name = former,
+                                 .args = &(struct pair){.key = "temporary", .value = "yes"},
+                                 .args_count = 1};
+    struct errmsg ignored = {.text = ""};
+    if (former[0] != '\0' && strcmp(former, h->role_names[HOST_WEB]) != 0) {
+        (void)status_is_ok(cluster_view_act(&u->view, &forget, NULL, &ignored));
+    }
+}
+
 static enum step_result step_join(void *data, struct rolling_item *item)
 {
     struct up *u = data;
@@ -333,6 +348,9 @@ static enum step_result step_join(void *data, struct rolling_item *item)
     enum step_result result =
         remote_host_run(h, JOIN_SCRIPT, args, bytes_of(input.data, input.size));
     secret_close(&input);
+    if (result == STEP_DONE && u->role == HOST_WEB) {
+        former_gateway_forget(u, h);
+    }
     return result;
 }
 

@@ -112,6 +112,20 @@ tests:
       - {expr: *pages, eval_time: 29m, exp_samples: [{labels: '{alertname="SkepMostNodesLost"}', value: 1}]}
       - {expr: *pages, eval_time: 33m, exp_samples: [{labels: '{alertname="SkepNoNodes"}', value: 1}]}
 
+  - name: a lost gateway pages once, and a failing webhook is a ticket
+    interval: 1m
+    input_series:
+      - {series: 'skep_alert{daemon="s1", role="scheduler", kind="gateway_lost"}', values: 1x20}
+      - {series: 'skep_alert{daemon="s1", role="scheduler", kind="webhook_fails"}', values: 1x20}
+    promql_expr_test:
+      - {expr: *pages, eval_time: 2m, exp_samples: [{labels: '{alertname="SkepGatewayLost"}', value: 1}]}
+    alert_rule_test:
+      - alertname: SkepNeedsYou
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, kind: webhook_fails}
+            exp_annotations: {summary: 1 active alerts of kind webhook_fails, command: skep alerts}
+
   - name: a function that does not start is a single ticket with its name, across a leader change
     interval: 1m
     input_series:

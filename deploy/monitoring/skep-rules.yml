@@ -30,6 +30,14 @@ groups:
         annotations:
           summary: "{{ $value }} nodes are lost, more than remain"
           command: skep node list
+      # Without any gateway, SkepDoesNotAnswer fires.
+      - alert: SkepGatewayLost
+        expr: max without (daemon, role, kind) (skep_alert{kind="gateway_lost"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} gateways are lost, so requests to their addresses fail"
+          command: skep gateway list
       - alert: SkepDaemonDown
         expr: skep_daemon_up == 0
         for: 5m
@@ -56,7 +64,7 @@ groups:
       - alert: SkepNeedsYou
         expr: >
           max without (daemon, role)
-          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|data_lost|disk_low|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|scheduler_incomplete|exercise_failed|exercise_overdue"}) > 0
+          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|data_lost|disk_low|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|scheduler_incomplete|gateway_lost|exercise_failed|exercise_overdue"}) > 0
           unless max without (daemon, role, function) (skep_function_alert)
         for: 15m
         labels: {severity: ticket}

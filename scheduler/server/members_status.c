@@ -2,6 +2,7 @@
  * with or without a leader; skep asks all of them. */
 #include "common/log.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/gateway_members.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/member_reports.h"
@@ -25,10 +26,11 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
 }
 
 enum {
-    ROW_FIELDS = 23,
+    ROW_FIELDS = 24,
     STORAGE_NUMBERS = 7,
     STORAGE_FIELDS = STORAGE_NUMBERS + 2,
-    WEB_BUILDS_BYTES = 2048
+    WEB_BUILDS_BYTES = 2048,
+    GATEWAYS_BYTES = CATALOG_GATEWAYS_MAX * (NAME_BYTES_MAX + sizeof ",=ready"),
 };
 
 /* What all rows have in common, as text. */
@@ -37,6 +39,7 @@ struct shared {
     struct core_upgrade upgrade;
     const char *hold;
     char web_builds[WEB_BUILDS_BYTES];
+    char gateways[GATEWAYS_BYTES]; /* NAME=STATE,NAME=STATE */
 };
 
 struct row {
@@ -144,6 +147,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"skep", out->release, 0},
         {"build", build, 0},
         {"web_builds", all->web_builds, 0},
+        {"gateways", all->gateways, 0},
         {"protocol", out->protocol, 0},
         {"cluster_version", all->version, 1},
         {"cluster_version_possible", all->possible, 1},
@@ -176,6 +180,16 @@ static void web_builds_put(const struct server *s, char out[WEB_BUILDS_BYTES])
     }
 }
 
+static void gateway_put(void *data, const char *name, const char *state)
+{
+    char *out = data;
+    const size_t used = strlen(out);
+    if (used + strlen(name) + strlen(state) + sizeof ",=" <= GATEWAYS_BYTES) {
+        (void)snprintf(out + used, GATEWAYS_BYTES - used, "%s%s=%s", used == 0 ? "" : ",", name,
+                       state);
+    }
+}
+
 void members_status(struct server *s, struct session *from, const struct message *m)
 {
     struct replica_member members[REPLICA_MEMBERS_MAX];
@@ -191,6 +205,7 @@ void members_status(struct server *s, struct session *from, const struct message
     }
     core_upgrade(s->core, server_now(s), &all.upgrade);
     web_builds_put(s, all.web_builds);
+    gateway_members_each(s->core, server_now(s), gateway_put, all.gateways);
     (void)snprintf(all.term, sizeof all.term, "%" PRIu64, replica_status(s->replica).term);
     (void)snprintf(all.version, sizeof all.version, "%u", all.upgrade.version);
     (void)snprintf(all.possible, sizeof all.possible, "%u", all.upgrade.possible);

@@ -236,7 +236,7 @@ static void gateway_state(struct server *s, struct session *from, const struct m
     send_row(s, from, m, &(struct pair){"state", "accepted", 0}, 1);
 }
 
-/* Its certificate stays valid, so a gateway that keeps running becomes a member again. */
+/* Its certificate stays valid, so a gateway that connects again becomes a member again. */
 static void gateway_leave(struct server *s, struct session *from, const struct message *m)
 {
     const char *name = from->who.name.text;

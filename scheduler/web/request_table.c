@@ -58,7 +58,7 @@ static const struct pair arguments[] = {
     {.key = "node.drain", .value = "reason deadline_ms now=true"},
     {.key = "node.label", .value = "*"},
     {.key = "node.remove", .value = ""},
-    {.key = "gateway.remove", .value = ""},
+    {.key = "gateway.remove", .value = "temporary=yes"},
     {.key = "pool.set", .value = "*"},
     {.key = "pool.delete", .value = "force=true"},
     {.key = "pool.pause", .value = ""},

@@ -161,7 +161,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "passed_recently?"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
-                "work_hold access_mode? cluster_id? log? storage? storage_why?",
+                "gateways? work_hold access_mode? cluster_id? log? storage? storage_why?",
         NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible "
                   "complete_index? chunks_missing? chunks_lost? payloads_missing? payloads_lost? "
                   "disk_free_bytes? disk_total_bytes?",
@@ -180,6 +180,9 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "refused? kept? kept_left_ms? idle_ms?"},
     [SHAPE_ALERT] = {.name = "Alert",
         TEXTS = "alert kind object text command taken_by", NUMBERS = "since_ms count taken_ms"},
+    [SHAPE_GATEWAY] = {.name = "Gateway", .states = "ready away lost", TEXTS = "name state"},
+    [SHAPE_WEBHOOK] = {.name = "Webhook", .states = "unset untried ok failing withheld paused",
+        TEXTS = "name state why set_by", NUMBERS = "accepted_ms queued set_ms", BOOLS = "ca"},
     [SHAPE_ENCRYPTION] = {.name = "Encryption",
         TEXTS = "kind name state detail phi? method?",
         NUMBERS = "key? since_ms? chunks? chunks_unencrypted? chunks_old_key?",

@@ -114,6 +114,7 @@ class Changing(lifecycle.Lifecycle):
         write(f"{self.home}/solo.crt", self.as_admin("cat .config/skep/solo/ca.crt"))
         self.wait(lambda: self.site.run(["curl", "-fsS", "--cacert", f"{self.home}/solo.crt", f"https://{new}:8443/healthz"], check=False).returncode == 0,
                   "the gateway answers at the new address")
+        check.assertEqual(self.as_admin("skep gateway list").split(), ["name", "state", new, "ready"])
 
     def a_second_node_does_not_split_a_volume_and_a_mark_removes_it(self):
         grown = "cluster: solo\nhosts: {schedulers: [box], agents: [box, %s], web: []}\n"

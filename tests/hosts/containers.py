@@ -126,6 +126,7 @@ class Containers(lifecycle.Lifecycle):
         self.box(f"echo SKEP_HOST={BOX} >>.env; {UP}")
         self.box("docker compose exec -T control test ! -e /var/lib/skep/skep.recovery")
         self.skep("login", "-", input=re.findall(r"skepinv_\S+", self.admin("invite ann"))[0])
+        check.assertNotIn("localhost", self.admin("gateway list"))
         self.token = self.admin("token create visitor --role invoker --in default").strip()
         write_wheel(f"{self.home}/files", "tiny", "1.0")
         write(f"{self.home}/files/word", "outside")

@@ -54,6 +54,7 @@ DAEMONS = [
         Table("Payloads", "payloads"),
         Table("Code, images and disk space", "chunk|scheduler_disk"),
         Table("Backups", "backup"),
+        Table("Gateways and webhooks", "gateways|webhook"),
         Table("Exercises", "exercise"),
         Table("Vulnerabilities", "vuln"),
         Table("Security", "access|audit|isolation|retention|certificate"),

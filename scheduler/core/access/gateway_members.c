@@ -42,7 +42,9 @@ void gateway_members_tick(struct core *c, struct core_time now)
         return;
     }
     for (struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        if (now.mono_us >= g->admit_us && !catalog_has_gateway(&c->catalog, g->name.text)) {
+        if (catalog_has_gateway(&c->catalog, g->name.text)) {
+            g->admit_us = UINT64_MAX; /* A gateway that leaves may still be connected. */
+        } else if (now.mono_us >= g->admit_us) {
             const struct command cmd = {
                 .type = COMMAND_GATEWAY, .by = "scheduler", .command_gateway.name = g->name.text};
             g->admit_us = now.mono_us + ADMIT_AGAIN_US;
@@ -68,33 +70,37 @@ void gateway_members_alert(struct core *c, struct core_time now)
     }
 }
 
-/* ---- Requests ---- */
-
-static void member_row(const struct core *c, struct table *t, const char *name)
+void gateway_members_each(const struct core *c, struct core_time now,
+                          void (*fn)(void *data, const char *name, const char *state), void *data)
 {
-    const bool connected = is_connected(c, name);
-    const struct alert *a = connected ? NULL : alert_find(&c->alerts, ALERT_GATEWAY_LOST, name);
-    const bool lost = a != NULL && alert_has_lasted(ALERT_GATEWAY_LOST, a->since_us, t->now);
-    row_begin(t);
-    put(t, "name", VALUE_TEXT, name);
-    put(t, "state", VALUE_TEXT, connected ? "ready" : lost ? "lost" : "away");
-    put_number(t, "missed_ms", a != NULL ? a->since_ms : 0);
+    for (const struct catalog_setting *m = c->leader ? c->catalog.gateways : NULL; m != NULL;
+         m = m->hh.next) {
+        const struct alert *a = alert_find(&c->alerts, ALERT_GATEWAY_LOST, m->key);
+        const bool lost = a != NULL && alert_has_lasted(ALERT_GATEWAY_LOST, a->since_us, now);
+        fn(data, m->key, is_connected(c, m->key) ? "ready" : lost ? "lost" : "away");
+    }
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if (!catalog_has_gateway(&c->catalog, g->name.text)) {
+            fn(data, g->name.text, "ready");
+        }
+    }
 }
 
-/* Also lists the connected gateways that the catalog lacks, as it does before its version. */
+/* ---- Requests ---- */
+
+static void row_put(void *data, const char *name, const char *state)
+{
+    row_begin(data);
+    put(data, "name", VALUE_TEXT, name);
+    put(data, "state", VALUE_TEXT, state);
+}
+
 struct status ask_gateways(const struct core *c, const struct query *q, struct table *t,
                            struct errmsg *msg)
 {
     (void)q;
     (void)msg;
-    for (const struct catalog_setting *m = c->catalog.gateways; m != NULL; m = m->hh.next) {
-        member_row(c, t, m->key);
-    }
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        if (!catalog_has_gateway(&c->catalog, g->name.text)) {
-            member_row(c, t, g->name.text);
-        }
-    }
+    gateway_members_each(c, t->now, row_put, t);
     return status_ok();
 }
 
@@ -107,7 +113,14 @@ struct status make_gateway_remove(const struct action *a, struct command *out)
                            "first",
                            name);
     }
+    if (!catalog_has_gateway(&a->core->catalog, name)) {
+        return status_fail(a->msg, STATUS_NOT_FOUND,
+                           "no gateway is named %.80s; see skep gateway list", name);
+    }
     out->type = COMMAND_GATEWAY;
-    out->command_gateway = (struct command_gateway){.name = name, .forget = true, .revoke = true};
+    out->command_gateway =
+        (struct command_gateway){.name = name,
+                                 .forget = true,
+                                 .revoke = strcmp(arg_find(a->admin, "temporary"), "yes") != 0};
     return status_ok();
 }

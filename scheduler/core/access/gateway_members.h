@@ -13,6 +13,10 @@
 void gateway_members_tick(struct core *c, struct core_time now);
 /* Raises gateway_lost. */
 void gateway_members_alert(struct core *c, struct core_time now);
+/* Calls fn with "ready", "away" or "lost" for each member, and for each connected gateway that the
+ * catalog lacks, as it does before its version. Only the leader knows them. */
+void gateway_members_each(const struct core *c, struct core_time now,
+                          void (*fn)(void *data, const char *name, const char *state), void *data);
 /* Returns how many members are connected. */
 uint64_t gateway_members_ready(const struct core *c);
 

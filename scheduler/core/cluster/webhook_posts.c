@@ -263,7 +263,7 @@ struct status ask_webhooks(const struct core *c, const struct query *q, struct t
         state_put(c, t, kind);
         put(t, "set_by", VALUE_TEXT, w->by);
         put_number(t, "set_ms", w->time_ms);
-        put_bool(t, "own_ca", w->url != NULL && w->ca[0] != '\0');
+        put_bool(t, "ca", w->url != NULL && w->ca[0] != '\0');
         if (q->name[0] != '\0') {
             /* A URL that must be set again counts as different. */
             if (w->url != NULL && w->pause != WEBHOOK_UNTIL_SET) {

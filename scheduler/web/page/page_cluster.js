@@ -1,4 +1,4 @@
-// The cluster: who leads, who is behind, its version, its backups, and what the token may do.
+// The cluster: who leads, who is behind, its gateways, version, backups and webhooks, and what the token may do.
 
 import { h } from "./dom.js";
 import { exercisesCard } from "./exercises.js";
@@ -26,6 +26,28 @@ function schedulersCard(members) {
     { title: "Build", class: "wide text", cell: (m) => m.build || m.skep || format.NOTHING },
     { title: "Behind", class: "number", cell: (m) => format.count(newest - m.commit_index) },
   ], members.toSorted((a, b) => a.name.localeCompare(b.name)), (m) => m.name));
+}
+
+// list: NAME=STATE,NAME=STATE
+function gatewaysCard(list) {
+  const tones = { ready: "good", away: "warn", lost: "bad" };
+  return Boolean(list) && parts.card("Gateways", null, parts.table("Gateways", [
+    { title: "Gateway", cell: ([name]) => h("b", name) },
+    { title: "State", cell: ([, state]) => parts.badge(tones[state], state) },
+  ], list.split(",").map((item) => item.split("=")), ([name]) => name));
+}
+
+function webhooksCard() {
+  const tones = { ok: "good", failing: "bad", withheld: "bad", paused: "warn" };
+  const answer = live.asked(route.api("webhooks"));
+  const rows = answer.data?.items;
+  return parts.card("Webhooks", null, !rows ? parts.missing(answer, "cluster.read") : parts.table("Webhooks", [
+    { title: "Webhook", cell: (w) => h("b", w.name) },
+    { title: "State", cell: (w) => (tones[w.state] ? parts.badge(tones[w.state], w.state) : w.state) },
+    { title: "Last accepted", cell: (w) => (w.accepted_ms ? parts.ago(w.accepted_ms) : format.NOTHING) },
+    { title: "Queued", class: "number", cell: (w) => format.count(w.queued) },
+    { title: "Note", class: "text", cell: (w) => w.why || parts.command(`skep webhook ${w.state === "unset" ? "set" : "test"} ${w.name}`) },
+  ], rows, (w) => w.name));
 }
 
 function backupsCard() {
@@ -61,11 +83,11 @@ export function cluster({ needs }) {
   const recent = series.recent();
   return [
     parts.heading("Cluster", { commands: ["skep cluster status"] }),
-    needList((needs ?? []).filter((need) => need.about === "scheduler" || need.about === "cluster")),
+    needList((needs ?? []).filter((need) => ["scheduler", "gateway", "cluster"].includes(need.about))),
     h("div.section-head", h("h2", `Resources of ${route.namespace() ? `namespace ${route.namespace()}` : "all functions"}`), series.rangeChips()),
     recent.data ? series.resourceCharts(recent.data.items) : parts.missing(recent, "function.read"),
     h("div.columns",
-      h("div.stack", schedulersCard(topic.rows), exercisesCard(), !live.topic("nodes").denied && backupsCard()),
+      h("div.stack", schedulersCard(topic.rows), gatewaysCard(any.gateways), exercisesCard(), !live.topic("nodes").denied && [backupsCard(), webhooksCard()]),
       h("div.stack",
         parts.card("State", null, parts.facts([
           ["Cluster ID", topic.rows.find((m) => m.leader)?.cluster_id],

@@ -125,7 +125,9 @@ class Hosts(HostsCase):
                        "--config-out", self.folder / "n9.yaml"], input=stranger.encode())
         self.assertIn(b"belongs to a running agent", refused.stderr)
 
+        self.assertEqual(self.json("gateway", "list"), [{"name": "localhost", "state": "ready"}])
         self.assertIn(b"last scheduler", self.skep("host", "leave", "--yes", on=h1, code=FAILED))
+        self.assertEqual(self.json("gateway", "list"), [])
         self.assertEqual(self.json("node", "list"), [])
         self.assertEqual(list((h1 / "var/lib/skep/agent").iterdir()), [])
         self.assertEqual([path.name for path in h1.glob("*.enabled")], ["skep-scheduler.enabled"])

@@ -223,6 +223,8 @@ class WebTest(WebCase):
         self.assertEqual(api.ask("DELETE", "/namespaces/default/caches/none").status, 404)
         wait_for(lambda: api.ok("GET", "/alerts")["items"], "the dead letter's alert")
         self.assertTrue(api.ok("GET", "/encryption")["items"][0]["encrypted"])
+        self.assertIn({"name": "w1", "state": "ready"}, api.ok("GET", "/gateways")["items"])
+        self.assertEqual([w["state"] for w in api.ok("GET", "/webhooks")["items"]], ["unset", "unset"])
         self.cluster.skep("domain", "add", "shop.example.org")
         self.assertEqual([d["name"] for d in api.ok("GET", "/domains")["items"]], ["shop.example.org"])
         wait_for(lambda: api.ok("GET", "/recent?function=hello")["items"], "recent numbers")

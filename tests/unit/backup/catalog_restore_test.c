@@ -596,6 +596,34 @@ static void a_namespace_of_both_sides_gets_the_times_of_the_backup(void **state)
     }
 }
 
+static void a_held_or_foreign_copy_pauses_the_webhooks(void **state)
+{
+    static const struct {
+        enum restore_kind kind;
+        bool held;
+        enum webhook_pause of_backup, of_cluster;
+    } cases[] = {{RESTORE_SAME_CA, false, WEBHOOK_ACTIVE, WEBHOOK_ACTIVE},
+                 {RESTORE_SAME_CA, true, WEBHOOK_UNTIL_RELEASE, WEBHOOK_UNTIL_RELEASE},
+                 {RESTORE_OTHER_CA, false, WEBHOOK_UNTIL_SET, WEBHOOK_ACTIVE},
+                 {RESTORE_OTHER_CA, true, WEBHOOK_UNTIL_SET, WEBHOOK_UNTIL_RELEASE}};
+    (void)state;
+    backup.webhooks = (struct state_webhook[]){{"alerts", "https://old/a", "", "", 9, 1, 0},
+                                               {"heartbeat", "https://old/h", "", "", 9, 1, 0}};
+    backup.webhooks_count = 2;
+    backup.settings = &(struct pair){.key = HOLD_SETTING, .value = "a copy"};
+    own.webhooks = &(struct state_webhook){"heartbeat", "https://new/h", "", "", 3, 1, 0};
+    own.webhooks_count = 1;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        backup.settings_count = cases[i].held;
+        OK(restore_as(cases[i].kind));
+        const struct webhook *of = cluster.webhooks.of;
+        assert_string_equal(of[WEBHOOK_ALERTS].url, "https://old/a");
+        assert_string_equal(of[WEBHOOK_HEARTBEAT].url, "https://new/h");
+        assert_int_equal(of[WEBHOOK_ALERTS].pause, cases[i].of_backup);
+        assert_int_equal(of[WEBHOOK_HEARTBEAT].pause, cases[i].of_cluster);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -617,6 +645,7 @@ int main(void)
         TEST(a_lower_access_mode_comes_back_with_an_alert),
         TEST(the_schedule_takes_the_new_credentials_and_spares_existing_backups),
         TEST(a_node_that_only_an_exercise_had_drained_is_left_out),
+        TEST(a_held_or_foreign_copy_pauses_the_webhooks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

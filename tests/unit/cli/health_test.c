@@ -251,6 +251,24 @@ static void a_deposed_leader_is_not_believed(void **state)
     assert_string_equal(shown(1, "leader"), "true");
 }
 
+static void a_missing_gateway_makes_the_cluster_degraded(void **state)
+{
+    (void)state;
+    judge((struct view[]){{1, 1, "4", "70", NULL, NULL},
+                          {2, 1, "4", "70", NULL, NULL},
+                          {3, 1, "4", "70", NULL, NULL}},
+          0);
+    struct pair *unused = &h.rows.rows[0].fields[1];
+    *unused = (struct pair){"gateways", "w1=ready", 0};
+    health_judge_gateways(&h);
+    expect(HEALTH_GOOD, "s1 leads, 1 more may fail");
+    unused->value = "w1=ready,w2=lost,w3=away";
+    health_judge_gateways(&h);
+    expect(HEALTH_DEGRADED, "gateways w2, w3 are not connected; s1 leads, 1 more may fail");
+    assert_string_equal(shown(2, "health"), "degraded");
+    assert_int_equal(h.gateways.rows_count, 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -265,6 +283,7 @@ int main(void)
         cmocka_unit_test_teardown(recovery_is_not_the_first_advice_while_a_member_is_down,
                                   teardown),
         cmocka_unit_test_teardown(a_deposed_leader_is_not_believed, teardown),
+        cmocka_unit_test_teardown(a_missing_gateway_makes_the_cluster_degraded, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
