@@ -566,7 +566,7 @@ static void firewalls_tell(struct up *u)
     }
 }
 
-/* "healthy" judges only the schedulers. */
+/* "healthy" does not judge the nodes. */
 static void alerts_tell(struct up *u)
 {
     struct records alerts;
@@ -594,6 +594,10 @@ static int cluster_test(struct up *u, struct survey *s)
         return cli_fail(st, msg.text);
     }
     up_storage_volumes(u);
+    /* A gateway that is merely away may have been restarted by this run. */
+    if (strstr(record_value(s->health.rows.rows, "gateways"), "=lost") != NULL) {
+        health_judge_gateways(&s->health);
+    }
     rolling_say(u->known.cluster, "%s: %s", health_name(s->health.state), s->health.why);
     alerts_tell(u);
     firewalls_tell(u);
