@@ -145,7 +145,7 @@ def systemctl(words: list[str]) -> bool:
 
 # ---- The scheduler and the gateway ----
 
-def control_set_up(options: list[str], former_host: str) -> None:
+def control_set_up(options: list[str]) -> None:
     address = public_host() or socket.gethostname()
     made: dict[str, Any] = json.loads(skep("host", "init", "-o", "json", "--address", address, *options))
     skep("join", "--token-file", "-", "--name", made["root"], stdin=made["token"])
@@ -157,6 +157,8 @@ def control_set_up(options: list[str], former_host: str) -> None:
     addresses_put("web", listen="0.0.0.0:7402", advertise=f"{address}:7402", http=f"{{hosts: {json.dumps(hosts)}}}")
     skep("host", "join", "--token-file", "-", stdin=skep("ca", "token", "--role", "web", "--name", hosts[0]))
     # The gateway's former name would count as lost.
+    done = STATE / "control.json"
+    former_host = json.loads(done.read_text())["host"] if done.exists() else ""
     for gateway in json.loads(skep("gateway", "list", "-o", "json")):
         if gateway["name"] in {former_host, "localhost"} - {hosts[0]} and gateway["state"] != "ready":
             skep("gateway", "remove", "--temporary", "--yes", gateway["name"])
@@ -174,7 +176,7 @@ def control(options: list[str]) -> None:
     done = STATE / "control.json"
     wish = json.dumps({"host": public_host() or socket.gethostname(), "ports": os.environ.get("SKEP_PORTS"), "options": options})
     if not done.exists() or done.read_text() != wish:
-        control_set_up(options, json.loads(done.read_text())["host"] if done.exists() else "")
+        control_set_up(options)
         replace(done, wish)
     say(f"the API and the dashboard are at https://{public_host() or 'localhost'}:8443; for access, run skep invite NAME in this container")
     for file in STATE.glob("*.recovery"):
