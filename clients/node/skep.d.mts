@@ -309,3 +309,5 @@ export function fn<In = unknown, Out = unknown>(name: string, options?: OutputOp
 export function attach(id: string, options?: AttachOptions): Promise<Sandbox>;
 /** `new Client().invocation(id)`, over connections that the process shares. */
 export function invocation<Out = unknown>(id: string, options?: OutputOptions): Invocation<Out>;
+/** The time for which a scheduled run was scheduled; null in other invocations. A server passes its request, and a command passes nothing. */
+export function scheduledTime(request?: { headers: Record<string, unknown> | { get(name: string): unknown } }): Date | null;

@@ -1207,6 +1207,12 @@ export const fn = (name, options) => sharedClient().fn(name, options);
 export const attach = (id, options) => sharedClient().attach(id, options);
 export const invocation = (id, options) => sharedClient().invocation(id, options);
 
+export function scheduledTime(request) {
+  const headers = request?.headers, name = "skep-scheduled-time";
+  const text = request === undefined ? process.env.SKEP_SCHEDULED_TIME : typeof headers?.get === "function" ? headers.get(name) : headers?.[name];
+  return text ? new Date(text) : null;
+}
+
 class Invocation {
   #link;
   #output;

@@ -17,6 +17,7 @@
 enum { KEPT_VERSION = 3 };
 /* Since which version a job records its last redrive. */
 enum { REDRIVEN_VERSION = 13 };
+enum { SCHEDULED_TIME_VERSION = 20 };
 
 /* ---- How long they stay ---- */
 
@@ -255,6 +256,10 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
         .patience_ms = s->deadline_at_ms > from_ms ? s->deadline_at_ms - from_ms : 1,
         .state = INVOCATION_QUEUED,
         .gone_ms = t->cluster_version < KEPT_VERSION ? 0 : time_ms + SPAWN_KEPT_MS_MAX};
+    if (s->schedule[0] != '\0' && t->cluster_version >= SCHEDULED_TIME_VERSION) {
+        job.schedule = s->schedule;
+        job.scheduled_ms = s->schedule_at_ms / 1000 * 1000;
+    }
     if (has_sweep(t)) {
         job.gone_ms = jobs_gone_ms(t, time_ms);
         job.deadline_at_ms = earlier(job.deadline_at_ms, job.gone_ms - last_ms(t));

@@ -61,9 +61,9 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_INVOCATION] = {.name = "Invocation",
         .states = "queued delayed running ending done dead canceled",
         TEXTS = "invocation function tenant state code message key node held? parent? "
-                "parent_function? children? trace_id? sandbox? notice?",
+                "parent_function? children? trace_id? sandbox? notice? schedule?",
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
-                  "deadline_ms ended_ms expires_ms children_count? ends_in_ms?"},
+                  "deadline_ms ended_ms expires_ms children_count? ends_in_ms? scheduled_ms?"},
     [SHAPE_SANDBOX] = {.name = "Sandbox", .states = "waiting running ending",
         TEXTS = "invocation function tenant sandbox state instance node key saved subdirectory "
                 "notice?",

@@ -58,7 +58,7 @@ static const char *text_copy(struct bytes from, char *to)
 static void trace_begin(struct skep_call *call, struct bytes from)
 {
     call->traceparent = call->tracestate = "";
-    call->queue_us = 0;
+    call->queue_us = call->scheduled_ms = 0;
     call->cold = false;
     if (from.size > 0) {
         const struct runner_trace t = runner_trace_decode(from);
@@ -66,6 +66,7 @@ static void trace_begin(struct skep_call *call, struct bytes from)
         call->tracestate = text_copy(trace_context_state(t.context), call->state->tracestate);
         call->queue_us = t.queue_us;
         call->cold = t.cold;
+        call->scheduled_ms = t.scheduled_ms;
     }
 }
 

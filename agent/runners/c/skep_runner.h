@@ -61,6 +61,9 @@ struct skep_call {
      * that instance had to start. */
     uint64_t queue_us;
     bool cold;
+    /* Of a scheduled run: the Unix time for which it was scheduled, the same in all attempts.
+     * Otherwise 0. */
+    uint64_t scheduled_ms;
 };
 
 /* 0: done, the output is what skep_write and skep_printf gave. Anything else: the invocation

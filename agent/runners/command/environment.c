@@ -1,5 +1,6 @@
 #include "agent/runners/command/environment.h"
 
+#include "common/dates.h"
 #include "common/mem.h"
 
 #include <inttypes.h>
@@ -26,7 +27,8 @@ void environment_init(struct environment *e, char **inherited)
         count++;
     }
     *e = (struct environment){0};
-    e->all = mem_must(mem_zalloc(count + ENVIRONMENT_OURS + ENVIRONMENT_TRACE + 1, sizeof *e->all));
+    /* The last two are the scheduled time and NULL. */
+    e->all = mem_must(mem_zalloc(count + ENVIRONMENT_OURS + ENVIRONMENT_TRACE + 2, sizeof *e->all));
     for (size_t i = 0; i < count; i++) {
         inherit(e, inherited[i]);
     }
@@ -51,7 +53,14 @@ char **environment_get(struct environment *e, const struct runner_frame *invoke)
     for (size_t i = 0; i < ENVIRONMENT_OURS; i++) {
         *next++ = e->ours[i];
     }
-    const struct bytes context = runner_trace_decode(invoke->trace).context;
+    const struct runner_trace origin = runner_trace_decode(invoke->trace);
+    if (origin.scheduled_ms != 0) {
+        char date[DATE_STRING_BYTES];
+        date_format(origin.scheduled_ms, date);
+        (void)snprintf(e->scheduled, sizeof e->scheduled, "SKEP_SCHEDULED_TIME=%s", date);
+        *next++ = e->scheduled;
+    }
+    const struct bytes context = origin.context;
     const struct bytes values[] = {trace_context_parent(context), trace_context_state(context)};
     for (size_t i = 0; i < ENVIRONMENT_TRACE; i++) {
         if (values[i].size > 0) {

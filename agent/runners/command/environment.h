@@ -13,6 +13,7 @@ struct environment {
     size_t inherited_count;                   /* these stand first */
     char *inherited_trace[ENVIRONMENT_TRACE]; /* for invocations without a trace context; or NULL */
     char ours[ENVIRONMENT_OURS][64];
+    char scheduled[64];
     char trace[ENVIRONMENT_TRACE][sizeof "TRACESTATE=" + TRACE_STATE_BYTES_MAX];
 };
 

@@ -17,7 +17,8 @@
  * What a process leaves running in its group is killed with it; when this is process 1 and no other
  * invocation runs, so is all else in the cell, so that invocations do not meet each other's
  * leftovers. Orphans are reaped. The process finds SKEP_INVOCATION, SKEP_ATTEMPT and
- * SKEP_TIMEOUT_MS in its environment, and with a trace context TRACEPARENT and TRACESTATE.
+ * SKEP_TIMEOUT_MS in its environment, with a trace context TRACEPARENT and TRACESTATE, and in a
+ * scheduled run SKEP_SCHEDULED_TIME.
  *
  * One thread and one ppoll, during which alone signals arrive. */
 #include "agent/runners/channel.h"

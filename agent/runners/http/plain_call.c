@@ -1,5 +1,7 @@
 #include "agent/runners/http/plain_call.h"
 
+#include "common/dates.h"
+
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
@@ -25,7 +27,8 @@ static struct status header_put(struct buffer *out, const char *name, struct byt
 
 struct status plain_call_request(const struct runner_frame *invoke, struct buffer *out)
 {
-    const struct bytes input = invoke->data, trace = runner_trace_decode(invoke->trace).context;
+    const struct runner_trace origin = runner_trace_decode(invoke->trace);
+    const struct bytes input = invoke->data, trace = origin.context;
     TRY(input.size == 0
             ? buffer_printf(out, "GET / HTTP/1.1\r\nhost: localhost\r\n")
             : buffer_printf(out,
@@ -34,6 +37,11 @@ struct status plain_call_request(const struct runner_frame *invoke, struct buffe
                             looks_like_json(input) ? "json" : "octet-stream", input.size));
     TRY(header_put(out, "traceparent", trace_context_parent(trace)));
     TRY(header_put(out, "tracestate", trace_context_state(trace)));
+    if (origin.scheduled_ms != 0) {
+        char date[DATE_STRING_BYTES];
+        date_format(origin.scheduled_ms, date);
+        TRY(header_put(out, "skep-scheduled-time", bytes_of(date, strlen(date))));
+    }
     TRY(buffer_append(out, "\r\n", 2));
     return buffer_append(out, input.data, input.size);
 }

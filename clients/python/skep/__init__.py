@@ -87,7 +87,7 @@ if TYPE_CHECKING:
     )
     from .app.options import Cron as Cron, Period as Period, Retries as Retries  # noqa: F401
     from .app.output import enable_output as enable_output  # noqa: F401
-    from .app.place import is_local as is_local  # noqa: F401
+    from .app.place import is_local as is_local, scheduled_time as scheduled_time  # noqa: F401
     from .app.secret import Secret as Secret  # noqa: F401
     from .app.volume import Volume as Volume  # noqa: F401
     from . import exception as exception  # noqa: F401

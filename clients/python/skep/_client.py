@@ -258,6 +258,7 @@ class Context(Protocol):
     trace: dict[str, str]
     queue_us: int | None
     cold: bool | None
+    scheduled_time: datetime.datetime | None
     http: Any
 
 

@@ -53,6 +53,10 @@ static void job_row(const struct core *c, struct table *t, const struct job *j)
     put_number(t, "deadline_ms", s.deadline_at_ms);
     put_number(t, "ended_ms", s.ended_ms);
     put_number(t, "expires_ms", s.expires_ms);
+    if (s.scheduled_ms != 0) {
+        put(t, "schedule", VALUE_TEXT, s.schedule);
+        put_number(t, "scheduled_ms", s.scheduled_ms);
+    }
     char trace_id[TRACE_ID_STRING_BYTES];
     trace_context_id(s.trace, trace_id);
     put(t, "trace_id", VALUE_TEXT, reads ? trace_id : "");

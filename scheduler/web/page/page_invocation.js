@@ -96,6 +96,8 @@ function durable(v) {
         ["Key", v.key],
         ["Priority", v.priority],
         ["Input", format.bytes(v.payload_bytes)],
+        ["Schedule", v.schedule],
+        ["Scheduled for", when(v.scheduled_ms)],
         ["Spawned", when(v.created_ms)],
         ["Not before", when(v.not_before_ms)],
         ["Deadline", when(v.deadline_ms)],

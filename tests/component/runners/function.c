@@ -99,6 +99,9 @@ static int handle(struct skep_call *call)
         return skep_printf(call, "%s|%s|%u|%d", call->traceparent, call->tracestate,
                            (unsigned)call->queue_us, call->cold);
     }
+    if (is(call, "scheduled")) {
+        return skep_printf(call, "%llu", (unsigned long long)call->scheduled_ms);
+    }
     if (is(call, "flood")) {
         return flood(call);
     }

@@ -1,4 +1,4 @@
-"""How each runner hands a trace context to its function."""
+"""How each runner hands a trace context and a scheduled time to its function."""
 
 import json
 import os
@@ -16,9 +16,10 @@ ONE, TWO = (f"00-{digit * 32}-{digit * 16}-01" for digit in "12")
 LONGEST = f"a={'x' * 254},b={'y' * 253}"
 
 
-def traced(runner, context, data=b"", queue_us=5, cold=True):
+def traced(runner, context, data=b"", queue_us=5, cold=True, scheduled_ms=0):
     runner.ident += 1
-    data = struct.pack("<QQHQB", 1, runner.ident, 9 + len(context), queue_us, cold) + context.encode() + data
+    rest = (struct.pack("<Q", scheduled_ms) if scheduled_ms else b"") + context.encode()
+    data = struct.pack("<QQHQB", 1, runner.ident, 9 + len(rest), queue_us, cold | (2 if scheduled_ms else 0)) + rest + data
     for at in range(0, len(data), PACKET):
         kind, flags = (INVOKE_TRACED, FIRST | NAMED) if at == 0 else (INVOKE_TRACED & 0xF, 0)
         part = data[at : at + PACKET]
@@ -27,7 +28,7 @@ def traced(runner, context, data=b"", queue_us=5, cold=True):
 
 
 def output(runner, context, data=b"", **more):
-    result = runner.rest(traced(runner, context, data, **more) if context else runner.invoke(data, 0))
+    result = runner.rest(traced(runner, context, data, **more) if context is not None else runner.invoke(data, 0))
     assert result.status == OK, (result, runner.log())
     return result.data.decode()
 
@@ -130,6 +131,34 @@ class Others(WebCase):
         runner = self.start([os.environ["SERVER_RUNNER"], APPS, sys.executable, "-B", "server.py", "unix", "${SKEP_SOCKET}"],
                             PORT=self.own_port(), SKEP_SOCKET=f"{folder}/s")
         self.assertEqual([output(runner, ONE + "a=1", b"trace"), output(runner, None, b"trace")], [f"{ONE} a=1", "None None"])
+
+
+class ScheduledTime(WebCase):
+    MS, TEXT = 1801384200000, "2027-01-31T08:30:00Z"
+
+    def outputs(self, runner, data=b""):
+        """Of a scheduled run, and of the invocation after it."""
+        return [output(runner, "", data, scheduled_ms=self.MS), output(runner, None, data)]
+
+    def test_a_python_handler_has_it_in_its_context(self):
+        runner, date = self.start([*PYTHON, "traced.py:scheduled"]), "2027-01-31T08:30:00+00:00"
+        self.assertEqual([json.loads(text) for text in self.outputs(runner)], [[date, {}, None], [None, {}, None]])
+        self.assertEqual(json.loads(output(runner, ONE, scheduled_ms=self.MS)), [date, {"traceparent": ONE}, 5])
+
+    def test_a_c_handler_has_it_in_its_call(self):
+        for concurrency in ("1", "4"):
+            self.assertEqual(self.outputs(self.start([os.environ["C_FUNCTION"]], SKEP_CONCURRENCY=concurrency), b"scheduled"), [str(self.MS), "0"])
+
+    def test_a_command_has_it_in_a_variable(self):
+        runner = self.start([os.environ["COMMAND_RUNNER"], "--", "sh", "-c", 'printf %s "${SKEP_SCHEDULED_TIME-unset}"'])
+        self.assertEqual(self.outputs(runner), [self.TEXT, "unset"])
+
+    def test_an_application_and_a_server_have_it_in_a_header(self):
+        self.assertEqual(self.outputs(self.start([*PYTHON, "traced.py:wsgi_scheduled"], SKEP_WEB="wsgi")), [self.TEXT, "None"])
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        runner = self.start([os.environ["SERVER_RUNNER"], APPS, sys.executable, "-B", "server.py", "unix", "${SKEP_SOCKET}"],
+                            PORT=self.own_port(), SKEP_SOCKET=f"{folder}/s")
+        self.assertEqual(self.outputs(runner, b"scheduled"), [self.TEXT, "None"])
 
 
 if __name__ == "__main__":

@@ -256,6 +256,65 @@ static void a_run_on_request_drops_no_missed_time(void **state)
     run_now(w, "", "CONFLICT a run of f is due");
 }
 
+static void version_raise(struct world *w, uint32_t version)
+{
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = version}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+}
+
+static void has(struct world *w, const char *text)
+{
+    if (strstr(w->text, text) == NULL) {
+        fail_msg("no \"%s\" in:\n%s", text, w->text);
+    }
+    forget_lines(w);
+}
+
+static void runs_that_catch_up_keep_their_own_times_in_all_attempts(void **state)
+{
+    struct world *w = *state;
+    struct schedule_spec every = {
+        .name = "tick", .cron = "@every 10s", .payload = bytes_of("t", 1), .catch_up = 1};
+    version_raise(w, 20);
+    w->spec.schedules = &every;
+    w->spec.schedules_count = 1;
+    w->spec.scale_min = w->spec.scale_max = 1;
+    warm_with(w, 1);
+    user_admin(w, 1, "setting.set", "work.hold", "value", "maintenance");
+    world_run(w, 35000);
+    user_admin(w, 2, "setting.set", "work.hold", "value", "");
+    world_run(w, 1100);
+    has(w, "invoke v2.1 i1 t for 1700000020000\n");
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "no");
+    has(w, "invoke v3.1 i1 t for 1700000030000\n");
+    agent_durable_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    world_run(w, 2000);
+    has(w, "invoke v2.2 i1 t for 1700000020000\n");
+    user_query(w, 9, "invocations", "f");
+    expect_records(w, "schedule=tick scheduled_ms=1700000030000");
+}
+
+static void a_run_on_request_is_scheduled_for_the_second_of_the_request(void **state)
+{
+    struct world *w = *state;
+    struct schedule_spec every;
+    version_raise(w, 20);
+    schedule_with(w, &every, "");
+    world_run(w, 3500);
+    run_now(w, "", " t for 1700000003000\n");
+}
+
+static void an_older_cluster_stores_no_scheduled_time(void **state)
+{
+    struct world *w = *state;
+    struct schedule_spec every;
+    version_raise(w, 19);
+    schedule_with(w, &every, "");
+    world_run(w, 11000);
+    has(w, "invoke v2.1 i1 t\n");
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -274,6 +333,9 @@ int main(void)
         LED(a_run_on_request_needs_a_name_among_several),
         LED(a_run_on_request_overlaps_no_other),
         LED(a_run_on_request_drops_no_missed_time),
+        LED(runs_that_catch_up_keep_their_own_times_in_all_attempts),
+        LED(a_run_on_request_is_scheduled_for_the_second_of_the_request),
+        LED(an_older_cluster_stores_no_scheduled_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

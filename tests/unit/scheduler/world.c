@@ -81,6 +81,9 @@ static void note_invoke(struct world *w, const struct invoke *v)
     note(w, "invoke v%u.%u i%u %.*s", number_of(&w->invocations, v->invocation), v->attempt,
          number_of(&w->instances, v->instance), (int)v->payload.size,
          v->payload.size > 0 ? (const char *)v->payload.data : "");
+    if (v->scheduled_ms != 0) {
+        note(w, " for %llu", (unsigned long long)v->scheduled_ms);
+    }
     if (v->trace.size > 0) {
         note(w, " [%.*s %u %s]", (int)v->trace.size, (const char *)v->trace.data,
              (unsigned)(v->queue_us / 1000), v->cold ? "cold" : "warm");

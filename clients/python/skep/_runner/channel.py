@@ -9,7 +9,7 @@ import threading
 from . import lazy
 from .base import (
     ANSWER, ASK_EXTRA_BYTES, CREDIT, FLAG_FIRST, FLAG_MORE, FLAG_NAMED, FRAMES_OPEN_MAX, FRAME_BYTES_MAX, HEADER, INVOKE, INVOKE_FLAGS, INVOKE_TRACED, NAME, OK,
-    PACKET_DATA_MAX, ProtocolError, READY, TRACE_HEAD, TRACE_PARENT_BYTES, log,
+    PACKET_DATA_MAX, ProtocolError, READY, TRACE_COLD, TRACE_HEAD, TRACE_PARENT_BYTES, TRACE_SCHEDULED, log,
 )
 
 TYPE_CHECKING = False
@@ -22,9 +22,12 @@ if TYPE_CHECKING:
 def take_trace(name: Name | None, data: memoryview) -> tuple[tuple[Any, ...], memoryview]:
     """Moves the trace (common/runner/runner_trace.h) from the data to the name."""
     size, queue_us, flags = TRACE_HEAD.unpack_from(data) if len(data) >= TRACE_HEAD.size else (0, 0, 0)
-    if name is None or not TRACE_HEAD.size + TRACE_PARENT_BYTES <= 2 + size <= len(data):
+    start, end = TRACE_HEAD.size + (8 if flags & TRACE_SCHEDULED else 0), 2 + size
+    scheduled_ms = int.from_bytes(data[TRACE_HEAD.size : start], "little")
+    if name is None or end > len(data) or not (start + TRACE_PARENT_BYTES <= end or scheduled_ms and start == end):
         raise ProtocolError("traced packet lacks its name or its trace")
-    return (*name, str(data[TRACE_HEAD.size : 2 + size], "latin-1"), queue_us, bool(flags & 1)), data[2 + size :]
+    waited = (queue_us, bool(flags & TRACE_COLD)) if start < end else (None, None)
+    return (*name, str(data[start:end], "latin-1"), *waited, scheduled_ms), data[end:]
 
 
 class Frames:
@@ -37,7 +40,7 @@ class Frames:
         """Takes one packet; (type, status, id, arg, data, name) when it ends a frame, else None.
 
         The status of an INVOKE has its INVOKE_FLAGS above its own 16 bits. Its name is the two halves of the invocation's ID, and
-        behind them, if it has a trace context: that, queue_us and cold.
+        behind them, if it has a trace: the trace context, queue_us, cold and scheduled_ms.
         """
         if len(packet) < HEADER.size:
             raise ProtocolError(f"{len(packet)} bytes are shorter than the header")

@@ -15,6 +15,7 @@ from .base import ARRAYS_MAGIC, BASE32, BY_POSITION, CO_ASYNC, CO_VARARGS, TRACE
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from datetime import datetime
     from typing import Any
 
     from .base import Name
@@ -65,6 +66,15 @@ class Context:
     def cold(self) -> bool | None:
         """Whether that instance had to start; None without a trace context."""
         return self._name[4] if self._name and self._name[4:] else None
+
+    @property
+    def scheduled_time(self) -> datetime | None:
+        """The time, in UTC, for which a scheduled run was scheduled; the same in all attempts. None in other invocations."""
+        if not (self._name and self._name[5:] and self._name[5]):
+            return None
+        from datetime import datetime, timezone  # Importing it at the top would slow every start.
+
+        return datetime.fromtimestamp(self._name[5] // 1000, timezone.utc)
 
     @property
     def http(self) -> Any:

@@ -47,6 +47,8 @@ class Request:
         if not context._flags & base.FLAG_HTTP:
             self.method, self.body, self.raw_path, self.raw_query = "POST" if data else "GET", data, b"/", b""
             self.raw_headers = [(b"host", b"localhost"), *((name.encode(), value.encode()) for name, value in context.trace.items())]
+            if (scheduled := context.scheduled_time) is not None:
+                self.raw_headers.append((b"skep-scheduled-time", scheduled.strftime("%Y-%m-%dT%H:%M:%SZ").encode()))
             if data:
                 kind = b"application/json" if data.lstrip()[:1] in (b"{", b"[") else b"application/octet-stream"
                 self.raw_headers += (b"content-type", kind), (b"content-length", b"%d" % len(data))

@@ -27,7 +27,7 @@ _HOMES = {
     "marks": "asgi_app batched concurrent enter exit fastapi_endpoint method web_endpoint web_server wsgi_app",
     "options": "Cron Period Retries",
     "output": "enable_output",
-    "place": "is_local",
+    "place": "is_local scheduled_time",
     "sandbox": "Sandbox",
     "secret": "Secret",
     "volume": "Volume",

@@ -244,10 +244,12 @@ class Served:
         is_async = kind in ("asgi", "endpoint") or any(flags_of(raw) & _CO_ASYNC for raw in self.methods.values())
         self.lock = __import__("asyncio").Lock() if is_async else threading.Lock()
 
-        def plain(payload: bytes) -> Any:
+        def plain(payload: bytes, context: object = None) -> Any:
+            place.CONTEXT.set(context)
             return complete(self._run(BLOCKING, payload))
 
-        async def looping(payload: bytes) -> Any:
+        async def looping(payload: bytes, context: object = None) -> Any:
+            place.CONTEXT.set(context)
             return await self._run(LOOP, payload)
 
         def plain_batch(payloads: list[bytes]) -> list[Any]:

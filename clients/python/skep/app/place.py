@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import binascii
+import contextvars
 import json
 import os
 import posixpath
 import re
 import sys
 from collections.abc import Mapping
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import skep
+
+if TYPE_CHECKING:
+    from datetime import datetime
 
 VARIABLE = "_SKEP_APP"  # In an instance or a build step: the JSON that manifest.py has written for it.
 INSTANCE: dict[str, Any] = json.loads(os.environ.get(VARIABLE) or "{}")
 LIBRARY = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 NAME_CHARS_MAX = 63  # with the namespace
+CONTEXT: contextvars.ContextVar[object] = contextvars.ContextVar("skep context", default=None)  # the runner's, of the call that is running
 _ADVICE = {
     "cloud": "use placement labels in manifest=",
     "region": "use placement labels in manifest=",
@@ -39,6 +44,11 @@ _noted: set[str] = set()
 def is_local() -> bool:
     """False inside a function of an application, and inside its build steps."""
     return not INSTANCE
+
+
+def scheduled_time() -> datetime | None:
+    """In a run of a function's `schedule`: the time, in UTC, for which the run was scheduled. Otherwise None."""
+    return getattr(CONTEXT.get(), "scheduled_time", None)  # The context of an older runner lacks it.
 
 
 def pickle_allowed() -> bool:

@@ -43,3 +43,12 @@ def asks(how):
 def wsgi(environ, start_response):
     start_response("200 OK", [])
     return [f"{environ.get('HTTP_TRACEPARENT')} {environ.get('HTTP_TRACESTATE')}".encode()]
+
+
+def scheduled(payload, context):
+    return [context.scheduled_time, context.trace, context.queue_us]
+
+
+def wsgi_scheduled(environ, start_response):
+    start_response("200 OK", [])
+    return [str(environ.get("HTTP_SKEP_SCHEDULED_TIME")).encode()]

@@ -40,6 +40,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.answer(hashlib.sha256(body).hexdigest().encode())
         elif body == b"trace":
             self.answer(f"{self.headers['traceparent']} {self.headers['tracestate']}".encode())
+        elif body == b"scheduled":
+            self.answer(str(self.headers["skep-scheduled-time"]).encode())
         elif body.startswith(b"twice"):
             self.answer(body * 2)
         elif self.path == "/":
