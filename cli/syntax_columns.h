@@ -32,6 +32,8 @@ enum {
     OPT("file", "FILE", "Read the payload from a file; - is stdin")
 #define TRACEPARENT OPT("traceparent", "VALUE", "W3C trace context (default: $TRACEPARENT)")
 #define SHELL_OPTIONS OPT("tty", NULL, "Use a terminal, even if stdin, stdout or stderr is none"), \
+    OPT("revision", "DIGEST", "Run this revision: the current or the canary revision",             \
+        .field = "call-revision"),                                                                 \
     OPT("saved", "NAME", "Start with the files of your saved sandbox"),                            \
     OPT("save-as", "NAME", "Save the files when the shell exits, or the command succeeds"),        \
     OPT("subdirectory", "NAME", "Mount only this subdirectory of the volumes"),                    \

@@ -126,13 +126,13 @@ dev_packages=(
     clang lld llvm libclang-rt-dev shellcheck flake8 procps ccache
     softhsm2 libengine-pkcs11-openssl
     nftables faketime strace
-    curl python3-jsonschema
+    curl jq python3-jsonschema
     runsc
     nghttp2-client python3-numpy busybox sqlite3 zsh fish
     mmdebstrap mypy nodejs node-typescript
     mkdocs mkdocs-material python3-pymdownx graphviz
     chromium chromium-driver fonts-inter pebble lego
-    python3-fastapi python3-flask python3-uvicorn python3-websockets libpq-dev python3-dev
+    python3-fastapi python3-flask python3-uvicorn python3-websockets python3-alembic libpq-dev python3-dev
     qemu-system-x86 kmod e2fsprogs systemd debootstrap systemd-container openssh-client
     libpcre2-8-0 "libopentracing-c-wrapper0$t64" "${haproxy_libraries[@]}" # for the unpacked nginx and HAProxy
     "${release_dev_packages[@]}"

@@ -64,6 +64,19 @@ static void wait_tell(struct sandbox *s, const struct outcome *o)
     }
 }
 
+/* A scheduler or gateway that does not know the option drops it without an error. */
+static struct status revision_check(const struct sandbox *s, struct errmsg *msg)
+{
+    const char *wanted = s->options.revision;
+    char runs[DIGEST_STRING_BYTES];
+    digest_format(&s->revision, runs);
+    return wanted == NULL ||
+                   (!digest_is_zero(&s->revision) && strncmp(runs, wanted, strlen(wanted)) == 0)
+               ? status_ok()
+               : status_fail(msg, STATUS_UNSUPPORTED,
+                             "the cluster is too old for --revision: upgrade it first");
+}
+
 /* NOT_LEADER: a change of the leader has ended the hold. */
 static struct status hold_await(struct sandbox *s, struct client *c, struct errmsg *msg)
 {
@@ -89,6 +102,9 @@ static struct status hold_await(struct sandbox *s, struct client *c, struct errm
             "the sandbox has ended: %s", o->result_message);
     } else if (status_is_ok(status)) {
         s->instance = o->instance;
+        s->revision = o->revision;
+        s->canary = o->canary;
+        status = revision_check(s, msg);
     }
     arena_close(&a);
     return status;

@@ -100,6 +100,22 @@ static int files_save(const struct sandbox *s, struct client *c, const char *nam
     return code;
 }
 
+/* Without this notice, a user may take the old code for the code that they have just deployed. */
+static void release_tell(const struct sandbox *s)
+{
+    char runs[DIGEST_STRING_BYTES], canary[DIGEST_STRING_BYTES];
+    if (digest_is_zero(&s->canary)) {
+        return;
+    }
+    digest_format(&s->revision, runs);
+    digest_format(&s->canary, canary);
+    (void)fprintf(stderr, "skep: %s has a release in progress; running ", s->function);
+    if (strcmp(runs, canary) != 0) {
+        (void)fprintf(stderr, "revision %.12s, not ", runs);
+    }
+    (void)fprintf(stderr, "its canary revision %.12s\n", canary);
+}
+
 static int sandbox_use(const struct cli *cli, struct sandbox *s, struct client *c,
                        struct forwarder *f, const struct exec_message *start)
 {
@@ -109,7 +125,10 @@ static int sandbox_use(const struct cli *cli, struct sandbox *s, struct client *
     struct status status = forwarder_start(f, &msg);
     if (status_is_ok(status)) {
         status = f->visits ? status : sandbox_await(s, c, &msg);
-        status = status_is_ok(status) ? command_run(s, c, &x, &code, &msg) : status;
+        if (status_is_ok(status)) {
+            release_tell(s);
+            status = command_run(s, c, &x, &code, &msg);
+        }
         forwarder_stop(f);
     }
     const bool exited = x.response.exited != 0;
@@ -145,6 +164,11 @@ static struct status options_check(const struct cli *cli, bool visits, uint32_t 
             msg, STATUS_INVALID,
             "--saved, --subdirectory and --timeout need a function's name, not an open sandbox");
     }
+    if (o->revision != NULL && (visits || o->revision[0] == '\0')) {
+        return status_fail(msg, STATUS_INVALID, "--revision needs %s",
+                           visits ? "a function's name, not an open sandbox"
+                                  : "the first digits of a revision");
+    }
     return timeout_of(o->timeout, timeout_ms, msg);
 }
 
@@ -175,10 +199,11 @@ static int command_verb(struct cli *cli, struct exec_words words, const char *pr
                                  .output = 1};
     forwarder_size(&start);
     int code = CLI_DONE;
-    struct sandbox s = {
-        .function = cli->args[0],
-        .options = {.saved = cli->options.saved, .subdirectory = cli->options.subdirectory},
-        .timeout_ms = timeout_ms != 0 ? timeout_ms : TIMEOUT_MS_DEFAULT};
+    struct sandbox s = {.function = cli->args[0],
+                        .options = {.saved = cli->options.saved,
+                                    .subdirectory = cli->options.subdirectory,
+                                    .revision = cli->options.revision},
+                        .timeout_ms = timeout_ms != 0 ? timeout_ms : TIMEOUT_MS_DEFAULT};
     struct client *c = cli_connect(cli, &code);
     struct forwarder f = {.sandbox = &s, .key = key, .tty = tty, .visits = visits};
     struct name function;

@@ -141,6 +141,8 @@ export interface HoldOptions extends Abortable {
   priority?: number;
   /** The instance sees only this subdirectory of the function's volumes. */
   subdirectory?: string;
+  /** The first digits of the current revision, which is the default, or of the canary revision. */
+  revision?: string;
 }
 
 export type AttachOptions = Pick<HoldOptions, "wait" | "onNotice" | "signal">;

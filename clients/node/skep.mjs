@@ -1454,11 +1454,11 @@ function noticeTeller(id, onNotice) {
 }
 
 // Spawns an invocation that holds an instance, and waits for the instance.
-async function holdOpen(link, path, handler, { timeout, key, wait = "10m", priority, saved, subdirectory, onNotice, signal, ...others }) {
+async function holdOpen(link, path, handler, { timeout, key, wait = "10m", priority, saved, subdirectory, revision, onNotice, signal, ...others }) {
   noOthers(others);
   if (onNotice !== undefined && typeof onNotice !== "function") throw new Invalid("onNotice: not a function");
   const until = now() + milliseconds("wait", wait), parameters = { ...spawnOptions({ timeout, priority }), handler };
-  for (const [name, value] of Object.entries({ saved, subdirectory })) {
+  for (const [name, value] of Object.entries({ saved, subdirectory, revision })) {
     if (typeof value === "string") parameters[name] = value;
     else if (value !== undefined) throw new Invalid(`${name}: not a string`);
   }
@@ -1475,7 +1475,8 @@ async function holdOpen(link, path, handler, { timeout, key, wait = "10m", prior
   });
   if (instance === null) {
     await sleep(SHORT_WAIT_MS, signal);
-    return holdOpen(link, path, handler, { timeout, key, wait: Math.max(1, Math.ceil(until - now())), priority, saved, subdirectory, onNotice, signal });
+    const left = Math.max(1, Math.ceil(until - now()));
+    return holdOpen(link, path, handler, { timeout, key, wait: left, priority, saved, subdirectory, revision, onNotice, signal });
   }
   return holdOf(link, path, { id, instance, existing }, onNotice);
 }

@@ -66,8 +66,9 @@ static void check_revision_state(const struct function_state *f, const struct re
     CHECK(starting == s->starting);
     CHECK(ready == s->ready);
     CHECK(slots == s->slots && pinned == s->pinned_count);
-    CHECK(instances > 0 || s == f->side || s == f->canary);
-    CHECK((s->revision != NULL) == (s == f->canary || (s == f->side && f->current != NULL)));
+    CHECK(instances > 0 || s == f->side || s == f->canary || s == f->held_canary);
+    CHECK((s->revision != NULL) ==
+          (s == f->canary || s == f->held_canary || (s == f->side && f->current != NULL)));
 }
 
 static void check_function(const struct function_state *f)
@@ -105,7 +106,7 @@ static void check_function(const struct function_state *f)
     CHECK(draining == f->draining);
     CHECK(outdated == f->outdated);
     CHECK(f->jobs->state == f);
-    CHECK(f->next == f->side || f->next == f->canary);
+    CHECK(f->next == f->side || f->next == f->canary || f->next == f->held_canary);
     CHECK_IMPLIES(f->canary != NULL, f->release != NULL);
     CHECK(f->pinned == f->side->pinned_count + (f->canary == NULL ? 0 : f->canary->pinned_count));
     CHECK_IMPLIES(f->current != NULL, digest_compare(&f->current->id, &f->side->id) == 0);

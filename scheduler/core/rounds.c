@@ -9,6 +9,7 @@
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/instance_deadlines.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
@@ -64,7 +65,8 @@ static void functions_serve(struct core *c, struct core_time now)
             calls_fail_queue(c, now, f, STATUS_INVALID,
                              "its revision has scaling.concurrency 0; deploy it again");
         }
-        hold_starts_trim(c, now, f);
+        holds_revisions_check(c, now, f);
+        hold_starts_round(c, now, f);
         waves_cancel(c, now, f);
         scale_changes_trim(c, now, f);
         scale_buffer_round(c, now, f);

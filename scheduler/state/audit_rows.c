@@ -214,7 +214,14 @@ static void tell_hold(struct audit_record *t, const struct catalog *c,
         (void)snprintf(t->function.text, sizeof t->function.text, "%s", m->function);
         with(t, "kind", hold_kind_name(m->hold));
         with(t, "in", access_scope_of(t->function.text).text);
-        with_revision(t, c, m->function);
+        const char *named = m->options_count > 0 ? m->options->revision : NULL;
+        if (named != NULL && named[0] != '\0') {
+            char revision[AUDIT_REVISION_DIGITS + 1];
+            (void)snprintf(revision, sizeof revision, "%s", named);
+            with(t, "revision", revision);
+        } else {
+            with_revision(t, c, m->function);
+        }
         with(t, "saved", m->options_count > 0 ? m->options->saved : "");
         with(t, "subdirectory", m->options_count > 0 ? m->options->subdirectory : "");
     }

@@ -616,6 +616,11 @@ static const char *subdirectory_of(const struct hold_options *o, size_t count)
     return count > 0 && o->subdirectory != NULL ? o->subdirectory : "";
 }
 
+static const char *revision_of(const struct hold_options *o, size_t count)
+{
+    return count > 0 && o->revision != NULL ? o->revision : "";
+}
+
 /* A repeated key never shortens a hold, since older clients always send their default timeout. */
 static struct status hold_reopen(struct job_table *t, const struct spawning *w, struct job *j,
                                  struct errmsg *msg)
@@ -624,17 +629,24 @@ static struct status hold_reopen(struct job_table *t, const struct spawning *w, 
     struct arena a = {0};
     struct state_job open;
     jobs_content(t, j, &a, &open);
-    const bool same = strcmp(subdirectory_of(s->options, s->options_count),
-                             subdirectory_of(open.options, open.options_count)) == 0;
+    const char *revision = revision_of(s->options, s->options_count);
+    const char *differs = NULL;
+    if (strcmp(subdirectory_of(s->options, s->options_count),
+               subdirectory_of(open.options, open.options_count)) != 0) {
+        differs = "has another subdirectory";
+    } else if (revision[0] != '\0' &&
+               strcmp(revision, revision_of(open.options, open.options_count)) != 0) {
+        differs = "was not created for that revision";
+    }
     const uint64_t timeout_ms = earlier(s->timeout_ms, life_left_ms(t, &open, w->time_ms));
     const uint64_t since_ms = open.renewed_ms != 0 ? open.renewed_ms : open.created_ms;
-    if (same && s->extends && w->time_ms + timeout_ms > since_ms + open.timeout_ms) {
+    if (differs == NULL && s->extends && w->time_ms + timeout_ms > since_ms + open.timeout_ms) {
         hold_renew(t, j, w->time_ms, timeout_ms);
     }
     arena_close(&a);
-    return same ? status_ok()
-                : status_fail(msg, STATUS_CONFLICT,
-                              "the sandbox with the key %.80s has another subdirectory", s->key);
+    return differs == NULL ? status_ok()
+                           : status_fail(msg, STATUS_CONFLICT, "the sandbox with the key %.80s %s",
+                                         s->key, differs);
 }
 
 struct status jobs_renew(struct job_table *t, uint64_t time_ms, const struct command_hold_renew *r,

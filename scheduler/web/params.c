@@ -56,7 +56,7 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                         "The revision's digest or a prefix of it. Default: the previous revision.",
                         NULL},
     [PARAM_ON_REVISION] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
-                           "Call only this revision: the current or the canary revision.", NULL},
+                           "Use only this revision: the current or the canary revision.", NULL},
     [PARAM_CANARY] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
                       "Fail unless the canary revision's digest begins with these digits.", NULL},
     [PARAM_SCHEDULE] = {"schedule", PARAM_IS_TEXT, 1, NAME_BYTES_MAX,

@@ -48,7 +48,8 @@ const struct route routes[] = {
     ROUTE("POST", FUNCTION "/sandboxes", "createSandbox",
           "Spawn an invocation that holds a new instance", serve_sandbox,
           .params = PARAM_BIT(HANDLER) | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) |
-                    PARAM_BIT(SAVED) | PARAM_BIT(SUBDIRECTORY) | PARAM_BIT(KEY),
+                    PARAM_BIT(SAVED) | PARAM_BIT(SUBDIRECTORY) | PARAM_BIT(KEY) |
+                    PARAM_BIT(ON_REVISION),
           ONE(SPAWNED), .status = 202, .headers = "Location"),
     ROUTE("GET", ROUTE_ROOT "/sandboxes", "listSandboxes", "List open sandboxes and shells",
           serve_sorted, .what = "sandboxes", .params = PAGED | OF_FUNCTIONS, LIST(SANDBOX)),

@@ -40,6 +40,15 @@ static void stall_write(struct json_out *o, const char *kind, const char *why)
     }
 }
 
+static void revision_write(struct json_out *o, const char *key, const struct digest *revision)
+{
+    char text[DIGEST_STRING_BYTES];
+    if (!digest_is_zero(revision)) {
+        digest_format(revision, text);
+        json_out_text(o, key, text);
+    }
+}
+
 static void outcome_write(struct json_out *o, const struct outcome *r)
 {
     static const char *const states[] = {"unknown", "queued", "done", "dead", "canceled"};
@@ -68,6 +77,8 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     if (!id_is_zero(r->instance)) {
         json_out_id(o, "instance", r->instance, INSTANCE_PREFIX);
     }
+    revision_write(o, "revision", &r->revision);
+    revision_write(o, "canary", &r->canary);
     if (r->notice[0] != '\0') {
         json_out_text(o, "notice", r->notice);
         json_out_number(o, "ends_in_ms", r->ends_in_ms);

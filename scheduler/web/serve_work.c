@@ -181,7 +181,8 @@ void serve_sandbox(struct exchange *x)
         .type = MESSAGE_SPAWN,
         .spawn.hold = params_number(&x->params, PARAM_HANDLER, 0) != 0 ? HOLD_HANDLER : HOLD_EXEC};
     struct hold_options options = {.saved = params_text(&x->params, PARAM_SAVED),
-                                   .subdirectory = params_text(&x->params, PARAM_SUBDIRECTORY)};
+                                   .subdirectory = params_text(&x->params, PARAM_SUBDIRECTORY),
+                                   .revision = params_text(&x->params, PARAM_ON_REVISION)};
     m.spawn.options = &options;
     m.spawn.options_count = hold_options_are_set(&options);
     const struct status s =

@@ -71,7 +71,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "own"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
-                "output_base64? sandbox? instance? notice? stalled? stalled_why?",
+                "output_base64? sandbox? instance? notice? stalled? stalled_why? revision? canary?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
                   "expires_ms run_us output_bytes output_parts? ends_in_ms?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},

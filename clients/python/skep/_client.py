@@ -1831,26 +1831,27 @@ class Function:
         return AsyncMap(_Mapper(self, _LOOP, source, _Plan(ordered, errors, window, key, progress, release, options)))
 
     def sandbox(self, *, timeout: Duration | None = None, key: str | None = None, wait: Duration = "10m", priority: int | None = None,
-                saved: str | None = None, subdirectory: str | None = None) -> Sandbox:
+                saved: str | None = None, subdirectory: str | None = None, revision: str | None = None) -> Sandbox:
         """A new instance of the function for your commands and files. It ends when you close it, after `timeout` (1h), or after its sandbox.idle.
 
         With a key, you get your sandbox of that key if it still lives, and a `timeout` extends it. `wait` bounds the wait for capacity and for the start.
         A new sandbox starts with the files that you have `saved` under that name, and sees only its `subdirectory` of the function's volumes.
+        `revision` is the first digits of the current revision, which is the default, or of the canary revision.
         """
-        return _run(Sandbox(self)._open(_BLOCKING, timeout, key, wait, priority, saved=saved, subdirectory=subdirectory))
+        return _run(Sandbox(self)._open(_BLOCKING, timeout, key, wait, priority, saved=saved, subdirectory=subdirectory, revision=revision))
 
     async def asandbox(self, *, timeout: Duration | None = None, key: str | None = None, wait: Duration = "10m", priority: int | None = None,
-                       saved: str | None = None, subdirectory: str | None = None) -> Sandbox:
-        return await Sandbox(self)._open(_LOOP, timeout, key, wait, priority, saved=saved, subdirectory=subdirectory)
+                       saved: str | None = None, subdirectory: str | None = None, revision: str | None = None) -> Sandbox:
+        return await Sandbox(self)._open(_LOOP, timeout, key, wait, priority, saved=saved, subdirectory=subdirectory, revision=revision)
 
     def hold(self, *, timeout: Duration | None = None, key: str | None = None, wait: Duration = "10m", priority: int | None = None,
-             subdirectory: str | None = None) -> Held:
+             subdirectory: str | None = None, revision: str | None = None) -> Held:
         """As `sandbox`, but the instance runs the function's handler, which keeps its state between your calls."""
-        return _run(Held(self)._open(_BLOCKING, timeout, key, wait, priority, subdirectory=subdirectory))
+        return _run(Held(self)._open(_BLOCKING, timeout, key, wait, priority, subdirectory=subdirectory, revision=revision))
 
     async def ahold(self, *, timeout: Duration | None = None, key: str | None = None, wait: Duration = "10m", priority: int | None = None,
-                    subdirectory: str | None = None) -> Held:
-        return await Held(self)._open(_LOOP, timeout, key, wait, priority, subdirectory=subdirectory)
+                    subdirectory: str | None = None, revision: str | None = None) -> Held:
+        return await Held(self)._open(_LOOP, timeout, key, wait, priority, subdirectory=subdirectory, revision=revision)
 
     def sandboxes(self) -> list[SandboxInfo]:
         """Your open sandboxes and held handlers of this function, the oldest first."""
@@ -1977,7 +1978,7 @@ class Saved(NamedTuple):
 
 
 class _Hold:
-    """An invocation that holds an instance. `id` is the invocation's, and `existing` says that its key was known.
+    """An invocation that holds an instance. `id` is the invocation's, `revision` is the instance's, and `existing` says that its key was known.
 
     `on_notice` gets a Notice when a response brings a new one and when its end is near, and None when it is withdrawn. The default logs a warning.
     """
@@ -1987,6 +1988,8 @@ class _Hold:
     def __init__(self, of: Function) -> None:
         self._function, self._client = of, of._client
         self.id = self.instance = ""
+        self.revision: str | None = None
+        self._canary: str | None = None  # of the function, when the instance was found
         self.existing = False
         self.on_notice: Callable[[Notice | None], object] | None = None
         self._told: tuple[str, bool] | None = None
@@ -2056,6 +2059,7 @@ class _Hold:
                 raise Invalid(f"{sandbox_id} " + ("runs commands; use attach" if cls._HANDLER else "holds a handler; use attach_held"))
             hold = cls(client.function(outcome["function"]))
             hold.id, hold.instance, hold.existing = sandbox_id, outcome.get("instance", ""), True
+            hold.revision, hold._canary = outcome.get("revision"), outcome.get("canary")
             if not hold.instance:
                 with contextlib.suppress(Canceled):  # The next outcome says why it has ended.
                     await hold._await(waiter, until)
@@ -2115,7 +2119,7 @@ class _Hold:
                                not_found=Gone)
             outcome = (await self._client._request(waiter, request)).json
             if outcome.get("instance"):
-                self.instance = outcome["instance"]
+                self.instance, self.revision, self._canary = outcome["instance"], outcome.get("revision"), outcome.get("canary")
                 return
             if outcome["state"] != "queued":
                 if outcome["code"] == "UNAVAILABLE" and time.monotonic() < until:

@@ -10,6 +10,7 @@
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/actions/bulk.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/hold_options.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/log_owners.h"
 #include "scheduler/state/access_callers.h"
@@ -235,6 +236,24 @@ static void demand_revision(const struct asker *k, struct request *r,
     demand_callees(k, to, r);
 }
 
+/* The revision that a hold without an instance will run. The handler refuses a spawn whose digits
+ * name neither the current revision nor the canary, or both. */
+static const struct catalog_revision *
+revision_awaited(const struct core *c, const struct catalog_function *f, const struct message *m)
+{
+    const struct catalog_revision *canary = catalog_canary(f);
+    const char *digits =
+        m->type == MESSAGE_SPAWN && m->spawn.options_count > 0 ? m->spawn.options->revision : NULL;
+    const struct job *j =
+        m->type == MESSAGE_CALL ? jobs_find(&c->catalog.jobs, m->call.hold) : NULL;
+    struct digest named;
+    const bool names_canary =
+        canary != NULL &&
+        (j != NULL ? hold_revision_of(c, j, &named) && digest_compare(&named, &canary->id) == 0
+                   : digits != NULL && digits[0] != '\0' && revision_is_named(&canary->id, digits));
+    return names_canary ? canary : catalog_current(f);
+}
+
 /* A command in a held instance can do whatever a deployed program could. So a hold, and each call
  * to it, needs what deploying the instance's revision needs, unless that revision and the current
  * one both admit invokers. */
@@ -251,7 +270,7 @@ static void demand_hold(const struct core *c, const struct asker *k, const struc
     }
     const struct catalog_revision *current = catalog_current(f);
     const struct catalog_revision *runs = i == NULL || strcmp(i->function->name, f->name) != 0
-                                              ? current
+                                              ? revision_awaited(c, f, m)
                                               : catalog_revision_find(f, &i->side->id);
     if (runs != NULL && spec_admits_invokers(&runs->spec) && spec_admits_invokers(&current->spec)) {
         return;

@@ -45,7 +45,7 @@ static struct function_state *function_state_new(struct core *c, const char *nam
     f->base = base;
     f->hold = hold;
     if (base != NULL) {
-        f->derived = mem_must(mem_zalloc(1, sizeof *f->derived));
+        f->derived = mem_must(mem_zalloc(2, sizeof *f->derived));
         base->holds[hold] = f;
     } else {
         HASH_ADD_STR(c->functions, name, f);
@@ -78,6 +78,7 @@ static void function_state_free(struct core *c, struct function_state *f)
     mem_free(f->hold_shares);
     mem_free(f->sessions);
     mem_free(f->canary);
+    mem_free(f->held_canary);
     mem_free(f->side);
     mem_free(f);
 }
@@ -101,13 +102,14 @@ void function_states_clear(struct core *c)
 /* What the leader schedules holds by: the revision's resources and placement, one attempt for each
  * instance, and nothing that scales or limits the function's own work. The result borrows from
  * r. */
-static const struct catalog_revision *revision_derive(struct function_state *f,
-                                                      const struct catalog_revision *r)
+static const struct catalog_revision *revision_derive(const struct function_state *f,
+                                                      const struct catalog_revision *r,
+                                                      struct catalog_revision *derived)
 {
     enum { IDLE_MS = 1000, CALLS_QUEUED_MAX = 256 };
-    *f->derived = *r;
-    f->derived->prev = f->derived->next = NULL;
-    struct function_spec *s = &f->derived->spec;
+    *derived = *r;
+    derived->prev = derived->next = NULL;
+    struct function_spec *s = &derived->spec;
     s->concurrency = 1;
     s->queue_max = CALLS_QUEUED_MAX;
     s->idle_ms = IDLE_MS;
@@ -122,7 +124,7 @@ static const struct catalog_revision *revision_derive(struct function_state *f,
         s->application = "";
         s->snapshot = "";
     }
-    return f->derived;
+    return derived;
 }
 
 /* Comes first, because the revisions that the sides point to may have been freed. */
@@ -130,19 +132,21 @@ static void sides_follow(const struct core *c, struct function_state *f,
                          const struct catalog_function *known)
 {
     const struct catalog_revision *canary =
-        known != NULL && c->leader && f->base == NULL ? catalog_canary(known) : NULL;
+        known != NULL && c->leader ? catalog_canary(known) : NULL;
     if (f->current == NULL && f->usage != NULL) { /* A deleted function's instances remain. */
         meter_clear(f->usage->meter);
     }
     f->current = known == NULL ? NULL : catalog_current(known);
     if (f->current != NULL && f->base != NULL) {
-        f->current = revision_derive(f, f->current);
+        f->current = revision_derive(f, f->current, &f->derived[0]);
+        canary = canary == NULL ? NULL : revision_derive(f, canary, &f->derived[1]);
     }
     f->side = revision_state_get(f, known == NULL ? &(struct digest){{0}} : &known->current);
-    f->canary = canary == NULL ? NULL : revision_state_get(f, &canary->id);
-    f->next = f->next == f->canary ? f->canary : f->side;
+    struct revision_state *other = canary == NULL ? NULL : revision_state_get(f, &canary->id);
+    *(f->base != NULL ? &f->held_canary : &f->canary) = other;
+    f->next = f->next == other ? other : f->side;
     for (struct revision_state *s = f->sides; s != NULL; s = s->next) {
-        s->revision = s == f->side ? f->current : s == f->canary ? canary : NULL;
+        s->revision = s == f->side ? f->current : s == other ? canary : NULL;
     }
 }
 
@@ -183,6 +187,11 @@ struct sides_before {
     const struct revision_state *side, *canary;
 };
 
+static const struct revision_state *canary_of(const struct function_state *f)
+{
+    return f->base != NULL ? f->held_canary : f->canary;
+}
+
 static void state_follow(struct core *c, struct core_time now, struct function_state *f,
                          const struct catalog_function *known, struct sides_before sides)
 {
@@ -196,7 +205,7 @@ static void state_follow(struct core *c, struct core_time now, struct function_s
     /* A restored function has the index of another log, which may come again in this one. */
     if ((known == NULL ? 0 : known->index) != f->index || f->side != before) {
         changed(c, f, known, before);
-    } else if (f->canary != canary_before) {
+    } else if (canary_of(f) != canary_before) {
         f->replacing = false;
         claim_forget(c, f);
     }
@@ -227,6 +236,10 @@ static void state_follow(struct core *c, struct core_time now, struct function_s
         if (instance_is_live(i) && f->base == NULL) {
             i->packed = function_packs(c, &i->side->revision->spec);
         }
+        /* It was started when its revision was current, for holds that do not name a canary. */
+        if (i->side == f->held_canary && i->side != canary_before && !i->spent) {
+            instance_retire(c, now, i, "its revision is not current");
+        }
         instance_changed(c, i);
     }
     rollout_update(c, now, f);
@@ -256,7 +269,7 @@ static void follow(struct core *c, struct core_time now, struct function_state *
     }
     struct sides_before before[HOLD_KINDS] = {0};
     for (struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
-        before[g->hold] = (struct sides_before){g->side, g->canary};
+        before[g->hold] = (struct sides_before){g->side, canary_of(g)};
         sides_follow(c, g, known);
     }
     for (struct function_state *g = f; g != NULL; g = function_holds_next(g)) {

@@ -10,6 +10,7 @@
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/pinned_calls.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/hold_options.h"
@@ -18,6 +19,7 @@
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/scaling/hold_notices.h"
 #include "scheduler/core/scaling/hold_starts.h"
+#include "scheduler/state/isolation_policy.h"
 
 #include <string.h>
 
@@ -59,6 +61,21 @@ static struct status image_pin(const struct asking *k, const char **name)
         *name = pin_of(k, image);
     }
     return status_ok();
+}
+
+/* Makes k->spec that of the revision, and stores all of its digits. */
+static struct status revision_resolve(struct asking *k, const struct spawn *m,
+                                      struct hold_options *o)
+{
+    struct revision_state *side;
+    TRY(pinned_calls_side(function_state_find(k->core, m->function), o->revision, &side, k->msg));
+    char *digits = mem_must(arena_alloc(k->arena, DIGEST_STRING_BYTES));
+    digest_format(&side->id, digits);
+    o->revision = digits;
+    k->spec = &side->revision->spec;
+    return m->hold == HOLD_EXEC
+               ? isolation_allow(&k->core->catalog, k->spec, k->owner->who.name.text, k->msg)
+               : status_ok();
 }
 
 /* The gate lets only deployers hold a builder. */
@@ -135,7 +152,7 @@ static bool outlasts(const struct asking *k, const struct job *open, uint32_t ti
 struct status hold_requests_fill(struct core *c, const struct peer *p, const struct spawn *m,
                                  struct arena *a, struct command_spawn *out, struct errmsg *msg)
 {
-    const struct asking k = {c, p, &function_state_find(c, m->function)->current->spec, a, msg};
+    struct asking k = {c, p, &function_state_find(c, m->function)->current->spec, a, msg};
     const struct job *open = jobs_spawned_before(&c->catalog.jobs, out);
     struct hold_options *o = mem_must(arena_alloc(a, sizeof *o));
     *o = m->options_count > 0 ? *m->options : (struct hold_options){.image = NULL};
@@ -145,6 +162,10 @@ struct status hold_requests_fill(struct core *c, const struct peer *p, const str
     if (m->hold != HOLD_EXEC && is_set(o->saved)) {
         return status_fail(msg, STATUS_INVALID, "a held handler cannot start from a saved sandbox");
     }
+    if (k.spec->builder != BUILDER_NONE && is_set(o->revision)) {
+        return status_fail(msg, STATUS_INVALID, "a builder takes no revision");
+    }
+    TRY(is_set(o->revision) ? revision_resolve(&k, m, o) : status_ok());
     bool per_owner = false;
     TRY(subdirectory_check(&k, o->subdirectory, &per_owner));
     TRY(step_resolve(&k, o));

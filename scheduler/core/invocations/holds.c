@@ -191,6 +191,17 @@ void holds_dedicated_failed(struct core *c, struct core_time now, struct id128 h
     }
 }
 
+void holds_revisions_check(struct core *c, struct core_time now, const struct function_state *f)
+{
+    struct job *j = f->dedicates && f->current != NULL ? f->jobs->lists[JOB_LIST_QUEUED] : NULL;
+    for (; j != NULL; j = j->list_next) {
+        if (hold_starts_find_waiting(c, j->id) != NULL && hold_starts_side(c, f, j) == NULL) {
+            (void)waiting_end(c, now, j, STATUS_CONFLICT,
+                              "its revision is no longer the current or the canary revision");
+        }
+    }
+}
+
 void holds_dedicated_yield(struct core *c, struct core_time now, struct id128 hold)
 {
     struct job *j = hold_starts_find_waiting(c, hold);

@@ -38,6 +38,8 @@ void holds_start_failed(struct core *c, struct core_time now, struct function_st
  * and then ends. */
 void holds_dedicated_failed(struct core *c, struct core_time now, struct id128 hold,
                             enum status_code code, const char *message);
+/* Ends the waiting holds of f whose revision has stopped being the current one or the canary. */
+void holds_revisions_check(struct core *c, struct core_time now, const struct function_state *f);
 /* Lets the owner's other holds pass that hold, which may be zero. */
 void holds_dedicated_yield(struct core *c, struct core_time now, struct id128 hold);
 /* Ends the function's exec holds that have waited so long for an instance. */

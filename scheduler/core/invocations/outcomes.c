@@ -151,7 +151,10 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
     char obstacle[REASON_BYTES_MAX];
     if (hold_instance(j) != NULL) {
         const struct hold_ending ending = hold_ending_of(c, hold_instance(j));
+        const struct revision_state *canary = hold_instance(j)->function->held_canary;
         m.outcome.instance = hold_instance(j)->id;
+        m.outcome.revision = hold_instance(j)->side->id;
+        m.outcome.canary = canary != NULL ? canary->id : (struct digest){{0}};
         m.outcome.notice = ending.reason;
         m.outcome.ends_in_ms = ending.in_ms;
     } else if (j->function->hold != HOLD_NONE && j->lane != NULL && j->function->state != NULL) {

@@ -113,7 +113,7 @@ struct revision_state *revision_state_get(struct function_state *f, const struct
 
 void revision_state_release(struct function_state *f, struct revision_state *s)
 {
-    if (s != f->side && s != f->canary && s->instances == 0) {
+    if (s != f->side && s != f->canary && s != f->held_canary && s->instances == 0) {
         DL_DELETE(f->sides, s);
         mem_free(s);
     }

@@ -31,6 +31,22 @@ struct hold_choice hold_choice_of(const struct core *c, struct id128 hold, struc
                                 holder_since_ms(&c->catalog.access, content.tenant)};
 }
 
+bool hold_revision_of(const struct core *c, const struct job *hold, struct digest *out)
+{
+    if (!hold->has_options) {
+        return false;
+    }
+    struct arena a = {0};
+    struct state_job content;
+    jobs_content(&c->catalog.jobs, hold, &a, &content);
+    const bool names = content.options->revision[0] != '\0';
+    if (names && !status_is_ok(digest_parse(content.options->revision, out, NULL))) {
+        *out = (struct digest){{0}}; /* No revision has this ID. */
+    }
+    arena_close(&a);
+    return names;
+}
+
 bool hold_subdirectory_applies(const struct function_spec *spec, const struct volume_use *v)
 {
     for (size_t k = 0; k < spec->volumes_count; k++) {

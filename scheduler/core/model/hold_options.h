@@ -15,6 +15,8 @@ struct hold_choice {
 
 /* Decodes the options of that hold into the arena. All zeros if it has none, or is not known. */
 struct hold_choice hold_choice_of(const struct core *c, struct id128 hold, struct arena *a);
+/* The revision that the hold names. False: it names none, and takes the current revision. */
+bool hold_revision_of(const struct core *c, const struct job *hold, struct digest *out);
 /* Sets the root and the volumes in a copy of the revision's spec. A volume that requires a
  * subdirectory is left out unless the choice has one. The spec then borrows from the arena. */
 void hold_choice_apply(const struct hold_choice *h, struct arena *a, struct function_spec *spec);

@@ -6,6 +6,8 @@
 #include "scheduler/core/model/hold_options.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_images.h"
+#include "scheduler/core/scaling/claims.h"
+#include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/instance_states.h"
 
 struct job *hold_starts_find_waiting(const struct core *c, struct id128 hold)
@@ -14,9 +16,18 @@ struct job *hold_starts_find_waiting(const struct core *c, struct id128 hold)
     return j != NULL && j->lane != NULL && !j->has_held && j->index > c->inherited_index ? j : NULL;
 }
 
+struct revision_state *hold_starts_side(const struct core *c, const struct function_state *f,
+                                        const struct job *hold)
+{
+    struct digest named;
+    struct revision_state *s =
+        hold_revision_of(c, hold, &named) ? revision_state_find(f, &named) : f->side;
+    return s != NULL && s->revision != NULL ? s : NULL;
+}
+
 static bool awaits_hold(const struct instance *i)
 {
-    return i->in_free || (i->counted == INSTANCE_STARTING && instance_is_current(i));
+    return i->in_free || (i->counted == INSTANCE_STARTING && instance_is_live(i));
 }
 
 /* Marks the holds that have a dedicated instance. Returns how many other instances await a hold. */
@@ -80,13 +91,22 @@ static const struct job *next_find(const struct core *c, struct core_time now,
     return s.best;
 }
 
-bool hold_starts_choose(struct core *c, struct core_time now, struct function_state *f)
+static const struct job *next_choose(const struct core *c, struct core_time now,
+                                     const struct function_state *f)
 {
     /* A hold whose options exclude every node must not block the holds without options. */
     const struct job *j = f->dedicates && f->pending_for_good && f->pending_us != 0
                               ? next_find(c, now, f, true)
                               : NULL;
-    j = j == NULL && f->dedicates ? next_find(c, now, f, false) : j;
+    return j == NULL && f->dedicates ? next_find(c, now, f, false) : j;
+}
+
+bool hold_starts_choose(struct core *c, struct core_time now, struct function_state *f)
+{
+    const struct job *j = next_choose(c, now, f);
+    if (f->base != NULL && (j != NULL ? hold_starts_side(c, f, j) : f->side) != f->next) {
+        return false;
+    }
     const struct id128 next = j != NULL && j->has_options ? j->id : (struct id128){0};
     if (id_compare(next, f->next_hold) != 0) {
         f->next_hold = next;
@@ -95,11 +115,8 @@ bool hold_starts_choose(struct core *c, struct core_time now, struct function_st
     return j != NULL || !f->dedicates;
 }
 
-void hold_starts_trim(struct core *c, struct core_time now, struct function_state *f)
+static void trim(struct core *c, struct core_time now, struct function_state *f)
 {
-    if (!f->dedicates) {
-        return;
-    }
     uint64_t plain = 0;
     f->dedicates = false;
     for (const struct job *j = f->jobs->lists[JOB_LIST_QUEUED]; j != NULL; j = j->list_next) {
@@ -115,6 +132,25 @@ void hold_starts_trim(struct core *c, struct core_time now, struct function_stat
         } else if (hold_starts_find_waiting(c, i->dedicated) == NULL) {
             instance_retire(c, now, i, "its sandbox has ended");
         }
+    }
+}
+
+void hold_starts_round(struct core *c, struct core_time now, struct function_state *f)
+{
+    if (f->dedicates) {
+        trim(c, now, f);
+    }
+    if (f->held_canary == NULL) {
+        return;
+    }
+    const struct job *j = next_choose(c, now, f);
+    struct revision_state *next =
+        j != NULL && hold_starts_side(c, f, j) == f->held_canary ? f->held_canary : f->side;
+    if (next != f->next) {
+        f->next = next;
+        claim_forget(c, f);
+        function_group_ask(c, f);
+        fair_share_follow(c, f);
     }
 }
 

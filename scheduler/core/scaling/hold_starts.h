@@ -10,10 +10,16 @@
 
 #include "scheduler/core/base/parts.h"
 
-/* Sets f->next_hold, and tells placement what that hold needs. False: no hold lacks an instance. */
+/* The side that a hold of f gets its instance from. NULL: the revision that the hold names is no
+ * longer the current one or the canary. */
+struct revision_state *hold_starts_side(const struct core *c, const struct function_state *f,
+                                        const struct job *hold);
+/* Sets f->next_hold, and tells placement what that hold needs. False: no hold lacks an instance,
+ * or the next hold needs another revision than f->next, and waits for hold_starts_round. */
 bool hold_starts_choose(struct core *c, struct core_time now, struct function_state *f);
-/* Stops the instances that no waiting hold can take, since they would count against the demand. */
-void hold_starts_trim(struct core *c, struct core_time now, struct function_state *f);
+/* Stops the instances that no waiting hold can take, since they would count against the demand.
+ * Sets f->next to the revision of the next hold. */
+void hold_starts_round(struct core *c, struct core_time now, struct function_state *f);
 /* Takes a hold whose dedicated instance *out is ready. NULL: there is none. */
 struct job *hold_starts_take(struct core *c, struct core_time now, const struct function_state *f,
                              struct instance **out);

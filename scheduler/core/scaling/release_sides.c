@@ -30,6 +30,9 @@ struct release_tag release_tag_below(const struct instance *i, struct release_ta
 {
     const struct function_state *f = i->function;
     const struct release_group *g = f->release_group;
+    if (i->side == f->held_canary && release_group_splits(f->base->release_group)) {
+        return (struct release_tag){f->base->release_group->key, true};
+    }
     /* An instance of a canary that was superseded keeps its tag, so that its children are
      * refused. */
     if (!release_group_splits(g) || (own.canary && f->canary != NULL && !instance_is_live(i))) {

@@ -16,7 +16,9 @@
 static struct function_spec spec_to_start(const struct instance *i)
 {
     const struct function_state *f = i->function;
-    struct function_spec spec = f->base != NULL ? f->base->current->spec : i->side->revision->spec;
+    const struct revision_state *side =
+        f->base != NULL ? revision_state_find(f->base, &i->side->id) : i->side;
+    struct function_spec spec = side->revision->spec;
     if (f->hold == HOLD_EXEC) {
         spec.concurrency = HOLD_EXEC_CALLS;
         spec.timeout_ms = HOLD_EXEC_CALL_MS;

@@ -1,14 +1,15 @@
 """Many sandboxes with their own saves and subdirectories, and renewals, across a leader change and a restart of the agent."""
 
+import json
 import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from buildah import busybox_files
-from cluster import run, wait_for
+from cluster import FAILED, USAGE, run, wait_for
 from debian_images import write_image
-from sandboxes_test import CLIENTS, OPEN, SandboxCase, Terminal, skep
+from sandboxes_test import CLIENTS, OPEN, SMALL, SandboxCase, Terminal, skep
 
 VOLUMES = "{/v: {shared: data, subdirectory: required}, /c: {cache: tools, size: 16Mi, subdirectory: owner}}"
 
@@ -38,6 +39,36 @@ class Options(SandboxCase):
 
         with ThreadPoolExecutor(20) as threads:
             list(threads.map(visit, range(60)))
+
+    def test_a_sandbox_runs_the_revision_that_it_names(self) -> None:
+        cluster, show = self.cluster, ["sh", "-c", "echo $(cat version /v/*) $WORD $KEY"]
+        for age in ("old", "new"):
+            cluster.skep("secret", "set", age, "--file", "-", input=f"{age}-secret".encode())
+            cluster.skep("volume", "put", age, "-", "/file", input=f" {age}-volume".encode())
+            cluster.deploy_files("shop", {"version": f"{age}-code"}, command="[cat, version]", env=f"{{WORD: {age}-env}}", secrets=f"[{{name: {age}, env: KEY}}]",
+                                 volumes=f"{{/v: {{shared: {age}}}}}", release="{steps: [0%], hold: yes}", **SMALL)
+        release = cluster.rows("release", "status", "shop")[0]
+        old, new = release["old_revision"][:12], release["revision"][:12]
+        told = "skep: shop has a release in progress; running "
+        python = {**self.as_client, "PYTHONPATH": str(CLIENTS / "python")}
+        for program, environ in (([f"{cluster.programs}/skep"], cluster.environ), ([f"{cluster.programs}/skep"], self.as_client),
+                                 ([sys.executable, "-B", "-m", "skep"], python)):
+            for options, age, said in (([], "old", f"revision {old}, not its"), (["--revision", new], "new", "its")):
+                done = run([*program, "exec", "shop", *options, "--", *show], input=b"", env=environ)
+                self.assertEqual((done.stdout.decode(), done.stderr.decode()),
+                                 (f"{age}-code {age}-volume {age}-env {age}-secret\n", f"{told}{said} canary revision {new}\n"))
+        script = f"""import {{ fn }} from {json.dumps(str(CLIENTS / "node/skep.mjs"))};
+            const box = await fn("shop").sandbox({{ revision: "{new}" }});
+            process.stdout.write((await box.run("cat version")).stdout);
+            await box.close();"""
+        self.assertEqual(run(["node", "--input-type=module"], input=script.encode(), env=cluster.environ).stdout, b"new-code")
+        with self.client.function("shop").hold(revision=new) as held:
+            cluster.transfer(cluster.followers()[0])
+            self.assertEqual((held.revision[:12], held.call()), (new, b"new-code"))
+        self.fails(USAGE, "exec", "shop", "--revision", "", "true", says="--revision needs the first digits")
+        cluster.skep("release", "abort", "shop")
+        self.fails(FAILED, "shell", "shop", "--revision", new, says=f"revision {new} is neither the current revision of shop nor its canary")
+        self.assertEqual(cluster.skep("exec", "shop", "--revision", old, "true").stderr, b"")
 
     def test_a_renewal_survives_the_leader_and_the_agent(self) -> None:
         with self.tools.sandbox(timeout="10s") as box:

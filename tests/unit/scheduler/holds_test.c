@@ -399,6 +399,112 @@ static void a_key_does_not_shorten_a_hold_that_started_late(void **state)
     left_is(w, "left_ms=6000");
 }
 
+/* ---- Revisions ---- */
+
+/* Revision 2 is current. Revision 3 is held at 0%, mounts /new, and has the instance i1. */
+static struct world *with_canary(void **state, uint32_t agent_version)
+{
+    static struct volume_use volume = {
+        .path = "/new", .cache = "", .directory = "d", .shared = "", .write = true};
+    struct world *w = with_volume(state, agent_version);
+    w->spec.volumes = &volume;
+    w->spec.idle_ms = 600000;
+    const struct command deploy = {.type = COMMAND_DEPLOY,
+                                   .time_ms = w->now.unix_ms,
+                                   .command_deploy = {.spec = &w->spec,
+                                                      .revision = world_revision(3),
+                                                      .steps = &(struct release_step){0},
+                                                      .steps_count = 1,
+                                                      .hold = true}};
+    assert_int_equal(world_apply(w, &deploy).code, STATUS_OK);
+    world_run(w, 200);
+    has(w, "a1 start i1 f");
+    agent_ready(w, 1, 1);
+    forget_lines(w);
+    return w;
+}
+
+/* The subdirectory makes the start show the revision's volume. */
+static void revision_spawn(struct world *w, const char *key, const char *revision)
+{
+    options_spawn(w, key, (struct hold_options){.revision = revision, .subdirectory = "x"});
+    world_run(w, 300);
+}
+
+static void each_hold_gets_the_revision_that_it_names(void **state)
+{
+    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    revision_spawn(w, NULL, "03");
+    has(w, "a1 start i2 f /new/x\n");
+    hold_spawn(w, NULL);
+    world_run(w, 300);
+    has(w, "a1 start i3 f\n");
+    revision_spawn(w, NULL, "02ab");
+    has(w, "a1 start i4 f /v/x\n");
+    world_run(w, 1000);
+    expect(w, "");
+    is_ready(w, 2);
+    has(w, "invoke v1.1 i2");
+    is_ready(w, 3);
+    has(w, "invoke v2.1 i3");
+    is_ready(w, 4);
+    has(w, "invoke v3.1 i4");
+}
+
+static void a_hold_names_only_the_current_or_the_canary_revision(void **state)
+{
+    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    revision_spawn(w, NULL, "01");
+    has(w, "NOT_FOUND revision 01 is neither the current revision of f nor its canary");
+    revision_spawn(w, NULL, "0");
+    has(w, "INVALID revision 0 is ambiguous");
+    revision_spawn(w, "a", "02");
+    revision_spawn(w, "a", "02ab");
+    has(w, "OK v1 existing");
+    revision_spawn(w, "a", "03");
+    has(w, "CONFLICT the sandbox with the key a was not created for that revision");
+}
+
+static void a_waiting_hold_ends_with_its_revision(void **state)
+{
+    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    revision_spawn(w, NULL, "03");
+    has(w, "a1 start i2 f /new/x\n");
+    user_admin(w, 8, "release.abort", "f", "reason", "");
+    is_ready(w, 2);
+    world_run(w, 1000);
+    assert_null(strstr(w->text, "invoke"));
+    assert_null(strstr(w->text, "a1 start"));
+    has(w, "a1 stop i2");
+    held_call(w, 1, 1, 2);
+    has(w, "ended: its revision is no longer the current or the canary revision");
+}
+
+static void a_hold_of_the_canary_outlasts_its_promotion(void **state)
+{
+    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    revision_spawn(w, NULL, "03");
+    user_admin(w, 8, "release.promote", "f", "reason", "");
+    world_run(w, 5000);
+    user_query(w, 9, "functions", "f");
+    expect_records(w, "revision=03ab");
+    is_ready(w, 2);
+    has(w, "invoke v1.1 i2");
+}
+
+static void an_older_agent_gets_no_hold_of_a_revision(void **state)
+{
+    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION - 1);
+    options_spawn(w, NULL, (struct hold_options){.revision = "03"});
+    world_run(w, 1000);
+    assert_null(strstr(w->text, "a1 start"));
+    hold_spawn(w, NULL);
+    world_run(w, 1000);
+    has(w, "a1 start i2 f\n");
+    is_ready(w, 2);
+    has(w, "invoke v2.1 i2");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -418,6 +524,11 @@ int main(void)
         TEST(a_new_leader_gives_a_starting_instance_to_no_hold),
         TEST(an_older_agent_gets_no_options),
         TEST(options_are_checked),
+        TEST(each_hold_gets_the_revision_that_it_names),
+        TEST(a_hold_names_only_the_current_or_the_canary_revision),
+        TEST(a_waiting_hold_ends_with_its_revision),
+        TEST(a_hold_of_the_canary_outlasts_its_promotion),
+        TEST(an_older_agent_gets_no_hold_of_a_revision),
         TEST(a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens),
         TEST(a_key_does_not_shorten_a_hold_that_started_late),
     };

@@ -594,6 +594,28 @@ static void an_invoker_loses_its_sandbox_when_the_section_excludes_invokers(void
     expect_end(w, &works[SANDBOX], "lacks function.deploy");
 }
 
+static void an_invoker_gets_no_sandbox_of_a_canary_that_excludes_invokers(void **state)
+{
+    struct world *w = world_for(state, &works[SANDBOX], VERSION_LATEST);
+    grant(w, "kim", "invoker", "shop");
+    certificate_open(w, LONG_MS);
+    w->spec.sandbox_invokers = "no";
+    ALICE_DOES(w, DEPLOY, deploy, .spec = &w->spec, .revision = world_revision(2),
+               .steps = &(struct release_step){0}, .steps_count = 1, .hold = true);
+    struct hold_options options = {.revision = "02"};
+    const struct message hold = {.type = MESSAGE_SPAWN,
+                                 .request = 7,
+                                 .spawn = {.function = "shop/f",
+                                           .key = "",
+                                           .hold = HOLD_EXEC,
+                                           .options = &options,
+                                           .options_count = 1}};
+    assert_false(pass(w, OWNER, &hold));
+    has(w, "lacks function.deploy");
+    options.revision = "01";
+    assert_true(pass(w, OWNER, &hold));
+}
+
 static void a_cancel_that_the_log_refuses_is_repeated(void **state)
 {
     struct world *w = with_token(state, SHELL);
@@ -746,6 +768,7 @@ int main(void)
         TEST(a_waiting_hold_gets_no_instance_after_its_right),
         TEST(an_invoker_loses_its_sandbox_with_the_sandbox_section),
         TEST(an_invoker_loses_its_sandbox_when_the_section_excludes_invokers),
+        TEST(an_invoker_gets_no_sandbox_of_a_canary_that_excludes_invokers),
         TEST(a_cancel_that_the_log_refuses_is_repeated),
         TEST(more_holds_than_one_batch_end_without_a_pause),
         TEST(requests_cannot_block_the_periodic_check),

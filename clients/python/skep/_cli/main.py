@@ -151,6 +151,7 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
         add = command(name, run, f"{summary} in a new instance of a function, or in your sandbox with that ID")
         add("--timeout", metavar="TIME", type=_duration, help="time limit of the instance (default: 12h)")
         add("--tty", action="store_true", help="give the command a terminal in any case")
+        add("--revision", metavar="DIGEST", help="run this revision: the current or the canary revision")
         add("--saved", metavar="NAME", help="start with the files of your saved sandbox")
         add("--save-as", metavar="NAME", help="save the files if the command exits with 0" if name == "exec" else "save the files when the shell exits")
         add("--subdirectory", metavar="NAME", help="mount only this subdirectory of the volumes")

@@ -136,10 +136,19 @@ def _sandbox(args: argparse.Namespace) -> skep.Sandbox:
     if args.save_as is not None and not re.fullmatch(r"[a-z0-9][a-z0-9._-]{0,62}", args.save_as):
         raise skep.Invalid("--save-as: use up to 63 lowercase letters, digits and ._-, and start with a letter or digit")
     if not logs.is_id(args.name):
-        return api.client().function(api.plain_name(args.name)).sandbox(timeout=args.timeout or "12h", saved=args.saved, subdirectory=args.subdirectory)
+        function = api.client().function(api.plain_name(args.name))
+        return function.sandbox(timeout=args.timeout or "12h", saved=args.saved, subdirectory=args.subdirectory, revision=args.revision)
+    if args.revision is not None:
+        raise skep.Invalid("--revision needs a function's name, not an open sandbox")
     if (args.saved, args.subdirectory, args.timeout) != (None, None, None):
         raise skep.Invalid("--saved, --subdirectory and --timeout need a function's name, not an open sandbox")
     return api.client().attach(args.name)
+
+
+def _tell_release(box: skep.Sandbox) -> None:
+    if box._canary is not None and box.revision is not None:
+        other = "" if box.revision == box._canary else f"revision {box.revision[:12]}, not "
+        console.warn(f"skep: {box._function.name} has a release in progress; running {other}its canary revision {box._canary[:12]}")
 
 
 def _hang_up(process: skep.Process) -> None:
@@ -169,6 +178,7 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
         words = ["sh", "-c", 'stty -echo 2>/dev/null; exec "$@"', "sh", *words]
     with contextlib.ExitStack() as cleanup:
         box = _sandbox(args)
+        _tell_release(box)
         box.on_notice = lambda notice: _announce(box._notice_text(notice))
         process = skep.Process(box, words, variables if has_terminal else None, None, None)
         if box.existing:
