@@ -294,6 +294,11 @@ skep_library(skep_cli
     shell/sandbox_save.c
     shell/verb_sandbox_save.c
     shell/verb_shell.c
+    support/cluster_report.c
+    support/host_reports.c
+    support/redaction.c
+    support/support_files.c
+    support/verb_support.c
     volume/verb_volume.c
     volume/verb_volume_check.c
     volume/volume_batch.c

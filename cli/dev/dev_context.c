@@ -21,23 +21,28 @@ const struct context *dev_context_find(const struct dev *d, const struct context
     return NULL;
 }
 
+bool dev_context_read(const struct context *k, struct dev *d)
+{
+    static const char file[] = "/user/ca.crt";
+    size_t size = strlen(k->ca), behind = sizeof file - 1;
+    if (size <= behind || strcmp(k->ca + size - behind, file) != 0 ||
+        size - behind >= sizeof d->data) {
+        return false;
+    }
+    memcpy(d->data, k->ca, size - behind);
+    return status_is_ok(dev_state_read(d, NULL));
+}
+
 /* Does a context of that name lead to a cluster that may be there? A development cluster that has
  * ended is none. */
 static bool context_taken(const struct context_config *c, const char *name)
 {
-    static const char file[] = "/user/ca.crt";
     const struct context *k = NULL;
     if (!status_is_ok(context_find(c, name, &k, NULL)) || access(k->ca, F_OK) != 0) {
         return false;
     }
     struct dev other = {.count = 0};
-    size_t size = strlen(k->ca), behind = sizeof file - 1;
-    if (size <= behind || strcmp(k->ca + size - behind, file) != 0 ||
-        size - behind >= sizeof other.data) {
-        return true;
-    }
-    memcpy(other.data, k->ca, size - behind);
-    if (!status_is_ok(dev_state_read(&other, NULL))) {
+    if (!dev_context_read(k, &other)) {
         return true;
     }
     bool alive = false;

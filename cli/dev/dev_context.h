@@ -10,6 +10,8 @@
 /* This cluster's context, whatever its name; NULL: there is none. Paths to the same file may
  * differ. */
 const struct context *dev_context_find(const struct dev *d, const struct context_config *c);
+/* Reads the development cluster of a context into *d, which is all zeros. False: it has none. */
+bool dev_context_read(const struct context *k, struct dev *d);
 /* Into the list in memory: the file is written once the cluster serves. The list as it is before
  * stays with the cluster. */
 NODISCARD struct status dev_context_make(struct dev *d, struct cli *cli, struct errmsg *msg);

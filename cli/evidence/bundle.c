@@ -43,13 +43,23 @@ struct status bundle_file_close(const struct bundle *b, const char *name, FILE *
     return error == 0 ? status_ok() : file_fail(b, name, error, msg);
 }
 
+size_t bundle_add(struct bundle *b, const struct source *s)
+{
+    size_t capacity = b->capacity;
+    b->sources = mem_must(mem_grow(b->sources, b->count, &capacity, sizeof *b->sources));
+    b->files = mem_must(mem_grow(b->files, b->count, &b->capacity, sizeof *b->files));
+    b->sources[b->count] = *s;
+    b->sources[b->count].file = mem_must(arena_text(&b->names, s->file, strlen(s->file)));
+    b->files[b->count] = (struct bundle_file){.gaps = mem_must(json_array())};
+    return b->count++;
+}
+
 struct status bundle_open(struct bundle *b, struct errmsg *msg)
 {
-    b->files = mem_must(mem_zalloc(evidence_sources_count, sizeof *b->files));
     for (size_t i = 0; i < evidence_sources_count; i++) {
-        b->files[i].gaps = mem_must(json_array());
-        if (evidence_sources[i].actions[0] != NULL) {
-            TRY(bundle_file_open(b, evidence_sources[i].file, &b->files[i].stream, msg));
+        (void)bundle_add(b, &evidence_sources[i]);
+        if (b->sources[i].actions[0] != NULL) {
+            TRY(bundle_file_open(b, b->sources[i].file, &b->files[i].stream, msg));
         }
     }
     return status_ok();
@@ -57,14 +67,16 @@ struct status bundle_open(struct bundle *b, struct errmsg *msg)
 
 void bundle_close(struct bundle *b)
 {
-    for (size_t i = 0; b->files != NULL && i < evidence_sources_count; i++) {
+    for (size_t i = 0; i < b->count; i++) {
         json_decref(b->files[i].gaps);
         if (b->files[i].stream != NULL) {
             (void)fclose(b->files[i].stream);
         }
     }
     mem_free(b->files);
-    b->files = NULL;
+    mem_free(b->sources);
+    arena_close(&b->names);
+    *b = (struct bundle){.directory = NULL};
 }
 
 /* ---- Gaps ---- */
@@ -83,7 +95,7 @@ __attribute__((format(printf, 2, 3))) static void gap_add(struct bundle_file *f,
 size_t bundle_gaps(const struct bundle *b)
 {
     size_t count = 0;
-    for (size_t i = 0; i < evidence_sources_count; i++) {
+    for (size_t i = 0; i < b->count; i++) {
         count += json_array_size(b->files[i].gaps);
     }
     return count;
@@ -142,8 +154,8 @@ static bool fires(const struct records *alerts, const char *kind)
 /* The leader knows best when a control is failing or overdue. */
 static void alert_gaps_add(struct bundle *b, const struct records *alerts)
 {
-    for (size_t i = 0; i < evidence_sources_count; i++) {
-        const char *const *kinds = evidence_sources[i].alerts;
+    for (size_t i = 0; i < b->count; i++) {
+        const char *const *kinds = b->sources[i].alerts;
         for (size_t k = 0; k < SOURCE_ALERTS_MAX && kinds[k] != NULL; k++) {
             if (fires(alerts, kinds[k])) {
                 gap_add(&b->files[i], "the alert %s is firing", kinds[k]);
@@ -155,7 +167,7 @@ static void alert_gaps_add(struct bundle *b, const struct records *alerts)
 struct status bundle_put_answer(struct bundle *b, size_t source, struct records *answer,
                                 struct errmsg *msg)
 {
-    const struct source *s = &evidence_sources[source];
+    const struct source *s = &b->sources[source];
     FILE *file;
     if (s->begin != NULL) {
         rows_limit(b, s, answer);
@@ -169,7 +181,7 @@ struct status bundle_put_answer(struct bundle *b, size_t source, struct records 
             gap_add(&b->files[source], "%s", s->expect[i].gap);
         }
     }
-    if (strcmp(s->query, "alerts") == 0) {
+    if (s->query != NULL && strcmp(s->query, "alerts") == 0) {
         alert_gaps_add(b, answer);
     }
     TRY(bundle_file_open(b, s->file, &file, msg));
@@ -178,15 +190,28 @@ struct status bundle_put_answer(struct bundle *b, size_t source, struct records 
     return printed ? status_ok() : file_fail(b, s->file, EIO, msg);
 }
 
+struct status bundle_put_text(struct bundle *b, size_t source, struct bytes text,
+                              struct errmsg *msg)
+{
+    FILE *file;
+    TRY(bundle_file_open(b, b->sources[source].file, &file, msg));
+    for (size_t at = 0; at < text.size; at++) {
+        b->files[source].rows += text.data[at] == '\n';
+    }
+    if (text.size > 0) {
+        (void)fwrite(text.data, 1, text.size, file); /* bundle_file_close checks. */
+    }
+    return bundle_file_close(b, b->sources[source].file, file, msg);
+}
+
 void bundle_put_failure(struct bundle *b, size_t source, struct status s, const char *why)
 {
     struct bundle_file *f = &b->files[source];
     f->state = s.code == STATUS_NOT_FOUND ? BUNDLE_MISSING : BUNDLE_UNREADABLE;
     gap_add(f, "%s%s", f->state == BUNDLE_MISSING ? "" : "could not be read: ", why);
-    const char *query = evidence_sources[source].query;
-    for (size_t i = 0; query != NULL && strcmp(query, "alerts") == 0 && i < evidence_sources_count;
-         i++) {
-        if (evidence_sources[i].alerts[0] != NULL) {
+    const char *query = b->sources[source].query;
+    for (size_t i = 0; query != NULL && strcmp(query, "alerts") == 0 && i < b->count; i++) {
+        if (b->sources[i].alerts[0] != NULL) {
             gap_add(&b->files[i], "its alerts could not be read");
         }
     }
@@ -232,8 +257,8 @@ static void record_put(struct bundle *b, const json_t *record, struct bytes line
     }
     b->first = b->first == 0 ? number : b->first;
     b->last = number;
-    for (size_t i = 0; i < evidence_sources_count; i++) {
-        const struct source *s = &evidence_sources[i];
+    for (size_t i = 0; i < b->count; i++) {
+        const struct source *s = &b->sources[i];
         struct bundle_file *f = &b->files[i];
         if (wants(s, action)) {
             (void)fwrite(line.data, 1, line.size, f->stream); /* bundle_file_close checks. */
@@ -291,8 +316,8 @@ static void log_check(const struct bundle *b, struct bundle_file *f, uint64_t ol
 
 struct status bundle_finish(struct bundle *b, uint64_t oldest, struct errmsg *msg)
 {
-    for (size_t i = 0; i < evidence_sources_count; i++) {
-        const struct source *s = &evidence_sources[i];
+    for (size_t i = 0; i < b->count; i++) {
+        const struct source *s = &b->sources[i];
         struct bundle_file *f = &b->files[i];
         FILE *stream = f->stream;
         f->stream = NULL;

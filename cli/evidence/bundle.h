@@ -2,6 +2,8 @@
  *
  *     bundle_open -> bundle_put_answer, bundle_put_records ... -> bundle_finish -> bundle_close
  *
+ * A support bundle begins with an empty struct instead, and adds its own sources one by one.
+ *
  * It keeps what each source yielded and which gaps it shows, for the index (bundle_index.c).
  *
  * Thread: one; blocks on the disk. */
@@ -9,6 +11,7 @@
 #define CLI_EVIDENCE_BUNDLE_H
 
 #include "cli/evidence/controls.h"
+#include "common/arena.h"
 #include "common/buffer.h"
 #include "common/status.h"
 #include "proto/message.h"
@@ -33,13 +36,22 @@ struct bundle {
     uint64_t since_ms, until_ms;
     uint64_t seen_first, seen_first_ms; /* the first audit record that was put */
     uint64_t first, last;               /* the period's audit records; 0: none */
-    struct bundle_file *files;          /* parallel to evidence_sources */
+    struct source *sources;
+    struct bundle_file *files; /* parallel to sources */
+    size_t count, capacity;
+    struct arena names; /* of the files */
 };
 
-/* The caller has set the first four fields, and the directory exists. Close it in any case. */
+/* Adds evidence_sources. The caller has set the first four fields, and the directory exists. Close
+ * it in any case. */
 NODISCARD struct status bundle_open(struct bundle *b, struct errmsg *msg);
 void bundle_close(struct bundle *b);
 
+/* Adds a source without audit records, and returns its index. Copies the name of the file. */
+size_t bundle_add(struct bundle *b, const struct source *s);
+/* Writes a source's file as it is. Each line counts as a row. */
+NODISCARD struct status bundle_put_text(struct bundle *b, size_t source, struct bytes text,
+                                        struct errmsg *msg);
 /* Writes the answer to a source's query. Changes the rows. */
 NODISCARD struct status bundle_put_answer(struct bundle *b, size_t source, struct records *answer,
                                           struct errmsg *msg);
@@ -60,5 +72,8 @@ NODISCARD struct status bundle_file_close(const struct bundle *b, const char *na
 
 /* bundle_index.c: writes index.json and index.md, after bundle_finish. */
 NODISCARD struct status bundle_index_write(const struct bundle *b, struct errmsg *msg);
+/* Writes only index.md, with this heading, the gaps and the files. */
+NODISCARD struct status bundle_index_write_plain(const struct bundle *b, const char *heading,
+                                                 struct errmsg *msg);
 
 #endif

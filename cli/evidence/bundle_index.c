@@ -30,7 +30,7 @@ static void gaps_add(const struct bundle *b, size_t source, json_t *list)
 {
     for (size_t i = 0; i < json_array_size(b->files[source].gaps); i++) {
         (void)json_array_append_new(
-            list, mem_must(json_pack("{s:s, s:O}", "file", evidence_sources[source].file, "gap",
+            list, mem_must(json_pack("{s:s, s:O}", "file", b->sources[source].file, "gap",
                                      json_array_get(b->files[source].gaps, i))));
     }
 }
@@ -55,8 +55,8 @@ static json_t *index_json(const struct bundle *b)
 {
     json_t *files = mem_must(json_array()), *gaps = mem_must(json_array());
     json_t *controls = mem_must(json_array());
-    for (size_t i = 0; i < evidence_sources_count; i++) {
-        const struct source *s = &evidence_sources[i];
+    for (size_t i = 0; i < b->count; i++) {
+        const struct source *s = &b->sources[i];
         (void)json_array_append_new(
             files, mem_must(json_pack("{s:s, s:s, s:s, s:I}", "file", s->file, "about", s->about,
                                       "state", state_names[b->files[i].state], "rows",
@@ -127,17 +127,13 @@ static void controls_print(FILE *to, const json_t *controls)
     }
 }
 
-static void files_print(FILE *to, const struct bundle *b)
+static void files_print(FILE *to, const struct bundle *b, const char *introduction)
 {
-    (void)fputs(
-        "\n## Files\n\nA `.json` file shows the state at the time of the export. A `.jsonl` "
-        "file has the period's audit records.\n\n"
-        "| file | content | state | rows |\n|---|---|---|---|\n",
-        to);
-    for (size_t i = 0; i < evidence_sources_count; i++) {
-        (void)fprintf(to, "| `%s` | %s | %s | %llu |\n", evidence_sources[i].file,
-                      evidence_sources[i].about, state_names[b->files[i].state],
-                      (unsigned long long)b->files[i].rows);
+    (void)fprintf(to, "\n## Files\n\n%s| file | content | state | rows |\n|---|---|---|---|\n",
+                  introduction);
+    for (size_t i = 0; i < b->count; i++) {
+        (void)fprintf(to, "| `%s` | %s | %s | %llu |\n", b->sources[i].file, b->sources[i].about,
+                      state_names[b->files[i].state], (unsigned long long)b->files[i].rows);
     }
 }
 
@@ -159,7 +155,9 @@ static struct status markdown_write(const struct bundle *b, const json_t *index,
                 to);
     gaps_print(to, json_object_get(index, "gaps"));
     controls_print(to, json_object_get(index, "controls"));
-    files_print(to, b);
+    files_print(to, b,
+                "A `.json` file shows the state at the time of the export. A `.jsonl` file has the "
+                "period's audit records.\n\n");
     return bundle_file_close(b, "index.md", to, msg);
 }
 
@@ -179,4 +177,20 @@ struct status bundle_index_write(const struct bundle *b, struct errmsg *msg)
     s = status_is_ok(s) ? json_write(b, index, msg) : s;
     json_decref(index);
     return s;
+}
+
+struct status bundle_index_write_plain(const struct bundle *b, const char *heading,
+                                       struct errmsg *msg)
+{
+    FILE *to;
+    TRY(bundle_file_open(b, "index.md", &to, msg));
+    json_t *gaps = mem_must(json_array());
+    for (size_t i = 0; i < b->count; i++) {
+        gaps_add(b, i, gaps);
+    }
+    (void)fputs(heading, to);
+    gaps_print(to, gaps);
+    json_decref(gaps);
+    files_print(to, b, "");
+    return bundle_file_close(b, "index.md", to, msg);
 }

@@ -360,6 +360,7 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
     c->gate.now = now;
     c->gate.asker = p != NULL && p->who.role == ROLE_USER ? p : NULL;
     c->gate.recorder = c;
+    c->gate.redacts = m->type == MESSAGE_QUERY && m->query.redacted;
     if (m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT && message_caller(m) != NULL &&
         p != NULL && (p->who.role == ROLE_AGENT || p->who.role == ROLE_WEB)) {
         nested_receive(c, now, peer, m);
@@ -367,6 +368,7 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
         route(c, now, peer, m);
     }
     c->gate.asker = NULL;
+    c->gate.redacts = false;
 }
 
 /* ---- Commands ---- */

@@ -84,6 +84,9 @@ bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *
 
 bool gate_reads_code(const struct core *c, const struct access_scope *scope)
 {
+    if (c->gate.redacts) {
+        return false;
+    }
     if (c->gate.asker == NULL || !access_is_private(&c->catalog.access, scope)) {
         return true;
     }
@@ -170,7 +173,7 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
 bool gate_reads_words(const struct core *c, const char *function)
 {
     const struct access_scope scope = access_scope_of(function);
-    return gate_may(c, MAY(PAYLOAD_READ) | MAY(LOG_READ), &scope);
+    return !c->gate.redacts && gate_may(c, MAY(PAYLOAD_READ) | MAY(LOG_READ), &scope);
 }
 
 bool gate_peer_reads_words(const struct core *c, uint64_t peer, const char *function)
@@ -210,7 +213,8 @@ void gate_cut_words(const struct core *c, const char *function, char *text)
 
 bool gate_reads_error(const struct core *c, const struct job *j)
 {
-    return gate_reads_words(c, j->function->name) || invocation_is_own(c, c->gate.asker, j);
+    return gate_reads_words(c, j->function->name) ||
+           (!c->gate.redacts && invocation_is_own(c, c->gate.asker, j));
 }
 
 bool gate_may_redrive(const struct core *c, const struct peer *p, const struct job *j)

@@ -24,6 +24,8 @@ skep_test(cli_remote_test SOURCES remote_test.c LINK skep_cli)
 skep_test(cli_user_files_test SOURCES user_files_test.c LINK skep_cli)
 skep_test(cli_verdict_test SOURCES verdict_test.c LINK skep_cli)
 skep_test(cli_evidence_test SOURCES evidence_test.c LINK skep_cli)
+skep_test(cli_redaction_test
+  SOURCES redaction_test.c ${CMAKE_SOURCE_DIR}/cli/support/redaction.c LINK skep_common)
 skep_test(cli_cloud_init_test SOURCES cloud_init_test.c LINK skep_cli)
 skep_test(cli_web_file_test
   SOURCES web_file_test.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c ${CMAKE_SOURCE_DIR}/cli/common/text_file.c
