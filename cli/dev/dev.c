@@ -17,7 +17,6 @@
 #include "cli/dev/dev_process.h"
 #include "cli/dev/dev_sudo.h"
 #include "cli/dev/dev_supervisor.h"
-#include "cli/dev/dev_users.h"
 #include "cli/dev/dev_web.h"
 
 #include "cli/dev/dev_volumes.h"
@@ -315,26 +314,6 @@ static struct status start_daemons(struct dev *d, struct errmsg *msg)
     return status_ok();
 }
 
-/* An earlier start in the same directory may have had the gateway, which would count as lost. */
-static void gateway_forget(const struct dev *d)
-{
-    char folder[CONFIG_PATH_BYTES_MAX + 8];
-    struct pair keep = {.key = "temporary", .value = "yes"};
-    const struct message m = {
-        .type = MESSAGE_ADMIN,
-        .admin = {.action = "gateway.remove", .name = "w1", .args = &keep, .args_count = 1}};
-    struct errmsg msg = {.text = ""};
-    struct client *c = NULL;
-    struct arena a = {0};
-    struct message answer;
-    (void)snprintf(folder, sizeof folder, "%s/%s", d->data, m.admin.name);
-    if (access(folder, F_OK) == 0 && status_is_ok(dev_root_connect(d, &c, &msg))) {
-        (void)status_is_ok(client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, &msg));
-    }
-    arena_close(&a);
-    client_close(c);
-}
-
 static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *msg)
 {
     char web[CONFIG_PATH_BYTES_MAX + 1];
@@ -355,8 +334,6 @@ static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *ms
     dev_volumes_share(d);
     if (d->web) {
         TRY(web_wait(d, &d->daemons[d->count - 1], msg));
-    } else {
-        gateway_forget(d);
     }
     if (d->pool != NULL) {
         const struct context *k = NULL;
