@@ -547,6 +547,14 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
             k->name, k->role->name, k->scope.text, permission_name(p), scope == NULL ? "" : " in ",
             scope == NULL ? "" : space.text, who);
     }
+    if (strcmp(role->name, "root") == 0) {
+        return status_fail(msg, STATUS_DENIED,
+                           "%s lacks %s%s%s; %s can grant it: skep role create ROLE --may %s && "
+                           "skep access grant %s ROLE --in %s",
+                           user, permission_name(p), scope == NULL ? "" : " in ",
+                           scope == NULL ? "" : space.text, who, permission_name(p), user,
+                           space.text);
+    }
     return status_fail(
         msg, STATUS_DENIED, "%s lacks %s%s%s; %s%s can grant it: skep access grant %s %s --in %s%s",
         user, permission_name(p), scope == NULL ? "" : " in ", scope == NULL ? "" : space.text,

@@ -16,6 +16,7 @@ static void a_person_without_a_binding_is_refused_everywhere(void **state)
         } else if (r.m.type == MESSAGE_QUERY || r.m.type == MESSAGE_ADMIN) {
             assert_non_null(strstr(w->text, "DENIED"));
             assert_non_null(strstr(w->text, "alice"));
+            assert_null(strstr(w->text, " root --in")); /* No refusal advises that role. */
         }
     }
     assert_int_equal(open, 14);
