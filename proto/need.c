@@ -17,6 +17,7 @@
 
 enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
 enum { DEFAULT_EGRESS_SINCE = 20, BATCH_AT_URL_SINCE = 20 };
+enum { EXERCISE_OUTCOME_SINCE = 20, EXERCISE_CHANGE_LAST_OF_7 = 7 };
 
 /* The versions of the settings that do harm if a leader of an earlier build ignores them. */
 /* clang-format off */
@@ -99,6 +100,15 @@ static inline void need_egress(enum part part, const void *m, struct need *n)
     }
 }
 
+/* An earlier build does not know the later changes of an exercise's record. */
+static inline void need_exercise(enum part part, const void *m, struct need *n)
+{
+    if (part == PART_command_exercise &&
+        ((const struct command_exercise *)m)->change > EXERCISE_CHANGE_LAST_OF_7) {
+        note(n, EXERCISE_OUTCOME_SINCE, "the outcome of an exercise");
+    }
+}
+
 /* An earlier runner would give the handler whole HTTP requests. */
 static inline void need_batch(enum part part, const void *m, struct need *n)
 {
@@ -132,6 +142,7 @@ static inline void need_batch(enum part part, const void *m, struct need *n)
         note(n, since, name);                                                                      \
         need_name(PART_##type, m, n);                                                              \
         need_egress(PART_##type, m, n);                                                            \
+        need_exercise(PART_##type, m, n);                                                          \
         need_batch(PART_##type, m, n);                                                             \
         SINCE_FIELDS(SINCE_NOTE_F, SINCE_NOTE_L)                                                   \
         FIELDS_##type(ROW_WALK_F, ROW_WALK_L, ROW_WALK_M)                                          \

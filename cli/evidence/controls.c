@@ -92,6 +92,7 @@ const struct source evidence_sources[] = {
 
 {"exercises.json", "The last run of each exercise, with its report's checksum",
  .query = "exercises", .omit = "why", .empty = "no exercise has run",
+ .expect = {{"verdict", "passed", "an exercise has not passed, or has tested only the platform"}},
  .alerts = {"exercise_failed", "exercise_overdue"}},
 {"exercises.jsonl", "Exercise runs and their verdicts", .actions = {"exercise"},
  .empty = "no exercise ran in the period"},

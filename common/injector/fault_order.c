@@ -99,7 +99,7 @@ struct status fault_order_parse(const struct drill *d, struct fault_order *out, 
         return status_fail(msg, STATUS_INVALID, "%s needs a delay between 1ms and %ds", d->fault,
                            FAULT_DELAY_MS_MAX / 1000);
     }
-    uint32_t max = out->kind == FAULT_PROCESS_PAUSE ? FAULT_PAUSE_MS_MAX : DRILL_HOLD_MS_MAX;
+    uint32_t max = out->kind == FAULT_PROCESS_PAUSE ? FAULT_PAUSE_MS_MAX : DRILL_HELD_MS_MAX;
     if (out->kind != FAULT_PROCESS_KILL && (d->hold_ms == 0 || d->hold_ms > max)) {
         return status_fail(msg, STATUS_INVALID, "%s lasts between 1ms and %us", d->fault,
                            max / 1000);

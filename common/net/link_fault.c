@@ -236,8 +236,8 @@ static bool is_recalled(const struct link_hub *hub, struct id128 run, uint64_t a
     if (hub->recall_ms == 0) {
         return false;
     }
-    return id_is_zero(hub->recall_run) ? age_ms >= (uint64_t)(hub_now(hub) - hub->recall_ms)
-                                       : id_compare(hub->recall_run, run) == 0;
+    return (id_is_zero(hub->recall_run) || id_compare(hub->recall_run, run) == 0) &&
+           age_ms >= (uint64_t)(hub_now(hub) - hub->recall_ms);
 }
 
 void hold_signal_take(struct link *l, const struct frame *f)

@@ -207,7 +207,8 @@ static void on_committed(void *data, struct status status, const char *message, 
 /* Copies the arguments that are the fault's own. */
 static struct status args_take(struct round *r, const struct admin *a, struct errmsg *msg)
 {
-    static const char *const taken[] = {"step", "fault", "target", "hold_ms", "function"};
+    static const char *const taken[] = {"step",    "fault",   "target",
+                                        "hold_ms", "most_ms", "function"};
     struct drill *d = &r->drill;
     size_t bytes = 0;
     d->args = mem_must(arena_zalloc(&r->arena, DRILL_ARGS_MAX, sizeof d->args[0]));
@@ -245,13 +246,14 @@ static struct status round_fill(struct server *s, struct round *r, const struct 
     if (!share_fits(use, ROUNDS_MAX)) {
         return status_fail(msg, STATUS_LIMIT, "too many requests about exercises wait; try again");
     }
-    r->drill = (struct drill){.run = step->run,
-                              .step = step->step,
-                              .fault = keep(r, step->fault, DRILL_FAULT_BYTES),
-                              .hold_ms = step->hold_ms,
-                              .check = strcmp(a->action, "exercise.check") == 0,
-                              .status = strcmp(a->action, "exercise.status") == 0,
-                              .by = ""};
+    r->drill =
+        (struct drill){.run = step->run,
+                       .step = step->step,
+                       .fault = keep(r, step->fault, DRILL_FAULT_BYTES),
+                       .hold_ms = step->most_ms > step->hold_ms ? step->most_ms : step->hold_ms,
+                       .check = strcmp(a->action, "exercise.check") == 0,
+                       .status = strcmp(a->action, "exercise.status") == 0,
+                       .by = ""};
     const struct state_exercise *e = exercise_of_run(core_catalog(s->core), step->run);
     if (r->drill.status && r->drill.fault[0] == '\0' && e->step == step->step) {
         r->drill.fault = keep(r, e->fault, DRILL_FAULT_BYTES);
@@ -386,8 +388,11 @@ static void stops_repeat(struct server *s, struct core_time now)
          x = x->next) {
         const struct state_exercise *e = &x->record;
         const char *by = exercise_runs_stopper(s->core, e->run);
-        if (by != NULL || (e->verdict != EXERCISE_RUNNING && e->targets_count > 0 &&
-                           wall_ms < e->faults_until_ms + FAULT_PAUSE_MS_MAX)) {
+        /* The conductor orders its next fault only after this time. */
+        const bool released = e->released_ms != 0 && wall_ms < e->released_ms + EXERCISE_RELEASE_MS;
+        if (by != NULL || released ||
+            (e->verdict != EXERCISE_RUNNING && e->targets_count > 0 &&
+             wall_ms < e->faults_until_ms + FAULT_PAUSE_MS_MAX)) {
             stop_repeat(s, e, by == NULL ? "" : by);
             all->stop_us = now.mono_us + STOP_AGAIN_US;
         }

@@ -369,13 +369,15 @@ static void tell_exercise(struct audit_record *t, const struct catalog *c,
                           const struct command_exercise *m)
 {
     static const char *const actions[] = {
-        [EXERCISE_BEGIN] = "exercise.begin",   [EXERCISE_STEP] = "exercise.step",
-        [EXERCISE_END] = "exercise.end",       [EXERCISE_STOP] = "exercise.stop",
-        [EXERCISE_LAPSE] = "exercise.abandon", [EXERCISE_FORGET] = "exercise.forget"};
+        [EXERCISE_BEGIN] = "exercise.begin",      [EXERCISE_STEP] = "exercise.step",
+        [EXERCISE_END] = "exercise.end",          [EXERCISE_STOP] = "exercise.stop",
+        [EXERCISE_LAPSE] = "exercise.abandon",    [EXERCISE_FORGET] = "exercise.forget",
+        [EXERCISE_RELEASE] = "exercise.release",  [EXERCISE_REFUSE] = "exercise.refuse",
+        [EXERCISE_SCHEDULE] = "exercise.schedule"};
     const struct state_exercise *e = c == NULL ? NULL : exercise_of_run(c, m->run);
     const bool open = e != NULL && e->verdict == EXERCISE_RUNNING;
     const uint64_t now_ms = c != NULL && c->time_ms > t->time_ms ? c->time_ms : t->time_ms;
-    if (m->change > EXERCISE_FORGET ||
+    if (m->change > EXERCISE_SCHEDULE ||
         (m->change == EXERCISE_LAPSE && (!open || now_ms < e->until_ms))) {
         return;
     }
@@ -383,7 +385,9 @@ static void tell_exercise(struct audit_record *t, const struct catalog *c,
         with(t, "sha256", digest_is_zero(&m->report) ? "" : digest(t, &m->report));
         const uint32_t verdict = e == NULL || open ? m->verdict : e->verdict;
         with(t, "verdict",
-             verdict == EXERCISE_NOT_MEASURED ? "not_measured" : exercise_verdict_name(verdict));
+             verdict == EXERCISE_NOT_MEASURED                 ? "not_measured"
+             : verdict == EXERCISE_PASSED && m->platform_only ? "passed_platform_only"
+                                                              : exercise_verdict_name(verdict));
         t->redundant = e != NULL && !open && digest_compare(&e->report, &m->report) == 0;
     }
     t->redundant = t->redundant || (m->change == EXERCISE_BEGIN && e != NULL);
@@ -395,7 +399,10 @@ static void tell_exercise(struct audit_record *t, const struct catalog *c,
     with_number(t, "hold_ms", m->hold_ms);
     with_number(t, "share_milli", m->share_milli);
     with_number(t, "delay_ms", m->delay_ms);
+    with_number(t, "most_ms", m->most_ms);
+    with(t, "timer", m->change != EXERCISE_SCHEDULE ? "" : m->unattended ? "on" : "off");
     with_all(t, "targets", m->targets, m->targets_count);
+    with_all(t, "failed", m->failed, m->failed_count);
     (void)snprintf(t->id, sizeof t->id, "%s", e != NULL ? e->name : m->name != NULL ? m->name : "");
     tell(t, actions[m->change], t->id);
 }

@@ -30,7 +30,7 @@ static struct catalog_exercise *find_named(const struct catalog *c, const char *
 
 static struct catalog_exercise *find_run(const struct catalog *c, struct id128 run)
 {
-    struct catalog_exercise *e = c->exercises;
+    struct catalog_exercise *e = id_is_zero(run) ? NULL : c->exercises;
     while (e != NULL && id_compare(e->record.run, run) != 0) {
         e = e->next;
     }
@@ -60,26 +60,56 @@ bool exercise_is_of_cluster(const struct state_exercise *e)
     return e->function[0] == '\0' || e->targets_count > 0;
 }
 
-bool exercise_has_target(const struct state_exercise *e, const char *target)
+static bool texts_have(const struct text *texts, size_t count, const char *text)
 {
-    for (size_t i = 0; i < e->targets_count; i++) {
-        if (strcmp(e->targets[i].text, target) == 0) {
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(text_of(texts[i].text), text) == 0) {
             return true;
         }
     }
     return false;
 }
 
+bool exercise_has_target(const struct state_exercise *e, const char *target)
+{
+    return texts_have(e->targets, e->targets_count, target);
+}
+
+bool exercise_is_failing(const struct state_exercise *e, const char *subject)
+{
+    return texts_have(e->failing, e->failing_count, subject);
+}
+
+uint64_t exercise_period_ms(const struct state_exercise *e)
+{
+    return e->scheduled && (e->every_ms == 0 || e->every_ms > EXERCISE_TIMER_MS) ? EXERCISE_TIMER_MS
+                                                                                 : e->every_ms;
+}
+
 uint64_t exercise_overdue_ms(const struct state_exercise *e)
 {
-    return e->every_ms == 0 ? 0 : e->counted_ms + e->every_ms + e->every_ms / 10;
+    const uint64_t period_ms = exercise_period_ms(e);
+    return period_ms == 0 ? 0 : e->counted_ms + period_ms + period_ms / 10;
 }
 
 const char *exercise_verdict_name(uint32_t verdict)
 {
-    static const char *const names[EXERCISE_VERDICTS] = {
-        "running", "passed", "failed", "not measured", "aborted", "stopped", "abandoned"};
+    static const char *const names[EXERCISE_VERDICTS] = {"running",      "passed",  "failed",
+                                                         "not measured", "aborted", "stopped",
+                                                         "abandoned",    "refused", "never run"};
     return verdict < EXERCISE_VERDICTS ? names[verdict] : "unknown";
+}
+
+uint32_t exercise_standing(const struct state_exercise *e)
+{
+    return e->failing_count > 0 && e->verdict != EXERCISE_RUNNING ? EXERCISE_FAILED : e->verdict;
+}
+
+const char *exercise_standing_name(const struct state_exercise *e)
+{
+    const uint32_t verdict = exercise_standing(e);
+    return verdict == EXERCISE_PASSED && e->platform_only ? EXERCISE_PLATFORM_ONLY
+                                                          : exercise_verdict_name(verdict);
 }
 
 bool fault_is_of_calls(const char *fault)
@@ -144,6 +174,32 @@ static const char *keep(struct arena *a, const char *text)
     return mem_must(arena_text(a, text, strlen(text)));
 }
 
+/* The failures that stand are those of the record that m has not passed, and those of m. */
+static void failing_update(struct catalog_exercise *e, const struct command_exercise *m)
+{
+    struct state_exercise *r = &e->record;
+    struct arena arena = {0};
+    const size_t all = r->failing_count + m->failed_count;
+    struct text *failing = mem_must(arena_zalloc(
+        &arena, all < EXERCISE_FAILING_MAX ? all : EXERCISE_FAILING_MAX, sizeof *failing));
+    size_t count = 0;
+    for (size_t i = 0; i < all && count < EXERCISE_FAILING_MAX; i++) {
+        const bool is_old = i < r->failing_count;
+        char subject[EXERCISE_WHY_BYTES];
+        line_copy(subject, sizeof subject,
+                  text_of((is_old ? r->failing[i] : m->failed[i - r->failing_count]).text));
+        if (!texts_have(failing, count, subject) &&
+            !(is_old && texts_have(m->passed, m->passed_count, subject))) {
+            failing[count++].text = keep(&arena, subject);
+        }
+    }
+    arena_close(&e->failing_arena);
+    e->failing_arena = arena;
+    r->failing = failing;
+    r->failing_count = count;
+    r->failed_ms = count > 0 ? r->failed_ms : 0;
+}
+
 static struct catalog_exercise *record_add(struct catalog *c, const struct state_exercise *from)
 {
     struct catalog_exercise *e = mem_must(mem_zalloc(1, sizeof *e));
@@ -160,6 +216,7 @@ static struct catalog_exercise *record_add(struct catalog *c, const struct state
     line_copy(e->why, sizeof e->why, text_of(from->why));
     r->fault = e->fault;
     r->why = e->why;
+    failing_update(e, &(struct command_exercise){.change = 0});
     DL_APPEND(c->exercises, e);
     return e;
 }
@@ -168,6 +225,7 @@ static void record_free(struct catalog *c, struct catalog_exercise *e)
 {
     DL_DELETE(c->exercises, e);
     arena_close(&e->arena);
+    arena_close(&e->failing_arena);
     mem_free(e);
 }
 
@@ -189,8 +247,8 @@ static void group_add(struct group *g, struct catalog_exercise *e)
 {
     g->count++;
     if (e->record.verdict != EXERCISE_RUNNING &&
-        (g->expendable == NULL ||
-         (g->expendable->record.every_ms != 0 && e->record.every_ms == 0))) {
+        (g->expendable == NULL || (exercise_period_ms(&g->expendable->record) != 0 &&
+                                   exercise_period_ms(&e->record) == 0))) {
         g->expendable = e;
     }
 }
@@ -221,7 +279,42 @@ static struct status record_displaced(const struct catalog *c, const struct stat
                                       "%zu exercises are running, which is the limit", kind.count);
 }
 
+/* Adds a record in place of `old`, which may be NULL. It keeps what outlasts a run. LIMIT. */
+static struct status record_replace(struct catalog *c, struct state_exercise fresh,
+                                    struct catalog_exercise *old, struct errmsg *msg)
+{
+    struct text platform = {EXERCISE_PLATFORM};
+    struct catalog_exercise *displaced;
+    TRY(record_displaced(c, &fresh, old, &displaced, msg));
+    fresh.counted_ms = c->time_ms;
+    if (old != NULL) {
+        const struct state_exercise *r = &old->record;
+        /* An older command does not say what has failed. */
+        const bool unnamed = r->verdict == EXERCISE_FAILED && r->failing_count == 0 &&
+                             catalog_cluster_version(c) >= EXERCISE_OUTCOME_VERSION;
+        fresh.counted_ms = r->counted_ms;
+        fresh.failing = unnamed ? &platform : r->failing;
+        fresh.failing_count = unnamed ? 1 : r->failing_count;
+        fresh.failed_ms = unnamed ? r->ended_ms : r->failed_ms;
+        fresh.missed = fresh.missed || r->missed;
+        fresh.scheduled = r->scheduled;
+    }
+    (void)record_add(c, &fresh);
+    if (old != NULL) {
+        record_free(c, old);
+    }
+    if (displaced != NULL) {
+        record_free(c, displaced);
+    }
+    return status_ok();
+}
+
 /* ---- Drains ---- */
+
+static uint64_t step_most_ms(const struct command_exercise *step)
+{
+    return step->most_ms > step->hold_ms ? step->most_ms : step->hold_ms;
+}
 
 /* A node that somebody else has cordoned or drained stays as it is. */
 static void drains_begin(struct catalog *c, const struct state_exercise *r,
@@ -231,7 +324,7 @@ static void drains_begin(struct catalog *c, const struct state_exercise *r,
         struct catalog_node *n = exercise_target_node(c, step->targets[i].text);
         if (n != NULL && n->mode == NODE_MODE_NORMAL) {
             n->mode = NODE_MODE_DRAINING;
-            n->until_ms = c->time_ms + step->hold_ms;
+            n->until_ms = c->time_ms + step_most_ms(step);
             n->index = c->index;
             (void)snprintf(n->reason, sizeof n->reason, "exercise %s", r->name);
         }
@@ -261,6 +354,7 @@ static void run_close(struct catalog *c, struct catalog_exercise *e, uint32_t ve
     e->record.ended_ms = c->time_ms;
     if (verdict == EXERCISE_PASSED || verdict == EXERCISE_FAILED) {
         e->record.counted_ms = c->time_ms;
+        e->record.missed = false;
     }
     line_copy(e->why, sizeof e->why, why);
 }
@@ -282,7 +376,8 @@ static struct status record_check(const struct state_exercise *r, struct errmsg 
     if (r->every_ms > EXERCISE_EVERY_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "every: ten years at most");
     }
-    return !id_is_zero(r->run) && r->verdict < EXERCISE_VERDICTS
+    return id_is_zero(r->run) == (r->verdict == EXERCISE_NEVER_RUN) &&
+                   r->verdict < EXERCISE_VERDICTS
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "exercise %s has no valid run", r->name);
 }
@@ -325,6 +420,15 @@ static struct status over(const struct state_exercise *r, struct errmsg *msg)
                        exercise_verdict_name(r->verdict), r->why[0] == '\0' ? "" : ": ", r->why);
 }
 
+static struct status function_check(const struct catalog *c, const char *function,
+                                    struct errmsg *msg)
+{
+    return function[0] == '\0' || strcmp(function, PROBE_FUNCTION) == 0 ||
+                   catalog_function_find(c, function) != NULL
+               ? status_ok()
+               : status_fail(msg, STATUS_NOT_FOUND, "no function is named %s", function);
+}
+
 static struct status apply_begin(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     const struct command_exercise *m = &cmd->command_exercise;
@@ -338,7 +442,7 @@ static struct status apply_begin(struct catalog *c, const struct command *cmd, s
                                    .until_ms = c->time_ms + EXERCISE_LEASE_MS,
                                    .every_ms = m->every_ms};
     TRY(record_check(&fresh, msg));
-    struct catalog_exercise *old = find_named(c, fresh.name, fresh.function), *displaced;
+    struct catalog_exercise *old = find_named(c, fresh.name, fresh.function);
     const struct catalog_exercise *same = find_run(c, m->run);
     if (same != NULL && same != old) {
         return status_fail(msg, STATUS_INVALID, "another exercise has a run with this ID");
@@ -347,23 +451,67 @@ static struct status apply_begin(struct catalog *c, const struct command *cmd, s
         return same->record.verdict == EXERCISE_RUNNING ? status_ok() : over(&same->record, msg);
     }
     TRY(allowed_check(c, msg));
-    if (fresh.function[0] != '\0' && strcmp(fresh.function, PROBE_FUNCTION) != 0 &&
-        catalog_function_find(c, fresh.function) == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND, "no function is named %s", fresh.function);
-    }
+    TRY(function_check(c, fresh.function, msg));
     for (size_t i = 0; i < m->targets_count; i++) {
         TRY(exercise_target_check(c, m->targets[i].text, msg));
     }
     TRY(turn_check(c, &fresh, msg));
-    TRY(record_displaced(c, &fresh, old, &displaced, msg));
-    fresh.counted_ms = old != NULL ? old->record.counted_ms : c->time_ms;
-    if (old != NULL) {
-        record_free(c, old);
+    return record_replace(c, fresh, old, msg);
+}
+
+/* A refusal does not begin the exercise's period: somebody may only have tried it. */
+static struct status apply_refuse(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    const struct command_exercise *m = &cmd->command_exercise;
+    struct catalog_exercise *old = find_named(c, text_of(m->name), text_of(m->function));
+    /* Without its targets, a record of the cluster would become the record of a namespace. */
+    const bool keeps_targets = old != NULL && old->record.function[0] != '\0';
+    const struct state_exercise fresh = {.name = text_of(m->name),
+                                         .function = text_of(m->function),
+                                         .run = m->run,
+                                         .targets = keeps_targets ? old->record.targets : NULL,
+                                         .targets_count =
+                                             keeps_targets ? old->record.targets_count : 0,
+                                         .by = text_of(cmd->by),
+                                         .since_ms = c->time_ms,
+                                         .ended_ms = c->time_ms,
+                                         .every_ms = old != NULL ? old->record.every_ms : 0,
+                                         .verdict = EXERCISE_REFUSED,
+                                         .why = m->why,
+                                         .missed = m->unattended};
+    TRY(record_check(&fresh, msg));
+    TRY(function_check(c, fresh.function, msg));
+    if (find_run(c, m->run) != NULL) {
+        return status_fail(msg, STATUS_EXISTS, "the cluster has a record of this run");
     }
-    if (displaced != NULL) {
-        record_free(c, displaced);
+    return old != NULL && old->record.verdict == EXERCISE_RUNNING
+               ? status_fail(msg, STATUS_CONFLICT, "exercise %s is running", fresh.name)
+               : record_replace(c, fresh, old, msg);
+}
+
+static struct status apply_schedule(struct catalog *c, const struct command_exercise *m,
+                                    struct errmsg *msg)
+{
+    const struct state_exercise fresh = {.name = text_of(m->name),
+                                         .function = text_of(m->function),
+                                         .by = "",
+                                         .verdict = EXERCISE_NEVER_RUN,
+                                         .scheduled = true};
+    TRY(record_check(&fresh, msg));
+    struct catalog_exercise *e = find_named(c, fresh.name, fresh.function);
+    if (e == NULL) {
+        return m->unattended ? record_replace(c, fresh, NULL, msg) : status_ok();
     }
-    (void)record_add(c, &fresh);
+    struct state_exercise *r = &e->record;
+    const bool was_overdue = exercise_overdue_ms(r) != 0 && c->time_ms >= exercise_overdue_ms(r);
+    if (m->unattended && !r->scheduled && !was_overdue) {
+        r->counted_ms = c->time_ms; /* The new timer gets one period for its first run. */
+    }
+    r->scheduled = m->unattended;
+    r->missed = r->missed && r->scheduled;
+    if (!r->scheduled && r->verdict == EXERCISE_NEVER_RUN) {
+        record_free(c, e);
+    }
     return status_ok();
 }
 
@@ -392,6 +540,10 @@ struct status exercise_fault_check(const struct command_exercise *step, struct e
     if (step->hold_ms > DRILL_HOLD_MS_MAX || (step->hold_ms == 0 && (calls || drain))) {
         return status_fail(msg, STATUS_INVALID, "%s: a fault lasts from 1ms to %d minutes", fault,
                            DRILL_HOLD_MS_MAX / 60000);
+    }
+    if (step->most_ms > (calls ? 0 : DRILL_HELD_MS_MAX)) {
+        return status_fail(msg, STATUS_INVALID, "%s: a fault is held for at most %d minutes", fault,
+                           calls ? 0 : DRILL_HELD_MS_MAX / 60000);
     }
     if (calls ? step->targets_count > 0 : step->targets_count == 0) {
         return status_fail(msg, STATUS_INVALID, "%s %s", fault,
@@ -428,9 +580,11 @@ static struct status apply_step(struct catalog *c, struct catalog_exercise *e,
     if (fault_is_of_calls(m->fault) && r->function[0] == '\0') {
         return status_fail(msg, STATUS_DENIED, "%s: the run began without a function", m->fault);
     }
+    /* Beyond hold_ms, the fault lasts only while its conductor renews the lease. */
     TRY(lease_extend(c, r, (uint64_t)m->hold_ms + EXERCISE_LEASE_MS, msg));
-    const uint64_t until_ms = c->time_ms + m->hold_ms;
+    const uint64_t until_ms = c->time_ms + step_most_ms(m);
     r->step = m->step;
+    r->released_ms = 0;
     line_copy(e->fault, sizeof e->fault, m->fault);
     r->faults_until_ms = until_ms > r->faults_until_ms ? until_ms : r->faults_until_ms;
     if (fault_is_of_calls(m->fault)) {
@@ -444,6 +598,30 @@ static struct status apply_step(struct catalog *c, struct catalog_exercise *e,
     return status_ok();
 }
 
+static struct status apply_release(struct catalog *c, struct state_exercise *r,
+                                   const struct command_exercise *m, struct errmsg *msg)
+{
+    if (m->step == 0 || m->step != r->step) {
+        return status_fail(msg, STATUS_INVALID, "step %u is not the run's last step", m->step);
+    }
+    drains_end(c, r, UINT64_MAX);
+    r->released_ms = r->faults_until_ms = c->time_ms;
+    return status_ok();
+}
+
+/* Only a run that has passed or failed disproves a failure. */
+static void outcome_take(const struct catalog *c, struct catalog_exercise *e,
+                         struct command_exercise m)
+{
+    struct state_exercise *r = &e->record;
+    const bool counts = r->verdict == EXERCISE_PASSED || r->verdict == EXERCISE_FAILED;
+    m.passed_count = counts ? m.passed_count : 0;
+    r->failed_ms = m.failed_count > 0 ? c->time_ms : r->failed_ms;
+    failing_update(e, &m);
+    r->platform_only = r->verdict == EXERCISE_PASSED && (r->platform_only || m.platform_only);
+    r->missed = r->missed || (m.unattended && !counts && r->verdict != EXERCISE_STOPPED);
+}
+
 /* On success, msg holds the verdict that counts. A run has one report. */
 static struct status apply_end(struct catalog *c, struct catalog_exercise *e,
                                const struct command_exercise *m, struct errmsg *msg)
@@ -454,13 +632,14 @@ static struct status apply_end(struct catalog *c, struct catalog_exercise *e,
                            "verdict: write passed, failed, not measured or aborted");
     }
     const bool judged = r->verdict != EXERCISE_RUNNING && r->verdict <= EXERCISE_ABORTED;
-    if ((judged && r->verdict != m->verdict) ||
+    if ((judged && r->verdict != m->verdict) || r->verdict == EXERCISE_REFUSED ||
         (!digest_is_zero(&r->report) && digest_compare(&r->report, &m->report) != 0)) {
         return over(r, msg);
     }
     if (r->verdict == EXERCISE_RUNNING) {
         run_close(c, e, m->verdict, text_of(m->why));
     }
+    outcome_take(c, e, *m);
     r->report = m->report;
     if (msg != NULL) {
         (void)snprintf(msg->text, sizeof msg->text, "%s", exercise_verdict_name(r->verdict));
@@ -497,6 +676,9 @@ struct status exercises_apply(struct catalog *c, const struct command *cmd, stru
     if (m->change == EXERCISE_BEGIN || m->change == EXERCISE_FORGET) {
         return m->change == EXERCISE_BEGIN ? apply_begin(c, cmd, msg) : apply_forget(c, m, msg);
     }
+    if (m->change == EXERCISE_REFUSE || m->change == EXERCISE_SCHEDULE) {
+        return m->change == EXERCISE_REFUSE ? apply_refuse(c, cmd, msg) : apply_schedule(c, m, msg);
+    }
     struct catalog_exercise *e = find_run(c, m->run);
     if (e == NULL) {
         return status_fail(msg, STATUS_CONFLICT, "the cluster has no record of this run");
@@ -512,6 +694,8 @@ struct status exercises_apply(struct catalog *c, const struct command *cmd, stru
                                  DRILL_HOLD_MS_MAX / 60000);
     case EXERCISE_STEP:
         return apply_step(c, e, m, msg);
+    case EXERCISE_RELEASE:
+        return apply_release(c, &e->record, m, msg);
     case EXERCISE_END:
         return apply_end(c, e, m, msg);
     case EXERCISE_STOP:
@@ -542,7 +726,13 @@ void exercises_follow_setting(struct catalog *c, const char *by)
 void exercises_forget_function(struct catalog *c, const char *function)
 {
     struct catalog_exercise *e, *next;
+    char subject[EXERCISE_WHY_BYTES];
+    (void)snprintf(subject, sizeof subject, EXERCISE_FUNCTION "%s", function);
     DL_FOREACH_SAFE(c->exercises, e, next) {
+        if (exercise_is_failing(&e->record, subject)) {
+            failing_update(e, &(struct command_exercise){.passed = &(struct text){subject},
+                                                         .passed_count = 1});
+        }
         if (strcmp(e->record.function, function) != 0 || strcmp(function, PROBE_FUNCTION) == 0) {
             continue;
         }

@@ -139,8 +139,9 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "name pool state id reason", NUMBERS = "age_ms instances",
         BOOLS = "outdated external"},
     [SHAPE_EXERCISE] = {.name = "Exercise",
-        TEXTS = "name function state run by targets fault report why",
-        NUMBERS = "since_ms until_ms ended_ms step affected every_ms due_ms", BOOLS = "overdue"},
+        TEXTS = "name function state verdict last_run failing run by targets fault report why",
+        NUMBERS = "since_ms until_ms ended_ms failed_ms step affected every_ms due_ms",
+        BOOLS = "overdue platform_only scheduled"},
     [SHAPE_FINDING] = {.name = "Finding",
         .states = "open due_soon overdue excepted fixed withdrawn",
         TEXTS = "finding id advisory package namespace severity state installed fixed affects "

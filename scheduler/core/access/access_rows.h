@@ -212,6 +212,9 @@
     A("exercise.renew", EXERCISES, EXERCISE, NONE, COMMAND(make_exercise_renew))                   \
     A("exercise.step", EXERCISES, EXERCISE, APPLIED, SERVER(drills_request))                       \
     A("exercise.status", EXERCISES, EXERCISE, NONE, SERVER(drills_request))                        \
+    A("exercise.release", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_release))            \
+    A("exercise.refuse", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_refuse))              \
+    A("exercise.schedule", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_schedule))          \
     A("exercise.end", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_end))                    \
     A("exercise.forget", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_forget))              \
     A("exercise.stop", EXERCISES, SOMEWHERE, APPLIED, LOCAL(drills_stop))                          \

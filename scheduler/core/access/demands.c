@@ -437,7 +437,9 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
 static void demand_exercise(const struct core *c, const struct admin *a, struct request *r)
 {
     const bool forget = strcmp(a->action, "exercise.forget") == 0;
-    const bool named = forget || strcmp(a->action, "exercise.begin") == 0;
+    const bool named = forget || strcmp(a->action, "exercise.begin") == 0 ||
+                       strcmp(a->action, "exercise.refuse") == 0 ||
+                       strcmp(a->action, "exercise.schedule") == 0;
     const char *function = arg_find(a, "function");
     const bool targeted = arg_find(a, "target")[0] != '\0';
     const struct state_exercise *e = named ? exercise_named(&c->catalog, a->name, function) : NULL;

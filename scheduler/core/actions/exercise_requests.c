@@ -109,25 +109,81 @@ struct status make_exercise_renew(const struct action *a, struct command *out)
     return run_take(a->core, a->admin, m, a->msg);
 }
 
+/* The record cuts the text at a character. */
+static const char *line_keep(struct arena *arena, const char *text)
+{
+    size_t size = strnlen(text, EXERCISE_WHY_BYTES);
+    while (size > 0 && ((unsigned char)text[size] & 0xC0) == 0x80) {
+        size--;
+    }
+    return mem_must(arena_text(arena, text, size));
+}
+
+static bool is_true(const struct admin *a, const char *key)
+{
+    return strcmp(arg_find(a, key), "true") == 0;
+}
+
+/* Of the subjects that have passed, the command needs only those with a failure in the record. */
+static void outcome_take(const struct action *a, struct command_exercise *m)
+{
+    const struct state_exercise *e = exercise_of_run(&a->core->catalog, m->run);
+    m->platform_only = is_true(a->admin, "platform_only");
+    m->unattended = is_true(a->admin, "unattended");
+    m->failed = mem_must(arena_zalloc(a->arena, EXERCISE_FAILING_MAX, sizeof *m->failed));
+    m->passed = mem_must(arena_zalloc(a->arena, EXERCISE_FAILING_MAX, sizeof *m->passed));
+    for (size_t i = 0; i < a->admin->args_count; i++) {
+        const struct pair *p = &a->admin->args[i];
+        if (strcmp(p->key, "failed") == 0 && m->failed_count < EXERCISE_FAILING_MAX) {
+            m->failed[m->failed_count++].text = line_keep(a->arena, p->value);
+        } else if (strcmp(p->key, "passed") == 0 && m->passed_count < EXERCISE_FAILING_MAX &&
+                   exercise_is_failing(e, p->value)) {
+            m->passed[m->passed_count++].text = p->value;
+        }
+    }
+}
+
 struct status make_exercise_end(const struct action *a, struct command *out)
 {
     struct command_exercise *m = change_begin(out, EXERCISE_END);
-    const char *report = arg_find(a->admin, "report"), *why = arg_find(a->admin, "why");
+    const char *report = arg_find(a->admin, "report");
     TRY(run_take(a->core, a->admin, m, a->msg));
     for (uint32_t v = EXERCISE_PASSED; v <= EXERCISE_ABORTED; v++) {
         if (strcmp(exercise_verdict_name(v), arg_find(a->admin, "verdict")) == 0) {
             m->verdict = v;
         }
     }
-    /* The record cuts the text at a character. */
-    size_t size = strnlen(why, EXERCISE_WHY_BYTES);
-    while (size > 0 && ((unsigned char)why[size] & 0xC0) == 0x80) {
-        size--;
+    m->why = line_keep(a->arena, arg_find(a->admin, "why"));
+    if (catalog_cluster_version(&a->core->catalog) >= EXERCISE_OUTCOME_VERSION) {
+        outcome_take(a, m);
     }
-    m->why = mem_must(arena_text(a->arena, why, size));
     return report[0] == '\0'
                ? status_ok()
                : status_prefix(a->msg, digest_parse(report, &m->report, a->msg), "report");
+}
+
+struct status make_exercise_release(const struct action *a, struct command *out)
+{
+    struct command_exercise *m = change_begin(out, EXERCISE_RELEASE);
+    TRY(small_take(a->admin, "step", &m->step, a->msg));
+    return run_take(a->core, a->admin, m, a->msg);
+}
+
+struct status make_exercise_refuse(const struct action *a, struct command *out)
+{
+    struct command_exercise *m = change_begin(out, EXERCISE_REFUSE);
+    TRY(names_take(a->admin, m, a->msg));
+    m->why = line_keep(a->arena, arg_find(a->admin, "why"));
+    m->unattended = is_true(a->admin, "unattended");
+    return status_prefix(
+        a->msg, id_parse(arg_find(a->admin, "run"), EXERCISE_RUN_PREFIX, &m->run, a->msg), "run");
+}
+
+struct status make_exercise_schedule(const struct action *a, struct command *out)
+{
+    struct command_exercise *m = change_begin(out, EXERCISE_SCHEDULE);
+    m->unattended = !is_true(a->admin, "off");
+    return names_take(a->admin, m, a->msg);
 }
 
 struct status make_exercise_forget(const struct action *a, struct command *out)
@@ -141,6 +197,7 @@ struct status exercise_step_read(const struct core *c, const struct admin *a, st
     const bool check = strcmp(a->action, "exercise.check") == 0;
     struct command cmd = {.by = ""};
     struct command_exercise *m = change_begin(&cmd, EXERCISE_STEP);
+    TRY(small_take(a, "most_ms", &m->most_ms, msg));
     TRY(upgrade_allows(c, &cmd, msg));
     m->fault = arg_find(a, "fault");
     m->function = arg_find(a, "function");

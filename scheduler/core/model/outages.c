@@ -1,5 +1,6 @@
 #include "scheduler/core/model/outages.h"
 
+#include "common/silence.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -56,16 +57,23 @@ void outages_note_end(struct core_time now, struct function_state *f, const stru
 
 void outages_look(struct core_time now, struct function_state *f, bool jobs_wait)
 {
-    const bool may_start = f->side->starting > 0 || (f->pending_us == 0 && f->side->failures == 0);
-    const bool is_cold_start =
-        may_start && f->side->ready + f->bounds.min == 0 && !goes_on(&f->outages, now.mono_us);
-    if ((f->queued + f->named + f->pinned == 0 && !jobs_wait) || is_cold_start) {
+    if (f->queued + f->named + f->pinned == 0 && !jobs_wait) {
         return;
     }
+    bool is_cut_off = false;
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         if (i->state == INSTANCE_READY && node_ready(i->node)) {
             return;
         }
+        is_cut_off = is_cut_off || (i->state == INSTANCE_READY && i->node->silent);
     }
-    span_extend(&f->outages, now.mono_us, now.mono_us);
+    const bool may_start = f->side->starting > 0 || (f->pending_us == 0 && f->side->failures == 0);
+    const bool is_cold_start = may_start && f->side->ready + f->bounds.min == 0 && !is_cut_off &&
+                               !goes_on(&f->outages, now.mono_us);
+    /* Until the leader noticed the silence, work went to that node and hung. */
+    const uint64_t unnoticed_us = is_cut_off ? SILENCE_SHORT_MS * UINT64_C(1000) : 0;
+    if (!is_cold_start) {
+        span_extend(&f->outages, now.mono_us > unnoticed_us ? now.mono_us - unnoticed_us : 0,
+                    now.mono_us);
+    }
 }

@@ -1,4 +1,5 @@
 /* What users read about exercises: the list, alerts, and rows of `why`. */
+#include "common/dates.h"
 #include "common/units.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/invocations/call_faults.h"
@@ -10,48 +11,79 @@
 
 static bool is_overdue(const struct state_exercise *e, uint64_t wall_ms)
 {
-    return e->every_ms != 0 && wall_ms >= exercise_overdue_ms(e);
+    return exercise_period_ms(e) != 0 && wall_ms >= exercise_overdue_ms(e);
 }
 
-static void put_targets(struct table *t, const struct state_exercise *e)
+static void put_texts(struct table *t, const char *key, const struct text *texts, size_t count)
 {
     struct buffer all = {0};
     struct status s = buffer_printf(&all, "%s", "");
-    for (size_t i = 0; i < e->targets_count && status_is_ok(s); i++) {
-        s = buffer_printf(&all, "%s%s", i == 0 ? "" : ",", e->targets[i].text);
+    for (size_t i = 0; i < count && status_is_ok(s); i++) {
+        s = buffer_printf(&all, "%s%s", i == 0 ? "" : ",", texts[i].text);
     }
     const char *text = arena_text(&t->arena, all.size == 0 ? "" : (const char *)all.data, all.size);
     t->full = t->full || !status_is_ok(s) || text == NULL;
-    put(t, "targets", VALUE_TEXT, text == NULL ? "" : text);
+    put(t, key, VALUE_TEXT, text == NULL ? "" : text);
     buffer_close(&all);
+}
+
+/* The reason of the standing verdict, which may be that of an earlier run. */
+static void why_say(const struct state_exercise *e, struct line *l)
+{
+    if (exercise_standing(e) == e->verdict) {
+        line_say(l, "%s", e->why);
+        return;
+    }
+    char failed[DATE_STRING_BYTES];
+    date_format(e->failed_ms, failed);
+    line_say(l, "%s", e->failing[0].text);
+    if (e->failing_count > 1) {
+        line_say(l, " and %zu more", e->failing_count - 1);
+    }
+    line_say(l, " failed at %s, and passed in no later run; the last run: %s%s%s", failed,
+             e->platform_only ? EXERCISE_PLATFORM_ONLY : exercise_verdict_name(e->verdict),
+             e->why[0] == '\0' ? "" : ": ", e->why);
 }
 
 static void put_exercise(const struct core *c, const struct state_exercise *e, struct table *t)
 {
     const struct call_fault *f = call_fault_find(c, e->function);
     const bool stopping = e->verdict == EXERCISE_RUNNING && !exercise_runs_goes_on(c, e);
-    char report[DIGEST_STRING_BYTES] = "";
+    char report[DIGEST_STRING_BYTES] = "", run[ID_STRING_BYTES] = "";
+    if (!id_is_zero(e->run)) {
+        id_format(e->run, EXERCISE_RUN_PREFIX, run);
+    }
     if (!digest_is_zero(&e->report)) {
         digest_format(&e->report, report);
     }
+    const char *stopped = stopping ? exercise_verdict_name(EXERCISE_STOPPED) : NULL;
+    const uint64_t period_ms = exercise_period_ms(e);
+    struct line why = {.used = 0};
+    why_say(e, &why);
     row_begin(t);
     put(t, "name", VALUE_TEXT, e->name);
     put(t, "function", VALUE_TEXT, e->function);
-    put(t, "state", VALUE_TEXT, exercise_verdict_name(stopping ? EXERCISE_STOPPED : e->verdict));
-    put_id(t, "run", e->run, EXERCISE_RUN_PREFIX);
+    put(t, "state", VALUE_TEXT, stopping ? stopped : exercise_verdict_name(exercise_standing(e)));
+    put(t, "verdict", VALUE_TEXT, stopping ? stopped : exercise_standing_name(e));
+    put(t, "last_run", VALUE_TEXT, stopping ? stopped : exercise_verdict_name(e->verdict));
+    put_bool(t, "platform_only", e->platform_only);
+    put_texts(t, "failing", e->failing, e->failing_count);
+    put_number(t, "failed_ms", e->failed_ms);
+    put_bool(t, "scheduled", e->scheduled);
+    put(t, "run", VALUE_TEXT, run);
     put(t, "by", VALUE_TEXT, e->by);
     put_number(t, "since_ms", e->since_ms);
     put_number(t, "until_ms", e->until_ms);
     put_number(t, "ended_ms", e->ended_ms);
-    put_targets(t, e);
+    put_texts(t, "targets", e->targets, e->targets_count);
     put_number(t, "step", e->step);
     put(t, "fault", VALUE_TEXT, e->fault);
     put_number(t, "affected", f != NULL && id_compare(f->run, e->run) == 0 ? f->affected : 0);
-    put_number(t, "every_ms", e->every_ms);
-    put_number(t, "due_ms", e->every_ms == 0 ? 0 : e->counted_ms + e->every_ms);
+    put_number(t, "every_ms", period_ms);
+    put_number(t, "due_ms", period_ms == 0 ? 0 : e->counted_ms + period_ms);
     put_bool(t, "overdue", is_overdue(e, core_wall_ms(c, t->now)));
     put(t, "report", VALUE_TEXT, report);
-    put(t, "why", VALUE_TEXT, e->why);
+    put(t, "why", VALUE_TEXT, why.text);
 }
 
 struct status ask_exercises(const struct core *c, const struct query *q, struct table *t,
@@ -95,15 +127,21 @@ void exercise_alerts(struct core *c, struct core_time now)
         const struct state_exercise *e = &x->record;
         struct alert_found found = {.object = e->function[0] != '\0' ? e->function : e->name,
                                     .command = "skep exercise list"};
-        if (e->verdict == EXERCISE_FAILED || e->verdict == EXERCISE_ABANDONED) {
+        const bool failed = e->verdict == EXERCISE_FAILED || e->failing_count > 0;
+        if (failed || e->missed || e->verdict == EXERCISE_ABANDONED) {
+            struct line why = {.used = 0};
+            why_say(e, &why);
             found.kind = ALERT_EXERCISE_FAILED;
             alert_raise(c, now, &found, "exercise %s %s%s%s", e->name,
-                        e->verdict == EXERCISE_FAILED ? "failed" : "was abandoned",
-                        e->why[0] == '\0' ? "" : ": ", e->why);
+                        failed                             ? "failed"
+                        : e->verdict == EXERCISE_ABANDONED ? "was abandoned"
+                        : e->verdict == EXERCISE_REFUSED   ? "could not run"
+                                                           : "ran without a result",
+                        why.text[0] == '\0' ? "" : ": ", why.text);
         }
         if (is_overdue(e, wall_ms) && e->verdict != EXERCISE_RUNNING) {
             char every[UNIT_STRING_BYTES];
-            unit_format(UNIT_DURATION, e->every_ms, every);
+            unit_format(UNIT_DURATION, exercise_period_ms(e), every);
             found.kind = ALERT_EXERCISE_OVERDUE;
             alert_raise(c, now, &found,
                         "exercise %s is due every %s, and no run has passed or failed in that time",

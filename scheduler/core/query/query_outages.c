@@ -1,5 +1,5 @@
-/* What exercises ask about functions: `outages` has those that they have had, and `stranded` lists
- * the functions with traffic that would have one without some nodes. */
+/* What exercises ask about functions: `outages` has their outages, and their instances on some
+ * nodes. `stranded` lists the functions with traffic that cannot run without these nodes. */
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/answer_table.h"
@@ -7,16 +7,43 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/pool_fit.h"
 
 #include <string.h>
 
-enum { TRAFFIC_US = 60000000 };
+enum { TRAFFIC_US = 60000000, DOWN_US = 3000000 };
+
+static bool is_listed(const char *list, const char *name)
+{
+    const size_t size = strlen(name);
+    for (const char *at = list; (at = strstr(at, name)) != NULL; at++) {
+        if ((at == list || at[-1] == ',') && (at[size] == '\0' || at[size] == ',')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_traffic(const struct function_state *f, struct core_time now)
+{
+    const uint64_t success_us = f->outages.success_us;
+    return f->slots + f->connections > 0 ||
+           (success_us != 0 && now.mono_us - success_us < TRAFFIC_US);
+}
+
+static uint64_t instances_on(const struct function_state *f, const char *nodes)
+{
+    uint64_t count = 0;
+    for (const struct instance *i = nodes == NULL ? NULL : f->instances; i != NULL; i = i->next) {
+        count += i->state == INSTANCE_READY && is_listed(nodes, i->node->name);
+    }
+    return count;
+}
 
 struct status ask_outages(const struct core *c, const struct query *q, struct table *t,
                           struct errmsg *msg)
 {
-    (void)q;
     (void)msg;
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
         const struct outages *o = &f->outages;
@@ -32,19 +59,13 @@ struct status ask_outages(const struct core *c, const struct query *q, struct ta
         put_number(t, "outage_ago_ms",
                    worst.to_us == 0 ? 0 : (t->now.mono_us - worst.to_us) / 1000);
         put_bool(t, "outage_open", o->open.to_us != 0 && worst.to_us == o->open.to_us);
+        put_bool(t, "down", o->open.to_us != 0 && t->now.mono_us - o->open.to_us < DOWN_US);
+        put_bool(t, "has_traffic", has_traffic(f, t->now));
+        put_number(t, "on_nodes", instances_on(f, q->node));
+        const struct access_scope scope = access_scope_of(f->name);
+        put_url(c, t, &f->current->spec, gate_reads_code(c, &scope));
     }
     return status_ok();
-}
-
-static bool is_listed(const char *list, const char *name)
-{
-    const size_t size = strlen(name);
-    for (const char *at = list; (at = strstr(at, name)) != NULL; at++) {
-        if ((at == list || at[-1] == ',') && (at[size] == '\0' || at[size] == ',')) {
-            return true;
-        }
-    }
-    return false;
 }
 
 static bool is_stranded(const struct core *c, const struct function_state *f, const char *nodes)
@@ -68,11 +89,8 @@ struct status ask_stranded(const struct core *c, const struct query *q, struct t
 {
     (void)msg;
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
-        const uint64_t success_us = f->outages.success_us;
-        const bool has_traffic = f->slots + f->connections > 0 ||
-                                 (success_us != 0 && t->now.mono_us - success_us < TRAFFIC_US);
-        if (f->current != NULL && f->instances != NULL && has_traffic && gate_sees(c, f->name) &&
-            is_stranded(c, f, q->node == NULL ? "" : q->node)) {
+        if (f->current != NULL && f->instances != NULL && has_traffic(f, t->now) &&
+            gate_sees(c, f->name) && is_stranded(c, f, q->node == NULL ? "" : q->node)) {
             row_begin(t);
             put(t, "name", VALUE_TEXT, f->name);
         }

@@ -32,8 +32,8 @@ struct status exercise_metrics_print(const struct core *c, struct buffer *out)
         }
         TRY(ended++ == 0 ? print_head(&families[LAST_RUN], out) : status_ok());
         TRY(buffer_printf(out, "%s{name=\"%s\",function=\"%s\",verdict=\"%s\"} %" PRIu64 "\n",
-                          families[LAST_RUN].name, e->name, e->function,
-                          exercise_verdict_name(e->verdict), e->ended_ms / 1000));
+                          families[LAST_RUN].name, e->name, e->function, exercise_standing_name(e),
+                          e->ended_ms / 1000));
     }
     const char *running = families[RUNNING].name;
     TRY(print_head(&families[RUNNING], out));

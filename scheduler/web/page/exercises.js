@@ -6,7 +6,7 @@ import * as live from "./live.js";
 import * as parts from "./parts.js";
 import * as route from "./route.js";
 
-const TONES = { running: "info", passed: "good", failed: "bad", abandoned: "bad", stopped: "idle" };
+const TONES = { running: "info", passed: "good", failed: "bad", abandoned: "bad", stopped: "idle", "never run": "idle" };
 const NAMED_MAX = 3; // in the banner
 
 const asked = () => live.asked(route.api("exercises"));
@@ -23,6 +23,16 @@ export function exerciseBanner() {
   return h("p.warning", { key: "exercise", role: "status" }, text, " Failures may be intended. To end it, run ", parts.command("skep exercise stop"));
 }
 
+// "passed (platform only)" has no tone of its own, so it is a warning.
+function verdict(e) {
+  const text = e.verdict ?? e.state;
+  return h("span", { title: e.why }, parts.badge(TONES[text] ?? "warn", text));
+}
+
+function started(e) {
+  return e.since_ms > 0 ? h("time", { title: format.date(e.since_ms) }, `${format.age(e.since_ms)} ago by ${e.by}`) : format.NOTHING;
+}
+
 function due(e) {
   if (e.overdue) return parts.badge("warn", "overdue");
   return e.due_ms > 0 ? parts.until(e.due_ms) : format.NOTHING;
@@ -37,8 +47,8 @@ export function exercisesCard() {
     all?.length === 0 && [parts.quiet("No exercise has run yet."), parts.command("skep exercise list")],
     all?.length > 0 && parts.table("Exercises", [
       { title: "Exercise", cell: (e) => h("span.name", { title: e.targets }, title(e)) },
-      { title: "Last run", cell: (e) => h("span", { title: e.why }, parts.badge(TONES[e.state] ?? "warn", e.state)) },
-      { title: "Started", class: "wide", cell: (e) => h("time", { title: format.date(e.since_ms) }, `${format.age(e.since_ms)} ago by ${e.by}`) },
+      { title: "Verdict", cell: verdict },
+      { title: "Started", class: "wide", cell: started },
       { title: "Report", class: "wide", cell: (e) => (e.report ? h("span.mono", { title: e.report }, format.short(e.report)) : format.NOTHING) },
       { title: "Due", cell: due },
     ], rows, title), rest);

@@ -103,8 +103,8 @@ static void bad_orders_are_refused(void **state)
     (void)state;
     assert_refused(order("process.pause", 1, FAULT_PAUSE_MS_MAX + 1),
                    "process.pause lasts between 1ms and 30s");
-    assert_refused(order("net.cut", 1, DRILL_HOLD_MS_MAX + 1),
-                   "net.cut lasts between 1ms and 300s");
+    assert_refused(order("net.cut", 1, DRILL_HELD_MS_MAX + 1),
+                   "net.cut lasts between 1ms and 1800s");
     struct pair arg = {.key = "delay_ms", .value = "10001"};
     struct drill d = order("net.slow", 1, 1);
     d.args = &arg;

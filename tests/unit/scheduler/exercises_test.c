@@ -236,6 +236,150 @@ static void only_a_verdict_ends_the_overdue_alert(void **state)
     assert_null(strstr(w->records, "exercise_"));
 }
 
+static const char *standing(const struct world *w)
+{
+    return exercise_standing_name(exercise_named(catalog(w), "x", ""));
+}
+
+static bool alerts_have(struct world *w, const char *text)
+{
+    user_query(w, 8, "alerts", "");
+    return strstr(w->records, text) != NULL;
+}
+
+/* A run that names one subject as failed, or else as passed. */
+static void run_judges(struct world *w, uint64_t n, uint32_t verdict, const char *subject)
+{
+    struct text named = {subject};
+    const bool failed = verdict == EXERCISE_FAILED;
+    assert_int_equal(begin(w, n, "x", NULL), STATUS_OK);
+    assert_int_equal(
+        change(w,
+               (struct command_exercise){.change = EXERCISE_END,
+                                         .run = RUN(n),
+                                         .verdict = verdict,
+                                         .platform_only = strcmp(subject, EXERCISE_PLATFORM) == 0,
+                                         .failed = &named,
+                                         .failed_count = failed,
+                                         .passed = &named,
+                                         .passed_count = !failed}),
+        STATUS_OK);
+}
+
+static enum status_code refuse(struct world *w, uint64_t n, bool unattended)
+{
+    return change(w, (struct command_exercise){.change = EXERCISE_REFUSE,
+                                               .run = RUN(n),
+                                               .name = "x",
+                                               .why = "no key",
+                                               .unattended = unattended});
+}
+
+static void a_failure_stands_until_its_subject_passes(void **state)
+{
+    struct world *w = *state;
+    version(w, EXERCISE_OUTCOME_VERSION);
+    run_judges(w, 1, EXERCISE_FAILED, "function model");
+    run_judges(w, 2, EXERCISE_NOT_MEASURED, "function model");
+    assert_int_equal(refuse(w, 3, false), STATUS_OK);
+    run_judges(w, 4, EXERCISE_PASSED, "function other");
+    assert_string_equal(standing(w), "failed");
+    assert_true(alerts_have(w, "exercise x failed: function model failed at"));
+    run_judges(w, 5, EXERCISE_PASSED, "function model");
+    assert_string_equal(standing(w), "passed");
+    assert_false(alerts_have(w, "exercise_"));
+
+    run_judges(w, 6, EXERCISE_FAILED, "function f");
+    run_judges(w, 7, EXERCISE_PASSED, EXERCISE_PLATFORM);
+    assert_string_equal(standing(w), "failed");
+    user_admin(w, 7, "function.delete", "f", NULL, NULL);
+    assert_string_equal(standing(w), "passed (platform only)");
+
+    /* An older command names no subject. */
+    assert_int_equal(begin(w, 8, "x", NULL), STATUS_OK);
+    assert_int_equal(end(w, 8, EXERCISE_FAILED, 1), STATUS_OK);
+    run_judges(w, 9, EXERCISE_NOT_MEASURED, EXERCISE_PLATFORM);
+    assert_string_equal(standing(w), "failed");
+}
+
+static void the_failures_of_a_record_are_bounded(void **state)
+{
+    struct world *w = *state;
+    version(w, EXERCISE_OUTCOME_VERSION);
+    for (unsigned n = 1; n <= EXERCISE_FAILING_MAX + 1; n++) {
+        run_judges(w, n, EXERCISE_FAILED, name_of("check", " ", n));
+    }
+    assert_int_equal(exercise_named(catalog(w), "x", "")->failing_count, EXERCISE_FAILING_MAX);
+}
+
+static void an_unattended_refusal_raises_an_alert_until_a_verdict(void **state)
+{
+    struct world *w = *state;
+    user_admin(w, 7, "exercise.schedule", "x", NULL, NULL);
+    assert_null(exercise_named(catalog(w), "x", "")); /* The cluster's version is too old. */
+    version(w, EXERCISE_OUTCOME_VERSION);
+    assert_int_equal(refuse(w, 1, false), STATUS_OK);
+    assert_string_equal(standing(w), "refused");
+    assert_false(alerts_have(w, "exercise_"));
+    assert_int_equal(refuse(w, 2, true), STATUS_OK);
+    assert_int_equal(refuse(w, 3, false), STATUS_OK);
+    assert_true(alerts_have(w, "exercise x could not run: no key"));
+    assert_int_equal(begin(w, 4, "x", NULL), STATUS_OK);
+    assert_int_equal(refuse(w, 5, true), STATUS_CONFLICT);
+    assert_int_equal(end(w, 4, EXERCISE_PASSED, 1), STATUS_OK);
+    assert_false(alerts_have(w, "exercise_"));
+}
+
+static void a_timer_that_never_runs_becomes_overdue(void **state)
+{
+    struct world *w = *state;
+    version(w, EXERCISE_OUTCOME_VERSION);
+    user_admin(w, 7, "exercise.schedule", "x", NULL, NULL);
+    assert_string_equal(standing(w), "never run");
+    const struct command_exercise again = {
+        .change = EXERCISE_SCHEDULE, .name = "x", .unattended = true};
+    w->now.unix_ms += EXERCISE_TIMER_MS;
+    assert_int_equal(change(w, again), STATUS_OK);
+    assert_false(alerts_have(w, "exercise_"));
+    w->now.unix_ms += EXERCISE_TIMER_MS / 10;
+    assert_int_equal(change(w, again), STATUS_OK);
+    assert_true(alerts_have(w, "exercise_overdue"));
+    user_admin(w, 7, "exercise.schedule", "x", "off", "true");
+    assert_null(exercise_named(catalog(w), "x", ""));
+}
+
+static void a_held_fault_ends_with_its_release_or_its_lease(void **state)
+{
+    struct world *w = *state;
+    version(w, EXERCISE_OUTCOME_VERSION);
+    struct command_exercise held = {.change = EXERCISE_STEP,
+                                    .run = RUN(1),
+                                    .step = 1,
+                                    .fault = "node.drain",
+                                    .targets = n1,
+                                    .targets_count = 1,
+                                    .hold_ms = 1000,
+                                    .most_ms = DRILL_HELD_MS_MAX + 1};
+    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(change(w, held), STATUS_INVALID);
+    held.most_ms--;
+    assert_int_equal(change(w, held), STATUS_OK);
+    world_run(w, 2000);
+    assert_int_equal(mode_of_n1(w), NODE_MODE_DRAINING);
+    assert_int_equal(
+        change(w, (struct command_exercise){.change = EXERCISE_RELEASE, .run = RUN(1), .step = 1}),
+        STATUS_OK);
+    assert_int_equal(mode_of_n1(w), NODE_MODE_NORMAL);
+    held.step++;
+    assert_int_equal(change(w, held), STATUS_OK);
+    assert_int_equal(
+        change(w, (struct command_exercise){.change = EXERCISE_RELEASE, .run = RUN(1), .step = 1}),
+        STATUS_INVALID);
+    world_run(w, 1000 + EXERCISE_LEASE_MS + 300);
+    assert_int_equal(verdict_of(w, 1), EXERCISE_ABANDONED);
+    assert_int_equal(mode_of_n1(w), NODE_MODE_NORMAL);
+}
+
 static void a_namespace_displaces_only_its_own_records(void **state)
 {
     struct world *w = *state;
@@ -531,6 +675,11 @@ int main(void)
         TEST(the_setting_stops_and_forbids_all),
         TEST(a_follower_takes_a_stop_and_commits_it_when_it_leads),
         TEST(only_a_verdict_ends_the_overdue_alert),
+        TEST(a_failure_stands_until_its_subject_passes),
+        TEST(the_failures_of_a_record_are_bounded),
+        TEST(an_unattended_refusal_raises_an_alert_until_a_verdict),
+        TEST(a_timer_that_never_runs_becomes_overdue),
+        TEST(a_held_fault_ends_with_its_release_or_its_lease),
         TEST(a_namespace_displaces_only_its_own_records),
         TEST(a_snapshot_keeps_a_run_and_a_backup_abandons_it),
         TEST(the_audit_record_has_the_digest_of_the_report),

@@ -61,6 +61,20 @@ static void waiting_counts_only_without_an_instance(void **state)
     assert_true(outage_ms(w) >= 15000);
 }
 
+static void the_loss_of_an_instance_is_no_ordinary_cold_start(void **state)
+{
+    struct world *w = *state;
+    w->spec.timeout_ms = w->spec.startup_timeout_ms = w->spec.idle_ms = 60000;
+    world_deploy(w, "f", 2);
+    have_warm(w);
+    agent_up(w, 2);
+    w->alive[1] = false;
+    world_run(w, 5000);
+    user_call(w, 1, 10, "f", "x", 0);
+    world_run(w, 2000);
+    assert_in_range(outage_ms(w), 4500, 5000);
+}
+
 static bool is_stranded(struct world *w, const char *nodes)
 {
     core_receive(w->core, w->now, 1,
@@ -88,6 +102,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(an_outage_lasts_from_its_first_to_its_last_failure),
         TEST(waiting_counts_only_without_an_instance),
+        TEST(the_loss_of_an_instance_is_no_ordinary_cold_start),
         TEST(a_function_is_stranded_without_another_node),
     };
     return cmocka_run_group_tests_name("outages", tests, NULL, NULL);
