@@ -176,6 +176,7 @@ skep_library(skep_cli
     evidence/bundle_index.c
     evidence/checksums.c
     evidence/controls.c
+    exercise/aims.c
     exercise/checks.c
     exercise/conductor.c
     exercise/evidence.c
@@ -266,6 +267,7 @@ skep_library(skep_cli
     cluster_file/verb_cluster_up.c
     remote/build_tools.c
     remote/cluster_view.c
+    remote/exercise_timers.c
     remote/host_facts.c
     remote/host_setup.c
     remote/node_proof.c

@@ -23,7 +23,7 @@ static const struct verb_option common[] = {
 };
 
 #define EXERCISE_IN "--in applies to --function and --except."
-#define EXERCISE_CHOICES OPT("function", "NAME", "Fail or slow this function, not the probe"),     \
+#define EXERCISE_CHOICES OPT("function", "NAME", "Aim at this function: its node, zone or calls"), \
     OPT("check", "COMMAND", "Run this command each second; exit code 0 is success (repeatable)"), \
     OPT("except", "FUNCTION", "Do not evaluate this function (repeatable)"),                       \
     OPT("node", "NAME", "Use this node instead of the nodes that the file selects"),               \

@@ -222,12 +222,46 @@ struct status entry_check(struct cluster_file *f, struct entry *e, struct errmsg
                            : yamldoc_blame_node(f->doc, e->node, status_of(STATUS_INVALID), msg);
 }
 
-struct status entry_check_exercise(const char *name, struct errmsg *msg)
+/* The value of an option among words that blanks separate; NULL: it is not given. */
+static const char *option_find(struct cluster_file *f, const char *words, const char *option)
+{
+    const size_t size = strlen(option);
+    for (const char *at = words; *at != '\0'; at += strspn(at, " ")) {
+        if (strncmp(at, option, size) == 0 && (at[size] == ' ' || at[size] == '=')) {
+            return entries_text(&f->entries, "%.*s", (int)strcspn(at + size + 1, " "),
+                                at + size + 1);
+        }
+        at += strcspn(at, " ");
+    }
+    return NULL;
+}
+
+/* The function that the exercise's record names; NULL: none. */
+static const char *function_of(struct cluster_file *f, const struct exercise *e,
+                               const char *options)
+{
+    const char *function = exercise_function(e), *in = option_find(f, options, "--in");
+    const char *chosen = option_find(f, options, "--function");
+    if (function != NULL && chosen != NULL) {
+        function = in != NULL && strchr(chosen, '/') == NULL
+                       ? entries_text(&f->entries, "%s/%s", in, chosen)
+                       : chosen;
+    }
+    return function != NULL ? entries_text(&f->entries, "%s", qname_strip_default(function)) : NULL;
+}
+
+struct status entry_check_exercise(struct cluster_file *f, const char *name, const char *options,
+                                   struct entry_exercise *out, struct errmsg *msg)
 {
     struct name parsed;
     TRY(name_parse("exercise", name, strlen(name), &parsed, msg));
-    struct exercise exercise = {0};
-    const struct status s = exercise_load(&exercise, name, msg);
-    exercise_close(&exercise);
+    struct exercise e = {0};
+    const struct status s = exercise_load(&e, name, msg);
+    if (status_is_ok(s)) {
+        *out = (struct entry_exercise){.function = function_of(f, &e, options),
+                                       .has_steps = e.procedure == PROCEDURE_STEPS,
+                                       .opens_backup = e.procedure == PROCEDURE_RESTORE_BACKUP};
+    }
+    exercise_close(&e);
     return s;
 }

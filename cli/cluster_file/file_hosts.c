@@ -373,12 +373,16 @@ static struct status exercise_read(struct file_hosts *out, struct cluster_file *
         : n->empty     ? status_ok()
                        : words_read(f, n, &options, msg));
     const char *name = n->key != NULL ? n->key : n->text;
-    TRY(yamldoc_blame_node(f->doc, n, entry_check_exercise(name, msg), msg));
-    return service_add(
-        out, f, n,
-        (struct host_service){.name = name,
-                              .env = n->key == NULL ? "" : TEXT(f, "OPTIONS=%s\n", options)},
-        msg);
+    struct entry_exercise e = {.function = NULL};
+    TRY(yamldoc_blame_node(f->doc, n, entry_check_exercise(f, name, options, &e, msg), msg));
+    const struct host_service timer = {.name = name,
+                                       .env =
+                                           n->key == NULL ? "" : TEXT(f, "OPTIONS=%s\n", options),
+                                       .options = options,
+                                       .function = e.function,
+                                       .has_steps = e.has_steps,
+                                       .opens_backup = e.opens_backup};
+    return service_add(out, f, n, timer, msg);
 }
 
 struct status file_hosts_read(struct file_hosts *out, struct cluster_file *f, struct errmsg *msg)

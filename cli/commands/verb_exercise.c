@@ -5,6 +5,7 @@
 #include "cli/exercise/orders.h"
 #include "cli/exercise/procedure.h"
 #include "cli/exercise/report.h"
+#include "cli/exercise/targets.h"
 #include "cli/exercise/trial_plan.h"
 #include "common/mem.h"
 
@@ -30,7 +31,28 @@ static int refusal_print(const struct trial *t)
     return CLI_REFUSED;
 }
 
-static int stage_plan(struct stage *stage)
+/* The cluster's record and its alerts say why a run did not begin. */
+static void refusal_record(struct stage *stage, const char *why)
+{
+    struct errmsg msg = {.text = ""};
+    if (stage->link.client != NULL &&
+        !status_is_ok(orders_refuse(&stage->link, &stage->trial, why, &msg)) &&
+        stage->trial.unattended) {
+        (void)fprintf(stderr, "skep: the cluster did not record the refusal: %s\n", msg.text);
+    }
+}
+
+static struct status stage_plan(struct stage *stage, struct errmsg *msg)
+{
+    TRY(trial_plan_make(&stage->trial, &stage->view, &stage->link, msg));
+    if (stage->trial.exercise->procedure != PROCEDURE_STEPS) {
+        procedure_plan(stage->cli, stage->client, &stage->trial);
+    }
+    trial_plan_judge(&stage->trial);
+    return status_ok();
+}
+
+static int stage_connect(struct stage *stage)
 {
     struct cli *cli = stage->cli;
     struct errmsg msg = {.text = ""};
@@ -42,19 +64,11 @@ static int stage_plan(struct stage *stage)
     }
     struct status s = context_find(cli->contexts, cli->options.context, &context, &msg);
     s = status_is_ok(s) ? leader_link_open(&stage->link, context, &msg) : s;
-    s = status_is_ok(s) ? trial_plan_make(&stage->trial, &stage->view, &stage->link, &msg) : s;
-    if (!status_is_ok(s)) {
-        return cli_fail(s, msg.text);
-    }
-    if (stage->trial.exercise->procedure != PROCEDURE_STEPS) {
-        procedure_plan(cli, stage->client, &stage->trial);
-    }
-    trial_plan_judge(&stage->trial);
-    return CLI_DONE;
+    return status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
 }
 
-/* Loads and plans the exercise, and returns the exit code of `then`. */
-static int planned(struct cli *cli, int (*then)(struct stage *stage))
+/* Loads the exercise, connects, and returns the exit code of `then`. */
+static int staged(struct cli *cli, int (*then)(struct stage *stage))
 {
     struct exercise *e = mem_must(mem_zalloc(1, sizeof *e));
     struct stage *stage = mem_must(mem_zalloc(1, sizeof *stage));
@@ -65,7 +79,7 @@ static int planned(struct cli *cli, int (*then)(struct stage *stage))
     if (code == CLI_DONE) {
         stage->cli = cli;
         trial_init(&stage->trial, e);
-        code = stage_plan(stage);
+        code = stage_connect(stage);
     }
     code = code == CLI_DONE ? then(stage) : code;
     trial_close(&stage->trial);
@@ -84,9 +98,16 @@ static int plan_show(struct stage *stage)
     return stage->trial.verdict == VERDICT_REFUSED ? refusal_print(&stage->trial) : CLI_DONE;
 }
 
+static int plan_only(struct stage *stage)
+{
+    struct errmsg msg = {.text = ""};
+    const struct status s = stage_plan(stage, &msg);
+    return status_is_ok(s) ? plan_show(stage) : cli_fail(s, msg.text);
+}
+
 int verb_exercise_plan(struct cli *cli)
 {
-    return planned(cli, plan_show);
+    return staged(cli, plan_only);
 }
 
 static const char *directory_choose(struct stage *stage)
@@ -116,35 +137,105 @@ static bool is_confirmed(struct stage *stage)
     return cli_confirm(stage->cli, "Run %s on cluster %s?", t->exercise->name, t->cluster);
 }
 
-static int plan_run(struct stage *stage)
+static bool has_same_targets(const struct trial *t, const struct trial *other)
+{
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *s = &t->steps[i];
+        for (size_t k = 0; k < s->targets_count; k++) {
+            if (!step_has_target(&other->steps[i], "", s->targets[k])) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* The checks have started the functions that they call, which may change the targets. */
+static struct status plan_again(struct stage *stage, bool *is_same, struct errmsg *msg)
+{
+    struct trial *t = &stage->trial, *first = mem_must(mem_zalloc(1, sizeof *first));
+    *first = *t;
+    trial_init(t, first->exercise);
+    t->unattended = first->unattended;
+    t->checks_ran = true;
+    const struct status s = stage_plan(stage, msg);
+    trial_guard(t, "checks", "succeed", "succeed", true);
+    *is_same = has_same_targets(t, first);
+    trial_close(first);
+    mem_free(first);
+    return s;
+}
+
+static int run_fail(struct stage *stage, struct status s, const struct errmsg *msg)
+{
+    refusal_record(stage, msg->text);
+    return cli_fail(s, msg->text);
+}
+
+static int run_refuse(struct stage *stage, const char *why, bool was_shown)
+{
+    refusal_record(stage, why);
+    return was_shown && !stage->cli->json ? refusal_print(&stage->trial) : plan_show(stage);
+}
+
+/* CLI_DONE: the guards hold, and the user has confirmed the targets. */
+static int run_prepare(struct stage *stage)
 {
     struct trial *t = &stage->trial;
     struct errmsg msg = {.text = ""};
-    const char *directory = directory_choose(stage);
-    if (t->verdict == VERDICT_REFUSED) {
-        return plan_show(stage);
+    bool is_same = true;
+    struct status s = stage_plan(stage, &msg);
+    if (status_is_ok(s) && t->verdict == VERDICT_REFUSED) {
+        return run_refuse(stage, t->why, false);
     }
-    struct status s = report_prepare(directory, &msg);
+    s = status_is_ok(s) ? report_prepare(directory_choose(stage), &msg) : s;
     if (!status_is_ok(s)) {
-        return cli_fail(s, msg.text);
+        return run_fail(stage, s, &msg);
     }
     trial_plan_print(stderr, false, t);
     if (!is_confirmed(stage)) {
         return CLI_USAGE;
     }
+    conductor_check(stage);
+    if (t->verdict == VERDICT_REFUSED) {
+        /* A check's output may quote a function, which no alert may. */
+        return run_refuse(stage, "the guard checks (succeed) fails", true);
+    }
+    if (t->exercise->checks_count > 0 && t->steps_count > 0) {
+        s = plan_again(stage, &is_same, &msg);
+    }
+    if (!status_is_ok(s) || t->verdict == VERDICT_REFUSED) {
+        return status_is_ok(s) ? run_refuse(stage, t->why, true) : run_fail(stage, s, &msg);
+    }
+    if (!is_same) {
+        (void)fputs("skep: the targets have changed, now that the checks have run\n", stderr);
+        trial_plan_print(stderr, false, t);
+    }
+    return is_same || is_confirmed(stage) ? CLI_DONE : CLI_USAGE;
+}
+
+static int plan_run(struct stage *stage)
+{
+    struct trial *t = &stage->trial;
+    struct errmsg msg = {.text = ""};
+    t->unattended = stage->cli->options.yes != 0 && isatty(STDIN_FILENO) == 0;
+    const int code = run_prepare(stage);
+    if (code != CLI_DONE) {
+        return code;
+    }
     if (stage->cli->options.scale != NULL) {
         trial_note(t, "The file's durations were multiplied by %s.", stage->cli->options.scale);
     }
-    s = conductor_run(stage, directory, &msg);
+    const struct status s = conductor_run(stage, directory_choose(stage), &msg);
     if (t->verdict == VERDICT_REFUSED) {
-        return stage->cli->json ? plan_show(stage) : refusal_print(t);
+        return run_refuse(stage, t->why, true);
     }
     return status_is_ok(s) ? verdict_code(t->verdict) : cli_fail(s, msg.text);
 }
 
 int verb_exercise_run(struct cli *cli)
 {
-    return planned(cli, plan_run);
+    return staged(cli, plan_run);
 }
 
 int verb_exercise_stop(struct cli *cli)
@@ -170,6 +261,22 @@ int verb_exercise_stop(struct cli *cli)
                             {.key = "accepted", .value = taken_text, .value_kind = 1}};
     return output_done(cli, fields, sizeof fields / sizeof fields[0],
                        "%s (%zu of %zu schedulers accepted the request)", msg.text, taken, asked);
+}
+
+/* The table shows the field `verdict`. A row of an older leader has only `state`. */
+static void verdicts_fill(struct cli_answer *answer)
+{
+    for (size_t i = 0; i < answer->records.rows_count; i++) {
+        struct record *row = &answer->records.rows[i];
+        if (record_value(row, "verdict")[0] == '\0') {
+            struct pair *fields =
+                mem_must(arena_zalloc(&answer->arena, row->fields_count + 1, sizeof *fields));
+            memcpy(fields, row->fields, row->fields_count * sizeof *fields);
+            fields[row->fields_count] =
+                (struct pair){.key = "verdict", .value = record_value(row, "state")};
+            *row = (struct record){.fields = fields, .fields_count = row->fields_count + 1};
+        }
+    }
 }
 
 /* Adds the installed exercises that have no record. */
@@ -201,6 +308,7 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
     }
     const struct cli_listing *l = &cli->request->listing;
     struct errmsg msg = {.text = ""};
+    verdicts_fill(answer);
     records_sort_first(r);
     struct status s = records_sort(r, l->columns, cli->options.sort, &msg);
     return status_is_ok(s) ? output_list(cli->json, r, l->columns, l->none) : cli_fail(s, msg.text);
@@ -218,6 +326,7 @@ static int namespace_list_print(struct cli *cli, struct cli_answer *answer)
     }
     r->rows_count = kept;
     cli_rows_select(cli, r);
+    verdicts_fill(answer);
     records_sort_first(r);
     return cli_listing_print(cli, &cli->request->listing, answer);
 }

@@ -28,7 +28,6 @@ struct checker {
     struct command_run runs[RUNNING_MAX];
     struct samples samples;
     uint64_t next_us;
-    uint64_t ok_us, failed_us;      /* when the latest command of each result was started */
     char failure[ERRMSG_BYTES_MAX]; /* the first */
 };
 
@@ -56,12 +55,10 @@ const char *check_text(struct trial *t, const struct exercise_check *k)
 static void result_note(struct checker *k, size_t sample, uint64_t now_us, const char *failure)
 {
     struct sample *s = &k->samples.items[sample];
-    uint64_t *latest_us = failure == NULL ? &k->ok_us : &k->failed_us;
     s->succeeded = failure == NULL;
     s->failed = failure != NULL;
     s->sent_us = s->planned_us;
     s->answered_us = now_us;
-    *latest_us = s->sent_us > *latest_us ? s->sent_us : *latest_us;
     if (failure != NULL && k->failure[0] == '\0') {
         (void)snprintf(k->failure, sizeof k->failure, "%s", failure);
     }
@@ -128,6 +125,8 @@ static bool command_look(struct checker *k, struct command_run *r, uint64_t now_
                                        : "it wrote over 1 MiB to stderr",
                      text);
     result_note(k, r->sample, now_us, result == 0 ? NULL : text);
+    /* A command that the end of the run kills has not failed. */
+    k->samples.items[r->sample].failed &= ended.si_pid != 0 || !interrupted;
     (void)close(r->errors);
     r->pid = 0;
     return false;
@@ -225,21 +224,20 @@ static struct bound limit_of(const struct exercise *e, const struct exercise_che
     return k->rto.set || e->procedure != PROCEDURE_STEPS ? k->rto : e->criteria[CRITERION_RTO];
 }
 
-bool checks_may_recover(struct checks *c)
+bool checks_may_recover(struct checks *c, struct span span)
 {
     bool may = false;
     for (size_t i = 0; c != NULL && i < c->count; i++) {
         const struct checker *k = &c->each[i];
-        const struct bound limit = limit_of(c->trial->exercise, k->spec);
         pthread_mutex_lock(&c->lock);
-        may = may || (limit.set && k->failed_us > k->ok_us &&
-                      k->failed_us - k->ok_us <= (limit.value + k->spec->every_ms) * 1000);
+        may = may || subject_may_recover(&k->samples, span, limit_of(c->trial->exercise, k->spec),
+                                         k->spec->every_ms * 1000);
         pthread_mutex_unlock(&c->lock);
     }
     return may;
 }
 
-void checks_finish(struct checks *c, struct trial *t)
+void checks_finish(struct checks *c, struct trial *t, const struct user_functions *functions)
 {
     if (c == NULL) {
         return;
@@ -247,7 +245,11 @@ void checks_finish(struct checks *c, struct trial *t)
     atomic_store(&c->stopping, true);
     CHECK(pthread_join(c->thread, NULL) == 0);
     for (const struct checker *k = c->each; k < c->each + c->count; k++) {
+        const size_t index = (size_t)(k - c->each);
         struct subject *s = workload_add(t, SUBJECT_CHECK, k->spec->name);
+        s->callee = t->callees[index].names[0];
+        s->hit = user_functions_hit_check(functions, t, index, &s->spared);
+        s->spared = t->steps_count > 0 ? s->spared : NULL;
         s->detail = check_text(t, k->spec);
         s->limit = limit_of(t->exercise, k->spec);
         subject_measure(s, t, &k->samples, k->spec->every_ms * 1000);

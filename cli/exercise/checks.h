@@ -7,6 +7,7 @@
 #define CLI_EXERCISE_CHECKS_H
 
 #include "cli/exercise/trial.h"
+#include "cli/exercise/user_functions.h"
 
 #include <stdatomic.h>
 
@@ -21,9 +22,9 @@ void checks_guard(struct trial *t, const atomic_bool *interrupted);
 struct checks *checks_start(struct trial *t, const atomic_bool *interrupted);
 /* The name of a check that has failed since the start; NULL: none has. */
 const char *checks_failed(struct checks *c);
-/* Whether a check is failing, and may still recover within its limit. */
-bool checks_may_recover(struct checks *c);
+/* Whether a check does not succeed at the end of the span, and still may within its limit. */
+bool checks_may_recover(struct checks *c, struct span span);
 /* Waits for the running commands, adds a subject for each check, and frees c. NULL is fine. */
-void checks_finish(struct checks *c, struct trial *t);
+void checks_finish(struct checks *c, struct trial *t, const struct user_functions *functions);
 
 #endif

@@ -14,6 +14,7 @@
 #include "cli/exercise/verdict.h"
 #include "cli/exercise/web_load.h"
 #include "cli/exercise/workload.h"
+#include "proto/drill.h"
 
 #include <signal.h>
 #include <string.h>
@@ -27,7 +28,7 @@ enum {
     READY_MS = 30000, /* how long a step waits for its targets and guards */
     ABORT_MS = 1000,
     END_MS = 30000,
-    RECOVERY_MS_MAX = 600000, /* that a run is extended for a subject that is still down */
+    RELEASE_MS = EXERCISE_RELEASE_MS + 2000, /* with the difference of the schedulers' clocks */
     RETRIES_MS = 60000,
     RETRIES_POLL_MS = 1000,
 };
@@ -43,6 +44,7 @@ struct conductor {
     struct checks *checks;
     uint64_t load_us; /* when the load began */
     uint64_t fault_ended_us;
+    uint64_t next_fault_us; /* the end of a held fault would end another fault before this time */
     bool fault_active;
     enum verdict recorded; /* when the faults were ended early; the cluster takes no other later */
 };
@@ -158,9 +160,13 @@ static bool step_may_begin(struct conductor *c, size_t step)
     const struct trial_step *s = &c->trial->steps[step];
     const struct view *v = &c->observer.view;
     const struct selector *on = &s->step->on;
+    while (is_before(c, c->next_fault_us) && poll_after(c, POLL_MS)) {
+    }
     const uint64_t until_us = deadline_in(c, READY_MS);
     const char *obstacle;
+    c->observer.functions.step = s;
     do {
+        c->observer.counters_us = 0; /* The fault hits the functions that are on its nodes now. */
         if (!poll_after(c, POLL_FAST_MS)) {
             return false;
         }
@@ -217,7 +223,11 @@ static bool fault_order(struct conductor *c, size_t step)
     trial_event(t, "step %zu: %s", step + 1, trial_plan_step_text(t, s));
     struct status ordered = orders_step(c->link, t, step, &msg);
     s->begun_us = s->ended_us = trial_now_us(t);
-    if (!status_is_ok(ordered)) {
+    if (status_is_ok(ordered)) {
+        const uint64_t ms = s->most_ms > 0 ? s->most_ms : s->step->hold_ms;
+        s->until_us = s->step->fault == STEP_PROCESS_KILL ? UINT64_MAX : s->ordered_us + ms * 1000;
+        c->observer.counters_us = trial_step_span(s, 0).from_us;
+    } else {
         s->evidence = trial_text(t, "%s", msg.text);
         trial_decide(t, ordered.code == STATUS_CONFLICT ? VERDICT_ABORTED : VERDICT_NOT_MEASURED,
                      "step %zu: %s", step + 1, msg.text);
@@ -225,17 +235,49 @@ static bool fault_order(struct conductor *c, size_t step)
     return status_is_ok(ordered);
 }
 
-static void fault_hold(struct conductor *c, struct trial_step *s, struct evidence *evidence)
+/* Whether anything has yet to serve during the step's fault, and still may within its limit. */
+static bool may_recover(struct conductor *c, size_t step)
 {
+    const struct trial_step *s = &c->trial->steps[step];
+    const struct span span = trial_step_span(s, trial_now_us(c->trial));
+    return checks_may_recover(c->checks, span) || measure_may_recover(c->measure, span) ||
+           web_load_may_recover(c->web, span) ||
+           user_functions_may_recover(&c->observer.functions, c->trial, step);
+}
+
+static void fault_release(struct conductor *c, size_t step)
+{
+    struct errmsg msg = {.text = ""};
+    if (!status_is_ok(orders_release(c->link, c->trial, step, &msg))) {
+        trial_decide(c->trial, VERDICT_ABORTED, "step %zu could not be ended: %s", step + 1,
+                     msg.text);
+    }
+    c->next_fault_us = deadline_in(c, RELEASE_MS);
+}
+
+/* A fault lasts as long as the file says, and is then held while anything may still recover. */
+static void fault_hold(struct conductor *c, size_t step, struct evidence *evidence)
+{
+    struct trial *t = c->trial;
+    struct trial_step *s = &t->steps[step];
     const bool kill = s->step->fault == STEP_PROCESS_KILL;
-    const uint64_t until_us = deadline_in(c, kill ? KILL_SEEN_MS : s->step->hold_ms);
-    while (is_before(c, until_us) && !(kill && evidence_is_complete(evidence)) && goes_on(c)) {
+    const uint64_t planned_us = deadline_in(c, kill ? KILL_SEEN_MS : s->step->hold_ms);
+    while (goes_on(c) && (is_before(c, planned_us) ? !kill || !evidence_is_complete(evidence)
+                                                   : s->most_ms > 0 && is_before(c, s->until_us) &&
+                                                         may_recover(c, step))) {
         /* The view that aborts the run is evidence too. */
         (void)poll_after(c, kill ? POLL_FAST_MS : POLL_MS);
-        evidence_observe(evidence, &c->observer.view, trial_now_us(c->trial));
+        evidence_observe(evidence, &c->observer.view, trial_now_us(t));
+    }
+    const uint64_t now_us = trial_now_us(t);
+    const bool lasts = !kill && trial_step_lasts(s, now_us);
+    s->ended_us = kill ? s->begun_us : s->most_ms > 0 || !goes_on(c) ? now_us : planned_us;
+    s->until_us = lasts ? now_us : s->until_us;
+    c->observer.functions.step = NULL;
+    if (lasts && goes_on(c)) {
+        fault_release(c, step);
     }
     c->fault_active = !goes_on(c);
-    s->ended_us = kill ? s->begun_us : c->fault_active ? trial_now_us(c->trial) : until_us;
     c->fault_ended_us = s->ended_us;
 }
 
@@ -254,7 +296,7 @@ static void fault_run(struct conductor *c, size_t step)
     if (!fault_order(c, step)) {
         return;
     }
-    fault_hold(c, s, &evidence);
+    fault_hold(c, step, &evidence);
     struct traffic traffic = load_traffic(c, s);
     if (function != NULL) {
         /* The function's own failures and delays are no effect of the fault. */
@@ -293,6 +335,7 @@ static void faults_end(struct conductor *c)
         return;
     }
     c->recorded = c->trial->verdict;
+    atomic_store(&c->lease.stopping, true); /* The run's own end must not interrupt its checks. */
     if (!atomic_load(&interrupted) &&
         status_is_ok(orders_end(c->link, c->trial, c->recorded, NULL, ABORT_MS, &msg))) {
         trial_event(c->trial, "ended the faults");
@@ -303,14 +346,19 @@ static void faults_end(struct conductor *c)
     trial_event(c->trial, "%s", stopped ? "stopped the faults" : msg.text);
 }
 
-/* What is still down gets the rest of its limit. The counters are read once more in any case. */
-static void recovery_await(struct conductor *c)
+/* A kill never ends, so what it has hit gets the rest of its limit here. The counters are read once
+ * more in any case. */
+static void kills_await(struct conductor *c)
 {
-    const uint64_t until_us = deadline_in(c, RECOVERY_MS_MAX);
+    const struct trial *t = c->trial;
+    const uint64_t until_us = deadline_in(c, exercise_recovery_ms(t->exercise));
     c->observer.counters_us = 0;
-    while (goes_on(c) && poll_after(c, POLL_FAST_MS) && is_before(c, until_us) &&
-           (checks_may_recover(c->checks) ||
-            user_functions_may_recover(&c->observer.functions, c->trial))) {
+    (void)(goes_on(c) && poll_after(c, POLL_FAST_MS));
+    for (size_t i = 0; i < t->steps_count; i++) {
+        while (t->steps[i].step->fault == STEP_PROCESS_KILL && goes_on(c) &&
+               is_before(c, until_us) && may_recover(c, i)) {
+            (void)poll_after(c, POLL_MS);
+        }
     }
 }
 
@@ -333,7 +381,7 @@ static void steps_run(struct conductor *c)
     t->after_us = trial_now_us(t);
     t->during_us = t->during_us == 0 ? t->after_us : t->during_us;
     time_pass(c, e->load.after_ms);
-    recovery_await(c);
+    kills_await(c);
     if (!goes_on(c)) {
         trial_event(t, "%s: %s", verdict_name(t->verdict), t->why);
         faults_end(c);
@@ -410,6 +458,25 @@ static const char *retries_await(struct conductor *c)
                         : NULL;
 }
 
+/* The function that calls.fail hits is meant to fail, so its dead letters judge it. */
+static void retries_judge(struct trial *t, const char *unproven)
+{
+    const enum verdict dead = verdict_of_criterion(t, CRITERION_DEAD);
+    const bool is_proven = unproven == NULL && t->verdict == VERDICT_NONE;
+    for (size_t i = 0; i < t->subjects_count; i++) {
+        struct subject *s = &t->subjects[i];
+        for (const struct trial_step *k = t->steps; k < t->steps + t->steps_count; k++) {
+            if (s->kind == SUBJECT_FUNCTION && k->step->fault == STEP_CALLS_FAIL &&
+                step_has_target(k, TARGET_FUNCTION, s->name)) {
+                s->retries = is_proven || dead == VERDICT_FAILED ? dead : VERDICT_NOT_MEASURED;
+            }
+        }
+    }
+    if (unproven != NULL && dead != VERDICT_FAILED && workload_failed(t)[0] == '\0') {
+        trial_decide(t, VERDICT_NOT_MEASURED, "%s", unproven);
+    }
+}
+
 static void live_run(struct conductor *c)
 {
     struct trial *t = c->trial;
@@ -417,24 +484,24 @@ static void live_run(struct conductor *c)
     load_start(c);
     const bool counted =
         t->exercise->criteria[CRITERION_DEAD].set &&
-        status_is_ok(user_dead_read(c->link, trial_function(t), &dead_before, NULL));
+        status_is_ok(user_dead_read(c->link, exercise_function(t->exercise), &dead_before, NULL));
     c->checks = checks_start(t, &interrupted);
     steps_run(c);
     const char *unproven = counted ? retries_await(c) : NULL;
     t->ended_us = trial_now_us(t);
-    checks_finish(c->checks, t);
+    checks_finish(c->checks, t, &c->observer.functions);
     user_functions_finish(&c->observer.functions, t);
     web_load_finish(c->web, t);
     if (c->measure != NULL) {
         measure_finish(c->measure, t);
         idle_targets_note(c);
     }
-    if (counted && status_is_ok(user_dead_read(c->link, trial_function(t), &dead, NULL))) {
+    if (counted &&
+        status_is_ok(user_dead_read(c->link, exercise_function(t->exercise), &dead, NULL))) {
         trial_measured(t, CRITERION_DEAD, dead > dead_before ? dead - dead_before : 0);
     }
-    if (unproven != NULL && verdict_of_criterion(t, CRITERION_DEAD) != VERDICT_FAILED &&
-        workload_with(t, VERDICT_FAILED)[0] == '\0') {
-        trial_decide(t, VERDICT_NOT_MEASURED, "%s", unproven);
+    if (counted) {
+        retries_judge(t, unproven);
     }
 }
 
@@ -459,6 +526,13 @@ static struct status conclude(struct conductor *c, const char *directory, struct
                              ending.text);
 }
 
+void conductor_check(struct stage *stage)
+{
+    signals_catch();
+    checks_guard(&stage->trial, &interrupted);
+    trial_plan_judge(&stage->trial);
+}
+
 struct status conductor_run(struct stage *stage, const char *directory, struct errmsg *msg)
 {
     struct trial *t = &stage->trial;
@@ -467,11 +541,6 @@ struct status conductor_run(struct stage *stage, const char *directory, struct e
                           .link = &stage->link,
                           .observer = {.trial = t, .link = &stage->link, .plan = &stage->view}};
     signals_catch();
-    checks_guard(t, &interrupted); /* A plan runs no command. */
-    trial_plan_judge(t);
-    if (t->verdict == VERDICT_REFUSED) {
-        return status_ok();
-    }
     struct status s = orders_begin(c.link, t, msg);
     if (orders_is_refusal(s, msg)) {
         trial_decide(t, VERDICT_REFUSED, "%s", msg->text);
@@ -490,7 +559,7 @@ struct status conductor_run(struct stage *stage, const char *directory, struct e
             trial_note(
                 t, "The checks ran against the live cluster, which the rehearsal does not touch.");
         }
-        checks_finish(c.checks, t);
+        checks_finish(c.checks, t, &c.observer.functions);
     }
     s = conclude(&c, directory, msg);
     lease_stop(&c.lease);

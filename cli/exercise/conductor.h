@@ -2,6 +2,7 @@
  *
  *     begin -> load -> before -> each step -> healthy -> after -> checks -> verdict, report -> end
  *
+ * A step holds its fault until everything serves again, or its limit has passed.
  * An abort condition, a signal or `skep exercise stop` ends the faults and skips to the checks.
  *
  * Thread: one, blocking; the lease and the load have threads of their own. */
@@ -21,6 +22,8 @@ struct stage {
     struct trial trial;
 };
 
+/* Runs each check once, and refuses the trial if a check fails. Handles signals as below. */
+void conductor_check(struct stage *stage);
 /* Sets the trial's verdict, and writes its report into the directory unless the cluster refuses the
  * run. Fails if the run cannot begin, or its report cannot be written or recorded. Handles SIGINT,
  * SIGTERM and SIGHUP; a second signal ends the program. */

@@ -2,6 +2,8 @@
 
 #include "cli/exercise/exercise_value.h"
 #include "common/mem.h"
+#include "proto/drill.h"
+#include "proto/probe.h"
 
 #include <string.h>
 
@@ -49,11 +51,45 @@ bool exercise_has_load(const struct exercise *e)
     return e->load.spawns_milli + e->load.calls_milli > 0;
 }
 
+/* An outage may begin, and be seen, this long after its fault. */
+enum { NOTICE_MS = 5000 };
+
+const char *exercise_function(const struct exercise *e)
+{
+    for (const struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
+        if (step_hits_function(s)) {
+            return s->on.function != NULL ? s->on.function : PROBE_FUNCTION;
+        }
+    }
+    return NULL;
+}
+
+bool exercise_names_function(const struct exercise *e, const char *function)
+{
+    for (const struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
+        if (s->on.function != NULL && strcmp(s->on.function, function) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t exercise_recovery_ms(const struct exercise *e)
+{
+    const struct bound rto = e->criteria[CRITERION_RTO];
+    uint64_t ms = rto.set ? rto.value : 0;
+    for (const struct exercise_check *k = e->checks; k < e->checks + e->checks_count; k++) {
+        const struct bound limit = k->rto.set ? k->rto : rto;
+        ms = limit.set && limit.value + k->every_ms > ms ? limit.value + k->every_ms : ms;
+    }
+    return ms == 0 ? 0 : ms + NOTICE_MS < DRILL_HELD_MS_MAX ? ms + NOTICE_MS : DRILL_HELD_MS_MAX;
+}
+
 uint64_t exercise_length_ms(const struct exercise *e)
 {
     uint64_t ms = e->load.before_ms + e->load.after_ms + e->criteria[CRITERION_HEALTHY].value;
     for (size_t i = 0; i < e->steps_count; i++) {
-        ms += e->steps[i].hold_ms;
+        ms += e->steps[i].hold_ms + exercise_recovery_ms(e);
     }
     return ms;
 }

@@ -58,11 +58,13 @@ struct selector {
     bool leader, follower, all_schedulers;
     const char *schedulers[EXERCISE_NAMES_MAX], *nodes[EXERCISE_NAMES_MAX];
     size_t schedulers_count, nodes_count;
-    uint64_t any_nodes;    /* so many nodes */
-    uint64_t share_nodes;  /* this share of the nodes, rounded up */
-    const char *label_key; /* NULL: no label */
-    const char *label_value;
-    const char *function; /* of calls.fail and calls.slow; NULL: the probe function */
+    uint64_t any_nodes;      /* so many nodes */
+    uint64_t share_nodes;    /* this share of the nodes, rounded up */
+    const char *label_key;   /* NULL: no label */
+    const char *label_value; /* NULL: the value that the function's node has */
+    /* The target of calls.fail and calls.slow, where NULL is the probe function. In other steps,
+     * the function whose nodes are chosen, and which must pass; may be NULL. */
+    const char *function;
 };
 
 enum step_fault {
@@ -139,6 +141,12 @@ void exercise_close(struct exercise *e);
 bool step_removes(const struct exercise_step *s);
 bool step_hits_function(const struct exercise_step *s);
 bool exercise_has_load(const struct exercise *e);
+/* The function whose calls the steps hit, which the record names; NULL: none. */
+const char *exercise_function(const struct exercise *e);
+/* Whether a step aims at the function, or at its calls. */
+bool exercise_names_function(const struct exercise *e, const char *function);
+/* The longest time in which a function or a check may still be found to recover; 0: no limit. */
+uint64_t exercise_recovery_ms(const struct exercise *e);
 /* Of the phases and faults, with the longest waits. */
 uint64_t exercise_length_ms(const struct exercise *e);
 bool exercise_excepts(const struct exercise *e, const char *function);

@@ -108,26 +108,35 @@ static struct status unused(const struct exercise *e, const char *option, const 
     return status_fail(msg, STATUS_INVALID, "%s: no step of %s has %s", option, e->name, lacking);
 }
 
-/* The function's own callers replace the load, so that its authors need no other permission. */
+/* The function's node replaces the nodes that the file names, and its zone the file's zone. */
+static struct status aim_set(struct exercise *e, const char *function, struct errmsg *msg)
+{
+    for (struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
+        s->on.function = s->fault != STEP_WAIT ? function : NULL;
+        s->on.any_nodes += s->on.nodes_count > 0 && s->on.any_nodes + s->on.share_nodes == 0;
+        s->on.nodes_count = 0;
+        s->on.label_value = NULL;
+    }
+    return e->steps_count > 0 ? status_ok() : unused(e, "--function", "a fault", msg);
+}
+
+/* With only faults of calls, the function's own callers replace the load, so that its authors need
+ * no other permission. */
 static struct status function_set(struct exercise *e, const char *given, struct errmsg *msg)
 {
     const char *function = qname_strip_default(given);
     struct name checked;
-    size_t hits = 0, others = 0, criteria = 0;
+    size_t others = 0, criteria = 0;
     TRY(qname_parse("--function", function, strlen(function), &checked, msg));
-    for (size_t i = 0; i < e->steps_count; i++) {
-        struct exercise_step *s = &e->steps[i];
-        s->on.function = step_hits_function(s) ? function : NULL;
-        hits += step_hits_function(s);
+    if (exercise_function(e) == NULL) {
+        return aim_set(e, function, msg);
+    }
+    for (struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
+        s->on.function = step_hits_function(s) ? function : s->on.function;
         others += !step_hits_function(s) && s->fault != STEP_WAIT;
     }
-    if (hits == 0 || others > 0) {
-        return hits == 0
-                   ? unused(e, "--function",
-                            "a function as its target; every function with traffic is evaluated "
-                            "without this option",
-                            msg)
-                   : status_ok();
+    if (others > 0) {
+        return status_ok();
     }
     e->load.spawns_milli = e->load.calls_milli = e->load.web_milli = 0;
     e->abort.silent_ms.set = false;

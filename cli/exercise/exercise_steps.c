@@ -162,12 +162,15 @@ static struct status selector_read(const struct exercise_reader *r, const struct
     for (const struct yamlnode *c = value_first(n); c != NULL; c = value_next(n, c)) {
         TRY(c->kind == YAMLNODE_MAP ? selector_mapping(r, c, on) : selector_word(r, c, on, &probe));
     }
+    /* For a fault of daemons, a function stands for one of its nodes, or as many as `nodes`. */
+    const bool aims = on->function != NULL && (faults[s->fault].traits & ON_NODES) != 0;
+    on->any_nodes += aims && on->any_nodes + on->share_nodes == 0;
     const bool schedulers =
         on->leader || on->follower || on->all_schedulers || on->schedulers_count > 0;
     const bool nodes =
         on->nodes_count + on->any_nodes + on->share_nodes > 0 || on->label_key != NULL;
     const unsigned given = (schedulers ? ON_SCHEDULERS : 0U) | (nodes ? ON_NODES : 0U) |
-                           (probe || on->function != NULL ? ON_FUNCTION : 0U);
+                           (probe || (on->function != NULL && !aims) ? ON_FUNCTION : 0U);
     const unsigned takes = faults[s->fault].traits & (ON_DAEMONS | ON_FUNCTION);
     if (given == 0) {
         return VALUE_FAIL(r, n, "an empty selector selects nothing");

@@ -126,12 +126,22 @@ static struct outage_scope scope_of(const struct findings *f, const struct trial
     return scope;
 }
 
+/* The end of a fault is no recovery. Without a quorum, nothing else can accept the load again. */
+static bool served_during(const struct findings *f, const struct trial_step *s)
+{
+    const struct span span = trial_step_span(s, f->to_us);
+    return s->step->fault == STEP_PROCESS_KILL || !s->spares_quorum ||
+           ((f->spawns.count == 0 || samples_service(&f->spawns, span).serves) &&
+            (f->calls.count == 0 || samples_service(&f->calls, span).serves));
+}
+
 /* While a selective fault lasts, either kind of request must succeed; afterwards, both must. */
 static struct outage recovery_of(const struct findings *f, const struct trial *t, size_t step)
 {
     const struct trial_step *s = &t->steps[step];
     if (!is_selective(s)) {
-        return outage_of_each(f, scope_of(f, t, step));
+        return worse(outage_of_each(f, scope_of(f, t, step)),
+                     (struct outage){.over = served_during(f, s)});
     }
     struct outage_scope scope = {.begin = fault_span(f, t, step), .middle = {0, UINT64_MAX}};
     const struct outage either = samples_outage(&f->spawns, &f->calls, scope);
@@ -163,8 +173,9 @@ static void recovery_apply(struct findings *f, struct trial *t)
         trial_measured(t, CRITERION_RTO, ms_of(worst.us));
     }
     if (!worst.over) {
-        trial_note(t, "The load ended before requests succeeded again: the recovery time is longer "
-                      "than what was observed.");
+        trial_note(t,
+                   "The probe's requests did not succeed again while a fault lasted: the recovery "
+                   "time is longer than what was observed.");
     }
 }
 

@@ -12,7 +12,7 @@ static void *renew(void *data)
     while (!atomic_load(&l->stopping)) {
         struct message answer;
         struct status s = leader_link_ask(&l->link, &m, 2 * EXERCISE_RENEW_MS, &answer, &l->why);
-        if (s.code == STATUS_CONFLICT || s.code == STATUS_DENIED) {
+        if ((s.code == STATUS_CONFLICT || s.code == STATUS_DENIED) && !atomic_load(&l->stopping)) {
             atomic_store(&l->over, true);
             atomic_store(l->interrupted, true);
             break;

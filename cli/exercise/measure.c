@@ -1,5 +1,6 @@
 #include "cli/exercise/measure.h"
 
+#include "cli/exercise/workload.h"
 #include "cli/load/load.h"
 #include "common/check.h"
 #include "common/mem.h"
@@ -239,6 +240,20 @@ void measure_window(struct measure *m, uint64_t from_us, uint64_t to_us, struct 
                                    .calls = samples_count(&m->findings.calls, from_us, to_us),
                                    .last_ok_us = m->last_ok_us};
     pthread_mutex_unlock(&m->lock);
+}
+
+bool measure_may_recover(struct measure *m, struct span span)
+{
+    if (m == NULL) {
+        return false;
+    }
+    const struct bound limit = m->trial->exercise->criteria[CRITERION_RTO];
+    const struct samples *spawns = &m->findings.spawns, *calls = &m->findings.calls;
+    pthread_mutex_lock(&m->lock);
+    const bool may = (spawns->count > 0 && subject_may_recover(spawns, span, limit, 0)) ||
+                     (calls->count > 0 && subject_may_recover(calls, span, limit, 0));
+    pthread_mutex_unlock(&m->lock);
+    return may;
 }
 
 /* ---- Finishing ---- */

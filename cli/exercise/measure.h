@@ -24,6 +24,9 @@ NODISCARD struct status measure_start(struct measure **out, struct cli *cli, str
 /* Counts the requests that were planned in [from_us, to_us) of trial_now_us. */
 void measure_window(struct measure *m, uint64_t from_us, uint64_t to_us,
                     struct measure_window *out);
+/* Whether spawns or calls do not succeed at the end of the span, and still may within rto. m may be
+ * NULL. */
+bool measure_may_recover(struct measure *m, struct span span);
 /* Stops the load, asks for everything again, and calls findings_apply. Takes at most 80 s. */
 void measure_finish(struct measure *m, struct trial *t);
 /* After measure_finish; borrowed until measure_close. NULL for NULL. */

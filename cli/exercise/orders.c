@@ -2,6 +2,8 @@
 
 #include "cli/common/cli.h"
 #include "cli/exercise/targets.h"
+#include "cli/exercise/verdict.h"
+#include "cli/exercise/workload.h"
 #include "common/mem.h"
 #include "proto/drill.h"
 #include "proto/refusal_texts.h"
@@ -14,7 +16,7 @@ enum {
     REPEAT_MS = 100,
     WITHIN_MS = 15000,
     STOP_MS = 3000,
-    OTHER_ARGS_MAX = 8,
+    OTHER_ARGS_MAX = 10,
 };
 
 struct request {
@@ -77,12 +79,14 @@ static struct request step_request(struct trial *t, const char *action, const ch
     number_add(&r, "step", run[0] == '\0' ? 0 : step + 1);
     text_add(&r, "fault", step_fault_name(lost ? STEP_NET_CUT : e->fault));
     number_add(&r, "hold_ms", e->hold_ms);
+    number_add(&r, "most_ms", s->most_ms);
     number_add(&r, "delay_ms", e->delay_ms);
     number_add(&r, "share_milli", e->share / (SHARE_WHOLE / 1000));
-    text_add(&r, "from", e->from);
+    /* Gateways would otherwise go on calling the instances of a lost node. */
+    text_add(&r, "from", lost ? "schedulers,agents,web" : e->from);
     text_add(&r, "except", e->fault == STEP_ZONE_LOST ? zone_members(t, s) : NULL);
     if (step_hits_function(e)) {
-        text_add(&r, "function", trial_function(t));
+        text_add(&r, "function", exercise_function(t->exercise));
         return r;
     }
     for (size_t i = 0; i < s->targets_count; i++) {
@@ -143,7 +147,7 @@ struct status orders_begin(struct leader_link *link, struct trial *t, struct err
     }
     struct request r = request_of(t, "exercise.begin", t->exercise->name, count);
     text_add(&r, "run", t->id);
-    text_add(&r, "function", trial_function(t));
+    text_add(&r, "function", exercise_function(t->exercise));
     number_add(&r, "every_ms", t->exercise->every_ms);
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
@@ -178,13 +182,57 @@ uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step)
     return told ? record_number(&answer.records.rows[0], "count") : 0;
 }
 
+struct status orders_release(struct leader_link *link, struct trial *t, size_t step,
+                             struct errmsg *msg)
+{
+    struct request r = request_of(t, "exercise.release", t->id, 0);
+    struct message answer;
+    number_add(&r, "step", step + 1);
+    return request_send(link, &r, WITHIN_MS, &answer, msg);
+}
+
+struct status orders_refuse(struct leader_link *link, struct trial *t, const char *why,
+                            struct errmsg *msg)
+{
+    struct request r = request_of(t, "exercise.refuse", t->exercise->name, 0);
+    struct message answer;
+    text_add(&r, "run", t->id);
+    text_add(&r, "function", exercise_function(t->exercise));
+    text_add(&r, "why", why);
+    text_add(&r, "unattended", t->unattended ? "true" : NULL);
+    const struct status s = request_send(link, &r, ASK_MS, &answer, msg);
+    return s.code == STATUS_EXISTS ? status_ok() : s;
+}
+
+/* Checks run on this machine, so they are unreliable in a run that could not measure. */
+static void subjects_add(struct request *r, enum verdict wanted)
+{
+    struct trial *t = r->trial;
+    size_t count = 1;
+    text_add(r, verdict_name(wanted), verdict_of_platform(t) == wanted ? EXERCISE_PLATFORM : NULL);
+    for (size_t i = 0; i < t->subjects_count && count < EXERCISE_SUBJECTS_MAX; i++) {
+        const struct subject *s = &t->subjects[i];
+        if (subject_verdict(s) == wanted && s->kind != SUBJECT_GATEWAY &&
+            (s->kind != SUBJECT_CHECK || t->verdict != VERDICT_NOT_MEASURED)) {
+            text_add(r, verdict_name(wanted), subject_key(t, s));
+            count++;
+        }
+    }
+}
+
 struct status orders_end(struct leader_link *link, struct trial *t, enum verdict verdict,
                          const struct digest *report, uint32_t within_ms, struct errmsg *msg)
 {
     char digest[DIGEST_STRING_BYTES];
-    struct request r = request_of(t, "exercise.end", t->id, 0);
+    struct request r = request_of(t, "exercise.end", t->id, t->subjects_count + 2);
     text_add(&r, "verdict", verdict_name(verdict));
     text_add(&r, "why", t->why);
+    text_add(&r, "unattended", t->unattended ? "true" : NULL);
+    if (t->ended_us != 0) {
+        text_add(&r, "platform_only", workload_is_platform_only(t) ? "true" : NULL);
+        subjects_add(&r, VERDICT_FAILED);
+        subjects_add(&r, VERDICT_PASSED);
+    }
     if (report != NULL) {
         digest_format(report, digest);
         text_add(&r, "report", digest);

@@ -21,8 +21,14 @@ NODISCARD struct status orders_step(struct leader_link *link, struct trial *t, s
                                     struct errmsg *msg);
 /* How many attempts the leader has failed or slowed in the step; 0 when it does not say. */
 uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step);
-/* Records the verdict, and ends the faults. report may be NULL. CONFLICT for a pass that came
- * after the run was stopped or abandoned. */
+/* Ends a fault that is held. The run goes on. */
+NODISCARD struct status orders_release(struct leader_link *link, struct trial *t, size_t step,
+                                       struct errmsg *msg);
+/* Records that the run could not begin. */
+NODISCARD struct status orders_refuse(struct leader_link *link, struct trial *t, const char *why,
+                                      struct errmsg *msg);
+/* Records the verdict, and ends the faults. Once the run has ended, it adds the subjects' verdicts.
+ * report may be NULL. CONFLICT for a pass that came after the run was stopped or abandoned. */
 NODISCARD struct status orders_end(struct leader_link *link, struct trial *t, enum verdict verdict,
                                    const struct digest *report, uint32_t within_ms,
                                    struct errmsg *msg);

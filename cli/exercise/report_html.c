@@ -105,10 +105,9 @@ static void table_write(FILE *to, const struct report_table *t)
 
 static void verdict_write(FILE *to, const struct trial *t)
 {
-    const char *style = style_of(t->verdict);
+    const char *style = style_of(workload_is_platform_only(t) ? VERDICT_NOT_MEASURED : t->verdict);
     (void)fprintf(to, "<div class=\"verdict %s\">", style != NULL ? style : "");
-    element(to, "b", NULL,
-            workload_is_platform_only(t) ? "passed (platform only)" : verdict_name(t->verdict));
+    element(to, "b", NULL, workload_verdict_name(t));
     element(to, "p", NULL,
             t->verdict != VERDICT_PASSED || t->why[0] != '\0' ? t->why
             : t->steps_count > 0

@@ -72,12 +72,16 @@ static void subjects_put(json_t *list, const struct trial *t)
         put(o, "name", json_text(s->name));
         put(o, "command", s->detail[0] != '\0' ? json_text(s->detail) : json_null());
         put(o, "ok", number(s->ok));
-        put(o, "failed", number(s->failed));
-        put(o, "recovery_us", number(s->outage.us));
-        put(o, "recovered", json_boolean(s->outage.over));
+        put(o, "failed", number_if(!s->is_blind, s->failed));
+        put(o, "recovery_us", number(s->outage.us + s->unseen_us));
+        put(o, "unseen_us", number(s->unseen_us));
+        put(o, "recovered",
+            json_boolean(s->outage.over && !s->is_blind && (s->hit & ~s->served) == 0));
+        put(o, "hit", json_boolean(s->hit != 0));
         put(o, "limit_ms", number_if(s->limit.set, s->limit.value));
         put(o, "excused", s->excuse != NULL ? json_string(s->excuse) : json_null());
         put(o, "verdict", v != VERDICT_NONE ? json_string(verdict_name(v)) : json_null());
+        put(o, "why", json_text(v == VERDICT_NOT_MEASURED ? subject_doubt(s) : ""));
     }
 }
 

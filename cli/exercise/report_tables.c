@@ -131,6 +131,21 @@ static void criteria_rows(struct report *r)
     }
 }
 
+/* Only an outage that was seen to end during its fault is a recovery time. */
+static const char *recovery_text(struct report *r, const struct subject *s)
+{
+    const bool is_open = !s->outage.over || (s->was_down && s->kind != SUBJECT_GATEWAY);
+    if (s->outage.us > 0 && is_open) {
+        return text(r, "over %s", duration(r, s->outage.us));
+    }
+    if (s->is_blind || (s->outage.us == 0 && subject_verdict(s) == VERDICT_NOT_MEASURED)) {
+        return "-";
+    }
+    return s->unseen_us > 0 && subject_verdict(s) != VERDICT_FAILED
+               ? text(r, "at most %s", duration(r, s->outage.us + s->unseen_us))
+               : duration(r, s->outage.us);
+}
+
 /* The functions come with the longest outage first. */
 static void subjects_rows(struct report *r)
 {
@@ -143,12 +158,12 @@ static void subjects_rows(struct report *r)
             continue;
         }
         ROW(r, s->kind == SUBJECT_GATEWAY ? REPORT_GATEWAY : REPORT_WORKLOAD,
-            workload_kind_name(s->kind), s->name, number(r, s->ok), number(r, s->failed),
-            text(r, "%s%s", s->outage.over ? "" : "over ", duration(r, s->outage.us)),
+            workload_kind_name(s->kind), s->name, number(r, s->ok),
+            s->is_blind ? "-" : number(r, s->failed), recovery_text(r, s),
             amount(r, CRITERION_RTO, s->limit),
-            s->excuse != NULL   ? s->excuse
-            : v == VERDICT_NONE ? "no limit"
-                                : verdict_name(v))
+            v == VERDICT_NOT_MEASURED ? text(r, "%s: %s", verdict_name(v), subject_doubt(s))
+            : v == VERDICT_NONE       ? "no limit"
+                                      : verdict_name(v))
             ->verdict = v;
         if (s->detail[0] != '\0') {
             ROW(r, REPORT_RUN, s->name, s->detail);
@@ -240,8 +255,10 @@ static const struct report_table empty_tables[REPORT_PARTS] = {
     [REPORT_RUN] = {.title = "Run"},
     [REPORT_WORKLOAD] =
         {.title = "Your workload",
-         .caption = "Counts begin at the first fault. A function's recovery is the longest time in "
-                    "which its work waited or failed, and nothing succeeded.",
+         .caption =
+             "Counts begin at the first fault. A function's recovery is the longest time in "
+             "which its work waited or failed, and nothing succeeded. It passes only if a fault "
+             "hit it, and it served while that fault lasted.",
          .headings = {"kind", "name", "ok", "failed", "recovery", "limit", "verdict"}},
     [REPORT_GATEWAY] = {.title = "Platform: through a gateway",
                         .caption =

@@ -58,8 +58,7 @@ static void table_print(FILE *to, const struct report_table *t)
 
 static void verdict_print(FILE *to, const struct trial *t)
 {
-    (void)fprintf(to, "%s: %s%s%s", t->exercise->name, verdict_name(t->verdict),
-                  workload_is_platform_only(t) ? " (platform only)" : "",
+    (void)fprintf(to, "%s: %s%s", t->exercise->name, workload_verdict_name(t),
                   t->why[0] != '\0' ? ": " : "");
     output_text(to, t->why);
     (void)fputc('\n', to);

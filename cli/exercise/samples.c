@@ -5,6 +5,9 @@
 
 #include <stdlib.h>
 
+/* A request hangs once it takes twice as long as the last success, and this much more. */
+enum { HANGS_US = 1000000 };
+
 bool samples_add(struct samples *s, uint64_t planned_us)
 {
     if (s->count == SAMPLES_MAX) {
@@ -121,4 +124,27 @@ struct outage samples_outage(const struct samples *s, const struct samples *othe
     }
     mem_free(all.items);
     return worst;
+}
+
+struct service samples_service(const struct samples *s, struct span span)
+{
+    const struct sample *last = NULL;
+    for (const struct sample *r = s->items; r != NULL && r < s->items + s->count; r++) {
+        if (r->succeeded && r->sent_us >= span.from_us && r->answered_us <= span.to_us &&
+            (last == NULL || r->sent_us >= last->sent_us)) {
+            last = r;
+        }
+    }
+    if (last == NULL) {
+        return (struct service){.down_us = span.to_us - span.from_us};
+    }
+    const uint64_t patience_us = 2 * (last->answered_us - last->sent_us) + HANGS_US;
+    for (size_t i = first_from(s, last->sent_us + 1); i < s->count; i++) {
+        const struct sample *r = &s->items[i];
+        const bool has_failed = r->failed && !r->succeeded && r->answered_us <= span.to_us;
+        if (has_failed || r->planned_us + patience_us < span.to_us) {
+            return (struct service){.down_us = span.to_us - last->sent_us};
+        }
+    }
+    return (struct service){.serves = true};
 }

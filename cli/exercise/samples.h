@@ -63,4 +63,13 @@ struct outage_scope {
 struct outage samples_outage(const struct samples *s, const struct samples *other,
                              struct outage_scope scope);
 
+struct service {
+    bool serves;
+    uint64_t down_us; /* otherwise since when, within the span */
+};
+
+/* Whether requests succeed at the end of the span: a request was sent and has succeeded within it,
+ * and no later request has failed or hangs. What happens after the span does not count. */
+struct service samples_service(const struct samples *s, struct span span);
+
 #endif

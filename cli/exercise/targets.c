@@ -30,14 +30,26 @@ bool trial_has_target(const struct trial *t, const char *prefix, const char *nam
     return false;
 }
 
-const char *trial_function(const struct trial *t)
+bool step_has_kind(const struct trial_step *s, const char *prefix)
 {
-    for (size_t i = 0; i < t->steps_count; i++) {
-        if (step_hits_function(t->steps[i].step) && t->steps[i].targets_count > 0) {
-            return target_strip(t->steps[i].targets[0], TARGET_FUNCTION);
+    for (size_t i = 0; i < s->targets_count; i++) {
+        if (target_strip(s->targets[i], prefix) != NULL) {
+            return true;
         }
     }
-    return NULL;
+    return false;
+}
+
+const char *step_nodes_list(const struct trial_step *s, struct buffer *memory)
+{
+    struct status added = status_ok();
+    for (size_t i = 0; i < s->targets_count && status_is_ok(added); i++) {
+        const char *node = target_strip(s->targets[i], TARGET_AGENT);
+        added =
+            node == NULL ? added : buffer_printf(memory, "%s%s", memory->size > 0 ? "," : "", node);
+    }
+    added = status_is_ok(added) ? buffer_append(memory, "", 1) : added;
+    return mem_must(status_is_ok(added) ? memory->data : NULL);
 }
 
 const char *targets_text(struct trial *t, const char *const *targets, size_t count)
@@ -51,10 +63,17 @@ const char *targets_text(struct trial *t, const char *const *targets, size_t cou
 
 /* ---- Selectors ---- */
 
+/* How much the loss of a node proves, by its instances. An earlier count outweighs the later. */
+enum { OF_NAMED, OF_CHECKED, WITH_TRAFFIC, OF_ANY, WORTHS };
+struct worth {
+    uint64_t counts[WORTHS];
+};
+
 struct choice {
     struct trial *trial;
     struct trial_step *step;
     const struct view *view;
+    const struct worth *worths; /* of the view's nodes */
     struct errmsg *msg;
 };
 
@@ -101,11 +120,88 @@ static struct status schedulers_add(const struct choice *c, const struct selecto
     return on->leader ? add(c, TARGET_SCHEDULER, v->leader.text) : status_ok();
 }
 
+static struct worth *worths_count(struct trial *t, const struct view *v, const char *function)
+{
+    struct worth *worths = mem_must(arena_zalloc(&t->arena, v->nodes_count + 1, sizeof *worths));
+    for (size_t i = 0; i < v->nodes_count; i++) {
+        worths[i].counts[OF_ANY] = v->nodes[i].instances;
+    }
+    for (size_t i = 0; i < t->instances_count; i++) {
+        const struct trial_instance *each = &t->instances[i];
+        const struct view_node *n = view_node_find(v, each->node);
+        if (n != NULL) {
+            uint64_t *counts = worths[n - v->nodes].counts;
+            counts[OF_NAMED] += function != NULL && strcmp(each->function, function) == 0;
+            counts[OF_CHECKED] += each->is_checked;
+            counts[WITH_TRAFFIC] += each->has_traffic;
+        }
+    }
+    return worths;
+}
+
+static bool is_worth_more(const struct worth *a, const struct worth *b)
+{
+    size_t i = 0;
+    while (i < WORTHS - 1 && a->counts[i] == b->counts[i]) {
+        i++;
+    }
+    return a->counts[i] > b->counts[i];
+}
+
+/* The ready node whose loss proves the most, and that is no target yet; NULL: there is none. */
+static const struct view_node *best_find(const struct choice *c)
+{
+    const struct view *v = c->view;
+    const struct view_node *best = NULL;
+    for (size_t i = 0; i < v->nodes_count; i++) {
+        const struct view_node *n = &v->nodes[i];
+        if (n->state == VIEW_READY &&
+            (best == NULL || is_worth_more(&c->worths[i], &c->worths[best - v->nodes])) &&
+            !step_has_target(c->step, TARGET_AGENT, n->name.text)) {
+            best = n;
+        }
+    }
+    return best;
+}
+
+/* Checks that have not run yet may still start the function. */
+static struct status aim_check(const struct choice *c, const char *function)
+{
+    const struct trial *t = c->trial;
+    bool runs = function == NULL || (t->exercise->checks_count > 0 && !t->checks_ran);
+    for (size_t i = 0; i < c->view->nodes_count && !runs; i++) {
+        runs = c->view->nodes[i].state == VIEW_READY && c->worths[i].counts[OF_NAMED] > 0;
+    }
+    return runs ? status_ok()
+                : status_fail(c->msg, STATUS_NOT_FOUND,
+                              "no ready node runs a function named %s; call it, or give --check",
+                              function);
+}
+
+/* The value that the function's node has for the label. */
+static struct status label_choose(const struct choice *c, const struct selector *on,
+                                  const char **value)
+{
+    TRY(aim_check(c, on->function));
+    const struct view_node *n = best_find(c);
+    const char *key = trial_text(c->trial, ",%s=", on->label_key);
+    const char *at = n != NULL && n->labels != NULL ? strstr(n->labels, key) : NULL;
+    if (at == NULL) {
+        return status_fail(c->msg, STATUS_NOT_FOUND, "the node of %s has no label %s", on->function,
+                           on->label_key);
+    }
+    at += strlen(key);
+    *value = trial_text(c->trial, "%.*s", (int)strcspn(at, ","), at);
+    return status_ok();
+}
+
 static struct status labeled_add(const struct choice *c, const struct selector *on)
 {
     char label[LABEL_BYTES];
     bool any = false;
-    (void)snprintf(label, sizeof label, ",%s=%s,", on->label_key, on->label_value);
+    const char *value = on->label_value;
+    TRY(value == NULL ? label_choose(c, on, &value) : status_ok());
+    (void)snprintf(label, sizeof label, ",%s=%s,", on->label_key, value);
     for (size_t i = 0; i < c->view->nodes_count; i++) {
         const struct view_node *n = &c->view->nodes[i];
         if (n->state < VIEW_AWAY && n->labels != NULL && strstr(n->labels, label) != NULL) {
@@ -115,28 +211,21 @@ static struct status labeled_add(const struct choice *c, const struct selector *
     }
     return any ? status_ok()
                : status_fail(c->msg, STATUS_NOT_FOUND, "no connected node has the label %s=%s",
-                             on->label_key, on->label_value);
+                             on->label_key, value);
 }
 
-/* The ready nodes with the most instances, whose loss proves the most. */
-static struct status busiest_add(const struct choice *c, const struct selector *on)
+static struct status best_add(const struct choice *c, const struct selector *on)
 {
     const struct view *v = c->view;
     uint64_t ready = 0;
+    TRY(aim_check(c, on->function));
     for (size_t i = 0; i < v->nodes_count; i++) {
         ready += v->nodes[i].state == VIEW_READY;
     }
     uint64_t wanted = on->any_nodes + (ready * on->share_nodes + SHARE_WHOLE - 1) / SHARE_WHOLE;
     wanted = wanted == 0 ? 1 : wanted;
     for (uint64_t k = 0; k < wanted; k++) {
-        const struct view_node *best = NULL;
-        for (size_t i = 0; i < v->nodes_count; i++) {
-            const struct view_node *n = &v->nodes[i];
-            if (n->state == VIEW_READY && (best == NULL || n->instances > best->instances) &&
-                !step_has_target(c->step, TARGET_AGENT, n->name.text)) {
-                best = n;
-            }
-        }
+        const struct view_node *best = best_find(c);
         if (best == NULL) {
             return status_fail(c->msg, STATUS_NOT_FOUND,
                                "too few nodes are ready: %" PRIu64 " of %" PRIu64, k, wanted);
@@ -165,14 +254,18 @@ static struct status step_resolve(const struct choice *c, const char *probe)
         TRY(add(c, TARGET_AGENT, on->nodes[i]));
     }
     TRY(on->label_key != NULL ? labeled_add(c, on) : status_ok());
-    return on->any_nodes + on->share_nodes > 0 ? busiest_add(c, on) : status_ok();
+    return on->any_nodes + on->share_nodes > 0 ? best_add(c, on) : status_ok();
 }
 
 struct status targets_resolve(struct trial *t, const struct view *v, const char *probe,
                               struct errmsg *msg)
 {
     for (struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
-        const struct choice c = {.trial = t, .step = s, .view = v, .msg = msg};
+        const struct choice c = {.trial = t,
+                                 .step = s,
+                                 .view = v,
+                                 .worths = worths_count(t, v, s->step->on.function),
+                                 .msg = msg};
         s->targets = mem_must(arena_zalloc(&t->arena, EXERCISE_TARGETS_MAX, sizeof *s->targets));
         struct status resolved = step_resolve(&c, probe);
         if (!status_is_ok(resolved)) {

@@ -8,15 +8,18 @@
 #include "cli/exercise/trial.h"
 #include "cli/exercise/view.h"
 
-/* Fills the targets of each step. `probe` names the probe function. NOT_FOUND when a selector
- * matches nothing, LIMIT above EXERCISE_TARGETS_MAX; the message names the step's line. */
+/* Fills the targets of each step, by the view and the trial's instances. `probe` names the probe
+ * function. NOT_FOUND when a selector matches nothing, LIMIT above EXERCISE_TARGETS_MAX; the
+ * message names the step's line. */
 NODISCARD struct status targets_resolve(struct trial *t, const struct view *v, const char *probe,
                                         struct errmsg *msg);
 
 bool step_has_target(const struct trial_step *s, const char *prefix, const char *name);
 bool trial_has_target(const struct trial *t, const char *prefix, const char *name);
-/* The function that the trial's steps hit; NULL: none. */
-const char *trial_function(const struct trial *t);
+/* Whether some target has this prefix. */
+bool step_has_kind(const struct trial_step *s, const char *prefix);
+/* The names of the step's nodes, with commas between them. The caller closes the buffer. */
+const char *step_nodes_list(const struct trial_step *s, struct buffer *memory);
 /* "scheduler/s1, agent/n1", cut after a few names. */
 const char *targets_text(struct trial *t, const char *const *targets, size_t count);
 

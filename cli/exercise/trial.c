@@ -10,7 +10,10 @@
 #include <stdarg.h>
 #include <string.h>
 
-enum { TEXT_BYTES = 1024 };
+enum {
+    TEXT_BYTES = 1024,
+    START_US = 100000, /* a daemon confirms an order shortly before it starts the fault */
+};
 
 void trial_init(struct trial *t, const struct exercise *e)
 {
@@ -32,12 +35,35 @@ void trial_init(struct trial *t, const struct exercise *e)
 void trial_close(struct trial *t)
 {
     mem_free(t->subjects);
+    mem_free(t->instances);
     arena_close(&t->arena);
 }
 
 uint64_t trial_now_us(const struct trial *t)
 {
     return clock_now_us(clock_real()) - t->began_monotonic_us;
+}
+
+struct span trial_step_span(const struct trial_step *s, uint64_t now_us)
+{
+    const uint64_t from_us = s->begun_us + START_US;
+    const uint64_t to_us = s->until_us < now_us ? s->until_us : now_us;
+    return (struct span){from_us, to_us > from_us ? to_us : from_us};
+}
+
+bool trial_step_lasts(const struct trial_step *s, uint64_t now_us)
+{
+    return now_us < s->until_us;
+}
+
+bool trial_callees_have(const struct trial_callees *callees, const char *function)
+{
+    for (size_t i = 0; i < callees->count; i++) {
+        if (strcmp(callees->names[i], function) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 __attribute__((format(printf, 2, 0))) static const char *text_of(struct trial *t,

@@ -8,8 +8,9 @@
 #define CLI_EXERCISE_TRIAL_H
 
 #include "cli/exercise/exercise_file.h"
+#include "cli/exercise/samples.h"
 
-enum { TRIAL_GUARDS_MAX = 16, TRIAL_EVENTS_MAX = 512, TRIAL_NOTES_MAX = 32 };
+enum { TRIAL_GUARDS_MAX = 16, TRIAL_EVENTS_MAX = 512, TRIAL_NOTES_MAX = 32, TRIAL_CALLEES_MAX = 8 };
 
 enum verdict {
     VERDICT_NONE,
@@ -32,6 +33,8 @@ struct trial_step {
     bool ordered; /* false: the run ended before this step */
     /* The order was sent; the targets had confirmed it; the fault or the wait was over. */
     uint64_t ordered_us, begun_us, ended_us;
+    uint64_t most_ms;     /* how long the fault is held at most; 0: only as long as the file says */
+    uint64_t until_us;    /* the fault certainly lasts until then. A kill never ends. */
     bool spares_quorum;   /* a quorum of the voters is not among the targets */
     bool took_effect;     /* as the CLI observed it, whatever the targets confirmed */
     const char *evidence; /* what was observed, or what is missing */
@@ -42,6 +45,19 @@ struct trial_event {
     const char *text;
 };
 
+/* An instance, for the choice of nodes. */
+struct trial_instance {
+    const char *function, *node;
+    bool is_checked;  /* a check names its function */
+    bool has_traffic; /* its function has had some in the last minute */
+};
+
+/* The functions that a check's command names. */
+struct trial_callees {
+    const char *names[TRIAL_CALLEES_MAX];
+    size_t count;
+};
+
 struct trial {
     const struct exercise *exercise;
     char id[ID_STRING_BYTES];
@@ -49,6 +65,11 @@ struct trial {
     uint64_t began_unix_ms, began_monotonic_us;
     const char **functions; /* that have instances on the targets */
     size_t functions_count;
+    struct trial_instance *instances;
+    size_t instances_count, instances_capacity;
+    struct trial_callees callees[EXERCISE_CHECKS_MAX];
+    bool checks_ran; /* once, which has started the functions that they call */
+    bool unattended; /* nobody watches the command, as under a timer */
     struct trial_guard guards[TRIAL_GUARDS_MAX];
     size_t guards_count;
     struct trial_step steps[EXERCISE_STEPS_MAX];
@@ -74,6 +95,10 @@ struct trial {
 void trial_init(struct trial *t, const struct exercise *e);
 void trial_close(struct trial *t);
 uint64_t trial_now_us(const struct trial *t);
+/* The time in which the step's fault has certainly lasted, up to now_us. Empty for a wait. */
+struct span trial_step_span(const struct trial_step *s, uint64_t now_us);
+bool trial_step_lasts(const struct trial_step *s, uint64_t now_us);
+bool trial_callees_have(const struct trial_callees *callees, const char *function);
 
 #define TRIAL_FORMAT(at) __attribute__((format(printf, at, (at) + 1)))
 /* A text that lives as long as the trial. */

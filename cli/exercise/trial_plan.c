@@ -1,11 +1,13 @@
 #include "cli/exercise/trial_plan.h"
 
 #include "cli/common/cli.h"
+#include "cli/exercise/aims.h"
 #include "cli/exercise/measure.h"
 #include "cli/exercise/orders.h"
 #include "cli/exercise/targets.h"
 #include "cli/exercise/user_traffic.h"
 #include "common/mem.h"
+#include "proto/drill.h"
 
 #include <string.h>
 
@@ -29,13 +31,6 @@ static void function_add(struct trial *t, const char *name)
     }
 }
 
-static void instance_take(void *data, const struct record *row)
-{
-    if (trial_has_target(data, TARGET_AGENT, record_value(row, "node"))) {
-        function_add(data, record_value(row, "function"));
-    }
-}
-
 static void function_take(void *data, const struct record *row)
 {
     function_add(data, record_value(row, "name"));
@@ -46,8 +41,8 @@ static struct status functions_read(struct trial *t, const struct view *v, struc
                                     struct errmsg *msg)
 {
     t->functions = mem_must(arena_zalloc(&t->arena, FUNCTIONS_MAX, sizeof *t->functions));
-    if (trial_function(t) != NULL) {
-        function_add(t, trial_function(t));
+    if (exercise_function(t->exercise) != NULL) {
+        function_add(t, exercise_function(t->exercise));
     }
     for (size_t i = 0; i < v->schedulers_count; i++) {
         if (trial_has_target(t, TARGET_SCHEDULER, v->schedulers[i].name.text)) {
@@ -55,8 +50,12 @@ static struct status functions_read(struct trial *t, const struct view *v, struc
                                     CLIENT_CONNECT_MS, function_take, t, msg);
         }
     }
-    return leader_link_rows(link, (struct query){.what = "instances", .name = ""},
-                            CLIENT_CONNECT_MS, instance_take, t, msg);
+    for (size_t i = 0; i < t->instances_count; i++) {
+        if (trial_has_target(t, TARGET_AGENT, t->instances[i].node)) {
+            function_add(t, t->instances[i].function);
+        }
+    }
+    return status_ok();
 }
 
 /* ---- Guards ---- */
@@ -169,14 +168,8 @@ static void stranded_guard(struct trial *t, struct leader_link *link)
         if (fault != STEP_NODE_LOST && fault != STEP_ZONE_LOST && fault != STEP_NODE_DRAIN) {
             continue;
         }
-        for (size_t i = 0; i < step->targets_count; i++) {
-            const char *node = target_strip(step->targets[i], TARGET_AGENT);
-            (void)mem_must(status_is_ok(buffer_printf(&nodes, "%s%c", node != NULL ? node : "",
-                                                      i + 1 < step->targets_count ? ',' : '\0'))
-                               ? t
-                               : NULL);
-        }
-        const struct query q = {.what = "stranded", .name = "", .node = (const char *)nodes.data};
+        const struct query q = {
+            .what = "stranded", .name = "", .node = step_nodes_list(step, &nodes)};
         asked = status_is_ok(leader_link_rows(link, q, CLIENT_CONNECT_MS, stranded_take, &s, NULL));
         buffer_close(&nodes);
     }
@@ -242,6 +235,25 @@ static struct status view_make(struct view *v, const struct exercise *e, struct 
     return labels ? view_labels_read(v, link, msg) : status_ok();
 }
 
+/* A fault can be held only if the cluster can end it early, and that takes a quorum. */
+static void holds_plan(struct trial *t, const struct view *v)
+{
+    const uint64_t recovery_ms = exercise_recovery_ms(t->exercise);
+    for (struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
+        const enum step_fault fault = s->step->fault;
+        size_t voters = 0, left = 0;
+        for (size_t i = 0; i < v->schedulers_count; i++) {
+            voters += v->schedulers[i].voter;
+            left += v->schedulers[i].voter &&
+                    !step_has_target(s, TARGET_SCHEDULER, v->schedulers[i].name.text);
+        }
+        const bool can_end = fault != STEP_WAIT && fault != STEP_PROCESS_KILL &&
+                             fault != STEP_PROCESS_PAUSE && !step_hits_function(s->step) &&
+                             left > voters / 2 && v->cluster_version >= EXERCISE_OUTCOME_VERSION;
+        s->most_ms = can_end && recovery_ms > s->step->hold_ms ? recovery_ms : 0;
+    }
+}
+
 struct status trial_plan_make(struct trial *t, struct view *v, struct leader_link *link,
                               struct errmsg *msg)
 {
@@ -249,6 +261,7 @@ struct status trial_plan_make(struct trial *t, struct view *v, struct leader_lin
     TRY(leader_link_rows(link, (struct query){.what = "whoami", .name = ""}, CLIENT_CONNECT_MS,
                          user_take, t, msg));
     TRY(view_make(v, t->exercise, link, msg));
+    TRY(t->steps_count > 0 ? aims_read(t, link, msg) : status_ok());
     const bool resolved = status_is_ok(targets_resolve(t, v, PROBE_FUNCTION, msg));
     if (!resolved) {
         trial_guard(t, "targets", "found", msg->text, false);
@@ -257,6 +270,7 @@ struct status trial_plan_make(struct trial *t, struct view *v, struct leader_lin
     if (!resolved || t->steps_count == 0) {
         return status_ok();
     }
+    holds_plan(t, v);
     TRY(faults_guard(t, link, msg));
     if (t->exercise->criteria[CRITERION_RTO].set) {
         stranded_guard(t, link);

@@ -35,9 +35,12 @@ const char *trial_plan_step_text(struct trial *t, const struct trial_step *s)
     if (e->delay_ms > 0) {
         text = trial_text(t, "%s by %s", text, amount_text(t, AMOUNT_MS, e->delay_ms));
     }
-    return e->hold_ms == 0
-               ? text
-               : trial_text(t, "%s for %s", text, amount_text(t, AMOUNT_MS, e->hold_ms));
+    if (e->hold_ms > 0) {
+        text = trial_text(t, "%s for %s", text, amount_text(t, AMOUNT_MS, e->hold_ms));
+    }
+    return s->most_ms == 0 ? text
+                           : trial_text(t, "%s, or until everything serves again, at most %s", text,
+                                        amount_text(t, AMOUNT_MS, s->most_ms));
 }
 
 static void line_print(FILE *to, const char *heading, const char *text)
@@ -118,10 +121,11 @@ static json_t *plan_json(struct trial *t)
             checks, json_pack("{ss so}", "name", k->name, "command", text_json(check_text(t, k))));
     }
     for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
-        (void)json_array_append_new(steps, json_pack("{ss so sI}", "fault",
-                                                     step_fault_name(s->step->fault), "targets",
-                                                     texts_json(s->targets, s->targets_count),
-                                                     "hold_ms", (json_int_t)s->step->hold_ms));
+        (void)json_array_append_new(
+            steps, json_pack("{ss so sI sI}", "fault", step_fault_name(s->step->fault), "targets",
+                             texts_json(s->targets, s->targets_count), "hold_ms",
+                             (json_int_t)s->step->hold_ms, "most_ms",
+                             (json_int_t)(s->most_ms > 0 ? s->most_ms : s->step->hold_ms)));
     }
     for (const struct trial_guard *g = t->guards; g < t->guards + t->guards_count; g++) {
         (void)json_array_append_new(guards,

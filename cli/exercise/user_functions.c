@@ -14,6 +14,7 @@ enum {
     FAILING_MS_MIN = 1000, /* of an outage before the first fault that excuses the function */
     FAILED_MS_MAX = 60000, /* since its last bad moment */
     DOWN_MS_MAX = 3000,    /* since the last bad moment of an outage that goes on */
+    GAP_US = 4000000,      /* without counters, from which the functions are unseen */
 };
 
 struct user_function {
@@ -24,9 +25,55 @@ struct user_function {
     uint64_t outage_us;
     bool unproven; /* nothing has succeeded since its last failure */
     bool down;     /* and that was a moment ago */
-    bool failed_before;
+    bool failed_before, fails_too_often;
+    /* Sets of steps. While the fault lasted: */
+    uint32_t placed;  /* it had an instance on a target, then or just before */
+    uint32_t remains; /* it still ran on a drained node at the last read */
+    uint32_t gained;  /* it has had a success */
+    uint32_t lacks;   /* it was down at the last read */
     UT_hash_handle hh;
 };
+
+static bool has_traffic(const struct user_function *f)
+{
+    return f->ok + f->failed + f->outage_us + f->ok_early + f->failed_early > 0;
+}
+
+/* A check with a limit of its own gives that limit to the functions that it names. */
+static struct bound limit_of(const struct trial *t, const char *function)
+{
+    const struct exercise *e = t->exercise;
+    struct bound limit = {.set = false};
+    for (size_t i = 0; i < e->checks_count; i++) {
+        if (e->checks[i].rto.set && e->checks[i].rto.value >= limit.value &&
+            trial_callees_have(&t->callees[i], function)) {
+            limit = e->checks[i].rto;
+        }
+    }
+    return limit.set ? limit : e->criteria[CRITERION_RTO];
+}
+
+/* Every function depends on the schedulers. Beside nodes, as in a zone, they prove too little. */
+static uint32_t steps_on_schedulers(const struct trial *t)
+{
+    uint32_t steps = 0;
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *s = &t->steps[i];
+        const bool only_those =
+            step_has_kind(s, TARGET_SCHEDULER) && !step_has_kind(s, TARGET_AGENT);
+        steps |= only_those ? STEP_BIT(i) : 0;
+    }
+    return steps;
+}
+
+static uint32_t steps_that_hit(const struct trial *t, const struct user_function *f)
+{
+    uint32_t steps = steps_on_schedulers(t) | (f->placed & ~f->remains);
+    for (size_t i = 0; i < t->steps_count; i++) {
+        steps |= step_has_target(&t->steps[i], TARGET_FUNCTION, f->name.text) ? STEP_BIT(i) : 0;
+    }
+    return steps;
+}
 
 static const char *excuse_of(const struct trial *t, const struct user_function *f)
 {
@@ -64,32 +111,81 @@ static void outage_take(struct user_function *f, const struct trial *t, const st
     us = us < most_us ? us : most_us;
     f->outage_us = us > f->outage_us ? us : f->outage_us;
     f->unproven = record_is(row, "outage_open", "true") && most_us > 0;
-    f->down = f->unproven && ago_us < DOWN_MS_MAX * UINT64_C(1000);
+    f->down =
+        record_is(row, "down", "true") || (f->unproven && ago_us < DOWN_MS_MAX * UINT64_C(1000));
 }
 
-static void share_judge(struct trial *t, uint64_t share, const char *whose)
+static uint32_t bit_set(uint32_t set, uint32_t bit, bool on)
+{
+    return on ? set | bit : set & ~bit;
+}
+
+/* A success counts for a fault only if it lies between two reads within that fault. The counters of
+ * a new leader begin within it. */
+static void faults_take(const struct user_functions *u, struct user_function *f,
+                        const struct trial *t, bool succeeded, bool on_nodes)
+{
+    const uint64_t now_us = trial_now_us(t);
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *s = &t->steps[i];
+        const uint32_t bit = STEP_BIT(i);
+        const bool lasts = trial_step_lasts(s, now_us);
+        const bool remained = (f->remains & bit) != 0;
+        if (s == u->step && (lasts || !s->ordered)) {
+            f->placed |= on_nodes ? bit : 0;
+            f->remains = bit_set(f->remains, bit, on_nodes && s->step->fault == STEP_NODE_DRAIN);
+        }
+        if (lasts) {
+            const bool within = u->is_new_term || u->read_us >= trial_step_span(s, now_us).from_us;
+            f->gained |= succeeded && within && !remained ? bit : 0;
+            f->lacks = bit_set(f->lacks, bit, f->down);
+        }
+    }
+}
+
+/* A function's errors say nothing until its limit has passed, and its checks have seen that. */
+static bool is_in_grace(const struct trial *t, const char *function)
+{
+    const struct bound limit = limit_of(t, function);
+    uint64_t fault_us = t->during_us;
+    for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
+        fault_us = s->until_us != 0 && s->ordered_us > fault_us ? s->ordered_us : fault_us;
+    }
+    return limit.set && trial_now_us(t) - fault_us < (limit.value + DOWN_MS_MAX) * 1000;
+}
+
+/* A function that fails too often has not passed, so this limit of `abort` fails the run. */
+static bool share_judge(struct trial *t, uint64_t share, const char *whose)
 {
     const struct bound *limit = &t->exercise->abort.user_errors;
     char text[AMOUNT_TEXT_BYTES];
-    if (limit->set && share > limit->value) {
-        amount_format(AMOUNT_SHARE, share, text);
-        trial_decide(t, VERDICT_ABORTED, "abort.user_errors: %s of the calls of %s fail", text,
-                     whose);
+    if (!limit->set || share <= limit->value) {
+        return false;
     }
+    amount_format(AMOUNT_SHARE, share, text);
+    trial_decide(t, VERDICT_FAILED, "abort.user_errors: %s of the calls of %s fail", text, whose);
+    return true;
+}
+
+/* NULL: it is a probe function, or the table is full. */
+static struct user_function *function_get(struct user_functions *u, const char *name)
+{
+    struct user_function *f;
+    HASH_FIND_STR(u->by_name, name, f);
+    if (f == NULL && !probe_is(name) && HASH_COUNT(u->by_name) < FUNCTIONS_MAX) {
+        f = mem_must(mem_zalloc(1, sizeof *f));
+        (void)snprintf(f->name.text, sizeof f->name.text, "%s", name);
+        HASH_ADD_STR(u->by_name, name.text, f);
+    }
+    return f;
 }
 
 void user_functions_take(struct user_functions *u, struct trial *t, const struct record *row)
 {
     const char *name = record_value(row, "name");
-    struct user_function *f;
-    HASH_FIND_STR(u->by_name, name, f);
-    if (probe_is(name) || (f == NULL && HASH_COUNT(u->by_name) == FUNCTIONS_MAX)) {
-        return;
-    }
+    struct user_function *f = function_get(u, name);
     if (f == NULL) {
-        f = mem_must(mem_zalloc(1, sizeof *f));
-        (void)snprintf(f->name.text, sizeof f->name.text, "%s", name);
-        HASH_ADD_STR(u->by_name, name.text, f);
+        return;
     }
     if (f->term != u->term) {
         f->term = u->term;
@@ -97,7 +193,9 @@ void user_functions_take(struct user_functions *u, struct trial *t, const struct
     }
     const uint64_t ok = counter_take(&f->successes, record_number(row, "successes"));
     const uint64_t failed = counter_take(&f->errors, record_number(row, "errors"));
+    const bool on_nodes = record_number(row, "on_nodes") > 0;
     if (t->during_us == 0) {
+        faults_take(u, f, t, false, on_nodes);
         f->ok_early += u->read_us != 0 ? ok : 0;
         f->failed_early += u->read_us != 0 ? failed : 0;
         f->failed_before = fails_already(t, f, row);
@@ -106,12 +204,44 @@ void user_functions_take(struct user_functions *u, struct trial *t, const struct
     f->ok += ok;
     f->failed += failed;
     outage_take(f, t, row);
-    /* The calls that were running when a fault began say nothing about the recovery. */
-    const bool may_recover =
-        trial_now_us(t) - t->during_us < t->exercise->criteria[CRITERION_RTO].value * 1000;
-    if (excuse_of(t, f) == NULL && !may_recover) {
-        share_judge(t, user_errors_share(f->failed, f->failed + f->ok + f->ok_early), name);
+    faults_take(u, f, t, ok > 0, on_nodes);
+    if (excuse_of(t, f) == NULL && !is_in_grace(t, name)) {
+        f->fails_too_often |=
+            share_judge(t, user_errors_share(f->failed, f->failed + f->ok + f->ok_early), name);
     }
+}
+
+/* A leader that is cut off may answer for a while, although it no longer hears of any work. */
+static uint64_t unseen_from(const struct user_functions *u, const struct trial *t)
+{
+    uint64_t from_us = u->read_us;
+    for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
+        if (s->ordered && s->ordered_us > u->term_us && step_removes(s->step) &&
+            step_has_kind(s, TARGET_SCHEDULER)) {
+            from_us = s->ordered_us < u->read_us ? s->ordered_us : u->read_us;
+        }
+    }
+    return from_us > t->during_us ? from_us : t->during_us;
+}
+
+void user_functions_taken(struct user_functions *u, struct trial *t)
+{
+    const uint64_t now_us = trial_now_us(t);
+    if (t->during_us != 0 && u->by_name != NULL &&
+        (u->is_new_term || now_us - u->read_us > GAP_US)) {
+        const uint64_t from_us = u->is_new_term ? unseen_from(u, t) : u->read_us;
+        u->unseen_us = now_us - from_us > u->unseen_us ? now_us - from_us : u->unseen_us;
+        trial_note(t,
+                   "No leader reported on the functions from %.1fs to %.1fs. Only checks and the "
+                   "probe cover that time.",
+                   (double)from_us / 1e6, (double)now_us / 1e6);
+    }
+    for (size_t i = 0; i < t->steps_count; i++) {
+        u->seen_us[i] = trial_step_lasts(&t->steps[i], now_us) ? now_us : u->seen_us[i];
+    }
+    u->term_us = u->is_new_term ? now_us : u->term_us;
+    u->is_new_term = false;
+    u->read_us = now_us;
 }
 
 struct reading {
@@ -128,36 +258,108 @@ static void row_take(void *data, const struct record *row)
 void user_functions_read(struct user_functions *u, struct trial *t, struct leader_link *link,
                          uint64_t term, uint32_t timeout_ms)
 {
-    if (u->term != 0 && u->term != term && u->by_name != NULL) {
-        trial_note(t,
-                   "The leader changed, so the functions were unseen from %.1fs to %.1fs. Only "
-                   "checks and the probe cover that time.",
-                   (double)u->read_us / 1e6, (double)trial_now_us(t) / 1e6);
-    }
+    struct buffer nodes = {0};
+    u->is_new_term = u->is_new_term || (u->term != 0 && u->term != term);
     u->term = term;
-    const struct status s = leader_link_rows(link, (struct query){.what = "outages", .name = ""},
-                                             timeout_ms, row_take, &(struct reading){u, t}, NULL);
+    const struct query q = {.what = "outages",
+                            .name = "",
+                            .node = u->step != NULL ? step_nodes_list(u->step, &nodes) : NULL};
+    const struct status s =
+        leader_link_rows(link, q, timeout_ms, row_take, &(struct reading){u, t}, NULL);
+    buffer_close(&nodes);
     const struct bound *limit = &t->exercise->abort.user_errors;
     uint64_t share = 0;
     if (status_is_ok(s)) {
-        u->read_us = trial_now_us(t);
+        user_functions_taken(u, t);
     } else if (!leader_link_may_pass(s)) {
         u->leader_is_old = true;
         if (limit->set && status_is_ok(user_errors_read(link, t, timeout_ms, &share, NULL))) {
-            share_judge(t, share, "all functions");
+            (void)share_judge(t, share, "all functions");
         }
     }
 }
 
-bool user_functions_may_recover(const struct user_functions *u, const struct trial *t)
+bool user_functions_may_recover(const struct user_functions *u, const struct trial *t, size_t step)
 {
-    const struct bound limit = t->exercise->criteria[CRITERION_RTO];
-    const struct user_function *f = limit.set ? u->by_name : NULL;
-    while (f != NULL &&
-           (!f->down || f->outage_us > limit.value * 1000 || excuse_of(t, f) != NULL)) {
-        f = f->hh.next;
+    const struct span span = trial_step_span(&t->steps[step], trial_now_us(t));
+    for (const struct user_function *f = u->by_name; f != NULL; f = f->hh.next) {
+        const struct bound limit = limit_of(t, f->name.text);
+        if (!limit.set || !has_traffic(f) || excuse_of(t, f) != NULL ||
+            f->outage_us > limit.value * 1000) {
+            continue;
+        }
+        const bool awaited =
+            ((steps_that_hit(t, f) | f->remains) & ~f->gained & STEP_BIT(step)) != 0;
+        if (f->down || (awaited && span.to_us - span.from_us <= limit.value * 1000)) {
+            return true;
+        }
     }
-    return f != NULL;
+    return false;
+}
+
+/* A check calls the functions that it names. One that names none may call any with traffic. */
+uint32_t user_functions_hit_check(const struct user_functions *u, struct trial *t, size_t check,
+                                  const char **spared)
+{
+    struct {
+        uint32_t steps;
+        const struct user_function *any, *missed;
+    } named = {UINT32_MAX, NULL, NULL}, all = named, *callees;
+    for (const struct user_function *f = u->by_name; f != NULL; f = f->hh.next) {
+        if (has_traffic(f)) {
+            const uint32_t steps = steps_that_hit(t, f);
+            callees = trial_callees_have(&t->callees[check], f->name.text) ? &named : &all;
+            callees->steps &= steps;
+            callees->any = f;
+            callees->missed = steps == 0 ? f : callees->missed;
+        }
+    }
+    callees = named.any != NULL ? &named : &all;
+    *spared = callees->any == NULL      ? "it reached no function"
+              : callees->missed == NULL ? NULL
+              : callees == &named ? trial_text(t, "no fault hit %s", callees->missed->name.text)
+                                  : "no fault hit some functions that it may call; give --function";
+    return steps_on_schedulers(t) | (callees->any != NULL ? callees->steps : 0);
+}
+
+/* The faults whose end no leader has reported on. */
+static uint32_t steps_unseen(const struct user_functions *u, const struct trial *t)
+{
+    uint32_t steps = 0;
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *s = &t->steps[i];
+        const bool is_kill = s->step->fault == STEP_PROCESS_KILL;
+        const bool leaderless = step_removes(s->step) && !s->spares_quorum && !is_kill;
+        const bool is_stale = !is_kill && u->seen_us[i] + GAP_US < s->until_us;
+        steps |=
+            s->until_us != 0 && (leaderless || is_stale || u->seen_us[i] == 0) ? STEP_BIT(i) : 0;
+    }
+    return steps;
+}
+
+static void subject_add(const struct user_functions *u, struct trial *t,
+                        const struct user_function *f)
+{
+    struct subject *s = workload_add(t, SUBJECT_FUNCTION, f->name.text);
+    s->excuse = excuse_of(t, f);
+    s->limit = limit_of(t, s->name);
+    s->is_named = exercise_names_function(t->exercise, s->name) &&
+                  !trial_has_target(t, TARGET_FUNCTION, s->name);
+    if (!has_traffic(f)) {
+        s->spared = "it had no traffic; give --check";
+        return;
+    }
+    s->ok = f->ok;
+    s->failed = f->failed;
+    s->outage =
+        (struct outage){.us = f->outage_us, .over = !f->down && (!f->unproven || f->ok > 0)};
+    s->hit = steps_that_hit(t, f);
+    s->served = f->gained & ~f->lacks;
+    s->spared = f->remains != 0 ? "it still ran on a drained node" : NULL;
+    s->was_down = f->lacks != 0;
+    s->is_blind = (s->hit & steps_unseen(u, t)) != 0;
+    s->unseen_us = u->unseen_us;
+    s->fails_too_often = f->fails_too_often;
 }
 
 static int by_outage(const struct user_function *a, const struct user_function *b)
@@ -171,19 +373,17 @@ void user_functions_finish(struct user_functions *u, struct trial *t)
     if (u->leader_is_old) {
         trial_note(t, "The leader is too old to report outages of functions.");
     }
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const char *named = t->steps[i].step->on.function;
+        (void)(named != NULL ? function_get(u, named) : NULL);
+    }
     HASH_SORT(u->by_name, by_outage);
     struct user_function *f = u->by_name;
     HASH_CLEAR(hh, u->by_name);
     for (struct user_function *next; f != NULL; f = next) {
         next = f->hh.next;
-        if (f->ok + f->failed + f->outage_us > 0) {
-            struct subject *s = workload_add(t, SUBJECT_FUNCTION, f->name.text);
-            s->excuse = excuse_of(t, f);
-            s->limit = t->exercise->criteria[CRITERION_RTO];
-            s->ok = f->ok;
-            s->failed = f->failed;
-            s->outage = (struct outage){.us = f->outage_us,
-                                        .over = !f->down && (!f->unproven || f->ok > 0)};
+        if (has_traffic(f) || exercise_names_function(t->exercise, f->name.text)) {
+            subject_add(u, t, f);
         }
         mem_free(f);
     }

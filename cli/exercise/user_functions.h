@@ -10,19 +10,29 @@
 /* All zeros is the beginning. */
 struct user_functions {
     struct user_function *by_name;
-    uint64_t term;      /* of the leader whose counters were read last; 0: none were */
-    uint64_t read_us;   /* when that was */
-    bool leader_is_old; /* it keeps no outages */
+    const struct trial_step *step; /* whose nodes the reads ask about; may be NULL */
+    uint64_t term;                 /* of the leader whose counters were read last; 0: none were */
+    uint64_t term_us, read_us;     /* when they were read first, and last */
+    bool is_new_term;              /* the counters of `term` are not read yet */
+    uint64_t unseen_us;            /* the longest time without a leader's counters */
+    uint64_t seen_us[EXERCISE_STEPS_MAX]; /* the last read while each fault lasted */
+    bool leader_is_old;                   /* it keeps no outages */
 };
 
-/* Reads the counters, and aborts the trial if a function exceeds abort.user_errors. */
+/* Reads the counters, and fails the trial if a function exceeds abort.user_errors. */
 void user_functions_read(struct user_functions *u, struct trial *t, struct leader_link *link,
                          uint64_t term, uint32_t timeout_ms);
-/* Takes one row of the query `outages`. */
+/* The parts that ask nobody: one row of the query `outages`, and the end of its rows. */
 void user_functions_take(struct user_functions *u, struct trial *t, const struct record *row);
-/* Whether a function is down, and may still recover within its limit. */
-bool user_functions_may_recover(const struct user_functions *u, const struct trial *t);
-/* Adds a subject for each function that had traffic, and frees the table. */
+void user_functions_taken(struct user_functions *u, struct trial *t);
+
+/* Whether a function has yet to serve during the step's fault, and still may within its limit. */
+bool user_functions_may_recover(const struct user_functions *u, const struct trial *t, size_t step);
+/* The steps that hit a check: those that hit all functions that it may have called. *spared says
+ * why there is none. */
+uint32_t user_functions_hit_check(const struct user_functions *u, struct trial *t, size_t check,
+                                  const char **spared);
+/* Adds a subject for each function that had traffic or that a step names, and frees the table. */
 void user_functions_finish(struct user_functions *u, struct trial *t);
 
 #endif

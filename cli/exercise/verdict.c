@@ -10,7 +10,9 @@ static bool is_about_work(enum criterion c)
 struct bound verdict_limit(const struct trial *t, enum criterion c)
 {
     const struct exercise *e = t->exercise;
-    if (t->without_gateway && (c == CRITERION_CUT || c == CRITERION_LEAKED)) {
+    /* Without rto and checks, only the load through a gateway shows that anything was served. */
+    const bool has_other_proof = e->criteria[CRITERION_RTO].set || e->checks_count > 0;
+    if (t->without_gateway && has_other_proof && (c == CRITERION_CUT || c == CRITERION_LEAKED)) {
         return (struct bound){.set = false};
     }
     bool implied = is_about_work(c) && e->procedure == PROCEDURE_STEPS && t->values[c].set;
@@ -29,7 +31,9 @@ enum verdict verdict_of_criterion(const struct trial *t, enum criterion c)
 /* Names the subjects and criteria with that verdict; "" if there is none. */
 static const char *criteria_with(struct trial *t, enum verdict v)
 {
-    const char *text = v == VERDICT_PASSED ? "" : workload_with(t, v);
+    const char *text = v == VERDICT_PASSED   ? ""
+                       : v == VERDICT_FAILED ? workload_failed(t)
+                                             : workload_missing(t);
     for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
         if (verdict_of_criterion(t, c) != v) {
             continue;
@@ -78,9 +82,29 @@ void verdict_judge(struct trial *t)
     } else if (criteria_with(t, VERDICT_PASSED)[0] == '\0') {
         trial_decide(t, VERDICT_NOT_MEASURED, "the exercise has no criterion");
     } else {
-        trial_decide(t, VERDICT_PASSED, "%s", "");
+        const char *unproven = workload_unproven(t);
+        trial_decide(t, VERDICT_PASSED, "%s%s", unproven[0] != '\0' ? "no result for " : "",
+                     unproven);
     }
     if (t->caveat != NULL && t->caveat[0] != '\0') {
         t->why = trial_text(t, "%s%s%s", t->why, t->why[0] != '\0' ? "; " : "", t->caveat);
     }
+}
+
+enum verdict verdict_of_platform(const struct trial *t)
+{
+    if (t->verdict != VERDICT_FAILED) {
+        return t->verdict == VERDICT_PASSED ? VERDICT_PASSED : VERDICT_NOT_MEASURED;
+    }
+    bool is_explained = false, has_own = false;
+    for (size_t i = 0; i < t->subjects_count; i++) {
+        const bool failed = subject_verdict(&t->subjects[i]) == VERDICT_FAILED;
+        *(t->subjects[i].kind == SUBJECT_GATEWAY ? &has_own : &is_explained) |= failed;
+    }
+    /* The user's functions and checks have a part in these two criteria. */
+    for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
+        has_own = has_own || (c != CRITERION_RTO && c != CRITERION_DEAD &&
+                              verdict_of_criterion(t, c) == VERDICT_FAILED);
+    }
+    return has_own || !is_explained ? VERDICT_FAILED : VERDICT_NOT_MEASURED;
 }

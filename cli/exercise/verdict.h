@@ -19,7 +19,10 @@ enum verdict verdict_of_criterion(const struct trial *t, enum criterion c);
  *     a step was not reached, or a fault had no effect    not measured
  *     a value or an outage is above its limit             failed
  *     a criterion has no value, or there is no criterion  not measured
+ *     a subject that the run needs was not measured       not measured
  *     otherwise                                           passed */
 void verdict_judge(struct trial *t);
+/* What a judged run says about everything but the user's functions and checks. */
+enum verdict verdict_of_platform(const struct trial *t);
 
 #endif

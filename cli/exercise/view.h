@@ -36,7 +36,7 @@ struct view {
     struct view_scheduler schedulers[CLIENT_ADDRESSES_MAX];
     size_t schedulers_count;
     struct name leader; /* empty: no leader answers */
-    uint64_t term, commit;
+    uint64_t term, commit, cluster_version;
     bool nodes_known;
     struct view_node *nodes; /* sorted by name */
     size_t nodes_count;

@@ -40,6 +40,7 @@ struct lane {
     enum lane_kind kind;
     pthread_t thread;
     uint64_t interval_us;
+    pthread_mutex_t lock; /* of the samples, while the thread runs */
     struct samples samples;
     uint64_t cuts;
 };
@@ -138,18 +139,28 @@ static bool stream_step(struct lane *l, CURL **easy)
     return size > 0;
 }
 
+static bool sample_begin(struct lane *l)
+{
+    pthread_mutex_lock(&l->lock);
+    const bool added = samples_add(&l->samples, trial_now_us(l->load->trial));
+    pthread_mutex_unlock(&l->lock);
+    return added;
+}
+
 static void *lane_run(void *data)
 {
     struct lane *l = data;
-    const struct trial *t = l->load->trial;
     CURL *easy = NULL;
-    while (!atomic_load(&l->load->stopping) && samples_add(&l->samples, trial_now_us(t))) {
+    while (!atomic_load(&l->load->stopping) && sample_begin(l)) {
         struct sample *s = &l->samples.items[l->samples.count - 1];
-        s->succeeded = easy != NULL ? stream_step(l, &easy)
-                                    : status_is_ok(request_open(l->load, l->kind, &easy, NULL));
-        s->failed = !s->succeeded;
+        const bool ok = easy != NULL ? stream_step(l, &easy)
+                                     : status_is_ok(request_open(l->load, l->kind, &easy, NULL));
+        pthread_mutex_lock(&l->lock);
+        s->succeeded = ok;
+        s->failed = !ok;
         s->sent_us = s->planned_us;
-        s->answered_us = trial_now_us(t);
+        s->answered_us = trial_now_us(l->load->trial);
+        pthread_mutex_unlock(&l->lock);
         if (s->answered_us < s->sent_us + l->interval_us) {
             (void)usleep((useconds_t)(s->sent_us + l->interval_us - s->answered_us));
         }
@@ -226,21 +237,41 @@ struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial 
                            .kind = kind,
                            .interval_us =
                                kind == LANE_REQUESTS ? 1000000000 / rate_milli : STREAM_US};
+        CHECK(pthread_mutex_init(&l->lock, NULL) == 0);
         CHECK(pthread_create(&l->thread, NULL, lane_run, l) == 0);
     }
     return w;
 }
 
+bool web_load_may_recover(struct web_load *w, struct span span)
+{
+    if (w == NULL) {
+        return false;
+    }
+    struct lane *l = &w->lanes[LANE_REQUESTS];
+    pthread_mutex_lock(&l->lock);
+    const bool may = subject_may_recover(
+        &l->samples, span, w->trial->exercise->criteria[CRITERION_RTO], l->interval_us);
+    pthread_mutex_unlock(&l->lock);
+    return may;
+}
+
 void web_load_finish(struct web_load *w, struct trial *t)
 {
     uint64_t cuts = 0, slots = 0;
+    uint32_t on_daemons = 0;
     if (w == NULL) {
         return;
+    }
+    for (size_t i = 0; i < t->steps_count; i++) {
+        on_daemons |= step_hits_function(t->steps[i].step) ? 0 : STEP_BIT(i);
     }
     atomic_store(&w->stopping, true);
     for (struct lane *l = w->lanes; l < w->lanes + LANES; l++) {
         CHECK(pthread_join(l->thread, NULL) == 0);
         struct subject *s = workload_add(t, SUBJECT_GATEWAY, kinds[l->kind].name);
+        pthread_mutex_destroy(&l->lock);
+        s->hit = on_daemons;
         subject_measure(s, t, &l->samples, l->interval_us);
         if (l->kind == LANE_REQUESTS) {
             s->limit = t->exercise->criteria[CRITERION_RTO];

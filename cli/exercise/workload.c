@@ -2,18 +2,73 @@
 
 #include "common/mem.h"
 #include "common/readable.h"
+#include "proto/drill.h"
 
 #include <inttypes.h>
 
 enum { NAMED_MAX = 3 };
 
-struct subject *workload_add(struct trial *t, enum subject_kind kind, const char *name)
+/* ---- One subject ---- */
+
+static bool is_late(const struct subject *s)
 {
-    t->subjects = mem_must(
-        mem_grow(t->subjects, t->subjects_count, &t->subjects_capacity, sizeof *t->subjects));
-    t->subjects[t->subjects_count] = (struct subject){
-        .kind = kind, .name = trial_text(t, "%s", name), .detail = "", .outage.over = true};
-    return &t->subjects[t->subjects_count++];
+    return s->limit.set && s->outage.us > s->limit.value * 1000;
+}
+
+static bool may_never_fail(const struct subject *s)
+{
+    return !s->limit.set && (s->kind == SUBJECT_CHECK || s->is_strict);
+}
+
+/* What a pass lacks; NULL: nothing. */
+static const char *proof_lacks(const struct subject *s)
+{
+    if (s->hit == 0) {
+        return s->spared != NULL ? s->spared : "no fault hit it";
+    }
+    if (s->is_blind) {
+        return "no leader saw it while the fault lasted";
+    }
+    if ((s->hit & ~s->served) != 0) {
+        return s->was_down ? "the fault ended before it served again"
+                           : "it served nothing while the fault lasted";
+    }
+    if (!s->outage.over) {
+        return "it was not seen to recover";
+    }
+    if (s->lacks_steps) {
+        return "not every fault of the run took effect";
+    }
+    if (!s->limit.set) {
+        return may_never_fail(s) ? NULL : "the exercise has no rto";
+    }
+    return s->outage.us + s->unseen_us > s->limit.value * 1000 ? "it was unseen for too long"
+                                                               : NULL;
+}
+
+enum verdict subject_verdict(const struct subject *s)
+{
+    if (s->retries != VERDICT_NONE) {
+        return s->retries;
+    }
+    if (s->kind == SUBJECT_GATEWAY && !s->limit.set && !s->is_strict) {
+        return VERDICT_NONE;
+    }
+    if (s->excuse != NULL) {
+        return VERDICT_NOT_MEASURED;
+    }
+    if (is_late(s) || (may_never_fail(s) && s->failed > 0) || s->fails_too_often) {
+        return VERDICT_FAILED;
+    }
+    return proof_lacks(s) == NULL ? VERDICT_PASSED : VERDICT_NOT_MEASURED;
+}
+
+const char *subject_doubt(const struct subject *s)
+{
+    return subject_verdict(s) != VERDICT_NOT_MEASURED ? NULL
+           : s->retries != VERDICT_NONE               ? "its retries were not proven"
+           : s->excuse != NULL                        ? s->excuse
+                                                      : proof_lacks(s);
 }
 
 /* Without an outage, the next success follows within one interval. */
@@ -25,7 +80,43 @@ void subject_measure(struct subject *s, const struct trial *t, const struct samp
     s->ok = n.ok;
     s->failed = n.failed;
     s->outage = samples_outage(samples, NULL, (struct outage_scope){all, {0, UINT64_MAX}});
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *step = &t->steps[i];
+        const struct service at_end =
+            samples_service(samples, trial_step_span(step, trial_now_us(t)));
+        s->served |= at_end.serves ? STEP_BIT(i) : 0;
+        s->was_down = s->was_down || at_end.down_us > interval_us;
+        if (step->step->fault != STEP_PROCESS_KILL && at_end.down_us > s->outage.us) {
+            s->outage.us = at_end.down_us;
+        }
+    }
     s->outage.us -= s->outage.us < interval_us ? s->outage.us : interval_us;
+}
+
+bool subject_may_recover(const struct samples *samples, struct span span, struct bound limit,
+                         uint64_t interval_us)
+{
+    const struct service now = samples_service(samples, span);
+    return limit.set && !now.serves && now.down_us <= limit.value * 1000 + interval_us;
+}
+
+const char *subject_key(struct trial *t, const struct subject *s)
+{
+    return s->kind == SUBJECT_GATEWAY    ? EXERCISE_PLATFORM
+           : s->kind == SUBJECT_FUNCTION ? trial_text(t, EXERCISE_FUNCTION "%s", s->name)
+           : s->callee != NULL           ? trial_text(t, "check %s of %s", s->name, s->callee)
+                                         : trial_text(t, "check %s", s->name);
+}
+
+/* ---- The subjects of a run ---- */
+
+struct subject *workload_add(struct trial *t, enum subject_kind kind, const char *name)
+{
+    t->subjects = mem_must(
+        mem_grow(t->subjects, t->subjects_count, &t->subjects_capacity, sizeof *t->subjects));
+    t->subjects[t->subjects_count] = (struct subject){
+        .kind = kind, .name = trial_text(t, "%s", name), .detail = "", .outage.over = true};
+    return &t->subjects[t->subjects_count++];
 }
 
 const char *workload_kind_name(enum subject_kind kind)
@@ -35,67 +126,139 @@ const char *workload_kind_name(enum subject_kind kind)
     return names[kind];
 }
 
-enum verdict subject_verdict(const struct subject *s)
+static void rto_raise(struct trial *t, const struct subject *s)
 {
-    if (s->excuse != NULL || (!s->limit.set && s->kind != SUBJECT_CHECK && !s->is_strict)) {
-        return VERDICT_NONE;
+    const struct bound limit = t->exercise->criteria[CRITERION_RTO];
+    const struct bound *value = &t->values[CRITERION_RTO];
+    const enum verdict v = subject_verdict(s);
+    const uint64_t ms = (s->outage.us + 999) / 1000;
+    if (!limit.set || s->excuse != NULL || (v != VERDICT_PASSED && v != VERDICT_FAILED)) {
+        return;
     }
-    if (s->limit.set ? s->outage.us > s->limit.value * 1000 : s->failed > 0) {
-        return VERDICT_FAILED;
+    if (!value->set && !exercise_has_load(t->exercise)) {
+        trial_measured(t, CRITERION_RTO, 0); /* The subjects alone give the value. */
     }
-    return s->outage.over ? VERDICT_PASSED : VERDICT_NOT_MEASURED;
-}
-
-static const char *subject_text(struct trial *t, const struct subject *s, enum verdict v)
-{
-    char took[READABLE_BYTES], limit[AMOUNT_TEXT_BYTES];
-    const char *who = trial_text(t, "the %s %s", workload_kind_name(s->kind), s->name);
-    readable_duration(s->outage.us, took);
-    amount_format(AMOUNT_MS, s->limit.value, limit);
-    return v != VERDICT_FAILED ? trial_text(t, "%s was not seen to recover", who)
-           : s->limit.set      ? trial_text(t, "%s was down for %s%s, the limit is %s", who,
-                                       s->outage.over ? "" : "over ", took, limit)
-                               : trial_text(t, "%s failed %" PRIu64 " of %" PRIu64 " times", who,
-                                            s->failed, s->failed + s->ok);
-}
-
-const char *workload_with(struct trial *t, enum verdict v)
-{
-    const char *text = "";
-    size_t count = 0;
-    for (size_t i = 0; i < t->subjects_count; i++) {
-        if (subject_verdict(&t->subjects[i]) == v && count++ < NAMED_MAX) {
-            text = trial_text(t, "%s%s%s", text, count > 1 ? "; " : "",
-                              subject_text(t, &t->subjects[i], v));
-        }
+    if (s->limit.set && s->limit.value == limit.value && value->set && ms > value->value) {
+        trial_measured(t, CRITERION_RTO, ms);
     }
-    return count > NAMED_MAX ? trial_text(t, "%s; and %zu more", text, count - NAMED_MAX) : text;
-}
-
-bool workload_is_platform_only(const struct trial *t)
-{
-    for (size_t i = 0; i < t->subjects_count; i++) {
-        const struct subject *s = &t->subjects[i];
-        if (s->kind != SUBJECT_GATEWAY && subject_verdict(s) != VERDICT_NONE) {
-            return false;
-        }
-    }
-    return t->verdict == VERDICT_PASSED && exercise_has_load(t->exercise);
 }
 
 void workload_apply(struct trial *t)
 {
-    const struct bound limit = t->exercise->criteria[CRITERION_RTO];
-    struct bound *value = &t->values[CRITERION_RTO];
-    for (size_t i = 0; i < t->subjects_count && t->steps_count > 0 && limit.set; i++) {
-        const struct subject *s = &t->subjects[i];
-        const uint64_t ms = (s->outage.us + 999) / 1000;
-        if (s->excuse == NULL && !value->set && !exercise_has_load(t->exercise)) {
-            trial_measured(t, CRITERION_RTO, 0); /* The subjects alone give the value. */
-        }
-        if (s->excuse == NULL && s->limit.set && s->limit.value == limit.value && value->set &&
-            ms > value->value) {
-            trial_measured(t, CRITERION_RTO, ms);
+    uint32_t effective = 0;
+    bool lacks_steps = false;
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *step = &t->steps[i];
+        effective |= step->took_effect ? STEP_BIT(i) : 0;
+        lacks_steps = lacks_steps || (!step->took_effect && step->step->fault != STEP_WAIT);
+    }
+    for (size_t i = 0; i < t->subjects_count; i++) {
+        t->subjects[i].hit &= effective;
+        t->subjects[i].lacks_steps = lacks_steps;
+        if (t->steps_count > 0) {
+            rto_raise(t, &t->subjects[i]);
         }
     }
+}
+
+/* What the subjects of a run have proved. */
+struct proved {
+    bool check, function, named; /* such a subject has passed */
+    bool traffic;                /* some function had traffic */
+};
+
+static struct proved proved_by(const struct trial *t)
+{
+    struct proved p = {.check = false};
+    for (size_t i = 0; i < t->subjects_count; i++) {
+        const struct subject *s = &t->subjects[i];
+        const bool passed = subject_verdict(s) == VERDICT_PASSED;
+        p.check = p.check || (passed && s->kind == SUBJECT_CHECK);
+        p.function = p.function || (passed && s->kind == SUBJECT_FUNCTION);
+        p.named = p.named || (passed && (s->is_named || s->retries != VERDICT_NONE));
+        p.traffic = p.traffic || (s->kind == SUBJECT_FUNCTION && s->ok + s->failed > 0);
+    }
+    return p;
+}
+
+enum choice { THE_FAILED, THE_MISSING, THE_UNPROVEN };
+
+/* Most functions of a large cluster are not on the lost node, or have little traffic. A run passes
+ * without them, but not without what the user has asked about, or what was seen to be down. */
+static bool is_needed(const struct subject *s, struct proved p)
+{
+    const bool is_judged = s->hit != 0 && s->excuse == NULL;
+    if (s->kind != SUBJECT_FUNCTION) {
+        return is_judged || (s->kind == SUBJECT_CHECK && !p.check && !p.named);
+    }
+    if (is_judged && (s->was_down || !s->outage.over)) {
+        return true;
+    }
+    /* A check stands in for the figures of a function that may well have served. */
+    const bool has_served = (s->hit & ~s->served) == 0 && (s->limit.set || s->is_named);
+    return is_judged && (s->is_blind || has_served) ? !p.check : s->is_named;
+}
+
+static const char *failure_text(struct trial *t, const struct subject *s)
+{
+    char took[READABLE_BYTES], limit[AMOUNT_TEXT_BYTES];
+    readable_duration(s->outage.us, took);
+    amount_format(AMOUNT_MS, s->limit.value, limit);
+    const bool is_open = !s->outage.over || s->was_down;
+    return is_late(s) ? trial_text(t, " was down for %s%s, the limit is %s", is_open ? "over " : "",
+                                   took, limit)
+                      : trial_text(t, " failed %" PRIu64 " of %" PRIu64 " times", s->failed,
+                                   s->failed + s->ok);
+}
+
+static const char *describe(struct trial *t, enum choice choice)
+{
+    const struct proved p = proved_by(t);
+    const enum verdict wanted = choice == THE_FAILED ? VERDICT_FAILED : VERDICT_NOT_MEASURED;
+    const char *text = "", *between = choice == THE_UNPROVEN ? ", " : "; ";
+    size_t count = 0;
+    for (size_t i = 0; i < t->subjects_count; i++) {
+        const struct subject *s = &t->subjects[i];
+        /* The criterion `dead` speaks for a function's retries. */
+        if (subject_verdict(s) != wanted || s->retries != VERDICT_NONE ||
+            (choice == THE_MISSING && !is_needed(s, p)) ||
+            (choice == THE_UNPROVEN && s->kind == SUBJECT_GATEWAY) || count++ >= NAMED_MAX) {
+            continue;
+        }
+        text = trial_text(t, "%s%sthe %s %s%s", text, count > 1 ? between : "",
+                          workload_kind_name(s->kind), s->name,
+                          choice == THE_FAILED    ? failure_text(t, s)
+                          : choice == THE_MISSING ? trial_text(t, ": %s", subject_doubt(s))
+                                                  : "");
+    }
+    return count > NAMED_MAX ? trial_text(t, "%s%sand %zu more", text, between, count - NAMED_MAX)
+                             : text;
+}
+
+const char *workload_failed(struct trial *t)
+{
+    return describe(t, THE_FAILED);
+}
+
+/* A procedure has no fault that could hit a check. */
+const char *workload_missing(struct trial *t)
+{
+    return t->steps_count > 0 ? describe(t, THE_MISSING) : "";
+}
+
+const char *workload_unproven(struct trial *t)
+{
+    return describe(t, THE_UNPROVEN);
+}
+
+bool workload_is_platform_only(const struct trial *t)
+{
+    const struct proved p = proved_by(t);
+    return t->verdict == VERDICT_PASSED && t->steps_count > 0 && !p.function &&
+           !(p.check && p.traffic);
+}
+
+const char *workload_verdict_name(const struct trial *t)
+{
+    return workload_is_platform_only(t) ? EXERCISE_PLATFORM_ONLY : verdict_name(t->verdict);
 }

@@ -1,5 +1,9 @@
 /* What a run judges beside its probe: the user's checks and functions, and the load through a
- * gateway. Each of these is a subject with its own recovery time.
+ * gateway. Each of these is a subject. subject_verdict is the only definition of "passed":
+ *
+ *     it was down for longer than its limit, or failed where it may not     failed
+ *     a fault hit it, and it was seen to serve while each such fault lasted passed
+ *     otherwise                                                             not measured
  *
  * Thread: the trial's. */
 #ifndef CLI_EXERCISE_WORKLOAD_H
@@ -10,31 +14,66 @@
 
 enum subject_kind { SUBJECT_CHECK, SUBJECT_FUNCTION, SUBJECT_GATEWAY };
 
+/* A set of steps has this bit for each member. */
+#define STEP_BIT(step) (UINT32_C(1) << (step))
+_Static_assert(EXERCISE_STEPS_MAX <= 32, "a set of steps has 32 bits");
+
 struct subject {
     enum subject_kind kind;
     const char *name;
     const char *detail;   /* a check's command; "" otherwise */
+    const char *callee;   /* the first function that a check names; may be NULL */
     const char *excuse;   /* why it is not judged; NULL: it is */
     struct bound limit;   /* of the recovery time, in ms. A check without one may never fail. */
     bool is_strict;       /* the same holds for it */
+    bool is_named;        /* a step aims at the function, so the run needs its verdict */
     uint64_t ok, failed;  /* from the first fault on */
-    struct outage outage; /* the longest */
+    struct outage outage; /* the longest that was seen */
+    uint32_t hit;         /* the steps whose fault hit it */
+    uint32_t served;      /* the steps at whose end it served */
+    const char *spared;   /* why no fault hit it; may be NULL */
+    bool was_down;        /* at the end of a fault */
+    bool is_blind;        /* nobody saw it at the end of a fault */
+    uint64_t unseen_us;   /* its outage may have been this much longer */
+    bool lacks_steps;     /* some fault was not reached, or took no effect */
+    bool fails_too_often; /* by abort.user_errors */
+    enum verdict retries; /* of the function that calls.fail hits, by `dead`; NONE otherwise */
 };
+
+/* ---- One subject ---- */
+
+/* NONE only for a gateway's load without a limit, which the criterion `cut` judges. */
+enum verdict subject_verdict(const struct subject *s);
+/* Why the verdict is NOT_MEASURED; NULL for the other verdicts. */
+const char *subject_doubt(const struct subject *s);
+/* Takes counts, outage and service from requests that were sent every interval_us. */
+void subject_measure(struct subject *s, const struct trial *t, const struct samples *samples,
+                     uint64_t interval_us);
+/* Whether such requests do not succeed at the end of the span, and still may within the limit. */
+bool subject_may_recover(const struct samples *samples, struct span span, struct bound limit,
+                         uint64_t interval_us);
+/* How the cluster's record names the subject (proto/drill.h). */
+const char *subject_key(struct trial *t, const struct subject *s);
+
+/* ---- The subjects of a run ---- */
 
 /* Adds a subject that has had no outage. Borrowed until the next call. */
 struct subject *workload_add(struct trial *t, enum subject_kind kind, const char *name);
-/* Takes the counts and the outage from requests that were sent every interval_us. */
-void subject_measure(struct subject *s, const struct trial *t, const struct samples *samples,
-                     uint64_t interval_us);
-
 const char *workload_kind_name(enum subject_kind kind);
-/* NONE: it is excused, or has no limit. NOT_MEASURED: the run ended before it had recovered. */
-enum verdict subject_verdict(const struct subject *s);
-/* Describes the first subjects that have the verdict; "" if there is none. */
-const char *workload_with(struct trial *t, enum verdict v);
-/* Whether the run passed its faults without a check or a function to judge. */
-bool workload_is_platform_only(const struct trial *t);
-/* Raises the value of the criterion rto to the worst subject that has this limit. */
+/* Leaves out the faults that took no effect, and raises the value of the criterion rto to the worst
+ * subject that has this limit. */
 void workload_apply(struct trial *t);
+
+/* These describe their first subjects, or return "". */
+const char *workload_failed(struct trial *t);
+/* The subjects that were not measured, and without which the run cannot pass. */
+const char *workload_missing(struct trial *t);
+/* All checks and functions that were not measured. */
+const char *workload_unproven(struct trial *t);
+
+/* Whether the run passed its faults, but proves nothing about any function of a user. */
+bool workload_is_platform_only(const struct trial *t);
+/* The name of the run's verdict, or EXERCISE_PLATFORM_ONLY. */
+const char *workload_verdict_name(const struct trial *t);
 
 #endif

@@ -393,6 +393,34 @@ static void service_plan(struct remote_host *h, const struct host_service *k, bo
     secret_close(&wanted);
 }
 
+/* An operator may have written the timer's options into its file on the host. */
+static struct status timer_check(const struct remote_host *h, const struct host_service *k,
+                                 const struct records *members, struct errmsg *msg)
+{
+    if (!k->opens_backup || (members != NULL && members->rows_count > 0 &&
+                             record_is(members->rows, "encrypted", "false"))) {
+        return status_ok();
+    }
+    static const char *const options[] = {"--cluster-key", "--recovery-file"};
+    struct buffer env = {0}, wanted = {0};
+    bool has_key = false;
+    (void)file_take(said(h, "exercise-%s.env=", k->name), &env);
+    env_merge(&wanted, k->env, bytes_of(env.data, env.size));
+    for (size_t i = 0; i < 2 && wanted.size > 0; i++) {
+        has_key =
+            has_key || memmem(wanted.data, wanted.size, options[i], strlen(options[i])) != NULL;
+    }
+    secret_close(&env);
+    secret_close(&wanted);
+    return has_key ? status_ok()
+                   : status_fail(
+                         msg, STATUS_INVALID,
+                         "the timer of %s could not open a backup: write \"%s: "
+                         "[--cluster-key, FILE]\" under exercises, and give " SERVICE_EXERCISE_USER
+                         "%s a role with backup.read and access.read",
+                         k->name, k->name, h->role_names[HOST_SCHEDULER]);
+}
+
 /* The host that has the timer, or else the first scheduler's. */
 static struct remote_host *timer_host(const struct remote_hosts *hosts, const char *exercise)
 {
@@ -453,6 +481,7 @@ static struct status host_plan(const struct host_wishes *w, struct remote_hosts 
     for (const struct host_service *k = w->services; k != NULL && has_role(h, HOST_SCHEDULER);
          k = k->next) {
         if (k->is_pool || timer_host(hosts, k->name) == h) {
+            TRY(timer_check(h, k, members, msg));
             service_plan(h, k, service_joins(w, h, k->is_pool, members));
         }
     }

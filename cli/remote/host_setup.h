@@ -21,7 +21,11 @@
 struct host_service {
     bool is_pool;
     const char *name;
-    const char *env; /* the text of its file in /etc/skep */
+    const char *env;      /* the text of its file in /etc/skep */
+    const char *options;  /* of an exercise, with blanks between the words */
+    const char *function; /* that the exercise's record names; may be NULL */
+    bool has_steps;       /* the exercise is no procedure */
+    bool opens_backup;    /* the exercise needs the cluster key */
     struct host_service *next;
 };
 

@@ -3,6 +3,7 @@
 #include "cli/client/health.h"
 #include "cli/common/gateway_settings.h"
 #include "cli/host/host_config.h"
+#include "cli/remote/exercise_timers.h"
 #include "cli/remote/test_call.h"
 #include "cli/remote/this_machine.h"
 #include "cli/remote/up_address.h"
@@ -630,6 +631,9 @@ int up_run(struct up *u)
         return stopped();
     }
     code = code == CLI_DONE ? hosts_set_up(u, s) : code;
+    if (code == CLI_DONE) {
+        exercise_timers_tell(&u->view, &u->wishes);
+    }
     if (code == CLI_DONE && !up_removal_run(u, false)) {
         return stopped();
     }

@@ -75,7 +75,7 @@
  "--context prod", .run = verb_exercise_stop},
 {"exercise", "list", "", LISTS | QUALIFIED, "List exercises with their last verdicts", "-o json",
  .run = verb_exercise_list,
- LIST("exercises", "no exercises", "name", "?function", "state", "?by", "?began=since_ms",
+ LIST("exercises", "no exercises", "name", "?function", "state=verdict", "?by", "?began=since_ms",
       "?due=due_ms", "?overdue", "?why")},
 {"exercise", "forget", "NAME", ASKS | QUALIFIED | NO_NAME,
  "Delete an exercise's record, and with it its alerts",

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Exercises on three schedulers and three agents, each on a host of its own:
 
-- shipped: each live exercise of deploy/exercises passes;
+- shipped: each live exercise of deploy/exercises passes, as far as it needs no gateway;
 - cuts: a cut by an exercise and the same cut by nftables give the same verdict and a similar recovery time;
 - kills: whatever is killed at whichever step of a run, the fault ends by itself and the record is closed.
 
@@ -56,7 +56,13 @@ def scale(text, attempt):
 
 def run_shipped(stage, name, attempt):
     stage.settle()
-    report = Run(stage, name, "--scale", scale(shipped_text(name), attempt)).passed()
+    run = Run(stage, name, "--scale", scale(shipped_text(name), attempt))
+    if name == "quorum-lost":  # It is about the gateways, and this cluster has none.
+        report = run.finish()
+        if (report["verdict"], report["why"]) != ("not measured", "cut has no value; leaked has no value"):
+            raise Disturbed(f"{report['verdict']}: {report['why']}\n{run.output()}")
+        return report
+    report = run.passed()
     assert wait_for(lambda: stage.record(name), "the record", WAIT_SECONDS)["state"] == "passed"
     if any("interrupted none" in note for note in report["notes"]) and not report["criteria"]["call_errors"]["value"]:
         raise Disturbed("the lost node had none of the load's work")
@@ -73,7 +79,7 @@ def shipped(stage, _):
     assert len(live) >= 9 and set(CUTS) <= set(live), live
     for name in live:
         if name not in CUTS:  # `cuts` runs these
-            print(f"{name}: passed: {values(insist(name, lambda attempt: run_shipped(stage, name, attempt)))}", flush=True)
+            print(f"{name}: {values(insist(name, lambda attempt: run_shipped(stage, name, attempt)))}", flush=True)
 
 
 # ---- Cuts by nftables ----

@@ -104,7 +104,9 @@ def ssh(args):
         sys.exit(255)
     print("Welcome! end=1\nend=1", flush=True)
     environ = {**os.environ, "HOST": host, "PATH": f"{folder}/remote:{os.environ['PATH']}", "SSH_CONNECTION": ""}
-    os.execve("/bin/sh", ["sh", "-c", MOVED.sub(host, args[-1])], environ)
+    # A script may read further commands from its input, and their paths move too.
+    command = MOVED.sub(host, args[-1]).replace('eval "$(cat)"', 'eval "$(sed "s# /etc/skep/# $HOST/etc/skep/#")"')
+    os.execve("/bin/sh", ["sh", "-c", command], environ)
 
 
 def skep_host(args):

@@ -74,6 +74,14 @@ class Evidence(ClusterCase):
         self.assertIn(("function.deploy", "greet"), [(r["action"], r["object"]) for r in self.records(self.export / "changes.jsonl")])
         self.assertEqual(self.records(self.export / "isolation.jsonl")[-1]["action"], "isolation.summary")
 
+    def test_an_exercise_that_has_not_passed_is_a_gap(self):
+        c = self.cluster
+        c.skep("exercise", "run", "zone-lost", check=False)
+        self.addCleanup(c.skep, "exercise", "forget", "zone-lost")
+        c.skep("evidence", "export", "--to", self.home / "exercised")
+        self.assertEqual([row["verdict"] for row in json.loads((self.home / "exercised/exercises.json").read_text())], ["refused"])
+        self.assertRegex((self.home / "exercised/index.md").read_text(), "an exercise has not passed")
+
     def test_a_check_that_is_not_recent_and_an_alert_are_gaps(self):
         c = self.cluster
         c.skep("vuln", "scan", "--", "sh", "-c", """echo '{"results": []}'""")

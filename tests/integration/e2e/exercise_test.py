@@ -64,6 +64,8 @@ class Exercises(ClusterCase):
         self.assertEqual(self.record("killed")["state"], "passed")
         self.assertEqual([(s["name"], s["ok"] > 0) for s in report["workload"]], [("requests", True), ("event stream", True), ("WebSocket", True)])
         self.assertTrue(report["platform_only"])
+        self.assertRegex(self.cluster.skep("exercise", "list").stdout.decode(), r"\nkilled .*passed \(platform only\)")
+        self.assertIn("verdict=passed_platform_only", self.cluster.skep("audit", "list", "-o", "json").stdout.decode())
         self.assertRegex(self.record("killed")["report"], "^[0-9a-f]{64}$")
 
     def test_an_unknown_id_in_the_journal_fails_and_the_audit_log_vouches_for_the_report(self):
@@ -127,7 +129,7 @@ class Exercises(ClusterCase):
         report = self.run_file(FAILED, path, "--except", "pay", "--check", "test a,b", "--check", "true")
         self.assertRegex(report["why"], "^the check pay was down for")
         self.assertEqual([(s["name"], s["verdict"], s["excused"]) for s in report["workload"]],
-                         [("pay", "failed", None), ("check-2", "passed", None), ("check-3", "passed", None), ("pay", None, "excused by --except")])
+                         [("pay", "failed", None), ("check-2", "passed", None), ("check-3", "passed", None), ("pay", "not measured", "excused by --except")])
 
     def test_retries_are_proven_only_by_invocations_that_have_ended(self):
         c = self.cluster
@@ -155,13 +157,17 @@ class Exercises(ClusterCase):
         c.skep("exercise", "forget", "cart-fails", "--function", "cart", "--in", "shop")
         self.assertEqual(listed("shop"), [])
 
-    def test_a_bad_file_and_a_failing_guard_change_nothing(self):
+    def test_a_bad_file_changes_nothing_and_a_refusal_is_recorded(self):
         self.fails(USAGE, "exercise", "run", self.write("bad", "{fault: net.cut, on: {}, for: 1s}"), says=r"bad.yaml:2: .*empty selector")
         self.fails(USAGE, "exercise", "plan", "leader-kiled", says="did you mean leader-killed")
         self.fails(REFUSED, "exercise", "run", "node-lost", says=r"spare \(at least 10%\) fails: 0%")
         plan = self.run_file(REFUSED, self.write("all", "{fault: process.kill, on: schedulers}"))
         self.assertEqual([g["value"] for g in plan["guards"] if not g["ok"]], ["0 of 3"])
-        self.assertEqual((self.record("all"), self.record("node-lost")["state"]), ({}, "never run"))
+        self.assertEqual([self.record(name).get("state") for name in ("bad", "all", "node-lost", "zone-lost")], [None, "refused", "refused", "never run"])
+        # Only a refusal that nobody watches raises an alert.
+        self.fails(REFUSED, "exercise", "run", "node-lost", "--yes")
+        alerts = wait_for(lambda: [row for row in self.cluster.rows("alerts") if "could not run" in row["text"]], "the alert")
+        self.assertEqual([row["alert"] for row in alerts], ["exercise_failed/node-lost"])
 
     def test_a_signal_or_a_stop_ends_the_fault(self):
         for name in ("signal", "stop"):

@@ -181,6 +181,29 @@ class Remote(ClusterCase):
         self.hosts.environ["SKEP_CONTEXTS"] = f"{self.folder}/config/contexts.yaml"
         return ["cluster", "up", "dev", "--root", "alice", "--packages", self.packages], key
 
+    def test_up_refuses_a_timer_without_its_key_and_tells_the_cluster_of_the_others(self):
+        cluster, hosts = self.cluster, self.hosts
+        for name in SCHEDULERS:
+            hosts.add(name, self.build, scheduler=self.config(name))
+        # The timer's user has joined already.
+        hosts.put("s1", "var/lib/skep/exercise/.config/skep/contexts.yaml", " ".join(map(cluster.address, SCHEDULERS)))
+        hosts.put("s1", "var/lib/skep/exercise/.config/skep/user.pem")
+
+        def up(exercises):
+            write(f"{self.folder}/dev.yaml", f"cluster: dev\nhosts: {{schedulers: [s1, s2, s3], web: []}}\nexercises: {exercises}\n")
+            return "cluster", "up", "dev.yaml", "--packages", self.packages, "--no-test"
+
+        def scheduled():
+            return {row["name"]: (row["state"], row["due_ms"] > 0) for row in cluster.rows("exercise", "list") if row.get("scheduled")}
+
+        self.fails(FAILED, *up("[restore-backup]"), says=r"could not open a backup: .*\[--cluster-key, FILE\].*exercise-timer.s1", **self.options)
+        self.assertEqual((scheduled(), os.listdir(f"{hosts.folder}/s1/etc/skep")), ({}, ["scheduler.yaml"]))
+        said = cluster.skep(*up("{restore-backup: [--cluster-key, /etc/key], quorum-lost: , zone-lost: }"), **self.options).stderr.decode()
+        self.assertRegex(said, "zone-lost: warning: its timer could not run it now: .*no connected node has the label zone=a")
+        self.assertEqual(scheduled(), dict.fromkeys(("restore-backup", "quorum-lost", "zone-lost"), ("never run", True)))
+        cluster.skep(*up("[]"), "--prune", "--yes", **self.options)
+        self.assertEqual(scheduled(), {})
+
     def test_up_checks_all_hosts_first_and_adds_what_is_missing(self):
         cluster, hosts = self.cluster, self.hosts
         up, key = self.new_hosts()

@@ -151,13 +151,16 @@ static void in_qualifies_the_plain_names_of_except(void **state)
 static void an_option_without_an_effect_is_refused(void **state)
 {
     char word[] = "b", share[] = "5%", scale[] = "2";
-    const struct options each[] = {{.function = word}, {.node = word},   {.zone = word},
-                                   {.share = share},   {.scale = scale}, {.in = word}};
+    const struct options each[] = {
+        {.node = word}, {.zone = word}, {.share = share}, {.scale = scale}, {.in = word}};
     (void)state;
     shipped_load("leader-killed");
     for (size_t i = 0; i < sizeof each / sizeof each[0]; i++) {
         assert_int_equal(exercise_adjust(&e, &each[i], &msg).code, STATUS_INVALID);
     }
+    shipped_load("restore-backup");
+    assert_int_equal(exercise_adjust(&e, &(struct options){.function = word}, &msg).code,
+                     STATUS_INVALID);
 }
 
 int main(void)

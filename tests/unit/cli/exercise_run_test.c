@@ -6,7 +6,9 @@
 
 #include <cmocka.h>
 
+#include "cli/exercise/aims.h"
 #include "cli/exercise/evidence.h"
+#include "cli/exercise/exercise_source.h"
 #include "cli/exercise/observer.h"
 #include "cli/exercise/targets.h"
 
@@ -103,6 +105,60 @@ static void selectors_choose_their_targets(void **state)
     assert_false(status_is_ok(planned("{fault: zone.lost, on: {label: {zone: b}}, for: 5s}")));
     assert_string_equal(msg.text, "f:5: no connected node has the label zone=b");
     assert_false(status_is_ok(planned("{fault: process.kill, on: {nodes: 4}}")));
+}
+
+/* The busiest node has no instance with traffic. */
+static struct status aimed(const char *steps, char *function, bool is_checked)
+{
+    struct trial_instance instances[] = {{"web", "n3", .has_traffic = true},
+                                         {"model", "n1", .is_checked = is_checked}};
+    const struct status unaimed = planned(steps);
+    (void)unaimed;
+    assert_true(status_is_ok(exercise_adjust(&e, &(struct options){.function = function}, &msg)));
+    t.steps[0].targets_count = 0;
+    t.instances = instances;
+    t.instances_count = 2;
+    const struct status s = targets_resolve(&t, &plan, "probe", &msg);
+    t.instances = NULL;
+    return s;
+}
+
+static void a_fault_aims_at_the_named_function_then_the_checked_then_traffic(void **state)
+{
+    (void)state;
+    static char model[] = "model", web[] = "web";
+    static const struct {
+        const char *on;
+        char *function;
+        bool is_checked;
+        const char *targets;
+    } cases[] = {{"{nodes: 1}", NULL, false, "agent/n3"},
+                 {"{nodes: 1}", NULL, true, "agent/n1"},
+                 {"{nodes: 1}", web, true, "agent/n3"},
+                 {"'function:model'", NULL, false, "agent/n1"},
+                 {"{function: model, nodes: 2}", NULL, false, "agent/n1, agent/n3"},
+                 {"'node:n2'", model, false, "agent/n1"},
+                 {"{label: {zone: c}}", web, true, "agent/n2, agent/n3"}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char step[128];
+        (void)snprintf(step, sizeof step, "{fault: node.lost, on: %s, for: 5s}", cases[i].on);
+        assert_true(status_is_ok(aimed(step, cases[i].function, cases[i].is_checked)));
+        assert_string_equal(targets_of(0), cases[i].targets);
+    }
+    assert_false(status_is_ok(aimed("{fault: node.lost, on: 'function:x', for: 5s}", NULL, false)));
+    assert_non_null(strstr(msg.text, "no ready node runs a function named x"));
+}
+
+static void a_command_names_a_function_by_a_word_or_its_host(void **state)
+{
+    (void)state;
+    assert_true(aims_command_names("skep call model --data 1", "model", ""));
+    assert_true(aims_command_names("skep call 'lab/model'", "lab/model", ""));
+    assert_true(aims_command_names("curl https://box:8501/a", "shop", "https://box:8501/"));
+    assert_false(aims_command_names("skep call lab/model", "model", ""));
+    assert_false(aims_command_names("skep call model-2", "model", ""));
+    assert_false(aims_command_names("curl https://model.example.org", "model", "(private)"));
+    assert_false(aims_command_names("curl https://a.shop.test", "shop", "https://shop.test/"));
 }
 
 static void steps_without_a_wait_add_up(void **state)
@@ -258,6 +314,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(selectors_choose_their_targets, teardown),
+        cmocka_unit_test_teardown(a_fault_aims_at_the_named_function_then_the_checked_then_traffic,
+                                  teardown),
+        cmocka_unit_test(a_command_names_a_function_by_a_word_or_its_host),
         cmocka_unit_test_teardown(steps_without_a_wait_add_up, teardown),
         cmocka_unit_test_teardown(a_target_that_confirms_and_does_nothing_is_no_evidence, teardown),
         cmocka_unit_test_teardown(a_killed_leader_needs_another_term, teardown),

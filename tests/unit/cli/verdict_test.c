@@ -142,6 +142,19 @@ static void a_cluster_that_does_not_recover_does_not_pass(void **state)
     assert_int_equal(judge(r), VERDICT_NOT_MEASURED);
 }
 
+static void the_end_of_a_fault_is_no_recovery_of_the_probe(void **state)
+{
+    struct run *r = *state;
+    r->exercise.steps[0].fault = STEP_NET_CUT;
+    r->trial.steps[0].spares_quorum = true;
+    r->trial.steps[0].begun_us = FAULT_MS * MS;
+    r->trial.steps[0].until_us = 1400 * MS;
+    requests_make(&r->findings.calls, FAULT_MS, 1300, true);
+    assert_int_equal(judge(r), VERDICT_PASSED);
+    requests_make(&r->findings.calls, FAULT_MS, 1400, true);
+    assert_int_equal(judge(r), VERDICT_NOT_MEASURED);
+}
+
 static void a_full_disk_may_refuse_spawns_only_while_it_lasts(void **state)
 {
     struct run *r = *state;
@@ -305,6 +318,7 @@ int main(void)
         TEST(a_late_answer_to_an_earlier_request_is_no_recovery),
         TEST(an_outage_across_two_faults_counts_once_and_whole),
         TEST(a_cluster_that_does_not_recover_does_not_pass),
+        TEST(the_end_of_a_fault_is_no_recovery_of_the_probe),
         TEST(a_full_disk_may_refuse_spawns_only_while_it_lasts),
         TEST(latency_counts_from_the_planned_time),
         TEST(errors_count_from_the_first_fault_on),
