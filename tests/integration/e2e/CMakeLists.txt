@@ -32,7 +32,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 # Runners with a sanitizer need its library, which is in none of the images that the tests make.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes build_steps mounted_stacks image_stacks dockerfiles)
-  list(APPEND themes base_image large_layers large_files snapshot_files models onnx_model real_models pypi_projects gvisor_root public_images saves code_folder)
+  list(APPEND themes base_image large_layers large_files snapshot_files models onnx_model model_failover exercise_verdicts real_models pypi_projects gvisor_root public_images saves code_folder)
   list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel dev_sudo)
   list(APPEND themes stacks readiness server_health model_servers server_calls nested_streams calling_apps sandboxes sandbox_options sandbox_urls vite_example workstations python_store python_apps python_images builders remote_builds build_credentials guides operate scheduled_time)
 endif()
@@ -53,7 +53,7 @@ if(NOT SKEP_SANITIZE)
   list(APPEND themes ${storage_themes})
 endif()
 # These install packages from registries, and so keep the machine's network.
-set(with_registries base_image calling_apps dev_sudo ecosystems gvisor_root ml_cell model_servers models onnx_model public_images pypi_projects python_images real_models session_apps torch vite_example workstations)
+set(with_registries base_image calling_apps dev_sudo ecosystems gvisor_root ml_cell model_failover model_servers models onnx_model public_images pypi_projects python_images real_models session_apps torch vite_example workstations)
 foreach(theme ${themes})
   set(network ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh)
   if(theme IN_LIST with_registries)
@@ -69,6 +69,8 @@ foreach(theme ${themes})
 endforeach()
 if(NOT SKEP_SANITIZE)
   set_tests_properties(e2e_base_image e2e_real_models e2e_pypi_projects e2e_vite_example PROPERTIES TIMEOUT 5400)
+  # A run that the machine stalls measures nothing.
+  set_tests_properties(e2e_exercise_verdicts e2e_model_failover PROPERTIES RUN_SERIAL ON TIMEOUT 1800)
 endif()
 # A scheduler with a damaged segment does not start: libraft forgets a little then.
 set_property(TEST e2e_disaster APPEND PROPERTY

@@ -1,0 +1,201 @@
+"""Each shipped exercise with two apps: `sturdy` survives the fault, and `frail` does not. Their verdicts must differ."""
+
+import glob
+import json
+import os
+import tempfile
+from pathlib import Path
+
+from cluster import DONE, FAILED, UNKNOWN, ClusterCase, wait_for
+from web_apps import Site
+
+SHIPPED = Path(__file__).resolve().parents[3] / "deploy/exercises"
+RUN_SECONDS, TRIES = 240, 3
+SIZE = {"resources": "{cpu: 50m, memory: 128Mi}", "scaling": "{min: 1, max: 1, concurrency: 32}"}
+STURDY = "def handle(_): return 1"
+# Only its first start works, as with a model that is too large for any other node.
+STARTS_ONCE = """
+import os, time
+again = os.path.exists("/v/started")
+open("/v/started", "w").close()
+%s
+def handle(_):
+    assert not again
+    return 1
+"""
+# Its input says whether its database is out, which shares a host with the scheduler that the fault hits.
+NEEDS_THE_HOST = "def handle(is_out): assert not is_out"
+# A request cannot do without the schedulers' log.
+SPAWNS = "import skep\ndef handle(_):\n    skep.function('sturdy').spawn(1)\n    return 1"
+
+
+class Verdicts(ClusterCase):
+    SCHEDULERS, AGENTS, ELECTION_TIMEOUT = 3, 3, None
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.environ["PATH"] = f"{cls.cluster.programs}:{os.environ['PATH']}"
+        cls.cluster.skep("setting", "set", "isolation.interval", "0s")
+        for node, zone in ("n1", "a"), ("n2", "b"), ("n3", "c"):
+            cls.cluster.skep("node", "label", node, f"zone={zone}")
+
+    def setUp(self):
+        self.out = self.enterContext(tempfile.TemporaryDirectory())
+
+    def deploy(self, name, code, node, **settings):
+        c = self.cluster
+        others = set(c.nodes()) - {node}
+        for other in others:
+            c.skep("node", "cordon", other)
+        c.deploy_python(name, code, **SIZE, **settings)
+        wait_for(lambda: [(i["node"], i["state"]) for i in c.ps(name)] == [(node, "ready")], f"{name} runs on {node}")
+        for other in others:
+            c.skep("node", "uncordon", other)
+
+    def deploy_starts_once(self, node, then="if again: time.sleep(600)"):
+        volume = os.path.basename(tempfile.mkdtemp(dir=self.out)).replace("_", "x")
+        self.deploy("frail", STARTS_ONCE % then, node, volumes=f"{{/v: {{shared: v{volume}}}}}", startup_timeout="15m")
+
+    def clear(self):
+        c = self.cluster
+        wait_for(lambda: c.skep("cluster", "status", check=False).returncode == DONE and {n["state"] for n in c.nodes().values()} == {"ready"},
+                 "the cluster is healthy", RUN_SECONDS)
+        for row in c.rows("function", "list"):
+            c.skep("cancel", "--function", row["name"], check=False)
+            c.skep("function", "delete", row["name"], "--yes")
+        wait_for(lambda: not c.ps(), "no instance is left", RUN_SECONDS)
+
+    def exercise(self, name, *options):
+        result = self.cluster.skep("exercise", "run", name, "--out", self.out, "-o", "json", *options, check=False, timeout=RUN_SECONDS)
+        report = json.loads(result.stdout)
+        self.said = result.stderr.decode() + "".join(Path(p).read_text() for p in glob.glob(f"{self.out}/{report.get('report')}.txt"))
+        self.assertEqual(result.returncode, {"passed": DONE, "failed": FAILED, "aborted": FAILED, "not measured": UNKNOWN}.get(report["verdict"], 6))
+        return report
+
+    def verdicts(self, report, kind):
+        return {s["name"]: s["verdict"] for s in report.get("workload", []) if s["kind"] == kind}
+
+    def insist(self, attempt):
+        """A busy machine may stall the run or move the leader. `attempt` returns what it got, and what it wanted."""
+        for _ in range(TRIES):
+            self.clear()
+            got, wanted = attempt()
+            if got == wanted:
+                return
+            print(f"{got} instead of {wanted}:\n{self.said}", flush=True)
+        self.fail(f"none of {TRIES} tries gave {wanted}")
+
+    def differ(self, name, *options, frail="skep call frail --data 1", sturdy="skep call sturdy --data 1"):
+        report = self.exercise(name, *options, "--check", sturdy, "--check", frail)
+        return ((report["verdict"], self.verdicts(report, "function"), self.verdicts(report, "check")),
+                ("failed", {"sturdy": "passed", "frail": "failed"}, {"check-1": "passed", "check-2": "failed"}))
+
+    def record(self, name):
+        return next(row for row in self.cluster.rows("exercise", "list") if row["name"] == name)
+
+    # -- Faults of nodes. Each lasts 3 s by the file, so only holding it can show the difference. --
+
+    def on_nodes(self, name, *options, **frail):
+        def attempt():
+            self.deploy("sturdy", STURDY, "n2")
+            self.deploy_starts_once("n2", **frail)
+            return self.differ(name, *options)
+
+        self.insist(attempt)
+
+    def test_node_lost(self):
+        self.on_nodes("node-lost", "--scale", "0.1")
+
+    def test_zone_lost(self):
+        self.on_nodes("zone-lost", "--scale", "0.025", "--function", "frail")
+
+    def test_nodes_drained(self):
+        self.on_nodes("nodes-drained", "--scale", "0.1", then="")
+
+    def test_a_pass_on_another_node_leaves_the_failure(self):
+        c = self.cluster
+        path = Path(self.out, "apart.yaml")
+        path.write_text("exercise: apart\nload: {calls: 5/s, before: 2s, after: 0s}\nsteps: [{fault: node.lost, on: {nodes: 1}, for: 5s}]\ncriteria: {rto: 10s}\n")
+        checks = "--check", "skep call sturdy --data 1", "--check", "skep call frail --data 1"
+
+        def run(function):
+            report = self.exercise(path, *checks, "--function", function)
+            return report["verdict"], self.verdicts(report, "function")
+
+        def attempt():
+            c.skep("exercise", "forget", "apart", check=False)
+            self.deploy("sturdy", STURDY, "n1")
+            self.deploy_starts_once("n2")
+            first = run("frail")
+            c.skep("node", "cordon", "n1")
+            self.deploy("frail", STURDY, "n3")
+            c.skep("node", "uncordon", "n1")
+            return [first, run("sturdy")], [("failed", {"sturdy": "not measured", "frail": "failed"}), ("passed", {"sturdy": "passed", "frail": "not measured"})]
+
+        self.insist(attempt)
+        record = self.record("apart")
+        self.assertEqual((record["state"], record["last_run"], record["failing"]), ("failed", "passed", "check check-2 of frail,function frail"))
+        wait_for(lambda: "exercise_failed/apart" in [row["alert"] for row in c.rows("alerts")], "the alert stays")
+        wait_for(lambda: run("frail")[0] == "passed", "the repaired function passes", RUN_SECONDS)
+        self.assertEqual(self.record("apart")["verdict"], "passed")
+
+    # -- Faults of schedulers --
+
+    def on_schedulers(self, name, scale, faults=1):
+        count = f"cat {self.cluster.data}/s?/log | grep -c 'exercise fault started'"
+
+        def attempt():
+            self.deploy("sturdy", STURDY, "n1")
+            self.deploy("frail", NEEDS_THE_HOST, "n1")
+            before = sum(self.cluster.log(s).count("exercise fault started") for s in ("s1", "s2", "s3"))
+            return self.differ(name, "--scale", scale, frail=f"skep call frail --data $(($({count}) >= {before + faults}))")
+
+        self.insist(attempt)
+
+    def test_leader_killed(self):
+        self.on_schedulers("leader-killed", "0.2", faults=2)
+
+    def test_leader_cut(self):
+        self.on_schedulers("leader-cut", "0.2")
+
+    def test_leader_paused(self):
+        self.on_schedulers("leader-paused", "1")
+
+    def test_disk_full(self):
+        self.on_schedulers("disk-full", "0.2")
+
+    def test_disk_slow(self):
+        self.on_schedulers("disk-slow", "0.2")
+
+    def test_quorum_lost(self):
+        def request(name):
+            site = Site(self.cluster, name).wait_routed()
+            return f"curl -fsS -m 2 --noproxy '*' -H 'Host: {site.host}' http://127.0.0.1:{site.port}/"
+
+        def attempt():
+            self.deploy("sturdy", STURDY, "n1", web="{login: none}")
+            self.deploy("frail", SPAWNS, "n1", web="{login: none}", calls="[sturdy]")
+            report = self.exercise("quorum-lost", "--scale", "0.3", "--check", request("sturdy"), "--check", request("frail"))
+            unseen = [(s["verdict"], s["failed"], s["recovered"]) for s in report.get("workload", []) if s["kind"] == "function"]
+            return (report["verdict"], self.verdicts(report, "check"), unseen), \
+                ("failed", {"check-1": "passed", "check-2": "failed"}, [("not measured", None, False)] * 2)
+
+        self.insist(attempt)
+
+    # -- Faults of calls. A run takes one function. --
+
+    def test_function_fails(self):
+        def attempt():
+            got = {}
+            for name, retries in ("sturdy", "{max: 30, backoff: 10ms}"), ("frail", "{max: 0}"):
+                self.deploy(name, STURDY, "n1", retries=retries)
+                report = self.exercise("function-fails", "--scale", "0.15", "--share", "50%", "--function", name,
+                                       "--check", f"for i in 1 2 3 4; do skep spawn {name} --data 1; done")
+                got[name] = report["verdict"], self.verdicts(report, "function").get(name)
+            return got, {"sturdy": ("passed", "passed"), "frail": ("failed", "failed")}
+
+        self.insist(attempt)
+
+    def test_each_shipped_exercise_with_a_fault_has_a_test(self):
+        for path in SHIPPED.glob("*.yaml"):
+            self.assertEqual(hasattr(self, "test_" + path.stem.replace("-", "_")), "\nsteps:" in path.read_text(), path.stem)
