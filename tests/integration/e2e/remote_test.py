@@ -201,7 +201,7 @@ class Remote(ClusterCase):
         said = cluster.skep(*up("{restore-backup: [--cluster-key, /etc/key], quorum-lost: , zone-lost: }"), **self.options).stderr.decode()
         self.assertRegex(said, "zone-lost: warning: its timer could not run it now: .*no connected node has the label zone=a")
         self.assertEqual(scheduled(), dict.fromkeys(("restore-backup", "quorum-lost", "zone-lost"), ("never run", True)))
-        cluster.skep(*up("[]"), "--prune", "--yes", **self.options)
+        cluster.skep(*up("[]"), "--prune", **self.options)
         self.assertEqual(scheduled(), {})
 
     def test_up_checks_all_hosts_first_and_adds_what_is_missing(self):
