@@ -405,7 +405,7 @@ static bool gathers(struct replica *r)
 
 static void submit(struct replica *r)
 {
-    if (r->proposals.queued == 0 || !is_ready(r) || gathers(r)) {
+    if (r->proposals.queued == 0 || !is_ready(r) || (!r->submit_first && gathers(r))) {
         return;
     }
     struct status s = proposals_submit(&r->proposals, &r->raft, &r->guard, on_proposed, r);
@@ -460,6 +460,10 @@ static bool round_once(struct replica *r)
     tick(r);
     follow_pressure(r);
     follow_leadership(r);
+    if (r->submit_first) {
+        submit(r);
+        r->submit_first = false;
+    }
     bool again = changes_step(&r->changes, &r->raft, &r->guard, is_ready(r) && !transfer_waits(r));
     submit(r);
     if (!outbox_is_empty(&r->outbox)) {
@@ -791,6 +795,7 @@ bool replica_is_transferring(const struct replica *r)
 void replica_transfer(struct replica *r, uint64_t id, replica_change_cb cb, void *data)
 {
     struct replica_member m = {.id = id};
+    r->submit_first = !replica_is_transferring(r);
     (void)changes_add(&r->changes, CHANGE_TRANSFER, &m, cb, data);
     wake(r);
 }

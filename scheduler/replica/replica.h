@@ -205,8 +205,8 @@ void replica_add(struct replica *r, const struct replica_member *m, replica_chan
 void replica_remove(struct replica *r, uint64_t id, replica_change_cb cb, void *data);
 /* The same; FAILED when no majority of the voters that would remain answers. */
 void replica_remove_carefully(struct replica *r, uint64_t id, replica_change_cb cb, void *data);
-/* Hands leadership to that member; id 0: the library picks one. TIMEOUT: the member did not take
- * over. */
+/* Hands leadership to that member; id 0: the library picks one. Earlier proposals get an election
+ * timeout to commit first. TIMEOUT: the member did not take over. */
 void replica_transfer(struct replica *r, uint64_t id, replica_change_cb cb, void *data);
 /* Whether a transfer of leadership is about to begin or is running, so that a new proposal would
  * probably end with NOT_LEADER. */

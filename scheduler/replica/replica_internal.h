@@ -77,8 +77,9 @@ struct replica {
     uint64_t snapshot_took_ms;    /* the last one */
     uint64_t snapshot_retry_ms;   /* no snapshot before this time */
     bool told_leader;
-    char *folder; /* for messages; NULL: none */
-    bool started; /* raft_start has succeeded */
+    bool submit_first; /* A transfer was asked for after the queued proposals. */
+    char *folder;      /* for messages; NULL: none */
+    bool started;      /* raft_start has succeeded */
     bool told_fatal;
     bool closing;
     bool raft_closing;
