@@ -232,6 +232,27 @@ static const char *absence_text(const struct logs *request)
                  "its lines are no longer kept";
 }
 
+/* Returns whether the invocation's last attempt ran on a node that was removed since, with a text
+ * that says so. */
+static bool removal_text(const struct server *s, struct id128 invocation, struct errmsg *out)
+{
+    const struct catalog *c = core_catalog(s->core);
+    const struct job *j = jobs_find(&c->jobs, invocation);
+    struct arena a = {0};
+    struct state_job job = {.node = ""};
+    if (j != NULL) {
+        jobs_content(&c->jobs, j, &a, &job);
+    }
+    const char *node = job.node[0] == '\0' && job.records_count > 0
+                           ? job.records[job.records_count - 1].node
+                           : job.node;
+    const bool removed = node[0] != '\0' && catalog_node_find(c, node) == NULL;
+    (void)snprintf(out->text, sizeof out->text,
+                   "that invocation ran on node %.63s, which was removed with its logs", node);
+    arena_close(&a);
+    return removed;
+}
+
 /* A user who may not read every log gets the gate's refusal also for a log that does not exist, and
  * so learns nothing about other namespaces. */
 static void lookup_end(struct server *s, struct relay *r, const struct log_outcome *o)
@@ -319,8 +340,11 @@ static void relay_settle(struct server *s, struct relay *r)
         relay_end(s, r, STATUS_UNAVAILABLE, "the log is incomplete: a node was lost");
     } else if (!is_of_function(request)) {
         o.found = tail_tell(s, r->logs, o.found) || o.found;
+        struct errmsg removal;
         relay_end(s, r, o.found ? STATUS_OK : STATUS_NOT_FOUND,
-                  o.found ? "" : absence_text(request));
+                  o.found                                          ? ""
+                  : removal_text(s, request->invocation, &removal) ? removal.text
+                                                                   : absence_text(request));
     } else if (request->follow || request->grep[0] != '\0' ||
                core_function_instances(s->core, r->function.text, &any, 1) > 0) {
         relay_end(s, r, STATUS_OK, "");
