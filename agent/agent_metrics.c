@@ -272,6 +272,25 @@ void agent_metrics_gpus(struct agent_metrics *s, const struct gpu_inventory *gpu
     gpu_metrics_set(s->gpus, gpu);
 }
 
+struct holders_walk {
+    struct gpu_metrics *metrics;
+    const struct gpu_inventory *gpu;
+};
+
+static void holder_add(void *arg, const struct instance_report *r)
+{
+    const struct holders_walk *w = arg;
+    gpu_metrics_holders_add(w->metrics, w->gpu, r);
+}
+
+void agent_metrics_gpu_holders(struct agent_metrics *s, const struct gpu_inventory *gpu,
+                               const struct agent_core *core)
+{
+    gpu_metrics_holders_begin(s->gpus);
+    agent_core_instances(core, holder_add, &(struct holders_walk){s->gpus, gpu});
+    gpu_metrics_holders_end(s->gpus, gpu);
+}
+
 static const struct metric_def wall_def = {
     "skep_agent_wall", "1 for each isolation layer's state." /* by wall, state (up, not_needed) */,
     1, NULL, 0};

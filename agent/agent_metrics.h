@@ -40,6 +40,9 @@ void agent_metrics_started(struct agent_metrics *s, uint64_t startup_us);
 void agent_metrics_ran(struct agent_metrics *s, uint64_t run_us);
 /* Updates the metrics of GPUs. */
 void agent_metrics_gpus(struct agent_metrics *s, const struct gpu_inventory *gpu);
+/* Updates the metrics that name the functions on those GPUs. */
+void agent_metrics_gpu_holders(struct agent_metrics *s, const struct gpu_inventory *gpu,
+                               const struct agent_core *core);
 /* Sets the walls of cells that this machine does without; once, at the start. */
 void agent_metrics_walls(struct agent_metrics *s, wall_set not_needed);
 /* Appends the exposition text. NOMEM. */

@@ -466,6 +466,7 @@ static void metrics_answer(struct agent *a, uint64_t peer, const struct message 
     if (a->snapshots != NULL) {
         counts.snapshots = snapshots_stats(a->snapshots);
     }
+    agent_metrics_gpu_holders(a->metrics, agent_gpus_inventory(a->gpus), a->core);
     struct buffer text = {0};
     struct status s = agent_metrics_print(a->metrics, &counts, &text);
     const struct message answer = {

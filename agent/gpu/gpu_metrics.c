@@ -1,7 +1,9 @@
 #include "agent/gpu/gpu_metrics.h"
 
+#include "common/ids.h"
 #include "common/mem.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* A number of gpu_report that is a series. */
@@ -93,10 +95,26 @@ static const struct metric_def info_def = {
     NULL, 0};
 static const struct metric_def dirty_def = {
     "skep_gpu_dirty", "1 while leftover state makes the GPU unusable.", 1, NULL, 0};
+static const struct metric_def reserved_def = {
+    "skep_gpu_holder_reserved_ratio",
+    "The part of the GPU that the function's instances reserve." /* by namespace, function */, 1,
+    NULL, 0};
+static const struct metric_def busy_def = {
+    "skep_gpu_holder_busy_ratio",
+    "GPU utilization, divided equally among its instances." /* by namespace, function */, 1, NULL,
+    0};
 static const struct metric_def state_def = {
     "skep_gpu_state", "1 for GPU discovery's current state." /* by state */, 1, NULL, 0};
 static const struct metric_def count_def = {"skep_gpu_devices",
                                             "GPUs found, including MIG instances.", 1, NULL, 0};
+
+/* The instances of one function on one device. */
+struct holder {
+    size_t device; /* in the inventory */
+    struct name function;
+    uint32_t instances, millis;
+    struct gauge *reserved, *busy; /* NULL: there is no such series */
+};
 
 struct gpu_metrics {
     struct metrics *registry;
@@ -104,6 +122,9 @@ struct gpu_metrics {
     size_t gauges_count;
     struct counter *counters[GPUS_MAX * ROWS_COUNT];
     size_t counters_count;
+    struct holder holders[GPU_HOLDERS_MAX];
+    size_t holders_count;
+    uint32_t instances[GPUS_MAX]; /* on each device */
 };
 
 struct status gpu_metrics_open(struct gpu_metrics **out, struct metrics *registry)
@@ -201,6 +222,77 @@ void gpu_metrics_set(struct gpu_metrics *m, const struct gpu_inventory *gpu)
     for (size_t i = 0; i < gpu->gpus_count && i < GPUS_MAX; i++) {
         if (!named_before(gpu, i)) {
             device_set(m, &gpu->gpus[i]);
+        }
+    }
+}
+
+/* ---- Holders ---- */
+
+void gpu_metrics_holders_begin(struct gpu_metrics *m)
+{
+    for (const struct holder *h = m->holders; h < m->holders + m->holders_count; h++) {
+        if (h->reserved != NULL) {
+            metrics_remove_gauge(m->registry, h->reserved);
+        }
+        if (h->busy != NULL) {
+            metrics_remove_gauge(m->registry, h->busy);
+        }
+    }
+    m->holders_count = 0;
+    memset(m->instances, 0, sizeof m->instances);
+}
+
+/* NULL: there are too many. */
+static struct holder *holder_get(struct gpu_metrics *m, size_t device, const char *function)
+{
+    struct holder wanted = {.device = device};
+    (void)snprintf(wanted.function.text, sizeof wanted.function.text, "%s", function);
+    for (struct holder *h = m->holders; h < m->holders + m->holders_count; h++) {
+        if (h->device == device && strcmp(h->function.text, wanted.function.text) == 0) {
+            return h;
+        }
+    }
+    if (m->holders_count == GPU_HOLDERS_MAX) {
+        return NULL;
+    }
+    m->holders[m->holders_count] = wanted;
+    return &m->holders[m->holders_count++];
+}
+
+void gpu_metrics_holders_add(struct gpu_metrics *m, const struct gpu_inventory *gpu,
+                             const struct instance_report *r)
+{
+    const size_t devices = gpu->gpus_count < GPUS_MAX ? gpu->gpus_count : GPUS_MAX;
+    for (size_t k = 0; k < r->gpus_count; k++) {
+        size_t device = 0;
+        while (device < devices && strcmp(gpu->gpus[device].uuid, r->gpus[k].text) != 0) {
+            device++;
+        }
+        if (device == devices) {
+            continue;
+        }
+        m->instances[device]++;
+        struct holder *h = holder_get(m, device, r->function);
+        if (h != NULL) {
+            h->instances++;
+            h->millis += r->gpu_share_millis != 0 ? r->gpu_share_millis : 1000;
+        }
+    }
+}
+
+void gpu_metrics_holders_end(struct gpu_metrics *m, const struct gpu_inventory *gpu)
+{
+    for (struct holder *h = m->holders; h < m->holders + m->holders_count; h++) {
+        const struct gpu_report *g = &gpu->gpus[h->device];
+        struct name space;
+        qname_namespace(h->function.text, &space);
+        const struct metric_labels labels = METRIC_LABELS(
+            {"gpu", g->uuid}, {"namespace", space.text}, {"function", h->function.text});
+        h->reserved = metrics_gauge(m->registry, &reserved_def, labels);
+        gauge_set(h->reserved, h->millis / 1000.0);
+        if ((g->known & GPU_KNOWS_BUSY) != 0) {
+            h->busy = metrics_gauge(m->registry, &busy_def, labels);
+            gauge_set(h->busy, g->busy_percent / 100.0 * h->instances / m->instances[h->device]);
         }
     }
 }

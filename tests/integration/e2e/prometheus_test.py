@@ -27,7 +27,7 @@ def read(*path: str) -> str:
 
 @unittest.skipUnless(os.path.exists(f"{UNPACKED}/promtool"), "no Prometheus")
 class Prometheus(ClusterCase):
-    SCHEDULERS, AGENTS = 1, 1
+    SCHEDULERS, AGENTS, GPUS = 1, 1, 1
 
     @classmethod
     def prepare(cls) -> None:
@@ -45,7 +45,7 @@ class Prometheus(ClusterCase):
         with open(os.path.join(cls.folder, "log"), "wb") as log:
             cls.prometheus = spawn([f"{UNPACKED}/prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address=127.0.0.1:0"],
                                    cwd=cls.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        cls.cluster.deploy_python("divide", CODE, retries="{max: 0}")
+        cls.cluster.deploy_python("divide", CODE, retries="{max: 0}", resources="{gpu: {count: 1}}", scaling="{idle: 1h}")
         cls.cluster.call("divide", '"a"')
         cls.cluster.skep("spawn", "divide", "--data", '""', "--wait", check=False)
         wait_for(lambda: "Server is ready" in read(cls.folder, "log"), "Prometheus is ready")

@@ -61,6 +61,65 @@ static struct gpu_report report(const char *uuid)
                                .health = GPU_HEALTH_DEGRADED};
 }
 
+static void holders_set(struct world *w, const struct gpu_inventory *i,
+                        const struct instance_report *reports, size_t count)
+{
+    gpu_metrics_holders_begin(w->gpus);
+    for (size_t k = 0; k < count; k++) {
+        gpu_metrics_holders_add(w->gpus, i, &reports[k]);
+    }
+    gpu_metrics_holders_end(w->gpus, i);
+}
+
+static void holders_divide_a_device_until_they_end(void **state)
+{
+    struct world *w = *state;
+    struct gpu_report g[] = {report("GPU-1"), report("GPU-2"), report("GPU-3")};
+    const struct gpu_inventory i = {.state = GPU_STATE_OK, .gpus = g, .gpus_count = 3};
+    struct text uuids[] = {{"GPU-1"}, {"GPU-2"}, {"GPU-3"}, {"GPU-GONE"}};
+    const struct instance_report shared = {
+        .function = "ml/a", .gpus = uuids, .gpus_count = 1, .gpu_share_millis = 200};
+    const struct instance_report reports[] = {
+        {.function = "big", .gpus = uuids + 1, .gpus_count = 3},
+        {.function = "web/b", .gpus = uuids, .gpus_count = 1, .gpu_share_millis = 100},
+        {.function = "cpu"},
+        shared,
+        shared,
+        shared};
+    g[2].known = 0;
+    gpu_metrics_set(w->gpus, &i);
+    holders_set(w, &i, reports, 6);
+    assert_true(prints(w, "skep_gpu_busy_ratio{gpu=\"GPU-1\"} 0.5\n"));
+    assert_true(
+        prints(w, "reserved_ratio{function=\"ml/a\",gpu=\"GPU-1\",namespace=\"ml\"} 0.6\n"));
+    assert_true(prints(w, "busy_ratio{function=\"ml/a\",gpu=\"GPU-1\",namespace=\"ml\"} 0.375\n"));
+    assert_true(
+        prints(w, "reserved_ratio{function=\"big\",gpu=\"GPU-3\",namespace=\"default\"} 1\n"));
+    assert_false(prints(w, "busy_ratio{function=\"big\",gpu=\"GPU-3\""));
+    holders_set(w, &i, reports, 2);
+    assert_false(prints(w, "ml/a"));
+    assert_true(prints(w, "busy_ratio{function=\"web/b\",gpu=\"GPU-1\",namespace=\"web\"} 0.5\n"));
+}
+
+static void holders_beyond_the_limit_get_no_series(void **state)
+{
+    struct world *w = *state;
+    struct gpu_report g = report("GPU-1");
+    const struct gpu_inventory i = {.state = GPU_STATE_OK, .gpus = &g, .gpus_count = 1};
+    char name[16];
+    gpu_metrics_holders_begin(w->gpus);
+    for (unsigned k = 1; k <= GPU_HOLDERS_MAX + 1; k++) {
+        (void)snprintf(name, sizeof name, "f%u", k);
+        gpu_metrics_holders_add(w->gpus, &i,
+                                &(struct instance_report){.function = name,
+                                                          .gpus = &(struct text){"GPU-1"},
+                                                          .gpus_count = 1});
+    }
+    gpu_metrics_holders_end(w->gpus, &i);
+    assert_true(prints(w, "f1024"));
+    assert_false(prints(w, "f1025"));
+}
+
 static void each_device_has_a_series_of_each_known_number(void **state)
 {
     struct world *w = *state;
@@ -129,6 +188,8 @@ int main(void)
 #define WORLD(test) cmocka_unit_test_setup_teardown(test, open_world, close_world)
     const struct CMUnitTest tests[] = {
         WORLD(each_device_has_a_series_of_each_known_number),
+        WORLD(holders_divide_a_device_until_they_end),
+        WORLD(holders_beyond_the_limit_get_no_series),
         WORLD(series_end_with_their_device),
         WORLD(two_devices_of_one_name_share_their_series),
         WORLD(as_many_devices_as_there_may_be_fit),
