@@ -46,6 +46,7 @@
 #include "scheduler/core/model/pool_states.h"
 #include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/model/submit.h"
+#include "scheduler/core/model/usage_accounts.h"
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/nodes/lead_messages.h"
@@ -532,6 +533,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     }
     c->upgrade.founding = c->upgrade.founding || c->catalog.index == 0;
     c->usages.now_ms = now.unix_ms;
+    usage_accounts_begin(c, now);
     c->usage_since_us = now.mono_us;
     c->inherited_index = c->catalog.index;
     c->holds_checked = false;

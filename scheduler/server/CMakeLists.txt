@@ -38,6 +38,7 @@ skep_library(scheduler_server
     archive/backup_upkeep.c
     archive/backup_versions.c
     archive/backups.c
+    archive/stats_file.c
     archive/survey_own.c
     archive/surveys.c
     base/answers.c

@@ -4,6 +4,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/cluster/recovery_watch.h"
 #include "scheduler/core/cluster/shutdown.h"
+#include "scheduler/core/stats/usage_totals.h"
 #include "scheduler/server/archive/backups.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/member_removals.h"
@@ -333,6 +334,7 @@ void members_transfer(struct server *s, struct session *from, const struct messa
     bool any = m->admin.name[0] == '\0';
     struct change_job *job = job_new(s, from, m, any ? NULL : check_known);
     if (job != NULL) {
+        usage_flush(s->core, server_now(s));
         replica_transfer(s->replica, any ? member_reports_successor(s) : member_id_of(job->name),
                          on_changed, job);
     }

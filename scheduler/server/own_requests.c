@@ -5,6 +5,7 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/shutdown_drain.h"
+#include "scheduler/core/stats/usage_totals.h"
 #include "scheduler/server/member_reports.h"
 
 #include <stdio.h>
@@ -222,6 +223,7 @@ static void member_remove(struct server *s, struct session *from, const struct m
     if (strcmp(from->who.name.text, s->config->id.text) != 0) {
         member_change(s, from, m, "cluster.remove", members_leave);
     } else if (members_majority(s) > 1) {
+        usage_flush(s->core, server_now(s));
         replica_transfer(s->replica, member_reports_successor(s), on_transferred,
                          job_new(s, from, m));
     } else {

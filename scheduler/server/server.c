@@ -10,6 +10,7 @@
 #include "scheduler/replica/folder.h"
 #include "scheduler/server/archive/audit_files.h"
 #include "scheduler/server/archive/backups.h"
+#include "scheduler/server/archive/stats_file.h"
 #include "scheduler/server/archive/surveys.h"
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/own_faults.h"
@@ -42,6 +43,7 @@ static void on_tick(uv_timer_t *timer)
     core_tick(s->core, server_now(s));
     payloads_tick(s->payloads);
     relays_finish(s);
+    stats_file_tick(s);
     if (s->stopping && stopping_step(s)) {
         close_now(s);
     }
@@ -140,6 +142,7 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     TRY(backups_open(s, msg));
     TRY(audit_files_open(s, msg));
     TRY(surveys_open(s, msg));
+    TRY(stats_file_open(s, msg));
     TRY(server_metrics_open(s, msg));
     const struct tls_identity own = {
         .ca_pem = s->ca_pem, .cert_pem = s->cert_pem, .key_pem = s->key_pem};
@@ -198,6 +201,7 @@ static void server_free(struct server *s)
     drills_close(s);
     audit_files_close(s);
     surveys_close(s);
+    stats_file_close(s);
     seals_close(s);
     log_reserve_close(&s->log_reserve);
     chunk_pull_close(s);
@@ -341,9 +345,14 @@ static void stop_pull(struct server *s)
     chunk_pull_stop(s, stop_proofs);
 }
 
+static void stop_stats(struct server *s)
+{
+    stats_file_stop(s, stop_pull);
+}
+
 static void stop_surveys(struct server *s)
 {
-    surveys_stop(s, stop_pull);
+    surveys_stop(s, stop_stats);
 }
 
 static void stop_audit(struct server *s)

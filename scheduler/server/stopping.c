@@ -1,6 +1,6 @@
 /* The steps of a stop, each bounded in time:
  *
- *     FLUSH     a leader commits the audit log's last counts
+ *     FLUSH     a leader commits the last usage, and the audit log's last counts
  *     TRANSFER  it transfers leadership, so that new calls are served at once
  *     CALLS     running calls end (scheduler/core/cluster/shutdown.h); elected again -> FLUSH
  *     RECOUNT   a leader without a successor commits the counts of those calls
@@ -12,6 +12,7 @@
 #include "common/mem.h"
 #include "proto/farewell.h"
 #include "scheduler/core/cluster/shutdown.h"
+#include "scheduler/core/stats/usage_totals.h"
 #include "scheduler/server/archive/audit_files.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/member_reports.h"
@@ -57,6 +58,7 @@ static void flush_begin(struct server *s, enum step step)
 {
     step_enter(s, step);
     s->stop->busy = true;
+    usage_flush(s->core, server_now(s));
     audit_files_flush(s, on_flushed);
 }
 
@@ -66,7 +68,7 @@ static bool flush_is_over(struct server *s)
         LOG_WARN("the audit log's last counts were not committed", LOG_UINT("waited_ms", FLUSH_MS));
         audit_files_flush_end(s);
     }
-    return !s->stop->busy;
+    return !s->stop->busy && (!usage_is_flushing(s->core) || step_ms(s) >= FLUSH_MS);
 }
 
 static void on_transferred(void *data, struct status status, const char *message)

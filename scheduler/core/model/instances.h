@@ -115,8 +115,8 @@ struct instance {
     struct instance_usage usage;
     uint64_t usage_us;                /* when that was reported; 0: never */
     uint32_t levels[INSTANCE_LEVELS]; /* what it adds to the meters: usage_levels.h */
-    bool usage_adopted;               /* it ran before this leader counted it ... */
-    bool usage_owed;                  /* ... and that time is still to be added */
+    bool usage_adopted;               /* and this leader has at most one measurement */
+    bool usage_owed;                  /* the time before its adoption is still to be added */
     struct cpu_load cpu_load;
     struct secret_updates rotation;
     struct wave_entry wave;

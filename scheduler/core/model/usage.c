@@ -6,6 +6,8 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/usage_accounts.h"
+#include "scheduler/core/model/usage_levels.h"
 #include "scheduler/core/stats/activity_copies.h"
 #include "scheduler/core/stats/failures.h"
 #include "scheduler/core/stats/meter.h"
@@ -28,6 +30,7 @@ static void usage_free(struct core *c, struct usage *u)
         HASH_DEL(all->shares, u->named);
         mem_free(u->named);
     }
+    usage_account_close(c, u);
     u->function->usage = NULL;
     mem_free(u->web);
     meter_free(c, &u->meter);
@@ -64,6 +67,7 @@ void usage_role_lost(struct core *c)
     }
     meter_free(c, &c->usages.cluster);
     c->usages.settled_ms = 0;
+    usage_accounts_end(c);
 }
 
 static struct usage_share *share_find(const struct usages *all, const struct name *space)
@@ -116,7 +120,12 @@ static bool usage_activate(struct core *c, struct function_state *f)
 {
     struct usages *all = &c->usages;
     struct usage *u = f->usage != NULL ? f->usage : mem_zalloc(1, sizeof *u);
-    if (u == NULL || !meter_ensure(&u->meter, ACTIVITY_FUNCTION, f->name)) {
+    if (u == NULL) {
+        return false;
+    }
+    u->function = f;
+    if (!usage_account_open(c, u) || !meter_ensure(&u->meter, ACTIVITY_FUNCTION, f->name)) {
+        usage_account_close(c, u);
         mem_free(u != f->usage ? u : NULL);
         return false;
     }
@@ -124,7 +133,6 @@ static bool usage_activate(struct core *c, struct function_state *f)
         DL_DELETE(all->quiet, u);
     }
     u->used_ms = all->now_ms;
-    u->function = f;
     f->usage = u;
     DL_APPEND(all->active, u);
     usage_name(c, u);
@@ -174,6 +182,7 @@ static void quiet_find(struct core *c)
             DL_DELETE(all->active, u);
             DL_APPEND(all->quiet, u);
             meter_free(c, &u->meter);
+            usage_account_close(c, u);
         } else {
             usage_free(c, u);
         }
@@ -191,8 +200,20 @@ void usage_tick(struct core *c, struct core_time now)
         meter_level_set(c, all->cluster, SERIES_SEEN, SERIES_SEEN_LEVEL);
     }
     meters_tick(c);
+    usage_accounts_tick(c, now);
     quiet_find(c);
     activity_copies_tick(c);
+}
+
+void usage_flush(struct core *c, struct core_time now)
+{
+    if (c->leader) {
+        c->usages.now_ms = now.unix_ms;
+        meters_flush(c);
+        activity_copies_tick(c);
+        usage_levels_flush(c);
+        usage_accounts_flush(c, now);
+    }
 }
 
 /* ---- Counting ---- */
@@ -244,6 +265,10 @@ void usage_ended(struct core *c, struct core_time now, struct function_state *f,
         counts[SERIES_CALLS] += times;
         counts[SERIES_FAILURES] += end->code != STATUS_OK ? times : 0;
         usage_spread_add(&meters[k]->calls, us, end->refused ? 0 : times);
+    }
+    if (!end->refused) {
+        usage_account_add(f->usage, LEDGER_CALLS, times);
+        usage_accounts_note_change(c);
     }
     struct usage_totals *totals = totals_of(c, f->usage);
     (end->durable ? totals->attempts : totals->calls)[outcome_of(end)] += times;

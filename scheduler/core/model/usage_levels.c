@@ -5,6 +5,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/usage_accounts.h"
 #include "scheduler/core/stats/meter.h"
 
 _Static_assert(SERIES_INSTANCES + INSTANCE_LEVELS == SERIES_SEEN, "instances have those levels");
@@ -13,6 +14,16 @@ enum {
     RATE_US_MIN = 100000, /* between two readings of a CPU time, for a meaningful rate */
     HEARTBEAT_US = 1000000,
 };
+#define READING_US_MAX (UINT64_C(1) << 40) /* of CPU time between two readings: 12 days */
+
+/* The levels that the ledger has. It gets the CPU time from the readings instead. */
+static const enum ledger_value ledger_levels[SERIES_VALUES] = {
+    [SERIES_CPU_RESERVED] = LEDGER_CPU_RESERVED,
+    [SERIES_MEMORY_RESERVED] = LEDGER_MEMORY_RESERVED,
+    [SERIES_MEMORY_USED] = LEDGER_MEMORY_USED,
+    [SERIES_GPU_RESERVED] = LEDGER_GPU_RESERVED,
+    [SERIES_GPU_BUSY] = LEDGER_GPU_USED};
+_Static_assert(LEDGER_CALLS == 0, "the other entries name no level");
 
 static uint64_t memory_units(uint64_t bytes)
 {
@@ -22,6 +33,18 @@ static uint64_t memory_units(uint64_t bytes)
 static uint32_t bounded(uint64_t value)
 {
     return value < UINT32_MAX ? (uint32_t)value : UINT32_MAX;
+}
+
+/* NULL unless the instance is counted. Sandboxes count for their function. */
+static struct usage *usage_of(const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    return i->levels[0] == 0 ? NULL : (f->base != NULL ? f->base : f)->usage;
+}
+
+static uint64_t started_ms(const struct instance *i)
+{
+    return i->id.high >> 16;
 }
 
 static void level_set(struct core *c, struct instance *i, enum series_value level, uint64_t value)
@@ -38,18 +61,65 @@ static void level_set(struct core *c, struct instance *i, enum series_value leve
             meter_level_set(c, m, level, m->levels[level] - *own + bounded(value));
         }
     }
+    if (count > 0 && ledger_levels[level] != LEDGER_CALLS) {
+        const struct function_state *f = i->function;
+        usage_account_level(c, (f->base != NULL ? f->base : f)->usage, ledger_levels[level],
+                            (int64_t)bounded(value) - *own);
+    }
     *own = count > 0 ? bounded(value) : *own;
+}
+
+/* Whether the adopted instance's CPU level can stand for the time before its adoption. Its first
+ * level is the mean since its start, which may include a busy time that was already counted. */
+static bool cpu_is_representative(const struct core *c, const struct instance *i)
+{
+    return !i->usage_adopted || started_ms(i) >= usage_accounts_inherited_ms(c);
+}
+
+/* Its use is not known for that time, so its first measurements stand for it. */
+static void time_before_adoption_add(struct core *c, struct instance *i)
+{
+    const uint32_t cpu = i->levels[SERIES_CPU_USED - SERIES_INSTANCES];
+    struct ledger_amounts levels = {
+        .values = {[LEDGER_CPU_USED] = cpu_is_representative(c, i) ? cpu : 0}};
+    for (enum series_value level = SERIES_CPU_RESERVED; level < SERIES_SEEN; level++) {
+        if (ledger_levels[level] != LEDGER_CALLS) {
+            levels.values[ledger_levels[level]] = i->levels[level - SERIES_INSTANCES];
+        }
+    }
+    if (usage_of(i) != NULL) {
+        usage_account_adopt(c, usage_of(i), &levels, started_ms(i), i->created_us);
+    }
+    i->usage_owed = false;
+}
+
+/* A node's instances are adopted before it counts as registered. Those of a node that this leader
+ * has lost or removed have been counted before. */
+static void counting_begin(struct core *c, struct instance *i)
+{
+    const struct node *n = i->node;
+    i->usage_adopted = !n->registered;
+    i->usage_owed = i->usage_adopted && n->admitted && n->counted_term != c->term &&
+                    usage_accounts_inherited_ms(c) != 0;
+    usage_accounts_note_change(c);
+    level_set(c, i, SERIES_INSTANCES, 1);
 }
 
 void usage_levels_instance(struct core *c, struct instance *i)
 {
     if (i->state == INSTANCE_ENDED) {
+        if (i->usage_owed) {
+            time_before_adoption_add(c, i);
+        }
+        usage_accounts_note_change(c);
         for (enum series_value level = SERIES_INSTANCES; level < SERIES_SEEN; level++) {
             level_set(c, i, level, 0);
         }
         return;
     }
-    level_set(c, i, SERIES_INSTANCES, 1);
+    if (i->levels[0] == 0) {
+        counting_begin(c, i);
+    }
     level_set(c, i, SERIES_CPU_RESERVED, i->cpu_released ? 0 : i->cpu_millis);
     level_set(c, i, SERIES_MEMORY_RESERVED, memory_units(i->memory_bytes));
     level_set(c, i, SERIES_GPU_RESERVED, i->gpu_millis);
@@ -59,8 +129,8 @@ void usage_levels_instance(struct core *c, struct instance *i)
 static void instance_measured(struct core *c, struct core_time now, struct instance *i,
                               const struct instance_usage *u, uint64_t read_us)
 {
-    const uint64_t started_ms = i->id.high >> 16, now_ms = c->usages.now_ms;
-    const uint64_t age_us = now_ms > started_ms ? (now_ms - started_ms) * 1000 : 0;
+    const uint64_t now_ms = c->usages.now_ms;
+    const uint64_t age_us = now_ms > started_ms(i) ? (now_ms - started_ms(i)) * 1000 : 0;
     const uint64_t span_us = i->usage_us == 0 ? (age_us > HEARTBEAT_US ? age_us : HEARTBEAT_US)
                              : read_us > i->usage_us ? read_us - i->usage_us
                                                      : 0;
@@ -72,6 +142,13 @@ static void instance_measured(struct core *c, struct core_time now, struct insta
             before_us != 0 && u->cpu_wait_us > before_us ? u->cpu_wait_us - before_us : 0;
         cpu_load_note(c, now, i, millis, waited_us / (span_us / 1000));
     }
+    if (usage_of(i) != NULL && u->cpu_us > i->usage.cpu_us &&
+        (i->usage_us != 0 || !i->usage_adopted)) {
+        const uint64_t used_us = u->cpu_us - i->usage.cpu_us;
+        usage_account_add(usage_of(i), LEDGER_CPU_USED,
+                          used_us < READING_US_MAX ? used_us : READING_US_MAX);
+    }
+    i->usage_adopted = i->usage_adopted && i->usage_us == 0;
     level_set(c, i, SERIES_MEMORY_USED, memory_units(u->memory_bytes));
     i->usage = *u;
     i->usage_us = read_us;
@@ -140,13 +217,31 @@ void usage_levels_heartbeat(struct core *c, struct core_time now, struct node *n
             instance_gpus_measured(c, i);
         }
     }
+    /* After an outage, cluster time is behind until the nodes have confirmed the clock. */
+    const bool adopts =
+        usage_accounts_inherited_ms(c) != 0 && clock_latest_ms(c, now) == durable_wall_ms(c, now);
+    for (struct instance *i = adopts ? n->instances : NULL; i != NULL; i = i->node_next) {
+        if (i->usage_owed && (i->usage_us == 0 || cpu_is_representative(c, i))) {
+            time_before_adoption_add(c, i);
+        }
+    }
     if (meter_ensure(&n->meter, ACTIVITY_NODE, n->name)) {
         node_measured(c, n, h);
     }
 }
 
+void usage_levels_flush(struct core *c)
+{
+    for (struct instance *i = c->instances; i != NULL; i = i->hh.next) {
+        if (i->usage_owed) {
+            time_before_adoption_add(c, i);
+        }
+    }
+}
+
 void usage_levels_node_lost(struct core *c, struct node *n)
 {
+    n->counted_term = n->instances != NULL ? c->term : n->counted_term;
     for (enum series_value level = SERIES_CPU_USED; level < SERIES_VALUES && n->meter != NULL;
          level++) {
         meter_level_set(c, n->meter, level, 0);

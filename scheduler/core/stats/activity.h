@@ -3,8 +3,8 @@
  *
  *     usage.c, usage_levels.c -> a meter's open step -> closed: here -> copied to the followers
  *
- * Every scheduler holds this in memory, outside the log, so it outlasts a leader but not a restart
- * of all schedulers. A subject's activity is deleted with the subject. */
+ * Every scheduler holds this in memory, outside the log, and saves it in a file of its own. Backups
+ * do not have it. A subject's activity is deleted with the subject. */
 #ifndef SCHEDULER_CORE_STATS_ACTIVITY_H
 #define SCHEDULER_CORE_STATS_ACTIVITY_H
 
@@ -41,6 +41,7 @@ struct activities {
     struct failure_shares failure_shares;
     struct activity *sweep_next;
     uint64_t sweep_due_us;
+    struct activity *save_next; /* of core_activity_save */
     struct activity_feed *feed; /* activity_copies.c; NULL: no follower gets copies */
 };
 

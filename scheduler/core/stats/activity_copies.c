@@ -1,5 +1,6 @@
 #include "scheduler/core/stats/activity_copies.h"
 
+#include "proto/codec.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/stats/activity.h"
 
@@ -10,6 +11,7 @@ enum {
     BATCH_BYTES = 64 << 10, /* A batch is sent once it has so many. */
     COPY_OVERHEAD_BYTES = 96,
     FAILURE_OVERHEAD_BYTES = 224,
+    PART_BYTES_MAX = 1 << 20, /* of a saved batch */
 };
 
 struct follower {
@@ -74,6 +76,12 @@ static bool batch_is_full(const struct activity_feed *feed)
     return feed->count == BATCH_COPIES_MAX || feed->bytes >= BATCH_BYTES;
 }
 
+static void batch_clear(struct activity_feed *feed)
+{
+    arena_close(&feed->arena); /* It has functions' texts, which must not linger. */
+    feed->count = feed->bytes = 0;
+}
+
 static bool has_room(const struct core *c, const struct follower *to, size_t bytes)
 {
     return c->env.room == NULL || c->env.room(c->env.data, to->peer, bytes, false);
@@ -99,8 +107,7 @@ static void batch_send(struct core *c, struct follower *to, size_t count)
             copying_begin(c, &to[k]);
         }
     }
-    arena_close(&feed->arena); /* It has functions' texts, which must not linger. */
-    feed->count = feed->bytes = 0;
+    batch_clear(feed);
 }
 
 /* ---- The leader ---- */
@@ -188,6 +195,8 @@ void activity_copies_tick(struct core *c)
 void activity_copies_forget(struct core *c, const struct activity *a)
 {
     struct activity_feed *feed = c->activities->feed;
+    struct activity **save_next = &c->activities->save_next;
+    *save_next = *save_next == a ? a->hh.next : *save_next;
     for (size_t k = 0; feed != NULL && k < feed->followers_count; k++) {
         struct follower *to = &feed->followers[k];
         to->next = to->next == a ? a->hh.next : to->next;
@@ -226,4 +235,68 @@ void activity_copies_receive(struct core *c, const struct message *m)
     for (size_t k = 0; k < all->copies_count && !c->leader && m->term >= c->term; k++) {
         c->stats.messages_refused += !copy_take(c, &all->copies[k]);
     }
+}
+
+/* ---- A scheduler's own file ---- */
+
+/* Error texts have a retention limit, which a file would outlast. */
+static struct status batch_save(struct activity_feed *batch, struct buffer *out)
+{
+    for (size_t k = 0; k < batch->count; k++) {
+        for (size_t i = 0; i < batch->copies[k].failures_count; i++) {
+            batch->copies[k].failures[i].message = "";
+        }
+    }
+    const struct message m = {
+        .type = MESSAGE_ACTIVITY_COPIES,
+        .activity_copies = {.copies = batch->copies, .copies_count = batch->count}};
+    struct buffer part = {0};
+    struct status s = message_encode(&m, &part);
+    if (status_is_ok(s)) {
+        s = buffer_put_blob(out, bytes_of(part.data, part.size));
+    }
+    buffer_close(&part);
+    return s;
+}
+
+struct status core_activity_save(struct core *c, struct buffer *out, bool *more)
+{
+    struct activities *all = c->activities;
+    struct activity_feed *batch = mem_zalloc(1, sizeof *batch);
+    if (batch == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    all->save_next = out->size == 0 ? all->all : all->save_next;
+    for (; all->save_next != NULL && !batch_is_full(batch);
+         all->save_next = all->save_next->hh.next) {
+        whole_add(batch, all->save_next);
+    }
+    const struct status s = batch_save(batch, out);
+    batch_clear(batch);
+    mem_free(batch);
+    *more = all->save_next != NULL;
+    return s;
+}
+
+static struct status part_load(struct core *c, struct bytes part, struct arena *a)
+{
+    struct message m;
+    TRY(message_decode(part, a, &m, NULL));
+    bool taken = m.type == MESSAGE_ACTIVITY_COPIES;
+    for (size_t k = 0; taken && k < m.activity_copies.copies_count; k++) {
+        taken = copy_take(c, &m.activity_copies.copies[k]);
+    }
+    return status_of(taken ? STATUS_OK : STATUS_INVALID);
+}
+
+struct status core_activity_load(struct core *c, struct bytes saved)
+{
+    struct status s = status_ok();
+    for (struct reader r = reader_of(saved); r.rest.size > 0 && status_is_ok(s);) {
+        struct arena a = {0};
+        const struct bytes part = reader_blob(&r, PART_BYTES_MAX);
+        s = r.failed ? status_of(STATUS_INVALID) : part_load(c, part, &a);
+        arena_close(&a);
+    }
+    return s;
 }

@@ -46,7 +46,7 @@ static bool is_zero(const uint64_t values[SERIES_VALUES])
     return memcmp(values, zeros, sizeof zeros) == 0;
 }
 
-static void step_close(struct core *c, struct meter *m)
+static void step_record(struct core *c, const struct meter *m)
 {
     const struct series_step step = step_at(c, m, c->usages.now_ms);
     struct activity *a =
@@ -55,6 +55,11 @@ static void step_close(struct core *c, struct meter *m)
         series_put(&a->series, &step);
         activity_copies_step(c, a, &step);
     }
+}
+
+static void step_close(struct core *c, struct meter *m)
+{
+    step_record(c, m);
     DL_DELETE(c->usages.open, m);
     m->prev = NULL;
 }
@@ -110,6 +115,19 @@ void meters_tick(struct core *c)
         if (!is_zero(m->levels)) {
             (void)meter_counts(c, m);
         }
+    }
+}
+
+void meters_flush(struct core *c)
+{
+    while (c->usages.open != NULL &&
+           c->usages.open->step.number != c->usages.now_ms / SERIES_STEP_MS) {
+        meters_tick(c);
+    }
+    for (struct meter *m = c->usages.open; m != NULL; m = m->next) {
+        step_record(c, m);
+        meter_clear(m);
+        m->since_ms = c->usages.now_ms;
     }
 }
 

@@ -25,6 +25,8 @@ void meter_free(struct core *c, struct meter **m);
 /* Drops what the open step has counted. Safe on NULL. */
 void meter_clear(struct meter *m);
 void meters_tick(struct core *c);
+/* Records what the open steps have counted so far. */
+void meters_flush(struct core *c);
 
 /* These two act at usages.now_ms. The first returns the values of the open step. */
 uint64_t *meter_counts(struct core *c, struct meter *m);

@@ -187,8 +187,30 @@ static struct series_step pending_sum(const struct series *s, unsigned k)
     return step;
 }
 
+/* Adds the step to the newest step of tier 0, which no other tier has yet. */
+static void newest_extend(struct series_bytes *t, const struct series_step *step)
+{
+    struct series_sum sum = {0};
+    struct series_step old = {.number = 0};
+    struct reader r = tier_reader(t);
+    size_t before = 0;
+    while (step_take(&r, &old) && r.rest.size > 0) {
+        before = t->size - r.rest.size;
+    }
+    series_sum_add(&sum, &old, true);
+    series_sum_add(&sum, step, true);
+    struct series_step both = series_sum_get(&sum);
+    both.number = step->number;
+    t->size = before;
+    tier_append(t, SERIES_STEPS_MAX, &both);
+}
+
 void series_put(struct series *s, const struct series_step *step)
 {
+    if (s->tiers[0].size > 0 && s->tiers[0].last == step->number) {
+        newest_extend(&s->tiers[0], step);
+        return;
+    }
     if (s->tiers[0].last >= step->number + SERIES_STEPS_MAX) {
         series_close(s);
     }
@@ -256,7 +278,7 @@ void series_read(const struct series *s, const struct series_reader *r)
         }
     }
     for (size_t i = 0; i < r->open_count; i++) {
-        if (s == NULL || s->tiers[0].size == 0 || r->open[i].number > s->tiers[0].last) {
+        if (s == NULL || s->tiers[0].size == 0 || r->open[i].number >= s->tiers[0].last) {
             gathering_add(&g, 0, &r->open[i]);
         }
     }

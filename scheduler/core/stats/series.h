@@ -83,8 +83,9 @@ struct series {
 };
 
 void series_close(struct series *s);
-/* Appends a step of tier 0. A step that is not the newest is ignored, unless it is so much older
- * that the clock must have been wrong: then the series begins again. Without memory, it is lost. */
+/* Appends a step of tier 0, or adds it to the newest step if that has its number. An older step is
+ * ignored, unless it is so much older that the clock must have been wrong: then the series begins
+ * again. Without memory, it is lost. */
 void series_put(struct series *s, const struct series_step *step);
 
 struct series_reader {

@@ -1,13 +1,11 @@
-/* What the leader has counted of each function since it began to lead, for metrics. The one header
- * of usage.c that the edge includes.
+/* What the leader has counted of each function since it began to lead, for metrics, and its flush.
+ * The one header of usage.c that the edge includes.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_CORE_STATS_USAGE_TOTALS_H
 #define SCHEDULER_CORE_STATS_USAGE_TOTALS_H
 
-#include <stdint.h>
-
-struct core;
+#include "scheduler/core/core.h"
 
 enum usage_outcome {
     USAGE_OK,
@@ -61,5 +59,11 @@ struct usage_row {
 /* Writes a row for each function that has totals of its own, and one for the others if any was
  * used; returns how many. The names are good until the core's next event. */
 unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX]);
+
+/* Before a planned change of the leader: proposes the usage that is not committed yet, and records
+ * the open steps of the statistics. */
+void usage_flush(struct core *c, struct core_time now);
+/* Whether a proposal of usage is open or due. A failed proposal ends the flush. */
+bool usage_is_flushing(const struct core *c);
 
 #endif

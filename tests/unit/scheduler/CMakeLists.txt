@@ -74,6 +74,8 @@ skep_test(scheduler_function_ports_test SOURCES function_ports_test.c LINK sched
 skep_test(scheduler_gateway_hosts_test
   SOURCES gateway_hosts_test.c ${CMAKE_SOURCE_DIR}/scheduler/server/members/gateway_hosts.c LINK scheduler_state skep_pki)
 skep_test(scheduler_usage_test SOURCES usage_test.c LINK scheduler_world)
+skep_test(scheduler_usage_accounts_test SOURCES usage_accounts_test.c LINK scheduler_world)
+skep_test(scheduler_usage_ledger_test SOURCES usage_ledger_test.c LINK scheduler_state skep_proto skep_common)
 skep_test(scheduler_series_test SOURCES series_test.c LINK scheduler_world)
 skep_test(scheduler_activity_test SOURCES activity_test.c LINK scheduler_world)
 skep_test(scheduler_failures_test SOURCES failures_test.c LINK scheduler_world)

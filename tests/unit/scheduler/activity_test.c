@@ -372,6 +372,54 @@ static void a_copy_waits_for_a_catalog_that_is_behind(void **state)
     }
 }
 
+static void a_flush_divides_a_step_and_changes_no_figure(void **state)
+{
+    struct world *w = warm(state);
+    world_run(w, STEP_MS + 3000);
+    end_call(w, "f", STATUS_OK, "");
+    usage_flush(w->core, w->now);
+    world_run(w, 2000);
+    end_call(w, "f", STATUS_OK, "");
+    RECENT(w, .name = "f");
+    expect_row(w, 0, "seen_ms=5000 calls=2 failures=0 queued=0 instances=1");
+    world_run(w, STEP_MS);
+    RECENT(w, .name = "f");
+    expect_row(w, 1, "seen_ms=10000 calls=2 failures=0 queued=0 instances=1");
+    expect_row(w, 1, "cpu_reserved_millis=100 ");
+}
+
+static void a_restarted_scheduler_has_what_it_saved_without_error_texts(void **state)
+{
+    struct world *w = *state;
+    char name[16];
+    for (unsigned k = 0; k < 600; k++) {
+        (void)snprintf(name, sizeof name, "g%u", k);
+        world_deploy(w, name, 1);
+        end_call(w, name, STATUS_FAILED, "a tenant's words");
+    }
+    world_run(w, 1000);
+    usage_flush(w->core, w->now);
+    struct buffer saved = {0};
+    bool more = true;
+    for (unsigned slices = 0; more; slices++) {
+        assert_in_range(slices, 0, 5);
+        assert_int_equal(core_activity_save(w->core, &saved, &more).code, STATUS_OK);
+        if (slices == 0) { /* The next subject goes away. */
+            user_admin(w, 2, "function.delete", w->core->activities->save_next->key.name.text, NULL,
+                       NULL);
+        }
+    }
+    assert_null(memmem(saved.data, saved.size, "tenant", strlen("tenant")));
+    struct world *f = follower_connect(w);
+    assert_int_equal(core_activity_load(f->core, bytes_of(saved.data, saved.size - 1)).code,
+                     STATUS_INVALID);
+    assert_int_equal(core_activity_load(f->core, bytes_of(saved.data, saved.size)).code, STATUS_OK);
+    assert_int_equal(activity_find(f->core, ACTIVITY_FUNCTION, "g599")->failures.count, 1);
+    const struct query all[] = {{.what = "recent", .name = "g599"}, {.what = "recent"}};
+    expect_same(w, f, all, COUNT(all));
+    buffer_close(&saved);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -389,6 +437,8 @@ int main(void)
         WITH(setup_latest, a_congested_follower_gets_everything_again_in_parts),
         WITH(setup_latest, copies_of_a_former_leader_and_malformed_copies_are_refused),
         WITH(setup_latest, a_copy_waits_for_a_catalog_that_is_behind),
+        WITH(setup_latest, a_flush_divides_a_step_and_changes_no_figure),
+        WITH(setup_latest, a_restarted_scheduler_has_what_it_saved_without_error_texts),
     };
     return cmocka_run_group_tests_name("activity", tests, NULL, NULL);
 }

@@ -119,12 +119,26 @@ static void a_longer_step_has_the_median_of_most_calls(void **state)
     series_close(&s);
 }
 
+static void the_parts_of_a_step_add_up(void **state)
+{
+    (void)state;
+    struct series s = {0};
+    for (uint64_t number = FIRST; number < FIRST + 12; number++) {
+        put_calls(&s, number, 1, 5);
+        put_calls(&s, number, 300, 5);
+        assert_int_equal(read_tier(&s, 0, number)->count, number - FIRST + 1);
+        assert_int_equal(read_tier(&s, 0, number)->steps[number - FIRST].values[SERIES_CALLS], 301);
+    }
+    assert_int_equal(read_tier(&s, 1, FIRST + 11)->steps[0].values[SERIES_CALLS], 6 * 301);
+    series_close(&s);
+}
+
 static void an_old_step_is_ignored_unless_the_clock_was_wrong(void **state)
 {
     (void)state;
     struct series s = {0};
     put_calls(&s, FIRST, 1, 0);
-    put_calls(&s, FIRST, 2, 0);
+    put_calls(&s, FIRST - 1, 2, 0);
     put_calls(&s, FIRST - SERIES_STEPS_MAX + 1, 3, 0);
     assert_int_equal(read_tier(&s, 0, FIRST)->count, 1);
     assert_int_equal(read_tier(&s, 0, FIRST)->steps[0].values[SERIES_CALLS], 1);
@@ -179,6 +193,7 @@ int main(void)
         cmocka_unit_test(a_busy_week_adds_up_in_every_tier_within_12_kib),
         cmocka_unit_test(rare_steps_are_counted_once_however_far_apart),
         cmocka_unit_test(a_longer_step_has_the_median_of_most_calls),
+        cmocka_unit_test(the_parts_of_a_step_add_up),
         cmocka_unit_test(an_old_step_is_ignored_unless_the_clock_was_wrong),
         cmocka_unit_test(a_step_keeps_its_bytes_and_skips_unknown_values),
         cmocka_unit_test(a_failed_copy_leaves_the_series_unchanged),
