@@ -98,6 +98,7 @@ skep_library(skep_cli
     commands/verb_why.c
     commands/verb_token.c
     commands/verb_webhook.c
+    commands/verb_usage.c
     common/api_token.c
     common/backup_feed.c
     common/backup_file.c

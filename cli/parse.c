@@ -347,8 +347,10 @@ static int args_take(struct parsed *p, const struct verb_row *v)
         return code;
     }
     const char *output = cli->options.output;
-    if (output != NULL && strcmp(output, "json") != 0 && strcmp(output, "table") != 0) {
-        return cli_usage("-o %.40s: not table or json", output);
+    const bool csv = (v->flags & PRINTS_CSV) != 0;
+    if (output != NULL && strcmp(output, "json") != 0 && strcmp(output, "table") != 0 &&
+        !(csv && strcmp(output, "csv") == 0)) {
+        return cli_usage("-o %.40s: not table%s", output, csv ? ", json or csv" : " or json");
     }
     cli->json = output != NULL && strcmp(output, "json") == 0;
     return sent_collect(p, v);

@@ -43,6 +43,7 @@ enum verb_flag {
     OF_IMAGES = 1 << 9,   /* with QUALIFIED: a plain name is the cluster's, not default's */
     INTERNAL = 1 << 10,   /* Only skep itself runs the command, so no list of commands has it. */
     NAME_OR_ID = 1 << 11, /* with QUALIFIED: the first argument may also be an ID */
+    PRINTS_CSV = 1 << 12, /* Its own option --output also takes csv. */
 };
 
 struct verb_row {

@@ -73,6 +73,7 @@ const struct option_field option_fields[] = {
     NUMBER("port", 0, port, 0, UINT16_MAX), NUMBER("schedulers", 0, schedulers, 1, INT_MAX),
     NUMBER("priority", 'p', priority, 1, SPAWN_PRIORITY_MAX), NUMBER("tail", 0, tail, 1, INT_MAX),
     NUMBER("lines", 0, lines, 1, LOG_TAIL_LINES_MAX),
+    TEXT("month", 0, month), TEXT("by", 0, by),
     TEXT("grep", 0, grep), TEXT("range", 0, range), NUMBER("attempt", 0, attempt, 1, INT_MAX),
     {.name = NULL},
 };

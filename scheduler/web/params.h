@@ -69,6 +69,8 @@ enum param {
     PARAM_SCHEDULE,
     PARAM_FROM,
     PARAM_TO,
+    PARAM_MONTH,
+    PARAM_BY,
     PARAM_TRACEPARENT, /* These two headers are never refused: request_trace.h reads them. */
     PARAM_TRACESTATE,
     PARAM_KEY, /* other headers from here on */

@@ -30,6 +30,8 @@ static struct message question_of(const struct exchange *x)
                                       .name = subject_of(x),
                                       .space = params_text(&x->params, PARAM_NAMESPACE),
                                       .range_ms = params_number(&x->params, PARAM_RANGE_MS, 0),
+                                      .month = params_text(&x->params, PARAM_MONTH),
+                                      .by = params_text(&x->params, PARAM_BY),
                                       .user = params_text(&x->params, PARAM_USER),
                                       .action = params_text(&x->params, PARAM_ACTION),
                                       .object = params_text(&x->params, PARAM_INVOCATION)}};

@@ -29,6 +29,7 @@ import { releaseList } from "./page_releases.js";
 import { sandboxList } from "./page_sandboxes.js";
 import { scheduleList } from "./page_schedules.js";
 import { secretList } from "./page_secrets.js";
+import { usageList } from "./page_usage.js";
 import { volumeList } from "./page_volumes.js";
 import { oneVuln, vulnList } from "./page_vulns.js";
 import { command, heading, quiet } from "./parts.js";
@@ -58,6 +59,7 @@ const PAGES = [
   { page: "nodes", title: "Nodes", needs: ["cluster.read"], all: nodeList, one: oneNode, icon: "M3 3h14v5H3zM3 12h14v5H3zM6 5.5h0M6 14.5h0" },
   { page: "pools", title: "Pools", needs: ["cluster.read"], all: poolList, one: onePool, icon: "M3 3h5v5H3zM12 3h5v5h-5zM3 12h5v5H3zM14.5 12v5M12 14.5h5" },
   { page: "namespaces", title: "Namespaces", all: namespaceList, icon: `${CIRCLE}M10 2.5V10h7.5M10 10l-5.3 5.3` },
+  { page: "usage", title: "Usage", all: usageList, icon: "M3 17h14M5.5 14V9M10 14V3.5M14.5 14V7" },
   { page: "events", title: "Events", all: eventList, icon: `${CIRCLE}M10 6v4l3 2` },
   { page: "vulnerabilities", title: "Vulnerabilities", group: "Security", all: vulnList, one: oneVuln,
     icon: "M10 2.5l6.5 2.5v5c0 3.5-2.7 6.2-6.5 7.5C6.2 16.2 3.5 13.5 3.5 10V5zM10 6.5v4M10 13.3h0" },

@@ -149,6 +149,18 @@ class Dashboard(DashboardCase):
         self.addCleanup(self.cluster.skep, "setting", "set", "namespace.team.gpus", "")
         b.shows("[aria-label=team]", "GPUs", "0 / 7")
 
+    def test_usage_draws_the_months_and_lists_the_chosen_one(self) -> None:
+        b = self.browser
+        self.cluster.deploy_python("team/billed", "def handle(payload):\n    return 1\n")
+        self.cluster.call("team/billed")
+        self.cluster.skep("function", "delete", "team/billed", "--yes")
+        wait_for(lambda: b"team/billed" in self.cluster.skep("usage", "--by", "function").stdout, "the usage is committed", 90)
+        b.click(".side a", "Usage")
+        b.click(f"{ROWS} a", "team")
+        b.shows(ROWS, "team/billed deleted")
+        b.click("[aria-label='CPU hours'] .months a")
+        b.shows("main", "Nothing was used in this month.")
+
     def test_a_pool_shows_what_it_wants_and_why_it_does_not_get_it(self) -> None:
         b = self.browser
         self.cluster.skep("pool", "pause", "cpu")

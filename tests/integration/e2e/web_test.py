@@ -229,6 +229,8 @@ class WebTest(WebCase):
         self.assertEqual([d["name"] for d in api.ok("GET", "/domains")["items"]], ["shop.example.org"])
         wait_for(lambda: api.ok("GET", "/recent?function=hello")["items"], "recent numbers")
         wait_for(lambda: api.ok("GET", "/recent/functions")["items"], "their sums")
+        self.assertEqual(len(api.ok("GET", "/usage?by=month")["items"]), 14)
+        wait_for(lambda: [row for row in api.ok("GET", "/usage?by=function&namespace=default")["items"] if row["function"] == "hello"], "its usage")
         with api.events(f"/instances/{self.cluster.ps('hello')[0]['instance']}/logs") as lines:
             self.assertEqual(list(lines)[-1], ("end", {"code": "OK", "message": ""}))
         with api.events("/events") as events:
