@@ -14,8 +14,8 @@
 
 enum { RANDOM_BYTES = 32, WEB_FILE_BYTES_MAX = 64 << 10 };
 
-struct status api_token_make(char token[API_TOKEN_STRING_BYTES], char hash[DIGEST_STRING_BYTES],
-                             struct errmsg *msg)
+static struct status token_make(char token[API_TOKEN_STRING_BYTES], char hash[DIGEST_STRING_BYTES],
+                                struct errmsg *msg)
 {
     uint8_t random[RANDOM_BYTES];
     struct digest digest;
@@ -66,7 +66,7 @@ struct status api_token_create(struct client *c, const struct api_token_wish *wi
                                char out[API_TOKEN_STRING_BYTES], struct errmsg *msg)
 {
     char token[API_TOKEN_STRING_BYTES], hash[DIGEST_STRING_BYTES];
-    struct status s = api_token_make(token, hash, msg);
+    struct status s = token_make(token, hash, msg);
     if (status_is_ok(s)) {
         s = api_token_commit(c, wish, hash, msg);
     }

@@ -28,9 +28,7 @@ struct api_token_wish {
  * the leader's answer, with its message. The caller wipes out when it is done with it. */
 NODISCARD struct status api_token_create(struct client *c, const struct api_token_wish *wish,
                                          char out[API_TOKEN_STRING_BYTES], struct errmsg *msg);
-/* The two steps of api_token_create. */
-NODISCARD struct status api_token_make(char token[API_TOKEN_STRING_BYTES],
-                                       char hash[DIGEST_STRING_BYTES], struct errmsg *msg);
+/* Like api_token_create, for a token that the caller has made. */
 NODISCARD struct status api_token_commit(struct client *c, const struct api_token_wish *wish,
                                          const char *hash, struct errmsg *msg);
 
