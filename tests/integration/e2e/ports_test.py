@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import json
 import os
 import re
 import signal
@@ -9,6 +10,7 @@ import socket
 import ssl
 import urllib.parse
 
+import browser
 from cluster import COMMAND_SECONDS, USAGE, free_ports, run, wait_for
 from laptop import Laptop
 from routes_test import RoutesCase
@@ -108,6 +110,15 @@ class Ports(RoutesCase):
         answers = self.visit(self.closed, token=self.web["token"]), self.visit(self.open)
         jar = "; ".join(answer.headers["set-cookie"].partition(";")[0] for answer in answers)
         self.assertEqual(self.visit(self.open, Cookie=jar).json["cookie"], "session=shop/open")
+
+    def test_a_browser_logs_in_to_a_port_and_keeps_sessions_apart(self):
+        if not browser.installed():
+            self.skipTest("no Chromium")
+        with contextlib.closing(browser.Browser(str(self.folder / "browser"))) as b:
+            for url, name in 2 * [(f"https://any:{self.web['token']}@127.0.0.1:{self.closed}/", "closed"), (f"https://127.0.0.1:{self.open}/", "shop/open")]:
+                b.open(url)
+                b.shows("body", f'"function": "{name}"')
+            self.assertEqual(json.loads(b.text("body"))["cookie"], "session=shop/open")
 
     def test_the_url_has_the_host_by_which_the_user_came(self):
         laptop = Laptop(self.folder / "laptop").log_in({**self.web, "url": f"https://localhost:{self.port}"})
