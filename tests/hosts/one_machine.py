@@ -86,6 +86,11 @@ class OneMachine(lifecycle.Lifecycle):
     def the_archive_makes_a_cluster(self):
         archive = subprocess.check_output([f"{SOURCE}/deploy/build-archive.py", "--from", self.build, self.home], text=True).strip()
         shutil.copy(archive, self.owner.home)
+        self.owner.run("tar -xf skep-*-linux-x86_64.tar.gz && echo 'cluster: prod' >prod.yaml")
+        for name, said in ("prod", "run skep cluster up prod.yaml"), ("prod.yam", "looks like a mistyped file name"):
+            code, output = self.owner.enter(f"skep/bin/skep cluster up {name}")
+            check.assertTrue(code != 0 and said in output, output)
+        self.owner.run("test ! -e /etc/skep")
         self.owner.type("Start the cluster")
         self.owner.run("test -s skep/share/skep/skep_client-*-py3-none-any.whl")
 
@@ -106,8 +111,15 @@ class OneMachine(lifecycle.Lifecycle):
         self.owner.type("Store files and backups")
         self.owner.run("sudo find /srv/backups -name '*.skepbackup' -size +0 | grep .")
 
+    def a_later_name_gets_a_certificate(self):
+        self.owner.run(f"echo {SUBNET}.11 box.test | sudo tee -a /etc/hosts")
+        check.assertIn("added box.test to the setting gateways.names", self.owner.run("skep cluster up team --advertise box.test"))
+        visit = f"curl -sS --fail --cacert ~/.config/skep/ca-*.crt --resolve box.test:8443:{SUBNET}.11 https://box.test:8443/healthz"
+        self.wait(lambda: self.colleague.enter(visit)[0] == 0, "the certificate has the name")
+        check.assertIn("https://box.test:8502/", self.owner.run("skep function show site"))
+
     STEPS = [hosts_boot, the_archive_makes_a_cluster, a_colleague_installs_logs_in_and_opens_two_apps,
-             the_apps_need_the_ca_and_a_token_that_is_not_revoked, volumes_and_backups_have_directories]
+             the_apps_need_the_ca_and_a_token_that_is_not_revoked, volumes_and_backups_have_directories, a_later_name_gets_a_certificate]
 
 
 if __name__ == "__main__":
