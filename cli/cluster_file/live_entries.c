@@ -386,11 +386,15 @@ static void webhook_take(struct reading *r, const struct record *row)
         r->file != NULL ? entries_find(&r->file->entries, ENTRY_WEBHOOK, e->name) : NULL;
     const struct entry_field *url = entry_field(wanted, "url_file"),
                              *ca = entry_field(wanted, "ca");
-    if (url == NULL || url->given == NULL || (ca != NULL && ca->given == NULL)) {
+    if (url == NULL || url->given == NULL) {
         return;
     }
-    entry_field(e, "ca")->given = NULL;
-    if (!webhook_matches(r, e->name, url->given, ca != NULL ? ca->given : NULL)) {
+    /* The URL cannot be compared without its CA's file, so the change asks for that file. */
+    const bool lacks_ca = ca != NULL && ca->given == NULL;
+    if (!lacks_ca) {
+        entry_field(e, "ca")->given = NULL;
+    }
+    if (lacks_ca || !webhook_matches(r, e->name, url->given, ca != NULL ? ca->given : NULL)) {
         entry_field(e, "url_file")->value = record_is(row, "state", "paused") ? "paused" : "other";
     }
 }

@@ -8,22 +8,18 @@
 
 int verb_webhook_set(struct cli *cli)
 {
-    const char *name = cli->args[0], *url = cli->argc > 1 ? cli->args[1] : NULL;
-    const char *path = cli->options.file;
+    const char *name = cli->args[0], *path = cli->options.file;
     struct errmsg msg = {.text = "out of memory"};
     enum webhook_kind kind = WEBHOOK_ALERTS;
     if (!status_is_ok(webhook_parse(name, &kind, &msg))) {
         return cli_usage("%s", msg.text);
     }
-    if (url != NULL ? path != NULL : path == NULL && isatty(STDIN_FILENO) != 0) {
-        return cli_usage("give the URL once: by --url-file FILE, on standard input, or as an "
-                         "argument");
+    if (path == NULL && isatty(STDIN_FILENO) != 0) {
+        (void)fputs("Paste the URL, and then press Enter and Ctrl-D: ", stderr);
     }
-    url = url != NULL && strcmp(url, "-") == 0 ? NULL : url;
     struct webhook_files f = {.url = {0}};
-    struct status s = url != NULL ? buffer_append(&f.url, url, strlen(url) + 1) : status_ok();
-    s = status_is_ok(s) ? webhook_files_read(&f, path != NULL ? path : "-", cli->options.ca, &msg)
-                        : s;
+    const struct status s =
+        webhook_files_read(&f, path != NULL ? path : "-", cli->options.ca, &msg);
     struct pair args[] = {{.key = "url", .value = (const char *)f.url.data},
                           {.key = "ca", .value = (const char *)f.ca.data}};
     const int code = status_is_ok(s) ? cli_admin(cli, "webhook.set", name, args, 2, "set")

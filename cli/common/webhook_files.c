@@ -35,10 +35,8 @@ struct status webhook_files_check_path(const char *path, struct errmsg *msg)
 struct status webhook_files_read(struct webhook_files *f, const char *url_path, const char *ca_path,
                                  struct errmsg *msg)
 {
-    if (f->url.size == 0) {
-        TRY(webhook_files_check_path(url_path, msg));
-        TRY(text_read(url_path, &f->url, msg));
-    }
+    TRY(webhook_files_check_path(url_path, msg));
+    TRY(text_read(url_path, &f->url, msg));
     TRY(ca_path != NULL ? text_read(ca_path, &f->ca, msg) : buffer_append(&f->ca, "", 1));
     if (ca_path != NULL && f->ca.size == 1) {
         return status_fail(msg, STATUS_INVALID, "%.200s is empty", ca_path);

@@ -12,8 +12,8 @@ struct webhook_files {
     struct buffer url, ca;
 };
 
-/* Reads the CA, and the URL unless f has it, and checks both. ca_path may be NULL. No message
- * repeats the URL. Close f also after a failure. */
+/* Reads and checks the URL and the CA. ca_path may be NULL. No message repeats the URL.
+ * Close f also after a failure. */
 NODISCARD struct status webhook_files_read(struct webhook_files *f, const char *url_path,
                                            const char *ca_path, struct errmsg *msg);
 /* Refuses a URL that was given in place of its file's name. INVALID. */

@@ -595,10 +595,16 @@ static int cluster_test(struct up *u, struct survey *s)
         return cli_fail(st, msg.text);
     }
     up_storage_volumes(u);
-    /* A gateway that is merely away may have been restarted by this run. */
-    if (strstr(record_value(s->health.rows.rows, "gateways"), "=lost") != NULL) {
-        health_judge_gateways(&s->health);
+    /* This run may have restarted a gateway, or the leader. */
+    for (const uint64_t until_ms = rolling_now_ms() + LEADER_MS;
+         strstr(record_value(s->health.rows.rows, "gateways"), "=away") != NULL &&
+         rolling_now_ms() < until_ms;) {
+        client_pause(u->view.link.client, AGAIN_MS);
+        if ((code = survey_require(u, s, HEALTH_DEGRADED)) != CLI_DONE) {
+            return code;
+        }
     }
+    health_judge_gateways(&s->health);
     rolling_say(u->known.cluster, "%s: %s", health_name(s->health.state), s->health.why);
     alerts_tell(u);
     firewalls_tell(u);

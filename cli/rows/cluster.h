@@ -11,10 +11,10 @@
  .details = "Shows your name beside the alert. The ID is in the first column of skep alert list."},
 {"alert", "take", .alias_of = "alert ack"},
 {"alerts", .alias_of = "alert list"},
-{"webhook", "set", "NAME [URL]", ASKS, "Set the URL for alerts, or for the heartbeat",
+{"webhook", "set", "NAME", ASKS, "Set the URL for alerts, or for the heartbeat",
  "alerts --url-file slack.url", .run = verb_webhook_set,
- .details = "NAME is alerts or heartbeat. Without URL and --url-file, the URL is read from "
-            "standard input, which keeps it out of your shell's history. No command shows it.",
+ .details = "NAME is alerts or heartbeat. Without --url-file, the URL is read from standard "
+            "input. It is a secret, so no command shows it.",
  OPTIONS(OPT("url-file", "FILE", "File with the URL", .field = "file"),
          OPT("ca", "FILE", "The receiver's CA certificates (default: the system's)"))},
 {"webhook", "list", "", LISTS, "Show whether the webhooks are set and work", "--watch",

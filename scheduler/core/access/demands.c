@@ -525,11 +525,17 @@ static void demand_root(const struct core *c, const struct function_spec *spec, 
     }
 }
 
+/* A URL in place of a webhook's name is a secret, which the audit log must not get. */
+static bool names_webhook_url(const struct admin *a)
+{
+    return strncmp(a->action, "webhook.", strlen("webhook.")) == 0 && strchr(a->name, '/') != NULL;
+}
+
 void demands_fill(const struct core *c, const struct peer *p, const struct asker *k,
                   const struct message *m, struct request *r)
 {
     uint32_t rights = r->row->rights;
-    r->object = m->type == MESSAGE_ADMIN ? m->admin.name : "";
+    r->object = m->type == MESSAGE_ADMIN && !names_webhook_url(&m->admin) ? m->admin.name : "";
     switch (r->row->object) {
     case OBJECT_CLUSTER:
         demand(r, rights, &access_cluster);

@@ -7,15 +7,31 @@
 
 #include <string.h>
 
-enum { ADMIT_AGAIN_US = 5000000 };
+enum { ADMIT_AGAIN_US = 5000000, SETTLED_US = 3000000 };
 
-static bool is_connected(const struct core *c, const char *name)
+static struct gateway *connection_find(const struct core *c, const char *name)
 {
-    const struct gateway *g = c->gateways;
+    struct gateway *g = c->gateways;
     while (g != NULL && strcmp(g->name.text, name) != 0) {
         g = g->next;
     }
-    return g != NULL;
+    return g;
+}
+
+static bool is_connected(const struct core *c, const char *name)
+{
+    return connection_find(c, name) != NULL;
+}
+
+/* A gateway that crashes after each start connects again and again, but never for long. */
+static bool is_missing(struct core *c, struct core_time now, const char *name)
+{
+    struct gateway *g = connection_find(c, name);
+    if (g == NULL) {
+        return true;
+    }
+    g->settled_us = g->settled_us != 0 ? g->settled_us : now.mono_us + SETTLED_US;
+    return now.mono_us < g->settled_us && alert_find(&c->alerts, ALERT_GATEWAY_LOST, name) != NULL;
 }
 
 uint64_t gateway_members_ready(const struct core *c)
@@ -60,7 +76,7 @@ void gateway_members_alert(struct core *c, struct core_time now)
                                          .object = m->key,
                                          .command = "skep gateway remove",
                                          .options = ""};
-        if (!is_connected(c, m->key)) {
+        if (is_missing(c, now, m->key)) {
             alert_raise(c, now, &lost,
                         "the gateway is not connected%s: restart skep-web on its host (after 44 "
                         "days: skep cluster up), or remove the gateway",

@@ -33,6 +33,7 @@ struct gateway {
     struct gateway_wait waits[2]; /* for the routes, and for the domains */
     uint64_t record_us;           /* when its domain may be proposed again */
     uint64_t admit_us;            /* the same for its membership */
+    uint64_t settled_us;          /* when its connection has lasted; 0: not set yet */
     struct gateway *prev, *next;
 };
 

@@ -52,7 +52,6 @@ static const enum owner owners[ALERT_KINDS] = {
     [ALERT_POOL_PROVIDER_FAILS] = OWNER_CLUSTER_QUOTING,
     [ALERT_POOL_JOIN_FAILS] = OWNER_CLUSTER,
     [ALERT_NAMESPACE_FULL] = OWNER_OBJECT,
-    [ALERT_MINIMUMS_BLOCK] = OWNER_OBJECT,
     [ALERT_POOL_AT_MAX] = OWNER_CLUSTER,
     [ALERT_POOL_OUTDATED] = OWNER_CLUSTER,
     [ALERT_GPU_UNHEALTHY] = OWNER_CLUSTER,
@@ -285,7 +284,9 @@ size_t alert_queue_next(const struct alert_queue *q, struct core_time now,
 void alert_queue_told(struct alert_queue *q, const struct alert_notice *n)
 {
     struct queued_alert *e = entry_find(q, n->id);
-    CHECK(e != NULL);
+    if (e == NULL) {
+        return; /* A pause has emptied the queue during the post. */
+    }
     if (n->ended) {
         entry_remove(q, e); /* If the alert has returned meanwhile, the next pass adds it. */
     } else {

@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { WITHHELD_AGAIN_US = 1000000 };
+
 struct receiver {
     uint64_t webhook_index; /* 0: its URL is not set, or is paused */
     bool posting;
@@ -79,10 +81,17 @@ void webhook_posts_follow(struct core *c, struct core_time now)
 
 /* ---- Posts ---- */
 
-/* A cluster without gateways among its members needs only a leader. */
+/* Web functions count too, because a restore forgets the gateways. */
 static bool heartbeat_is_withheld(const struct core *c)
 {
-    return c->catalog.gateways != NULL && c->gateways == NULL;
+    if (c->gateways != NULL || c->catalog.gateways != NULL) {
+        return c->gateways == NULL;
+    }
+    const struct catalog_function *f = c->catalog.functions;
+    while (f != NULL && !catalog_current(f)->spec.web) {
+        f = f->hh.next;
+    }
+    return f != NULL;
 }
 
 static void post_begin(const struct core *c, enum webhook_kind kind, bool test,
@@ -107,6 +116,9 @@ bool webhook_posts_take(struct core *c, struct core_time now, enum webhook_kind 
         out->count = alert_queue_next(&c->posts->queue, now, out->notices);
     }
     r->posting = kind == WEBHOOK_ALERTS ? out->count > 0 : !heartbeat_is_withheld(c);
+    if (kind == WEBHOOK_HEARTBEAT && !r->posting) {
+        r->due_us = now.mono_us + WITHHELD_AGAIN_US;
+    }
     return r->posting;
 }
 

@@ -142,6 +142,9 @@ class WebhooksTest(ClusterCase):
         cluster.skep("cluster", "up", file)
         cluster.skep("key", "rotate")
         cluster.skep("webhook", "test")
+        without_ca = self.path("ca.yaml", b"cluster: dev\nwebhooks:\n  alerts: {url_file: alerts.url, ca: absent.crt}\n")
+        self.fails(USAGE, "cluster", "up", without_ca, says="needs the file of the key ca")
+        self.fails(USAGE, "webhook", "set", "alerts", self.receiver.url("alerts").decode().strip())
         os.remove(self.path("alerts.url"))
         cluster.skep("cluster", "up", file, "--plan")
         shown += [cluster.skep(*args) for args in (("cluster", "export"), ("webhook", "list", "-o", "json"), ("audit", "list"), ("metrics",))]
@@ -163,6 +166,10 @@ class WebhooksTest(ClusterCase):
         self.cluster.skep("join", "--token-file", "-", "--name", "dana", "--context", "dana", input=token)
         self.cluster.skep("context", "use", "dev")
         self.fails(DENIED, "webhook", "set", "alerts", "--context", "dana", input=self.receiver.url("alerts"), says="setting.change")
+        for words in ("test",), ("remove", "--yes", "alerts"):
+            self.fails(DENIED, "webhook", *words, "--context", "dana", says="setting.change")
+        self.fails(DENIED, "webhook", "remove", "--yes", self.receiver.url("alerts").decode().strip(), "--context", "dana")
+        self.assertNotIn(SECRET.encode(), self.cluster.skep("audit", "list").stdout)
 
 
 class Restored(unittest.TestCase):

@@ -177,7 +177,7 @@ static void a_dead_gateway_is_lost_also_for_a_new_leader(void **state)
     assert_int_equal(core_stats(w->core).gateways, 1);
     assert_int_equal(core_stats(w->core).gateways_ready, 0);
     gateway_up(w);
-    run(w, 10);
+    run(w, 15);
     expect_notices("-gateway_lost/w1\n");
     assert_int_equal(core_stats(w->core).gateways_ready, 1);
 }
@@ -191,6 +191,17 @@ static void a_restart_of_a_gateway_raises_no_alert(void **state)
     gateway_up(w);
     run(w, 20);
     expect_notices("");
+}
+
+static void a_gateway_that_crashes_after_each_start_is_lost(void **state)
+{
+    struct world *w = *state;
+    for (int i = 0; i < 20; i++) {
+        gateway_up(w);
+        gateway_down(w);
+        run(w, 2);
+    }
+    expect_notices("+gateway_lost/w1\n");
 }
 
 static void a_gateway_that_leaves_or_is_removed_or_revoked_is_forgotten(void **state)
@@ -255,9 +266,19 @@ static void the_heartbeat_needs_a_leader_and_a_gateway_if_there_is_any(void **st
     assert_int_equal(heartbeats_in(w, 60), 0);
     expect_answer(w, "webhooks", "", "name=heartbeat state=withheld");
     admin(w, "gateway.remove", "w1", NULL, NULL, "71 OK");
-    assert_int_equal(heartbeats_in(w, 1), 1);
+    assert_int_equal(heartbeats_in(w, 2), 1);
     world_follow(w, "elsewhere:1");
     assert_int_equal(heartbeats_in(w, 60), 0);
+}
+
+static void web_functions_without_any_gateway_stop_the_heartbeat(void **state)
+{
+    struct world *w = *state;
+    w->spec.web = true;
+    world_deploy(w, "app", 2);
+    assert_int_equal(heartbeats_in(w, 60), 0);
+    gateway_up(w);
+    assert_int_equal(heartbeats_in(w, 60), 2);
 }
 
 static void a_hanging_webhook_does_not_delay_the_heartbeat(void **state)
@@ -379,6 +400,24 @@ static void a_storm_crowds_out_neither_the_cluster_nor_another_team(void **state
     alert_queue_close(&q);
 }
 
+static void blocked_minimums_count_for_their_namespace(void **state)
+{
+    static struct alert_notice next[ALERT_NOTICES_MAX];
+    struct world *w = *state;
+    struct alert_queue q = {.entries = NULL};
+    alert_raise(
+        w->core, w->now,
+        &(struct alert_found){.kind = ALERT_MINIMUMS_BLOCK, .object = "ml/f", .command = ""},
+        "text");
+    w->now.mono_us += UINT64_C(3600) * 1000000;
+    alert_queue_follow(&q, &w->core->alerts, w->now);
+    assert_int_equal(alert_queue_next(&q, w->now, next), 1);
+    assert_string_equal(next[0].space.text, "ml");
+    alert_queue_close(&q);
+    alert_queue_told(&q, next); /* The answer may come after a pause has emptied the queue. */
+    assert_int_equal(alert_queue_due(&q, w->now), 0);
+}
+
 static void a_users_reason_is_not_posted(void **state)
 {
     struct world *w = *state;
@@ -484,15 +523,18 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_dead_gateway_is_lost_also_for_a_new_leader),
         TEST(a_restart_of_a_gateway_raises_no_alert),
+        TEST(a_gateway_that_crashes_after_each_start_is_lost),
         TEST(a_gateway_that_leaves_or_is_removed_or_revoked_is_forgotten),
         TEST(the_table_of_gateways_is_bounded),
         TEST(the_heartbeat_needs_a_leader_and_a_gateway_if_there_is_any),
+        TEST(web_functions_without_any_gateway_stop_the_heartbeat),
         TEST(a_hanging_webhook_does_not_delay_the_heartbeat),
         TEST(failed_posts_are_retried_in_order_and_raise_an_alert),
         TEST(a_new_leader_repeats_no_alert_and_posts_its_end),
         TEST(a_new_leader_posts_what_the_last_could_not),
         TEST(a_new_url_hears_the_open_alerts),
         TEST(a_storm_crowds_out_neither_the_cluster_nor_another_team),
+        TEST(blocked_minimums_count_for_their_namespace),
         TEST(a_users_reason_is_not_posted),
         TEST(the_body_escapes_slacks_markup),
         TEST(a_bad_url_is_refused_without_being_repeated),
