@@ -207,7 +207,8 @@ if ! $imitated; then
     old=exports/squashing/$(basename exports/plain/default.*)
     install -d -o 1000 -g 1000 -m 700 "$old"
     install -d -o 1000 -g 1000 -m 777 "$old/data"
-    echo old | install -o 1000 -g 1000 -m 644 /dev/stdin "$old/data/note"
+    echo old >note
+    install -o 1000 -g 1000 -m 644 note "$old/data/note"
     share squashing
     skep volume check | tee check
     grep -q '^ownership.*warning.*safe.directory' check
