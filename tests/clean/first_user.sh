@@ -56,6 +56,7 @@ step_examples() {
     skep deploy ~/greet
     skep exercise run leader-killed --check 'skep call greet --data 1'
     skep dev stop
+    rm -rf ~/llama ~/.cache/skep # This system's disk is memory.
 }
 
 step_tests() {

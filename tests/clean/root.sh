@@ -93,7 +93,7 @@ make_root() {
 enter() {
     local suite=$1 archive=$2 group=$3 shared=$4 folder=$5 name path
     shift 5
-    mount -t tmpfs -o mode=755,size=8g root "$root"
+    mount -t tmpfs -o mode=755,size=12g root "$root"
     tar -x -f "$archive" -C "$root"
     configure_apt "$suite"
     cp -L /etc/resolv.conf /etc/hosts "$root/etc"
