@@ -17,6 +17,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/release_runs.h"
 
 #include <stddef.h>
 
@@ -151,10 +152,11 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
     char obstacle[REASON_BYTES_MAX];
     if (hold_instance(j) != NULL) {
         const struct hold_ending ending = hold_ending_of(c, hold_instance(j));
-        const struct revision_state *canary = hold_instance(j)->function->held_canary;
+        const struct function_state *f = hold_instance(j)->function;
+        const bool has_canary = f->held_canary != NULL && !release_is_staged(f->base);
         m.outcome.instance = hold_instance(j)->id;
         m.outcome.revision = hold_instance(j)->side->id;
-        m.outcome.canary = canary != NULL ? canary->id : (struct digest){{0}};
+        m.outcome.canary = has_canary ? f->held_canary->id : (struct digest){{0}};
         m.outcome.notice = ending.reason;
         m.outcome.ends_in_ms = ending.in_ms;
     } else if (j->function->hold != HOLD_NONE && j->lane != NULL && j->function->state != NULL) {

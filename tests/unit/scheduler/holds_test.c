@@ -505,6 +505,35 @@ static void an_older_agent_gets_no_hold_of_a_revision(void **state)
     has(w, "invoke v2.1 i2");
 }
 
+static void a_hold_is_told_of_a_canary(void **state)
+{
+    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    revision_spawn(w, NULL, "02");
+    is_ready(w, 2);
+    held_report(w, 2, invocation_n(w, 1));
+    user_outcome(w, 1, 8, 1, 0);
+    world_run(w, 100);
+    has(w, "outcome 8 (canary r3) v1");
+}
+
+static void a_hold_is_not_told_of_a_staged_deploy(void **state)
+{
+    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    have_held(w, 1, NULL);
+    const struct command deploy = {.type = COMMAND_DEPLOY,
+                                   .time_ms = w->now.unix_ms,
+                                   .command_deploy = {.spec = &w->spec,
+                                                      .revision = world_revision(3),
+                                                      .application = 1,
+                                                      .functions = 1,
+                                                      .staged = true}};
+    assert_int_equal(world_apply(w, &deploy).code, STATUS_OK);
+    assert_non_null(catalog_canary(catalog_function_find(core_catalog(w->core), "f")));
+    user_outcome(w, 1, 8, 1, 0);
+    world_run(w, 100);
+    has(w, "outcome 8 v1");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -529,6 +558,8 @@ int main(void)
         TEST(a_waiting_hold_ends_with_its_revision),
         TEST(a_hold_of_the_canary_outlasts_its_promotion),
         TEST(an_older_agent_gets_no_hold_of_a_revision),
+        TEST(a_hold_is_told_of_a_canary),
+        TEST(a_hold_is_not_told_of_a_staged_deploy),
         TEST(a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens),
         TEST(a_key_does_not_shorten_a_hold_that_started_late),
     };

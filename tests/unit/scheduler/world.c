@@ -126,6 +126,9 @@ static void note_outcome(struct world *w, const struct message *m)
              (unsigned long long)o->output_bytes);
         return;
     }
+    if (!digest_is_zero(&o->canary)) {
+        note(w, " (canary r%u)", o->canary.v[0]);
+    }
     if (o->stalled != NULL && o->stalled[0] != '\0') {
         note(w, " (%s: %s)", o->stalled, o->stalled_why);
     }
