@@ -7,26 +7,30 @@
 
 #include <inttypes.h>
 #include <poll.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
 
 enum { POLL_MS = 20, NUMBER_BYTES = 24, FILE_NAME_BYTES = NAME_BYTES_MAX + 32 };
 
 /* The scripts get the start of the logs in Unix seconds, the limit of a log in bytes, and the
- * seconds after which nobody waits for them. Each has its own connection, so that a check that
- * hangs does not cost the log. */
+ * seconds for their slow command: half of the time left, so that the rest of the output still
+ * arrives. Each has its own connection, so that a check that hangs does not cost the log. */
 static const struct visit_kind {
     const char *suffix, *about, *script;
     bool is_log;
 } kinds[] = {
-    /* The journal may also have copies of functions' logs, which arrive by another transport. */
+    /* The journal may also have copies of functions' logs, which arrive by another transport.
+     * It is read backwards, so that an access log does not count towards the limits. */
     {".log", "The log of the host's daemons",
-     "timeout \"$3\" journalctl -q --no-pager -o cat -n 20000 --since \"@$1\" -u 'skep-*' "
-     "_TRANSPORT=stdout | tail -c \"$2\"",
+     "timeout -k 2 \"$3\" journalctl -q --no-pager -o cat -r --since \"@$1\" -u 'skep-*' "
+     "_TRANSPORT=stdout | grep -avF -e ' event=request ' -e '\"event\":\"request\"' | "
+     "head -n 20000 | tac | tail -c \"$2\"",
      true},
     {"-check.txt", "The host's check, and what systemd did with its daemons",
      "exec 2>&1\n"
-     "timeout \"$3\" skep host check --quick\n"
+     "timeout -k 2 \"$3\" skep host check --quick\n"
+     "case $? in 124 | 137) echo \"The check did not finish within $3 s.\" ;; esac\n"
      "echo; systemctl list-units --all --plain --no-pager --no-legend 'skep-*'\n"
      "echo; journalctl -q --no-pager -o short-iso -n 200 --since \"@$1\" -u 'skep-*' _PID=1\n"
      "exit 0",
@@ -40,6 +44,27 @@ struct visit {
     size_t source;
     struct child child;
 };
+
+static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
+enum { SIGNALS = sizeof signals / sizeof signals[0] };
+static volatile sig_atomic_t interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    interrupted = 1;
+}
+
+/* A signal that is ignored, as under nohup, stays ignored. */
+static void signals_catch(struct sigaction before[SIGNALS])
+{
+    const struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
+    for (size_t i = 0; i < SIGNALS; i++) {
+        if (sigaction(signals[i], NULL, &before[i]) == 0 && before[i].sa_handler != SIG_IGN) {
+            (void)sigaction(signals[i], &action, NULL);
+        }
+    }
+}
 
 static size_t source_add(struct bundle *b, const char *prefix, const char *name,
                          const struct visit_kind *kind)
@@ -57,25 +82,31 @@ static void visit_start(struct bundle *b, struct visit *v, uint64_t until_ms)
     char since[NUMBER_BYTES], bytes[NUMBER_BYTES], seconds[NUMBER_BYTES];
     (void)snprintf(since, sizeof since, "%" PRIu64, b->since_ms / 1000);
     (void)snprintf(bytes, sizeof bytes, "%d", HOST_REPORTS_LOG_BYTES_MAX);
-    (void)snprintf(seconds, sizeof seconds, "%" PRIu64, (until_ms - now_ms) / 1000 + 1);
+    (void)snprintf(seconds, sizeof seconds, "%" PRIu64, (until_ms - now_ms) / 2000 + 1);
     const char *const args[] = {since, bytes, seconds, NULL};
     v->source = source_add(b, "host", v->host->name, v->kind);
-    if (now_ms >= until_ms || !status_is_ok(ssh_start(&v->child, v->host->destination,
-                                                      v->kind->script, args, -1, &why))) {
+    if (interrupted) {
+        support_files_missing(b, v->source, "the command was interrupted before it asked the host");
+        v->host = NULL;
+    } else if (now_ms >= until_ms || !status_is_ok(ssh_start(&v->child, v->host->destination,
+                                                             v->kind->script, args, -1, &why))) {
         support_files_missing(b, v->source, why.text);
         v->host = NULL;
     }
 }
 
-/* Ends a visit that has finished or is late. */
+/* Ends a visit that has finished, is late or is interrupted. */
 static struct status visit_look(struct bundle *b, struct visit *v, uint64_t until_ms,
                                 struct errmsg *msg)
 {
     const bool ended = child_has_ended(&v->child);
-    if (!ended && rolling_now_ms() < until_ms) {
+    if (!ended && !interrupted && rolling_now_ms() < until_ms) {
         return status_ok();
     }
     struct errmsg why = {.text = "the host did not answer within --timeout"};
+    if (interrupted) {
+        why = (struct errmsg){.text = "the command was interrupted before the host answered"};
+    }
     struct status s = status_ok();
     const char *output = ssh_output(&v->child);
     const bool ran = ended && status_is_ok(ssh_outcome(&v->child, v->host->destination, &why));
@@ -102,6 +133,8 @@ struct status host_reports_write(struct bundle *b, const struct remote_hosts *ho
     struct visit *visits = mem_must(mem_zalloc(VISITS_AT_ONCE, sizeof *visits));
     struct status s = status_ok();
     size_t next = 0;
+    struct sigaction before[SIGNALS];
+    signals_catch(before);
     for (bool busy = true; busy && status_is_ok(s); (void)poll(NULL, 0, POLL_MS)) {
         busy = false;
         for (struct visit *v = visits; v < visits + VISITS_AT_ONCE && status_is_ok(s); v++) {
@@ -116,6 +149,9 @@ struct status host_reports_write(struct bundle *b, const struct remote_hosts *ho
     }
     for (size_t i = 0; i < VISITS_AT_ONCE; i++) {
         child_close(&visits[i].child);
+    }
+    for (size_t i = 0; i < SIGNALS; i++) {
+        (void)sigaction(signals[i], &before[i], NULL);
     }
     mem_free(visits);
     return s;

@@ -92,13 +92,26 @@ static void url_put(struct bytes url, struct buffer *out)
     put(out, text_of(path + 1 < url.size ? "/" REDACTION_MARK : path < url.size ? "/" : ""));
 }
 
+/* The leader reports a pool provider's error as "add failed (KIND: MESSAGE)", or with "fails". */
+static bool begins_provider_error(struct bytes text)
+{
+    return (begins(text, "add ") || begins(text, "remove ") || begins(text, "list ")) &&
+           (begins(after(text, span_until(text, " ")), " failed (") ||
+            begins(after(text, span_until(text, " ")), " fails ("));
+}
+
 void redaction_text(struct bytes text, struct buffer *out)
 {
+    bool in_error = false;
     while (text.size > 0) {
         const uint8_t c = text.data[0];
         size_t size = secret_size(text);
+        in_error = (in_error && c != ')' && c != '\n') || begins_provider_error(text);
         if (size > 0) {
             put(out, text_of(REDACTION_MARK));
+        } else if (in_error && begins(text, ": ")) { /* The message may contain parentheses. */
+            put(out, text_of(": " REDACTION_MARK ")"));
+            size = find(text, "\n");
         } else if (begins(text, "://")) {
             const struct bytes rest = after(text, strlen("://"));
             struct bytes url = bytes_of(rest.data, span_until(rest, " \"\\"));
@@ -132,24 +145,43 @@ static struct bytes word_take(struct bytes *rest, const char *stops)
     return word;
 }
 
-static bool key_is(struct bytes key, const char *name)
+static bool word_is(struct bytes word, const char *name)
 {
-    const bool quoted = key.size >= 2 && key.data[0] == '"';
-    return bytes_equal(quoted ? bytes_of(key.data + 1, key.size - 2) : key, text_of(name));
+    const bool quoted = word.size >= 2 && word.data[0] == '"';
+    return bytes_equal(quoted ? bytes_of(word.data + 1, word.size - 2) : word, text_of(name));
 }
 
-/* Returns the part of the line that may quote a function; empty if there is none. */
-static struct bytes quote_find(struct bytes line)
+/* Returns the value with its quotes; empty if the line lacks the field. */
+static struct bytes field_find(struct bytes line, const char *name)
 {
     const bool json = begins(line, "{");
-    struct bytes rest = after(line, json ? 1 : 0), why = bytes_of(line.data, 0);
-    bool of_function = false;
+    struct bytes rest = after(line, json ? 1 : 0);
     while (rest.size > 0) {
         const struct bytes key = word_take(&rest, json ? ":" : "=");
         const struct bytes value = word_take(&rest, json ? ",}" : " ");
-        of_function = of_function || key_is(key, "instance") || key_is(key, "function");
-        why = key_is(key, "why") ? value : why;
+        if (word_is(key, name)) {
+            return value;
+        }
     }
+    return bytes_of(line.data, 0);
+}
+
+/* Returns the part of the line that may quote a function or a pool provider; empty if there is
+ * none. *mark replaces that part. */
+static struct bytes quote_find(struct bytes line, const char **mark)
+{
+    const struct bytes message = field_find(line, "message"); /* of skep pool run */
+    if (message.size > 0) {
+        *mark = "\"" REDACTION_MARK "\"";
+        return message;
+    }
+    *mark = ": " REDACTION_MARK "\"";
+    const struct bytes detail = field_find(line, "detail"), why = field_find(line, "why");
+    if (begins(detail, "\"the provider's ")) {
+        return after(detail, find(detail, ": "));
+    }
+    const bool of_function =
+        field_find(line, "instance").size > 0 || field_find(line, "function").size > 0;
     return after(why, of_function ? find(why, ": ") : why.size);
 }
 
@@ -166,13 +198,17 @@ void redaction_log(struct bytes lines, struct buffer *out)
         if (!begins(line, "time=") && !begins(line, "{\"time\":") && !is_failed_check(line)) {
             continue;
         }
-        const struct bytes quote = quote_find(line);
+        if (word_is(field_find(line, "event"), "request")) { /* a gateway's access log */
+            continue;
+        }
+        const char *mark;
+        const struct bytes quote = quote_find(line, &mark);
         const size_t start = (size_t)(quote.data - line.data);
         if (quote.size == 0) {
             redaction_text(line, out);
         } else {
             redaction_text(bytes_of(line.data, start), out);
-            put(out, text_of(": " REDACTION_MARK "\""));
+            put(out, text_of(mark));
             redaction_text(after(line, start + quote.size), out);
         }
         put(out, text_of("\n"));

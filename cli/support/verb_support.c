@@ -2,6 +2,7 @@
  * collected is a gap in the index, and no failure. */
 #include "cli/cluster_file/file_hosts.h"
 #include "cli/dev/dev_context.h"
+#include "cli/image/work_folder.h"
 #include "cli/remote/this_machine.h"
 #include "cli/support/cluster_report.h"
 #include "cli/support/host_reports.h"
@@ -11,7 +12,6 @@
 #include "common/clock.h"
 #include "common/dates.h"
 #include "common/file.h"
-#include "common/function/package.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -106,16 +106,21 @@ static struct status hosts_write(const struct cli *cli, struct request *q,
     if (dev_of_cli(cli, &dev)) {
         return host_reports_write_dev(b, &dev, msg);
     }
-    if (!r->lists_nodes && !r->is_local) {
+    const bool by_ssh = r->hosts.count > 0 && !r->is_local;
+    const bool here = !by_ssh && access("/etc/skep", F_OK) == 0;
+    const bool lacks_nodes = !r->lists_nodes && !r->is_local;
+    if (lacks_nodes || (!by_ssh && !here)) {
         const struct source others = {.file = "host-*", .about = "Hosts that no scheduler named"};
         support_files_missing(
             b, bundle_add(b, &others),
-            "the list of nodes is missing; name the hosts with --file or --hosts");
+            lacks_nodes ? "the list of nodes is missing; name the hosts with --file or --hosts"
+                        : "the cluster names no host to visit, and this machine has no /etc/skep; "
+                          "name the hosts with --file or --hosts");
     }
-    if (r->hosts.count > 0 && !r->is_local) {
+    if (by_ssh) {
         return host_reports_write(b, &r->hosts, q->timeout_ms, msg);
     }
-    if (access("/etc/skep", F_OK) != 0) {
+    if (!here) {
         return status_ok();
     }
     this_machine_claim();
@@ -187,7 +192,7 @@ static int bundle_make(struct cli *cli, struct request *q)
     struct errmsg msg = {.text = ""};
     (void)snprintf(temporary, sizeof temporary, "%s/" FOLDER "-XXXXXX",
                    parent != NULL && parent[0] == '/' ? parent : "/tmp");
-    if (mkdtemp(temporary) == NULL) {
+    if (!work_folder_make(temporary)) {
         const struct status s = file_error(&msg, "create", temporary);
         return cli_fail(s, msg.text);
     }
@@ -198,7 +203,7 @@ static int bundle_make(struct cli *cli, struct request *q)
     s = status_is_ok(s) ? pack(temporary, q->path, &msg) : s;
     const int code = status_is_ok(s) ? result_print(cli, q->path, &b) : cli_fail(s, msg.text);
     bundle_close(&b);
-    (void)!status_is_ok(package_remove(temporary, NULL));
+    (void)work_folder_remove();
     return code;
 }
 

@@ -1,4 +1,5 @@
 /* The query `settings`: those that are set, or the value that holds for a key or for every key. */
+#include "proto/builders.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/settings.h"
 
@@ -6,6 +7,13 @@
 #include <string.h>
 
 enum { KEY_BYTES = 128 };
+
+/* A variable of the builders may be a token or a password. */
+static const char *value_shown(const struct core *c, const char *key, const char *value)
+{
+    const bool is_variable = strncmp(key, BUILDER_ENV_SETTINGS, strlen(BUILDER_ENV_SETTINGS)) == 0;
+    return c->gate.redacts && is_variable ? "[removed]" : value;
+}
 
 /* source: NULL to leave the field out. */
 static void setting_row(struct table *t, const char *key, const char *value, const char *source)
@@ -38,7 +46,7 @@ static struct status effective_row(const struct core *c, const char *key, struct
     char general[KEY_BYTES];
     const char *value = catalog_setting_find(&c->catalog, key, "");
     if (value[0] != '\0') {
-        setting_row(t, key, value, "set");
+        setting_row(t, key, value_shown(c, key, value), "set");
         return status_ok();
     }
     TRY(setting_default(key, &value, msg));
@@ -59,7 +67,7 @@ struct status ask_settings(const struct core *c, const struct query *q, struct t
     }
     const bool all = query_has(q->state) && strcmp(q->state, "all") == 0;
     for (struct catalog_setting *s = c->catalog.settings; s != NULL; s = s->hh.next) {
-        setting_row(t, s->key, s->value, all ? "set" : NULL);
+        setting_row(t, s->key, value_shown(c, s->key, s->value), all ? "set" : NULL);
     }
     for (size_t i = 0; all && setting_key(i) != NULL; i++) {
         const bool is_set = catalog_setting_find(&c->catalog, setting_key(i), "")[0] != '\0';

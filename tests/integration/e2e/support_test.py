@@ -5,6 +5,7 @@ import os
 import pathlib
 import signal
 import stat
+import subprocess
 import tarfile
 import tempfile
 
@@ -26,13 +27,17 @@ SSH = """#!/bin/sh
 while [ "$1" != -- ]; do shift; done
 case $2 in
 *good) exec sh -c "$3" ;;
-*hung) exec sleep 600 ;;
+*hung) echo $$ >>"${0%/*}/pids"; exec sleep 600 ;;
 *) echo "ssh: connect to host $2: No route to host" >&2; exit 255 ;;
 esac
 """
+REQUESTS = ('time=1 level=info component=skep-web event=request function=f path=/MARKER-path\n'
+            '{"time":"1","level":"info","component":"skep-web","event":"request","function":"f","path":"/MARKER-path"}')
+# The newest lines come first, and the access log alone exceeds the limits.
 JOURNALCTL = """#!/bin/sh
 case $* in
-*_TRANSPORT=stdout*) cat "$LOG"; echo MARKER-stray; echo 'time=1 event=renewal why="POST https://ann:MARKER-password@ca/MARKER-path failed"' ;;
+*_TRANSPORT=stdout*) yes "$REQUESTS" | head -n 50000; cat "$LOG"; echo MARKER-stray
+    echo 'time=1 event=renewal why="POST https://ann:MARKER-password@ca/MARKER-path failed"' ;;
 *_PID=1*) echo 'systemd[1]: skep-agent.service: Main process exited' ;;
 *) echo 'time=1 event=MARKER-journal' ;;
 esac
@@ -49,11 +54,15 @@ class BundleCase(ClusterCase):
             (self.folder / name).write_text(text)
             (self.folder / name).chmod(0o755)
         (self.folder / "tmp").mkdir()
-        self.environ = {**self.cluster.environ, "PATH": f"{self.folder}:/usr/bin:/bin", "TMPDIR": str(self.folder / "tmp"), "LOG": f"{self.cluster.data}/n1/log"}
+        self.environ = {**self.cluster.environ, "PATH": f"{self.folder}:/usr/bin:/bin", "TMPDIR": str(self.folder / "tmp"), "LOG": f"{self.cluster.data}/n1/log",
+                        "REQUESTS": REQUESTS}
 
     def bundle(self, *options, **variables):
         """The files by name, and the reasons for the missing files."""
         said = self.cluster.rows("support", "bundle", *options, env={**self.environ, **variables}, cwd=self.folder, timeout=180)[0]
+        return self.unpack(said)
+
+    def unpack(self, said):
         path = self.folder / said["file"]
         self.assertEqual((stat.S_IMODE(path.stat().st_mode), os.listdir(self.folder / "tmp")), (0o600, []))
         with tarfile.open(path) as archive:
@@ -84,6 +93,10 @@ class Healthy(BundleCase):
         self.assertIn(b"MARKER-canary", cluster.skep("release", "status", "released").stdout)
         cluster.skep("exec", "leaky", "--", "echo", "MARKER-exec")
         cluster.skep("setting", "set", "work.hold", "see https://ann:MARKER-password@wiki/")
+        cluster.skep("setting", "set", "builder.env.HF_TOKEN", "MARKER-token")
+        self.assertIn(b"MARKER-token", cluster.skep("setting", "list").stdout)
+        with open(self.environ["LOG"], "a") as log:
+            print(REQUESTS, file=log)
         wait_for(lambda: b"MARKER-start" in cluster.skep("alerts", check=False).stdout, "the alert quotes the function", 120)
         self.assertIn(b"MARKER-exception", cluster.skep("function", "failures", "-o", "json").stdout)
         self.assertIn(b"MARKER-start", cluster.skep("why", "broken").stdout)
@@ -94,13 +107,33 @@ class Healthy(BundleCase):
         self.assertIn("start_fails/broken", [row["alert"] for row in json.loads(files["alerts.json"])])
         self.assertEqual([row["name"] for row in json.loads(files["nodes.json"])], ["n1"])
         for name, text in (("decisions.json", "broken"), ("failures.json", "leaky"), ("releases.json", "released"),
-                           ("settings.json", "https://[removed]@wiki/"),
+                           ("settings.json", "https://[removed]@wiki/"), ("settings.json", "builder.env.HF_TOKEN"),
                            ("metrics.txt", "skep_agent_"), ("daemon-n1.log", "instance ended"), ("daemon-s1.log", "alert began")):
             self.assertIn(text, files[name], name)
         web = json.loads(pathlib.Path(cluster.contexts).with_name("web.json").read_text())
         self.assertFalse([name for name, text in files.items() if web["token"] in text or "PRIVATE KEY" in text])
-        files, _ = self.bundle("--no-hosts", **{f"SKEP_{key.upper()}": web[key] for key in ("url", "ca", "token")})
+        remote = {f"SKEP_{key.upper()}": web[key] for key in ("url", "ca", "token")}
+        files, _ = self.bundle("--no-hosts", **remote)
         self.assertIn("broken", files["decisions.json"])
+        if not os.path.exists("/etc/skep"):  # With that directory, the command would visit this machine.
+            self.assertIn("names no host", self.bundle(SKEP_CONTEXTS=str(self.folder / "none.yaml"), **remote)[1]["host-*"])
+
+    def test_no_message_of_a_pool_provider_is_in_the_bundle(self):
+        cluster, log = self.cluster, self.folder / "runner.log"
+        answer = json.dumps({"ok": False, "error": "denied", "message": 'the key (a) "MARKER-key" is wrong'})
+        (self.folder / "provider").write_text(f"#!/bin/sh\ncat >/dev/null; printf '%s\\n' '{answer}'\n")
+        cluster.skep("pool", "set", "cpu", "--min", "1", "--max", "1", "--option", "key=MARKER-option")
+        self.addCleanup(cluster.skep, "pool", "delete", "cpu", "--yes", check=False)
+        with log.open("w") as output:
+            runner = subprocess.Popen([f"{cluster.programs}/skep", "pool", "run", "cpu", "--", "/bin/sh", self.folder / "provider"], env=cluster.environ,
+                                      stderr=output)
+        self.addCleanup(runner.wait)
+        self.addCleanup(runner.kill)
+        wait_for(lambda: b"MARKER-key" in cluster.skep("alerts", check=False).stdout, "the alert quotes the provider", 120)
+        files, _ = self.bundle()
+        for name in ("alerts.json", "decisions.json", "pools.json", "daemon-s1.log"):
+            self.assertIn("(denied: [removed]", files[name], name)
+        self.assertIn('error=denied message="[removed]"', self.bundle("--hosts", "good", LOG=str(log))[0]["host-good.log"])
 
     def test_hosts_that_do_not_answer_are_listed(self):
         (self.folder / "cluster.yaml").write_text("cluster: dev\nhosts: {schedulers: [a=good], agents: [a, dead]}\n")
@@ -112,6 +145,24 @@ class Healthy(BundleCase):
         self.assertIn("did not answer", gaps["host-hung.log"])
         (self.folder / "journalctl").write_text("#!/bin/sh\necho 'No journal files were found.' >&2; exit 1\n")
         self.assertEqual(self.bundle("--hosts", "good")[1], {"host-good.log": "the journal has no lines of Skep: No journal files were found."})
+
+    def test_a_check_that_hangs_costs_nothing_else(self):
+        (self.folder / "skep").write_text("#!/bin/sh\ntrap '' TERM; echo began; exec sleep 600\n")
+        files, gaps = self.bundle("--hosts", "good", "--timeout", "16s")
+        self.assertEqual(gaps, {})
+        self.assertRegex(files["host-good-check.txt"], r"(?s)began.*did not finish.*Main process exited")
+
+    def test_a_signal_ends_the_wait_for_hosts(self):
+        pids = self.folder / "pids"
+        for number in (signal.SIGINT, signal.SIGTERM):
+            pids.write_text("")
+            with subprocess.Popen([f"{self.cluster.programs}/skep", "support", "bundle", "--hosts", "hung", "-o", "json"], env=self.environ, cwd=self.folder,
+                                  stdout=subprocess.PIPE, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as command:
+                wait_for(lambda: len(pids.read_text().split()) == 2, "both connections are open", 60)
+                command.send_signal(number)
+                said = json.loads(command.communicate(timeout=180)[0])
+            self.assertIn("interrupted", self.unpack(said[0])[1]["host-hung.log"])
+            self.assertEqual([pid for pid in pids.read_text().split() if os.path.exists(f"/proc/{pid}")], [])
 
     def test_bad_options_write_nothing(self):
         before = sorted(os.listdir(self.folder))

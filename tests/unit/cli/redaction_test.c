@@ -73,6 +73,30 @@ static void a_line_about_a_function_loses_its_quote(void **state)
            "time=1 text=\"no function=f\" why=\"a: b\"\ntime=2 function=f why=gone\n");
 }
 
+static void a_log_loses_the_access_log(void **state)
+{
+    (void)state;
+    expect(redaction_log,
+           "time=1 event=request path=/a\n{\"time\":\"1\",\"event\":\"request\",\"path\":\"/a\"}\n"
+           "time=2 event=\"request failed\" n=request\n",
+           "time=2 event=\"request failed\" n=request\n");
+}
+
+static void a_pool_provider_loses_its_message(void **state)
+{
+    (void)state;
+    expect(redaction_text, "add failed (denied: key (a) \"b\"); next\nlist failed (busy); so: wait",
+           "add failed (denied: [removed])\nlist failed (busy); so: wait");
+    expect(redaction_text, "the provider's remove fails (invalid: key a)",
+           "the provider's remove fails (invalid: [removed])");
+    expect(redaction_log,
+           "time=1 error=denied message=key n=2\n{\"time\":\"1\",\"message\":\"a \\\" b\"}\n"
+           "time=2 detail=\"the provider's add fails (denied: key)\" n=2\n",
+           "time=1 error=denied message=\"[removed]\" n=2\n"
+           "{\"time\":\"1\",\"message\":\"[removed]\"}\n"
+           "time=2 detail=\"the provider's add fails (denied: [removed]\" n=2\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -80,6 +104,8 @@ int main(void)
         cmocka_unit_test(tokens_and_keys_go_but_digests_and_metrics_stay),
         cmocka_unit_test(a_log_keeps_only_the_lines_of_daemons),
         cmocka_unit_test(a_line_about_a_function_loses_its_quote),
+        cmocka_unit_test(a_log_loses_the_access_log),
+        cmocka_unit_test(a_pool_provider_loses_its_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
