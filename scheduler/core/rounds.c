@@ -49,6 +49,15 @@ bool rounds_may_rest(const struct function_state *f)
     return f->side->ready - f->side->leaving + f->side->starting >= f->bounds.min;
 }
 
+/* Only a round sees work hang on a silent node, or wait for a new instance's first answer. */
+static bool outage_needs_rounds(struct core_time now, const struct function_state *f)
+{
+    enum { WATCH_US = 15000000 };
+    const struct outage_span *open = &f->outages.open;
+    return open->to_us != 0 && now.mono_us - open->to_us < WATCH_US &&
+           (f->silent_slots > 0 || f->ready_us > open->from_us);
+}
+
 static void functions_serve(struct core *c, struct core_time now)
 {
     struct function_state *f, *next;
@@ -77,7 +86,7 @@ static void functions_serve(struct core *c, struct core_time now)
         }
         work_bounds_round(c, f);
         gateway_routes_look(c, now, f);
-        if (rounds_may_rest(f)) {
+        if (rounds_may_rest(f) && !outage_needs_rounds(now, f)) {
             function_rest(c, f);
         }
         function_state_release(c, f);

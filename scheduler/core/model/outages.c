@@ -55,24 +55,53 @@ void outages_note_end(struct core_time now, struct function_state *f, const stru
     }
 }
 
+static bool owes_answer(const struct instance *i)
+{
+    const struct attempt *a = i->attempts;
+    while (a != NULL && stream_has_begun(&a->stream)) {
+        a = a->next;
+    }
+    return a != NULL;
+}
+
+/* An instance that became ready during the outage may load its model in its first request. */
+static bool is_unproven(struct core_time now, const struct outages *o, const struct instance *i)
+{
+    return goes_on(o, now.mono_us) && i->ready_us > o->open.from_us;
+}
+
+/* The leader does not see the requests that a gateway has sent to a silent node. */
+static bool had_routed_work(const struct function_state *f, const struct node *n)
+{
+    return f->route.gateways != 0 &&
+           f->outages.success_us + SILENCE_SHORT_MS * UINT64_C(1000) >= n->seen_us;
+}
+
 void outages_look(struct core_time now, struct function_state *f, bool jobs_wait)
 {
-    if (f->queued + f->named + f->pinned == 0 && !jobs_wait) {
+    bool waits = f->queued + f->named + f->pinned > 0 || jobs_wait;
+    bool is_cut_off = false, has_hung = false;
+    if (!waits && f->slots == 0) {
         return;
     }
-    bool is_cut_off = false;
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         if (i->state == INSTANCE_READY && node_ready(i->node)) {
-            return;
+            if (!is_unproven(now, &f->outages, i)) {
+                return;
+            }
+            waits = waits || owes_answer(i);
+        } else if (i->state == INSTANCE_READY && i->node->silent) {
+            is_cut_off = true;
+            waits = waits || owes_answer(i);
+            has_hung = has_hung || owes_answer(i) || had_routed_work(f, i->node);
         }
-        is_cut_off = is_cut_off || (i->state == INSTANCE_READY && i->node->silent);
     }
     const bool may_start = f->side->starting > 0 || (f->pending_us == 0 && f->side->failures == 0);
     const bool is_cold_start = may_start && f->side->ready + f->bounds.min == 0 && !is_cut_off &&
                                !goes_on(&f->outages, now.mono_us);
     /* Until the leader noticed the silence, work went to that node and hung. */
-    const uint64_t unnoticed_us = is_cut_off ? SILENCE_SHORT_MS * UINT64_C(1000) : 0;
-    if (!is_cold_start) {
+    const uint64_t unnoticed_us = has_hung ? SILENCE_SHORT_MS * UINT64_C(1000) : 0;
+    if (waits && !is_cold_start) {
         span_extend(&f->outages, now.mono_us > unnoticed_us ? now.mono_us - unnoticed_us : 0,
                     now.mono_us);
     }

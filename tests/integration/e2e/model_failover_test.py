@@ -13,8 +13,8 @@ from host_python import INSTALL_SECONDS, NO_TELEMETRY
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "docs/examples/failover"
 FUNCTIONS = ("cold", "warm")
-# The client and the check ask at intervals. A function's figure also leaves out the first request of the new instance.
-AGREEMENT_SECONDS = {"check": 2.0, "function": 3.0}
+# The client and the check ask at intervals.
+AGREEMENT_SECONDS = 2.0
 
 
 class ModelFailover(ClusterCase):
@@ -39,5 +39,5 @@ class ModelFailover(ClusterCase):
         recovery = {(s["kind"], s["name"]): s["recovery_us"] / 1e6 for s in report["workload"] if s["verdict"] == "passed"}
         self.assertEqual(len(recovery), 4)
         for (kind, name), seconds in recovery.items():
-            self.assertAlmostEqual(seconds, measured[name], delta=AGREEMENT_SECONDS[kind], msg=f"{kind} {name}")
+            self.assertAlmostEqual(seconds, measured[name], delta=AGREEMENT_SECONDS, msg=f"{kind} {name}")
         self.assertLess(recovery["function", "warm"], recovery["function", "cold"])

@@ -72,7 +72,47 @@ static void the_loss_of_an_instance_is_no_ordinary_cold_start(void **state)
     world_run(w, 5000);
     user_call(w, 1, 10, "f", "x", 0);
     world_run(w, 2000);
-    assert_in_range(outage_ms(w), 4500, 5000);
+    assert_in_range(outage_ms(w), 1500, 2000); /* Nothing waited before the call. */
+}
+
+static void an_outage_lasts_from_a_hung_call_to_the_first_answer(void **state)
+{
+    struct world *w = *state;
+    w->spec.timeout_ms = w->spec.startup_timeout_ms = w->spec.idle_ms = 60000;
+    world_deploy(w, "f", 2);
+    have_warm(w);
+    agent_up(w, 2);
+    w->alive[1] = false;
+    user_call(w, 1, 10, "f", "x", 0);
+    world_run(w, 5000);
+    assert_in_range(outage_ms(w), 4000, 5000);
+    user_call(w, 1, 11, "f", "x", 0);
+    world_run(w, 1000);
+    agent_ready(w, 2, 2);
+    world_run(w, 14000);
+    agent_result(w, 2, 3, 1, 2, STATUS_OK, "");
+    world_run(w, 2000);
+    assert_in_range(outage_ms(w), 19000, 20000);
+}
+
+static void a_slow_first_answer_counts_only_after_an_outage(void **state)
+{
+    struct world *w = *state;
+    w->spec.timeout_ms = w->spec.startup_timeout_ms = w->spec.idle_ms = 60000;
+    world_deploy(w, "f", 2);
+    user_call(w, 1, 10, "f", "x", 0);
+    agent_ready(w, 1, 1);
+    world_run(w, 20000);
+    agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
+    assert_int_equal(outage_ms(w), 0);
+    agent_up(w, 2);
+    w->alive[1] = false;
+    world_run(w, 5000);
+    user_call(w, 1, 11, "f", "x", 0);
+    world_run(w, 1000);
+    agent_ready(w, 2, 2);
+    world_run(w, 30000);
+    assert_in_range(outage_ms(w), 30000, 31000);
 }
 
 static bool is_stranded(struct world *w, const char *nodes)
@@ -103,6 +143,8 @@ int main(void)
         TEST(an_outage_lasts_from_its_first_to_its_last_failure),
         TEST(waiting_counts_only_without_an_instance),
         TEST(the_loss_of_an_instance_is_no_ordinary_cold_start),
+        TEST(an_outage_lasts_from_a_hung_call_to_the_first_answer),
+        TEST(a_slow_first_answer_counts_only_after_an_outage),
         TEST(a_function_is_stranded_without_another_node),
     };
     return cmocka_run_group_tests_name("outages", tests, NULL, NULL);
