@@ -376,6 +376,22 @@ static void stop_repeat(struct server *s, const struct state_exercise *e, const 
     }
 }
 
+/* Without a quorum nobody can commit the end of a lease, so a scheduler stops a held fault itself.
+ * A target does not, because its fault may keep the renewals from it. */
+static void hold_bound(struct server *s, struct core_time now, const struct state_exercise *e)
+{
+    char own[sizeof "scheduler/" + NAME_BYTES_MAX];
+    const uint64_t wall_ms = core_wall_ms(s->core, now);
+    if (!exercise_runs_goes_on(s->core, e) || e->released_ms != 0 ||
+        wall_ms < e->until_ms + EXERCISE_LEASE_MS || wall_ms >= e->faults_until_ms) {
+        return;
+    }
+    (void)snprintf(own, sizeof own, "scheduler/%s", s->own.name.text);
+    if (!exercise_has_target(e, own)) {
+        exercise_runs_stop(s->core, now, e->run, own);
+    }
+}
+
 /* A paused daemon reads an order late, so its fault may last that much longer than planned. */
 static void stops_repeat(struct server *s, struct core_time now)
 {
@@ -387,6 +403,7 @@ static void stops_repeat(struct server *s, struct core_time now)
     for (const struct catalog_exercise *x = core_catalog(s->core)->exercises; x != NULL;
          x = x->next) {
         const struct state_exercise *e = &x->record;
+        hold_bound(s, now, e);
         const char *by = exercise_runs_stopper(s->core, e->run);
         /* The conductor orders its next fault only after this time. */
         const bool released = e->released_ms != 0 && wall_ms < e->released_ms + EXERCISE_RELEASE_MS;

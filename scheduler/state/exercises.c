@@ -289,14 +289,14 @@ static struct status record_replace(struct catalog *c, struct state_exercise fre
     fresh.counted_ms = c->time_ms;
     if (old != NULL) {
         const struct state_exercise *r = &old->record;
+        const bool keeps = catalog_cluster_version(c) >= EXERCISE_OUTCOME_VERSION;
         /* An older command does not say what has failed. */
-        const bool unnamed = r->verdict == EXERCISE_FAILED && r->failing_count == 0 &&
-                             catalog_cluster_version(c) >= EXERCISE_OUTCOME_VERSION;
+        const bool unnamed = keeps && r->verdict == EXERCISE_FAILED && r->failing_count == 0;
         fresh.counted_ms = r->counted_ms;
         fresh.failing = unnamed ? &platform : r->failing;
         fresh.failing_count = unnamed ? 1 : r->failing_count;
         fresh.failed_ms = unnamed ? r->ended_ms : r->failed_ms;
-        fresh.missed = fresh.missed || r->missed;
+        fresh.missed = fresh.missed || r->missed || (keeps && r->verdict == EXERCISE_ABANDONED);
         fresh.scheduled = r->scheduled;
     }
     (void)record_add(c, &fresh);
@@ -480,7 +480,8 @@ static struct status apply_refuse(struct catalog *c, const struct command *cmd, 
                                          .why = m->why,
                                          .missed = m->unattended};
     TRY(record_check(&fresh, msg));
-    TRY(function_check(c, fresh.function, msg));
+    /* A timer whose function is gone must raise an alert too. */
+    TRY(m->unattended ? status_ok() : function_check(c, fresh.function, msg));
     if (find_run(c, m->run) != NULL) {
         return status_fail(msg, STATUS_EXISTS, "the cluster has a record of this run");
     }
@@ -605,7 +606,7 @@ static struct status apply_release(struct catalog *c, struct state_exercise *r,
         return status_fail(msg, STATUS_INVALID, "step %u is not the run's last step", m->step);
     }
     drains_end(c, r, UINT64_MAX);
-    r->released_ms = r->faults_until_ms = c->time_ms;
+    r->released_ms = c->time_ms; /* faults_until_ms stays: a target may miss the release. */
     return status_ok();
 }
 
@@ -721,24 +722,42 @@ void exercises_follow_setting(struct catalog *c, const char *by)
     }
 }
 
-/* An open run of the cluster must keep its record, which ends its other faults. The probe
- * exists only during a run, so its records stay. */
+/* The subject is "function NAME", or "check ... of NAME". */
+static bool subject_is_about(const char *subject, const char *function)
+{
+    const char *name = strrchr(subject, ' ');
+    return name != NULL && strcmp(name + 1, function) == 0 &&
+           (after(EXERCISE_FUNCTION, subject) != NULL || strstr(subject, " of ") != NULL);
+}
+
+static void failing_forget(struct catalog_exercise *e, const char *function)
+{
+    struct text gone[EXERCISE_FAILING_MAX];
+    struct command_exercise m = {.passed = gone};
+    for (size_t i = 0; i < e->record.failing_count; i++) {
+        if (subject_is_about(e->record.failing[i].text, function)) {
+            gone[m.passed_count++] = e->record.failing[i];
+        }
+    }
+    if (m.passed_count > 0) {
+        failing_update(e, &m);
+    }
+}
+
+/* An open run of the cluster must keep its record, which ends its other faults. A timer's record
+ * must become overdue. The probe exists only during a run, so its records stay. */
 void exercises_forget_function(struct catalog *c, const char *function)
 {
     struct catalog_exercise *e, *next;
-    char subject[EXERCISE_WHY_BYTES];
-    (void)snprintf(subject, sizeof subject, EXERCISE_FUNCTION "%s", function);
     DL_FOREACH_SAFE(c->exercises, e, next) {
-        if (exercise_is_failing(&e->record, subject)) {
-            failing_update(e, &(struct command_exercise){.passed = &(struct text){subject},
-                                                         .passed_count = 1});
-        }
+        failing_forget(e, function);
         if (strcmp(e->record.function, function) != 0 || strcmp(function, PROBE_FUNCTION) == 0) {
             continue;
         }
-        if (exercise_is_of_cluster(&e->record) && e->record.verdict == EXERCISE_RUNNING) {
+        if ((exercise_is_of_cluster(&e->record) || e->record.scheduled) &&
+            e->record.verdict == EXERCISE_RUNNING) {
             run_close(c, e, EXERCISE_STOPPED, "its function was deleted");
-        } else {
+        } else if (!e->record.scheduled) {
             record_free(c, e);
         }
     }

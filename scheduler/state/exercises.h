@@ -72,7 +72,7 @@ enum {
  *     released_ms      when the last step's fault was ended early; 0: it was not
  *     failing          the subjects whose failure stands, as proto/drill.h names them
  *     failed_ms        when the latest of them failed
- *     missed           an unattended run had no result, and no run has passed or failed since
+ *     missed           an unattended or abandoned run had no result, nor has any run since
  *     scheduled        a timer runs the exercise
  *     calls_*, share_milli, delay_ms   of the last step with calls.fail (delay_ms 0) or
  *     calls.slow */
@@ -117,7 +117,7 @@ NODISCARD struct status exercise_fault_check(const struct command_exercise *step
 struct status exercises_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 /* Stops all runs unless the setting allows them. by: who has changed it. */
 void exercises_follow_setting(struct catalog *c, const char *by);
-/* Removes the records and the failures of a function that is deleted. */
+/* Removes the failures of a function that is deleted, and its records that have no timer. */
 void exercises_forget_function(struct catalog *c, const char *function);
 void exercises_close(struct catalog *c);
 NODISCARD struct status exercises_export(const struct catalog *c, struct arena *a,

@@ -81,7 +81,10 @@ static void look(struct core *c, struct core_time now)
         const struct state_exercise *e = &x->record;
         const char *stopper = exercise_runs_stopper(c, e->run);
         if (stopper != NULL) {
-            propose(c, now, e, EXERCISE_STOP, stopper);
+            /* A scheduler stops only a run whose lease is over, which is abandoned. */
+            const bool is_abandoned = strncmp(stopper, "scheduler/", strlen("scheduler/")) == 0 &&
+                                      core_wall_ms(c, now) >= e->until_ms;
+            propose(c, now, e, is_abandoned ? EXERCISE_LAPSE : EXERCISE_STOP, stopper);
         } else if (e->verdict == EXERCISE_RUNNING && has_lapsed(c, now, e)) {
             propose(c, now, e, EXERCISE_LAPSE, "");
         }

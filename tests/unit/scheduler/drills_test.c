@@ -258,6 +258,31 @@ static void a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last(vo
     was_sent("");
 }
 
+static void a_held_fault_ends_after_its_lease_without_a_leader(void **state)
+{
+    (void)state;
+    commit((struct command){.type = COMMAND_CLUSTER_VERSION,
+                            .command_cluster_version = {EXERCISE_OUTCOME_VERSION}});
+    commit((struct command){.type = COMMAND_EXERCISE,
+                            .command_exercise = {.change = EXERCISE_STEP,
+                                                 .run = run,
+                                                 .step = 1,
+                                                 .fault = "net.cut",
+                                                 .targets = &(struct text){"agent/n1"},
+                                                 .targets_count = 1,
+                                                 .hold_ms = 1000,
+                                                 .most_ms = DRILL_HELD_MS_MAX}});
+    world_follow(w, "");
+    server.own.name = (struct name){"s3"};
+    tick(1000 + EXERCISE_LEASE_MS);
+    server.own.name = (struct name){"s1"}; /* A target may have missed the renewals. */
+    tick(EXERCISE_LEASE_MS + 100);
+    was_sent("");
+    server.own.name = (struct name){"s3"};
+    tick(100);
+    was_sent("own stop\nn1 stop\ns2 stop\n");
+}
+
 static void a_scheduler_obeys_only_its_leader(void **state)
 {
     (void)state;
@@ -285,6 +310,7 @@ int main(void)
         TEST(no_order_reaches_another_daemon),
         TEST(a_stop_overtakes_a_step_that_waits_for_the_log),
         TEST(a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last),
+        TEST(a_held_fault_ends_after_its_lease_without_a_leader),
         TEST(a_scheduler_obeys_only_its_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

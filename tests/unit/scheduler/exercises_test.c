@@ -290,6 +290,7 @@ static void a_failure_stands_until_its_subject_passes(void **state)
     assert_false(alerts_have(w, "exercise_"));
 
     run_judges(w, 6, EXERCISE_FAILED, "function f");
+    run_judges(w, 60, EXERCISE_FAILED, "check check-1 of f");
     run_judges(w, 7, EXERCISE_PASSED, EXERCISE_PLATFORM);
     assert_string_equal(standing(w), "failed");
     user_admin(w, 7, "function.delete", "f", NULL, NULL);
@@ -348,6 +349,44 @@ static void a_timer_that_never_runs_becomes_overdue(void **state)
     assert_null(exercise_named(catalog(w), "x", ""));
 }
 
+static void a_timer_outlasts_its_function(void **state)
+{
+    struct world *w = *state;
+    version(w, EXERCISE_OUTCOME_VERSION);
+    user_admin(w, 7, "exercise.schedule", "x", "function", "f");
+    user_admin(w, 7, "function.delete", "f", NULL, NULL);
+    assert_non_null(exercise_named(catalog(w), "x", "f"));
+    struct command_exercise refusal = {
+        .change = EXERCISE_REFUSE, .run = RUN(1), .name = "x", .function = "f", .why = "gone"};
+    assert_int_equal(change(w, refusal), STATUS_NOT_FOUND);
+    refusal.unattended = true;
+    assert_int_equal(change(w, refusal), STATUS_OK);
+    assert_true(alerts_have(w, "exercise x could not run: gone"));
+}
+
+static void only_a_verdict_ends_the_alert_of_an_abandoned_run(void **state)
+{
+    struct world *w = *state;
+    version(w, EXERCISE_OUTCOME_VERSION);
+    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    world_run(w, EXERCISE_LEASE_MS + 300);
+    assert_int_equal(verdict_of(w, 1), EXERCISE_ABANDONED);
+    run_judges(w, 2, EXERCISE_NOT_MEASURED, EXERCISE_PLATFORM);
+    assert_true(alerts_have(w, "exercise_failed"));
+    run_judges(w, 3, EXERCISE_PASSED, EXERCISE_PLATFORM);
+    assert_false(alerts_have(w, "exercise_"));
+}
+
+static void a_run_that_a_scheduler_has_stopped_is_abandoned(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    w->now.unix_ms += 2 * (uint64_t)EXERCISE_LEASE_MS;
+    exercise_runs_stop(w->core, w->now, RUN(1), "scheduler/s2");
+    world_run(w, 300);
+    assert_int_equal(verdict_of(w, 1), EXERCISE_ABANDONED);
+}
+
 static void a_held_fault_ends_with_its_release_or_its_lease(void **state)
 {
     struct world *w = *state;
@@ -370,6 +409,7 @@ static void a_held_fault_ends_with_its_release_or_its_lease(void **state)
         change(w, (struct command_exercise){.change = EXERCISE_RELEASE, .run = RUN(1), .step = 1}),
         STATUS_OK);
     assert_int_equal(mode_of_n1(w), NODE_MODE_NORMAL);
+    assert_true(exercise_of_run(catalog(w), RUN(1))->faults_until_ms > w->now.unix_ms + 60000);
     held.step++;
     assert_int_equal(change(w, held), STATUS_OK);
     assert_int_equal(
@@ -679,6 +719,9 @@ int main(void)
         TEST(the_failures_of_a_record_are_bounded),
         TEST(an_unattended_refusal_raises_an_alert_until_a_verdict),
         TEST(a_timer_that_never_runs_becomes_overdue),
+        TEST(a_timer_outlasts_its_function),
+        TEST(only_a_verdict_ends_the_alert_of_an_abandoned_run),
+        TEST(a_run_that_a_scheduler_has_stopped_is_abandoned),
         TEST(a_held_fault_ends_with_its_release_or_its_lease),
         TEST(a_namespace_displaces_only_its_own_records),
         TEST(a_snapshot_keeps_a_run_and_a_backup_abandons_it),
