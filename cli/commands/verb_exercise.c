@@ -166,9 +166,17 @@ static struct status plan_again(struct stage *stage, bool *is_same, struct errms
     return s;
 }
 
+/* A mistake on this machine replaces the last verdict only if nobody sees the error. */
+static void mistake_record(struct stage *stage, const char *why)
+{
+    if (stage->trial.unattended) {
+        refusal_record(stage, why);
+    }
+}
+
 static int run_fail(struct stage *stage, struct status s, const struct errmsg *msg)
 {
-    refusal_record(stage, msg->text);
+    mistake_record(stage, msg->text);
     return cli_fail(s, msg->text);
 }
 
@@ -199,7 +207,8 @@ static int run_prepare(struct stage *stage)
     conductor_check(stage);
     if (t->verdict == VERDICT_REFUSED) {
         /* A check's output may quote a function, which no alert may. */
-        return run_refuse(stage, "the guard checks (succeed) fails", true);
+        mistake_record(stage, "the guard checks (succeed) fails");
+        return stage->cli->json ? plan_show(stage) : refusal_print(t);
     }
     if (t->exercise->checks_count > 0 && t->steps_count > 0) {
         s = plan_again(stage, &is_same, &msg);
@@ -230,7 +239,10 @@ static int plan_run(struct stage *stage)
     if (t->verdict == VERDICT_REFUSED) {
         return run_refuse(stage, t->why, true);
     }
-    return status_is_ok(s) ? verdict_code(t->verdict) : cli_fail(s, msg.text);
+    if (status_is_ok(s)) {
+        return verdict_code(t->verdict);
+    }
+    return t->ended_us == 0 ? run_fail(stage, s, &msg) : cli_fail(s, msg.text);
 }
 
 int verb_exercise_run(struct cli *cli)

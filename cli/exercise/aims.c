@@ -125,7 +125,8 @@ struct status aims_read(struct trial *t, struct leader_link *link, struct errmsg
                                              : status_ok();
     HASH_CLEAR(hh, r.aims);
     for (struct trial_callees *k = t->callees; k < t->callees + e->checks_count; k++) {
-        for (size_t i = 0, steps = k->count == 0 ? e->steps_count : 0; i < steps; i++) {
+        k->are_assumed = k->count == 0;
+        for (size_t i = 0; k->are_assumed && i < e->steps_count; i++) {
             if (e->steps[i].on.function != NULL) {
                 callee_add(k, e->steps[i].on.function);
             }

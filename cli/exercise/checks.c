@@ -247,7 +247,7 @@ void checks_finish(struct checks *c, struct trial *t, const struct user_function
     for (const struct checker *k = c->each; k < c->each + c->count; k++) {
         const size_t index = (size_t)(k - c->each);
         struct subject *s = workload_add(t, SUBJECT_CHECK, k->spec->name);
-        s->callee = t->callees[index].names[0];
+        s->callees = &t->callees[index];
         s->hit = user_functions_hit_check(functions, t, index, &s->spared);
         s->spared = t->steps_count > 0 ? s->spared : NULL;
         s->detail = check_text(t, k->spec);

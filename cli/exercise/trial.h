@@ -56,6 +56,7 @@ struct trial_instance {
 struct trial_callees {
     const char *names[TRIAL_CALLEES_MAX];
     size_t count;
+    bool are_assumed; /* the command names none, and these are the functions of the steps */
 };
 
 struct trial {

@@ -22,6 +22,7 @@ struct user_function {
     uint64_t term, successes, errors; /* the leader's counters, as last read */
     uint64_t ok, failed;              /* from the first fault on */
     uint64_t ok_early, failed_early;  /* in the run, before that */
+    uint64_t ok_late, failed_late;    /* of ok and failed, those outside a fault's grace */
     uint64_t outage_us;
     bool unproven; /* nothing has succeeded since its last failure */
     bool down;     /* and that was a moment ago */
@@ -206,8 +207,10 @@ void user_functions_take(struct user_functions *u, struct trial *t, const struct
     outage_take(f, t, row);
     faults_take(u, f, t, ok > 0, on_nodes);
     if (excuse_of(t, f) == NULL && !is_in_grace(t, name)) {
-        f->fails_too_often |=
-            share_judge(t, user_errors_share(f->failed, f->failed + f->ok + f->ok_early), name);
+        f->ok_late += ok;
+        f->failed_late += failed;
+        const uint64_t calls = f->failed_late + f->ok_late + f->ok_early;
+        f->fails_too_often |= share_judge(t, user_errors_share(f->failed_late, calls), name);
     }
 }
 

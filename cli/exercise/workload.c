@@ -1,10 +1,12 @@
 #include "cli/exercise/workload.h"
 
+#include "common/hash.h"
 #include "common/mem.h"
 #include "common/readable.h"
 #include "proto/drill.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 enum { NAMED_MAX = 3 };
 
@@ -100,12 +102,29 @@ bool subject_may_recover(const struct samples *samples, struct span span, struct
     return limit.set && !now.serves && now.down_us <= limit.value * 1000 + interval_us;
 }
 
+static bool names_function(const struct subject *check)
+{
+    return check->callees != NULL && check->callees->count > 0 && !check->callees->are_assumed;
+}
+
+/* The name of a --check is only its position, so its function or its command must identify it. */
+static const char *check_key(struct trial *t, const struct subject *s)
+{
+    const char *key = trial_text(t, "check %s", s->name);
+    if (!names_function(s) && strncmp(s->name, "check-", strlen("check-")) == 0) {
+        key = trial_text(t, "%s (command %08" PRIx32 ")", key,
+                         (uint32_t)hash_fnv1a(HASH_FNV1A, s->detail, strlen(s->detail)));
+    }
+    return s->callees != NULL && s->callees->count > 0
+               ? trial_text(t, "%s of %s", key, s->callees->names[0])
+               : key;
+}
+
 const char *subject_key(struct trial *t, const struct subject *s)
 {
     return s->kind == SUBJECT_GATEWAY    ? EXERCISE_PLATFORM
            : s->kind == SUBJECT_FUNCTION ? trial_text(t, EXERCISE_FUNCTION "%s", s->name)
-           : s->callee != NULL           ? trial_text(t, "check %s of %s", s->name, s->callee)
-                                         : trial_text(t, "check %s", s->name);
+                                         : check_key(t, s);
 }
 
 /* ---- The subjects of a run ---- */
@@ -163,9 +182,20 @@ void workload_apply(struct trial *t)
 
 /* What the subjects of a run have proved. */
 struct proved {
-    bool check, function, named; /* such a subject has passed */
-    bool traffic;                /* some function had traffic */
+    bool check, function, named;                              /* such a subject has passed */
+    const struct trial_callees *checked[EXERCISE_CHECKS_MAX]; /* what the passed checks name */
+    size_t checked_count;
 };
+
+static bool is_checked(const struct proved *p, const struct subject *function)
+{
+    for (size_t i = 0; i < p->checked_count; i++) {
+        if (trial_callees_have(p->checked[i], function->name)) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static struct proved proved_by(const struct trial *t)
 {
@@ -176,7 +206,9 @@ static struct proved proved_by(const struct trial *t)
         p.check = p.check || (passed && s->kind == SUBJECT_CHECK);
         p.function = p.function || (passed && s->kind == SUBJECT_FUNCTION);
         p.named = p.named || (passed && (s->is_named || s->retries != VERDICT_NONE));
-        p.traffic = p.traffic || (s->kind == SUBJECT_FUNCTION && s->ok + s->failed > 0);
+        if (passed && names_function(s)) {
+            p.checked[p.checked_count++] = s->callees;
+        }
     }
     return p;
 }
@@ -185,18 +217,22 @@ enum choice { THE_FAILED, THE_MISSING, THE_UNPROVEN };
 
 /* Most functions of a large cluster are not on the lost node, or have little traffic. A run passes
  * without them, but not without what the user has asked about, or what was seen to be down. */
-static bool is_needed(const struct subject *s, struct proved p)
+static bool is_needed(const struct subject *s, const struct proved *p)
 {
     const bool is_judged = s->hit != 0 && s->excuse == NULL;
     if (s->kind != SUBJECT_FUNCTION) {
-        return is_judged || (s->kind == SUBJECT_CHECK && !p.check && !p.named);
+        return is_judged || (s->kind == SUBJECT_CHECK && !p->check && !p->named);
     }
     if (is_judged && (s->was_down || !s->outage.over)) {
         return true;
     }
-    /* A check stands in for the figures of a function that may well have served. */
+    /* A check stands in for the figures of a function that may well have served. If the user has
+     * asked about that function, the check must name it. */
     const bool has_served = (s->hit & ~s->served) == 0 && (s->limit.set || s->is_named);
-    return is_judged && (s->is_blind || has_served) ? !p.check : s->is_named;
+    if (is_judged && (s->is_blind || has_served)) {
+        return s->is_named ? !is_checked(p, s) : !p->check;
+    }
+    return s->is_named;
 }
 
 static const char *failure_text(struct trial *t, const struct subject *s)
@@ -221,7 +257,7 @@ static const char *describe(struct trial *t, enum choice choice)
         const struct subject *s = &t->subjects[i];
         /* The criterion `dead` speaks for a function's retries. */
         if (subject_verdict(s) != wanted || s->retries != VERDICT_NONE ||
-            (choice == THE_MISSING && !is_needed(s, p)) ||
+            (choice == THE_MISSING && !is_needed(s, &p)) ||
             (choice == THE_UNPROVEN && s->kind == SUBJECT_GATEWAY) || count++ >= NAMED_MAX) {
             continue;
         }
@@ -254,8 +290,12 @@ const char *workload_unproven(struct trial *t)
 bool workload_is_platform_only(const struct trial *t)
 {
     const struct proved p = proved_by(t);
-    return t->verdict == VERDICT_PASSED && t->steps_count > 0 && !p.function &&
-           !(p.check && p.traffic);
+    bool has_proof = p.function;
+    for (size_t i = 0; i < t->subjects_count && !has_proof; i++) {
+        const struct subject *s = &t->subjects[i];
+        has_proof = s->kind == SUBJECT_FUNCTION && s->ok + s->failed > 0 && is_checked(&p, s);
+    }
+    return t->verdict == VERDICT_PASSED && t->steps_count > 0 && !has_proof;
 }
 
 const char *workload_verdict_name(const struct trial *t)

@@ -22,7 +22,6 @@ struct subject {
     enum subject_kind kind;
     const char *name;
     const char *detail;   /* a check's command; "" otherwise */
-    const char *callee;   /* the first function that a check names; may be NULL */
     const char *excuse;   /* why it is not judged; NULL: it is */
     struct bound limit;   /* of the recovery time, in ms. A check without one may never fail. */
     bool is_strict;       /* the same holds for it */
@@ -38,6 +37,8 @@ struct subject {
     bool lacks_steps;     /* some fault was not reached, or took no effect */
     bool fails_too_often; /* by abort.user_errors */
     enum verdict retries; /* of the function that calls.fail hits, by `dead`; NONE otherwise */
+
+    const struct trial_callees *callees; /* of a check; may be NULL */
 };
 
 /* ---- One subject ---- */

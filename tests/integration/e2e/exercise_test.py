@@ -125,6 +125,7 @@ class Exercises(ClusterCase):
                           "load: {before: 0s, after: 0s}\ncriteria: {rto: 10m}\nchecks: {pay: {run: [%s, call, pay, --data, '1'], every: 200ms, rto: 1s}}"
                           % os.path.join(c.programs, "skep"))
         self.fails(REFUSED, "exercise", "run", path, "--out", self.directory, "--check", "exit 3", says="check-2: exit code 3")
+        self.assertEqual(self.record("drained"), {})
         self.fails(REFUSED, "exercise", "run", path, says="no other node can run pay")
         report = self.run_file(FAILED, path, "--except", "pay", "--check", "test a,b", "--check", "true")
         self.assertRegex(report["why"], "^the check pay was down for")

@@ -75,6 +75,11 @@ class Verdicts(ClusterCase):
     def verdicts(self, report, kind):
         return {s["name"]: s["verdict"] for s in report.get("workload", []) if s["kind"] == kind}
 
+    def deny_pass(self, report):
+        """No busy machine excuses a pass of the frail app, so this gets no other try."""
+        got = report["verdict"], self.verdicts(report, "function").get("frail"), self.verdicts(report, "check").get("check-2")
+        self.assertNotIn("passed", got, self.said)
+
     def insist(self, attempt):
         """A busy machine may stall the run or move the leader. `attempt` returns what it got, and what it wanted."""
         for _ in range(TRIES):
@@ -87,6 +92,7 @@ class Verdicts(ClusterCase):
 
     def differ(self, name, *options, frail="skep call frail --data 1", sturdy="skep call sturdy --data 1"):
         report = self.exercise(name, *options, "--check", sturdy, "--check", frail)
+        self.deny_pass(report)
         return ((report["verdict"], self.verdicts(report, "function"), self.verdicts(report, "check")),
                 ("failed", {"sturdy": "passed", "frail": "failed"}, {"check-1": "passed", "check-2": "failed"}))
 
@@ -127,6 +133,7 @@ class Verdicts(ClusterCase):
             self.deploy("sturdy", STURDY, "n1")
             self.deploy_starts_once("n2")
             first = run("frail")
+            self.assertNotIn("passed", (first[0], first[1].get("frail")), self.said)
             c.skep("node", "cordon", "n1")
             self.deploy("frail", STURDY, "n3")
             c.skep("node", "uncordon", "n1")
@@ -176,6 +183,7 @@ class Verdicts(ClusterCase):
             self.deploy("sturdy", STURDY, "n1", web="{login: none}")
             self.deploy("frail", SPAWNS, "n1", web="{login: none}", calls="[sturdy]")
             report = self.exercise("quorum-lost", "--scale", "0.3", "--check", request("sturdy"), "--check", request("frail"))
+            self.deny_pass(report)
             unseen = [(s["verdict"], s["failed"], s["recovered"]) for s in report.get("workload", []) if s["kind"] == "function"]
             return (report["verdict"], self.verdicts(report, "check"), unseen), \
                 ("failed", {"check-1": "passed", "check-2": "failed"}, [("not measured", None, False)] * 2)
@@ -192,6 +200,7 @@ class Verdicts(ClusterCase):
                 report = self.exercise("function-fails", "--scale", "0.15", "--share", "50%", "--function", name,
                                        "--check", f"for i in 1 2 3 4; do skep spawn {name} --data 1; done")
                 got[name] = report["verdict"], self.verdicts(report, "function").get(name)
+            self.assertNotIn("passed", got["frail"], self.said)
             return got, {"sturdy": ("passed", "passed"), "frail": ("failed", "failed")}
 
         self.insist(attempt)

@@ -260,14 +260,66 @@ static void a_check_is_hit_only_with_all_functions_that_it_may_call(void **state
     fault_begins(LOST("{nodes: 1}"), "1");
     assert_int_equal(user_functions_hit_check(&u, &t, 0, &spared), 0);
     assert_non_null(strstr(spared, "give --function"));
-    t.callees[0] = (struct trial_callees){{"other"}, 1};
+    t.callees[0] = (struct trial_callees){{"other"}, 1, false};
     assert_int_equal(user_functions_hit_check(&u, &t, 0, &spared), 0);
     assert_string_equal(spared, "no fault hit other");
-    t.callees[0] = (struct trial_callees){{"model"}, 1};
+    t.callees[0] = (struct trial_callees){{"model"}, 1, false};
     assert_int_equal(user_functions_hit_check(&u, &t, 0, &spared), STEP_BIT(0));
     workload_add(&t, SUBJECT_CHECK, "elsewhere")->served = STEP_BIT(0);
     (void)fault_ends();
     assert_string_equal(t.why, "the check elsewhere: no fault hit it");
+}
+
+/* The leader has not seen the function `model` for long enough, and a check has passed. */
+static const char *verdict_with_check(const char *text, const char *callee, bool is_assumed)
+{
+    fault_begins(text, "1");
+    second_passes("4", "1", "0");
+    u.unseen_us = 20 * SECOND_US;
+    t.callees[0] = (struct trial_callees){{callee}, callee != NULL, is_assumed};
+    struct subject *check = workload_add(&t, SUBJECT_CHECK, "check-1");
+    check->hit = check->served = STEP_BIT(0);
+    check->callees = &t.callees[0];
+    (void)fault_ends();
+    return workload_verdict_name(&t);
+}
+
+static void a_check_counts_only_for_the_functions_that_it_names(void **state)
+{
+    (void)state;
+    const char *const aimed = LOST("'function:model'"), *const any = LOST("{nodes: 1}");
+    assert_string_equal(verdict_with_check(aimed, "model", false), "passed");
+    assert_string_equal(verdict_with_check(aimed, "other", false), "not measured");
+    assert_string_equal(verdict_with_check(aimed, "model", true), "not measured");
+    assert_string_equal(verdict_with_check(any, "model", false), "passed");
+    assert_string_equal(verdict_with_check(any, NULL, true), "passed (platform only)");
+}
+
+static void another_command_is_another_check(void **state)
+{
+    (void)state;
+    begin(LIMITS);
+    struct subject s = {.kind = SUBJECT_CHECK, .name = "check-1", .detail = "./buy.sh"};
+    const char *key = subject_key(&t, &s);
+    assert_string_equal(subject_key(&t, &s), key);
+    s.detail = "true";
+    assert_string_not_equal(subject_key(&t, &s), key);
+    s.name = "buy";
+    assert_string_equal(subject_key(&t, &s), "check buy");
+}
+
+static void errors_within_the_limit_do_not_count_later(void **state)
+{
+    (void)state;
+    begin(LIMITS);
+    t.during_us = trial_now_us(&t);
+    tell("pay", "0", "80", "0");
+    t.began_monotonic_us -= 20 * SECOND_US;
+    tell("pay", "50", "80", "0");
+    assert_int_equal(t.verdict, VERDICT_NONE);
+    tell("pay", "50", "130", "0");
+    judge();
+    assert_string_equal(t.why, "abort.user_errors: 50% of the calls of pay fail");
 }
 
 static void the_worst_function_decides_and_not_the_sum(void **state)
@@ -402,6 +454,9 @@ int main(void)
         cmocka_unit_test_teardown(a_function_is_unseen_without_a_quorum, teardown),
         cmocka_unit_test_teardown(a_check_is_hit_only_with_all_functions_that_it_may_call,
                                   teardown),
+        cmocka_unit_test_teardown(a_check_counts_only_for_the_functions_that_it_names, teardown),
+        cmocka_unit_test_teardown(another_command_is_another_check, teardown),
+        cmocka_unit_test_teardown(errors_within_the_limit_do_not_count_later, teardown),
         cmocka_unit_test_teardown(the_worst_function_decides_and_not_the_sum, teardown),
         cmocka_unit_test_teardown(an_excused_function_is_listed_and_not_judged, teardown),
         cmocka_unit_test_teardown(the_counters_of_a_new_leader_add_to_the_earlier_ones, teardown),
