@@ -18,6 +18,8 @@ struct asker {
     uint64_t now_ms;
 };
 
+struct asker asker_of(const struct core *c, const struct peer *p);
+
 static inline uint32_t rights_in(const struct asker *k, const struct access_scope *scope)
 {
     return k->founder ? RIGHTS_ALL

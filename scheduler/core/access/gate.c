@@ -36,7 +36,7 @@ bool gate_enforces(const struct core *c)
     return core_access_mode(c) == ACCESS_ENFORCE;
 }
 
-static struct asker asker_of(const struct core *c, const struct peer *p)
+struct asker asker_of(const struct core *c, const struct peer *p)
 {
     struct asker k = {
         .access = &c->catalog.access, .now_ms = core_rights_ms(c, c->gate.now), .held = true};

@@ -87,6 +87,10 @@ static void time_before_adoption_add(struct core *c, struct instance *i)
             levels.values[ledger_levels[level]] = i->levels[level - SERIES_INSTANCES];
         }
     }
+    /* An adopted instance reserves its CPU for a second, however long it has been idle. */
+    if (i->node->idle_frees_cpu && i->shelf != SHELF_NONE) {
+        levels.values[LEDGER_CPU_RESERVED] = 0;
+    }
     if (usage_of(i) != NULL) {
         usage_account_adopt(c, usage_of(i), &levels, started_ms(i), i->created_us);
     }
@@ -222,6 +226,9 @@ void usage_levels_heartbeat(struct core *c, struct core_time now, struct node *n
         usage_accounts_inherited_ms(c) != 0 && clock_latest_ms(c, now) == durable_wall_ms(c, now);
     for (struct instance *i = adopts ? n->instances : NULL; i != NULL; i = i->node_next) {
         if (i->usage_owed && (i->usage_us == 0 || cpu_is_representative(c, i))) {
+            if (i->gpus > 0) { /* Few heartbeats have an inventory, but the registration had one. */
+                instance_gpus_measured(c, i);
+            }
             time_before_adoption_add(c, i);
         }
     }

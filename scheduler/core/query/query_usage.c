@@ -1,5 +1,6 @@
 /* The query `usage`: the committed ledger (usage_ledger.h), as far as the asker may see it. */
 #include "common/dates.h"
+#include "scheduler/core/access/bound_namespaces.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/values/usage_ledger.h"
 
@@ -17,6 +18,7 @@ struct report {
     struct table *table;
     enum grouping by;
     bool sees_deleted;
+    struct bound_namespaces bound;
     uint32_t first, last;
     char month[MONTH_BYTES]; /* that is being added */
 };
@@ -158,7 +160,9 @@ static void month_add(struct report *r, uint32_t month)
     month_format(month, r->month);
     for (const struct ledger_namespace *n = m == NULL ? NULL : m->namespaces; n != NULL;
          n = n->hh.next) {
-        if (!query_has(r->query->space) || strcmp(r->query->space, n->owner.name.text) == 0) {
+        const char *space = n->owner.name.text;
+        if ((!query_has(r->query->space) || strcmp(r->query->space, space) == 0) &&
+            bound_namespaces_has(&r->bound, space)) {
             namespace_add(r, n, &total);
         }
     }
@@ -189,8 +193,10 @@ struct status ask_usage(const struct core *c, const struct query *q, struct tabl
     }
     TRY(grouping_parse(&r, q->by, msg));
     TRY(months_parse(&r, q->month, msg));
+    r.bound = bound_namespaces_of(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ));
     for (uint32_t month = r.first; month <= r.last; month++) {
         month_add(&r, month);
     }
+    bound_namespaces_close(&r.bound);
     return status_ok();
 }

@@ -5,6 +5,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/seal/keyring.h"
+#include "common/store/disk_space.h"
 #include "scheduler/core/stats/activity_copies.h"
 #include "scheduler/server/base/offload.h"
 #include "scheduler/server/base/server_internal.h"
@@ -107,7 +108,9 @@ static struct status content_write(const struct stats_file *f, uint8_t form, str
                                    struct errmsg *msg)
 {
     AUTO_DRAFT struct file_draft draft = {0};
+    const struct scheduler_config *config = f->server->config;
     (void)unlink(f->temporary);
+    TRY(disk_floor_check(config->data, config->free_bytes_min, text.size, msg));
     return file_draft_open(&draft, AT_FDCWD, f->path, f->temporary, 0600) &&
                    file_write(draft.fd, bytes_of(&form, 1)) &&
                    file_draft_commit(&draft, text, FILE_SYNCED)

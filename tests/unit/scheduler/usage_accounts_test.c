@@ -13,6 +13,8 @@ static struct {
     struct gpu_inventory inventory;
     struct instance_usage instances[2];
     size_t count;
+    bool idle_frees_cpu;
+    unsigned beats_without_inventory; /* the next ones */
 } big;
 
 static void big_register(struct world *w, struct instance_report *instances, size_t count)
@@ -22,6 +24,7 @@ static void big_register(struct world *w, struct instance_report *instances, siz
                               .node_register = {.boot = 1,
                                                 .cpu_millis = 8000,
                                                 .memory_bytes = UINT64_C(4096) * MIB,
+                                                .idle_frees_cpu = big.idle_frees_cpu,
                                                 .gpu = &big.inventory,
                                                 .gpu_count = 1,
                                                 .instances = instances,
@@ -42,7 +45,8 @@ static void run_seconds(struct world *w, unsigned seconds)
         const struct heartbeat h = {.instances = big.instances,
                                     .instances_count = big.count,
                                     .gpu = &big.inventory,
-                                    .gpu_count = 1};
+                                    .gpu_count = big.beats_without_inventory == 0};
+        big.beats_without_inventory -= big.beats_without_inventory > 0;
         core_receive(w->core, w->now, AGENT + 1,
                      &(struct message){.type = MESSAGE_HEARTBEAT, .heartbeat = h});
     }
@@ -240,6 +244,37 @@ static void a_new_leader_adds_what_the_last_one_did_not_commit(void **state)
     assert_int_equal(all.values[LEDGER_CALLS], 1);
 }
 
+static void the_gpu_use_of_an_outage_needs_no_inventory_in_a_heartbeat(void **state)
+{
+    struct world *w = *state;
+    big_start(w, "g");
+    run_seconds(w, 10);
+    flush(w);
+    leader_change(w, 600);
+    big.beats_without_inventory = 4;
+    run_seconds(w, 10);
+    flush(w);
+    const struct ledger_amounts all = committed(w, 0);
+    expect_seconds(&all, 620, 3);
+}
+
+static void an_idle_instance_reserves_no_cpu_during_an_outage(void **state)
+{
+    struct world *w = *state;
+    big_start(w, "g");
+    run_seconds(w, 10);
+    flush(w);
+    const uint64_t before = committed(w, 0).values[LEDGER_CPU_RESERVED];
+    big.idle_frees_cpu = true;
+    leader_change(w, 600);
+    world_tick(w, 100);
+    core_receive(w->core, w->now, AGENT + 1, &(struct message){.type = MESSAGE_HEARTBEAT});
+    run_seconds(w, 10);
+    flush(w);
+    assert_int_equal(committed(w, 0).values[LEDGER_GPU_RESERVED], 620100);
+    assert_in_range(committed(w, 0).values[LEDGER_CPU_RESERVED] - before, 0, 2 * 1500);
+}
+
 static void a_busy_start_is_not_counted_again(void **state)
 {
     struct world *w = *state;
@@ -377,6 +412,40 @@ static void a_team_sees_only_its_own(void **state)
     expect_row(w, 0, "calls=2 ");
 }
 
+static unsigned functions_checked;
+
+/* The linker puts counted_sees in the place of gate_sees. */
+__typeof__(gate_sees) counted_sees __asm__("__wrap_gate_sees");
+__typeof__(gate_sees) real_sees __asm__("__real_gate_sees");
+
+bool counted_sees(const struct core *c, const char *name)
+{
+    functions_checked++;
+    return real_sees(c, name);
+}
+
+static void a_query_checks_only_the_namespaces_of_the_askers_bindings(void **state)
+{
+    struct world *w = *state;
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
+    world_deploy(w, "a/g", 1);
+    end_call(w, "a/f", STATUS_OK, "");
+    end_call(w, "a/g", STATUS_OK, "");
+    end_call(w, "hidden/f", STATUS_OK, "");
+    flush(w);
+    functions_checked = 0;
+    assert_int_equal(usage_as(w, OLGA, "function"), 2);
+    assert_int_equal(functions_checked, 0);
+
+    ALICE_DOES(w, API_TOKEN_PUT, api_token_put, .name = "reader", .hash = {{8}}, .role = "viewer",
+               .scope = "a/g", .for_ms = 100000);
+    const struct identity who = {.role = ROLE_USER, .name = {"token.reader"}};
+    core_token_open(w->core, TOKEN, &who, &(struct digest){{8}});
+    assert_int_equal(usage_as(w, TOKEN, "function"), 1);
+    expect_row(w, 0, "function=a/g ");
+    assert_int_equal(functions_checked, 2);
+}
+
 static void a_new_namespace_inherits_nothing_and_operators_keep_the_old(void **state)
 {
     struct world *w = *state;
@@ -422,6 +491,8 @@ int main(void)
         WITH(setup_big, a_deleted_function_stays_and_a_refused_call_does_not_count),
         WITH(setup_big, the_end_of_a_month_divides_an_instance),
         WITH(setup_big, a_new_leader_adds_what_the_last_one_did_not_commit),
+        WITH(setup_big, the_gpu_use_of_an_outage_needs_no_inventory_in_a_heartbeat),
+        WITH(setup_big, an_idle_instance_reserves_no_cpu_during_an_outage),
         WITH(setup_big, a_busy_start_is_not_counted_again),
         WITH(setup_big, a_leader_that_stops_before_a_heartbeat_loses_no_reservation),
         WITH(setup_big, a_command_that_outlasts_its_leader_counts_once),
@@ -430,6 +501,7 @@ int main(void)
         WITH(setup_big, many_functions_go_in_parts_and_less_often),
         WITH(setup, an_older_cluster_stores_nothing),
         WITH(setup, a_team_sees_only_its_own),
+        WITH(setup, a_query_checks_only_the_namespaces_of_the_askers_bindings),
         WITH(setup, a_new_namespace_inherits_nothing_and_operators_keep_the_old),
         WITH(setup_latest, a_bad_question_names_its_field),
     };
