@@ -9,7 +9,7 @@ import signal
 import time
 
 from backup_test import keys
-from cluster import FAILED, USAGE, ClusterCase, wait_for
+from cluster import DONE, FAILED, USAGE, ClusterCase, wait_for
 
 BUSY = """import time
 def handle(payload):
@@ -33,9 +33,11 @@ class Usage(ClusterCase):
         return sum(step.get("calls", 0) for step in self.cluster.rows("stats", "ml/model", "--since", "1h"))
 
     def restart_all(self, number):
+        leader = wait_for(self.cluster.leader, "a leader")
         for name in SCHEDULERS:
             os.kill(self.cluster.pid(name), signal.SIGSTOP if number == signal.SIGKILL else 0)  # They die at the same moment.
-        for name in SCHEDULERS:
+        # A follower that stopped before the leader would save its statistics without the leader's last step.
+        for name in sorted(SCHEDULERS, key=lambda name: name != leader):
             self.cluster.kill(name, number)
         for name in SCHEDULERS:
             self.cluster.restart(name)
@@ -97,9 +99,27 @@ class Usage(ClusterCase):
             shutil.rmtree(os.path.join(cluster.data, name, "data"))
         for name in SCHEDULERS:
             cluster.restart(name)
+        wait_for(lambda: cluster.skep("usage", check=False).returncode == DONE, "the new cluster has committed its version")
         self.assertEqual(self.used("ml/model"), {"calls": 0})
         cluster.skep("backup", "restore", backup, "--yes", "--no-hold", *options)
         self.assertEqual(self.used("ml/model"), row)
+
+
+class PeriodicSave(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 1
+
+    def test_a_killed_scheduler_keeps_the_statistics_that_it_saved_while_running(self):
+        cluster = self.cluster
+        cluster.deploy_python("model", BUSY)
+        for _ in range(3):
+            cluster.call("model", "0")
+        saved = pathlib.Path(cluster.data, "s1", "data", "stats")
+        saved.unlink(missing_ok=True)
+        wait_for(saved.exists, "the statistics are saved", 300, pause=1)
+        cluster.kill("s1", signal.SIGKILL)
+        cluster.restart("s1")
+        cluster.elected()
+        self.assertEqual(sum(step.get("calls", 0) for step in cluster.rows("stats", "model", "--since", "1h")), 3)
 
 
 class Kinds(ClusterCase):

@@ -432,6 +432,24 @@ def fixture_of(files):
     return files.VERSION, files.CLUSTER, files.SEAL
 
 
+class FromVersionNineteen(Files):
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionNineteen)
+
+    def test_usage_and_saved_statistics_wait_for_version_20(self) -> None:
+        saved = os.path.join(self.folder, "data", "stats")
+        process = self.serve(BIN)
+        done = run([os.path.join(BIN, "skep"), "usage"], env=self.environ, cwd=self.folder)
+        self.assertEqual(done.returncode, USAGE, done.stderr)
+        self.assertRegex(done.stderr.decode(), "monthly usage needs cluster version 20.*skep cluster finalize")
+        self.end(process)
+        self.assertFalse(os.path.exists(saved))
+        process = self.serve(BIN)
+        self.skep("cluster", "finalize")
+        self.assertEqual(self.rows("usage"), [])
+        self.end(process)
+        self.assertTrue(os.path.exists(saved))
+
+
 class FromVersionTwelve(Files):
     VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionTwelve)
 
