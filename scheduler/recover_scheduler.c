@@ -106,6 +106,21 @@ static struct status keys_put_aside(const char *data, struct errmsg *msg)
     return status_ok();
 }
 
+/* The statistics (stats_file.h) name the functions of the state that is gone. */
+static struct status stats_delete(const char *data, struct errmsg *msg)
+{
+    static const char *const names[] = {"stats", "stats.new"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        char path[CONFIG_PATH_BYTES_MAX + 16];
+        (void)snprintf(path, sizeof path, "%s/%s", data, names[i]);
+        if (unlink(path) != 0 && errno != ENOENT) {
+            return status_fail(msg, status_from_errno(errno), "delete %s: %s", path,
+                               strerror(errno));
+        }
+    }
+    return status_ok();
+}
+
 /* Nothing else would delete the payloads if the scheduler never came back. The lock of Raft's
  * folder shows that it does not run. */
 static struct status payloads_delete(const char *data, const char *raft, struct errmsg *msg)
@@ -145,6 +160,7 @@ struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bo
     }
     TRY(replica_wipe(folder, msg));
     TRY(keys_put_aside(config->data, msg));
+    TRY(stats_delete(config->data, msg));
     (void)printf("Wiped. Start it, then: skep cluster add %s --address %s\n", config->id.text,
                  config->advertise);
     /* Audit files are evidence. The survivor of a recovery may lack some payloads. */

@@ -85,15 +85,15 @@ class Disaster(ClusterCase):
         cluster.skep("cluster", "remove", name, "--yes")
         self.wipe(name)
         self.assertLessEqual(large, payloads())
-        planted = [f"{data}/{path}" for path in ("payloads/new.7", "payloads/lost+found/other", "audit/evidence.damaged")]
+        planted = [f"{data}/{path}" for path in ("stats", "payloads/new.7", "payloads/lost+found/other", "audit/evidence.damaged")]
         for path in planted:
             os.makedirs(os.path.dirname(path), exist_ok=True)
             with open(path, "wb"):
                 pass
         self.wipe(name, "--payloads")
         self.assertEqual(payloads(), set())
-        self.assertEqual([path for path in planted if os.path.exists(path)], planted[1:])
-        for path in planted[1:]:
+        self.assertEqual([path for path in planted if os.path.exists(path)], planted[2:])
+        for path in planted[2:]:
             os.unlink(path)
         os.rmdir(f"{data}/payloads/lost+found")
         cluster.restart(name)
