@@ -94,7 +94,7 @@ static const struct {
     {"conf", "cpdszm", 25, "SIGSEGV in a rollback"},
     {"conf", "cpdszm", 54, "unequal: configurations that differ"},
     {"close", "cpdsznq", 2373, "SIGSEGV in closing"},
-    {"prevote", "cpdszmtrfne", 278, "stuck: no leader"},
+    {"prevote", "cpdszmtrfne", 210, "stuck: no leader"},
 };
 
 /* A seed finds something without the cure, and nothing with it. */
