@@ -151,13 +151,14 @@ class Dashboard(DashboardCase):
 
     def test_usage_draws_the_months_and_lists_the_chosen_one(self) -> None:
         b = self.browser
-        self.cluster.deploy_python("team/billed", "def handle(payload):\n    return 1\n")
-        self.cluster.call("team/billed")
-        self.cluster.skep("function", "delete", "team/billed", "--yes")
-        wait_for(lambda: b"team/billed" in self.cluster.skep("usage", "--by", "function").stdout, "the usage is committed", 90)
+        self.cluster.skep("namespace", "create", "paying")
+        self.cluster.deploy_python("paying/billed", "def handle(payload):\n    return 1\n")
+        self.cluster.call("paying/billed")
+        self.cluster.skep("function", "delete", "paying/billed", "--yes")
+        wait_for(lambda: b"paying/billed" in self.cluster.skep("usage", "--by", "function").stdout, "the usage is committed", 90)
         b.click(".side a", "Usage")
-        b.click(f"{ROWS} a", "team")
-        b.shows(ROWS, "team/billed deleted")
+        b.click(f"{ROWS} a", "paying")
+        b.shows(ROWS, "paying/billed deleted")
         b.click("[aria-label='CPU hours'] .months a")
         b.shows("main", "Nothing was used in this month.")
 
