@@ -27,38 +27,21 @@ skep_library(scheduler_state
     exercises.c
     findings.c
     function_changes.c
-    values/attempt_records.c
-    values/deploy_lease.c
-    values/function_spec.c
     image_quota.c
     image_uses.c
-    values/lease_term.c
     images.c
     inventories.c
     isolation_policy.c
-    jobs.c
-    jobs_apply.c
-    jobs_family.c
-    values/job_bucket.c
-    jobs_retention.c
-    jobs_schedules.c
-    jobs_snapshot.c
-    jobs_tag.c
-    jobs_uploads.c
-    jobs_usage.c
     log_export.c
-    values/keys.c
     machines.c
     namespace_limits.c
-    personal_tokens.c
-    pools.c
-    pools_snapshot.c
     node_labels.c
+    personal_tokens.c
     pool_certificates.c
     pool_joins.c
+    pools.c
+    pools_snapshot.c
     releases.c
-    restore/catalog_restore.c
-    restore/restore_access.c
     revision_history.c
     revoked_list.c
     scale_overrides.c
@@ -66,12 +49,29 @@ skep_library(scheduler_state
     settings.c
     sso.c
     sso_apply.c
+    sso_snapshot.c
+    user_certificates.c
+    vulns.c
+    jobs/jobs.c
+    jobs/jobs_apply.c
+    jobs/jobs_family.c
+    jobs/jobs_retention.c
+    jobs/jobs_schedules.c
+    jobs/jobs_snapshot.c
+    jobs/jobs_tag.c
+    jobs/jobs_uploads.c
+    jobs/jobs_usage.c
+    restore/catalog_restore.c
+    restore/restore_access.c
+    values/attempt_records.c
+    values/deploy_lease.c
+    values/function_spec.c
+    values/job_bucket.c
+    values/keys.c
+    values/lease_term.c
     values/node_selectors.c
     values/port_table.c
     values/sso_options.c
     values/usage_ledger.c
     values/webhook_table.c
-    sso_snapshot.c
-    user_certificates.c
-    vulns.c
   LINK skep_audit_line skep_vuln skep_digest skep_function skep_identity skep_manifest skep_proto skep_message skep_common)

@@ -4,8 +4,8 @@
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
-#include "scheduler/state/state_hash.h"
 #include "scheduler/state/user_certificates.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <string.h>
 

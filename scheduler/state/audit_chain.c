@@ -3,7 +3,7 @@
 #include "common/mem.h"
 #include "scheduler/state/audit_rows.h"
 #include "scheduler/state/catalog.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <inttypes.h>
 #include <stdio.h>

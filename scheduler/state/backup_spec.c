@@ -2,7 +2,7 @@
 
 #include "common/mem.h"
 #include "scheduler/state/catalog.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <stddef.h>
 #include <string.h>

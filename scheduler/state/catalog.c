@@ -11,7 +11,7 @@
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/function_changes.h"
 #include "scheduler/state/image_uses.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 #include "scheduler/state/log_export.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/node_labels.h"

@@ -15,7 +15,7 @@
 #include "scheduler/state/access.h"
 #include "scheduler/state/audit_chain.h"
 #include "scheduler/state/images.h"
-#include "scheduler/state/jobs.h"
+#include "scheduler/state/jobs/jobs.h"
 #include "scheduler/state/scale_overrides.h"
 #include "scheduler/state/secrets.h"
 #include "scheduler/state/values/keys.h"

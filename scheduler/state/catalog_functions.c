@@ -7,7 +7,7 @@
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/image_uses.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"

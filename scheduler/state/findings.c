@@ -1,6 +1,6 @@
 /* One finding with its deadline, the table of findings, and its snapshots. */
 #include "scheduler/state/settings.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 #include "scheduler/state/vulns.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 #include "scheduler/state/function_changes.h"
 
 #include "scheduler/state/releases.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <stdio.h>
 #include <string.h>

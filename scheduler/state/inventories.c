@@ -5,7 +5,7 @@
 #include "proto/builders.h"
 #include "scheduler/state/image_uses.h"
 #include "scheduler/state/revision_history.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 #include "scheduler/state/vulns.h"
 
 #include <stdio.h>

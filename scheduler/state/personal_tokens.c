@@ -3,7 +3,7 @@
 #include "common/hex.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/sso.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/revoked_list.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <inttypes.h>
 #include <stdio.h>

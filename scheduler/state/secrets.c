@@ -5,8 +5,8 @@
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/revision_history.h"
-#include "scheduler/state/state_hash.h"
 #include "scheduler/state/values/deploy_lease.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <inttypes.h>
 #include <stdio.h>

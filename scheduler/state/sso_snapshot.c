@@ -2,7 +2,7 @@
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/sso.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "scheduler/state/user_certificates.h"
 
 #include "scheduler/state/access_internal.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <stdio.h>
 #include <string.h>

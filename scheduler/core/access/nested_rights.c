@@ -6,7 +6,7 @@
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/access_callers.h"
-#include "scheduler/state/jobs_family.h"
+#include "scheduler/state/jobs/jobs_family.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/values/function_spec.h"
 

@@ -8,7 +8,7 @@
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/scaling/namespace_capacity.h"
 #include "scheduler/state/image_quota.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/streams.h"
-#include "scheduler/state/jobs_family.h"
+#include "scheduler/state/jobs/jobs_family.h"
 
 enum attempt_state { ATTEMPT_QUEUED = 1, ATTEMPT_RUNNING };
 /* Why an attempt that has a slot was not sent to its agent: call_faults.h. */

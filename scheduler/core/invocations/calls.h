@@ -3,7 +3,7 @@
 #define SCHEDULER_CORE_INVOCATIONS_CALLS_H
 
 #include "scheduler/core/base/parts.h"
-#include "scheduler/state/release_tag.h"
+#include "scheduler/state/values/release_tag.h"
 
 #define CALLS_LOST_TEXT "leadership was lost while the call ran; it may have been done"
 

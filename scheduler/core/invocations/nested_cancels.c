@@ -7,7 +7,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/submit.h"
-#include "scheduler/state/jobs_family.h"
+#include "scheduler/state/jobs/jobs_family.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -20,7 +20,7 @@
 #include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/state/access_callers.h"
-#include "scheduler/state/jobs_family.h"
+#include "scheduler/state/jobs/jobs_family.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/values/function_spec.h"
 

@@ -2,7 +2,7 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -8,7 +8,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>

@@ -10,7 +10,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/model/work_in_flight.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 
 #include <inttypes.h>
 #include <stdio.h>

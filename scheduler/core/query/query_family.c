@@ -6,7 +6,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/state/jobs_family.h"
+#include "scheduler/state/jobs/jobs_family.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #define SCHEDULER_CORE_SCALING_RELEASE_SIDES_H
 
 #include "scheduler/core/base/parts.h"
-#include "scheduler/state/release_tag.h"
+#include "scheduler/state/values/release_tag.h"
 
 enum { RELEASE_ORIGIN_BYTES = 9 };
 

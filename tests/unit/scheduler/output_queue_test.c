@@ -9,7 +9,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/output_queue.h"
 #include "scheduler/core/invocations/payload_parts.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 enum { USER = 1, AGENT = 101, OLDER = 2, NEWER = 3, STORE_PARTS = 16 };

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <stdio.h>

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "common/function/manifest_limits.h"
-#include "scheduler/state/jobs.h"
+#include "scheduler/state/jobs/jobs.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>

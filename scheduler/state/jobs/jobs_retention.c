@@ -1,6 +1,6 @@
 /* The limit under which jobs are kept, and the markers among them. */
 #include "common/store/digest.h"
-#include "scheduler/state/jobs_internal.h"
+#include "scheduler/state/jobs/jobs_internal.h"
 
 #include <string.h>
 

@@ -10,11 +10,11 @@
  * part, or the invocation ends.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_JOBS_UPLOADS_H
-#define SCHEDULER_STATE_JOBS_UPLOADS_H
+#ifndef SCHEDULER_STATE_JOBS_JOBS_UPLOADS_H
+#define SCHEDULER_STATE_JOBS_JOBS_UPLOADS_H
 
 #include "proto/part_list.h"
-#include "scheduler/state/jobs.h"
+#include "scheduler/state/jobs/jobs.h"
 
 enum {
     UPLOADS_MAX = 1024, /* by share.h, of one namespace */

@@ -1,7 +1,7 @@
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 
-#include "scheduler/state/jobs_internal.h"
-#include "scheduler/state/state_hash.h"
+#include "scheduler/state/jobs/jobs_internal.h"
+#include "scheduler/state/values/state_hash.h"
 
 #include <stdio.h>
 #include <string.h>

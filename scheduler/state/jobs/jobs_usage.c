@@ -1,6 +1,6 @@
 /* What each namespace holds of the job table. These sums follow from the jobs, so they are neither
  * in snapshots nor in the digest. The leader compares them with the namespace's bounds. */
-#include "scheduler/state/jobs_internal.h"
+#include "scheduler/state/jobs/jobs_internal.h"
 
 #include "proto/part_list.h"
 

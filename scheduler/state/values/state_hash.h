@@ -1,6 +1,6 @@
 /* The hash of catalog_digest. No file or message holds its values, so it may change. */
-#ifndef SCHEDULER_STATE_STATE_HASH_H
-#define SCHEDULER_STATE_STATE_HASH_H
+#ifndef SCHEDULER_STATE_VALUES_STATE_HASH_H
+#define SCHEDULER_STATE_VALUES_STATE_HASH_H
 
 #include <stddef.h>
 #include <stdint.h>

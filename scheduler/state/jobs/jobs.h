@@ -16,8 +16,8 @@
  * have a lane for each tenant of their roots, and for each side of a release.
  *
  * Thread: the core's, but for jobs_pin_encode. */
-#ifndef SCHEDULER_STATE_JOBS_H
-#define SCHEDULER_STATE_JOBS_H
+#ifndef SCHEDULER_STATE_JOBS_JOBS_H
+#define SCHEDULER_STATE_JOBS_JOBS_H
 
 #include "common/hash.h"
 #include "common/parts.h"

@@ -1,9 +1,9 @@
 /* State and functions that the files of the job table share. */
-#ifndef SCHEDULER_STATE_JOBS_INTERNAL_H
-#define SCHEDULER_STATE_JOBS_INTERNAL_H
+#ifndef SCHEDULER_STATE_JOBS_JOBS_INTERNAL_H
+#define SCHEDULER_STATE_JOBS_JOBS_INTERNAL_H
 
 #include "common/arena.h"
-#include "scheduler/state/jobs.h"
+#include "scheduler/state/jobs/jobs.h"
 
 /* jobs_tag.c */
 /* The tag of a spawn's input under the table's secret, or without one. */

@@ -1,8 +1,8 @@
 /* The side of a canary release that a tree of invocations is on.
  *
  * Thread: any; no state. */
-#ifndef SCHEDULER_STATE_RELEASE_TAG_H
-#define SCHEDULER_STATE_RELEASE_TAG_H
+#ifndef SCHEDULER_STATE_VALUES_RELEASE_TAG_H
+#define SCHEDULER_STATE_VALUES_RELEASE_TAG_H
 
 #include <stdbool.h>
 #include <stdint.h>

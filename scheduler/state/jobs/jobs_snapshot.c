@@ -1,7 +1,7 @@
 /* Frames and the pages they hang in; pinning, encoding, loading. */
 #include "proto/codec.h"
 #include "proto/need.h"
-#include "scheduler/state/jobs_internal.h"
+#include "scheduler/state/jobs/jobs_internal.h"
 
 #include "common/trace_context.h"
 #include "proto/part_list.h"

@@ -1,4 +1,4 @@
-#include "scheduler/state/jobs_family.h"
+#include "scheduler/state/jobs/jobs_family.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* When each schedule last fired: see jobs.h. */
-#include "scheduler/state/jobs_internal.h"
+#include "scheduler/state/jobs/jobs_internal.h"
 
 #include <stdio.h>
 #include <string.h>

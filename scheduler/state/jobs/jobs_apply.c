@@ -1,11 +1,11 @@
 /* The commands on jobs. Everything here is deterministic: it reads the command, its time, the
  * function's specification and the replicated part of the table, nothing else. */
-#include "scheduler/state/jobs_internal.h"
+#include "scheduler/state/jobs/jobs_internal.h"
 
 #include "common/store/digest.h"
 #include "common/trace_context.h"
-#include "scheduler/state/jobs_family.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_family.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 #include "scheduler/state/values/attempt_records.h"
 
 #include <endian.h>

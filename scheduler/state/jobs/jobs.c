@@ -1,8 +1,8 @@
 /* The table of jobs and the places where they lie. */
-#include "scheduler/state/jobs_internal.h"
+#include "scheduler/state/jobs/jobs_internal.h"
 
-#include "scheduler/state/jobs_family.h"
-#include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs/jobs_family.h"
+#include "scheduler/state/jobs/jobs_uploads.h"
 
 #include <stdio.h>
 #include <stdlib.h>

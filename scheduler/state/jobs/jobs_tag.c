@@ -3,7 +3,7 @@
  * knows the inputs of before. */
 #include "common/hash.h"
 #include "common/store/digest.h"
-#include "scheduler/state/jobs_internal.h"
+#include "scheduler/state/jobs/jobs_internal.h"
 
 #include <string.h>
 

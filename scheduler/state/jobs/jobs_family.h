@@ -2,11 +2,11 @@
  * jobs' frames. A parent may be a call, or a job that is gone.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_JOBS_FAMILY_H
-#define SCHEDULER_STATE_JOBS_FAMILY_H
+#ifndef SCHEDULER_STATE_JOBS_JOBS_FAMILY_H
+#define SCHEDULER_STATE_JOBS_JOBS_FAMILY_H
 
-#include "scheduler/state/jobs.h"
-#include "scheduler/state/release_tag.h"
+#include "scheduler/state/jobs/jobs.h"
+#include "scheduler/state/values/release_tag.h"
 
 struct job_child {
     struct job *job;
