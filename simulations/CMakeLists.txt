@@ -1,12 +1,12 @@
 # Real libraft under a virtual clock.
 skep_library(sim_raft
   SOURCES
-    lost_disks.c
-    raft_chaos.c
-    raft_chaos_checks.c
-    raft_chaos_faults.c
-    sim_disk.c
-    sim_io.c
+    raft/lost_disks.c
+    raft/raft_chaos.c
+    raft/raft_chaos_checks.c
+    raft/raft_chaos_faults.c
+    raft/sim_disk.c
+    raft/sim_io.c
   LINK scheduler_replica)
 
 # The real code of payloads, on a disk, threads and a loop of the simulator's: payload_disk.h.
@@ -47,8 +47,6 @@ skep_library(simulation
     invariants.c
     keepers.c
     ledger.c
-    linear/linear.c
-    linear/linear_models.c
     manifests.c
     network.c
     operators.c
@@ -79,6 +77,8 @@ skep_library(simulation
     why.c
     world.c
     writers.c
+    linear/linear.c
+    linear/linear_models.c
   LINK sim_raft replay scheduler_core scheduler_router agent_core skep_store skep_proto skep_common PkgConfig::libuv)
 # fairness.c learns from these two calls for whom instances are evicted.
 foreach(name claim_grant claim_withdraw)

@@ -14,7 +14,7 @@
 #include "common/mem.h"
 #include "proto/codec.h"
 #include "simulations/feature.h"
-#include "simulations/sim_io.h"
+#include "simulations/raft/sim_io.h"
 #include "simulations/simulation.h"
 
 #include <stdint.h>

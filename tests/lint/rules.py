@@ -66,7 +66,7 @@ RULES = [
          calls("time", "clock", "clock_gettime", "gettimeofday", "rand", "random", "srand", "srandom", "rand_r", "drand48",
                "getrandom", "arc4random", "getenv", "secure_getenv", "getpid", "fopen", "open", "read", "write"),
          "the core is deterministic and does no I/O: time, randomness and configuration come in as parameters"),
-    Rule("raft-include", C_FILES, re.compile(r"^(scheduler/replica/|simulations/sim_|tests/)"), includes(r"raft\.h", r"raft/"),
+    Rule("raft-include", C_FILES, re.compile(r"^(scheduler/replica/|simulations/raft/sim_|tests/)"), includes(r"raft\.h", r"raft/"),
          "only scheduler/replica knows libraft, so that another backend is possible"),
     Rule("nng-include", C_FILES, re.compile(r"^(common/net/|tests/)"), includes(r"nng/"),
          "only common/net knows nng, so that the transport can change"),

@@ -1,6 +1,6 @@
 /* Elections after closed connections, with real replicas under the virtual clock. */
 #include "common/mem.h"
-#include "simulations/sim_io.h"
+#include "simulations/raft/sim_io.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,9 @@
-/* Chaos of bare Raft (simulations/raft_chaos.h): with all cures no seed finds anything; and seeds
- * that diverge, lose, crash or get stuck with one cure switched off. What no seed was found for is
- * played by hand in test_guard_rules.c and test_guard_disk.c. */
+/* Chaos of bare Raft (simulations/raft/raft_chaos.h): with all cures no seed finds anything; and
+ * seeds that diverge, lose, crash or get stuck with one cure switched off. What no seed was found
+ * for is played by hand in test_guard_rules.c and test_guard_disk.c. */
 #include "scheduler/replica/guard.h"
-#include "simulations/raft_chaos.h"
-#include "simulations/sim_io.h"
+#include "simulations/raft/raft_chaos.h"
+#include "simulations/raft/sim_io.h"
 
 #include "common/log.h"
 

@@ -3,7 +3,7 @@
  * without a cure that may crash are made in a child. */
 #include "scheduler/replica/replica_internal.h"
 #include "scheduler/replica/snapshot_bytes.h"
-#include "simulations/sim_io.h"
+#include "simulations/raft/sim_io.h"
 
 #include "common/mem.h"
 #include "common/parts.h"

@@ -1,5 +1,5 @@
-/* Seeds of the simulator's scenario `disks` (simulations/lost_disks.h). */
-#include "simulations/lost_disks.h"
+/* Seeds of the simulator's scenario `disks` (simulations/raft/lost_disks.h). */
+#include "simulations/raft/lost_disks.h"
 
 #include "common/log.h"
 

@@ -1,6 +1,6 @@
 /* Real replicas under the virtual clock: a small seeded network and a plan of crashes, cuts and
  * slow disks. */
-#include "simulations/sim_io.h"
+#include "simulations/raft/sim_io.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

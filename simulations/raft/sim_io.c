@@ -1,9 +1,9 @@
-#include "simulations/sim_io.h"
+#include "simulations/raft/sim_io.h"
 
 #include "common/check.h"
 #include "common/mem.h"
 #include "scheduler/replica/replica_internal.h"
-#include "simulations/sim_disk.h"
+#include "simulations/raft/sim_disk.h"
 
 #include <string.h>
 

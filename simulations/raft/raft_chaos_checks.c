@@ -1,4 +1,4 @@
-#include "simulations/raft_chaos_checks.h"
+#include "simulations/raft/raft_chaos_checks.h"
 
 #include "common/check.h"
 #include "common/mem.h"

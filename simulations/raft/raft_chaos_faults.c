@@ -1,5 +1,5 @@
 /* Faults. Members come as new servers with new ids and never come back once removed. */
-#include "simulations/raft_chaos_internal.h"
+#include "simulations/raft/raft_chaos_internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>

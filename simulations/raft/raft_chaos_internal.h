@@ -1,11 +1,11 @@
 /* What the parts of raft_chaos share. Thread: one. */
-#ifndef SIMULATIONS_RAFT_CHAOS_INTERNAL_H
-#define SIMULATIONS_RAFT_CHAOS_INTERNAL_H
+#ifndef SIMULATIONS_RAFT_RAFT_CHAOS_INTERNAL_H
+#define SIMULATIONS_RAFT_RAFT_CHAOS_INTERNAL_H
 
 #include "scheduler/replica/replica_internal.h"
-#include "simulations/raft_chaos.h"
-#include "simulations/raft_chaos_checks.h"
-#include "simulations/sim_io.h"
+#include "simulations/raft/raft_chaos.h"
+#include "simulations/raft/raft_chaos_checks.h"
+#include "simulations/raft/sim_io.h"
 
 #define MS ((uint64_t)1000)
 struct packet {

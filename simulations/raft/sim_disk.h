@@ -1,8 +1,8 @@
 /* What a simulated member has on its disk, and the changes to it.
  *
  * Thread: one. Ends the process when out of memory. */
-#ifndef SIMULATIONS_SIM_DISK_H
-#define SIMULATIONS_SIM_DISK_H
+#ifndef SIMULATIONS_RAFT_SIM_DISK_H
+#define SIMULATIONS_RAFT_SIM_DISK_H
 
 #include <raft.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* The story of a run: chaos_ms of work and faults -> everything is healed -> one more command is
  * acknowledged -> all members are compared. */
-#include "simulations/raft_chaos_internal.h"
+#include "simulations/raft/raft_chaos_internal.h"
 
 #include "common/check.h"
 #include "common/mem.h"

@@ -9,8 +9,8 @@
  *   4. A survivor is recovered, and the others are wiped and added. All must have its commands.
  *
  * Same options, same run. Thread: one. */
-#ifndef SIMULATIONS_LOST_DISKS_H
-#define SIMULATIONS_LOST_DISKS_H
+#ifndef SIMULATIONS_RAFT_LOST_DISKS_H
+#define SIMULATIONS_RAFT_LOST_DISKS_H
 
 #include <stdbool.h>
 #include <stdint.h>

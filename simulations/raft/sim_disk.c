@@ -1,4 +1,4 @@
-#include "simulations/sim_disk.h"
+#include "simulations/raft/sim_disk.h"
 
 #include "common/check.h"
 #include "common/mem.h"

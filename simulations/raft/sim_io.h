@@ -13,8 +13,8 @@
  * random prefix of what was on its way, down to single entries.
  *
  * Thread: one. */
-#ifndef SIMULATIONS_SIM_IO_H
-#define SIMULATIONS_SIM_IO_H
+#ifndef SIMULATIONS_RAFT_SIM_IO_H
+#define SIMULATIONS_RAFT_SIM_IO_H
 
 #include "scheduler/replica/replica.h"
 

@@ -7,8 +7,8 @@
  * members equal in state and configuration.
  *
  * Same options, same run. Thread: one. */
-#ifndef SIMULATIONS_RAFT_CHAOS_H
-#define SIMULATIONS_RAFT_CHAOS_H
+#ifndef SIMULATIONS_RAFT_RAFT_CHAOS_H
+#define SIMULATIONS_RAFT_RAFT_CHAOS_H
 
 #include "common/status.h"
 

@@ -1,9 +1,9 @@
-#include "simulations/lost_disks.h"
+#include "simulations/raft/lost_disks.h"
 
 #include "common/check.h"
 #include "common/mem.h"
 #include "scheduler/replica/log_origin.h"
-#include "simulations/sim_io.h"
+#include "simulations/raft/sim_io.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 /* What raft_chaos checks while it runs. Thread: one. */
-#ifndef SIMULATIONS_RAFT_CHAOS_CHECKS_H
-#define SIMULATIONS_RAFT_CHAOS_CHECKS_H
+#ifndef SIMULATIONS_RAFT_RAFT_CHAOS_CHECKS_H
+#define SIMULATIONS_RAFT_RAFT_CHAOS_CHECKS_H
 
 #include "common/buffer.h"
-#include "simulations/raft_chaos.h"
+#include "simulations/raft/raft_chaos.h"
 
 enum { CHAOS_IDS = 16, CHAOS_TERMS_MAX = 8192 };
 
