@@ -40,6 +40,7 @@ skep_program(skep-web
     openapi.c
     openapi_requests.c
     port_listeners.c
+    problem.c
     request_records.c
     route_follower.c
     router.c

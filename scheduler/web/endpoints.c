@@ -3,9 +3,9 @@
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "proto/sandbox_link.h"
-#include "scheduler/web/exchange.h"
 #include "scheduler/web/function_login.h"
 #include "scheduler/web/page_login.h"
+#include "scheduler/web/problem.h"
 #include "scheduler/web/sandbox_visits.h"
 
 #include <arpa/inet.h>

@@ -5,44 +5,15 @@
 #ifndef SCHEDULER_WEB_EXCHANGE_H
 #define SCHEDULER_WEB_EXCHANGE_H
 
-#include "common/function/web_address.h"
-#include "common/http/http.h"
-#include "common/pki/identity.h"
-#include "common/pki/token_form.h"
 #include "scheduler/web/function_proxy.h"
 #include "scheduler/web/json_in.h"
-#include "scheduler/web/json_out.h"
 #include "scheduler/web/params.h"
+#include "scheduler/web/problem.h"
 #include "scheduler/web/routes.h"
-#include "scheduler/web/upload_turns.h"
-#include "scheduler/web/upstream.h"
 
 enum {
     EXCHANGE_JSON_BYTES_MAX = 8 << 20,
-    EXCHANGE_ITEMS_MAX = 256,           /* of a request for many */
-    UNJUDGED_BODY_BYTES_MAX = 16 << 10, /* go to the leader with a token that may be false */
-};
-
-/* What all exchanges share. */
-struct front {
-    uv_loop_t *loop;
-    struct upstream *upstream;
-    struct http_server *http;
-    const char *name;
-    const struct identity *identity; /* of the certificate from the cluster's CA */
-    char *const *ca;                 /* that CA's certificates, in PEM */
-    int64_t http_expiry_s;           /* Unix time at which http.certificate expires; 0: not set */
-    /* Of `skep dashboard`: the one token that is let in, to speak by our own certificate. NULL:
-     * each token goes to the leader. */
-    const char *own_token;
-    const char *context;         /* the name of its context; NULL without own_token */
-    struct endpoints *endpoints; /* NULL for `skep dashboard`, which serves no function */
-    struct json_out openapi;
-    struct feed *feeds;       /* serve_events.c */
-    struct exchange *waiting; /* for the ends of invocations */
-    struct function_proxy proxy;
-    struct upload_turns uploads;
-    bool stopping;
+    EXCHANGE_ITEMS_MAX = 256, /* of a request for many */
 };
 
 struct exchange {
@@ -110,21 +81,6 @@ void exchange_respond(struct exchange *x, const struct http_answer *answer);
 /* Answers with x->json. */
 void exchange_json(struct exchange *x, const struct http_header *headers, size_t count);
 
-/* An error, as application/problem+json. */
-struct problem {
-    struct verdict verdict;
-    unsigned status;         /* 0: as the code says */
-    struct id128 invocation; /* zero: none */
-    struct bytes output;     /* of a failed call; may be empty */
-    const char *key;         /* of a spawn; may be NULL */
-    const char *allow;       /* the methods of the path, with 405 */
-    bool of_function;        /* with 401, a browser is to ask for the token as a password */
-    bool of_cookie;          /* with 401, the browser is to forget its login instead */
-};
-#define PROBLEM_TYPE "application/problem+json"
-unsigned problem_status(const struct problem *p);
-void problem_write(struct json_out *o, const struct problem *p);
-void problem_respond(struct http_request *r, const struct problem *p);
 void exchange_problem(struct exchange *x, const struct problem *p);
 void exchange_fail(struct exchange *x, struct status s, const char *text);
 /* True when the answer is a success of that type. Else its failure is answered. */

@@ -7,9 +7,9 @@
 #include "proto/sandbox_link.h"
 #include "scheduler/web/body_holders.h"
 #include "scheduler/web/call_stream.h"
-#include "scheduler/web/exchange.h"
 #include "scheduler/web/function_affinity.h"
 #include "scheduler/web/function_upload.h"
+#include "scheduler/web/problem.h"
 #include "scheduler/web/request_trace.h"
 #include "scheduler/web/websocket_frames.h"
 

@@ -13,19 +13,8 @@
 #define SCHEDULER_WEB_FUNCTION_PROXY_H
 
 #include "common/ids.h"
+#include "scheduler/web/front.h"
 #include "scheduler/web/function_headers.h"
-
-struct front;
-
-enum { FUNCTION_PROXY_BUCKETS = 1024 };
-
-/* What all proxied requests share. All zeros: there is none. */
-struct function_proxy {
-    struct proxied *all;
-    /* Requests whose client is connected, by the hashes of their function and its namespace. */
-    uint32_t open, by_function[FUNCTION_PROXY_BUCKETS], by_namespace[FUNCTION_PROXY_BUCKETS];
-    struct buffer bytes, text; /* scratch, within one callback */
-};
 
 /* The status in a report when the client left before any response. */
 enum { FUNCTION_STATUS_GONE = 499 };

@@ -3,7 +3,9 @@
 #include "proto/public_caller.h"
 #include "proto/sandbox_link.h"
 #include "scheduler/web/function_login.h"
+#include "scheduler/web/function_proxy.h"
 #include "scheduler/web/page_login.h"
+#include "scheduler/web/problem.h"
 
 #include <stdio.h>
 #include <string.h>

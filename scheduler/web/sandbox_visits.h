@@ -10,7 +10,7 @@
 #ifndef SCHEDULER_WEB_SANDBOX_VISITS_H
 #define SCHEDULER_WEB_SANDBOX_VISITS_H
 
-#include "scheduler/web/exchange.h"
+#include "scheduler/web/front.h"
 
 /* From on_head. domain: the setting; NULL: it has not arrived yet. False: the request is no
  * visit. */

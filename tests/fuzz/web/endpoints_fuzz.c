@@ -20,9 +20,9 @@
 #include "proto/sandbox_link.h"
 #include "proto/version.h"
 #include "scheduler/web/endpoints.h"
-#include "scheduler/web/exchange.h"
 #include "scheduler/web/function_login.h"
 #include "scheduler/web/page_login.h"
+#include "scheduler/web/problem.h"
 #include "tests/lib/fuzz_folder.h"
 
 #include <ctype.h>
