@@ -1,6 +1,6 @@
-/* skep login and skep logout through skep-web (scheduler/web/serve_logins.c). The personal token,
- * or the API token that replaces an invitation, goes into web.json, where the client libraries find
- * it too.
+/* skep login and skep logout through skep-web (scheduler/web/api/serve_logins.c). The personal
+ * token, or the API token that replaces an invitation, goes into web.json, where the client
+ * libraries find it too.
  *
  * Thread: one, blocking. */
 #ifndef CLI_COMMANDS_LOGIN_GATEWAY_H

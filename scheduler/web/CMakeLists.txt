@@ -1,18 +1,19 @@
 # skep-web links no Raft, state, core or payload store.
 skep_library(scheduler_web_json
-  SOURCES etags.c json_in.c json_out.c log_event_id.c message_fields.c message_json.c params.c request_table.c
+  SOURCES api/etags.c base/json_in.c base/json_out.c api/log_event_id.c api/message_fields.c api/message_json.c api/params.c api/request_table.c
   LINK skep_message skep_common)
 
 skep_library(scheduler_web_formats
-  SOURCES body_holders.c function_affinity.c function_headers.c request_trace.c websocket_frames.c
+  SOURCES base/body_holders.c proxy/function_affinity.c proxy/function_headers.c base/request_trace.c proxy/websocket_frames.c
   LINK skep_http skep_message skep_common PkgConfig::openssl)
 
 skep_library(scheduler_web_upstream
-  SOURCES agent_calls.c call_stream.c open_requests.c upload_turns.c upstream.c upstream_leader.c upstream_router.c verdict.c
+  SOURCES upstream/agent_calls.c upstream/call_stream.c upstream/open_requests.c upstream/upload_turns.c upstream/upstream.c
+    upstream/upstream_leader.c upstream/upstream_router.c upstream/verdict.c
   LINK scheduler_router skep_digest PkgConfig::openssl skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 skep_library(scheduler_web_routing
-  SOURCES function_login.c page_login.c route_table.c
+  SOURCES proxy/function_login.c base/page_login.c proxy/route_table.c
   LINK skep_pki skep_http skep_function skep_message skep_common PkgConfig::openssl)
 
 set(wheel ${CMAKE_CURRENT_BINARY_DIR}/skep_client-${PROJECT_VERSION}-py3-none-any.whl)
@@ -29,40 +30,40 @@ add_custom_command(OUTPUT page_files.c
 
 skep_program(skep-web
   SOURCES
-    acme.c
-    certificate_files.c
     dashboard.c
-    endpoints.c
-    exchange.c
-    function_proxy.c
-    function_upload.c
     main.c
-    openapi.c
-    openapi_requests.c
-    port_listeners.c
-    problem.c
-    request_records.c
-    route_follower.c
-    router.c
-    routes.c
-    sandbox_visits.c
-    serve_domains.c
-    serve_events.c
-    serve_frames.c
-    serve_logins.c
-    serve_logs.c
-    serve_outcomes.c
-    serve_own.c
-    serve_parts.c
-    serve_pools.c
-    serve_questions.c
-    serve_requests.c
-    serve_status.c
-    serve_stream.c
-    serve_work.c
-    shapes.c
-    signed_certificates.c
     web.c
+    api/exchange.c
+    api/openapi.c
+    api/openapi_requests.c
+    api/router.c
+    api/routes.c
+    api/serve_domains.c
+    api/serve_events.c
+    api/serve_frames.c
+    api/serve_logins.c
+    api/serve_logs.c
+    api/serve_outcomes.c
+    api/serve_own.c
+    api/serve_parts.c
+    api/serve_pools.c
+    api/serve_questions.c
+    api/serve_requests.c
+    api/serve_status.c
+    api/serve_stream.c
+    api/serve_work.c
+    api/shapes.c
+    base/problem.c
+    proxy/acme.c
+    proxy/certificate_files.c
+    proxy/endpoints.c
+    proxy/function_proxy.c
+    proxy/function_upload.c
+    proxy/port_listeners.c
+    proxy/request_records.c
+    proxy/route_follower.c
+    proxy/sandbox_visits.c
+    proxy/signed_certificates.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
   LINK skep_build_stamp scheduler_web_upstream scheduler_web_formats scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common
     scheduler_web_routing skep_http_certificate skep_digest PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)

@@ -6,7 +6,7 @@
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "proto/sandbox_link.h"
-#include "scheduler/web/exchange.h"
+#include "scheduler/web/api/exchange.h"
 #include "scheduler/web/web.h"
 
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 # cmake -D FOLDER=... -D WHEEL=... -D OUT=... -P page_files.cmake: writes the C file that page_files.h declares.
 file(GLOB_RECURSE paths ${FOLDER}/*)
-set(text "#include \"scheduler/web/page_files.h\"\n")
+set(text "#include \"scheduler/web/api/page_files.h\"\n")
 set(rows "")
 set(number 0)
 foreach(path ${WHEEL} ${paths})

@@ -6,8 +6,8 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
-#include "scheduler/web/endpoints.h"
-#include "scheduler/web/router.h"
+#include "scheduler/web/api/router.h"
+#include "scheduler/web/proxy/endpoints.h"
 
 #include <signal.h>
 #include <sys/param.h>

@@ -69,7 +69,7 @@ DAEMONS = [
         Table("Hosts", "node|build"),
         Table("GPUs", "gpu", "All but the last two have the label `gpu`."),
     ]),
-    Daemon("skep-web", ["scheduler/web/serve_own.c"], [Table("", "web|certificate|build")]),
+    Daemon("skep-web", ["scheduler/web/api/serve_own.c"], [Table("", "web|certificate|build")]),
 ]
 
 

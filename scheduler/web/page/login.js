@@ -1,4 +1,4 @@
-// Single sign-on (scheduler/web/serve_logins.c). The tab goes to the provider, and comes back to ./login with a code.
+// Single sign-on (scheduler/web/api/serve_logins.c). The tab goes to the provider, and comes back to ./login with a code.
 // A web function's host sends its visitors to #login=HOST,PROOF,/PATH, and gets them back with a ticket.
 
 import * as api from "./api.js";

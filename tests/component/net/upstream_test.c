@@ -1,7 +1,7 @@
 /* The upstream requests of skep-web, with the net fixture's server as their scheduler. */
 #include "proto/codec.h"
 #include "proto/version.h"
-#include "scheduler/web/upstream.h"
+#include "scheduler/web/upstream/upstream.h"
 #include "tests/component/net/net_fixture.h"
 
 #include <setjmp.h>

@@ -4,8 +4,8 @@
 #include "common/check.h"
 #include "common/mem.h"
 #include "common/runner/http_head.h"
-#include "scheduler/web/function_affinity.h"
-#include "scheduler/web/websocket_frames.h"
+#include "scheduler/web/proxy/function_affinity.h"
+#include "scheduler/web/proxy/websocket_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

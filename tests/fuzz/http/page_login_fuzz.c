@@ -1,7 +1,7 @@
 /* A browser's login at a web function. The input is a Cookie header, a line end and a query. */
 #include "common/check.h"
 #include "common/mem.h"
-#include "scheduler/web/page_login.h"
+#include "scheduler/web/base/page_login.h"
 
 #include <string.h>
 

@@ -1,7 +1,8 @@
 skep_fuzz(web_json_fuzz SOURCES web_json_fuzz.c LINK scheduler_web_json PkgConfig::jansson CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/web_json_fuzz)
 
-set(web_sources acme.c certificate_files.c endpoints.c problem.c port_listeners.c request_records.c route_follower.c sandbox_visits.c
-  signed_certificates.c verdict.c)
+set(web_sources proxy/acme.c proxy/certificate_files.c proxy/endpoints.c base/problem.c proxy/port_listeners.c proxy/request_records.c
+  proxy/route_follower.c proxy/sandbox_visits.c
+  proxy/signed_certificates.c upstream/verdict.c)
 list(TRANSFORM web_sources PREPEND ${CMAKE_SOURCE_DIR}/scheduler/web/)
 skep_fuzz(web_endpoints_fuzz
   SOURCES endpoints_fuzz.c ${web_sources}

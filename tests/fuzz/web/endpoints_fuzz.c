@@ -19,10 +19,10 @@
 #include "proto/public_caller.h"
 #include "proto/sandbox_link.h"
 #include "proto/version.h"
-#include "scheduler/web/endpoints.h"
-#include "scheduler/web/function_login.h"
-#include "scheduler/web/page_login.h"
-#include "scheduler/web/problem.h"
+#include "scheduler/web/base/page_login.h"
+#include "scheduler/web/base/problem.h"
+#include "scheduler/web/proxy/endpoints.h"
+#include "scheduler/web/proxy/function_login.h"
 #include "tests/lib/fuzz_folder.h"
 
 #include <ctype.h>

@@ -2,13 +2,13 @@
  * body, as a query, as a condition, and as a text to write. jansson is the second opinion on
  * JSON. */
 #include "common/check.h"
-#include "scheduler/web/etags.h"
-#include "scheduler/web/json_in.h"
-#include "scheduler/web/json_out.h"
-#include "scheduler/web/log_event_id.h"
-#include "scheduler/web/message_json.h"
-#include "scheduler/web/params.h"
-#include "scheduler/web/request_table.h"
+#include "scheduler/web/api/etags.h"
+#include "scheduler/web/api/log_event_id.h"
+#include "scheduler/web/api/message_json.h"
+#include "scheduler/web/api/params.h"
+#include "scheduler/web/api/request_table.h"
+#include "scheduler/web/base/json_in.h"
+#include "scheduler/web/base/json_out.h"
 
 #include <jansson.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Which headers pass between a client and a web function. */
-#include "scheduler/web/function_headers.h"
+#include "scheduler/web/proxy/function_headers.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

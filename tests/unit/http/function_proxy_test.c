@@ -1,8 +1,8 @@
 /* A response on its way from the leader to a client: when its call gets credit, and when it is
  * canceled. The test stands in for upstream.c and exchange.c. */
-#include "scheduler/web/body_holders.h"
-#include "scheduler/web/function_proxy.h"
-#include "scheduler/web/problem.h"
+#include "scheduler/web/base/body_holders.h"
+#include "scheduler/web/base/problem.h"
+#include "scheduler/web/proxy/function_proxy.h"
 
 #include "common/http/session.h"
 #include "common/runner/item_kind.h"

@@ -1,8 +1,8 @@
 /* What the gateway reads and writes for sessions: the affinity of a request, and the frame that
  * ends a WebSocket. */
 #include "common/runner/http_head.h"
-#include "scheduler/web/function_affinity.h"
-#include "scheduler/web/websocket_frames.h"
+#include "scheduler/web/proxy/function_affinity.h"
+#include "scheduler/web/proxy/websocket_frames.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* The streamed forms of the call route, and the checks of a stream's order. */
 #include "common/http/item_format.h"
 
-#include "scheduler/web/call_stream.h"
+#include "scheduler/web/upstream/call_stream.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

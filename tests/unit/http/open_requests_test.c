@@ -1,5 +1,5 @@
 /* How skep-web divides its open requests among tokens, functions and namespaces. */
-#include "scheduler/web/open_requests.h"
+#include "scheduler/web/upstream/open_requests.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

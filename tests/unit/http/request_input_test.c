@@ -1,8 +1,8 @@
 /* What skep-web reads of a request: its target, JSON as serializers write it, and conditions. */
 #include "common/http/target.h"
-#include "scheduler/web/etags.h"
-#include "scheduler/web/json_in.h"
-#include "scheduler/web/params.h"
+#include "scheduler/web/api/etags.h"
+#include "scheduler/web/api/params.h"
+#include "scheduler/web/base/json_in.h"
 
 #include <ctype.h>
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* The counts of requests that skep-web reports to the leader. */
-#include "scheduler/web/request_records.h"
+#include "scheduler/web/proxy/request_records.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,9 +2,9 @@
 #include "proto/codec.h"
 #include "proto/frames.h"
 #include "scheduler/core/access/access_rows.h"
-#include "scheduler/web/message_json.h"
-#include "scheduler/web/request_table.h"
-#include "scheduler/web/upload_turns.h"
+#include "scheduler/web/api/message_json.h"
+#include "scheduler/web/api/request_table.h"
+#include "scheduler/web/upstream/upload_turns.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -54,7 +54,7 @@ static void each_row_has_a_route_or_a_reason(void **state)
         if (!is_offered(REQUEST_ACTION, actions[i])) {
             assert_non_null(strstr(msg.text, "requires a user with a certificate"));
         } else if (request_arguments(actions[i]) == NULL) {
-            fail_msg("list the arguments of %s in scheduler/web/request_table.c", actions[i]);
+            fail_msg("list the arguments of %s in scheduler/web/api/request_table.c", actions[i]);
         }
     }
     for (size_t i = 0; i < sizeof messages / sizeof messages[0]; i++) {

@@ -1,7 +1,7 @@
 /* Which function a host and path lead to, and how a request shows its token. */
 #include "common/manifest/web.h"
-#include "scheduler/web/function_login.h"
-#include "scheduler/web/route_table.h"
+#include "scheduler/web/proxy/function_login.h"
+#include "scheduler/web/proxy/route_table.h"
 
 #include <openssl/evp.h>
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* A large request body on its way from a client to a function: what is sent when, what holds the
  * client back, and how it ends. The test stands in for upstream.c and exchange.c. */
 #include "proto/http_caller.h"
-#include "scheduler/web/function_proxy.h"
-#include "scheduler/web/problem.h"
+#include "scheduler/web/base/problem.h"
+#include "scheduler/web/proxy/function_proxy.h"
 
 #include "common/http/session.h"
 #include "common/runner/upload.h"

@@ -1,6 +1,6 @@
 /* Requests and streams on a connection to the leader that sends nothing. The test stands in for
  * common/net/link.c. */
-#include "scheduler/web/upstream.h"
+#include "scheduler/web/upstream/upstream.h"
 
 #include "common/net/link.h"
 #include "common/runner/item_kind.h"

@@ -1,0 +1,297 @@
+#include "scheduler/web/api/params.h"
+
+#include "common/function/web_address.h"
+#include "common/units.h"
+#include "proto/log_cursor.h"
+#include "proto/log_search.h"
+#include "proto/message.h"
+#include "proto/part_list.h"
+#include "scheduler/web/base/json_in.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { DAY_MS = 24 * 3600 * 1000, WAIT_MS_MAX = 60 * 1000, TEXT_BYTES_MAX = 200 };
+#define EXACT_MAX ((UINT64_C(1) << 53) - 1) /* in the numbers of JavaScript */
+
+const struct param_row param_rows[PARAMS_COUNT] = {
+    [PARAM_LIMIT] = {"limit", PARAM_IS_NUMBER, 1, PARAM_LIMIT_MAX,
+                     "Maximum number of rows. Default: 200.", NULL},
+    [PARAM_AFTER] = {"after", PARAM_IS_TEXT, 0, WEB_HOST_BYTES_MAX, /* the longest key of a row */
+                     "The `next` value of the previous page.", NULL},
+    [PARAM_NEWEST] = {"newest", PARAM_IS_BOOL, 0, 1, "List the newest first.", NULL},
+    [PARAM_STATE] = {"state", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                     "queued, delayed, running, ending, done, dead or canceled.", NULL},
+    [PARAM_FUNCTION] = {"function", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "NAME or NS/NAME.", NULL},
+    [PARAM_NODE] = {"node", PARAM_IS_TEXT, 0, NAME_BYTES_MAX, "A node's name.", NULL},
+    [PARAM_SUBJECT] = {"subject", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                       "A function, node, instance, invocation or pool/NAME.", NULL},
+    [PARAM_NAMESPACE] = {"namespace", PARAM_IS_TEXT, 0, NAME_BYTES_MAX, "Only this namespace.",
+                         NULL},
+    [PARAM_INVOCATION] = {"invocation", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                          "Only this invocation or call.", NULL},
+    [PARAM_RANGE_MS] = {"range_ms", PARAM_IS_NUMBER, 60000, UINT64_C(7) * DAY_MS,
+                        "How far back the steps go. With it, a step that no leader saw has no "
+                        "values. Default: 15 minutes.",
+                        NULL},
+    [PARAM_USER] = {"user", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "Only this user's records.", NULL},
+    [PARAM_ACTION] = {"action", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                      "Only this action, or those that begin with it and a dot.", NULL},
+    [PARAM_OBJECT] = {"object", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                      "Only this object; NS/ matches all in a namespace.", NULL},
+    [PARAM_GREP] =
+        {"grep", PARAM_IS_TEXT, 0, LOG_SEARCH_BYTES_MAX,
+         "Only lines that contain this text, in any case; tail_bytes then defaults to 0.", NULL},
+    [PARAM_ATTEMPT] = {"attempt", PARAM_IS_NUMBER, 1, UINT32_MAX, "Only this attempt's lines.",
+                       NULL},
+    [PARAM_TOPICS] =
+        {"topics", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+         "Comma-separated: functions, nodes, alerts, cluster, instances, invocations, why.", NULL},
+    [PARAM_PART] = {"part", PARAM_IS_TEXT, 1, PARAM_PART_BYTES_MAX,
+                    "One part of a large cluster's metrics: 2/8 is the second of eight.", NULL},
+    [PARAM_REVISION] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
+                        "The revision's digest or a prefix of it. Default: the previous revision.",
+                        NULL},
+    [PARAM_ON_REVISION] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
+                           "Use only this revision: the current or the canary revision.", NULL},
+    [PARAM_CANARY] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
+                      "Fail unless the canary revision's digest begins with these digits.", NULL},
+    [PARAM_SCHEDULE] = {"schedule", PARAM_IS_TEXT, 1, NAME_BYTES_MAX,
+                        "The schedule's name. Default: the function's only schedule.", NULL},
+    [PARAM_FROM] = {"from", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
+                    "A revision's digest or a prefix of it. Default: that of a rollback.", NULL},
+    [PARAM_TO] = {"to", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
+                  "A revision's digest or a prefix of it. Default: the current revision or, "
+                  "without `from`, the canary revision.",
+                  NULL},
+    [PARAM_STEP] = {"step", PARAM_IS_BOOL, 0, 1, "Go only to the next step.", NULL},
+    [PARAM_APPLICATION] = {"application", PARAM_IS_BOOL, 0, 1,
+                           "Undo the last deploy of the function's manifest, in all its functions.",
+                           NULL},
+    [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "A human-readable reason.", NULL},
+    [PARAM_LAZY] = {"lazy", PARAM_IS_BOOL, 0, 1, "Keep the output until its space is needed.",
+                    NULL},
+    [PARAM_FORCE] = {"force", PARAM_IS_BOOL, 0, 1,
+                     "Delete the pool now, and leave its machines running as plain nodes.", NULL},
+    [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Keep streaming new lines.", NULL},
+    [PARAM_TAIL_BYTES] = {"tail_bytes", PARAM_IS_NUMBER, 0, EXACT_MAX,
+                          "Bytes to read from the end of each log; 0 reads all. Default: 65536.",
+                          NULL},
+    [PARAM_TAIL_LINES] = {"tail_lines", PARAM_IS_NUMBER, 1, LOG_TAIL_LINES_MAX,
+                          "Only the last so many lines; tail_bytes then defaults to 0.", NULL},
+    [PARAM_SINCE_MS] = {"since_ms", PARAM_IS_NUMBER, 1, EXACT_MAX,
+                        "Only lines since this Unix time; tail_bytes then defaults to 0.", NULL},
+    [PARAM_WAIT_MS] = {"wait_ms", PARAM_IS_NUMBER, 0, WAIT_MS_MAX,
+                       "How long to wait for the outcome.", NULL},
+    [PARAM_TIMEOUT_MS] = {"timeout_ms", PARAM_IS_NUMBER, 1, DAY_MS,
+                          "Time limit of a call, an attempt or a sandbox. Default: the function's "
+                          "timeout, and 1 hour for a sandbox.",
+                          NULL},
+    [PARAM_PRIORITY] = {"priority", PARAM_IS_NUMBER, 1, SPAWN_PRIORITY_MAX,
+                        "9 is the most urgent. Default: 5.", NULL},
+    [PARAM_DELAY_MS] = {"delay_ms", PARAM_IS_NUMBER, 0, SPAWN_DELAY_MS_MAX,
+                        "Delay before the first attempt.", NULL},
+    [PARAM_AT_MS] = {"at_ms", PARAM_IS_NUMBER, 1, EXACT_MAX,
+                     "Earliest start, as Unix time in milliseconds.", NULL},
+    [PARAM_DEADLINE_MS] = {"deadline_ms", PARAM_IS_NUMBER, 1, EXACT_MAX,
+                           "Time limit for all attempts, from now.", NULL},
+    [PARAM_TTL_MS] = {"ttl_ms", PARAM_IS_NUMBER, 1, SPAWN_TTL_MS_MAX,
+                      "How long the outcome is kept.", NULL},
+    [PARAM_MIN] = {"min", PARAM_IS_NUMBER, 0, 1000, "Overrides `scaling.min`.", NULL},
+    [PARAM_MAX] = {"max", PARAM_IS_NUMBER, 1, 10000, "Overrides `scaling.max`.", NULL},
+    [PARAM_BUFFER] = {"buffer", PARAM_IS_NUMBER, 0, 1000, "Overrides `scaling.buffer`.", NULL},
+    [PARAM_FOR_MS] = {"for_ms", PARAM_IS_NUMBER, 1000, UINT64_C(365) * DAY_MS,
+                      "When the change ends, from now. Default of overrides: never.", NULL},
+    [PARAM_ALL] = {"all", PARAM_IS_BOOL, 0, 1, "Include closed findings.", NULL},
+    [PARAM_SEVERITY] = {"severity", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                        "critical, high, medium, low, or scanner to remove the rating.", NULL},
+    [PARAM_PACKAGE] = {"package", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX, "Only this package.", NULL},
+    [PARAM_IN] = {"in", PARAM_IS_TEXT, 1, NAME_BYTES_MAX, "Only this namespace, or cluster.", NULL},
+    [PARAM_UPLOAD] = {"upload", PARAM_IS_TEXT, 1, UPLOAD_NAME_BYTES_MAX,
+                      "The name that you chose for the upload of a payload over 4 MiB.", NULL},
+    [PARAM_UPLOAD_BYTES] = {"upload_bytes", PARAM_IS_NUMBER, PART_BYTES + 1,
+                            LARGE_PAYLOAD_BYTES_MAX, "The size of all parts of the upload.", NULL},
+    [PARAM_NUMBER] = {"number", PARAM_IS_NUMBER, 1, PART_LIST_ENTRIES_MAX,
+                      "Of a part. Each part but the last has 4 MiB.", NULL},
+    [PARAM_HANDLER] = {"handler", PARAM_IS_BOOL, 0, 1,
+                       "Run the function's handler in the sandbox, instead of commands.", NULL},
+    [PARAM_SANDBOX] = {"sandbox", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                       "The invocation that holds the instance. Required.", NULL},
+    [PARAM_INSTANCE] = {"instance", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                        "The instance that it holds. Required.", NULL},
+    [PARAM_SAVED] = {"saved", PARAM_IS_TEXT, 1, NAME_BYTES_MAX, "The name of your saved sandbox.",
+                     NULL},
+    [PARAM_SUBDIRECTORY] = {"subdirectory", PARAM_IS_TEXT, 1, NAME_BYTES_MAX,
+                            "Mount only this subdirectory of the function's volumes.", NULL},
+    [PARAM_MONTH] = {"month", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                     "YYYY-MM in UTC, or all. Default: the current month, or all by month.", NULL},
+    [PARAM_BY] = {"by", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                  "namespace, function or month. Default: namespace.", NULL},
+    [PARAM_TRACEPARENT] = {"traceparent", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                           "W3C trace context for the handler. An invalid value is ignored.",
+                           "traceparent"},
+    [PARAM_TRACESTATE] = {"tracestate", PARAM_IS_TEXT, 0, 8 << 10,
+                          "Goes with traceparent. The handler gets up to 512 characters.",
+                          "tracestate"},
+    [PARAM_TAKES_PARTS] = {"Skep-Parts", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                           "With any value, an outcome omits an output over 4 MiB and has "
+                           "`output_parts`. Without it, such an outcome is an error.",
+                           "skep-parts"},
+    [PARAM_KEY] = {"key", PARAM_IS_TEXT, 1, SPAWN_KEY_BYTES_MAX,
+                   "Idempotency key: a repeated spawn returns the original invocation's id.",
+                   "idempotency-key"},
+    [PARAM_IF_MATCH] = {"If-Match", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                        "ETags, or *. The request fails unless the function has one of them.",
+                        "if-match"},
+    [PARAM_IF_NONE_MATCH] = {"If-None-Match", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                             "ETags, or *. The request fails if the function has one of them.",
+                             "if-none-match"},
+};
+
+static struct status given_note(struct params *p, enum param which, struct errmsg *msg)
+{
+    if ((p->given & PARAM_AT(which)) != 0) {
+        return status_fail(msg, STATUS_INVALID, "%s is given twice", param_rows[which].name);
+    }
+    p->given |= PARAM_AT(which);
+    return status_ok();
+}
+
+static struct status number_refuse(const struct param_row *row, struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_INVALID,
+                       "%s: a whole number from %" PRIu64 " to %" PRIu64 " is expected", row->name,
+                       row->min, row->max);
+}
+
+struct status params_number_put(struct params *p, enum param which, uint64_t value,
+                                struct errmsg *msg)
+{
+    if (value < param_rows[which].min || value > param_rows[which].max) {
+        return number_refuse(&param_rows[which], msg);
+    }
+    p->numbers[which] = value;
+    return given_note(p, which, msg);
+}
+
+struct status params_text_put(struct params *p, enum param which, const char *text, size_t size,
+                              struct errmsg *msg)
+{
+    const struct param_row *row = &param_rows[which];
+    if (size < row->min || size > row->max || strlen(text) != size) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%s: a string of %" PRIu64 " to %" PRIu64
+                           " bytes without NUL is expected",
+                           row->name, row->min, row->max);
+    }
+    p->texts[which] = text;
+    return given_note(p, which, msg);
+}
+
+enum param param_find(uint64_t allowed, const char *name)
+{
+    unsigned i = 0;
+    while (i < PARAMS_COUNT &&
+           ((allowed & PARAM_AT(i)) == 0 || strcmp(param_rows[i].name, name) != 0)) {
+        i++;
+    }
+    return (enum param)i;
+}
+
+bool params_percent_decode(char *text, size_t *size)
+{
+    char *to = text;
+    for (const char *at = text; *at != '\0'; at++) {
+        if (*at != '%') {
+            *to++ = *at == '+' ? ' ' : *at;
+            continue;
+        }
+        if (!isxdigit((unsigned char)at[1]) || !isxdigit((unsigned char)at[2])) {
+            return false;
+        }
+        *to++ = (char)strtoul((const char[]){at[1], at[2], '\0'}, NULL, 16);
+        at += 2;
+    }
+    *to = '\0';
+    *size = (size_t)(to - text);
+    return true;
+}
+
+static struct status value_put(struct params *p, enum param which, char *text, struct errmsg *msg)
+{
+    const struct param_row *row = &param_rows[which];
+    size_t size;
+    if (!params_percent_decode(text, &size)) {
+        return status_fail(msg, STATUS_INVALID, "%s: two digits must follow '%%'", row->name);
+    }
+    if (row->kind == PARAM_IS_TEXT) {
+        return params_text_put(p, which, text, size, msg);
+    }
+    if (row->kind == PARAM_IS_BOOL) {
+        bool yes = strcmp(text, "true") == 0;
+        return strlen(text) == size && (yes || strcmp(text, "false") == 0)
+                   ? params_number_put(p, which, yes, msg)
+                   : status_fail(msg, STATUS_INVALID, "%s: true or false is expected", row->name);
+    }
+    for (; text[0] == '0' && isdigit((unsigned char)text[1]); text++) {
+        size--; /* JSON has no leading zeros. */
+    }
+    uint64_t value = 0;
+    return json_in_whole(bytes_of(text, size), &value) ? params_number_put(p, which, value, msg)
+                                                       : number_refuse(row, msg);
+}
+
+static struct status unknown_refuse(uint64_t allowed, const char *name, struct errmsg *msg)
+{
+    char quoted[QUOTE_STRING_BYTES], known[ERRMSG_BYTES_MAX / 2] = "none";
+    size_t used = 0;
+    for (unsigned i = 0; i < PARAMS_COUNT && used < sizeof known; i++) {
+        if ((allowed & PARAM_AT(i)) != 0) {
+            used += (size_t)snprintf(known + used, sizeof known - used, "%s%s",
+                                     used == 0 ? "" : ", ", param_rows[i].name);
+        }
+    }
+    text_quote(name, strlen(name), quoted);
+    return status_fail(msg, STATUS_INVALID, "unknown parameter \"%s\"; this path takes %s", quoted,
+                       known);
+}
+
+struct status params_read(struct params *p, uint64_t allowed, const char *query, struct arena *a,
+                          struct errmsg *msg)
+{
+    if (query[0] == '\0') {
+        return status_ok();
+    }
+    for (unsigned i = 0; i < PARAMS_COUNT; i++) {
+        allowed &= param_rows[i].header != NULL ? ~PARAM_AT(i) : UINT64_MAX;
+    }
+    char *copy = arena_text(a, query, strlen(query)), *rest = NULL;
+    if (copy == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    for (char *name = strtok_r(copy, "&", &rest); name != NULL; name = strtok_r(NULL, "&", &rest)) {
+        char *value = name + strcspn(name, "=");
+        if (*value == '=') {
+            *value++ = '\0';
+        }
+        size_t size;
+        bool decoded = params_percent_decode(name, &size) && strlen(name) == size;
+        enum param which = decoded ? param_find(allowed, name) : PARAMS_COUNT;
+        TRY(which == PARAMS_COUNT ? unknown_refuse(allowed, name, msg)
+                                  : value_put(p, which, value, msg));
+    }
+    return status_ok();
+}
+
+const char *params_text(const struct params *p, enum param which)
+{
+    return p->texts[which] != NULL ? p->texts[which] : "";
+}
+
+uint64_t params_number(const struct params *p, enum param which, uint64_t otherwise)
+{
+    return (p->given & PARAM_AT(which)) != 0 ? p->numbers[which] : otherwise;
+}
