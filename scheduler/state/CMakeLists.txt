@@ -24,6 +24,7 @@ skep_library(scheduler_state
     catalog_snapshot.c
     domains.c
     egress_ceiling.c
+    exercise_records.c
     exercises.c
     findings.c
     function_changes.c
