@@ -8,11 +8,11 @@
 #define SCHEDULER_WEB_API_ROUTES_H
 
 #include "scheduler/web/api/shapes.h"
+#include "scheduler/web/base/front.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#define ROUTE_ROOT "/api/v1"
 #define ROUTE_FUNCTIONS ROUTE_ROOT "/functions"
 #define ROUTE_NAMESPACES ROUTE_ROOT "/namespaces/"
 

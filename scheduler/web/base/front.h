@@ -12,6 +12,8 @@
 #include "scheduler/web/upstream/upload_turns.h"
 #include "scheduler/web/upstream/upstream.h"
 
+#define ROUTE_ROOT "/api/v1"
+
 enum {
     UNJUDGED_BODY_BYTES_MAX = 16 << 10, /* go to the leader with a token that may be false */
 };
