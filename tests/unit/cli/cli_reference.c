@@ -3,18 +3,23 @@
  *     build/release/bin/cli_reference > docs/reference/cli.md */
 #include "cli/syntax.h"
 
-static void put_option(const char *indent, const struct verb_option *o)
+static void put_option(const struct verb_option *o)
 {
     char label[OPTION_LABEL_BYTES];
     syntax_label(o, label);
-    (void)printf("%s- `%s`: %s.\n", indent, label, o->help);
+    (void)printf("- `%s`: %s.\n", label, o->help);
 }
 
 static void put_command(const struct verb_row *v)
 {
     char name[VERB_NAME_BYTES];
     syntax_name(v, name);
-    (void)printf("- `skep %s%s%s`: %s.", name, v->args[0] == '\0' ? "" : " ", v->args, v->summary);
+    /* The heading has no arguments, so that its anchor stays when they change. */
+    (void)printf("\n### skep %s\n\n", name);
+    if (v->args[0] != '\0') {
+        (void)printf("`skep %s %s`: ", name, v->args);
+    }
+    (void)printf("%s.", v->summary);
     const struct verb_row *alias = syntax_alias(v);
     if (alias != NULL) {
         syntax_name(alias, name);
@@ -22,7 +27,10 @@ static void put_command(const struct verb_row *v)
     }
     (void)putchar('\n');
     for (const struct verb_option *o = v->options; o != NULL && o->name != NULL; o++) {
-        put_option("  ", o);
+        if (o == v->options) {
+            (void)putchar('\n');
+        }
+        put_option(o);
     }
 }
 
@@ -45,7 +53,7 @@ int main(void)
         "## Common options\n\n"
         "Options may come before the command. A command's help shows which of these it accepts.\n");
     for (const struct verb_option *o = skep_syntax.common; o->name != NULL; o++) {
-        put_option("", o);
+        put_option(o);
     }
     (void)printf(
         "\nJSON output has all fields. Its numbers are exact, in the unit that ends the key; "
@@ -65,7 +73,7 @@ int main(void)
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
         if (v->section != NULL) {
-            (void)printf("\n## %s\n\n", v->section);
+            (void)printf("\n## %s\n", v->section);
         }
         if (v->alias_of == NULL && (v->flags & INTERNAL) == 0) {
             put_command(v);
