@@ -4,13 +4,167 @@ site_description: Self-hosted serverless functions
 site_dir: build/site
 use_directory_urls: false
 watch: [docs]
-hooks: [deploy/mkdocs_hooks.py]  # the navigation, the diagrams, and links that leave docs/
+hooks: [deploy/mkdocs_hooks.py]  # diagrams, links that leave docs/, and the check that nav has every page
 theme:
   name: material
   font: false  # the site loads nothing from other hosts
-  features: [navigation.tabs]
+  features: [navigation.tabs, navigation.sections]
+extra_css: [site.css]
 plugins: [search]
 markdown_extensions:
   - sane_lists
   - pymdownx.superfences
   - toc: {permalink: true}
+
+nav:
+  - Home: README.md
+  - Tutorials:
+      - tutorials/first-app.md
+      - tutorials/first-function.md
+      - tutorials/background-jobs.md
+      - tutorials/three-node-cluster.md
+      - guides/coming-from-modal.md
+      - Examples:
+          - Hello: examples/hello/README.md
+          - Word count: examples/wordcount/README.md
+          - Thumbnails: examples/thumbnail/README.md
+          - Embeddings: examples/embed/README.md
+          - Model inference: examples/digits/README.md
+          - Data job: examples/orders/README.md
+          - Fan-out pipeline: examples/pipeline/README.md
+          - Transcoding: examples/transcode/README.md
+          - Failover: examples/failover/README.md
+  - Guides:
+      - Write functions:
+          - guides/python-functions.md
+          - Other languages: guides/other-languages.md
+          - guides/web-apps.md
+          - guides/model-servers.md
+          - guides/streaming.md
+          - guides/calling-functions.md
+      - Dependencies:
+          - guides/packages.md
+          - guides/models.md
+          - guides/images.md
+          - guides/builds.md
+      - Resources:
+          - guides/resources.md
+          - guides/gpus.md
+          - guides/volumes.md
+          - guides/secrets.md
+          - guides/egress.md
+      - Invoke:
+          - Clients: guides/clients.md
+          - guides/web-endpoints.md
+          - guides/async-invocations.md
+          - guides/cron.md
+          - guides/sandboxes.md
+          - Sandbox ports: guides/sandbox-urls.md
+      - Release:
+          - guides/deploys-and-rollbacks.md
+          - guides/canary-releases.md
+          - guides/migrations.md
+          - guides/deploy-from-any-machine.md
+          - guides/deploy-from-ci.md
+      - Scale and debug:
+          - guides/scaling.md
+          - Cold starts: guides/cold-starts.md
+          - guides/logs.md
+          - guides/dashboard.md
+          - guides/tracing.md
+  - Operations:
+      - Install:
+          - operate/one-machine.md
+          - operate/requirements.md
+          - operate/host-check.md
+          - operate/install.md
+          - Cluster file: operate/cluster-file.md
+          - Containers: operate/containers.md
+          - Proxies: operate/proxies.md
+          - Shared filesystem: operate/shared-filesystem.md
+          - Upgrades: operate/upgrade.md
+      - Nodes:
+          - Nodes and schedulers: operate/nodes.md
+          - Node disks: operate/node-disks.md
+          - Distant nodes: operate/distant-nodes.md
+          - Reserved nodes: operate/reserved-nodes.md
+          - operate/node-pools.md
+          - operate/pool-providers.md
+      - Monitor:
+          - operate/monitoring.md
+          - operate/usage.md
+          - operate/troubleshooting.md
+          - operate/support-bundle.md
+      - Recover:
+          - operate/backup.md
+          - operate/backup-buckets.md
+          - operate/disaster-recovery.md
+          - Replace a CA: operate/replace-ca.md
+          - operate/exercises.md
+      - Secure:
+          - Access control: operate/access-control.md
+          - operate/sso.md
+          - operate/private-namespaces.md
+          - Certificates: operate/certificates.md
+          - Encryption: operate/encryption.md
+          - operate/gvisor.md
+      - Audit:
+          - operate/security-promises.md
+          - operate/audit-log.md
+          - operate/isolation-checks.md
+          - operate/vulnerabilities.md
+          - Evidence: operate/evidence.md
+      - Build Skep:
+          - operate/building.md
+          - Build a release: operate/packages.md
+  - Concepts:
+      - concepts/architecture.md
+      - concepts/invocation-lifecycle.md
+      - concepts/placement.md
+      - concepts/fair-sharing.md
+      - concepts/sandbox.md
+      - concepts/security-model.md
+      - concepts/retention.md
+      - concepts/glossary.md
+  - Reference:
+      - Interfaces:
+          - Commands: reference/cli.md
+          - Manifest: reference/manifest.md
+          - reference/python-apps.md
+          - reference/http-api.md
+      - Functions:
+          - reference/runtime-environment.md
+          - reference/writable-root.md
+          - reference/build-steps.md
+          - reference/dockerfiles.md
+          - reference/saved-sandboxes.md
+          - reference/memory-snapshots.md
+          - reference/web-requests.md
+          - reference/nested-calls.md
+          - System calls: reference/syscalls.md
+          - Runner protocol: reference/runner-protocol.md
+      - Clusters:
+          - reference/configuration.md
+          - Cluster file keys: reference/cluster-file.md
+          - reference/alerts.md
+          - reference/metrics.md
+          - Exercise files: reference/exercise-files.md
+          - Workload replay: reference/replay.md
+      - Figures and releases:
+          - reference/limits.md
+          - reference/benchmarks.md
+          - repository/CHANGELOG.md
+  - Internals:
+      - Contribute:
+          - Code map: repository/ARCHITECTURE.md
+          - Contributing: repository/CONTRIBUTING.md
+          - internals/decisions.md
+          - Simulator: internals/simulation.md
+      - Mechanisms:
+          - Overview: internals/overview.md
+          - internals/routing.md
+          - internals/holds.md
+          - internals/builders.md
+          - Step sandboxes: internals/step-sandboxes.md
+          - internals/file-formats.md
+          - libcuda: internals/libcuda.md

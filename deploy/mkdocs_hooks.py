@@ -5,21 +5,21 @@ The pages are written to be read in the repository. MkDocs gets a temporary copy
 - each file that a page links to outside docs/ is below `repository/`, and each directory that it links to has a list of its files;
 - each Mermaid diagram is an SVG from Graphviz, because Debian has no Mermaid. Only the statements in `STATEMENTS` are understood.
 
-The navigation has a section for each directory, with its pages in the order of the index, so a new page needs no entry anywhere else.
+A strict build fails if the navigation in mkdocs.yml lacks a page of docs/.
 """
 
+import logging
 import os
 import re
 import shutil
 import subprocess
 import tempfile
 from pathlib import Path
-from typing import Any
+from typing import Any, Iterator
 
 ROOT = Path(__file__).resolve().parents[1]
 OUTSIDE = "repository"
 INDEX = "README.md"
-SECTIONS = ("tutorials", "guides", "examples", "operate", "concepts", "reference", "internals", OUTSIDE)
 
 LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)\s#]+(?=(?:#[^)\s]*)?\))")
 FENCE = re.compile(r"(^ *```.*?^ *```$)", re.S | re.M)
@@ -116,14 +116,14 @@ def listing(directory: Path) -> str:
     return f"# {directory.name}\n\n" + "".join(f"- [`{name}`]({name})\n" for name in names)
 
 
-def stage(copy: Path) -> list[Path]:
-    """Writes the copy, and returns its files: the index, then what the index links to in that order, and then the rest."""
-    done: dict[Path, None] = {}
-    queue = [ROOT / "docs" / INDEX]
+def stage(copy: Path, files: list[Path]) -> None:
+    """Writes the files, and all that they link to, into the copy."""
+    done: set[Path] = set()
+    queue = list(files)
     for source in queue:
         if source in done:
             continue
-        done[source] = None
+        done.add(source)
         target = copy / site_path(source)
         target.parent.mkdir(parents=True, exist_ok=True)
         if source.suffix == ".md":
@@ -131,15 +131,20 @@ def stage(copy: Path) -> list[Path]:
             target.write_text(converted(source, text, queue), encoding="utf-8")
         else:
             shutil.copyfile(source, target)
-        if len(done) == 1:
-            queue += sorted((ROOT / "docs").rglob("*.md"))
-    return [site_path(source) for source in done]
 
 
-def navigation(files: list[Path]) -> list[Any]:
-    pages = [path for path in files[1:] if path.suffix == ".md"]
-    sections = dict.fromkeys([*SECTIONS, *(path.parts[0] for path in pages)])
-    return [{"Manual": INDEX}, *({name.capitalize(): [str(path) for path in pages if path.parts[0] == name]} for name in sections)]
+def listed(navigation: Any) -> Iterator[str]:
+    if isinstance(navigation, str):
+        yield navigation
+    else:
+        for entry in navigation.values() if isinstance(navigation, dict) else navigation:
+            yield from listed(entry)
+
+
+def check_navigation(navigation: Any, pages: list[Path]) -> None:
+    """Warns of each page that the navigation lacks. MkDocs 1.4 only notes those, also with --strict."""
+    for page in sorted({str(site_path(page)) for page in pages} - set(listed(navigation))):
+        logging.getLogger("mkdocs").warning("docs/%s is missing from nav in mkdocs.yml", page)
 
 
 def anchor(heading: str, separator: str) -> str:
@@ -150,6 +155,8 @@ def anchor(heading: str, separator: str) -> str:
 def on_config(config: Any) -> Any:
     staged[:] = [tempfile.TemporaryDirectory(prefix="skep-manual.")]
     config["docs_dir"] = staged[0].name
-    config["nav"] = navigation(stage(Path(staged[0].name)))
+    pages = sorted((ROOT / "docs").rglob("*.md"))
+    check_navigation(config["nav"], pages)
+    stage(Path(staged[0].name), pages + [ROOT / "docs" / name for name in config["extra_css"]])
     config["mdx_configs"].setdefault("toc", {})["slugify"] = anchor
     return config

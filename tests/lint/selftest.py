@@ -259,6 +259,12 @@ class Site(unittest.TestCase):
                          "[a](repository/CONTRIBUTING.md#code) [b](examples/go/README.md) [c](gone.md)\n```\n[d](../LICENSE)\n```\n")
         self.assertEqual([path.name for path in linked], ["CONTRIBUTING.md", "README.md"])
 
+    def test_a_page_that_the_navigation_lacks_is_a_warning(self) -> None:
+        pages = [mkdocs_hooks.ROOT / "docs" / name for name in ("a.md", "guides/b.md", "guides/c.md")]
+        with self.assertLogs("mkdocs", "WARNING") as logs:
+            mkdocs_hooks.check_navigation(["a.md", {"Guides": [{"B": "guides/b.md"}]}], pages)
+        self.assertEqual(logs.output, ["WARNING:mkdocs:docs/guides/c.md is missing from nav in mkdocs.yml"])
+
     def test_anchors_are_those_that_links_are_checked_with(self) -> None:
         self.assertEqual({mkdocs_hooks.anchor("A pool's --min", "-")}, docs.anchors("## A pool's `--min`"))
 
