@@ -6,7 +6,7 @@
 
 #include "cli/client/client.h"
 #include "cli/client/gateway.h"
-#include "common/net/link.h"
+#include "cli/client/message_hub.h"
 
 #include <uv.h>
 
@@ -16,7 +16,6 @@ enum { RETRY_MS = 60, QUICK_RETRY_MS = 10, QUICK_RETRIES_MAX = 25 };
 
 struct server_slot {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
-    struct link *link;
     bool dialled;
     bool ready; /* hellos exchanged */
     bool failed;
@@ -57,12 +56,12 @@ struct client {
     uv_timer_t timer;
     const struct client_transport *transport;
     struct gateway *gateway; /* of client_gateway.c */
-    struct link_hub *hub;    /* of client_link.c, as are the next five */
+    struct buffer encode;    /* of client_builder.c */
+    struct message_hub hub;  /* of client_link.c, as are the next four lines */
     struct identity own;
     bool login; /* the certificate is from skep login */
     char *ca, *cert, *key;
     uint64_t dial_next_us;
-    struct buffer encode;
     struct server_slot servers[CLIENT_ADDRESSES_MAX];
     size_t servers_count;
     size_t preferred; /* where the leader was last seen */

@@ -2,13 +2,10 @@
  * and the next when that fails or takes DIAL_NEXT_MS. A slot is ready after the hellos. */
 #include "cli/client/client_internal.h"
 
-#include "common/build_version.h"
 #include "common/mem.h"
 #include "common/net/tls.h"
 #include "common/pki/pki.h"
-#include "proto/codec.h"
 #include "proto/farewell.h"
-#include "proto/version.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -55,16 +52,15 @@ static void slot_dial(struct client *c, size_t at)
         return;
     }
     s->dialled = true;
-    const struct identity expect = {.cluster = c->own.cluster, .role = ROLE_SCHEDULER};
     struct errmsg msg = {.text = ""};
-    struct status dialled = link_hub_dial(c->hub, s->address, &expect, at, &msg);
+    struct status dialled = message_hub_dial(&c->hub, at, s->address, &msg);
     if (!status_is_ok(dialled)) {
         s->failed = true;
         failed_note(c, dialled.code, s->address, msg.text);
     }
 }
 
-/* Only while somebody waits for an answer: closing ends links too. */
+/* Only while somebody waits for an answer. */
 static void dial_next(struct client *c)
 {
     if (!c->waiting) {
@@ -117,10 +113,7 @@ static struct status own_blame(const struct client *c, struct status s, struct e
 
 static struct status direct_send(struct client *c, struct server_slot *to, const struct message *m)
 {
-    c->encode.size = 0;
-    TRY(message_encode(m, &c->encode));
-    const struct bytes part = bytes_of(c->encode.data, c->encode.size);
-    return link_send(to->link, &part, 1);
+    return message_hub_send(&c->hub, (size_t)(to - c->servers), m);
 }
 
 static void direct_follow_leader(struct client *c, const struct server_slot *from,
@@ -163,24 +156,12 @@ static const char *direct_cluster(const struct client *c)
     return c->own.cluster.text;
 }
 
-static void on_hub_closed(void *data)
-{
-    struct client *c = data;
-    c->hub = NULL;
-}
-
 static void direct_close(struct client *c)
 {
-    if (c->hub != NULL) {
-        link_hub_close(c->hub, on_hub_closed, c);
-    }
-    while (c->hub != NULL) {
-        (void)uv_run(&c->loop, UV_RUN_ONCE);
-    }
+    message_hub_close(&c->hub);
     mem_free(c->ca);
     mem_free(c->cert);
     pki_key_free(c->key);
-    buffer_close(&c->encode);
 }
 
 static const struct client_transport direct = {.send = direct_send,
@@ -191,96 +172,38 @@ static const struct client_transport direct = {.send = direct_send,
                                                .cluster = direct_cluster,
                                                .close = direct_close};
 
-/* ---- Events of links ---- */
+/* ---- Events of the hub ---- */
 
-static void on_open(void *data, struct link *l)
+static void on_hello(void *data, size_t peer, const struct hello *hello)
 {
     struct client *c = data;
-    struct server_slot *s = &c->servers[link_tag(l)];
-    s->link = l;
-    s->failed = false;
-    link_set_data(l, s);
-    if (c->own.role != ROLE_USER && c->own.role != ROLE_JOIN) {
-        return; /* With a hello, skep host would be taken for this machine's daemon. */
-    }
-    const struct message hello = {.type = MESSAGE_HELLO,
-                                  .hello = {.version_min = version_own.min,
-                                            .version_max = version_own.max,
-                                            .build = build_version}};
-    if (!status_is_ok(direct_send(c, s, &hello))) {
-        link_close(l, false, "cannot send");
-    }
+    c->servers[peer].failed = false;
+    c->servers[peer].reads = hello->version_max;
+    client_slot_ready(c, &c->servers[peer]);
 }
 
-/* Another scheduler may be of a version that we speak with. */
-static void slot_refused(struct client *c, struct server_slot *s, const char *why)
-{
-    link_set_data(s->link, NULL);
-    s->link = NULL;
-    s->failed = true;
-    failed_note(c, STATUS_UNSUPPORTED, NULL, why);
-    dial_next(c);
-}
-
-static void on_hello(struct client *c, struct server_slot *s, const struct message *m)
-{
-    char peer[sizeof "scheduler " + CONFIG_ADDRESS_BYTES_MAX];
-    struct errmsg msg = {.text = ""};
-    (void)snprintf(peer, sizeof peer, "scheduler %s", s->address);
-    if (!status_is_ok(version_check("this skep", peer, &m->hello, &msg))) {
-        link_close(s->link, true, msg.text);
-        slot_refused(c, s, msg.text);
-        return;
-    }
-    s->reads = m->hello.version_max;
-    client_slot_ready(c, s);
-}
-
-static void on_message(void *data, struct link *l, struct bytes payload)
+static void on_message(void *data, size_t peer, const struct message *m)
 {
     struct client *c = data;
-    struct server_slot *s = link_data(l);
-    struct message m;
-    struct errmsg msg = {.text = ""};
-    arena_reset(&c->decode);
-    if (!status_is_ok(message_decode(payload, &c->decode, &m, &msg))) {
-        link_close(l, false, msg.text);
-        return;
-    }
-    if (m.type == MESSAGE_HELLO) {
-        on_hello(c, s, &m);
-    } else if (farewell_is(&m)) {
-        client_farewell(c, s, &m);
+    if (farewell_is(m)) {
+        client_farewell(c, &c->servers[peer], m);
     } else {
-        client_receive(c, s, &m);
+        client_receive(c, &c->servers[peer], m);
     }
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_down(void *data, size_t peer, enum hub_down how, struct status why,
+                    const char *reason)
 {
     struct client *c = data;
-    struct server_slot *s = link_data(l);
-    if (s == NULL) {
-        return;
-    }
-    s->link = NULL;
+    struct server_slot *s = &c->servers[peer];
     s->ready = false;
     s->failed = true;
-    failed_note(c, why.code, s->address, reason);
+    failed_note(c, why.code, how == HUB_INCOMPATIBLE ? NULL : s->address, reason);
     dial_next(c);
-    client_lose(c, s, 0);
-}
-
-static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
-{
-    struct client *c = data;
-    for (size_t i = 0; i < c->servers_count; i++) {
-        if (strcmp(c->servers[i].address, address) == 0) {
-            c->servers[i].failed = true;
-        }
+    if (how != HUB_DIAL_FAILED) {
+        client_lose(c, s, 0);
     }
-    failed_note(c, why.code, address, reason);
-    dial_next(c);
 }
 
 /* ---- Opening ---- */
@@ -295,15 +218,18 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
     c->key = key;
     const struct tls_identity own = {
         .ca_pem = ca, .cert_pem = cert, .key_pem = key, .guest = cert == NULL};
-    const struct link_events events = {.data = c,
-                                       .on_open = on_open,
-                                       .on_message = on_message,
-                                       .on_close = on_close,
-                                       .on_dial_failed = on_dial_failed};
+    c->hub = (struct message_hub){.loop = &c->loop,
+                                  .data = c,
+                                  .on_hello = on_hello,
+                                  .on_message = on_message,
+                                  .on_down = on_down,
+                                  .decoded = &c->decode};
     const struct link_limits limits = {.redial_ms_min = 20, .redial_ms_max = 200};
-    struct status s = link_hub_open(&c->hub, &c->loop, &own, &limits, &events, msg);
+    struct status s = message_hub_open(&c->hub, &own, &limits, msg);
     if (status_is_ok(s)) {
-        c->own = *link_hub_own(c->hub);
+        c->own = *link_hub_own(c->hub.links);
+        /* With a hello, skep host would be taken for this machine's daemon. */
+        c->hub.omits_hello = c->own.role != ROLE_USER && c->own.role != ROLE_JOIN;
     }
     if (!status_is_ok(s) || has_expired(c)) {
         s = own_blame(c, s, msg);

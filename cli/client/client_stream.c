@@ -106,7 +106,7 @@ static void credit_give(struct client *c)
                    .until = item_flow_until(&s->flow),
                    .extra = item_flow_extend(&s->flow, STREAM_WINDOW_EXTRA_MAX)}};
     if (!status_is_ok(c->transport->send(c, c->single.to, &m))) {
-        link_close(c->single.to->link, false, "cannot send");
+        message_hub_drop(&c->hub, (size_t)(c->single.to - c->servers), "cannot send");
     }
 }
 
@@ -124,7 +124,7 @@ static void input_send(struct client *c)
                                             .items = &item,
                                             .items_count = 1}};
         if (!status_is_ok(c->transport->send(c, c->single.to, &m))) {
-            link_close(c->single.to->link, false, "cannot send");
+            message_hub_drop(&c->hub, (size_t)(c->single.to - c->servers), "cannot send");
             return;
         }
         s->input.offset += item_cost(size);

@@ -1,10 +1,8 @@
 #include "cli/client/fanout.h"
 
-#include "common/build_version.h"
+#include "cli/client/message_hub.h"
 #include "common/check.h"
-#include "common/net/link.h"
-#include "proto/codec.h"
-#include "proto/version.h"
+#include "common/mem.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,7 +13,7 @@ struct asking {
     struct message request;
     uv_loop_t loop;
     uv_timer_t timeout;
-    struct link_hub *hub;
+    struct message_hub hub;
     bool ended;
 };
 
@@ -46,9 +44,6 @@ static void end(struct asking *a)
 static void over(struct asking *a, struct fanout_scheduler *of)
 {
     bool all = true;
-    if (a->ended) {
-        return; /* The connections close. */
-    }
     of->over = true;
     for (size_t i = 0; i < a->survey->count; i++) {
         all = all && a->survey->each[i].over;
@@ -58,71 +53,44 @@ static void over(struct asking *a, struct fanout_scheduler *of)
     }
 }
 
-static void send_message(struct link *l, const struct message *m)
-{
-    struct buffer text = {0};
-    struct status s = message_encode(m, &text);
-    const struct bytes part = bytes_of(text.data, text.size);
-    if (status_is_ok(s)) {
-        s = link_send(l, &part, 1);
-    }
-    buffer_close(&text);
-    if (!status_is_ok(s)) {
-        link_close(l, false, "cannot send");
-    }
-}
-
-static void on_open(void *data, struct link *l)
-{
-    (void)data;
-    send_message(l, &(struct message){.type = MESSAGE_HELLO,
-                                      .hello = {.version_min = version_own.min,
-                                                .version_max = version_own.max,
-                                                .build = build_version}});
-}
-
-static void on_message(void *data, struct link *l, struct bytes payload)
+static void on_hello(void *data, size_t peer, const struct hello *hello)
 {
     struct asking *a = data;
-    struct fanout_scheduler *from = &a->survey->each[link_tag(l)];
-    struct message m;
-    if (from->over) {
+    (void)hello;
+    if (!a->survey->each[peer].over &&
+        !status_is_ok(message_hub_send(&a->hub, peer, &a->request))) {
+        over(a, &a->survey->each[peer]);
+    }
+}
+
+static void on_message(void *data, size_t peer, const struct message *m)
+{
+    struct asking *a = data;
+    struct fanout_scheduler *from = &a->survey->each[peer];
+    if (from->over || m->type == MESSAGE_NOTICE) {
         return;
     }
-    if (!status_is_ok(message_decode(payload, &a->survey->arena, &m, NULL))) {
-        over(a, from);
-    } else if (m.type == MESSAGE_HELLO) {
-        send_message(l, &a->request);
-    } else if (m.type == MESSAGE_REPLY && a->request.type != MESSAGE_QUERY) {
+    if (m->type == MESSAGE_REPLY && a->request.type != MESSAGE_QUERY) {
         from->answered = true;
         from->records = (struct records){
-            .code = m.reply.code, .message = m.reply.message, .leader = m.reply.leader};
-        over(a, from);
-    } else if (m.type != MESSAGE_NOTICE) {
-        from->answered = m.type == MESSAGE_RECORDS;
-        from->records = m.records;
-        over(a, from);
+            .code = m->reply.code, .message = m->reply.message, .leader = m->reply.leader};
+    } else {
+        from->answered = m->type == MESSAGE_RECORDS;
+        from->records = m->records;
     }
+    over(a, from);
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_down(void *data, size_t peer, enum hub_down how, struct status why,
+                    const char *reason)
 {
     struct asking *a = data;
-    (void)why;
-    (void)reason;
-    over(a, &a->survey->each[link_tag(l)]);
-}
-
-static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
-{
-    struct asking *a = data;
-    (void)why;
-    (void)reason;
-    for (size_t i = 0; i < a->survey->count; i++) {
-        if (strcmp(a->survey->each[i].address, address) == 0) {
-            over(a, &a->survey->each[i]);
-        }
+    if (how == HUB_INCOMPATIBLE) { /* That counts as a refusal of the request. */
+        const char *text = mem_must(arena_text(&a->survey->arena, reason, strlen(reason)));
+        const struct reply refusal = {.code = why.code, .message = text, .leader = ""};
+        on_message(a, peer, &(struct message){.type = MESSAGE_REPLY, .reply = refusal});
     }
+    over(a, &a->survey->each[peer]);
 }
 
 static void on_timeout(uv_timer_t *timer)
@@ -130,28 +98,24 @@ static void on_timeout(uv_timer_t *timer)
     end(timer->data);
 }
 
-static void on_hub_closed(void *data)
-{
-    (void)data;
-}
-
 /* False: there is nobody to ask. */
 static bool dial_all(struct asking *a, const struct tls_identity *own)
 {
-    const struct link_events events = {.data = a,
-                                       .on_open = on_open,
-                                       .on_message = on_message,
-                                       .on_close = on_close,
-                                       .on_dial_failed = on_dial_failed};
-    const struct identity expect = {.role = ROLE_SCHEDULER};
+    a->hub = (struct message_hub){.loop = &a->loop,
+                                  .data = a,
+                                  .on_hello = on_hello,
+                                  .on_message = on_message,
+                                  .on_down = on_down,
+                                  .decoded = &a->survey->arena,
+                                  .keeps_messages = true};
     bool any = false;
-    if (!status_is_ok(link_hub_open(&a->hub, &a->loop, own, NULL, &events, NULL))) {
+    if (!status_is_ok(message_hub_open(&a->hub, own, NULL, NULL))) {
         return false;
     }
     for (size_t i = 0; i < a->survey->count; i++) {
         struct fanout_scheduler *s = &a->survey->each[i];
         if (!s->over) {
-            s->over = !status_is_ok(link_hub_dial(a->hub, s->address, &expect, i, NULL));
+            s->over = !status_is_ok(message_hub_dial(&a->hub, i, s->address, NULL));
             any = any || !s->over;
         }
     }
@@ -178,14 +142,11 @@ void fanout_send(struct fanout *s, const struct tls_identity *own, const struct 
             (void)uv_run(&a.loop, UV_RUN_DEFAULT);
         }
     }
-    a.ended = true;
     for (size_t i = 0; i < s->count; i++) {
         s->each[i].over = true; /* who is late is not heard any more */
     }
     uv_close((uv_handle_t *)&a.timeout, NULL);
-    if (a.hub != NULL) {
-        link_hub_close(a.hub, on_hub_closed, &a);
-    }
+    message_hub_close(&a.hub);
     (void)uv_run(&a.loop, UV_RUN_DEFAULT);
     CHECK(uv_loop_close(&a.loop) == 0);
 }

@@ -1,13 +1,10 @@
 #include "cli/exercise/theft.h"
 
 #include "cli/client/health.h"
+#include "cli/client/message_hub.h"
 #include "cli/common/cli.h"
-#include "common/build_version.h"
 #include "common/check.h"
 #include "common/join/join.h"
-#include "common/net/link.h"
-#include "proto/codec.h"
-#include "proto/version.h"
 
 #include <ctype.h>
 #include <string.h>
@@ -34,7 +31,8 @@ struct theft {
     size_t count;
     uv_loop_t loop;
     uv_timer_t tick;
-    struct link_hub *hub;
+    struct message_hub hub;
+    struct arena decoded;
     uint64_t revoked_us, refused_us; /* 0 until the request is sent; of the last refusal */
     struct status revocation;        /* the second thread's, until `answered` */
     struct errmsg revocation_msg;
@@ -134,74 +132,31 @@ void theft_plan(struct client *c, struct trial *t)
 
 /* ---- Connections of the thief ---- */
 
-static void on_open(void *data, struct link *l)
+static void on_hello(void *data, size_t peer, const struct hello *hello)
 {
-    (void)data;
-    struct buffer text = {0};
-    const struct message hello = {.type = MESSAGE_HELLO,
-                                  .hello = {.version_min = version_own.min,
-                                            .version_max = version_own.max,
-                                            .build = build_version}};
-    struct status s = message_encode(&hello, &text);
-    const struct bytes part = bytes_of(text.data, text.size);
-    if (!status_is_ok(s) || !status_is_ok(link_send(l, &part, 1))) {
-        link_close(l, false, "cannot send");
-    }
-    buffer_close(&text);
-}
-
-static void on_message(void *data, struct link *l, struct bytes payload)
-{
+    (void)hello;
     struct theft *f = data;
-    struct arena a = {0};
-    struct message m;
-    if (status_is_ok(message_decode(payload, &a, &m, NULL)) && m.type == MESSAGE_HELLO) {
-        f->contacts[link_tag(l)].state = ACCEPTED;
-    }
-    arena_close(&a);
+    f->contacts[peer].state = ACCEPTED;
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_down(void *data, size_t peer, enum hub_down how, struct status why,
+                    const char *reason)
 {
-    (void)why;
     (void)reason;
     struct theft *f = data;
-    struct contact *k = &f->contacts[link_tag(l)];
-    if (k->state == ACCEPTED) {
+    struct contact *k = &f->contacts[peer];
+    if (how == HUB_CLOSED && k->state == ACCEPTED) {
         k->state = f->revoked_us == 0 ? DIALING : CLOSED;
-    }
-}
-
-static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
-{
-    (void)reason;
-    struct theft *f = data;
-    for (size_t i = 0; i < f->count && why.code == STATUS_DENIED; i++) {
-        struct contact *k = &f->contacts[i];
-        if (k->state == REDIALING && strcmp(k->address, address) == 0) {
-            k->state = REFUSED;
-            f->refused_us = trial_now_us(f->trial);
-            trial_event(f->trial, "%s closed the connection and refuses a new one", k->name);
-        }
+    } else if (how == HUB_DIAL_FAILED && why.code == STATUS_DENIED && k->state == REDIALING) {
+        k->state = REFUSED;
+        f->refused_us = trial_now_us(f->trial);
+        trial_event(f->trial, "%s closed the connection and refuses a new one", k->name);
     }
 }
 
 static void on_tick(uv_timer_t *timer)
 {
     (void)timer; /* It only makes the loop return. */
-}
-
-static void on_hub_closed(void *data)
-{
-    (void)data;
-}
-
-/* Dials at once, so that the dialer's backoff does not count as the scheduler's time. */
-static struct status dial(struct theft *f, size_t i, struct errmsg *msg)
-{
-    link_hub_undial(f->hub, f->contacts[i].address, i);
-    return link_hub_dial(f->hub, f->contacts[i].address, &(struct identity){.role = ROLE_SCHEDULER},
-                         i, msg);
 }
 
 /* The first scheduler that is (or is not) in the state; NULL if there is none. */
@@ -231,7 +186,8 @@ static struct status all_await(struct theft *f, enum contact_state state, uint64
         for (size_t i = 0; i < f->count; i++) {
             if (f->contacts[i].state == CLOSED) {
                 f->contacts[i].state = REDIALING;
-                TRY(dial(f, i, msg));
+                /* The dialer's backoff must not count as the scheduler's time. */
+                TRY(message_hub_dial(&f->hub, i, f->contacts[i].address, msg));
             }
         }
     }
@@ -243,14 +199,14 @@ static struct status acceptance_prove(struct theft *f, const struct join_result 
 {
     const struct tls_identity own = {
         .ca_pem = identity->ca_pem, .cert_pem = identity->cert_pem, .key_pem = identity->key_pem};
-    const struct link_events events = {.data = f,
-                                       .on_open = on_open,
-                                       .on_message = on_message,
-                                       .on_close = on_close,
-                                       .on_dial_failed = on_dial_failed};
-    TRY(link_hub_open(&f->hub, &f->loop, &own, NULL, &events, msg));
+    f->hub = (struct message_hub){.loop = &f->loop,
+                                  .data = f,
+                                  .on_hello = on_hello,
+                                  .on_down = on_down,
+                                  .decoded = &f->decoded};
+    TRY(message_hub_open(&f->hub, &own, NULL, msg));
     for (size_t i = 0; i < f->count; i++) {
-        TRY(dial(f, i, msg));
+        TRY(message_hub_dial(&f->hub, i, f->contacts[i].address, msg));
     }
     TRY(all_await(f, ACCEPTED, WAIT_MS, msg));
     const struct contact *other = contact_find(f, ACCEPTED, false);
@@ -328,9 +284,8 @@ struct status theft_run(struct client *c, struct trial *t, const atomic_bool *in
                    f.revocation_msg.text);
     }
     uv_close((uv_handle_t *)&f.tick, NULL);
-    if (f.hub != NULL) {
-        link_hub_close(f.hub, on_hub_closed, NULL);
-    }
+    message_hub_close(&f.hub);
+    arena_close(&f.decoded);
     (void)uv_run(&f.loop, UV_RUN_DEFAULT);
     CHECK(uv_loop_close(&f.loop) == 0);
     join_result_close(&identity);
