@@ -1,6 +1,6 @@
-/* What the files of the client share: client.c (one request at a time), client_load.c (many), and
- * the transports, client_link.c (the schedulers' port), client_gateway.c (HTTPS) and
- * client_builder.c (a node's agent). */
+/* What the files of the client share: client.c (one request at a time), client_load.c (many),
+ * cli/load/load_link.c (many, for measurements), and the transports, client_link.c (the schedulers'
+ * port), client_gateway.c (HTTPS) and client_builder.c (a node's agent). */
 #ifndef CLI_CLIENT_CLIENT_INTERNAL_H
 #define CLI_CLIENT_CLIENT_INTERNAL_H
 
@@ -49,6 +49,15 @@ struct client_transport {
     void (*forget)(struct client *c); /* gives up unanswered requests, before the next begins */
 };
 
+/* Takes the events of client_link.c for an owner that tracks its requests itself. The client then
+ * repeats no request and prints no notice. */
+struct client_listener {
+    void *data; /* NULL: no listener */
+    void (*on_ready)(void *data, size_t server);
+    void (*on_message)(void *data, size_t server, const struct message *m);
+    void (*on_lost)(void *data, size_t server);
+};
+
 enum { NOTICES_MAX = 16 };
 
 struct client {
@@ -57,7 +66,8 @@ struct client {
     const struct client_transport *transport;
     struct gateway *gateway; /* of client_gateway.c */
     struct buffer encode;    /* of client_builder.c */
-    struct message_hub hub;  /* of client_link.c, as are the next four lines */
+    struct message_hub hub;  /* of client_link.c, as are the next five lines */
+    struct client_listener listener;
     struct identity own;
     bool login; /* the certificate is from skep login */
     char *ca, *cert, *key;
@@ -130,6 +140,9 @@ uint32_t client_leader_wait_ms(struct ask *a);
 void client_follow_leader(struct client *c, const struct server_slot *from, const char *leader);
 /* The outcome, with its cause in the message. */
 struct status client_explain(const struct client *c, struct errmsg *msg);
+
+/* client_link.c: dials every known scheduler now. */
+void client_dial_all(struct client *c);
 
 /* client_load.c: goes on with the load, takes an answer, and hears of a lost connection. */
 void client_load_fill(struct client *c);

@@ -60,6 +60,13 @@ static void slot_dial(struct client *c, size_t at)
     }
 }
 
+void client_dial_all(struct client *c)
+{
+    for (size_t i = 0; i < c->servers_count; i++) {
+        slot_dial(c, i);
+    }
+}
+
 /* Only while somebody waits for an answer. */
 static void dial_next(struct client *c)
 {
@@ -180,12 +187,17 @@ static void on_hello(void *data, size_t peer, const struct hello *hello)
     c->servers[peer].failed = false;
     c->servers[peer].reads = hello->version_max;
     client_slot_ready(c, &c->servers[peer]);
+    if (c->listener.data != NULL) {
+        c->listener.on_ready(c->listener.data, peer);
+    }
 }
 
 static void on_message(void *data, size_t peer, const struct message *m)
 {
     struct client *c = data;
-    if (farewell_is(m)) {
+    if (c->listener.data != NULL) {
+        c->listener.on_message(c->listener.data, peer, m);
+    } else if (farewell_is(m)) {
         client_farewell(c, &c->servers[peer], m);
     } else {
         client_receive(c, &c->servers[peer], m);
@@ -201,7 +213,9 @@ static void on_down(void *data, size_t peer, enum hub_down how, struct status wh
     s->failed = true;
     failed_note(c, why.code, how == HUB_INCOMPATIBLE ? NULL : s->address, reason);
     dial_next(c);
-    if (how != HUB_DIAL_FAILED) {
+    if (how != HUB_DIAL_FAILED && c->listener.data != NULL) {
+        c->listener.on_lost(c->listener.data, peer);
+    } else if (how != HUB_DIAL_FAILED) {
         client_lose(c, s, 0);
     }
 }

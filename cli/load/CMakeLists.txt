@@ -4,4 +4,4 @@ skep_library(skep_load
     load.c
     load_journal.c
     load_link.c
-  LINK skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv)
+  LINK skep_client skep_proto skep_config skep_common PkgConfig::libuv)

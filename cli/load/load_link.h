@@ -1,7 +1,6 @@
-/* The network half of the measuring client: connections to all schedulers of a context, and a fixed
- * number of slots, each of which may have one question on its way. Knows who leads, follows
- * NOT_LEADER, and ends every question: answered, lost with its connection, or late. What to ask,
- * and what to do after a failure, is the caller's.
+/* A fixed number of slots on a client (cli/client/client.h), each with at most one request in
+ * flight. Every request ends: answered, lost with its connection, or late. Unlike client_load_run,
+ * it repeats no request, because a measurement counts each failed attempt.
  *
  * Thread: one; it runs its own loop inside load_link_run, and makes all callbacks there. */
 #ifndef CLI_LOAD_LOAD_LINK_H
