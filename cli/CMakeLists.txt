@@ -9,6 +9,7 @@ skep_library(skep_client
     client/client_gateway.c
     client/client_link.c
     client/client_load.c
+    client/client_request.c
     client/client_stream.c
     client/fanout.c
     client/gateway.c

@@ -72,6 +72,16 @@ void client_on_refused(struct client *c, client_explains fn);
  * or not answered in time; TIMEOUT: the same of one that only reads. */
 NODISCARD struct status client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
                                    struct arena *a, struct message *answer, struct errmsg *msg);
+/* The same, but a refusal in the answer is also a failure, with its code and message. */
+NODISCARD struct status client_request(struct client *c, const struct message *m,
+                                       uint32_t timeout_ms, struct arena *a, struct message *answer,
+                                       struct errmsg *msg);
+/* As client_request, but discards the answer. */
+NODISCARD struct status client_tell(struct client *c, const struct message *m, uint32_t timeout_ms,
+                                    struct errmsg *msg);
+/* Connects to the leader, by a query that needs no permission. */
+NODISCARD struct status client_leader_find(struct client *c, uint32_t timeout_ms,
+                                           struct errmsg *msg);
 
 struct client_call {
     const struct message *message;

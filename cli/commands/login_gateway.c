@@ -286,15 +286,7 @@ static struct status invitation_send(const struct invitation *v, const struct we
                                         .name = "",
                                         .args = args,
                                         .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0};
-    struct message answer;
-    struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
-    if (status_is_ok(s)) {
-        const char *text, *leader;
-        s = client_answer_status(&answer, &text, &leader);
-        s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
-    }
-    arena_close(&a);
+    const struct status s = client_tell(c, &m, CLIENT_REQUEST_MS, msg);
     client_close(c);
     return s.code == STATUS_DENIED && strstr(msg->text, TOKEN_REFUSAL_TEXT) != NULL
                ? status_fail(msg, s.code,

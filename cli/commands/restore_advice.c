@@ -4,19 +4,6 @@
 #include "common/dates.h"
 #include "scheduler/state/settings.h"
 
-/* The rows replace all that the arena held. Returns no rows after a failure, because the restore
- * has succeeded regardless. */
-static struct records rows_get(struct client *c, const char *what, struct arena *a)
-{
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = ""}};
-    struct message answer;
-    struct errmsg msg;
-    return status_is_ok(client_ask(c, &m, CLIENT_REQUEST_MS, a, &answer, &msg)) &&
-                   answer.type == MESSAGE_RECORDS
-               ? answer.records
-               : (struct records){.rows_count = 0};
-}
-
 static void access_print(FILE *to, enum restore_kind kind, uint64_t made_ms)
 {
     char made[DATE_STRING_BYTES];
@@ -80,18 +67,18 @@ static bool has_web_function(const struct records *functions)
 void restore_advice_print(FILE *to, struct client *c, enum restore_kind kind, uint64_t made_ms)
 {
     struct arena a = {0}, settings_arena = {0};
-    const struct records schedule = rows_get(c, "backup_schedule", &a);
-    const struct records settings = rows_get(c, "settings", &settings_arena);
+    const struct records schedule = cli_rows(c, "backup_schedule", "", CLIENT_REQUEST_MS, &a);
+    const struct records settings = cli_rows(c, "settings", "", CLIENT_REQUEST_MS, &settings_arena);
     access_print(to, kind, made_ms);
     if (schedule.rows_count > 0) {
         schedule_print(to, &schedule.rows[0]);
         protection_print(to, &settings, made_ms);
     }
-    const struct records pools = rows_get(c, "pools", &a);
+    const struct records pools = cli_rows(c, "pools", "", CLIENT_REQUEST_MS, &a);
     if (records_find(&pools, "state", "paused") != NULL) {
         (void)fputs("node pools are paused until you run: skep pool resume NAME\n", to);
     }
-    const struct records functions = rows_get(c, "functions", &a);
+    const struct records functions = cli_rows(c, "functions", "", CLIENT_REQUEST_MS, &a);
     if (has_web_function(&functions) &&
         records_find(&settings, "key", FUNCTIONS_DOMAIN_SETTING) == NULL) {
         (void)fputs("unless web.yaml has a domain, web functions lack their default hosts until "

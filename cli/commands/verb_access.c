@@ -138,26 +138,18 @@ static int mode_print(struct cli *cli, struct cli_answer *answer)
 
 /* Lists on standard error what was granted without the right to grant it. An older scheduler does
  * not know the query, and the command that follows reports any other failure. */
-static void unchecked_print(struct cli *cli, struct client *c)
+static void unchecked_print(struct client *c)
 {
     static const char *const columns[] = {
         "kind", "user", "role", "scope", "?by", "?until=until_ms", "?binding", NULL};
-    const struct message m = {.type = MESSAGE_QUERY,
-                              .query = {.what = "access_unchecked", .name = ""}};
     struct arena a = {0};
-    struct message answer;
-    int code = CLI_DONE;
-    bool found = status_is_ok(client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, NULL)) &&
-                 answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0;
-    if (found && answer.records.pages != 0) {
-        found = cli_records(cli, c, m.query.what, "", &a, &answer.records, &code);
-    }
-    if (found) {
+    const struct records r = cli_rows(c, "access_unchecked", "", CLIENT_REQUEST_MS, &a);
+    if (r.rows_count > 0) {
         (void)fputs(
             "skep: nothing checked the right to grant these, and they count in mode enforce; "
             "revoke any that you do not expect:\n",
             stderr);
-        (void)output_records(stderr, false, &answer.records, columns);
+        (void)output_records(stderr, false, &r, columns);
     }
     arena_close(&a);
 }
@@ -174,7 +166,7 @@ int verb_access_mode(struct cli *cli)
             client_close(c);
             return code;
         }
-        unchecked_print(cli, c);
+        unchecked_print(c);
         client_close(c);
     }
     return cli_forward(cli);
@@ -207,7 +199,7 @@ static int adopt_proposals(struct cli *cli, struct cli_answer *answer)
         (void)fputs("nothing is granted yet: --apply grants these\n", stderr);
     }
     if (code != CLI_UNREACHABLE) {
-        unchecked_print(cli, answer->client);
+        unchecked_print(answer->client);
     }
     return code;
 }

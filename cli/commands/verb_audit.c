@@ -50,12 +50,8 @@ static struct status piece_check(const struct message *answer, uint64_t *from, s
 /* A scheduler closes the connection over a message that it does not know. */
 static bool leader_has_log(struct client *c, int *code)
 {
-    struct arena a = {0};
-    struct message answer;
     struct errmsg msg = {.text = ""};
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami"}};
-    struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, &msg);
-    arena_close(&a);
+    struct status s = client_leader_find(c, CLIENT_REQUEST_MS, &msg);
     if (status_is_ok(s) && client_leader_reads(c) < 5) {
         s = status_fail(&msg, STATUS_UNSUPPORTED,
                         "the audit log needs cluster version 5: see `skep cluster status`");

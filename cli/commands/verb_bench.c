@@ -58,19 +58,9 @@ static double cpu_us(void)
 /* The first call may start an instance: it is not measured, and connects. */
 static struct status warm_up(struct client *c, struct bench *b, struct errmsg *msg)
 {
-    struct arena a = {0};
-    struct message m, answer;
+    struct message m;
     (void)fill(b, 0, &m);
-    struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
-    if (status_is_ok(s)) {
-        const char *text, *leader;
-        s = client_answer_status(&answer, &text, &leader);
-        if (!status_is_ok(s)) {
-            (void)status_fail(msg, s.code, "%s", text);
-        }
-    }
-    arena_close(&a);
-    return s;
+    return client_tell(c, &m, CLIENT_REQUEST_MS, msg);
 }
 
 static void print_json(const struct cli *cli, const struct bench *b, double seconds, double cpu)

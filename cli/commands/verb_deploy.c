@@ -24,17 +24,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The function's row, which earlier schedulers send among all; NULL: there is none yet. */
-static const struct record *known(const struct message *answer, const char *name)
-{
-    for (size_t i = 0; answer->type == MESSAGE_RECORDS && i < answer->records.rows_count; i++) {
-        if (strcmp(record_value(&answer->records.rows[i], "name"), name) == 0) {
-            return &answer->records.rows[i];
-        }
-    }
-    return NULL;
-}
-
 /* --check-index of a plan: what the deploy would be told. */
 static struct status index_check(const struct deployment *d, const struct record *now,
                                  struct errmsg *msg)
@@ -53,13 +42,15 @@ static int function_plan(struct deployment *d, json_t *plans)
 {
     int code = CLI_DONE;
     struct arena a = {0};
-    struct message answer;
-    const struct message ask = {.type = MESSAGE_QUERY,
-                                .query = {.what = "functions", .name = d->spec.name}};
-    if (cli_ask(d->cli, d->client, &ask, CLIENT_REQUEST_MS, &a, &answer, &code)) {
-        struct errmsg msg = {.text = ""};
-        const struct record *now = known(&answer, d->spec.name);
-        struct status s = index_check(d, now, &msg);
+    struct records r;
+    struct errmsg msg = {.text = ""};
+    const struct query q = {.what = "functions", .name = d->spec.name};
+    struct status s = cli_records_within(d->client, q, CLIENT_REQUEST_MS, &a, &r, &msg);
+    if (!status_is_ok(s)) {
+        code = cli_fail(s, msg.text);
+    } else {
+        const struct record *now = records_find(&r, "name", d->spec.name);
+        s = index_check(d, now, &msg);
         code = status_is_ok(s) ? deploy_plan(d, now, plans) : cli_fail(s, msg.text);
         (void)fflush(stdout);
         image_notes_print(d);

@@ -96,23 +96,15 @@ static struct status others_find(const struct deployment *d, const char *revisio
                                  struct errmsg *msg)
 {
     struct arena a = {0};
-    struct message answer;
-    const struct message m = {.type = MESSAGE_QUERY,
-                              .query = {.what = "history", .name = d->spec.name}};
-    struct status s = client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
-    if (status_is_ok(s)) {
-        const char *text, *leader;
-        s = client_answer_status(&answer, &text, &leader);
-        s = status_is_ok(s) || s.code == STATUS_NOT_FOUND ? status_ok()
-                                                          : status_fail(msg, s.code, "%s", text);
-    }
+    struct records r = {.rows_count = 0};
+    const struct query q = {.what = "history", .name = d->spec.name};
+    const struct status s = cli_records_within(d->client, q, CLIENT_REQUEST_MS, &a, &r, msg);
     *found = false;
-    for (size_t i = 0;
-         status_is_ok(s) && answer.type == MESSAGE_RECORDS && i < answer.records.rows_count; i++) {
-        *found = *found || strcmp(record_value(&answer.records.rows[i], "revision"), revision) != 0;
+    for (size_t i = 0; i < r.rows_count; i++) {
+        *found = *found || !record_is(&r.rows[i], "revision", revision);
     }
     arena_close(&a);
-    return s;
+    return s.code == STATUS_NOT_FOUND ? status_ok() : s;
 }
 
 static bool others_delete(const struct deployment *d, int locks, int *code)

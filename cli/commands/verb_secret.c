@@ -7,14 +7,11 @@
 #include "proto/need.h"
 #include "scheduler/state/secrets.h"
 
-/* A leader of an earlier build would close the connection over the message. Whatever it answers to
- * the question, its version is known then. */
-static struct status leader_knows(struct client *c, struct arena *a, struct errmsg *msg)
+/* A leader of an earlier build would close the connection over the message. */
+static struct status leader_knows(struct client *c, struct errmsg *msg)
 {
     const struct need need = command_need(&(struct command){.type = COMMAND_SECRET_PUT});
-    const struct message ask = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
-    struct message answer;
-    TRY(client_ask(c, &ask, CLIENT_REQUEST_MS, a, &answer, msg));
+    TRY(client_leader_find(c, CLIENT_REQUEST_MS, msg));
     return need.version <= client_leader_reads(c)
                ? status_ok()
                : status_fail(msg, STATUS_UNSUPPORTED,
@@ -31,7 +28,7 @@ static int put(struct cli *cli, struct client *c, struct bytes value)
     struct arena a = {0};
     struct errmsg msg = {.text = ""};
     struct message answer;
-    struct status s = leader_knows(c, &a, &msg);
+    struct status s = leader_knows(c, &msg);
     int code = status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
     if (status_is_ok(s) && cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code) &&
         answer.type == MESSAGE_REPLY) {

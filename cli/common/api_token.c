@@ -50,16 +50,7 @@ struct status api_token_commit(struct client *c, const struct api_token_wish *wi
                                         .name = wish->name,
                                         .args = args,
                                         .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0};
-    struct message answer;
-    struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
-    if (status_is_ok(s)) {
-        const char *text, *leader;
-        s = client_answer_status(&answer, &text, &leader);
-        s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
-    }
-    arena_close(&a);
-    return s;
+    return client_tell(c, &m, CLIENT_REQUEST_MS, msg);
 }
 
 struct status api_token_create(struct client *c, const struct api_token_wish *wish,

@@ -163,6 +163,13 @@ NODISCARD struct status cli_records_ask(struct client *c, const char *what, cons
  * first field, and has their number in `pages`. */
 NODISCARD struct status cli_records_query(struct client *c, struct query q, struct arena *a,
                                           struct records *out, struct errmsg *msg);
+/* The same with a timeout for each page. */
+NODISCARD struct status cli_records_within(struct client *c, struct query q, uint32_t timeout_ms,
+                                           struct arena *a, struct records *out,
+                                           struct errmsg *msg);
+/* The same for a caller that continues after a failure, which has its code and no rows. */
+struct records cli_rows(struct client *c, const char *what, const char *name, uint32_t timeout_ms,
+                        struct arena *a);
 /* Appends the rows to a list of struct record; what they point to is copied into the arena. */
 void records_keep(const struct records *r, struct arena *a, struct buffer *rows);
 /* Sends an administrative action and prints what it answers; done: in a word, or NULL to print

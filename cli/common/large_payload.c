@@ -171,12 +171,7 @@ static struct status parts_send(struct uploading *u, struct client *c)
 /* An older scheduler closes the connection on a part. */
 static struct status leader_check(struct client *c, struct errmsg *msg)
 {
-    struct arena a = {0};
-    struct message answer;
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
-    const struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
-    arena_close(&a);
-    TRY(s);
+    TRY(client_leader_find(c, CLIENT_REQUEST_MS, msg));
     return client_leader_reads(c) >= PART_LIST_VERSION
                ? status_ok()
                : status_fail(msg, STATUS_UNSUPPORTED,

@@ -87,16 +87,12 @@ static struct status ask_those_of(const struct context *k, uint32_t timeout_ms,
 /* The leader warns of an expiry by the newest certificate that it has seen. */
 static void leader_show(const struct context *k)
 {
-    struct arena a = {0};
-    struct message answer;
     struct client *c = NULL;
     struct errmsg ignored;
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
     if (status_is_ok(client_open(&c, k, &ignored))) {
-        (void)status_is_ok(client_ask(c, &m, SHOW_MS, &a, &answer, &ignored));
+        (void)status_is_ok(client_leader_find(c, SHOW_MS, &ignored));
         client_close(c);
     }
-    arena_close(&a);
 }
 
 static struct status renew(const struct context *k, uint32_t timeout_ms, struct errmsg *msg)

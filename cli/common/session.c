@@ -218,21 +218,10 @@ bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_
     return true;
 }
 
-static struct status leader_find(struct client *c, uint32_t timeout_ms, struct errmsg *msg)
-{
-    struct arena a = {0};
-    struct message answer;
-    /* What it answers does not count: a leader of an earlier version knows no such question. */
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
-    struct status s = client_ask(c, &m, timeout_ms, &a, &answer, msg);
-    arena_close(&a);
-    return s;
-}
-
 bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
 {
     struct errmsg msg = {.text = ""};
-    const struct status s = leader_find(c, timeout_ms, &msg);
+    const struct status s = client_leader_find(c, timeout_ms, &msg);
     *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
     return status_is_ok(s);
 }
@@ -273,17 +262,13 @@ static bool query_is_slow(const struct query *q)
 }
 
 /* An answer that is too large for one message is no failure: *out has its count of pages. */
-static struct status records_ask(struct client *c, const struct query *q, struct arena *a,
-                                 struct records *out, struct errmsg *msg)
+static struct status records_ask(struct client *c, const struct query *q, uint32_t timeout_ms,
+                                 struct arena *a, struct records *out, struct errmsg *msg)
 {
     struct message answer;
     const char *text, *leader;
     const struct message m = {.type = MESSAGE_QUERY, .query = *q};
-    const bool slow = query_is_slow(q);
-    if (slow) {
-        TRY(leader_find(c, CLIENT_CONNECT_MS, msg)); /* Without a leader, fail as early as usual. */
-    }
-    TRY(client_ask(c, &m, slow ? CLIENT_REQUEST_MS : CLIENT_CONNECT_MS, a, &answer, msg));
+    TRY(client_ask(c, &m, timeout_ms, a, &answer, msg));
     bool records = answer.type == MESSAGE_RECORDS;
     bool paged = records && answer.records.code == STATUS_LIMIT && q->pages == 0 &&
                  answer.records.pages > 0 && answer.records.pages <= PAGES_MAX;
@@ -320,8 +305,8 @@ void records_keep(const struct records *r, struct arena *a, struct buffer *rows)
 }
 
 /* The rows of all pages, in the order of their first values. */
-static struct status records_join(struct client *c, struct query q, struct arena *a,
-                                  struct records *out, struct errmsg *msg)
+static struct status records_join(struct client *c, struct query q, uint32_t timeout_ms,
+                                  struct arena *a, struct records *out, struct errmsg *msg)
 {
     struct arena answer = {0};
     struct buffer rows = {0};
@@ -330,7 +315,7 @@ static struct status records_join(struct client *c, struct query q, struct arena
     a->bytes_max = SIZE_MAX / 2; /* PAGES_MAX bounds it. */
     for (q.page = 0; status_is_ok(s) && q.page < q.pages; q.page++) {
         struct records page = {.rows_count = 0};
-        s = records_ask(c, &q, &answer, &page, msg);
+        s = records_ask(c, &q, timeout_ms, &answer, &page, msg);
         if (status_is_ok(s)) {
             records_keep(&page, a, &rows);
         }
@@ -357,9 +342,28 @@ struct status cli_records_ask(struct client *c, const char *what, const char *na
 struct status cli_records_query(struct client *c, struct query q, struct arena *a,
                                 struct records *out, struct errmsg *msg)
 {
-    TRY(records_ask(c, &q, a, out, msg));
+    const bool slow = query_is_slow(&q);
+    if (slow) { /* Without a leader, fail as early as usual. */
+        TRY(client_leader_find(c, CLIENT_CONNECT_MS, msg));
+    }
+    return cli_records_within(c, q, slow ? CLIENT_REQUEST_MS : CLIENT_CONNECT_MS, a, out, msg);
+}
+
+struct status cli_records_within(struct client *c, struct query q, uint32_t timeout_ms,
+                                 struct arena *a, struct records *out, struct errmsg *msg)
+{
+    TRY(records_ask(c, &q, timeout_ms, a, out, msg));
     q.pages = out->pages;
-    return q.pages == 0 ? status_ok() : records_join(c, q, a, out, msg);
+    return q.pages == 0 ? status_ok() : records_join(c, q, timeout_ms, a, out, msg);
+}
+
+struct records cli_rows(struct client *c, const char *what, const char *name, uint32_t timeout_ms,
+                        struct arena *a)
+{
+    struct records r = {.rows_count = 0};
+    const struct query q = {.what = what, .name = name};
+    const struct status s = cli_records_within(c, q, timeout_ms, a, &r, NULL);
+    return status_is_ok(s) ? r : (struct records){.code = s.code};
 }
 
 bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,

@@ -166,16 +166,8 @@ static struct status dropped_delete(const struct deployment *d, const struct rec
                                           .name = record_value(row, "name"),
                                           .args = &index,
                                           .args_count = 1}};
-    struct arena a = {0};
-    struct message answer;
-    struct status s = client_ask(d->client, &ask, CLIENT_REQUEST_MS, &a, &answer, msg);
-    if (status_is_ok(s)) {
-        const char *text, *leader;
-        s = client_answer_status(&answer, &text, &leader);
-        s = s.code == STATUS_NOT_FOUND ? status_ok() : status_fail(msg, s.code, "%s", text);
-    }
-    arena_close(&a);
-    return s;
+    const struct status s = client_tell(d->client, &ask, CLIENT_REQUEST_MS, msg);
+    return s.code == STATUS_NOT_FOUND ? status_ok() : s;
 }
 
 void application_prune(const struct deployment *d, bool current)

@@ -45,18 +45,9 @@ struct plan {
 static struct status ask(struct plan *p, struct query query, struct records *out,
                          struct errmsg *msg)
 {
-    struct message answer;
-    const struct message m = {.type = MESSAGE_QUERY, .query = query};
-    TRY(client_ask(p->deployment->client, &m, CLIENT_REQUEST_MS, &p->answer, &answer, msg));
-    if (answer.type != MESSAGE_RECORDS || answer.records.code != STATUS_OK ||
-        answer.records.rows_count == 0) {
-        return status_fail(msg, STATUS_UNAVAILABLE, "%s",
-                           answer.type == MESSAGE_RECORDS && answer.records.message[0] != '\0'
-                               ? answer.records.message
-                               : "the leader sent no rows");
-    }
-    *out = answer.records;
-    return status_ok();
+    TRY(cli_records_within(p->deployment->client, query, CLIENT_REQUEST_MS, &p->answer, out, msg));
+    return out->rows_count > 0 ? status_ok()
+                               : status_fail(msg, STATUS_UNAVAILABLE, "the leader sent no rows");
 }
 
 /* The leader binds a revision to the version that the image's name has now. */

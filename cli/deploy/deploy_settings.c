@@ -25,17 +25,13 @@ struct status deploy_settings_ask(const struct deployment *d, struct function_sp
     AUTO_FREE char *text = mem_must(mem_alloc(2 * encoded.size + 1));
     hex_format(bytes_of(encoded.data, encoded.size), text);
     buffer_close(&encoded);
-    const struct message m = {
-        .type = MESSAGE_QUERY,
-        .query = {.what = "function_fit", .name = d->spec.name, .after = text}};
-    struct message answer;
-    const char *why, *leader;
-    TRY(client_ask(d->client, &m, CLIENT_REQUEST_MS, a, &answer, msg));
-    const struct status s = client_answer_status(&answer, &why, &leader);
-    if (!status_is_ok(s) || answer.type != MESSAGE_RECORDS || answer.records.rows_count == 0) {
-        return status_fail(msg, status_is_ok(s) ? STATUS_UNAVAILABLE : s.code, "%s", why);
+    const struct query q = {.what = "function_fit", .name = d->spec.name, .after = text};
+    struct records r;
+    TRY(cli_records_within(d->client, q, CLIENT_REQUEST_MS, a, &r, msg));
+    if (r.rows_count == 0) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "%s", r.message);
     }
-    *row = answer.records.rows;
+    *row = r.rows;
     return status_ok();
 }
 

@@ -12,15 +12,11 @@ static uint32_t quotas_ask(const struct deployment *d)
 {
     struct name space;
     qname_namespace(d->spec.name, &space);
-    const struct message m = {.type = MESSAGE_QUERY,
-                              .query = {.what = "namespace", .name = space.text}};
     struct arena a = {0};
-    struct message answer;
-    struct errmsg ignored = {.text = ""};
+    const struct records r = cli_rows(d->client, "namespace", space.text, CLIENT_REQUEST_MS, &a);
     uint32_t quotas = 0;
-    if (status_is_ok(client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored)) &&
-        answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0) {
-        const struct record *row = answer.records.rows;
+    if (r.rows_count > 0) {
+        const struct record *row = r.rows;
         quotas |= record_value(row, "cpu_quota_millis")[0] != '\0' ? SIZE_CPU : 0;
         quotas |= record_value(row, "memory_quota_bytes")[0] != '\0' ? SIZE_MEMORY : 0;
     }

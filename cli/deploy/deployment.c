@@ -398,19 +398,6 @@ void deployment_close(struct deployment *d)
 
 /* ---- The cluster ---- */
 
-/* Without an answer, or with a refusal, there are no rows. */
-static struct records query(const struct deployment *d, const char *what, const char *name,
-                            struct arena *a)
-{
-    struct message answer;
-    struct errmsg msg = {.text = ""};
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
-    struct status s = client_ask(d->client, &m, CLIENT_REQUEST_MS, a, &answer, &msg);
-    return status_is_ok(s) && answer.type == MESSAGE_RECORDS
-               ? answer.records
-               : (struct records){.code = STATUS_UNAVAILABLE};
-}
-
 const struct record *deployment_image_find(const struct deployment *d, const char *name,
                                            struct arena *a)
 {
@@ -420,8 +407,10 @@ const struct record *deployment_image_find(const struct deployment *d, const cha
     const int head = snprintf(own, sizeof own, "%s/", space.text);
     const char *plain = strncmp(name, own, (size_t)head) == 0 ? name + head : name;
     (void)snprintf(own + head, sizeof own - (size_t)head, "%s", plain);
-    struct records r = query(d, "image", own, a);
-    r = r.rows_count == 0 && strchr(name, '/') == NULL ? query(d, "image", name, a) : r;
+    struct records r = cli_rows(d->client, "image", own, CLIENT_REQUEST_MS, a);
+    r = r.rows_count == 0 && strchr(name, '/') == NULL
+            ? cli_rows(d->client, "image", name, CLIENT_REQUEST_MS, a)
+            : r;
     return r.rows_count > 0 ? &r.rows[0] : NULL;
 }
 
@@ -441,7 +430,8 @@ void deployment_warn_of_callees(const struct deployment *d)
         struct arena a = {0};
         if (status_is_ok(nested_callee(d->spec.name, d->spec.calls[i].text, &callee, NULL)) &&
             !is_chosen(d, callee.text) &&
-            query(d, "function", callee.text, &a).code == STATUS_NOT_FOUND) {
+            cli_rows(d->client, "function", callee.text, CLIENT_REQUEST_MS, &a).code ==
+                STATUS_NOT_FOUND) {
             (void)fprintf(stderr, "warning: %s calls %s, which is not deployed\n", d->spec.name,
                           callee.text);
         }
@@ -452,7 +442,7 @@ void deployment_warn_of_callees(const struct deployment *d)
 void deployment_warn_of_overrides(const struct deployment *d)
 {
     struct arena a = {0};
-    const struct records r = query(d, "function", d->spec.name, &a);
+    const struct records r = cli_rows(d->client, "function", d->spec.name, CLIENT_REQUEST_MS, &a);
     const char *overrides = r.rows_count > 0 ? record_value(&r.rows[0], "scale_overrides") : "";
     if (overrides[0] != '\0') {
         (void)fprintf(stderr,
@@ -469,7 +459,7 @@ bool deployment_cluster_is_older(const struct deployment *d, uint32_t version)
         return true;
     }
     struct arena a = {0};
-    const struct records r = query(d, "cluster", "", &a);
+    const struct records r = cli_rows(d->client, "cluster", "", CLIENT_REQUEST_MS, &a);
     const char *has = r.rows_count > 0 ? record_value(&r.rows[0], "cluster_version") : "";
     bool older = has[0] != '\0' && strtoul(has, NULL, 10) < version;
     arena_close(&a);
@@ -546,7 +536,7 @@ bool deployment_lacks_secret(const struct deployment *d, const struct secret_use
     (void)snprintf(name->text, sizeof name->text, "%.*s%s",
                    slash != NULL ? (int)(slash + 1 - d->spec.name) : 0, d->spec.name, use->name);
     struct arena a = {0};
-    const struct records r = query(d, "secrets", name->text, &a);
+    const struct records r = cli_rows(d->client, "secrets", name->text, CLIENT_REQUEST_MS, &a);
     bool lacks = r.code == STATUS_NOT_FOUND || (r.code == STATUS_OK && use->version != 0);
     for (size_t i = 0; i < r.rows_count; i++) {
         lacks = lacks && strtoul(record_value(&r.rows[i], "version"), NULL, 10) != use->version;

@@ -91,13 +91,9 @@ static bool is_founded(const struct record *r)
 
 static bool lacks_version(struct client *c)
 {
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "cluster", .name = ""}};
     struct arena a = {0};
-    struct message answer;
-    struct errmsg ignored = {.text = ""};
-    const bool lacks = status_is_ok(client_ask(c, &m, 2000, &a, &answer, &ignored)) &&
-                       answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0 &&
-                       !is_founded(&answer.records.rows[0]);
+    const struct records r = cli_rows(c, "cluster", "", 2000, &a);
+    const bool lacks = r.rows_count > 0 && !is_founded(r.rows);
     arena_close(&a);
     return lacks;
 }

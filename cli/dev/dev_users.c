@@ -44,41 +44,26 @@ struct status dev_root_connect(const struct dev *d, struct client **out, struct 
                                   : status_fail(msg, STATUS_NOT_FOUND, "no scheduler runs");
 }
 
-/* *rows: of an answer that has records. */
-static struct status ask(struct client *c, const struct message *m, size_t *rows,
-                         struct errmsg *msg)
-{
-    struct arena a = {0};
-    struct message answer;
-    struct status s = client_ask(c, m, ASK_MS, &a, &answer, msg);
-    if (status_is_ok(s)) {
-        const char *text, *leader;
-        s = client_answer_status(&answer, &text, &leader);
-        s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
-        *rows = answer.type == MESSAGE_RECORDS ? answer.records.rows_count : 0;
-    }
-    arena_close(&a);
-    return s;
-}
-
 /* EXISTS: he needs none, since he has a binding or the cluster's version knows no roles. */
 static struct status root_grant(struct client *c, const char *user, struct errmsg *msg)
 {
     struct pair args[] = {{.key = "role", .value = "root"},
                           {.key = "in", .value = "cluster"},
                           {.key = "reason", .value = "skep ca issue"}};
-    const struct message has = {.type = MESSAGE_QUERY, .query = {.what = "bindings", .name = user}};
+    const struct query has = {.what = "bindings", .name = user};
     const struct message grant = {.type = MESSAGE_ADMIN,
                                   .admin = {.action = "access.grant",
                                             .name = user,
                                             .args = args,
                                             .args_count = sizeof args / sizeof args[0]}};
-    size_t rows = 0;
-    struct status s = ask(c, &has, &rows, msg);
-    if (s.code == STATUS_INVALID || rows > 0) {
+    struct arena a = {0};
+    struct records bindings = {.rows_count = 0};
+    struct status s = cli_records_within(c, has, ASK_MS, &a, &bindings, msg);
+    arena_close(&a);
+    if (s.code == STATUS_INVALID || bindings.rows_count > 0) {
         return status_of(STATUS_EXISTS);
     }
-    s = status_is_ok(s) ? ask(c, &grant, &rows, msg) : s;
+    s = status_is_ok(s) ? client_tell(c, &grant, ASK_MS, msg) : s;
     return s.code == STATUS_UNSUPPORTED ? status_of(STATUS_EXISTS) : s;
 }
 

@@ -44,8 +44,6 @@ static struct status share(const struct dev *d, struct client *c, struct arena *
 {
     char path[CONFIG_PATH_BYTES_MAX + 1], root[PATH_MAX];
     struct records r;
-    struct message answer;
-    const char *text, *leader;
     TRY(cli_records_ask(c, "settings", "", a, &r, msg));
     if (records_find(&r, "key", SHARED_SETTING) != NULL) {
         return status_ok();
@@ -68,9 +66,7 @@ static struct status share(const struct dev *d, struct client *c, struct arena *
         .type = MESSAGE_ADMIN,
         .admin = {
             .action = "setting.set", .name = SHARED_SETTING, .args = &value, .args_count = 1}};
-    TRY(client_ask(c, &m, CLIENT_REQUEST_MS, a, &answer, msg));
-    const struct status s = client_answer_status(&answer, &text, &leader);
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
+    return client_tell(c, &m, CLIENT_REQUEST_MS, msg);
 }
 
 void dev_volumes_share(const struct dev *d)

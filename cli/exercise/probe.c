@@ -23,23 +23,9 @@ enum {
     RUNNING_MAX = 64, /* held invocations at a time; a higher rate shortens them */
 };
 
-/* The status is that of the answer, too. */
-static struct status ask(struct client *c, const struct message *m, struct arena *a,
-                         struct message *answer, struct errmsg *msg)
-{
-    const char *text, *leader;
-    TRY(client_ask(c, m, m->type == MESSAGE_CALL ? FIRST_CALL_MS : ASK_MS, a, answer, msg));
-    struct status s = client_answer_status(answer, &text, &leader);
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
-}
-
 static struct status tell(struct client *c, const struct message *m, struct errmsg *msg)
 {
-    struct arena a = {0};
-    struct message answer;
-    struct status s = ask(c, m, &a, &answer, msg);
-    arena_close(&a);
-    return s;
+    return client_tell(c, m, m->type == MESSAGE_CALL ? FIRST_CALL_MS : ASK_MS, msg);
 }
 
 static struct status act(struct client *c, struct admin admin, struct errmsg *msg)
@@ -47,23 +33,12 @@ static struct status act(struct client *c, struct admin admin, struct errmsg *ms
     return tell(c, &(struct message){.type = MESSAGE_ADMIN, .admin = admin}, msg);
 }
 
-/* Without an answer, or with a refusal, there are no rows. */
-static struct records query(struct client *c, const char *what, const char *name, struct arena *a)
-{
-    struct message answer;
-    struct errmsg msg;
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
-    return status_is_ok(ask(c, &m, a, &answer, &msg)) && answer.type == MESSAGE_RECORDS
-               ? answer.records
-               : (struct records){.rows_count = 0};
-}
-
 /* Counts the ready nodes that the probe may use. Fails if reservations exclude all of them. */
 static struct status nodes_count(struct client *c, uint32_t *usable, struct errmsg *msg)
 {
     struct arena a = {0};
     const bool confined = namespace_is_confined(c, PROBE_NAMESPACE);
-    const struct records r = query(c, "nodes", "", &a);
+    const struct records r = cli_rows(c, "nodes", "", ASK_MS, &a);
     uint32_t ready = 0;
     *usable = 0;
     for (size_t i = 0; i < r.rows_count; i++) {
@@ -84,7 +59,7 @@ static struct status nodes_count(struct client *c, uint32_t *usable, struct errm
 static bool is_in_use(struct client *c, const char *run)
 {
     struct arena a = {0};
-    const struct records r = query(c, "exercises", "", &a);
+    const struct records r = cli_rows(c, "exercises", "", ASK_MS, &a);
     bool used = false;
     for (size_t i = 0; i < r.rows_count; i++) {
         const char *function = record_value(&r.rows[i], "function");
@@ -107,7 +82,7 @@ static struct status denied(struct errmsg *msg)
 static struct status namespace_ensure(struct client *c, struct errmsg *msg)
 {
     struct arena a = {0};
-    bool exists = query(c, "namespace", PROBE_NAMESPACE, &a).rows_count > 0;
+    bool exists = cli_rows(c, "namespace", PROBE_NAMESPACE, ASK_MS, &a).rows_count > 0;
     arena_close(&a);
     if (exists) {
         return status_ok();
@@ -181,16 +156,13 @@ bool probe_web_slots(struct client *c, uint32_t within_ms, uint64_t *slots)
     bool known = false;
     for (uint32_t ms = 0; ms <= within_ms && (!known || *slots > 0); ms += PAUSE_MS) {
         struct arena a = {0};
-        struct message answer;
-        struct errmsg msg;
         client_pause(c, PAUSE_MS);
-        const struct message m = {.type = MESSAGE_QUERY,
-                                  .query = {.what = "instances", .name = PROBE_WEB}};
-        known = status_is_ok(ask(c, &m, &a, &answer, &msg)) && answer.type == MESSAGE_RECORDS;
+        const struct records r = cli_rows(c, "instances", PROBE_WEB, ASK_MS, &a);
+        known = r.code == STATUS_OK;
         *slots = 0;
-        for (size_t i = 0; known && i < answer.records.rows_count; i++) {
-            *slots += record_number(&answer.records.rows[i], "running") +
-                      record_number(&answer.records.rows[i], "connections");
+        for (size_t i = 0; i < r.rows_count; i++) {
+            *slots +=
+                record_number(&r.rows[i], "running") + record_number(&r.rows[i], "connections");
         }
         arena_close(&a);
         if (!known) {

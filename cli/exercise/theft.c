@@ -102,12 +102,8 @@ static struct status identity_join(struct theft *f, struct join_result *out, str
 static const char *field_ask(struct client *c, struct trial *t, struct query q, const char *key)
 {
     struct arena a = {0};
-    struct message answer;
-    struct errmsg msg = {.text = ""};
-    const struct message m = {.type = MESSAGE_QUERY, .query = q};
-    bool found = status_is_ok(client_ask(c, &m, ASK_MS, &a, &answer, &msg)) &&
-                 answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0;
-    const char *text = trial_text(t, "%s", found ? record_value(&answer.records.rows[0], key) : "");
+    const struct records r = cli_rows(c, q.what, q.name, ASK_MS, &a);
+    const char *text = trial_text(t, "%s", r.rows_count > 0 ? record_value(r.rows, key) : "");
     arena_close(&a);
     return text;
 }

@@ -38,10 +38,9 @@ enum step_result step_of_request(struct status s)
 static struct status exchange(struct cluster_view *v, const struct message *m, uint64_t within_ms,
                               struct message *answer, struct errmsg *msg)
 {
-    const uint32_t ask_ms = m->type == MESSAGE_QUERY ? CLIENT_CONNECT_MS : CLIENT_REQUEST_MS;
-    const struct leader_retry retry = {within_ms, ask_ms, ask_ms, AGAIN_MS};
+    const struct leader_retry retry = {within_ms, CLIENT_REQUEST_MS, CLIENT_REQUEST_MS, AGAIN_MS};
     TRY(leader_link_retry(&v->link, m, retry, answer, msg));
-    return answer->type == (m->type == MESSAGE_QUERY ? MESSAGE_RECORDS : MESSAGE_REPLY)
+    return answer->type == MESSAGE_REPLY
                ? status_ok()
                : status_fail(msg, STATUS_INTERNAL, "unexpected response type");
 }
@@ -49,11 +48,7 @@ static struct status exchange(struct cluster_view *v, const struct message *m, u
 struct status cluster_view_ask(struct cluster_view *v, const char *what, const char *name,
                                struct records *out, struct errmsg *msg)
 {
-    struct message answer;
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
-    TRY(exchange(v, &m, 0, &answer, msg));
-    *out = answer.records;
-    return status_ok();
+    return cli_records_ask(v->link.client, what, name, &v->link.arena, out, msg);
 }
 
 struct status cluster_view_act(struct cluster_view *v, const struct admin *action,

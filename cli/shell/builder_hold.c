@@ -60,13 +60,8 @@ struct status builder_hold_ask(struct client *c, const struct message *m, struct
     struct arena a = {0};
     struct status s = status_of(STATUS_UNKNOWN);
     for (int tries = 0; s.code == STATUS_UNKNOWN && tries < PREPARE_TRIES_MAX; tries++) {
-        const char *text, *leader;
         struct message answer;
-        s = client_ask(c, m, CLIENT_REQUEST_MS, &a, &answer, msg);
-        if (status_is_ok(s)) {
-            s = client_answer_status(&answer, &text, &leader);
-            s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
-        }
+        s = client_request(c, m, CLIENT_REQUEST_MS, &a, &answer, msg);
         if (status_is_ok(s) && detail != NULL && answer.type == MESSAGE_REPLY) {
             const struct bytes name = answer.reply.detail;
             s = qname_parse("the reply", (const char *)name.data, name.size, detail, msg);

@@ -14,16 +14,6 @@ enum { CREATE_TRIES_MAX = 10, NOTICE_BYTES = 128, NOTICE_NEAR_MS = 10000 };
 /* Another thread may end the sandbox while its hold is replaced. */
 static pthread_mutex_t hold_lock = PTHREAD_MUTEX_INITIALIZER;
 
-/* The status of the exchange, or else that of the answer. */
-static struct status ask(struct client *c, const struct message *m, uint32_t timeout_ms,
-                         struct arena *a, struct message *answer, struct errmsg *msg)
-{
-    const char *text, *leader;
-    TRY(client_ask(c, m, timeout_ms, a, answer, msg));
-    const struct status s = client_answer_status(answer, &text, &leader);
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
-}
-
 struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg)
 {
     const bool has_options = hold_options_are_set(&s->options);
@@ -45,7 +35,7 @@ struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg 
                                         .options_count = has_options}};
     struct arena a = {0};
     struct message answer;
-    const struct status status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    const struct status status = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
     (void)pthread_mutex_lock(&hold_lock);
     s->hold = status_is_ok(status) ? answer.spawn_reply.invocation : s->hold;
     (void)pthread_mutex_unlock(&hold_lock);
@@ -87,7 +77,7 @@ static struct status hold_await(struct sandbox *s, struct client *c, struct errm
     struct message answer;
     const struct outcome *o = &answer.outcome;
     struct status status;
-    while (status_is_ok(status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg)) &&
+    while (status_is_ok(status = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg)) &&
            o->state == INVOCATION_QUEUED && id_is_zero(o->instance)) {
         wait_tell(s, o);
         if (s->gives_up != NULL && s->gives_up(s)) {
@@ -126,7 +116,7 @@ struct status sandbox_attach(struct sandbox *s, struct client *c, struct name *f
     const struct message m = {.type = MESSAGE_OUTCOME_QUERY, .outcome_query.invocation = s->hold};
     struct arena a = {0};
     struct message answer;
-    struct status status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    struct status status = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
     if (status_is_ok(status) && answer.outcome.hold != HOLD_EXEC) {
         status = status_fail(
             msg, STATUS_NOT_FOUND,
@@ -181,7 +171,8 @@ static struct status call_repeat(struct client *c, const struct message *m,
 {
     struct message answer;
     for (uint64_t until_ms = 0;; client_pause(c, PAUSE_MS)) {
-        const struct status s = ask(c, m, m->call.timeout_ms + ANSWER_MS, &x->arena, &answer, msg);
+        const struct status s =
+            client_request(c, m, m->call.timeout_ms + ANSWER_MS, &x->arena, &answer, msg);
         if (status_is_ok(s)) {
             notice_tell(&m->call, &answer.call_reply);
             return exec_message_decode(answer.call_reply.output, &x->arena, &x->response, msg);
@@ -228,8 +219,8 @@ void sandbox_end(const struct sandbox *s, struct client *c)
     struct message answer;
     struct errmsg ignored = {.text = ""};
     client_on_wait(c, NULL, NULL);
-    if (ask(c, &m, END_MS, &a, &answer, &ignored).code == STATUS_UNKNOWN) {
-        (void)!status_is_ok(ask(c, &m, END_MS, &a, &answer, &ignored));
+    if (client_request(c, &m, END_MS, &a, &answer, &ignored).code == STATUS_UNKNOWN) {
+        (void)!status_is_ok(client_request(c, &m, END_MS, &a, &answer, &ignored));
     }
     arena_close(&a);
 }

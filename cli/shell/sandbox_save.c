@@ -14,11 +14,8 @@ static struct status ask(struct client *c, const struct message *m, struct sandb
 {
     struct arena a = {0};
     struct message answer;
-    const char *text, *leader;
-    struct status s = client_ask(c, m, CLIENT_REQUEST_MS, &a, &answer, msg);
-    if (status_is_ok(s) && !status_is_ok(s = client_answer_status(&answer, &text, &leader))) {
-        s = status_fail(msg, s.code, "%s", text);
-    } else if (status_is_ok(s) && answer.type == MESSAGE_REPLY && answer.reply.detail.size > 0) {
+    const struct status s = client_request(c, m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    if (status_is_ok(s) && answer.type == MESSAGE_REPLY && answer.reply.detail.size > 0) {
         (void)snprintf(save->pin, sizeof save->pin, "%.*s", (int)answer.reply.detail.size,
                        (const char *)answer.reply.detail.data);
     }

@@ -171,14 +171,12 @@ static struct status metrics_write(struct asking *k, const struct source *of, st
     struct arena a = {0};
     struct message answer;
     struct errmsg why = {.text = ""};
-    const char *text = why.text, *leader;
-    struct status asked = client_ask(k->client, &m, CLIENT_CONNECT_MS, &a, &answer, &why);
+    const struct status asked = client_request(k->client, &m, CLIENT_CONNECT_MS, &a, &answer, &why);
     struct status s = status_ok();
-    asked = status_is_ok(asked) ? client_answer_status(&answer, &text, &leader) : asked;
     if (status_is_ok(asked) && answer.type == MESSAGE_METRICS_TEXT) {
         s = support_files_text(k->bundle, source, answer.metrics_text.text, msg);
     } else {
-        failure_note(k, source, asked, text);
+        failure_note(k, source, asked, why.text);
     }
     arena_close(&a);
     return s;

@@ -140,18 +140,13 @@ static bool deploy(struct volume_tool *t, uint64_t check_index, int *code)
 
 static void function_delete(struct client *client, const char *name)
 {
-    struct arena a = {0};
-    struct message answer;
     struct errmsg msg = {.text = ""};
-    const char *text = msg.text, *leader;
     const struct message m = {.type = MESSAGE_ADMIN,
                               .admin = {.action = "function.delete", .name = name}};
-    struct status s = client_ask(client, &m, CLIENT_REQUEST_MS, &a, &answer, &msg);
-    s = status_is_ok(s) ? client_answer_status(&answer, &text, &leader) : s;
+    const struct status s = client_tell(client, &m, CLIENT_REQUEST_MS, &msg);
     if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
-        (void)fprintf(stderr, "warning: the function %s is left: %s\n", name, text);
+        (void)fprintf(stderr, "warning: the function %s is left: %s\n", name, msg.text);
     }
-    arena_close(&a);
 }
 
 /* Without an answer, the call that follows reports the failure. */

@@ -11,6 +11,8 @@ skep_test(cli_syntax_test SOURCES syntax_test.c LINK skep_cli)
 target_compile_definitions(cli_syntax_test PRIVATE PROMISES_PAGE="${CMAKE_SOURCE_DIR}/docs/operate/security-promises.md")
 skep_test(cli_upload_test SOURCES upload_test.c LINK skep_cli)
 target_link_options(cli_upload_test PRIVATE LINKER:--wrap=client_ask)
+skep_test(cli_paging_test SOURCES paging_test.c LINK skep_cli)
+target_link_options(cli_paging_test PRIVATE LINKER:--wrap=client_ask)
 skep_test(cli_image_upload_test SOURCES image_upload_test.c LINK skep_cli)
 target_link_options(cli_image_upload_test PRIVATE
   LINKER:--wrap=client_ask,--wrap=client_leader_reads,--wrap=chunk_upload_run,--wrap=uv_hrtime)
@@ -48,7 +50,7 @@ skep_test(cli_result_test
   SOURCES result_test.c ${CMAKE_SOURCE_DIR}/cli/common/lines.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
     ${CMAKE_SOURCE_DIR}/cli/common/input.c ${CMAKE_SOURCE_DIR}/cli/common/progress.c ${CMAKE_SOURCE_DIR}/cli/commands/verb_result.c
     ${CMAKE_SOURCE_DIR}/cli/common/invocation_ids.c ${CMAKE_SOURCE_DIR}/cli/common/outcomes.c ${CMAKE_SOURCE_DIR}/cli/common/large_payload.c
-    ${CMAKE_SOURCE_DIR}/cli/common/id_lookup.c
+    ${CMAKE_SOURCE_DIR}/cli/common/id_lookup.c ${CMAKE_SOURCE_DIR}/cli/client/client_request.c
   LINK skep_config skep_message skep_common PkgConfig::jansson PkgConfig::libuv)
 # Every command pays for the libraries that are loaded with the program.
 add_test(NAME cli_libraries COMMAND sh -c

@@ -1,0 +1,99 @@
+/* Lists that exceed one message. The linker replaces client_ask with a leader that has two pages of
+ * functions, and no other rows. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cli/commands/restore_advice.h"
+#include "cli/remote/cluster_view.h"
+
+#include <string.h>
+
+enum { PAGES = 2, ASK_MS = 1234 };
+
+static enum status_code last_page_code;
+static uint32_t last_timeout_ms;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
+struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
+                                struct arena *a, struct message *answer, struct errmsg *msg);
+
+struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
+                                struct arena *a, struct message *answer, struct errmsg *msg)
+{
+    static struct pair fields[] = {
+        {"name", "worker", 0}, {"name", "site", 0}, {"public", "true", 0}};
+    static struct record rows[PAGES] = {{.fields = fields, .fields_count = 1},
+                                        {.fields = fields + 1, .fields_count = 2}};
+    (void)c, (void)a, (void)msg;
+    last_timeout_ms = timeout_ms;
+    *answer = (struct message){.type = MESSAGE_RECORDS, .records = {.message = "", .leader = ""}};
+    if (m->query.pages == PAGES) {
+        answer->records.code = m->query.page == PAGES - 1 ? last_page_code : STATUS_OK;
+        answer->records.rows = &rows[m->query.page];
+        answer->records.rows_count = 1;
+    } else if (strcmp(m->query.what, "functions") == 0) {
+        answer->records.code = STATUS_LIMIT;
+        answer->records.pages = PAGES;
+    }
+    return status_ok();
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static void the_advice_after_a_restore_sees_the_last_page(void **state)
+{
+    (void)state;
+    char text[1024] = "";
+    FILE *to = fmemopen(text, sizeof text, "w");
+    assert_non_null(to);
+    restore_advice_print(to, NULL, RESTORE_SAME_CA, 0);
+    assert_int_equal(fclose(to), 0);
+    assert_non_null(strstr(text, "web functions lack their default hosts"));
+}
+
+static void the_view_of_a_cluster_has_all_pages(void **state)
+{
+    (void)state;
+    struct cluster_view v = {.cli = NULL};
+    struct records r;
+    assert_int_equal(cluster_view_ask(&v, "functions", "", &r, NULL).code, STATUS_OK);
+    assert_int_equal(r.rows_count, 2);
+    assert_string_equal(record_value(&r.rows[0], "name"), "site");
+    assert_string_equal(record_value(&r.rows[1], "name"), "worker");
+    cluster_view_close(&v);
+}
+
+static void pages_get_the_timeout_of_the_caller(void **state)
+{
+    (void)state;
+    struct arena a = {0};
+    assert_int_equal(cli_rows(NULL, "functions", "", ASK_MS, &a).rows_count, 2);
+    assert_int_equal(last_timeout_ms, ASK_MS);
+    arena_close(&a);
+}
+
+static void a_refused_page_leaves_no_rows(void **state)
+{
+    (void)state;
+    struct arena a = {0};
+    last_page_code = STATUS_DENIED;
+    const struct records r = cli_rows(NULL, "functions", "", ASK_MS, &a);
+    last_page_code = STATUS_OK;
+    assert_int_equal(r.code, STATUS_DENIED);
+    assert_int_equal(r.rows_count, 0);
+    arena_close(&a);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_advice_after_a_restore_sees_the_last_page),
+        cmocka_unit_test(the_view_of_a_cluster_has_all_pages),
+        cmocka_unit_test(pages_get_the_timeout_of_the_caller),
+        cmocka_unit_test(a_refused_page_leaves_no_rows),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
