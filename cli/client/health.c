@@ -306,28 +306,29 @@ void health_judge(struct health *h, uint64_t followed)
     }
 }
 
-/* The leader lists them as NAME=STATE,NAME=STATE. */
-static void gateways_read(struct health *h)
+struct records health_gateways(const struct record *member, const char *list_key, struct arena *a)
 {
-    struct arena *a = &h->survey.arena;
-    const char *list = h->rows.rows_count > 0 ? value(h->rows.rows, "gateways") : "";
-    h->gateways = (struct records){
-        .rows = mem_must(arena_zalloc(a, strlen(list) + 1, sizeof(struct record)))};
+    const char *list = value(member, list_key);
+    struct records all = {.rows =
+                              mem_must(arena_zalloc(a, strlen(list) + 1, sizeof(struct record)))};
     char *rest = mem_must(arena_text(a, list, strlen(list)));
     while (rest != NULL && rest[0] != '\0') {
         char *state = strsep(&rest, ",");
-        struct record *r = &h->gateways.rows[h->gateways.rows_count++];
+        struct record *r = &all.rows[all.rows_count++];
         r->fields = mem_must(arena_zalloc(a, 2, sizeof(struct pair)));
         set(r, "name", strsep(&state, "="), 0);
         set(r, "state", state != NULL ? state : "", 0);
     }
+    return all;
 }
 
 void health_judge_gateways(struct health *h)
 {
     struct list missing = {.used = 0};
     size_t count = 0;
-    gateways_read(h);
+    if (h->rows.rows_count > 0) {
+        h->gateways = health_gateways(h->rows.rows, "gateways", &h->survey.arena);
+    }
     for (size_t i = 0; i < h->gateways.rows_count; i++) {
         if (strcmp(value(&h->gateways.rows[i], "state"), "ready") != 0) {
             list_add(&missing, value(&h->gateways.rows[i], "name"));

@@ -47,6 +47,9 @@ void health_judge(struct health *h, uint64_t followed);
 /* After that: a gateway that is not connected makes the cluster degraded. Changes to the schedulers
  * and the nodes do not depend on it. */
 void health_judge_gateways(struct health *h);
+/* Parses a member's list NAME=VALUE,NAME=VALUE into rows with the fields name and state, in the
+ * arena. The list "gateways" has states; "web_builds" has the builds of the connected gateways. */
+struct records health_gateways(const struct record *member, const char *list_key, struct arena *a);
 
 const char *health_name(enum health_state state);
 

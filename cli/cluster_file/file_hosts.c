@@ -1,5 +1,6 @@
 #include "cli/cluster_file/file_hosts.h"
 
+#include "cli/client/health.h"
 #include "cli/cluster_file/entry_checks.h"
 #include "cli/common/cloud_init.h"
 #include "cli/host/host_config.h"
@@ -408,9 +409,10 @@ struct status file_hosts_read(struct file_hosts *out, struct cluster_file *f, st
 
 /* ---- In the cluster ---- */
 
-static void name_add(struct entries *texts, const char **list, const char *name, size_t size)
+static void name_add(struct entries *texts, const char **list, const char *name)
 {
-    *list = entries_text(texts, "%s%s%.*s", *list, (*list)[0] != '\0' ? "," : "", (int)size, name);
+    *list =
+        entries_text(texts, "%s%s%.*s", *list, (*list)[0] != '\0' ? "," : "", NAME_BYTES_MAX, name);
 }
 
 bool live_hosts_read(struct live_hosts *out, struct cluster_view *v, struct entries *texts,
@@ -428,21 +430,20 @@ bool live_hosts_read(struct live_hosts *out, struct cluster_view *v, struct entr
     records_sort_first(&nodes);
     for (const struct record *n = nodes.rows; n < nodes.rows + nodes.rows_count; n++) {
         if (record_is(n, "pool", "")) {
-            name_add(texts, &out->names[HOST_AGENT], record_value(n, "name"), NAME_BYTES_MAX);
+            name_add(texts, &out->names[HOST_AGENT], record_value(n, "name"));
         }
     }
     for (const struct record *m = members.rows; m < members.rows + members.rows_count; m++) {
-        name_add(texts, &out->names[HOST_SCHEDULER], record_value(m, "name"), NAME_BYTES_MAX);
+        name_add(texts, &out->names[HOST_SCHEDULER], record_value(m, "name"));
         out->is_local = strncmp(record_value(m, "address"), "127.", strlen("127.")) == 0;
     }
-    /* Both lists are NAME=VALUE,NAME=VALUE. An older leader knows only the connected gateways. */
-    const char *list = members.rows_count > 0 && record_is(members.rows, "gateways", "")
-                           ? "web_builds"
-                           : "gateways";
-    for (const char *at = members.rows_count > 0 ? record_value(members.rows, list) : "";
-         *at != '\0'; at += strspn(at, ",")) {
-        name_add(texts, &out->names[HOST_WEB], at, strcspn(at, "=,"));
-        at += strcspn(at, ",");
+    if (members.rows_count > 0) {
+        /* An older leader knows only the connected gateways. */
+        const char *list = record_is(members.rows, "gateways", "") ? "web_builds" : "gateways";
+        const struct records gateways = health_gateways(members.rows, list, &texts->arena);
+        for (size_t i = 0; i < gateways.rows_count; i++) {
+            name_add(texts, &out->names[HOST_WEB], record_value(&gateways.rows[i], "name"));
+        }
     }
     out->cluster = client_cluster(v->link.client);
     return true;

@@ -1,5 +1,7 @@
 #include "cli/remote/up_removal.h"
 
+#include "cli/client/health.h"
+
 #include <string.h>
 
 enum { LEAVE_MS = 20 * 60 * 1000, WHO_BYTES = 2 * NAME_BYTES_MAX };
@@ -43,15 +45,13 @@ static bool has_part(const struct remote_host *h, enum part part)
 
 /* ---- The plan ---- */
 
-/* The leader has two lists of gateways, each as NAME=VALUE,NAME=VALUE. */
 static bool gateway_is_listed(const struct up_known *k, const char *list, const char *name)
 {
-    const char *at = record_value(k->members->rows, list);
-    while (*at != '\0' && (strncmp(at, name, strlen(name)) != 0 || at[strlen(name)] != '=')) {
-        at += strcspn(at, ",");
-        at += strspn(at, ",");
-    }
-    return *at != '\0';
+    struct arena a = {0};
+    const struct records gateways = health_gateways(k->members->rows, list, &a);
+    const bool listed = records_find(&gateways, "name", name) != NULL;
+    arena_close(&a);
+    return listed;
 }
 
 static void parts_find(struct remote_host *h, const struct up_known *k, const struct records *users)

@@ -1,7 +1,7 @@
 #include "cli/remote/upgrade_hosts.h"
 
+#include "cli/client/health.h"
 #include "cli/remote/upgrade_plan.h"
-#include "common/mem.h"
 
 #include <string.h>
 
@@ -161,20 +161,9 @@ static int role_search(struct search *s, size_t role, const struct records *daem
     return CLI_DONE;
 }
 
-/* The leader lists them as NAME=BUILD,NAME=BUILD. */
 static void gateways_read(struct search *s, struct arena *a)
 {
-    const struct record *first = &s->members->rows[0];
-    const char *at = record_value(first, "web_builds");
-    s->gateways.rows = mem_must(arena_zalloc(a, strlen(at) + 1, sizeof *s->gateways.rows));
-    for (; *at != '\0'; at += strspn(at, ",")) {
-        struct pair *name = mem_must(arena_zalloc(a, 1, sizeof *name));
-        name->key = "name";
-        name->value = mem_must(arena_text(a, at, strcspn(at, "=,")));
-        s->gateways.rows[s->gateways.rows_count++] =
-            (struct record){.fields = name, .fields_count = 1};
-        at += strcspn(at, ",");
-    }
+    s->gateways = health_gateways(s->members->rows, "web_builds", a);
     if (s->gateways.rows_count == 0 && s->view->cli->options.web_hosts == NULL) {
         rolling_say("gateways", "the leader lists none; --web names any on hosts of their own");
     }

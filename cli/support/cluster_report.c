@@ -54,10 +54,10 @@ struct asking {
 };
 
 /* A name that is no ssh destination has no host to visit. */
-static void host_add(struct asking *k, const char *name, size_t size)
+static void host_add(struct asking *k, const char *name)
 {
     struct name host;
-    (void)snprintf(host.text, sizeof host.text, "%.*s", (int)size, name);
+    (void)snprintf(host.text, sizeof host.text, "%.*s", NAME_BYTES_MAX, name);
     if (remote_hosts_find(&k->report->hosts, host.text) == NULL) {
         (void)!status_is_ok(
             remote_hosts_add(&k->report->hosts, host.text, host.text, k->user, NULL));
@@ -68,13 +68,14 @@ static void members_note(struct asking *k, const struct records *members)
 {
     for (size_t i = 0; i < members->rows_count; i++) {
         const struct record *m = &members->rows[i];
-        host_add(k, record_value(m, "name"), NAME_BYTES_MAX);
+        host_add(k, record_value(m, "name"));
         k->report->is_local = strncmp(record_value(m, "address"), "127.", strlen("127.")) == 0;
-        /* The leader lists the connected gateways as NAME=BUILD,NAME=BUILD. */
-        for (const char *at = record_value(m, "web_builds"); *at != '\0'; at += strspn(at, ",")) {
-            host_add(k, at, strcspn(at, "=,"));
-            at += strcspn(at, ",");
+        struct arena a = {0};
+        const struct records gateways = health_gateways(m, "web_builds", &a);
+        for (size_t g = 0; g < gateways.rows_count; g++) {
+            host_add(k, record_value(&gateways.rows[g], "name"));
         }
+        arena_close(&a);
     }
 }
 
@@ -86,7 +87,7 @@ static void nodes_note(struct asking *k, const struct records *nodes)
         for (size_t i = 0; i < nodes->rows_count; i++) {
             const struct record *n = &nodes->rows[i];
             if (record_is(n, "pool", "") && record_is(n, "state", "ready") == (ready == 1)) {
-                host_add(k, record_value(n, "name"), NAME_BYTES_MAX);
+                host_add(k, record_value(n, "name"));
             }
         }
     }
@@ -150,7 +151,7 @@ static struct status query_write(struct asking *k, const struct source *query, s
     }
     if (status_is_ok(asked)) {
         for (size_t i = 0; strcmp(q.what, "gateways") == 0 && i < answer.rows_count; i++) {
-            host_add(k, record_value(&answer.rows[i], "name"), NAME_BYTES_MAX);
+            host_add(k, record_value(&answer.rows[i], "name"));
         }
         s = support_files_answer(k->bundle, source, &answer, &a, msg);
     } else {
