@@ -168,13 +168,15 @@ static struct status env_add_missing(struct spec_parts *p, const struct pair *pa
     return status_ok();
 }
 
-/* Adds the image's variables, and those for the Hugging Face client. A function's models override
- * its image's cache. Without egress, the client would retry each missing file for many seconds. */
+/* Adds the image's variables, and those for model libraries. A function's models override its
+ * image's cache. Without egress, the Hugging Face client would retry each missing file for many
+ * seconds. The telemetry of onnxruntime keeps a database open, which prevents a snapshot. */
 static struct status image_and_hub_env_fill(struct spec_parts *p, const struct start *s,
                                             const struct instance_place *place, struct errmsg *msg)
 {
     const struct pair cache = {.key = "HF_HUB_CACHE", .value = LAYER_MODELS_FOLDER};
     const struct pair offline = {.key = "HF_HUB_OFFLINE", .value = "1"};
+    const struct pair no_telemetry = {.key = "ORT_DISABLE_TELEMETRY", .value = "1"};
     if (has_layer(place, LAYER_MODELS)) {
         TRY(env_add_missing(p, &cache, 1, msg));
         TRY(env_add_missing(p, &offline, 1, msg));
@@ -186,6 +188,7 @@ static struct status image_and_hub_env_fill(struct spec_parts *p, const struct s
     struct image_variables implied;
     image_settings_variables(s, place, &implied);
     TRY(env_add_missing(p, implied.pairs, implied.count, msg));
+    TRY(env_add_missing(p, &no_telemetry, place->park ? 1 : 0, msg));
     return s->spec->egress_count == 0 && !env_has(p, "HF_ENDPOINT")
                ? env_add_missing(p, &offline, 1, msg)
                : status_ok();

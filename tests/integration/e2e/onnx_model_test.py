@@ -1,6 +1,5 @@
 """One small real model, with onnxruntime from PyPI, weights from Hugging Face and no `resources` key."""
 
-import json
 import os
 
 from host_python import NO_TELEMETRY
@@ -26,9 +25,10 @@ class OnnxModel(ProjectCase):
 
     def test_a_real_model_answers_from_a_snapshot_without_egress(self) -> None:
         folder = self.project("embed", "{python: [onnxruntime, huggingface_hub], models: [Xenova/all-MiniLM-L6-v2]}", imports=EMBEDS,
-                              more=f"snapshot: memory\nenv: {json.dumps(NO_TELEMETRY)}\n")
+                              more="snapshot: memory\n")
         self.cluster.skep("deploy", folder, timeout=600)
         self.assertEqual([row["state"] for row in self.cluster.rows("snapshot", "list", "embed")], ["offered"])
+        self.assertEqual(self.value("embed", "os.environ['ORT_DISABLE_TELEMETRY']"), "1")
         near, far = self.value("embed", "[float(embed('a cat sleeps') @ embed(text)) for text in ('the kitten is asleep', 'interest rates rose')]")
         self.assertGreater(near, 0.5)
         self.assertLess(far, 0.2)
