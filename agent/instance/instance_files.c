@@ -168,6 +168,11 @@ static struct status env_add_missing(struct spec_parts *p, const struct pair *pa
     return status_ok();
 }
 
+static bool wants_snapshot(const struct function_spec *f)
+{
+    return f->snapshot != NULL && strcmp(f->snapshot, "memory") == 0;
+}
+
 /* Adds the image's variables, and those for model libraries. A function's models override its
  * image's cache. Without egress, the Hugging Face client would retry each missing file for many
  * seconds. The telemetry of onnxruntime keeps a database open, which prevents a snapshot. */
@@ -188,7 +193,7 @@ static struct status image_and_hub_env_fill(struct spec_parts *p, const struct s
     struct image_variables implied;
     image_settings_variables(s, place, &implied);
     TRY(env_add_missing(p, implied.pairs, implied.count, msg));
-    TRY(env_add_missing(p, &no_telemetry, place->park ? 1 : 0, msg));
+    TRY(env_add_missing(p, &no_telemetry, wants_snapshot(s->spec) ? 1 : 0, msg));
     return s->spec->egress_count == 0 && !env_has(p, "HF_ENDPOINT")
                ? env_add_missing(p, &offline, 1, msg)
                : status_ok();
@@ -237,8 +242,7 @@ static struct status apt_env_fill(struct spec_parts *p, struct errmsg *msg)
 static bool serves_calls(const struct start *s)
 {
     const struct function_spec *f = s->spec;
-    const bool saves_gpus =
-        s->gpus_count > 0 && f->snapshot != NULL && strcmp(f->snapshot, "memory") == 0;
+    const bool saves_gpus = s->gpus_count > 0 && wants_snapshot(f);
     const bool is_python = strcmp(f->runtime, "python") == 0;
     return (is_python ? f->calls_count > 0 : nested_may_call(f)) &&
            (!saves_gpus || strcmp(f->runtime, "server") == 0);
