@@ -41,7 +41,11 @@ step_examples() {
     skep deploy ~/greet
     test "$(skep call greet --data '"Ada"')" = '"hello, Ada"'
 
-    sed -n '/^name: llama$/,/^web:/p' README.md >~/llama/skep.yaml
+    sed -n '/^# search.py$/,/^```$/p' README.md | head -n -1 >~/search.py
+    skep deploy ~/search.py
+    test "$(skep call search-model --data '{"query": "Who makes honey?", "texts": ["bankers", "bees"]}')" = '"bees"'
+
+    sed -n '/^name: llama$/,/^web:/p' docs/guides/model-servers.md >~/llama/skep.yaml
     PYTHONPATH=tests/lib python3 -B -c 'import pathlib, tiny_model; tiny_model.write_model(pathlib.Path.home() / "llama/model.gguf")'
     skep deploy ~/llama | tee ~/said
     local port

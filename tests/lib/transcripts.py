@@ -101,9 +101,11 @@ class PageCase(unittest.TestCase):
             path.parent.mkdir(exist_ok=True)
         path.write_text(block, encoding="utf-8")
 
-    def follow(self, page):
-        commands = 0
-        for language, block in re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / page).read_text(encoding="utf-8"), re.S | re.M):
+    def follow(self, page, section=None):
+        commands, text = 0, (ROOT / page).read_text(encoding="utf-8")
+        if section:
+            text = text.partition(f"\n## {section}\n")[2].partition("\n## ")[0]
+        for language, block in re.findall(r"^```(\w+)\n(.*?)^```$", text, re.S | re.M):
             if language in ("python", "yaml"):
                 self.save(block)
             elif language == "console":

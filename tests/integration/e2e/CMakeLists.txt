@@ -32,7 +32,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 # Runners with a sanitizer need its library, which is in none of the images that the tests make.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes build_steps mounted_stacks image_stacks dockerfiles)
-  list(APPEND themes base_image large_layers large_files snapshot_files models onnx_model model_failover exercise_verdicts real_models pypi_projects gvisor_root public_images saves code_folder)
+  list(APPEND themes base_image large_layers large_files snapshot_files models onnx_model model_failover exercise_verdicts readme_model real_models pypi_projects gvisor_root public_images saves code_folder)
   list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel dev_sudo)
   list(APPEND themes stacks readiness server_health model_servers server_calls nested_streams calling_apps sandboxes sandbox_options sandbox_urls vite_example workstations python_store python_apps python_images builders remote_builds build_credentials guides operate scheduled_time)
 endif()
@@ -53,7 +53,7 @@ if(NOT SKEP_SANITIZE)
   list(APPEND themes ${storage_themes})
 endif()
 # These install packages from registries, and so keep the machine's network.
-set(with_registries base_image calling_apps dev_sudo ecosystems gvisor_root ml_cell model_failover model_servers models onnx_model public_images pypi_projects python_images real_models session_apps torch vite_example workstations)
+set(with_registries base_image calling_apps dev_sudo ecosystems gvisor_root ml_cell model_failover model_servers models onnx_model public_images pypi_projects python_images readme_model real_models session_apps torch vite_example workstations)
 foreach(theme ${themes})
   set(network ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh)
   if(theme IN_LIST with_registries)

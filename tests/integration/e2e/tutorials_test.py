@@ -23,6 +23,8 @@ class Comparison(unittest.TestCase):
 
 
 class OwnCluster(PageCase):
+    VARIABLES = {}
+
     def setUp(self):
         if os.geteuid() != 0:
             self.skipTest("cells need root")
@@ -31,7 +33,7 @@ class OwnCluster(PageCase):
         self.addCleanup(self.cluster.remove)
         self.assertEqual(ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0), 0)
         self.cluster.data = os.path.join(self.cluster.folder, ".local/state/skep/dev")
-        self.open_shell(self.cluster.folder)
+        self.open_shell(self.cluster.folder, **self.VARIABLES)
 
     def assert_nothing_is_left(self):
         def left():
@@ -46,7 +48,7 @@ class OwnCluster(PageCase):
 class Pages(OwnCluster):
     def test_the_quickstart_of_the_readme(self):
         self.check("skep dev --detach", "...\n")  # deploy/quickstart.sh does this after its build
-        self.follow("README.md")
+        self.follow("README.md", "Test a failure")  # readme_model_test has the model, which needs downloads
         self.check("skep dev stop", "...\n")
         self.assert_nothing_is_left()
 
