@@ -25,6 +25,7 @@
 #include "scheduler/core/model/blockages.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/hold_quotas.h"
 #include "scheduler/core/scaling/hold_starts.h"
@@ -48,6 +49,8 @@ enum {
     COLLECT_APPLY_MAX = 8,
     SCHEDULES_EVERY_US = 1000000,
 };
+
+static const char finished_text[] = "the invocation has finished";
 
 /* ---- What the state machine tells ---- */
 
@@ -175,6 +178,41 @@ static void release_job(struct core *c, struct attempt *a)
     attempt_free(c, a);
 }
 
+static void stray_cancel(struct core *c, const struct node *n, struct cancel x)
+{
+    x.reason = finished_text;
+    c->env.send(c->env.data, n->peer,
+                &(struct message){.type = MESSAGE_CANCEL, .term = c->term, .cancel = x});
+}
+
+static void strays_cancel(struct core *c, const struct job *j)
+{
+    const struct function_state *f = j->function->state;
+    for (struct instance *i = f != NULL ? f->instances : NULL; i != NULL; i = i->next) {
+        for (struct foreign *a = i->foreigners; a != NULL; a = a->next) {
+            if (!a->canceled && id_compare(a->invocation, j->id) == 0) {
+                const struct cancel x = {
+                    .invocation = j->id, .attempt = a->attempt, .instance = i->id};
+                a->canceled = true;
+                stray_cancel(c, i->node, x);
+            }
+        }
+    }
+}
+
+bool durable_stray_note(struct core *c, const struct node *n, const struct attempt_report *r)
+{
+    struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
+    if (j != NULL && j->state == INVOCATION_QUEUED) {
+        j->has_strays = true;
+        return false;
+    }
+    const struct cancel x = {
+        .invocation = r->invocation, .attempt = r->attempt, .instance = r->instance};
+    stray_cancel(c, n, x);
+    return true;
+}
+
 static void on_changed(void *data, struct job *j, enum job_change change)
 {
     struct core *c = data;
@@ -189,8 +227,12 @@ static void on_changed(void *data, struct job *j, enum job_change change)
     }
     if (j->running != NULL) {
         running_less(j);
-        attempt_abandon(c, j->running, "the invocation has finished");
+        attempt_abandon(c, j->running, finished_text);
         release_job(c, j->running);
+    }
+    if (j->has_strays) {
+        j->has_strays = false;
+        strays_cancel(c, j);
     }
     outcomes_tell(c, j, change);
 }

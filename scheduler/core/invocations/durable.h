@@ -21,6 +21,10 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
 /* Takes over an attempt that an agent reports as running. False: it is not taken over. */
 bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
                    const struct attempt_report *r);
+/* Notes a reported attempt that is not taken over, such as that of a node which was lost. Its
+ * success still counts, so it is canceled only once its invocation has finished. Returns whether
+ * it has been canceled now. */
+bool durable_stray_note(struct core *c, const struct node *n, const struct attempt_report *r);
 /* After each applied command. Returns the invocation that it made ready to run, or NULL; sets
  * *invocation to that of a command_spawn. */
 const struct job *durable_applied(struct core *c, const struct command *cmd,

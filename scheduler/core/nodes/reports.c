@@ -209,6 +209,9 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
             (known && durable_adopt(c, now, i, &r->attempts[k]))) {
             continue;
         }
+        if (r->attempts[k].durable) {
+            canceled[k] = durable_stray_note(c, n, &r->attempts[k]);
+        }
         if (r->attempts[k].lease_us != 0) {
             attempt_leases_stray(c, now, n, &r->attempts[k]);
         }

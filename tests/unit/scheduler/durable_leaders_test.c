@@ -230,6 +230,66 @@ static void an_adopted_attempt_that_was_counted_as_lost_is_retried(void **state)
     core_check(w->core);
 }
 
+/* n1 is lost with the first attempt of v2, and the second attempt runs on n2. */
+static struct world *retried_elsewhere(void **state)
+{
+    struct world *w = warm(state);
+    spawn(w, 7, "x");
+    agent_up(w, 2);
+    agent_close(w, 1);
+    world_run(w, 3300);
+    agent_ready(w, 2, 2);
+    assert_non_null(strstr(w->text, "a2 invoke v2.2 i2 x\n"));
+    return w;
+}
+
+static void first_attempt_report(struct world *w)
+{
+    struct instance_report i = report_n(w, 1, INSTANCE_READY);
+    i.inflight = 1;
+    struct attempt_report a = {.invocation = invocation_n(w, 2),
+                               .attempt = 1,
+                               .attempt_term = WORLD_TERM,
+                               .instance = instance_n(w, 1),
+                               .durable = true};
+    agent_open(w, 1);
+    forget_lines(w);
+    agent_register(w, 1,
+                   &(struct node_register){
+                       .instances = &i, .instances_count = 1, .attempts = &a, .attempts_count = 1});
+}
+
+static void a_cancel_also_ends_the_attempt_on_a_returned_node(void **state)
+{
+    struct world *w = retried_elsewhere(state);
+    first_attempt_report(w);
+    assert_null(strstr(w->text, "cancel"));
+    forget_lines(w);
+    user_on_invocation(w, 8, "invocation.cancel", 2);
+    expect(w, "a2 cancel v2.2 i2 the invocation has finished\n"
+              "a1 cancel v2.1 i1 the invocation has finished\nu1 reply 8 OK\n");
+}
+
+static void a_node_that_returns_after_the_end_gets_a_cancel(void **state)
+{
+    struct world *w = retried_elsewhere(state);
+    agent_durable_result(w, 2, 2, 2, 2, STATUS_OK, "y");
+    first_attempt_report(w);
+    assert_non_null(strstr(w->text, "a1 cancel v2.1 i1 the invocation has finished\n"));
+    core_check(w->core);
+}
+
+static void a_node_that_returns_after_the_deletion_gets_a_cancel(void **state)
+{
+    struct world *w = retried_elsewhere(state);
+    user_on_invocation(w, 8, "invocation.cancel", 2);
+    user_admin(w, 9, "function.delete", "f", NULL, NULL);
+    assert_null(catalog_function_find(core_catalog(w->core), "f"));
+    first_attempt_report(w);
+    assert_non_null(strstr(w->text, "a1 cancel v2.1 i1 the invocation has finished\n"));
+    core_check(w->core);
+}
+
 static void a_snapshot_holds_every_invocation(void **state)
 {
     struct world *w = *state;
@@ -343,6 +403,9 @@ int main(void)
         LED(a_node_that_returns_to_a_new_leader_is_waited_for),
         LED(a_replaced_leader_does_not_deny_an_invocation),
         LED(an_adopted_attempt_that_was_counted_as_lost_is_retried),
+        LED(a_cancel_also_ends_the_attempt_on_a_returned_node),
+        LED(a_node_that_returns_after_the_end_gets_a_cancel),
+        LED(a_node_that_returns_after_the_deletion_gets_a_cancel),
         LED(a_snapshot_holds_every_invocation),
         LED(a_snapshot_keeps_the_order_of_the_queue),
         LED(what_changes_while_a_snapshot_is_pinned_is_not_in_it),
