@@ -25,6 +25,7 @@ FUNCTIONS = {
     "large": {"resources": "{cpu: 50m, memory: 256Mi}"},
     "tick": {"schedules": f"[{{name: often, cron: '@every {TICK_SECONDS}s', payload: '\"tick\"', catch_up: 100}}]"},
     "parent": {"calls": "[echo, job]"},
+    "relay": {"calls": "[stream]"},
     "warm": {"secrets": "[word]", "snapshot": "memory", "scaling": "{max: 2, idle: 500ms}"},
     "store": {"volumes": "{/v: {shared: files}}"},
     "gpu": {"resources": "{cpu: 50m, memory: 128Mi, gpu: {count: 1}}"},

@@ -4,8 +4,8 @@ import contextlib
 import os
 
 from app import FUNCTIONS, insist, rows
+from interruptions import INTERRUPTIONS
 from record import PATIENCE_SECONDS, eventually, expect
-from work import INTERRUPTIONS
 
 OPEN = ("starting", "running", "held", "promoting", "rolling_back")
 CANARY_TRIES = 5

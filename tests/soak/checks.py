@@ -67,6 +67,29 @@ def schedule_fired_once_for_each_time(work):
         work.record.succeed(app.name("schedule"))
 
 
+def builds_are_current(work):
+    for build in work.builds.values():
+        build.await_current()
+
+
+def saves_are_as_acknowledged(work):
+    work.saves.verify_kept()
+    expect({saved.name for saved in work.saves.function.saved()} - work.saves.undeleted, set(), "deleted saves that are listed")
+
+
+def no_temporary_function_is_left(work):
+    """Of runs, build steps and skep volume, with their secrets. The builders of remote deploys stay by design."""
+    app = work.app
+    permanent = {"function": {work.root.name, work.saves.name, *map(app.name, [*FUNCTIONS, *work.builds, "skep.deploy", "skep.build"])},
+                 "secret": {app.name("word")}}
+    await_none(lambda: [(kind, row["name"]) for kind, names in permanent.items() for row in rows(app.cluster, kind, "list", "--in", app.namespace)
+                        if row["name"] not in names], "temporary functions and secrets that are left")
+
+
+def no_hold_is_left(work):
+    await_none(lambda: rows(work.app.cluster, "sandbox", "list", "--in", work.app.namespace), "sandboxes and builders that are left")
+
+
 def no_invocation_is_open_or_dead(work):
     """This includes children, and spawns whose acknowledgment was lost. A fault may end a sandbox."""
     app = work.app
@@ -79,7 +102,7 @@ def no_invocation_is_open_or_dead(work):
 
 
 OF_NAMESPACES = [spawns_have_their_outputs, deploys_are_current, secret_is_current, volume_has_its_files, schedule_fired_once_for_each_time,
-                 no_invocation_is_open_or_dead]
+                 builds_are_current, saves_are_as_acknowledged, no_temporary_function_is_left, no_hold_is_left, no_invocation_is_open_or_dead]
 
 
 # ---- Of the cluster ----
@@ -120,4 +143,4 @@ def all_daemons_run(daemons):
     daemons.await_health()
 
 
-OF_CLUSTER = [no_slot_is_left, no_alert_is_left, scheduled_backup_is_whole, all_daemons_run]
+OF_CLUSTER = [no_slot_is_left, no_alert_is_left, scheduled_backup_is_whole]

@@ -10,6 +10,7 @@ import skep
 from built import FUNCTION, NAMESPACE, VERSION  # app.py writes this module for each deploy.
 
 TABLE = hashlib.shake_128(NAMESPACE.encode()).digest(1 << 20)
+INTERRUPTIONS = (skep.Busy, skep.Canceled, skep.Crashed, skep.Timeout, skep.Unknown, skep.Unreachable)
 restored = False
 
 
@@ -55,12 +56,22 @@ def tick(text):
 def parent(request):
     try:
         called = skep.function("echo").call(request["text"], timeout=30)
-    except (skep.Busy, skep.Canceled, skep.Crashed, skep.Timeout, skep.Unknown, skep.Unreachable) as error:
+    except INTERRUPTIONS as error:
         if request["children"]:
             raise
         return answer(request["text"], interrupted=type(error).__name__)
     children = [{"text": f"{request['text']} {number}", "seconds": 0.2, "failures": 0} for number in range(request["children"])]
     return answer(request["text"], called=called, spawned=list(skep.function("job").map(children)))
+
+
+def relay(request):
+    try:
+        for count, item in enumerate(skep.function("stream").stream(request, timeout=30), 1):
+            yield answer(request["text"], item=item)
+            if count == request["leave_at"]:
+                return
+    except INTERRUPTIONS as error:
+        yield answer(request["text"], interrupted=type(error).__name__)
 
 
 def warm(text):

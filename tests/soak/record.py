@@ -47,7 +47,7 @@ class Record:
         except Exception as error:
             if len(self.wrong) < WRONG_MAX:
                 self.wrong.append(f"{name}: {type(error).__name__}: {error}")
-                say(f"WRONG: {name}: {traceback.format_exc(limit=4)}")
+                say(f"WRONG: {name}: {traceback.format_exc(limit=7)}")
             return False
 
     def report(self):

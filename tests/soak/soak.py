@@ -3,7 +3,7 @@
 Meanwhile one thread deploys and backs up (changes.py), and another kills, freezes, fills disks and replaces schedulers (failures.py).
 
 No answer may be wrong, no daemon may end by itself, and work must go on after each fault. At the end, all that was acknowledged must be
-there, and nothing else may be left (checks.py).
+there, and nothing else may be left (checks.py, leftovers.py).
 
     PYTHONPATH=tests/lib SKEP_BIN=build/release/bin tests/lib/own_network.sh tests/soak/soak.py [--minutes N] [--seed N] [--logs DIRECTORY]
 
@@ -24,12 +24,14 @@ import threading
 import time
 
 import checks
+import leftovers
 from app import App, insist
 from changes import CHANGES
 from cluster import STABLE_ELECTION_TIMEOUT, Cluster
 from daemons import Daemons
 from failures import FAULTS
 from record import Record, say
+from roots import import_base
 from work import KINDS, QUICK, Work, await_progress
 
 NAMESPACES = ("red", "blue")
@@ -51,6 +53,8 @@ class Soak:
         backups = os.path.join(self.cluster.folder, "backups")
         os.mkdir(backups)
         insist(self.cluster, "backup", "schedule", f"file:{backups}", "--every", "5m", "--keep", "2")
+        insist(self.cluster, "setting", "set", "builder.disk", "256Mi")  # A step also fits a node that is on its small disk.
+        import_base(self.cluster)
         for namespace in NAMESPACES:
             app = App(self.cluster, namespace)
             app.install()
@@ -99,7 +103,7 @@ class Soak:
             work.stop()
         for check, work in itertools.product(checks.OF_NAMESPACES, self.works):
             self.record.attempt(work.app.name(check.__name__), check, work)
-        for check in checks.OF_CLUSTER:
+        for check in [*checks.OF_CLUSTER, *leftovers.CHECKS, checks.all_daemons_run]:
             self.record.attempt(check.__name__, check, self.daemons)
 
     def run(self):

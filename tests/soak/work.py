@@ -12,26 +12,24 @@ import threading
 from collections.abc import Callable
 
 from app import skep
+from builds import SETTINGS, Build
 from cluster import DENIED, DONE, USAGE
+from interruptions import INTERRUPTIONS, REQUEST_SECONDS, Interrupted
 from record import PATIENCE_SECONDS, eventually, expect
+from roots import WritableRoot
+from runs import run_app
+from saves import Saves
 from web_apps import Site
 
 # The pause after each piece, in seconds.
 KINDS = {"call": 0.2, "cli_call": 2, "http": 0.2, "stream": 1, "spawn": 0.3, "delayed_spawn": 3, "retried_spawn": 3, "large_spawn": 20,
-         "nested_call": 1, "nested_spawn": 3, "snapshot": 5, "volume": 1, "volume_spawn": 5, "sandbox": 6, "gpu": 2}
+         "nested_call": 1, "nested_spawn": 3, "snapshot": 5, "volume": 1, "volume_spawn": 5, "sandbox": 6, "gpu": 2,
+         "nested_stream": 2, "writable_root": 10, "saved_sandbox": 10, "steps_build": 25, "dockerfile_build": 25, "run": 30, "killed_run": 60}
 # These pause briefly and wait for no lease.
 QUICK = ("call", "cli_call", "http", "stream", "spawn", "nested_call", "volume", "gpu")
-REQUEST_SECONDS = 30
 STREAM_ITEMS = 20
 LARGE_BYTES = 5 << 20  # more than one part of a payload
 LARGE_KEPT_EVERY = 10
-
-
-class Interrupted(Exception):
-    """A piece has no result, in a way that a disturbance explains."""
-
-
-INTERRUPTIONS = (Interrupted, skep.Busy, skep.Canceled, skep.Crashed, skep.NotEnded, skep.Timeout, skep.Unknown, skep.Unreachable)
 
 
 @dataclasses.dataclass
@@ -57,10 +55,14 @@ class Work:
         self.app, self.record, self.site = app, record, Site(app.cluster, app.name("site"))
         self.promises = {}  # by invocation ID
         self.files = {}  # the acknowledged writes to the shared volume
+        self.root, self.saves = WritableRoot(app), Saves(app)
+        self.builds = {form: Build(app, form) for form in SETTINGS}
         self._ends = threading.Event()
         self._threads = [threading.Thread(target=self._run, args=(kind,), daemon=True) for kind in KINDS]
 
     def start(self):
+        self.root.install()
+        self.saves.install()
         for thread in self._threads:
             thread.start()
 
@@ -169,6 +171,16 @@ class Work:
 
         self._spawn("parent", text, {"text": text, "children": 3}, verify).redeem(REQUEST_SECONDS)
 
+    def nested_stream(self, text, number):
+        """Every other parent leaves its child's stream long before the end."""
+        request, count = {"text": text, "items": 10**6 if number % 2 else STREAM_ITEMS, "leave_at": number % 2 * STREAM_ITEMS}, 0
+        for item in self.app.function("relay").stream(request, timeout=REQUEST_SECONDS):
+            if "interrupted" in self.app.verify("relay", text, item):
+                raise Interrupted(f"child {item['interrupted']}")
+            self.app.verify("stream", f"{text} {count}", item["item"])
+            count += 1
+        expect(count, STREAM_ITEMS, "the items of a nested stream that ended without an error")
+
     def snapshot(self, text, _):
         answer = self._call("warm", text)
         table = hashlib.shake_128(self.app.namespace.encode()).digest(1 << 20)
@@ -210,6 +222,24 @@ class Work:
     def gpu(self, text, _):
         devices = self._call("gpu", text)["devices"]
         assert devices.startswith("SIM-") and "," not in devices, devices
+
+    def writable_root(self, text, _):
+        self.root.piece(text)
+
+    def saved_sandbox(self, text, _):
+        self.saves.piece(text)
+
+    def steps_build(self, text, number):
+        self.builds["steps"].piece(text, number)
+
+    def dockerfile_build(self, text, number):
+        self.builds["dockerfile"].piece(text, number)
+
+    def run(self, text, _):
+        run_app(self.app, text, killed=False)
+
+    def killed_run(self, text, _):
+        run_app(self.app, text, killed=True)
 
 
 def await_progress(works, kinds):
