@@ -248,7 +248,7 @@ def _in_doubt(error: Error) -> Error:
 
 
 class Context(Protocol):
-    """The second parameter of a handler; see docs/reference/runtime-environment.md."""
+    """The second parameter of a handler; see docs/guides/python-functions.md."""
 
     attempt: int | None
     deadline: float | None
