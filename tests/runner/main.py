@@ -69,7 +69,7 @@ def run_whole_preset(session: Session, preset: str) -> None:
             if preset in tier.patterns:
                 session.run_preset([tier], preset)
     else:
-        everything = Tier("all", "", {preset: ["*", "!soak"]})
+        everything = Tier("all", "", {preset: ["*", "!soak", "!@upgrade"]})
         session.tiers = {everything.name: everything}
         session.run_preset([everything], preset)
 

@@ -1,0 +1,12 @@
+# The upgrade from the previous release. Most of the first run's time goes into building that release.
+if(SKEP_SANITIZE)
+  return()
+endif()
+add_test(NAME upgrade_from_release
+  COMMAND ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh ${Python3_EXECUTABLE} -B -m unittest -v from_release_test
+  WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+set_tests_properties(upgrade_from_release PROPERTIES
+  TIMEOUT 3600
+  RUN_SERIAL ON
+  LABELS "upgrade;sandbox"
+  ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin")
