@@ -31,7 +31,7 @@ class Files(unittest.TestCase):
         self.environ = {**os.environ, "SKEP_CONTEXTS": os.path.join(self.folder, "contexts.yaml")}
         with tarfile.open(os.path.join(os.path.dirname(os.path.abspath(__file__)), f"version_{self.VERSION}.tar.xz")) as tar:
             tar.extractall(self.folder)
-        address = f"127.0.0.1:{free_ports(1)[0]}"
+        address = self.address = f"127.0.0.1:{free_ports(1)[0]}"
         for args in (("init",), ("issue", "scheduler", "s1", "--out", "s1"), ("issue", "user", "dev", "--out", "user")):
             self.skep("ca", *args, "--cluster", self.CLUSTER, "--dir", "ca")
         self.write("scheduler.yaml", f"""{{cluster: {self.CLUSTER}, id: s1, {self.SEAL.replace("FOLDER", self.folder)} listen: "{address}", data: {self.folder}/data,
@@ -409,3 +409,49 @@ class FilesOfVersionNineteen(FilesOfVersionEighteen):
         super().is_whole(interval)
         self.assertIn("yes", [row["built_in_cluster"] for row in self.rows("image", "list")])
         self.assertEqual([row["sandbox"] for row in self.rows("invocation", "list", "skep.install")], ["exec"])
+
+
+class FilesOfVersionTwenty(FilesOfVersionNineteen):
+    """Of release 0.2.0. They also have its manifest keys, a built image, a saved sandbox, a temporary function, a run's scheduled time, a
+    function's port, a gateway, a webhook, a month's usage and a failed exercise."""
+
+    VERSION = 20
+    FUNCTIONS = ("page", *FilesOfVersionNineteen.FUNCTIONS, "zinc", "zipper", "zest")
+    IMAGES = (*FilesOfVersionNineteen.IMAGES, "default/packages.files", "default/packages.files", "owned", "default/packages.step")
+    STATES = (*FilesOfVersionNineteen.STATES, "dead", "canceled", "canceled", "delayed")
+    SETTINGS = (*FilesOfVersionNineteen.SETTINGS, ("namespace.vault.nodes", "pool/gpu"))
+    USERS = (("dev", "person", "active", "root@cluster,owner@exercises"), *FilesOfVersionNineteen.USERS[1:])
+
+    def shows(self, command, **fields):
+        """One row of the command's output has these fields."""
+        self.assertIn(fields, [{name: row.get(name) for name in fields} for row in self.rows(*command.split())], command)
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        self.shows("function show zinc", application="metals", cpu_millis=100, cpu_limit_millis=2000, memory_bytes=64 << 20, memory_limit_bytes=1 << 30,
+                   packages_models="./tuned", packages_isolated=True, secrets="*=settings", sandbox_invokers="no", egress_optional=True,
+                   volumes="/cache (cache customers, 16Mi, subdirectory: required)")
+        self.shows("function show zipper", root="writable", code="/opt/code", build_from="owned", build_steps=1, memory_limit_bytes=4 << 30)
+        self.shows("function show zest", lease="trial", lease_detached=True)
+        self.shows("image show owned", keeps_owners=True, uid=33, gid=44, workdir="/srv")
+        self.shows("image list", kind="step", depth=2, used_by="zipper")
+        self.shows("saved list", name="draft", owner="token.dev", function="zinc", incomplete=False)
+        self.shows("webhook list", name="alerts", set_by="user/dev")
+        self.shows("gateway list", name="w1")
+        self.shows("usage --by function --month 2090-12", function="zone", calls=1, cpu_reserved_ms=85, memory_reserved_mib_seconds=219)
+        self.shows("exercise list", name="slow-calls", verdict="failed", failing="the platform", failed_ms=3817302806104)
+        scheduled = self.rows("invocation", "list", "greet")[-1]["invocation"]
+        self.shows(f"invocation show {scheduled}", schedule="yearly", scheduled_ms=3817302787000)
+
+    def test_a_web_function_keeps_its_port(self):
+        """A URL has the port only while a gateway is connected, without a domain or single sign-on. A new assignment would begin at 8501."""
+        process = self.serve(BIN)
+        self.skep("sso", "unset", "--yes")
+        self.skep("setting", "set", "functions.domain", "")
+        self.skep("ca", "issue", "web", "w1", "--out", "w1", "--cluster", self.CLUSTER, "--dir", "ca")
+        self.write("web.yaml", f"""{{cluster: {self.CLUSTER}, name: w1, schedulers: ["{self.address}"], data: {self.folder}/w1, relay: yes,
+            ca: {self.folder}/w1/ca.crt, cert: {self.folder}/w1/cert.pem, key: {self.folder}/w1/key.pem, http: {{listen: "127.0.0.1:0"}}}}""")
+        gateway = self.enterContext(spawn([os.path.join(BIN, "skep-web"), "--config", os.path.join(self.folder, "web.yaml")]))
+        self.addCleanup(gateway.kill)
+        self.assertRegex(wait_for(lambda: self.rows("function", "show", "page")[0].get("url"), "a URL"), ":8700/$")
+        self.end(process)

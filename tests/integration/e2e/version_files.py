@@ -1,7 +1,7 @@
 """Makes version_N.tar.xz, by which formats_test.py knows that later builds still read what this one keeps: the data folder of a cluster's
 only scheduler, sealed, with a state snapshot, a log behind it, and payloads beside the log. Run it when a version of the cluster is complete:
 
-    PYTHONPATH=tests/lib SKEP_BIN=build/release/bin python3 tests/integration/e2e/version_files.py
+    sudo PYTHONPATH=tests/lib SKEP_BIN=build/release/bin tests/lib/own_network.sh python3 -B tests/integration/e2e/version_files.py
 
 The cluster's clock is in 2090, so that nothing in the folder expires."""
 
@@ -9,13 +9,14 @@ import contextlib
 import glob
 import json
 import os
+import re
 import subprocess
 import sys
 import tarfile
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import BIN, Cluster, wait_for
+from cluster import BIN, Cluster, free_ports, wait_for
+from debian_images import Entry, write_image
 from projects import write_files, write_wheel
 from vulns_test import SCANNER
 
@@ -25,6 +26,51 @@ BIG = json.dumps({"name": "x" * 20000})
 TRACEPARENT = f"00-{'7' * 32}-{'1' * 16}-01"
 YEARS_DAYS = 64 * 365
 BACKUPS = "file:/proc/self/cwd/backups"  # in the working directory of whichever scheduler opens the files
+
+ZINC = """
+name: zinc
+application: metals
+runtime: python
+handler: main.py:handle
+isolation: cell
+resources: {cpu: [100m, 2], memory: [64Mi, 1Gi]}
+packages: {models: [./tuned], isolated: yes}
+secrets: [{name: settings, variables: yes}]
+volumes: {/cache: {cache: customers, size: 16Mi, subdirectory: required}}
+network: {egress: internet, optional: yes}
+sandbox: {max: 2, invokers: no}
+"""
+ZIPPER = """
+name: zipper
+image: owned
+command: [/bin/sh]
+root: writable
+code: /opt/code
+build: {steps: [{copy: word, to: /etc/word}]}
+"""
+SLOW_CALLS = """
+exercise: slow-calls
+why: It leaves a verdict.
+load: {calls: 10/s, before: 2s, after: 2s}
+guards: {healthy: false}
+steps: [{fault: calls.slow, on: probe, share: 100%, delay: 300ms, for: 3s}]
+criteria: {p99: 10ms}
+"""
+SAVE_A_SANDBOX = """
+import skep
+with skep.function("zinc").sandbox(subdirectory="acme", timeout="1h") as box:
+    box.write("draft.txt", "unfinished")
+    box.renew("2h")
+    box.save("draft")
+"""
+
+
+def send(cluster: Cluster, method: str, path: str, body: str, times: int = 1) -> None:
+    """Through curl, which gets the cluster's clock and so accepts its certificate."""
+    web = json.loads(Path(cluster.contexts).with_name("web.json").read_text(encoding="utf-8"))
+    subprocess.run(["curl", "-fsS", "--noproxy", "*", "--cacert", web["ca"], "-X", method, "--data-binary", body,
+                    "-H", f"Authorization: Bearer {web['token']}", *[f"{web['url']}/api/v1/{path}"] * times],
+                   env=cluster.environ, stdout=subprocess.DEVNULL, check=True)
 
 
 def fill_version_6(cluster: Cluster) -> None:
@@ -95,10 +141,7 @@ def fill_version_9(cluster: Cluster) -> None:
     cluster.deploy_python("team/zoom", GREET, python="python3", arguments="named", batch="{max: 4, wait: 5ms}",
                           resources="{tmp_exec: yes}", network="{interfaces: yes}")
     # Only the short last part of an upload: a full part would add 4 MiB to the archive.
-    web = json.loads(Path(cluster.contexts).with_name("web.json").read_text(encoding="utf-8"))
-    subprocess.run(["curl", "-fsS", "--noproxy", "*", *(("--cacert", web["ca"]) if web.get("ca") else ()), "-o", os.devnull, "-X", "PUT", "--data-binary", "end",
-                    "-H", f"Authorization: Bearer {web['token']}", f"{web['url']}/api/v1/functions/greet/parts?upload=open&number=2"],
-                   env=cluster.environ, check=True)
+    send(cluster, "PUT", "functions/greet/parts?upload=open&number=2", "end")
     cluster.deploy_python("team/model", GREET, volumes="{/models: {cache: weights, size: 1Gi}}", resources="{disk: 1Gi}",
                           network="{egress: internet}")
     cluster.deploy_files("team/zulu", {}, server="[python3, -m, http.server, $PORT]")
@@ -139,7 +182,7 @@ def fill_version_14(cluster: Cluster) -> None:
     """A machine of the external pool runs until the pool has its template."""
     cluster.skep("setting", "set", "pools.replace_before", "2027-01-31T08:30:00Z")
     config = Path(cluster.folder, "first.yaml")
-    config.write_text(config.read_text() + "\ncapacity: {cpu: 3, disk: 100Mi}\n")
+    config.write_text(config.read_text() + "\ncapacity: {cpu: 3, disk: 100Mi}\ngvisor: {enabled: off}\n")
     with subprocess.Popen([os.path.join(BIN, "skep-agent"), "--config", config], env=cluster.environ, stderr=subprocess.DEVNULL) as agent:
         try:
             wait_for(lambda: cluster.rows("pool", "show", "group")[0]["size_from"] == "node", "the pool's template")
@@ -180,7 +223,41 @@ def fill_version_19(cluster: Cluster) -> None:
     cluster.skep("deploy", Path(cluster.folder, "zone"), "--remote", "--rebuild")
 
 
+def fill_version_20(cluster: Cluster) -> None:
+    cluster.skep("schedule", "run", "greet")
+    cluster.skep("secret", "set", "settings", "--file", "-", input=b"COLOR=gray\n")
+    write_files(cluster.folder, {"zinc/skep.yaml": ZINC, "zinc/main.py": GREET, "zinc/tuned/weights": "1 2 3",
+                                 "zipper/skep.yaml": ZIPPER, "zipper/word": "built"})
+    cluster.skep("deploy", Path(cluster.folder, "zinc"))
+    subprocess.run([sys.executable, "-B", "-c", SAVE_A_SANDBOX], env=cluster.environ, cwd=Path(__file__).resolve().parents[3] / "clients/python", check=True)
+    cluster.skep("image", "import", "owned", write_image(f"{cluster.folder}/owned", None, {"bin/sh": Entry(b"", 0o755)}, User="33:44", WorkingDir="/srv"))
+    cluster.skep("deploy", Path(cluster.folder, "zipper"), "--no-trial")
+    # The unfinished job keeps the detached lease alive.
+    write_files(cluster.folder, {"zest/skep.yaml": "name: zest\ncommand: [cat]\n"})
+    cluster.skep("deploy", Path(cluster.folder, "zest"), "--no-trial", "--lease", "trial", "--lease-detached")
+    cluster.skep("spawn", "zest", "--delay", "144h")
+    cluster.skep("webhook", "set", "alerts", "--url-file", "-", input=f"http://127.0.0.1:{free_ports(1)[0]}/hook".encode())
+    cluster.skep("setting", "set", "namespace.vault.nodes", "pool/gpu")
+    wait_for(lambda: any(row["function"] == "zinc" for row in cluster.rows("usage", "--by", "function")), "the usage is committed", 90)
+    write_files(cluster.folder, {"slow-calls.yaml": SLOW_CALLS})
+    exercise = cluster.skep("exercise", "run", Path(cluster.folder, "slow-calls.yaml"), "--out", cluster.folder, check=False)
+    assert b"slow-calls: failed" in exercise.stdout, exercise
+
+
+def assign_a_port(cluster: Cluster) -> None:
+    """This state of version 20 comes first, because a cluster with a domain or single sign-on assigns no ports."""
+    config = Path(cluster.data, "w1/config.yaml")
+    config.write_text(re.sub(r"(?m)^functions:.*\n", "", config.read_text()))
+    cluster.kill("w1")
+    cluster.restart("w1")
+    cluster.skep("setting", "set", "functions.ports", "8700-8799")
+    cluster.deploy_python("page", GREET, web="{}")
+    wait_for(lambda: ":8700/" in cluster.rows("function", "show", "page")[0].get("url", ""), "a port")
+    cluster.skep("setting", "set", "functions.ports", "")
+
+
 def fill(cluster: Cluster) -> None:
+    assign_a_port(cluster)
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
     cluster.deploy_python("placed", GREET, resources="{gpu: {share: 250m}}",
@@ -210,11 +287,11 @@ def fill(cluster: Cluster) -> None:
     fill_version_17(cluster)
     fill_version_18(cluster)
     fill_version_19(cluster)
+    fill_version_20(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""
-        with ThreadPoolExecutor(8) as pool:
-            list(pool.map(lambda _: cluster.skep("setting", "set", "isolation.interval", "60s"), range(200)))
+        send(cluster, "POST", "actions/setting.set", json.dumps({"name": "isolation.interval", "args": {"value": "60s"}}), times=200)
         return any(int(path.split("-")[-2]) > 1000 for path in glob.glob(f"{cluster.data}/s1/data/raft/snapshot-*.meta"))
 
     wait_for(has_snapshot, "a state snapshot", 120)
