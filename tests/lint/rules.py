@@ -19,7 +19,7 @@ COLUMNS_MAX = 100
 FILE_LINES_MAX = 1000
 FUNCTION_LINES_MAX = 100
 
-TOP_LEVEL = {"common", "proto", "scheduler", "agent", "cli", "clients", "deploy", "simulations", "tests", "docs", ".ci"}
+TOP_LEVEL = {"common", "proto", "scheduler", "agent", "cli", "clients", "deploy", "simulations", "tests", "docs", ".ci", ".github"}
 TEXT_ENDINGS = (".c", ".h", ".py", ".sh", ".cmake", ".md", ".txt", ".yaml", ".yml", ".json", ".proto", ".js", ".mjs", ".mts", ".css",
                 ".html", ".service", ".supp")
 CODE_ENDINGS = (".c", ".h", ".py", ".sh", ".cmake", ".proto", ".js", ".mjs", ".css", ".html")

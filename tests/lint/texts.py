@@ -10,7 +10,7 @@ import rules
 
 ROOT = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
 
-PRODUCT = rules.TOP_LEVEL - {".ci", "deploy", "docs", "simulations", "tests"}
+PRODUCT = rules.TOP_LEVEL - {".ci", ".github", "deploy", "docs", "simulations", "tests"}
 SOURCE_ENDINGS = (".c", ".h", ".js", ".mjs", ".html", ".py")
 
 # Stands where code, or a value that the program fills in, was taken out of a text.

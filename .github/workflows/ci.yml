@@ -1,0 +1,56 @@
+# Runs .ci/run on GitHub's Ubuntu runner, where the tests build and run in a private Debian 12 tree (deploy/debian-tree.sh).
+# This file passes actionlint, but has never run on GitHub.
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The history decides which heavy suite runs.
+          persist-credentials: false
+
+      - name: Free disk space for the builds
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+
+      - name: Prepare the kernel
+        run: |
+          # Some tests start sandboxes as an ordinary user.
+          sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+          # The sanitizers of gcc 12 crash with more address randomization.
+          sudo sysctl -w vm.mmap_rnd_bits=28
+          # Docker's policy would drop the egress of instances.
+          sudo iptables -P FORWARD ACCEPT
+          # Agents mount images with erofs, which a cloud kernel may have only among its extra modules.
+          if ! sudo modprobe erofs; then
+            sudo apt-get update
+            sudo apt-get install -y --no-install-recommends "linux-modules-extra-$(uname -r)"
+            sudo modprobe erofs
+          fi
+
+      # Some heavy suites need micromamba, and the tree sees none of the runner's programs.
+      - name: Make the Debian tree, with micromamba
+        run: |
+          "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
+          deploy/debian-tree.sh --root --share "$RUNNER_TEMP/mamba" install "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin
+
+      - name: Test
+        run: .ci/run
+        env:
+          SKEP_BASE: ${{ github.event.pull_request.base.sha }}
