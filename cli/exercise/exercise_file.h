@@ -1,4 +1,4 @@
-/* An exercise file, parsed and checked. docs/operate/exercises.md describes the keys.
+/* An exercise file, parsed and checked. docs/reference/exercise-files.md describes the keys.
  *
  * Thread: the owner's. */
 #ifndef CLI_EXERCISE_EXERCISE_FILE_H
