@@ -68,7 +68,7 @@ foreach(theme ${themes})
     ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin;SKEP_VERSIONS=${CMAKE_BINARY_DIR}/versions;SKEP_EXAMPLES=${CMAKE_BINARY_DIR}/examples;SKEP_FAKE_NVML=${CMAKE_BINARY_DIR}/tests/libfake_nvml.so;SKEP_FAKE_CUDA=${CMAKE_BINARY_DIR}/tests/libfake_cuda.so;SKEP_WITHOUT=$<TARGET_FILE:without>")
 endforeach()
 if(NOT SKEP_SANITIZE)
-  set_tests_properties(e2e_base_image e2e_real_models e2e_pypi_projects e2e_vite_example PROPERTIES TIMEOUT 5400)
+  set_tests_properties(e2e_base_image e2e_readme_model e2e_real_models e2e_pypi_projects e2e_vite_example PROPERTIES TIMEOUT 5400)
   # A run that the machine stalls measures nothing.
   set_tests_properties(e2e_exercise_verdicts e2e_model_failover PROPERTIES RUN_SERIAL ON TIMEOUT 1800)
 endif()
