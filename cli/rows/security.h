@@ -64,7 +64,7 @@
  "CVE-2024-0727 low --reason 'PKCS12 is not used'", ACTION("vuln.rate", "rated"),
  .details = "SEVERITY is critical, high, medium, low, or scanner to remove the rating.",
  OPTIONS(FINDINGS)},
-{"vuln", "except", "ID", ASKS, "Suspend the deadline of open findings for a time",
+{"vuln", "except", "ID", ASKS, "Exempt open findings from their deadline for a time",
  "CVE-2024-0727 --for 14d --reason 'the fix breaks TLS'", ACTION("vuln.except", "changed"),
  OPTIONS(SENT("for", "TIME", "At most 365d; 0 ends the exception (required)",
               .missing = "--for TIME is required: an exception needs an end"), FINDINGS)},
