@@ -88,6 +88,7 @@ class Contents:
         self._add_functions()
         self._add_jobs()
         self.listed = self._listings()
+        expect.assertEqual({row[0] for row in self.listed}, set(LISTINGS))
 
     def _add_access(self):
         skep = self.cluster.skep
