@@ -26,6 +26,7 @@ install -D -m 644 "$(host_certificates)" "$root/usr/local/share/ca-certificates/
 [ ! -f /etc/pip.conf ] || cp --parents /etc/pip.conf "$root"
 
 [ "$#" -gt 0 ] || set -- interrupt quickstart examples tests archive
+mapfile -t hub_settings < <(env | grep -E '^HF_(ENDPOINT|HUB_DISABLE_\w+|HUB_\w+_TIMEOUT)=')
 # shellcheck disable=SC2016 # for the shell inside
 tests/clean/root.sh --network ${CCACHE_DIR:+--share "$CCACHE_DIR"} bullseye "$root" bash -euo pipefail -c '
     ldconfig
@@ -36,5 +37,5 @@ tests/clean/root.sh --network ${CCACHE_DIR:+--share "$CCACHE_DIR"} bullseye "$ro
     echo "tester ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/tester
     mv /skep /home/tester && chown -R tester: /home/tester && chmod 750 /home/tester
     runuser -u tester -- env "$@"' - ${SKEP_DEBIAN_MIRROR:+"SKEP_DEBIAN_MIRROR=$SKEP_DEBIAN_MIRROR"} \
-    ${CCACHE_DIR:+"CCACHE_DIR=$CCACHE_DIR"} /home/tester/skep/tests/clean/first_user.sh "$@"
+    ${CCACHE_DIR:+"CCACHE_DIR=$CCACHE_DIR"} "${hub_settings[@]}" /home/tester/skep/tests/clean/first_user.sh "$@"
 echo "foreign: passed"
