@@ -171,6 +171,7 @@ class Installer:
         command += [] if os.path.exists("uv.toml") else ["--project", str(self.work)]
         command += ["-r"] * (verb == "install") + [self.input_file("requirements.in", lines)]
         environ = {**self.settings.environment(with_indexes=True), "UV_LINK_MODE": "hardlink", "UV_COMPILE_BYTECODE": "0", "UV_NO_WRAP": "1"}
+        environ["TMPDIR"] = str(self.work)  # uv leaves a lock file there for each package that it builds from source.
         self.said = ""
         with open(self.work / "output", "wb") as output:
             with subprocess.Popen(command, env=environ, stdout=output, stderr=subprocess.PIPE, text=True, errors="replace") as process:
