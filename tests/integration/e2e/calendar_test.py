@@ -110,9 +110,11 @@ class Calendar(CalendarCase):
                   for name, role, days in (("monitor", "viewer", 500), ("service", "invoker", 90), ("forgotten", "invoker", 30))}
         warned, stopped = set(), set()
         for day in range(STEP, DAYS + 1, STEP):
-            self.set_day(day)
-            if day % RESTART_EVERY == 0:
+            # The scheduler stops before renewals are due, since a daemon pauses after an interrupted renewal.
+            if restarts := day % RESTART_EVERY == 0:
                 cluster.kill("s1", signal.SIGTERM)
+            self.set_day(day)
+            if restarts:
                 cluster.restart("s1")
             wait_for(lambda: self.renewed("n1") and self.renewed("w1") and self.works(tokens["monitor"]), f"day {day}: the daemons work")
             if day % CONFIRM_EVERY == HOLIDAY.stop % CONFIRM_EVERY:

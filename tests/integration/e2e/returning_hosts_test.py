@@ -189,10 +189,10 @@ class Downtime(ReturnCase):
         self.power_cycle(100, h1, h2)
         self.assertIn("skep cluster up", (h1 / "skep-agent.log").read_text())
         self.assertFalse(self.init(h1)["changed"])
+        self.join(h1, self.token("web", "--name", "localhost"))  # The cluster is not healthy without its gateway.
         self.assertEqual(self.members(), {"s1": "voter", "s2": "voter"})
         for name, host in nodes.items():
             self.join(host, self.token("agent", "--name", name))
-        self.join(h1, self.token("web", "--name", "localhost"))
         self.assertEqual(self.ready(), set(nodes))
         self.assertTrue(all(self.lasts(*daemon, 44) for daemon in [*daemons, (h1, "scheduler"), (h2, "scheduler")]))
 
