@@ -29,6 +29,7 @@ steps='
     ls "$skep"/licenses/libraft-source/{raft_*.tar.gz,*.patch} >/dev/null
     "$skep/lib/skep/uv" --version
     test -s "$skep/lib/skep/e2b_dockerfile_utils.whl"
+    test -s "$skep/share/skep/CHANGELOG.md"
     getconf GNU_LIBC_VERSION
     skep dev --detach --data /srv/dev --pool cpu
     cd /srv
