@@ -143,8 +143,13 @@ static void unchecked_print(struct client *c)
     static const char *const columns[] = {
         "kind", "user", "role", "scope", "?by", "?until=until_ms", "?binding", NULL};
     struct arena a = {0};
-    const struct records r = cli_rows(c, "access_unchecked", "", CLIENT_REQUEST_MS, &a);
-    if (r.rows_count > 0) {
+    struct records r = {.rows_count = 0};
+    struct errmsg msg = {.text = ""};
+    const struct query q = {.what = "access_unchecked", .name = ""};
+    const bool is_whole = status_is_ok(cli_records_within(c, q, CLIENT_REQUEST_MS, &a, &r, &msg));
+    if (!is_whole && r.pages != 0) {
+        (void)fprintf(stderr, "skep: cannot list the unchecked grants: %s\n", msg.text);
+    } else if (is_whole && r.rows_count > 0) {
         (void)fputs(
             "skep: nothing checked the right to grant these, and they count in mode enforce; "
             "revoke any that you do not expect:\n",

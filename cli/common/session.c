@@ -274,7 +274,7 @@ static struct status records_ask(struct client *c, const struct query *q, uint32
                  answer.records.pages > 0 && answer.records.pages <= PAGES_MAX;
     struct status s = client_answer_status(&answer, &text, &leader);
     if (!status_is_ok(s) && !paged) {
-        return status_fail(msg, s.code, "%s", text);
+        return status_fail(msg, s.code, "%s", text[0] != '\0' ? text : status_text(s.code));
     }
     if (!records) {
         return status_fail(msg, STATUS_INTERNAL, "unexpected response type");
