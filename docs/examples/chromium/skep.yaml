@@ -1,4 +1,4 @@
 name: print-page
 command: ["./print.sh"]
-resources: {cpu: 2, memory: 1Gi, tmp: 256Mi, processes: 512}
+resources: {cpu: 2, memory: 1Gi}
 timeout: 120s

@@ -5,4 +5,3 @@ arguments: named
 packages: {conda: environment.yml}
 snapshot: memory
 resources: {cpu: 1, memory: 512Mi}
-startup_timeout: 2m

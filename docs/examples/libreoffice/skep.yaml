@@ -1,4 +1,4 @@
 name: to-pdf
 command: ["./convert.sh"]
-resources: {cpu: 1, memory: 1Gi, tmp: 256Mi}
+resources: {cpu: 1, memory: 1Gi}
 timeout: 120s

@@ -11,7 +11,7 @@ import tempfile
 from cluster import DONE, FAILED, USAGE, ClusterCase, wait_for
 from fake_hosts import Hosts, make_packages, read, write
 
-OLD = "0.0.1"
+OLD = "0.1.0"
 SCHEDULERS, NODES = ["s1", "s2", "s3"], ["n1", "n2", "n3"]
 SECONDS = 240
 
