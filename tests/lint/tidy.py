@@ -14,6 +14,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import subprocess
 import sys
 
@@ -37,14 +38,15 @@ def digest_all(paths: list[str]) -> str:
     return hashlib.sha256("\n".join(map(digest, paths)).encode()).hexdigest()
 
 
-def is_clean(path: str, flags: str) -> bool:
-    known = CLEAN / hashlib.sha256(f"{path}\n{flags}\n{digest(path)}".encode()).hexdigest()
+def is_clean(path: str, flags: str, common: str) -> bool:
+    """With compile_commands.json instead of the flags, clang-tidy would check a file once for each target that compiles it."""
+    known = CLEAN / hashlib.sha256(f"{path}\n{common}{flags.replace(ROOT, '.')}\n{digest(path)}".encode()).hexdigest()
     if known.exists():
         contents, *headers = known.read_text(encoding="utf-8").split("\n")
         if digest_all(headers) == contents:
             known.touch()
             return True
-    found = subprocess.run(["clang-tidy-14", "--quiet", "--extra-arg=-H", "-p", BUILD, path],
+    found = subprocess.run(["clang-tidy-14", "--quiet", path, "--", "-H", *shlex.split(flags)],
                            stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, check=False)
     print(found.stdout, end="", flush=True)
     if found.returncode == 0 and not found.stdout:
@@ -58,14 +60,16 @@ def is_clean(path: str, flags: str) -> bool:
 
 def main() -> None:
     common = subprocess.run(["clang-tidy-14", "--version"], stdout=subprocess.PIPE, text=True, check=True).stdout
-    flags: dict[str, str] = {}
+    common += digest(".clang-tidy")
+    flags: dict[str, set[str]] = {}  # Several targets may compile a file.
     with open(f"{BUILD}/compile_commands.json", encoding="utf-8") as f:
         for row in json.load(f):
             path = os.path.relpath(row["file"], ROOT)
-            flags[path] = flags.get(path, common + digest(".clang-tidy")) + row["command"].replace(ROOT, ".")
+            flags.setdefault(path, set()).add(row["command"].partition(" ")[2].rpartition(" -o ")[0])
     CLEAN.mkdir(parents=True, exist_ok=True)
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        clean = list(pool.map(lambda path: is_clean(path, flags[path]), filter(flags.__contains__, sys.argv[1:])))
+        runs = [pool.submit(is_clean, path, each, common) for path in sys.argv[1:] for each in flags.get(path, ())]
+        clean = [run.result() for run in runs]
     for old in sorted(CLEAN.iterdir(), key=lambda known: known.stat().st_mtime)[:-CLEAN_MAX]:
         old.unlink(missing_ok=True)
     sys.exit(0 if all(clean) else 1)
