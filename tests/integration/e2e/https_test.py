@@ -130,9 +130,6 @@ class Https(ClusterCase):
     def test_a_developer_deploys_calls_reads_logs_and_rolls_back(self):
         self.ci("deploy", self.project("cart", "two"), "--in", "shop", says="uploaded 1 chunk")
         self.assertEqual(self.ci("call", "shop/cart", "--data", "who").stdout, b"two hunter2")
-        # Before the polls below: the audit log only counts the reads beyond eight a minute.
-        api = Api(self.web["url"], self.token, self.web["ca"])
-        api.ask("GET", "/api/v1/namespaces/shop/functions/cart/logs", X_Forwarded_For="forged, 192.0.2.7, 127.0.0.1")
         self.ci("call", "shop/cart", "--data", "say-one")
         wait_for(lambda: self.printed("say-one"), "the log has the line")
         self.ci("function", "rollback", "shop/cart")
@@ -140,7 +137,14 @@ class Https(ClusterCase):
         self.assertIn(b"healthy", self.ci("cluster", "status").stdout)
         records = self.cluster.rows("audit", "list", "--user", "token.ci")
         self.assertLessEqual({"function.deploy", "secret.set", "function.rollback", "logs"}, {row["action"] for row in records})
-        wait_for(lambda: "192.0.2.7" in [row["address"] for row in self.cluster.rows("audit", "list", "--user", "token.ci")], "the read is recorded")
+
+    def test_the_audit_log_has_the_address_behind_the_proxies(self):
+        # The other tests poll this log as token.ci, and the audit log only counts a user's reads beyond eight a minute.
+        token = self.cluster.rows("token", "create", "reader", "--role", "developer", "--in", "shop")[0]["token"]
+        api = Api(self.web["url"], token, self.web["ca"])
+        read = api.ask("GET", "/api/v1/namespaces/shop/functions/cart/logs", X_Forwarded_For="forged, 192.0.2.7, 127.0.0.1")
+        self.assertEqual(read.status, 200, read.body)
+        wait_for(lambda: "192.0.2.7" in [row["address"] for row in self.cluster.rows("audit", "list", "--user", "token.reader")], "the read is recorded")
 
     def test_the_token_does_nothing_in_another_namespace(self):
         self.cluster.deploy_files("vault", {}, command="[/bin/cat]")
