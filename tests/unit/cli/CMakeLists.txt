@@ -12,7 +12,8 @@ target_compile_definitions(cli_syntax_test PRIVATE PROMISES_PAGE="${CMAKE_SOURCE
 skep_test(cli_upload_test SOURCES upload_test.c LINK skep_cli)
 target_link_options(cli_upload_test PRIVATE LINKER:--wrap=client_ask)
 skep_test(cli_paging_test SOURCES paging_test.c LINK skep_cli)
-target_link_options(cli_paging_test PRIVATE LINKER:--wrap=client_ask)
+target_link_options(cli_paging_test PRIVATE
+  LINKER:--wrap=client_ask,--wrap=client_close,--wrap=cli_connect,--wrap=cli_leader_find,--wrap=cli_forward)
 skep_test(cli_image_upload_test SOURCES image_upload_test.c LINK skep_cli)
 target_link_options(cli_image_upload_test PRIVATE
   LINKER:--wrap=client_ask,--wrap=client_leader_reads,--wrap=chunk_upload_run,--wrap=uv_hrtime)

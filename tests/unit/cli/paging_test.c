@@ -1,5 +1,5 @@
 /* Lists that exceed one message. The linker replaces client_ask with a leader that has two pages of
- * functions, and no other rows. */
+ * functions and of unchecked grants, and no other rows. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,6 +11,8 @@
 #include "cli/remote/cluster_view.h"
 
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 enum { PAGES = 2, ASK_MS = 1234 };
 
@@ -35,11 +37,41 @@ struct status __wrap_client_ask(struct client *c, const struct message *m, uint3
         answer->records.code = m->query.page == PAGES - 1 ? last_page_code : STATUS_OK;
         answer->records.rows = &rows[m->query.page];
         answer->records.rows_count = 1;
-    } else if (strcmp(m->query.what, "functions") == 0) {
+    } else if (strcmp(m->query.what, "functions") == 0 ||
+               strcmp(m->query.what, "access_unchecked") == 0) {
         answer->records.code = STATUS_LIMIT;
         answer->records.pages = PAGES;
     }
     return status_ok();
+}
+
+__typeof__(cli_connect) __wrap_cli_connect;
+__typeof__(cli_leader_find) __wrap_cli_leader_find;
+__typeof__(cli_forward) __wrap_cli_forward;
+__typeof__(client_close) __wrap_client_close;
+
+struct client *__wrap_cli_connect(struct cli *cli, int *code)
+{
+    *code = CLI_DONE;
+    return (struct client *)(void *)cli; /* It is only compared with NULL. */
+}
+
+bool __wrap_cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
+{
+    (void)c, (void)timeout_ms;
+    *code = CLI_DONE;
+    return true;
+}
+
+int __wrap_cli_forward(struct cli *cli)
+{
+    (void)cli;
+    return CLI_DONE;
+}
+
+void __wrap_client_close(struct client *c)
+{
+    (void)c;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -87,6 +119,24 @@ static void a_refused_page_leaves_no_rows(void **state)
     arena_close(&a);
 }
 
+static void a_refused_page_of_unchecked_grants_is_reported(void **state)
+{
+    (void)state;
+    char mode[] = "enforce", text[256] = "";
+    struct cli cli = {.argc = 1, .args = (char *[]){mode}};
+    const int saved = dup(STDERR_FILENO), shown = memfd_create("shown", MFD_CLOEXEC);
+    assert_int_equal(dup2(shown, STDERR_FILENO), STDERR_FILENO);
+    last_page_code = STATUS_DENIED;
+    const int code = verb_access_mode(&cli);
+    last_page_code = STATUS_OK;
+    assert_int_equal(dup2(saved, STDERR_FILENO), STDERR_FILENO);
+    assert_int_equal(code, CLI_DONE);
+    assert_true(pread(shown, text, sizeof text - 1, 0) > 0);
+    assert_non_null(strstr(text, "cannot list the unchecked grants"));
+    (void)close(shown);
+    (void)close(saved);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -94,6 +144,7 @@ int main(void)
         cmocka_unit_test(the_view_of_a_cluster_has_all_pages),
         cmocka_unit_test(pages_get_the_timeout_of_the_caller),
         cmocka_unit_test(a_refused_page_leaves_no_rows),
+        cmocka_unit_test(a_refused_page_of_unchecked_grants_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
