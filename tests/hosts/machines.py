@@ -178,6 +178,8 @@ class Site:
                                f"mount -t overlay -o lowerdir={MEMORY}/base,upperdir={disk}/upper,workdir={disk}/scratch disk {disk}/root"])
         root = self.path(f"{host}/root")
         write(f"{root}/etc/hostname", f"{host}\n")
+        # A new network namespace inherits these settings from this machine, where Docker or an agent may have turned them on.
+        write(f"{root}/etc/sysctl.d/10-site.conf", "net.ipv4.ip_forward = 0\nnet.ipv4.conf.*.forwarding = 0\n")
         write(f"{root}/etc/systemd/network/10-site.network",
               f"[Match]\nName=host0\n[Network]\nAddress={address}/24\nGateway={WORKSTATION}\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n")
         if user_data is not None:
