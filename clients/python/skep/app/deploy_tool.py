@@ -164,6 +164,7 @@ def run(functions: dict[str, dict[str, Any]], stage: Path, words: list[str], loc
             process.terminate()  # It ends its build steps.
             process.communicate()
             raise
-    _keep_locks(stage, folder, locks is not None)
+    # After a plan or a failure, the author may undo the edit that outdated a lock file.
+    _keep_locks(stage, folder, prunes=locks is not None and process.returncode == 0 and not {"--plan", "--locked"} & set(words))
     if process.returncode:
         raise DeployFailed(process.returncode)
