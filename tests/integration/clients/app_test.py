@@ -212,7 +212,38 @@ class Declarations(Case):
         self.assertIn("required: --count", self.notes.getvalue())
 
 
+class Locks(Case):
+    def deploy(self, *words, program="true"):
+        """Deploys a program whose packages have changed, and returns the lock files that remain."""
+        stage, locks = pathlib.Path(tempfile.mkdtemp(dir=self.folder)), self.folder / "program.skep-locks"
+        self.write({locks / "pip-old.lock": "six==1.16.0", stage / "pip-new.txt": "idna"})
+        with mock.patch.dict(os.environ, SKEP_PROGRAM=program), contextlib.suppress(deploy_tool.DeployFailed):
+            deploy_tool.run({}, stage, list(words), locks)
+        return os.listdir(locks)
+
+    def test_only_a_successful_deploy_removes_an_outdated_lock_file(self):
+        self.assertEqual(self.deploy(program="false"), ["pip-old.lock"])
+        self.assertEqual(self.deploy("--plan"), ["pip-old.lock"])
+        self.assertEqual(self.deploy("--locked"), ["pip-old.lock"])
+        self.assertEqual(self.deploy(), [])
+
+
 class Calls(Case):
+    def test_json_for_a_class_with_several_methods_must_name_the_method(self):
+        unit = self.load("""
+            @app.cls()
+            class C:
+                @skep.method()
+                def one(self): return 1
+                @skep.method()
+                def two(self): return 2
+        """).app._units["C"]
+        with mock.patch.object(atexit, "register"):
+            handle = handlers.Served(unit, ["one", "two"]).handler()
+        self.assertEqual(handle(b'{"method": "two"}'), 2)
+        for payload in b"{}", b'"text"':
+            self.assertRaisesRegex(skep.Invalid, 'C has the methods one, two; .* "method": "one"', handle, payload)
+
     def test_no_call_uses_an_object_that_has_stopped(self):
         unit = self.load("""
             @app.cls(gpu="any")

@@ -130,6 +130,14 @@ class Values(unittest.TestCase):
         sent = [{"a": 1}.items(), collections.ChainMap({"a": 1}), collections.defaultdict(lambda: 0, a=1), os.terminal_size((1, 2))]
         self.assertEqual(repr(trip(sent)), "[[('a', 1)], {'a': 1}, {'a': 1}, (1, 2)]")
 
+    def test_a_receiver_without_numpy_gets_scalars_as_numbers(self):
+        scalars = [numpy.bool_(True), *(numpy.dtype(code).type(-1.5) for code in "f2 f4 f8".split()),
+                   *(numpy.dtype(code).type(numpy.iinfo(code).min or numpy.iinfo(code).max) for code in "i1 i2 i4 i8 u1 u2 u4 u8".split())]
+        data, array, numbers = values.dumps(scalars), values.dumps(numpy.array(1)), [scalar.item() for scalar in scalars]
+        with mock.patch.dict(sys.modules, numpy=None):
+            self.assertEqual(repr(values.loads(data)), repr(numbers))
+            self.assertRaisesRegex(skep.Invalid, "needs the package numpy", values.loads, array)
+
     def test_arrays_keep_dtype_and_shape_and_are_writable(self):
         grid = numpy.arange(12).reshape(3, 4)
         record = numpy.ones(2, numpy.dtype([("a", "u1"), ("b", "f8", (2,))], align=True))

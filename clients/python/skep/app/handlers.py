@@ -162,6 +162,8 @@ class Served:
             except ValueError as error:
                 raise skep.Invalid(f"the input is not JSON: {error}") from None
             member = given.pop("method", None) if isinstance(given, dict) and len(self.methods) > 1 else None
+            if member is None and len(self.methods) > 1:
+                raise skep.Invalid(f'{self.unit.tag} has the methods {", ".join(self.methods)}; send a JSON object with a key such as "method": "{first}"')
             call = Call(first if len(self.methods) == 1 else str(member), {}, [] if isinstance(given, dict) else [given],
                         given if isinstance(given, dict) else {}, "json")
         if call.member not in self.methods:

@@ -292,7 +292,7 @@ class Sandbox:
 
     tunnels = Refused(_NO_PORTS)
     create_connect_token = Refused(_NO_PORTS)
-    snapshot_filesystem = Refused("keep the files in a Volume")
+    snapshot_filesystem = Refused("keep the files in a Volume, or use skep.function(NAME).sandbox(), which has save")
     snapshot_directory = Refused("keep the files in a Volume")
     from_name = Refused("keep its object_id, for example in a Dict, and use from_id")
     set_tags = Refused("keep its object_id in a Dict")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import struct
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -15,6 +16,9 @@ from .value_writer import Writer, tag
 
 _DIMENSIONS_MAX = 64
 _DTYPE = re.compile(r"[<>|][biufcSUV][1-9]\d{0,8}|[<>][mM]8(\[([1-9]\d{0,8})?[a-zA-Z]{1,2}\])?")
+# The formats of struct for the scalars that a receiver without numpy gets as Python's numbers.
+_NUMBERS = {"|b1": "?", "|i1": "b", "|u1": "B", "<i2": "<h", "<u2": "<H", "<i4": "<i", "<u4": "<I", "<i8": "<q", "<u8": "<Q",
+            "<f2": "<e", "<f4": "<f", "<f8": "<d"}
 _TENSOR_DTYPE = re.compile(r"bool|u?int(8|16|32|64)|b?float(16|32|64)|complex(32|64|128)|float8_\w+")
 
 
@@ -56,7 +60,12 @@ def _write_ndarray(writer: Writer, value: Any) -> object:
 
 
 def _read_ndarray(source: Source, description: Any, shape: Any, order: str, is_scalar: bool, size: int) -> object:
-    numpy = library("numpy", "an array")
+    try:
+        numpy = library("numpy", "a numpy value")
+    except Unfit:
+        if is_scalar is True and type(description) is str and description in _NUMBERS:
+            return struct.unpack(_NUMBERS[description], source.take(size))[0]
+        raise
     array = numpy.frombuffer(source.take(size), _dtype(numpy, description)).copy().reshape(_shape(shape), order=expect(order, str))
     return array[()] if expect(is_scalar, bool) else array
 
