@@ -60,6 +60,7 @@ class Sessions(ClusterCase):
         settings = {"web": "{login: none, affinity: yes}", "scaling": "{min: 2}", "timeout": "8s"}
         site = self.deploy("ui", "a", **settings)
         wait_for(lambda: [row["state"] for row in self.cluster.ps("ui")] == ["ready"] * 2, "two instances")
+        wait_for(lambda: len({site.request("GET", "/", Sec_Fetch_Dest="document").body for _ in range(2)}) == 2, "the gateway reaches both instances")
         self.assertEqual(len({site.request("GET", "/").body for _ in range(6)}), 1, "a client without cookies")
         pages = [site.request("GET", "/", Sec_Fetch_Dest="document") for _ in range(2)]
         self.assertNotEqual(pages[0].body, pages[1].body)
