@@ -99,7 +99,7 @@ def pack(stage: Path, version: str, out: Path) -> Path:
     archive = out / f"skep-{version}-linux-x86_64.tar.gz"
     unfinished = archive.with_suffix(".new")
     out.mkdir(parents=True, exist_ok=True)
-    sbom.run(["tar", "--create", "--use-compress-program=gzip -9 -n", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=u=rwX,go=rX",
+    sbom.run(["tar", "--create", "--use-compress-program=libdeflate-gzip -12", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=u=rwX,go=rX",
               f"--mtime=@{int(build_time(version).timestamp())}", "--file", str(unfinished), "--directory", str(stage.parent), stage.name])
     Path(f"{archive}.sha256").write_text(f"{hashlib.sha256(unfinished.read_bytes()).hexdigest()}  {archive.name}\n")
     return unfinished.replace(archive)

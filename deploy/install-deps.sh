@@ -121,7 +121,7 @@ build_packages=(
     libseccomp-dev libcap-dev libarchive-dev libjansson-dev uthash-dev libbsd-dev libpopt-dev
     libzstd-dev libcurl4-openssl-dev libnghttp2-dev "${llhttp_packages[@]}"
     libnftables-dev libmnl-dev libcjose-dev nettle-dev tzdata valgrind
-    python3 python3-pil python3-pip openssl iproute2 erofs-utils
+    python3 python3-pil python3-pip openssl iproute2 erofs-utils libdeflate-tools
 )
 packaging_packages=(debhelper git apt-utils gpg gpg-agent)
 dev_packages=(
