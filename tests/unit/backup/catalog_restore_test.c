@@ -606,12 +606,15 @@ static void a_held_or_foreign_copy_pauses_the_webhooks(void **state)
                  {RESTORE_SAME_CA, true, WEBHOOK_UNTIL_RELEASE, WEBHOOK_UNTIL_RELEASE},
                  {RESTORE_OTHER_CA, false, WEBHOOK_UNTIL_SET, WEBHOOK_ACTIVE},
                  {RESTORE_OTHER_CA, true, WEBHOOK_UNTIL_SET, WEBHOOK_UNTIL_RELEASE}};
+    static struct state_webhook saved[] = {{"alerts", "https://old/a", "", "", 9, 1, 0},
+                                           {"heartbeat", "https://old/h", "", "", 9, 1, 0}};
+    static struct state_webhook current = {"heartbeat", "https://new/h", "", "", 3, 1, 0};
+    static struct pair hold = {.key = HOLD_SETTING, .value = "a copy"};
     (void)state;
-    backup.webhooks = (struct state_webhook[]){{"alerts", "https://old/a", "", "", 9, 1, 0},
-                                               {"heartbeat", "https://old/h", "", "", 9, 1, 0}};
+    backup.webhooks = saved;
     backup.webhooks_count = 2;
-    backup.settings = &(struct pair){.key = HOLD_SETTING, .value = "a copy"};
-    own.webhooks = &(struct state_webhook){"heartbeat", "https://new/h", "", "", 3, 1, 0};
+    backup.settings = &hold;
+    own.webhooks = &current;
     own.webhooks_count = 1;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         backup.settings_count = cases[i].held;

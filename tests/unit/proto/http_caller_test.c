@@ -30,7 +30,7 @@ static void expect(struct invoke v, const char *expected)
     assert_int_equal(http_caller_write(&v, &out, NULL).code,
                      expected != NULL ? STATUS_OK : STATUS_INVALID);
     assert_true(status_is_ok(buffer_append(&out, "", 1)));
-    assert_string_equal(out.data, expected != NULL ? expected : "");
+    assert_string_equal((const char *)out.data, expected != NULL ? expected : "");
     buffer_close(&out);
 }
 

@@ -441,7 +441,7 @@ static void the_body_escapes_slacks_markup(void **state)
     assert_true(status_is_ok(webhook_request_body(&post, "prod", &body)));
     assert_true(status_is_ok(buffer_append(&body, "", 1)));
     assert_string_equal(
-        body.data,
+        (const char *)body.data,
         "{\"text\":\"[prod] ALERT disk_low/web/w1: &lt;!channel&gt; @\xe2\x80\x8bhere &amp; "
         "\\\"a\\\" ? (skep alerts)\\n[prod] ended: calls_fail/ml/f\",\"mrkdwn\":false,"
         "\"parse\":\"none\",\"unfurl_links\":false,\"event\":\"alerts\",\"cluster\":\"prod\","
