@@ -85,6 +85,12 @@ def wait_for(condition: Callable[[], Answer], what: str, deadline: float = DEADL
         time.sleep(pause or min(max(POLL_SECONDS, waited / 10), POLL_SECONDS_MAX))
 
 
+def sanitized() -> bool:
+    """Whether the build has a sanitizer. A cell with a C runner, which `calls` needs, then gets no snapshot: the sanitizer takes the restorer's addresses."""
+    with open(os.path.join(BIN, "skep"), "rb") as program:
+        return re.search(rb"__[at]san_init", program.read()) is not None
+
+
 def reserve_port(port=0):
     """Reserves a port of 127.0.0.1 until this process exits, and returns it. The socket is bound but does not listen: the
     kernel gives the port to no other socket as an ephemeral port, connections to it are refused, and a server that sets

@@ -8,7 +8,7 @@ import sys
 import tempfile
 import unittest
 
-from cluster import HOLD, ClusterCase, run, wait_for
+from cluster import HOLD, ClusterCase, run, sanitized, wait_for
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients" / "python"))
 import skep  # noqa: E402
@@ -163,6 +163,8 @@ class Nested(ClusterCase):
             wait_for(lambda: not self.cluster.ps("parent"), "the instance stops")
             answer = self.cluster.call_json("parent", "6")
             self.assertEqual(answer["output"], "36")
+            if sanitized():
+                return b"reserved for restoring snapshots" in self.cluster.skep("why", "parent").stdout
             return answer["origin"] in ("restored", "standby")
         wait_for(restored, "a restored instance calls")
 
