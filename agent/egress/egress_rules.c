@@ -463,7 +463,12 @@ static bool read_own(const char *text, struct egress_place *out)
     }
     bool v6 = strcmp(family, "ip6") == 0;
     (void)snprintf(range, sizeof range, v6 ? "[%s]" : "%s", address);
-    return status_is_ok(ip_range_parse(range, v6 ? &out->cell6 : &out->cell4, NULL));
+    struct ip_range own;
+    if (!status_is_ok(ip_range_parse(range, &own, NULL)) || own.v6 != v6) {
+        return false;
+    }
+    *(v6 ? &out->cell6 : &out->cell4) = own;
+    return true;
 }
 
 /* "ip daddr 10.0.0.0/8 tcp dport 443 goto n_...", as put_rule writes it. */
