@@ -717,9 +717,9 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     /* runsc has a restorer of its own, and wants to hear what the sandbox ran. */
     bool by_us = place->restore && p->spec.runsc[0] == '\0';
     const char *own = by_us                     ? RUNNER_FILES_FOLDER "/skep-restore"
+                      : s->hold != HOLD_EXEC    ? NULL
                       : p->spec.build_step != 0 ? STEP_RUNNERS_FOLDER "/skep-exec-runner"
-                      : s->hold == HOLD_EXEC    ? RUNNER_FILES_FOLDER "/skep-exec-runner"
-                                                : NULL;
+                                                : RUNNER_FILES_FOLDER "/skep-exec-runner";
     char *alone[] = {(char *)(uintptr_t)own, (char *)(uintptr_t)WORKSTATION_OPTION};
     const size_t alone_count = p->spec.workstation != 0 && p->spec.runsc[0] == '\0' ? 2 : 1;
     p->spec.args = own != NULL ? alone : args.items;

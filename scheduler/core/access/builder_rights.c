@@ -18,6 +18,17 @@ unsigned builder_of_function(const struct core *c, const char *function)
     return f != NULL ? catalog_current(f)->spec.builder : BUILDER_NONE;
 }
 
+struct status builder_work_check(const struct function_spec *spec, struct errmsg *msg)
+{
+    if (spec->builder == BUILDER_NONE) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_DENIED,
+                       "%s is a builder, which only runs deploys and build steps; it cannot be "
+                       "called or spawned",
+                       spec->name);
+}
+
 void builder_owner_note(const struct core *c, struct core_time now, struct instance *i,
                         const struct peer *caller)
 {

@@ -21,6 +21,10 @@ struct builder_owner {
 /* The kind of the function of that name; BUILDER_NONE if there is no such function. */
 unsigned builder_of_function(const struct core *c, const char *function);
 
+/* DENIED if the function is a builder. Every call and spawn that is not part of a hold must pass
+ * this check: a builder's instance runs any command that it is sent. */
+NODISCARD struct status builder_work_check(const struct function_spec *spec, struct errmsg *msg);
+
 /* Called for each admitted call to a held instance. */
 void builder_owner_note(const struct core *c, struct core_time now, struct instance *i,
                         const struct peer *caller);

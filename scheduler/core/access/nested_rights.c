@@ -1,6 +1,7 @@
 #include "scheduler/core/access/nested_rights.h"
 
 #include "proto/nested.h"
+#include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/clock.h"
@@ -84,6 +85,7 @@ struct status nested_rights_check(const struct core *c, struct nested_right *r, 
     if (f == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %s; deploy it", r->callee);
     }
+    TRY(builder_work_check(&catalog_current(f)->spec, msg));
     if (spec_is_sensitive(&r->revision->spec) && !spec_is_sensitive(&catalog_current(f)->spec)) {
         return status_fail(msg, STATUS_DENIED,
                            "%s has data_class: phi, so it may call only such functions; add "

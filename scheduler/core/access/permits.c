@@ -1,7 +1,9 @@
 #include "scheduler/core/access/permits.h"
 
+#include "proto/builders.h"
 #include "proto/public_caller.h"
 #include "proto/routed.h"
+#include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/nested_rights.h"
 #include "scheduler/core/access/public_calls.h"
@@ -73,6 +75,9 @@ struct permit permits_judge(struct core *c, struct core_time now, const struct p
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
     struct permit out = {.index = c->catalog.index, .user = p->by};
+    if (builder_of_function(c, function) != BUILDER_NONE) {
+        return out;
+    }
     if (f == NULL || !peer_is_public(p) || !public_calls_withheld(c, f)) {
         out.valid_ms = valid_ms_of(c, now, p, &(struct permit_key){.function = function});
     }

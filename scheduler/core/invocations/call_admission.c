@@ -314,6 +314,9 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         }
         f = how.held->function;
         builder_owner_note(c, now, how.held, peer_find(c, peer));
+    } else if (!status_is_ok(builder_work_check(&f->current->spec, &full))) {
+        refuse(c, peer, m, STATUS_DENIED, full.text);
+        return;
     }
     if (m->call.payload.size > PAYLOAD_BYTES_MAX) {
         refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");

@@ -7,6 +7,7 @@
 #include "common/units.h"
 #include "proto/part_list.h"
 #include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/hold_rights.h"
@@ -181,6 +182,9 @@ static struct status spawn_check(struct core *c, struct core_time now,
     const struct function_state *f = function_state_find(c, s->function);
     if (f == NULL || f->current == NULL) {
         return function_unknown(c, s->function, SEE_FUNCTION_LIST, msg);
+    }
+    if (s->hold == HOLD_NONE) {
+        TRY(builder_work_check(&f->current->spec, msg));
     }
     TRY(spec_is_sensitive(&f->current->spec) ? encryption_admit_input(c, msg) : status_ok());
     return work_bounds_spawn(c, now, s, storing, msg);

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tarfile
 
-from build_steps_test import StepCase
+from build_steps_test import WAITS, StepCase
 from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE, wait_for
 from projects import programs_showing
 from sandboxes_test import Terminal, skep
@@ -43,6 +43,19 @@ class Authors(StepCase):
         server = self.app("steps", "CMD httpd -f -p 8000\n", **{"skep.yaml": "name: steps\nimage: ./Dockerfile\nweb: {}\n"})
         self.assertIn(b"its image exposes no port", self.cluster.skep("deploy", server, "--at-once").stderr)
         self.cluster.skep("function", "delete", "steps", "--yes")
+
+    def test_an_invoker_can_use_none_of_the_functions_of_a_build(self) -> None:
+        process = self.waiting(self.app("guarded", WAITS), "--remote", "--no-trial")
+        invoker = {**self.cluster.environ, "SKEP_URL": self.web["url"], "SKEP_CA": self.web["ca"], "SKEP_TOKEN": self.token("ivy", "invoker", "default")}
+        names = [row["name"] for row in self.cluster.rows("function", "list", env=invoker) if row["name"].startswith("skep.")]
+        self.assertLessEqual(set(self.holds()), set(names))
+        for name in names:
+            for work in ["call"], ["spawn"], ["spawn", "--delay", "1h"]:
+                self.fails(DENIED, *work, name, "--data", "1", env=invoker, says="is a builder")
+            self.fails(DENIED, "exec", name, "--", "true", env=invoker, says="function.deploy")
+        self.mirrors.gate.set()
+        self.assertEqual(process.wait(COMMAND_SECONDS), 0)
+        self.cluster.skep("function", "delete", "guarded", "--yes")
 
     def test_a_builder_uses_idle_cpus_unless_its_namespace_has_a_quota(self):
         def limit():

@@ -10,7 +10,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from cluster import ClusterCase, wait_for
+from cluster import DENIED, FAILED, ClusterCase, wait_for
 
 LIBRARY = pathlib.Path(__file__).resolve().parents[3] / "clients/python"
 sys.path.insert(0, str(LIBRARY))
@@ -77,6 +77,28 @@ class Store(ClusterCase):
             self.assertRaisesRegex(skep.Invalid, "not a path in the volume", volume.listdir, "d/../../etc")
             self.assertRaisesRegex(skep.Invalid, "read-only", volume.read_only().remove_file, "d/large")
         self.assertEqual(list(pathlib.Path(self.cluster.data).glob(f"shared-volumes/*/{volume.name}")), [])
+
+    def test_an_invoker_cannot_use_the_tools_for_volumes_and_dicts(self):
+        def tools(prefix):
+            return [row["name"] for row in self.cluster.rows("function", "list") if row["name"].startswith(prefix)]
+
+        cluster = self.cluster
+        token = cluster.skep("token", "create", "ivy", "--role", "invoker").stdout.decode().strip()
+        invoker = {**cluster.environ, **{name: os.environ[name] for name in ("SKEP_URL", "SKEP_CA")}, "SKEP_TOKEN": token}
+        skep.Dict.from_name("guarded")["key"] = "marker"
+        skep.Volume.from_name("guarded").listdir("/")
+        self.assertGreaterEqual(len(tools("skep-files")), 2)
+        for name in tools("skep-files"):
+            self.assertEqual(cluster.call(name, "op=read\npath=/", env=invoker), b"")
+            self.fails(DENIED, "exec", name, "--", "true", env=invoker, says="function.deploy")
+
+        command = [f"{cluster.programs}/skep", "volume", "put", "guarded", "-", "/file"]
+        with subprocess.Popen(command, env=cluster.environ, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as copy:
+            (name,) = wait_for(lambda: tools("skep-vol"), "the function of the copy")
+            request = json.dumps({"key": "", "op": "list", "path": "/volumes/guarded"})
+            self.fails(FAILED, "call", name, "--data", request, env=invoker, says="only skep volume can call")
+            self.fails(DENIED, "exec", name, "--", "true", env=invoker, says="function.deploy")
+        self.assertEqual(copy.returncode, 0)
 
     def test_only_one_caller_claims_or_pops_a_key(self):
         async def claim(made):

@@ -9,6 +9,8 @@
 #include "proto/builders.h"
 #include "proto/holds.h"
 #include "scheduler/core/access/builder_rights.h"
+#include "scheduler/core/access/permits.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/step_builders.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/builder_sizes.h"
@@ -86,6 +88,29 @@ static void an_installer_acts_for_nobody(void **state)
     call(w, 1, "skep.install");
     assert_non_null(strstr(w->text, "a1 invoke"));
     assert_false(has_owner(w, AGENT));
+}
+
+static void builders_accept_only_holds(void **state)
+{
+    struct world *w = held(state, BUILDER_DEPLOY);
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = BUILDER_STEPS_VERSION}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+    for (unsigned kind = BUILDER_DEPLOY; kind < BUILDER_KINDS; kind++) {
+        const char *name = kind == BUILDER_STEP ? STEP : builder_name(kind);
+        w->spec.builder = kind;
+        world_deploy(w, name, 1);
+        const struct message work[] = {
+            {.type = MESSAGE_CALL, .request = 8, .call = {.function = name}},
+            {.type = MESSAGE_SPAWN, .request = 9, .spawn = {.function = name, .key = ""}},
+        };
+        for (size_t i = 0; i < sizeof work / sizeof work[0]; i++) {
+            forget_lines(w);
+            core_receive(w->core, w->now, 1, &work[i]);
+            assert_non_null(strstr(w->text, "is a builder"));
+        }
+        assert_int_equal(permits_judge(w->core, w->now, peer_find(w->core, 1), name).valid_ms, 0);
+    }
 }
 
 static void a_builder_sends_only_what_a_deploy_in_its_namespace_needs(void **state)
@@ -192,6 +217,7 @@ int main(void)
         TEST(steps_are_refused_where_no_node_has_a_writable_root),
         TEST(only_an_idle_builder_of_steps_is_deleted),
         TEST(the_waiting_step_of_a_killed_deploy_ends),
+        TEST(builders_accept_only_holds),
         TEST(an_installer_acts_for_nobody),
         TEST(disks_grow_only_once_all_nodes_can_ask_for_more),
         TEST(a_builder_sends_only_what_a_deploy_in_its_namespace_needs),
