@@ -1,5 +1,5 @@
 /* The API token that stands behind an invitation. It is derived from the invitation's secret and
- * from the lifetime of the login, so the leader stores an ordinary token that expires soon. Whoever
+ * from the lifetime of the login, so the leader stores only a token that expires soon. Whoever
  * shows both values proves that the token is an invitation, and which lifetime its creator chose.
  * clients/python/skep/_cli/invitation.py derives it in the same way.
  *

@@ -163,6 +163,8 @@ static struct status token_put(const struct cli *cli, struct client *c, struct i
                                                  : replaces    ? ""
                                                                : NAMESPACE_DEFAULT,
                                         .for_ms = v->valid_ms,
+                                        .login_ms = v->invitation.for_ms,
+                                        .lasting = o->lasting == NULL,
                                         .rotate = replaces};
     char token[TOKEN_STRING_BYTES], text[DIGEST_STRING_BYTES];
     struct digest hash;
@@ -173,12 +175,12 @@ static struct status token_put(const struct cli *cli, struct client *c, struct i
     mem_wipe(token, sizeof token);
     digest_format(&hash, text);
     const struct status s = api_token_commit(c, &wish, text, msg);
-    return s.code != STATUS_EXISTS
-               ? s
-               : status_fail(msg, s.code,
-                             "%s already has an invitation or an API token; --replace ends it, and "
-                             "makes a new invitation",
-                             wish.name);
+    return s.code != STATUS_EXISTS ? s
+                                   : status_fail(msg, s.code,
+                                                 "%s already has an invitation, a login or an API "
+                                                 "token; --replace ends it, and "
+                                                 "makes a new invitation",
+                                                 wish.name);
 }
 
 /* pip checks the digest in the URL, so it need not trust the gateway's certificate. The variable

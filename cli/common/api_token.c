@@ -35,14 +35,17 @@ static struct status token_make(char token[API_TOKEN_STRING_BYTES], char hash[DI
 struct status api_token_commit(struct client *c, const struct api_token_wish *wish,
                                const char *hash, struct errmsg *msg)
 {
-    char for_ms[24], overlap_ms[24];
+    char for_ms[24], overlap_ms[24], login_ms[24];
+    (void)snprintf(login_ms, sizeof login_ms, "%" PRIu64, wish->login_ms);
     (void)snprintf(overlap_ms, sizeof overlap_ms, "%" PRIu64, wish->overlap_ms);
     (void)snprintf(for_ms, sizeof for_ms, "%" PRIu64, wish->for_ms);
     struct pair args[] = {{.key = wish->rotate ? "overlap_ms" : "role",
                            .value = wish->rotate ? overlap_ms : wish->role},
                           {.key = "in", .value = wish->scope},
                           {.key = "for_ms", .value = for_ms},
-                          {.key = "hash", .value = hash}};
+                          {.key = "hash", .value = hash},
+                          {.key = "login_ms", .value = login_ms},
+                          {.key = "lasting", .value = wish->lasting ? "yes" : "no"}};
     const struct message m = {.type = MESSAGE_ADMIN,
                               .admin = {.action = wish->personal ? "personal_token.create"
                                                   : wish->rotate ? "api_token.rotate"
@@ -50,7 +53,14 @@ struct status api_token_commit(struct client *c, const struct api_token_wish *wi
                                         .name = wish->name,
                                         .args = args,
                                         .args_count = sizeof args / sizeof args[0]}};
-    return client_tell(c, &m, CLIENT_REQUEST_MS, msg);
+    struct arena a = {0};
+    struct message answer;
+    const struct status s = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    if (status_is_ok(s) && answer.type == MESSAGE_REPLY && answer.reply.message[0] != '\0') {
+        (void)fprintf(stderr, "skep: %s\n", answer.reply.message);
+    }
+    arena_close(&a);
+    return s;
 }
 
 struct status api_token_create(struct client *c, const struct api_token_wish *wish,

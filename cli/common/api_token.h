@@ -21,7 +21,9 @@ struct api_token_wish {
      * may be 0 for the lifetime that it had. */
     bool rotate;
     uint64_t overlap_ms;
-    bool personal; /* it stands for the user; only for_ms is used */
+    bool personal;     /* it stands for the user; only for_ms is used */
+    uint64_t login_ms; /* not 0: it is an invitation, whose login lasts this long */
+    bool lasting;      /* the invitation's role does not end with the login */
 };
 
 /* Makes a token and has the leader commit it. The status is that of the exchange (client_ask) or of

@@ -210,9 +210,10 @@ struct status gateway_target_read(const char *url, const char *ca, struct web_fi
 bool gateway_has_login(void)
 {
     struct web_file f;
-    const bool personal = status_is_ok(gateway_settings_read(&f, NULL)) && f.personal;
+    const bool is_login =
+        status_is_ok(gateway_settings_read(&f, NULL)) && (f.personal || f.invited);
     mem_wipe(f.token, sizeof f.token);
-    return personal;
+    return is_login;
 }
 
 bool gateway_takes_logins(const struct cli *cli)

@@ -8,6 +8,7 @@ skep_library(scheduler_state
     access_effects.c
     access_gifts.c
     access_holders.c
+    access_invitations.c
     access_joins.c
     access_private.c
     access_reviews.c

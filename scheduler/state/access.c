@@ -432,6 +432,12 @@ uint32_t access_joiner_rights(const char *role)
                                  : MAY(MEMBER_JOIN);
 }
 
+/* Finds the user whose invitation or login the token may be. k may be NULL. */
+static const struct access_user *person_of(const struct access *a, const struct access_token *k)
+{
+    return k != NULL && k->kind != TOKEN_PROGRAM ? access_user_find(a, k->name) : NULL;
+}
+
 uint32_t access_token_rights(const struct access *a, const struct access_token *k,
                              const struct access_scope *scope, uint64_t at_ms)
 {
@@ -441,7 +447,11 @@ uint32_t access_token_rights(const struct access *a, const struct access_token *
         holds ? access_role_usable(a, k->role, &k->scope, scope == NULL ? &k->scope : scope) &
                     RIGHTS_OF_TOKENS
               : 0;
-    if (rights == 0) {
+    if (rights == 0 || k->kind == TOKEN_LOGIN) {
+        return 0;
+    }
+    const struct access_user *person = person_of(a, k);
+    if (person != NULL && person->suspended) {
         return 0;
     }
     const struct access_user *creator = access_user_find(a, k->by);
@@ -491,8 +501,8 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
     CHECK(rights != 0);
     const enum permission p = (enum permission)__builtin_ctz(rights);
     const uint32_t lacking = UINT32_C(1) << p;
-    const struct access_user *u = access_user_find(a, user);
     const struct access_token *k = access_token_find(a, user);
+    const struct access_user *u = k != NULL ? person_of(a, k) : access_user_find(a, user);
     const struct access_role *role = access_role_built_in(access_role_weakest(a, lacking));
     const char *limit = access_role_is_reader(role) ? " --for 4h --reason TEXT" : "";
     bool spaced =
@@ -505,8 +515,8 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
                   sizeof who);
     if (u != NULL && u->suspended) {
         return status_fail(msg, STATUS_DENIED,
-                           "%s is suspended; %s can resume the user: skep user resume %s", user,
-                           who, user);
+                           "%s is suspended; %s can resume the user: skep user resume %s", u->name,
+                           who, u->name);
     }
     if (scope != NULL && privacy_refuses(a, user, lacking, scope, now_ms)) {
         return status_fail(
@@ -528,6 +538,17 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
                            "token %s lacks %s because its creator %s lacks it or is suspended; %s "
                            "can create another token: skep token create",
                            k->name, permission_name(p), k->by, who);
+    }
+    const struct access_binding *elsewhere = binding_at(u, lacking, NULL, 0, now_ms);
+    if (k == NULL && elsewhere != NULL && u->invited && spaced &&
+        strcmp(space.text, NAMESPACE_DEFAULT) == 0 &&
+        !access_scope_holds(&space, &elsewhere->scope)) {
+        const struct access_scope own = access_scope_namespace(&elsewhere->scope);
+        return status_fail(msg, STATUS_DENIED,
+                           "%s, %s in %s, lacks %s in default, where names without a namespace "
+                           "are; write %s/NAME, or deploy with --in %s",
+                           user, elsewhere->role->name, elsewhere->scope.text, permission_name(p),
+                           own.text, own.text);
     }
     if (k != NULL && spaced && strcmp(space.text, NAMESPACE_DEFAULT) == 0 &&
         (access_role_rights(k->role, &k->scope) & lacking) != 0) {
@@ -574,7 +595,7 @@ static bool is_keeper(const struct catalog *c, const struct access_user *u,
         keeps =
             keeps || (b != loss->binding && b->until_ms == 0 && strcmp(b->role->name, "root") == 0);
     }
-    if (!keeps || u->suspended || u == loss->user || u->link != NULL ||
+    if (!keeps || u->suspended || u == loss->user || u->link != NULL || u->invited ||
         sso_is_group(&c->access, u)) {
         return false;
     }

@@ -79,6 +79,8 @@ enum {
     ACCESS_VERSION_PRINCIPALS = 15,
     /* The cluster version from which on each deployer of a function has a separate binding. */
     ACCESS_VERSION_DEPLOYERS = 16,
+    /* The cluster version from which on an invitation creates a user. */
+    ACCESS_VERSION_INVITATIONS = 21,
     ACCESS_REVISIONS_MAX = 10, /* of one binding */
     ACCESS_NAMESPACES_MAX = 10000,
     ACCESS_ROLES_MAX = 256,
@@ -109,6 +111,9 @@ enum user_change {
 
 /* In command_sso_user.change. */
 enum sso_change { SSO_LINK = 1, SSO_UNLINK = 2, SSO_LOGOUT = 3 };
+
+/* access_invitations.h explains the kinds. The numbers are stored. */
+enum token_kind { TOKEN_PROGRAM, TOKEN_EARLIER, TOKEN_INVITATION, TOKEN_LOGIN, TOKEN_KINDS };
 
 /* "cluster", "NAMESPACE" or "NAMESPACE/FUNCTION", also in the namespace default. */
 struct access_scope {
@@ -173,13 +178,18 @@ struct access_holding {
 struct access_user {
     char name[NAME_BYTES_MAX + 1];
     bool emergency, suspended;
-    uint64_t seen_ms;   /* the last request: of a break-glass user to the minute, else the hour */
-    uint64_t holder_ms; /* when the cluster learned of a certificate; 0: it knows of none */
+    uint64_t seen_ms; /* the last request: of a break-glass user to the minute, else the hour */
+    /* when the cluster learned of a certificate or login; 0: it knows of none */
+    uint64_t holder_ms;
+    bool invited; /* The user came by an invitation, and has not joined with a certificate. */
+    /* The user name and since_ms of the API token that was this user's login; empty: none was. */
+    char token_user[NAME_BYTES_MAX + 1];
+    uint64_t token_since_ms;
     /* When the name last changed hands; 0: never. Older certificates and invocations belong to a
      * former holder. */
     uint64_t since_ms;
     char family[SERIAL_FAMILY_DIGITS + 1]; /* of the certificate that was issued at since_ms */
-    char invited_by[NAME_BYTES_MAX + 1];   /* the creator of the last join token used */
+    char invited_by[NAME_BYTES_MAX + 1];   /* who created the last join token or invitation */
     uint64_t emergency_ms;                 /* when the user last declared an emergency; 0: never */
     char emergency_reason[ACCESS_REASON_BYTES];
     struct sso_link *link; /* to an account of the identity provider (sso.h); NULL: none */
@@ -193,6 +203,8 @@ struct access_token {
     char name[NAME_BYTES_MAX + 1]; /* unique in its namespace */
     /* In mode enforce, it has no permission that its creator lacks. */
     bool delegated;
+    enum token_kind kind;
+    bool lasting; /* of an invitation: its role does not end with the login */
     struct digest hash;
     const struct access_role *role;
     struct access_scope scope;
@@ -317,7 +329,8 @@ const struct access_binding *access_binding_giving(const struct access *a,
 bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_ms);
 /* What it takes, in the cluster, to let somebody join in that role of certificates. */
 uint32_t access_joiner_rights(const char *role);
-/* k may be NULL. scope NULL: in its own. A token has no rights while its creator is suspended. */
+/* k may be NULL. scope NULL: in its own. A token has no rights while its creator or its
+ * person is suspended. A login has none either, since it uses its user's bindings. */
 uint32_t access_token_rights(const struct access *a, const struct access_token *k,
                              const struct access_scope *scope, uint64_t at_ms);
 /* Whether the user's bindings allow what he has used. */
@@ -327,7 +340,7 @@ bool access_use_allowed(const struct access *a, const struct access_use *use, ui
 struct status access_refusal(const struct access *a, const char *user, uint32_t rights,
                              const struct access_scope *scope, uint64_t now_ms, struct errmsg *msg);
 /* How many people can always change access: roots without an end and emergency users, unless they
- * are suspended or revoked. */
+ * are suspended or revoked, or have only a login. */
 uint32_t access_keepers(const struct catalog *c);
 /* Whether a person can be bound by that name. */
 NODISCARD struct status access_person_check(const char *name, struct errmsg *msg);

@@ -5,6 +5,7 @@
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
@@ -58,7 +59,11 @@ static struct status apply_binding_put(struct catalog *c, const struct command *
     TRY(namespace_fits(c, STORED_BINDINGS, access_scope_namespace(&g.scope).text, 1, msg));
     TRY(access_bindings_make_room(c, 1, msg));
     access_binding_make(c, put->user, &g, access_actor(cmd), put->reason);
-    sso_account_tell(access_user_find(&c->access, put->user), msg);
+    const struct access_user *u = access_user_find(&c->access, put->user);
+    if (u->invited) { /* The name alone does not say who chose it. */
+        (void)status_fail(msg, STATUS_OK, "%s was invited by %s", u->name, u->invited_by);
+    }
+    sso_account_tell(u, msg);
     return status_ok();
 }
 
@@ -242,7 +247,10 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     }
     struct access_token *k, *next_token;
     HASH_ITER(hh, a->tokens, k, next_token) {
-        if (access_scope_holds(&space, &k->scope)) {
+        if (!access_scope_holds(&space, &k->scope)) {
+            continue;
+        }
+        if (k->kind != TOKEN_LOGIN || !access_login_move(c, k)) {
             access_token_end(c, k);
         }
     }
@@ -591,6 +599,9 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
         if (key.permission != PERMISSION_COUNT_) {
             access_use_put(&c->access, &key, use->time_ms);
         } else if (k != NULL && use->time_ms >= k->time_ms) {
+            if (k->kind == TOKEN_LOGIN && access_user_find(&c->access, k->name) != NULL) {
+                access_holder_seen(c, k->name, use->time_ms);
+            }
             for (; k != NULL; k = k->older) {
                 k->used_ms = use->time_ms;
             }
@@ -623,6 +634,7 @@ struct status access_apply(struct catalog *c, const struct command *cmd, struct 
         [COMMAND_API_TOKEN_PUT] = access_token_apply_put,
         [COMMAND_API_TOKEN_END] = access_token_apply_end,
         [COMMAND_API_TOKEN_ROTATE] = access_token_apply_rotate,
+        [COMMAND_INVITATION_ACCEPT] = access_invitation_apply_accept,
         [COMMAND_ACCESS_USED] = apply_used,
         [COMMAND_SSO_SET] = sso_apply_set,
         [COMMAND_SSO_USER] = sso_apply_user,

@@ -46,12 +46,17 @@ static void list_tell(const struct name_list *l, const char *before, const char 
                    names);
 }
 
+static bool depends_on(const struct access_token *k, const char *user)
+{
+    return strcmp(k->by, user) == 0 || (k->kind != TOKEN_PROGRAM && strcmp(k->name, user) == 0);
+}
+
 void access_tell_restricted(const struct catalog *c, const char *creator,
                             const struct access_scope *scope, struct errmsg *msg)
 {
     struct name_list tokens = {.text = ""};
     for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
-        if (strcmp(k->by, creator) == 0 && access_scope_holds(scope, &k->scope) &&
+        if (depends_on(k, creator) && access_scope_holds(scope, &k->scope) &&
             access_token_restricted(&c->access, k, c->time_ms)) {
             list_add(&tokens, k->name, access_scope_namespace(&k->scope).text);
         }
@@ -75,7 +80,7 @@ void access_tell_revoked(const struct catalog *c, const char *name, struct errms
 {
     struct name_list tokens = {.text = ""}, users = {.text = ""};
     for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
-        if (strcmp(k->by, name) == 0 && c->time_ms < k->until_ms) {
+        if (depends_on(k, name) && c->time_ms < k->until_ms) {
             list_add(&tokens, k->name, access_scope_namespace(&k->scope).text);
         }
     }

@@ -4,6 +4,8 @@
 
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_invitations.h"
+#include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
@@ -116,6 +118,12 @@ static void tokens_end(struct catalog *c, const char *name, bool independent_too
 void access_user_tokens_end(struct catalog *c, const char *name)
 {
     tokens_end(c, name, true);
+    struct access_token *k, *next;
+    HASH_ITER(hh, c->access.tokens, k, next) {
+        if (k->kind != TOKEN_PROGRAM && strcmp(k->name, name) == 0) {
+            access_token_end(c, k);
+        }
+    }
 }
 
 /* Whoever has the name from now on gets nothing from its former holder. */
@@ -130,6 +138,20 @@ static void name_reset(struct catalog *c, struct access_user *u)
     }
     u->since_ms = c->time_ms;
     u->family[0] = '\0';
+    u->token_user[0] = '\0';
+    u->token_since_ms = 0;
+}
+
+void access_name_hand_over(struct catalog *c, struct access_user *u,
+                           const struct access_token *kept)
+{
+    CHECK(kept == NULL || strcmp(kept->by, u->name) != 0);
+    name_reset(c, u);
+    /* An independent token gains nothing from the newcomer, and a program may still need it. */
+    tokens_end(c, u->name, false);
+    access_logins_end(c, u->name, kept);
+    access_callers_end_deployer(c, u->name);
+    u->seen_ms = 0;
 }
 
 void access_holder_join(struct catalog *c, const struct catalog_token *t,
@@ -140,13 +162,13 @@ void access_holder_join(struct catalog *c, const struct catalog_token *t,
     }
     struct access_user *u = access_user_put(&c->access, use->name);
     if (newcomer) {
-        name_reset(c, u);
-        /* An independent token gains nothing from the newcomer, and a program may still need it. */
-        tokens_end(c, u->name, false);
-        access_callers_end_deployer(c, u->name);
+        access_name_hand_over(c, u, NULL);
         (void)snprintf(u->family, sizeof u->family, "%s", use->family == NULL ? "" : use->family);
-        u->seen_ms = 0;
+    } else if (u->invited && strcmp(t->by, u->invited_by) != 0) {
+        /* Any owner can invite a name before an administrator admits the real person. */
+        access_logins_end(c, u->name, NULL);
     }
+    u->invited = false;
     u->holder_ms = newcomer || u->holder_ms == 0 ? c->time_ms : u->holder_ms;
     if (strcmp(t->by, u->name) != 0) {
         memcpy(u->invited_by, t->by, sizeof u->invited_by);
@@ -184,6 +206,33 @@ void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg 
     access_user_tokens_end(c, u->name);
 }
 
+static bool is_tenant_setting(const char *key, const char *prefix)
+{
+    const size_t size = strlen(prefix);
+    return strncmp(key, prefix, size) == 0 && strchr(key + size, '.') == NULL;
+}
+
+void access_tenant_settings_move(struct catalog *c, const char *from, const char *to)
+{
+    if (strcmp(to, "default") == 0) {
+        return;
+    }
+    char prefix[CATALOG_TEXT_BYTES_MAX], key[CATALOG_TEXT_BYTES_MAX];
+    (void)snprintf(prefix, sizeof prefix, "tenant.%s.", from);
+    struct catalog_setting *s, *next;
+    HASH_ITER(hh, c->settings, s, next) {
+        if (!is_tenant_setting(s->key, prefix)) {
+            continue;
+        }
+        const struct catalog_setting moved = *s;
+        (void)snprintf(key, sizeof key, "tenant.%s.%s", to, moved.key + strlen(prefix));
+        CHECK(status_is_ok(catalog_setting_put(c, moved.key, "", NULL)));
+        if (catalog_setting_find(c, key, NULL) == NULL) {
+            CHECK(status_is_ok(catalog_setting_load(c, key, moved.value, NULL)));
+        }
+    }
+}
+
 void access_tenant_settings_end(struct catalog *c, const char *tenant)
 {
     /* The settings tenant.default.* apply to all tenants. */
@@ -191,10 +240,10 @@ void access_tenant_settings_end(struct catalog *c, const char *tenant)
         return;
     }
     char prefix[CATALOG_TEXT_BYTES_MAX], key[CATALOG_TEXT_BYTES_MAX];
-    const size_t size = (size_t)snprintf(prefix, sizeof prefix, "tenant.%s.", tenant);
+    (void)snprintf(prefix, sizeof prefix, "tenant.%s.", tenant);
     struct catalog_setting *s, *next;
     HASH_ITER(hh, c->settings, s, next) {
-        if (strncmp(s->key, prefix, size) == 0 && strchr(s->key + size, '.') == NULL) {
+        if (is_tenant_setting(s->key, prefix)) {
             memcpy(key, s->key, sizeof key);
             CHECK(status_is_ok(catalog_setting_put(c, key, "", NULL)));
         }

@@ -85,14 +85,28 @@ void access_holder_seen(struct catalog *c, const char *name, uint64_t time_ms);
 /* Records a join, after access_welcome_check. */
 void access_holder_join(struct catalog *c, const struct catalog_token *t,
                         const struct command_token_use *use, bool newcomer);
-/* Revokes the API tokens that the user created. */
+/* Gives the name to a newcomer. `kept`, which may be NULL, is the newcomer's invitation. */
+void access_name_hand_over(struct catalog *c, struct access_user *u,
+                           const struct access_token *kept);
+/* Revokes the API tokens that the user created, and the user's invitations and logins. */
 void access_user_tokens_end(struct catalog *c, const char *name);
 /* Ends the user's bindings, marks, API tokens and settings, and writes a summary into msg. */
 void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg *msg);
 /* Removes the settings tenant.TENANT.*. */
 void access_tenant_settings_end(struct catalog *c, const char *tenant);
+/* Renames the settings tenant.FROM.* to tenant.TO.*, except where such a setting exists. */
+void access_tenant_settings_move(struct catalog *c, const char *from, const char *to);
 
 /* access_tokens.c */
+/* As access_gift_judge, with the limit of a token's lifetime. */
+struct status access_token_gift_judge(const struct catalog *c, const char *actor, const char *role,
+                                      const char *scope, struct access_gift *g, struct errmsg *msg);
+/* EXISTS if an API token or a personal token has the hash. */
+struct status access_token_hash_check(const struct access *a, const struct digest *hash,
+                                      struct errmsg *msg);
+/* Gives the token a new value of the same creator. Older values end within overlap_ms. */
+void access_token_value_put(struct catalog *c, struct access_token *k, const struct digest *hash,
+                            const struct access_gift *g, uint64_t overlap_ms);
 /* Finds the token that has the name in the scope's namespace; before ACCESS_VERSION_HOLDERS, in any
  * namespace. */
 struct access_token *access_token_in(const struct catalog *c, const char *name,
@@ -130,6 +144,9 @@ void access_tell_revoked(const struct catalog *c, const char *name, struct errms
 struct status access_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 
 /* access_joins.c */
+/* DENIED unless the actor may grant all that the user of that name has. */
+struct status access_may_be(const struct catalog *c, const char *actor, const char *name,
+                            struct errmsg *msg);
 /* DENIED unless the actor of the command may hand out that join token. */
 struct status access_invite_check(const struct catalog *c, const struct command *cmd,
                                   struct errmsg *msg);

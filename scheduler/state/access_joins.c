@@ -20,7 +20,7 @@ static struct status grant_judge(const struct catalog *c, const char *actor, con
     return access_gift_judge(c, actor, role.text, at + 1, g, msg);
 }
 
-static struct status may_be(const struct catalog *c, const char *actor, const char *name,
+struct status access_may_be(const struct catalog *c, const char *actor, const char *name,
                             struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(&c->access, name);
@@ -67,7 +67,7 @@ struct status access_invite_check(const struct catalog *c, const struct command 
     }
     struct access_gift g = {0};
     TRY(access_has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
-    TRY(status_prefix(msg, may_be(c, actor, create->name, msg), "a certificate for %.63s",
+    TRY(status_prefix(msg, access_may_be(c, actor, create->name, msg), "a certificate for %.63s",
                       create->name));
     TRY(suspension_check(c, create->name, msg));
     TRY(sso_unlinked_check(&c->access, create->name, msg));
@@ -113,7 +113,7 @@ struct status access_welcome_check(struct catalog *c, const struct catalog_token
     TRY(access_person_check(name, msg));
     TRY(status_prefix(msg, access_has_all(c, t->by, MAY(ACCESS_CHANGE), &access_cluster, msg),
                       "the join token's creator"));
-    TRY(status_prefix(msg, may_be(c, t->by, name, msg),
+    TRY(status_prefix(msg, access_may_be(c, t->by, name, msg),
                       "%s was granted more than the join token's creator can grant", name));
     if (t->grant[0] != '\0') {
         TRY(status_prefix(msg, grant_judge(c, t->by, t->grant, &g, msg), "the join token's grant"));

@@ -40,7 +40,7 @@ void access_reviews_each(const struct catalog *c, uint64_t at_ms,
         }
     }
     for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
-        if (at_ms < k->until_ms) {
+        if (at_ms < k->until_ms && k->kind != TOKEN_LOGIN) { /* Its user's bindings are reviewed. */
             struct review_item item = {.token = k, .scope = &k->scope, .review = &k->review};
             due_set(&item, &s, k->time_ms, k->until_ms);
             visit(data, &item);
@@ -195,7 +195,7 @@ void access_unchecked_each(const struct access *a, uint64_t at_ms,
                              could_grant(&checked, v->by, v->role, &v->scope, v->time_ms))) {
             v = v->older;
         }
-        if (v != NULL) {
+        if (v != NULL && v->kind != TOKEN_LOGIN) {
             visit(data, &(struct access_unchecked){.token = v});
         }
     }

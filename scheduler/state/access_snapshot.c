@@ -56,6 +56,8 @@ static struct status export_tokens(const struct access *a, struct arena *arena, 
                                          .since_ms = v->since_ms,
                                          .short_name = plain ? "" : v->name,
                                          .delegated = v->delegated,
+                                         .kind = v->kind,
+                                         .lasting = v->lasting,
                                          .replaced = v != k,
                                          .reviewed_ms = v->review.time_ms,
                                          .reviewed_by = v->review.by};
@@ -117,6 +119,9 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                 .since_ms = u->since_ms,
                                 .family = u->family,
                                 .invited_by = u->invited_by,
+                                .invited = u->invited,
+                                .token_user = u->token_user,
+                                .token_since_ms = u->token_since_ms,
                                 .emergency_ms = u->emergency_ms,
                                 .emergency_reason = u->emergency_reason};
     }
@@ -227,12 +232,18 @@ static struct status import_token(struct access *a, const struct state_api_token
                              .for_ms = from->for_ms,
                              .since_ms = from->since_ms,
                              .delegated = from->delegated,
+                             .kind = (enum token_kind)from->kind,
+                             .lasting = from->lasting,
                              .review = {.time_ms = from->reviewed_ms}};
     TRY(name_is_new("token", from->name,
                     !from->replaced && access_token_find(a, from->name) != NULL, msg));
     if (k.role == NULL ||
         strncmp(from->name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) != 0) {
         return status_fail(msg, STATUS_CORRUPT, "%s is not a token, or lacks its role", from->name);
+    }
+    if (from->kind >= TOKEN_KINDS) {
+        return status_fail(msg, STATUS_CORRUPT, "%s has the unknown kind %u", from->name,
+                           from->kind);
     }
     TRY(catalog_take_text("token", from->name, k.user, sizeof k.user, msg));
     const char *name =
@@ -285,11 +296,15 @@ static struct status import_user(struct access *a, const struct state_user *from
     u->seen_ms = from->seen_ms;
     u->holder_ms = from->holder_ms;
     u->since_ms = from->since_ms;
+    u->invited = from->invited;
+    u->token_since_ms = from->token_since_ms;
     u->emergency_ms = from->emergency_ms;
     a->emergency_ms = u->emergency_ms > a->emergency_ms ? u->emergency_ms : a->emergency_ms;
     TRY(catalog_take_text("user's family", from->family, u->family, sizeof u->family, msg));
     TRY(catalog_take_text("user's inviter", from->invited_by, u->invited_by, sizeof u->invited_by,
                           msg));
+    TRY(catalog_take_text("user's former token", from->token_user == NULL ? "" : from->token_user,
+                          u->token_user, sizeof u->token_user, msg));
     return catalog_take_text("emergency's reason", from->emergency_reason, u->emergency_reason,
                              sizeof u->emergency_reason, msg);
 }
@@ -392,6 +407,9 @@ uint64_t access_digest(uint64_t h, const struct access *a)
         h = numbers(texts(h, u->name, "", ""), u->emergency, u->suspended, u->seen_ms);
         h = texts(h, u->family, u->invited_by, u->emergency_reason);
         h = numbers(h, u->holder_ms, u->since_ms, u->emergency_ms);
+        if (u->invited || u->token_user[0] != '\0') {
+            h = numbers(texts(h, u->token_user, "", ""), u->invited, u->token_since_ms, 0);
+        }
     }
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
         h = texts(texts(h, b->user->name, b->role->name, b->scope.text), b->by, b->reason,
@@ -408,6 +426,9 @@ uint64_t access_digest(uint64_t h, const struct access *a)
             h = numbers(state_hash(h, &v->hash, sizeof v->hash), v->until_ms, v->time_ms,
                         v->used_ms);
             h = v->for_ms == 0 ? h : state_hash_word(h, v->for_ms);
+            if (v->kind != TOKEN_PROGRAM || v->lasting) {
+                h = numbers(h, v->kind, v->lasting, 0);
+            }
         }
         h = review_digest(h, a, &k->review, 0);
         h = k->since_ms != 0 ? state_hash_word(h, k->since_ms) : h;

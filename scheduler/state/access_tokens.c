@@ -14,6 +14,7 @@
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
@@ -197,7 +198,7 @@ bool access_token_backed(const struct access *a, const struct access_token *k)
 
 bool access_token_restricted(const struct access *a, const struct access_token *k, uint64_t at_ms)
 {
-    return at_ms < k->until_ms &&
+    return at_ms < k->until_ms && k->kind != TOKEN_LOGIN &&
            (token_role_rights(k) & ~access_token_rights(a, k, NULL, at_ms)) != 0;
 }
 
@@ -288,9 +289,29 @@ static void lifetime_set(const struct catalog *c, struct access_token *k,
     k->for_ms = c->clock_ahead_ms != 0 ? g->for_ms : 0;
 }
 
-static bool hash_is_taken(const struct access *a, const struct digest *hash)
+struct status access_token_gift_judge(const struct catalog *c, const char *actor, const char *role,
+                                      const char *scope, struct access_gift *g, struct errmsg *msg)
 {
-    return access_token_shown(a, hash, 0) != NULL || personal_token_is_stored(a, hash);
+    TRY(access_gift_judge(c, actor, role, scope, g, msg));
+    return lifetime_check(c, actor, g->for_ms, msg);
+}
+
+struct status access_token_hash_check(const struct access *a, const struct digest *hash,
+                                      struct errmsg *msg)
+{
+    if (access_token_shown(a, hash, 0) != NULL || personal_token_is_stored(a, hash)) {
+        return status_fail(msg, STATUS_EXISTS, "another token has that hash");
+    }
+    return status_ok();
+}
+
+/* What the acceptance would refuse is refused while the inviter can still act on it. */
+static struct status invitation_judge(const struct catalog *c, const char *actor,
+                                      const struct command_api_token_put *put, struct errmsg *msg)
+{
+    struct access_gift login = {.for_ms = put->login_ms};
+    TRY(access_token_gift_judge(c, actor, put->role, put->scope, &login, msg));
+    return access_invitation_check(c, actor, put->name, msg);
 }
 
 struct status access_token_apply_put(struct catalog *c, const struct command *cmd,
@@ -303,8 +324,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
         return status_fail(msg, STATUS_INVALID, "a token needs a hash and an expiry: --for 720h");
     }
-    TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
-    TRY(lifetime_check(c, access_actor(cmd), put->for_ms, msg));
+    TRY(access_token_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
     struct access_token *known = access_token_in(c, put->name, &g.scope);
     if (known != NULL && known->until_ms > access_now_ms(c)) {
         return status_fail(
@@ -312,12 +332,16 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
             "token %s already exists: choose another name, or first skep token revoke %s",
             put->name, put->name);
     }
-    if (hash_is_taken(&c->access, &put->hash)) {
-        return status_fail(msg, STATUS_EXISTS, "another token has that hash");
+    if (put->login_ms != 0) {
+        TRY(invitation_judge(c, access_actor(cmd), put, msg));
+        like.kind = TOKEN_INVITATION;
+        like.lasting = put->lasting;
     }
+    TRY(access_token_hash_check(&c->access, &put->hash, msg));
     TRY(namespace_fits(c, STORED_API_TOKENS, access_scope_namespace(&g.scope).text, 1, msg));
     if (catalog_cluster_version(c) >= SINCE_VERSION) {
-        const bool renews = known != NULL && strcmp(known->by, access_actor(cmd)) == 0;
+        const bool renews =
+            known != NULL && strcmp(access_token_giver(&c->access, known), access_actor(cmd)) == 0;
         like.since_ms = renews ? known->since_ms : c->time_ms;
     }
     if (known != NULL) {
@@ -333,6 +357,9 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     access_token_user_take(c, &like);
     access_private_given(c, like.by, like.user, like.role, &like.scope, like.until_ms);
     access_token_put(&c->access, &like);
+    if (like.kind == TOKEN_INVITATION && known == NULL) {
+        access_invitation_tell(c, like.name, msg);
+    }
     return status_ok();
 }
 
@@ -343,6 +370,9 @@ struct status access_token_apply_end(struct catalog *c, const struct command *cm
     TRY(token_name_check(cmd->command_api_token_end.name, msg));
     TRY(access_token_named(c, cmd, &k, msg));
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
+    if (k->kind == TOKEN_LOGIN) {
+        access_login_binding_end(c, k);
+    }
     access_token_end(c, k);
     return status_ok();
 }
@@ -356,7 +386,12 @@ static struct status rotation_judge(const struct catalog *c, const char *actor,
                                     struct errmsg *msg)
 {
     TRY(access_gift_judge(c, actor, k->role->name, k->scope.text, g, msg));
-    if (strcmp(k->by, actor) == 0 || (token_role_rights(k) & MAY(INVOCATION_SPAWN)) == 0) {
+    if (k->kind == TOKEN_INVITATION || k->kind == TOKEN_LOGIN) {
+        TRY(access_invitation_check(c, actor, k->name, msg));
+    }
+    const bool is_own =
+        strcmp(k->by, actor) == 0 || strcmp(access_token_giver(&c->access, k), actor) == 0;
+    if (is_own || (token_role_rights(k) & MAY(INVOCATION_SPAWN)) == 0) {
         return status_ok();
     }
     return status_prefix(msg, access_has_all(c, actor, MAY(PAYLOAD_READ), &k->scope, msg),
@@ -394,6 +429,19 @@ static void older_values_cut(struct catalog *c, struct access_token *k, uint64_t
     }
 }
 
+void access_token_value_put(struct catalog *c, struct access_token *k, const struct digest *hash,
+                            const struct access_gift *g, uint64_t overlap_ms)
+{
+    access_token_older_put(&c->access, k, k);
+    k->older->review = (struct access_review){0};
+    k->review = access_review_carried(&c->access, &k->review, k->time_ms);
+    HASH_DELETE(by_hash, c->access.tokens_by_hash, k);
+    k->hash = *hash;
+    HASH_ADD(by_hash, c->access.tokens_by_hash, hash, sizeof k->hash, k);
+    lifetime_set(c, k, g);
+    older_values_cut(c, k, access_now_ms(c) + (overlap_ms < g->for_ms ? overlap_ms : g->for_ms));
+}
+
 struct status access_token_apply_rotate(struct catalog *c, const struct command *cmd,
                                         struct errmsg *msg)
 {
@@ -414,20 +462,15 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
     TRY(lifetime_check(c, access_actor(cmd), g.for_ms, msg));
     TRY(rotation_judge(c, access_actor(cmd), k, &g, msg));
     TRY(overlap_check(c, k, r->overlap_ms, msg));
-    if (hash_is_taken(&c->access, &r->hash)) {
-        return status_fail(msg, STATUS_EXISTS, "another token has that hash");
+    TRY(access_token_hash_check(&c->access, &r->hash, msg));
+    if (k->kind == TOKEN_LOGIN) {
+        access_private_user_opened(c, access_actor(cmd), k->name, "replaced the login of");
+    } else {
+        access_private_given(c, access_actor(cmd), k->user, k->role, &k->scope, g.until_ms);
     }
-    access_private_given(c, access_actor(cmd), k->user, k->role, &k->scope, g.until_ms);
-    access_token_older_put(&c->access, k, k);
-    k->older->review = (struct access_review){0};
-    k->review = access_review_carried(&c->access, &k->review, k->time_ms);
-    HASH_DELETE(by_hash, c->access.tokens_by_hash, k);
-    k->hash = r->hash;
-    HASH_ADD(by_hash, c->access.tokens_by_hash, hash, sizeof k->hash, k);
-    lifetime_set(c, k, &g);
+    access_token_value_put(c, k, &r->hash, &g, r->overlap_ms);
     (void)snprintf(k->by, sizeof k->by, "%s", access_actor(cmd));
     k->delegated = begins_delegated(c, k);
-    older_values_cut(c, k,
-                     access_now_ms(c) + (r->overlap_ms < g.for_ms ? r->overlap_ms : g.for_ms));
+    k->lasting = r->lasting;
     return status_ok();
 }

@@ -261,6 +261,20 @@ static void with_token_user(struct audit_record *t, const struct catalog *c, con
     }
 }
 
+static void tell_invitation(struct audit_record *t, const struct catalog *c,
+                            const struct command_invitation_accept *m)
+{
+    const struct access_token *k =
+        c == NULL ? NULL : access_token_shown(&c->access, &m->invitation, 0);
+    tell(t, "invitation.accept", k == NULL ? "" : k->name);
+    if (k != NULL) {
+        with(t, "role", k->role->name);
+        with(t, "in", k->scope.text);
+        with(t, "inviter", k->by);
+    }
+    with_number(t, "for_ms", m->for_ms);
+}
+
 static void with_join_token(struct audit_record *t, const struct catalog *c, const char *token)
 {
     const struct catalog_token *k = c == NULL ? NULL : catalog_token_find(c, token);
@@ -539,7 +553,9 @@ ROW(command_sso_login, tell(t, "login", m->name), with(t, "strength", m->strengt
 ROW(command_personal_token, tell(t, m->until_ms != 0 ? "personal_token.create" : "logout", ""),
     with_number(t, "until_ms", m->until_ms))
 ROW(command_api_token_put, tell(t, "api_token.create", m->name), with(t, "role", m->role),
-    with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms))
+    with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms),
+    with_number(t, "login_ms", m->login_ms))
+ROW(command_invitation_accept, tell_invitation(t, c, m))
 ROW(command_api_token_end, tell(t, "api_token.end", m->name),
     with_api_token(t, c, m->name, m->scope))
 ROW(command_api_token_rotate, tell(t, "api_token.rotate", m->name),

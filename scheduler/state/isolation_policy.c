@@ -38,6 +38,34 @@ struct status isolation_allow(const struct catalog *c, const struct function_spe
     return isolation_start_check(c, spec, msg);
 }
 
+/* The creator of an API token, or the inviter of a user. NULL: the tenant is neither. */
+static const char *giver_of(const struct access *a, const char *tenant)
+{
+    const struct access_token *k = access_token_find(a, tenant);
+    if (k != NULL) {
+        return k->by;
+    }
+    const struct access_user *u = access_user_find(a, tenant);
+    return u != NULL && u->invited ? u->invited_by : NULL;
+}
+
+/* A token or an invitation is no way around what is demanded of its maker. The nearest maker with a
+ * setting decides, and `key` names that setting. Users can invite each other in a cycle. */
+static bool giver_needs_gvisor(const struct catalog *c, const char *tenant,
+                               char key[CATALOG_TEXT_BYTES_MAX])
+{
+    const char *giver = giver_of(&c->access, tenant);
+    for (unsigned n = 0; giver != NULL && n <= HASH_COUNT(c->access.users); n++) {
+        (void)snprintf(key, CATALOG_TEXT_BYTES_MAX, TENANT_PREFIX "%s" TENANT_SUFFIX, giver);
+        const char *value = catalog_setting_find(c, key, NULL);
+        if (value != NULL) {
+            return strcmp(value, "gvisor") == 0;
+        }
+        giver = giver_of(&c->access, giver);
+    }
+    return false;
+}
+
 struct status isolation_settings_check(const struct catalog *c, const struct function_spec *spec,
                                        const char *tenant, struct errmsg *msg)
 {
@@ -46,10 +74,8 @@ struct status isolation_settings_check(const struct catalog *c, const struct fun
     static const char by_default[] = TENANT_PREFIX "default" TENANT_SUFFIX;
     const char *of_all = catalog_setting_find(c, ISOLATION_SETTING, "");
     const char *of_own = catalog_setting_find(c, own, NULL);
-    const struct access_token *k = access_token_find(&c->access, tenant);
-    if (k != NULL && of_own == NULL) { /* A token is no way around what is demanded of its maker. */
-        (void)snprintf(own, sizeof own, TENANT_PREFIX "%s" TENANT_SUFFIX, k->by);
-        of_own = strcmp(catalog_setting_find(c, own, ""), "gvisor") == 0 ? "gvisor" : NULL;
+    if (of_own == NULL && giver_needs_gvisor(c, tenant, own)) {
+        of_own = "gvisor";
     }
     const char *of_default = catalog_setting_find(c, by_default, "");
     const char *setting = strcmp(of_all, "gvisor") == 0                         ? ISOLATION_SETTING

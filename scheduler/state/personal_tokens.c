@@ -2,6 +2,7 @@
 
 #include "common/hex.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/values/state_hash.h"
 
@@ -197,11 +198,20 @@ uint64_t personal_tokens_digest(uint64_t h, const struct access *a)
 bool token_holder_find(const struct access *a, const struct digest *hash, uint64_t at_ms,
                        struct identity *out)
 {
+    *out = (struct identity){.role = ROLE_USER};
     const struct access_token *k = access_token_shown(a, hash, at_ms);
-    const struct personal_token *own = k == NULL ? personal_token_shown(a, hash, at_ms) : NULL;
-    *out = own != NULL ? personal_token_identity(own) : (struct identity){.role = ROLE_USER};
-    if (k != NULL) {
+    if (k != NULL && k->kind != TOKEN_LOGIN) {
         memcpy(out->name.text, k->user, sizeof out->name.text);
+        return true;
     }
-    return k != NULL || own != NULL;
+    const struct access_token *login = access_login_shown(a, hash, at_ms);
+    if (login != NULL) {
+        memcpy(out->name.text, login->name, sizeof out->name.text);
+        return true;
+    }
+    const struct personal_token *own = personal_token_shown(a, hash, at_ms);
+    if (own != NULL) {
+        *out = personal_token_identity(own);
+    }
+    return own != NULL;
 }

@@ -59,7 +59,7 @@ NODISCARD struct status personal_tokens_import(struct access *a, const struct st
                                                struct errmsg *msg);
 uint64_t personal_tokens_digest(uint64_t h, const struct access *a);
 
-/* False: no API token and no personal token has that hash at that time. */
+/* False: no API token, login or personal token has that hash at that time. */
 bool token_holder_find(const struct access *a, const struct digest *hash, uint64_t at_ms,
                        struct identity *out);
 

@@ -267,7 +267,7 @@
     A("user.resume", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_resume))                   \
     A("api_token.create", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_create))        \
     A("api_token.rotate", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_rotate))        \
-    A("invitation.accept", SOME, SOMEWHERE, APPLIED, COMMAND(make_invitation_accept))              \
+    A("invitation.accept", ANYBODY, CLUSTER, APPLIED, COMMAND(make_invitation_accept))             \
     A("api_token.end", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_end))
 
 struct core;

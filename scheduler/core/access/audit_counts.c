@@ -22,7 +22,7 @@ char *audit_text_put(char *at, const char *text)
 
 /* ---- Holders ---- */
 
-/* An owner can create any number of tokens, but no persons. */
+/* An owner can create any number of tokens and invited users, so their namespace holds for them. */
 struct audit_holder *audit_holder_get(struct core *c, const char *who)
 {
     char name[TEXT_BYTES];
@@ -30,8 +30,14 @@ struct audit_holder *audit_holder_get(struct core *c, const char *who)
     const char *slash = strchr(name, '/');
     const struct access_token *k =
         slash == NULL ? NULL : access_token_find(&c->catalog.access, slash + 1);
+    const struct access_user *u =
+        slash == NULL ? NULL : access_user_find(&c->catalog.access, slash + 1);
     if (k != NULL) {
         (void)audit_text_put(name, access_scope_namespace(&k->scope).text);
+    } else if (u != NULL && u->invited) {
+        const struct access_scope *scope =
+            u->holdings != NULL ? &u->holdings->scope : &access_cluster;
+        (void)audit_text_put(name, access_scope_namespace(scope).text);
     } else if (strncmp(name, "join/", strlen("join/")) == 0) {
         name[strlen("join/")] = '\0';
     }

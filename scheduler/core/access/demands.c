@@ -31,18 +31,30 @@ bool asker_has_somewhere(const struct asker *k, uint32_t rights)
            access_somewhere(k->user, rights, k->now_ms);
 }
 
+/* Whether the user spawned the invocation while the user's login was still an API token. */
+static bool is_of_former_token(const struct access_user *u, const struct job *j)
+{
+    return u != NULL && strcmp(j->tenant->name, u->token_user) == 0 &&
+           j->created_ms >= u->token_since_ms && j->created_ms <= u->since_ms;
+}
+
 bool invocation_is_of(const struct core *c, const char *user, const struct job *j)
 {
-    if (j->child != NULL || strcmp(j->tenant->name, user) != 0) {
+    if (j->child != NULL) {
         return false;
+    }
+    const struct access_user *u = access_user_find(&c->catalog.access, user);
+    if (strcmp(j->tenant->name, user) != 0) {
+        return is_of_former_token(u, j);
     }
     const struct access_token *k = access_token_find(&c->catalog.access, user);
     if (k != NULL && j->created_ms < k->since_ms) {
         return false;
     }
-    const struct access_user *u = access_user_find(&c->catalog.access, user);
-    return u == NULL || j->created_ms >= u->since_ms ||
-           catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == NULL;
+    if (u == NULL || j->created_ms >= u->since_ms) {
+        return true;
+    }
+    return !u->invited && catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == NULL;
 }
 
 bool invocation_is_own(const struct core *c, const struct peer *p, const struct job *j)

@@ -49,9 +49,17 @@ static void api_tokens_check(struct core *c, struct core_time now)
                                .command = "skep token list",
                                .scope = k->scope.text,
                                .until_ms = k->until_ms};
-            (void)snprintf(e.what, sizeof e.what, "the API token %s, which is in use,", k->name);
-            (void)snprintf(e.remedy, sizeof e.remedy, "run skep token rotate %s --in %s", k->name,
-                           access_scope_namespace(&k->scope).text);
+            const struct access_scope space = access_scope_namespace(&k->scope);
+            if (k->kind == TOKEN_LOGIN) {
+                (void)snprintf(e.what, sizeof e.what, "the login of %s", k->name);
+                (void)snprintf(e.remedy, sizeof e.remedy, "run skep invite %s --replace --in %s",
+                               k->name, space.text);
+            } else {
+                (void)snprintf(e.what, sizeof e.what, "the API token %s, which is in use,",
+                               k->name);
+                (void)snprintf(e.remedy, sizeof e.remedy, "run skep token rotate %s --in %s",
+                               k->name, space.text);
+            }
             expiry_raise(c, now, &e);
         }
     }

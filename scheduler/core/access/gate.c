@@ -16,6 +16,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
@@ -36,6 +37,18 @@ bool gate_enforces(const struct core *c)
     return core_access_mode(c) == ACCESS_ENFORCE;
 }
 
+static bool token_has_ended(const struct core *c, const struct peer *p)
+{
+    const struct access *a = &c->catalog.access;
+    const uint64_t now_ms = core_rights_ms(c, c->gate.now);
+    if (p->invited) {
+        const struct access_token *login = access_login_shown(a, &p->token, now_ms);
+        return login == NULL || strcmp(login->name, p->who.name.text) != 0;
+    }
+    return p->by_token ? access_token_shown(a, &p->token, now_ms) == NULL
+                       : p->personal && personal_token_shown(a, &p->token, now_ms) == NULL;
+}
+
 struct asker asker_of(const struct core *c, const struct peer *p)
 {
     struct asker k = {
@@ -44,12 +57,17 @@ struct asker asker_of(const struct core *c, const struct peer *p)
         k.token = access_token_shown(&c->catalog.access, &p->token, k.now_ms);
         return k;
     }
-    if (p->personal && personal_token_shown(k.access, &p->token, k.now_ms) == NULL) {
+    if (token_has_ended(c, p)) {
         return k;
     }
     k.withheld = p->personal ? ~RIGHTS_OF_PERSONAL_TOKENS : 0;
     k.user = access_user_find(&c->catalog.access, p->who.name.text);
     k.held = gate_enforces(c) || (k.user != NULL && k.user->suspended);
+    /* In the other modes, nothing limits what a grant gives, so a login may not grant. */
+    if (p->invited && !gate_enforces(c)) {
+        k.withheld |= MAY(ACCESS_GRANT);
+        k.held = true;
+    }
     for (size_t i = 0; i < c->config.access.roots_count && access_founding(c); i++) {
         k.founder = k.founder || strcmp(c->config.access.roots[i].text, p->who.name.text) == 0;
     }
@@ -63,14 +81,6 @@ static uint32_t allowed_in(const struct asker *k, const struct access_scope *sco
     return k->held                               ? rights_in(k, scope)
            : access_is_private(k->access, scope) ? rights_in(k, scope) | (all & ~RIGHTS_PRIVATE)
                                                  : all;
-}
-
-static bool token_has_ended(const struct core *c, const struct peer *p)
-{
-    const struct access *a = &c->catalog.access;
-    const uint64_t now_ms = core_rights_ms(c, c->gate.now);
-    return p->by_token ? access_token_shown(a, &p->token, now_ms) == NULL
-                       : p->personal && personal_token_shown(a, &p->token, now_ms) == NULL;
 }
 
 bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *scope)
@@ -526,12 +536,20 @@ static struct status credential_check(const struct peer *p, const struct asker *
     }
     for (size_t i = 0; i < r->count; i++) {
         const uint32_t rights = r->demands[i].rights;
-        if (rights != 0 && (rights & ~k->withheld) == 0) {
-            return status_fail(msg, STATUS_DENIED,
-                               "a personal token cannot have %s; it requires a certificate: skep "
-                               "login --address HOST:PORT --ca FILE",
-                               permission_name((enum permission)__builtin_ctz(rights)));
+        if (rights == 0 || (rights & ~k->withheld) != 0) {
+            continue;
         }
+        const char *permission = permission_name((enum permission)__builtin_ctz(rights));
+        if (p->invited) {
+            return status_fail(msg, STATUS_DENIED,
+                               "a login from an invitation cannot have %s; it requires a "
+                               "certificate: see skep ca token --role user",
+                               permission);
+        }
+        return status_fail(msg, STATUS_DENIED,
+                           "a personal token cannot have %s; it requires a certificate: skep "
+                           "login --address HOST:PORT --ca FILE",
+                           permission);
     }
     return access_certificate_check(k->user, &p->who, msg);
 }
@@ -582,8 +600,10 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
         gate_refuse(c, peer, m, STATUS_DENIED, former.text);
         return false;
     }
-    if (k.token != NULL || !p->by_token) {
-        access_note_seen(c, k.token, k.user, p->who.name.text, core_wall_ms(c, c->gate.now));
+    const struct access_token *shown =
+        p->invited ? access_login_shown(k.access, &p->token, k.now_ms) : k.token;
+    if (shown != NULL || (!p->by_token && !p->invited)) {
+        access_note_seen(c, shown, k.user, p->who.name.text, core_wall_ms(c, c->gate.now));
     }
     if (!p->by_token && !p->personal && (k.user == NULL || k.user->link == NULL)) {
         access_note_certificate(c, p, core_wall_ms(c, c->gate.now));

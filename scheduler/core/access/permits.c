@@ -28,8 +28,10 @@ void peer_token_set(const struct core *c, struct peer *p, const struct digest *h
     const struct personal_token *own = personal_token_shown(&c->catalog.access, hash, 0);
     /* A user chooses the hash, which may be that of a public function's credential. */
     own = own != NULL && strcmp(own->user, p->who.name.text) == 0 ? own : NULL;
-    p->by_token = own == NULL;
-    p->personal = own != NULL;
+    const struct access_token *k = access_token_shown(&c->catalog.access, hash, 0);
+    p->invited = k != NULL && k->kind == TOKEN_LOGIN && strcmp(k->name, p->who.name.text) == 0;
+    p->personal = own != NULL || p->invited;
+    p->by_token = !p->personal;
     p->of_page = own != NULL && own->host[0] != '\0';
     p->token = *hash;
 }

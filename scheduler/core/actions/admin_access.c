@@ -8,6 +8,7 @@
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
@@ -152,6 +153,12 @@ static struct status personal_grant_check(const struct action *a)
         (access_role_rights(role, &scope) & ~RIGHTS_OF_PERSONAL_TOKENS) == 0) {
         return status_ok();
     }
+    if (p->invited) {
+        return status_fail(a->msg, STATUS_DENIED,
+                           "a login from an invitation cannot grant the role %s; it requires a "
+                           "certificate: see skep ca token --role user",
+                           role->name);
+    }
     return status_fail(a->msg, STATUS_DENIED,
                        "a personal token cannot grant the role %s; it requires a certificate: skep "
                        "login --address HOST:PORT --ca FILE",
@@ -164,6 +171,10 @@ struct status make_access_grant(const struct action *a, struct command *out)
     TRY(begin(a, COMMAND_BINDING_PUT, out));
     TRY(personal_grant_check(a));
     TRY(grantee_find(a, &user));
+    if (a->core->gate.asker != NULL) {
+        TRY(access_grantee_check(&a->core->catalog, a->core->gate.asker->who.name.text, user,
+                                 a->msg));
+    }
     out->command_binding_put = (struct command_binding_put){.user = user,
                                                             .role = arg_find(a->admin, "role"),
                                                             .scope = arg_find(a->admin, "in"),
@@ -259,6 +270,17 @@ static struct status hash_take(const struct action *a, struct digest *out)
                : status_fail(a->msg, STATUS_INVALID, "hash: not the 64 hex digits of a SHA-256");
 }
 
+/* An older cluster ignores what an invitation adds to a token, and accepts it as an API token. */
+static bool invites_users(const struct action *a)
+{
+    return core_cluster_version(a->core) >= ACCESS_VERSION_INVITATIONS;
+}
+
+static bool is_lasting(const struct action *a)
+{
+    return invites_users(a) && strcmp(arg_find(a->admin, "lasting"), "yes") == 0;
+}
+
 struct status make_api_token_create(const struct action *a, struct command *out)
 {
     TRY(begin(a, COMMAND_API_TOKEN_PUT, out));
@@ -267,6 +289,13 @@ struct status make_api_token_create(const struct action *a, struct command *out)
                                             .role = arg_find(a->admin, "role"),
                                             .scope = arg_find(a->admin, "in")};
     TRY(hash_take(a, &token->hash));
+    if (invites_users(a)) {
+        TRY(number_take("login_ms", arg_find(a->admin, "login_ms"), &token->login_ms, a->msg));
+    }
+    if (token->login_ms != 0) {
+        TRY(personal_grant_check(a));
+        token->lasting = is_lasting(a);
+    }
     return number_take("for_ms", arg_find(a->admin, "for_ms"), &token->for_ms, a->msg);
 }
 
@@ -274,8 +303,8 @@ struct status make_api_token_rotate(const struct action *a, struct command *out)
 {
     TRY(begin(a, COMMAND_API_TOKEN_ROTATE, out));
     struct command_api_token_rotate *r = &out->command_api_token_rotate;
-    *r = (struct command_api_token_rotate){.name = a->admin->name,
-                                           .scope = arg_find(a->admin, "in")};
+    *r = (struct command_api_token_rotate){
+        .name = a->admin->name, .scope = arg_find(a->admin, "in"), .lasting = is_lasting(a)};
     TRY(hash_take(a, &r->hash));
     TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &r->for_ms, a->msg));
     return number_take("overlap_ms", arg_find(a->admin, "overlap_ms"), &r->overlap_ms, a->msg);
@@ -287,9 +316,9 @@ static struct status invitation_find(const struct action *a, uint64_t for_ms,
                                      const struct access_token **out)
 {
     const struct peer *p = a->core->gate.asker;
-    const struct access_token *k =
-        p != NULL && p->by_token ? access_token_find(&a->core->catalog.access, p->who.name.text)
-                                 : NULL;
+    const struct access *access = &a->core->catalog.access;
+    const struct access_token *shown = p != NULL ? access_token_shown(access, &p->token, 0) : NULL;
+    const struct access_token *k = shown != NULL ? access_token_find(access, shown->user) : NULL;
     char token[TOKEN_STRING_BYTES];
     struct digest secret, hash;
     if (k == NULL || for_ms == 0 ||
@@ -314,19 +343,13 @@ static struct status login_hash_take(const struct action *a, struct digest *out)
                : status_fail(a->msg, STATUS_INVALID, "seed: not 64 hex digits");
 }
 
-/* The rotation that the inviter has authorized. It is applied in the inviter's name, so the login
- * never has more permissions than the inviter. */
-struct status make_invitation_accept(const struct action *a, struct command *out)
+/* Before ACCESS_VERSION_INVITATIONS, the acceptance is a rotation in the inviter's name. */
+static void rotation_make(const struct action *a, const struct access_token *k,
+                          const struct command_invitation_accept *accept, struct command *out)
 {
-    const struct access_token *k = NULL;
-    struct command_api_token_rotate *r = &out->command_api_token_rotate;
-    TRY(begin(a, COMMAND_API_TOKEN_ROTATE, out));
-    *r = (struct command_api_token_rotate){.overlap_ms = 0};
-    TRY(login_hash_take(a, &r->hash));
-    TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &r->for_ms, a->msg));
-    TRY(invitation_find(a, r->for_ms, &k));
-    r->name = k->name;
-    r->scope = k->scope.text;
+    out->type = COMMAND_API_TOKEN_ROTATE;
+    out->command_api_token_rotate = (struct command_api_token_rotate){
+        .name = k->name, .scope = k->scope.text, .hash = accept->login, .for_ms = accept->for_ms};
     audit_note_in(
         a->core, access_scope_is_cluster(&k->scope) ? NULL : &k->scope,
         &(struct audit_entry){.who = out->by, .action = a->admin->action, .object = k->name});
@@ -334,6 +357,22 @@ struct status make_invitation_accept(const struct action *a, struct command *out
     char *inviter = mem_must(arena_alloc(a->arena, size));
     (void)snprintf(inviter, size, "user/%s", k->by);
     out->by = inviter;
+}
+
+struct status make_invitation_accept(const struct action *a, struct command *out)
+{
+    const struct access_token *k = NULL;
+    struct command_invitation_accept accept = {.for_ms = 0};
+    TRY(begin(a, COMMAND_INVITATION_ACCEPT, out));
+    TRY(login_hash_take(a, &accept.login));
+    TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &accept.for_ms, a->msg));
+    TRY(invitation_find(a, accept.for_ms, &k));
+    accept.invitation = k->hash;
+    if (invites_users(a)) {
+        out->command_invitation_accept = accept;
+    } else {
+        rotation_make(a, k, &accept, out);
+    }
     return status_ok();
 }
 
@@ -364,7 +403,7 @@ struct status make_personal_token_create(const struct action *a, struct command 
 struct status make_personal_token_end(const struct action *a, struct command *out)
 {
     const struct peer *p = a->core->gate.asker;
-    if (p == NULL || !p->personal) {
+    if (p == NULL || !p->personal || p->invited) {
         return status_fail(a->msg, STATUS_INVALID, "this request has no personal token");
     }
     out->command_personal_token = (struct command_personal_token){.hash = p->token, .family = ""};

@@ -38,6 +38,7 @@ struct peer {
     struct former_call *former_made; /* that an agent has made for its functions */
     bool by_token;                   /* he has shown the one of this hash, and no certificate */
     bool personal; /* it is a personal token instead, which stands for a certificate */
+    bool invited;  /* that personal token is the login from an invitation */
     bool of_page;  /* that personal token is a browser's cookie at a web function */
     struct digest token;
     uint64_t carrier; /* the gateway that forwards for the token; 0: none */

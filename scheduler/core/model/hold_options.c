@@ -26,9 +26,16 @@ struct hold_choice hold_choice_of(const struct core *c, struct id128 hold, struc
     const struct catalog_image *saved =
         o->saved[0] == '\0' ? NULL
                             : images_find_pinned(&c->catalog.images, content.function, o->image);
-    return (struct hold_choice){*o, content.tenant,
-                                saved != NULL && saved->spec.run_count == 0 ? saved : NULL,
-                                holder_since_ms(&c->catalog.access, content.tenant)};
+    struct hold_choice choice = {*o, content.tenant,
+                                 saved != NULL && saved->spec.run_count == 0 ? saved : NULL,
+                                 holder_since_ms(&c->catalog.access, content.tenant)};
+    /* A user whose login was an API token keeps that token's directories. */
+    const struct access_user *u = access_user_find(&c->catalog.access, content.tenant);
+    if (u != NULL && u->token_user[0] != '\0') {
+        choice.owner = mem_must(arena_text(a, u->token_user, strlen(u->token_user)));
+        choice.owner_since_ms = u->token_since_ms;
+    }
+    return choice;
 }
 
 bool hold_revision_of(const struct core *c, const struct job *hold, struct digest *out)

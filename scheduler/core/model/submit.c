@@ -164,7 +164,7 @@ static struct access_scope holder_of(const struct command *cmd)
         (void)snprintf(s.text, sizeof s.text, "%s", cmd->command_api_token_put.scope);
     } else if (cmd->type == COMMAND_BINDING_END || cmd->type == COMMAND_API_TOKEN_END ||
                cmd->type == COMMAND_API_TOKEN_ROTATE || cmd->type == COMMAND_ACCESS_KEEP ||
-               cmd->type == COMMAND_NAMESPACE_SET) {
+               cmd->type == COMMAND_NAMESPACE_SET || cmd->type == COMMAND_INVITATION_ACCEPT) {
         s = access_cluster;
     }
     return access_scope_namespace(&s);

@@ -7,6 +7,7 @@
 #include "scheduler/core/scaling/namespace_capacity.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
@@ -137,7 +138,8 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
                  access_somewhere(access_user_find(&c->catalog.access, asker_name(c)),
                                   MAY(ACCESS_READ), core_rights_ms(c, t->now)));
     const struct access_user *u = access_user_find(&c->catalog.access, asker_name(c));
-    put_bool(t, "personal_token", c->gate.asker != NULL && c->gate.asker->personal);
+    put_bool(t, "personal_token",
+             c->gate.asker != NULL && c->gate.asker->personal && !c->gate.asker->invited);
     if (u != NULL && u->link != NULL) {
         put(t, "login_strength", VALUE_TEXT, u->link->strength);
         put_number(t, "login_until_ms", (uint64_t)c->gate.asker->who.not_after_s * 1000);
@@ -185,7 +187,7 @@ static void holder_user_row(const struct core *c, struct table *t, const char *n
     HASH_FIND_STR(all, name, own);
     user_row(c, t, name, NULL);
     put(t, "certificates", VALUE_TEXT, own == NULL ? "" : own->text);
-    put_number(t, "certificate_ms", u == NULL ? 0 : u->holder_ms);
+    put_number(t, "certificate_ms", u == NULL || u->invited ? 0 : u->holder_ms);
     put(t, "invited_by", VALUE_TEXT, u == NULL ? "" : u->invited_by);
 }
 
@@ -250,6 +252,15 @@ static uint64_t overlap_until_ms(const struct access_token *k, uint64_t now_ms)
     return until_ms;
 }
 
+static const char *token_kind_name(enum token_kind kind)
+{
+    static const char *const names[TOKEN_KINDS] = {[TOKEN_PROGRAM] = "token",
+                                                   [TOKEN_EARLIER] = "token",
+                                                   [TOKEN_INVITATION] = "invitation",
+                                                   [TOKEN_LOGIN] = "login"};
+    return names[kind];
+}
+
 struct status ask_api_tokens(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
 {
@@ -265,10 +276,11 @@ struct status ask_api_tokens(const struct core *c, const struct query *q, struct
                 token_state(&c->catalog.access, k, core_rights_ms(c, t->now)));
             put_number(t, "until_ms", k->until_ms);
             put_number(t, "used_ms", k->used_ms);
-            put(t, "by", VALUE_TEXT, k->by);
+            put(t, "by", VALUE_TEXT, access_token_giver(&c->catalog.access, k));
             put_number(t, "created_ms", k->time_ms);
-            put(t, "user", VALUE_TEXT, k->user);
+            put(t, "user", VALUE_TEXT, k->kind == TOKEN_LOGIN ? k->name : k->user);
             put_number(t, "overlap_until_ms", overlap_until_ms(k, core_rights_ms(c, t->now)));
+            put(t, "kind", VALUE_TEXT, token_kind_name(k->kind));
         }
     }
     return status_ok();
@@ -491,7 +503,7 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
     }
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
         const struct inquiry at = inquiry_at(c, &i, &b->scope);
-        if (binding_gives(a, b, &at, now_ms)) {
+        if (binding_gives(a, b, &at, now_ms) && !access_user_revoked(&c->catalog, b->user->name)) {
             holder_row(t, b->user->name, b->role, &b->scope, b->until_ms, b->id);
             member_rows(c, t, b);
         }
@@ -505,6 +517,20 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
     return status_ok();
 }
 
+/* Finds a token with the permission, which is or may be the login of the inquiry's user. */
+static const struct access_token *person_token_giving(const struct core *c, const struct inquiry *i,
+                                                      uint64_t now_ms)
+{
+    const struct access *a = &c->catalog.access;
+    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+        if (strcmp(k->name, i->user) == 0 && access_token_may_be_person(&c->catalog, k) &&
+            (access_token_rights(a, k, &i->scope, now_ms) & i->right) != 0) {
+            return k;
+        }
+    }
+    return NULL;
+}
+
 struct status ask_access_can(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
 {
@@ -515,7 +541,8 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
     if (strcmp(i.user, asker_name(c)) != 0 && !gate_may(c, MAY(ACCESS_READ), &i.scope)) {
         return access_refusal(a, asker_name(c), MAY(ACCESS_READ), &i.scope, now_ms, msg);
     }
-    const struct access_user *u = access_user_find(a, i.user);
+    const bool revoked = access_user_revoked(&c->catalog, i.user);
+    const struct access_user *u = revoked ? NULL : access_user_find(a, i.user);
     const struct access_binding *b =
         access_is_caller(u) ? access_caller_binding(&c->catalog, u, i.right, &i.scope, now_ms)
                             : access_binding_giving(a, u, i.right, &i.scope, now_ms);
@@ -525,13 +552,20 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
                   strcmp(i.user, asker_name(c)) != 0 &&
                   (k == NULL || !gate_may(c, MAY(ACCESS_READ), &k->scope));
     k = (access_token_rights(a, k, &i.scope, now_ms) & i.right) != 0 ? k : NULL;
+    if (b == NULL && k == NULL && gate_may(c, MAY(ACCESS_READ), &i.scope)) {
+        k = person_token_giving(c, &i, now_ms);
+    }
     const char *role = b != NULL ? b->role->name : k != NULL ? k->role->name : "";
     const char *scope = b != NULL ? b->scope.text : k != NULL ? k->scope.text : "";
     struct errmsg why = {.text = ""};
     if (b != NULL || k != NULL) {
-        (void)snprintf(why.text, sizeof why.text, "%s is %s in %s%s%s", i.user, role, scope,
+        (void)snprintf(why.text, sizeof why.text, "%s is %s in %s%s%s",
+                       b != NULL ? i.user : k->user, role, scope,
                        b != NULL && b->user != u ? " through " : "",
                        b != NULL && b->user != u ? b->user->name : "");
+    } else if (revoked) {
+        (void)snprintf(why.text, sizeof why.text, "%s was removed or revoked; see skep ca list",
+                       i.user);
     } else if (hidden) {
         (void)snprintf(why.text, sizeof why.text,
                        "%s is not a token with that permission; see skep token list", i.user);

@@ -52,6 +52,7 @@ static const char *class_of(const struct command *cmd)
     case COMMAND_BINDING_END:
     case COMMAND_API_TOKEN_END:
     case COMMAND_API_TOKEN_ROTATE:
+    case COMMAND_INVITATION_ACCEPT:
         return ACCESS;
     case COMMAND_SSO_USER:
         return cmd->command_sso_user.change != SSO_LINK ? ACCESS : NULL;

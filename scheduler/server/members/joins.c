@@ -519,6 +519,11 @@ static void holder_notice(const struct token_job *job)
                        "user %s is known but has no binding: joining with this token revokes that "
                        "name's older certificates and restricted API tokens",
                        u->name);
+    } else if (u->invited && strcmp(u->invited_by, to->who.name.text) != 0) {
+        (void)snprintf(text, sizeof text,
+                       "user %s was invited by %s: whoever joins with this token is that user, and "
+                       "the join ends the login from the invitation",
+                       u->name, u->invited_by);
     } else {
         (void)snprintf(text, sizeof text,
                        "user %s exists: whoever joins with this token is that user; for another "

@@ -7,6 +7,7 @@
 #include "common/nearest.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/pools.h"
 
 #include <stdio.h>
@@ -98,6 +99,30 @@ static struct status check_serial(const char *what, struct errmsg *msg)
                        what);
 }
 
+/* Refuses a change of a user that would leave an API token of that name working. Sets *known if
+ * the change reaches such a token. */
+static struct status check_tokens(const struct catalog *c, const char *name, bool *known,
+                                  struct errmsg *msg)
+{
+    const struct access_token *of_person = access_person_token(c, name);
+    if (of_person != NULL && catalog_cluster_version(c) < ACCESS_VERSION_INVITATIONS) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "%s may log in with the API token of that name, which this command ends "
+                           "only in cluster version %d; first run skep token revoke %s --in %s",
+                           name, ACCESS_VERSION_INVITATIONS, name,
+                           access_scope_namespace(&of_person->scope).text);
+    }
+    *known = *known || of_person != NULL;
+    for (const struct access_token *k = c->access.tokens; k != NULL && !*known; k = k->hh.next) {
+        if (strcmp(k->name, name) == 0 && c->time_ms < k->until_ms) {
+            return status_fail(msg, STATUS_INVALID,
+                               "%s is an API token, not a user; run skep token revoke %s", name,
+                               name);
+        }
+    }
+    return status_ok();
+}
+
 /* OK with *known false: nobody has that name, nor one like it. *known is set beforehand when that
  * is not to be asked. */
 static struct status check_name(const struct server *s, const char *what, const char *verb,
@@ -112,6 +137,9 @@ static struct status check_name(const struct server *s, const char *what, const 
     TRY(name_parse("name", slash + 1, strlen(slash + 1), &name, msg));
     *known = *known || names_known(s, role, name.text) ||
              catalog_revoked_find(core_catalog(s->core), role_name(role), name.text) != NULL;
+    if (role == ROLE_USER) {
+        TRY(check_tokens(core_catalog(s->core), name.text, known, msg));
+    }
     if (*known) {
         return status_ok();
     }

@@ -1,6 +1,7 @@
 /* Which certificates, users and rights a restore brings back, keeps and ends. */
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/pool_certificates.h"
@@ -524,6 +525,9 @@ static void warning_write(const struct merge *m, struct errmsg *msg)
 
 struct status restore_access_add(struct merge *m, struct errmsg *msg)
 {
+    if (m->with_access) {
+        access_invitations_upgrade(&m->next, catalog_cluster_version(&m->saved));
+    }
     if (m->kind == RESTORE_SAME_CA) {
         TRY(hosts_keep(m, msg));
         TRY(actor_keep(m, msg));

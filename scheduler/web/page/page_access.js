@@ -24,7 +24,7 @@ function tokensCard() {
   const all = live.queried("api_tokens", {}, { all: LIST_TOKENS, everyMs: ASK_MS }).data?.items ?? [];
   const [rows, rest] = parts.first(all.filter(isShown).sort((a, b) => a.until_ms - b.until_ms), LIST_TOKENS);
   return rows.length > 0 && parts.card("API tokens", null, parts.table("API tokens", [
-    { title: "Token", cell: (k) => h("span.name", k.token) },
+    { title: "Token", cell: (k) => [h("span.name", k.token), k.kind && k.kind !== "token" && h("small", ` ${k.kind}`)] },
     { title: "Role", cell: (k) => `${k.role} in ${k.scope}` },
     { title: "State", class: "wide", cell: (k) => parts.badge(k.state === "active" ? "good" : "warn", k.state) },
     { title: "Created", class: "wide", cell: (k) => [parts.ago(k.created_ms), h("small", ` by ${k.by}`)] },

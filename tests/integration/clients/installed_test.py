@@ -144,7 +144,7 @@ class Installed(ClusterCase):
             bob(*skep, "login", invitation[:-3], code=USAGE, says="copy all of it")
             bob(*skep, "login", altered(invitation, 39), code=DENIED, says="does not have the CA")
             bob(*skep, "login", altered(invitation, 34), code=DENIED, says="was used")  # a longer login
-            ca = bob(*skep, "login", "-", input=f"{invitation}\r\n".encode(), says="logged in as token.bob until").partition("\nfor curl: --cacert ")[2]
+            ca = bob(*skep, "login", "-", input=f"{invitation}\r\n".encode(), says="logged in as bob until").partition("\nfor curl: --cacert ")[2]
             bob(*skep, "login", invitation, code=DENIED, says="was used")
             bob(*skep, "call", "hello", "--data", "bob", says="hello, bob")
             self.assertGreater(*([row["until_ms"] for row in cluster.rows("token", "list") if row["token"] == "bob"] + [sent["until_ms"] + 86 * 86_400_000]))
@@ -160,7 +160,7 @@ class Installed(ClusterCase):
         bob(*program, "logout")
         bob(*python, "token", "print", code=DENIED, says="no token is saved")
         accepted = [row for row in cluster.rows("audit", "list", "--object", "bob", "--in", "default") if row["action"] == "invitation.accept"]
-        self.assertEqual([row["who"] for row in accepted], ["user/token.bob"] * 2)
+        self.assertEqual([row["who"] for row in accepted], ["user/token.bob", "user/bob"])
 
     def test_npm_installs_from_a_path_and_from_git_and_the_client_works(self) -> None:
         for name, source in (("path", str(self.checkout)), ("git", f"git+file://{self.checkout}")):

@@ -220,6 +220,15 @@ class OidcProviderTest(LoginCase):
         self.cluster.skep("sso", "link", "ivan")
         self.assertEqual(self.logs_in(env, self.account("ivan"))["roles"], "operator@cluster")
 
+    def test_a_removed_user_is_refused_and_cannot_log_in_again(self):
+        env, account = self.machine("laptop"), self.account("leaver", groups="Shop Devs")
+        self.logs_in(env, account)
+        self.assertTrue(self.cluster.rows("access", "can", "leaver", "function.call", "shop")[0]["allowed"])
+        self.cluster.skep("user", "remove", "leaver", "--yes")
+        self.fails(DENIED, "call", "shop/echo", env=env)
+        self.assertFalse(self.cluster.rows("access", "can", "leaver", "function.call", "shop", check=False)[0]["allowed"])
+        self.refused(account, "leaver")
+
     def test_a_login_survives_a_leader_change(self):
         def sign_in(url):
             self.cluster.transfer(self.cluster.followers()[0])

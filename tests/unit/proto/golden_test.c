@@ -435,6 +435,17 @@ static void restarts_keep_their_bytes(void **state)
         "b20e030a0161");
 }
 
+static void invitations_keep_their_bytes(void **state)
+{
+    (void)state;
+    command_is(&(struct command){.type = COMMAND_INVITATION_ACCEPT,
+                                 .command_invitation_accept = {{{1}}, {{2}}, 3}},
+               "d22346"
+               "0a200100000000000000000000000000000000000000000000000000000000000000"
+               "12200200000000000000000000000000000000000000000000000000000000000000"
+               "1803");
+}
+
 static void release_moves_keep_their_bytes(void **state)
 {
     (void)state;
@@ -715,6 +726,7 @@ int main(void)
         cmocka_unit_test(a_state_of_version_6_keeps_its_bytes),
         cmocka_unit_test(commands_of_version_7_keep_their_bytes),
         cmocka_unit_test(restarts_keep_their_bytes),
+        cmocka_unit_test(invitations_keep_their_bytes),
         cmocka_unit_test(release_moves_keep_their_bytes),
         cmocka_unit_test(pools_and_machines_keep_their_bytes),
         cmocka_unit_test(pool_joins_and_labels_keep_their_bytes),

@@ -1,4 +1,4 @@
-foreach(test access_test access_ends_test keys_test autoscale_test catalog_access_test catalog_test images_test kept_test limits_test pending_shares_test settings_test spec_test vulns_test wheel_test)
+foreach(test access_test access_ends_test access_invitations_test keys_test autoscale_test catalog_access_test catalog_test images_test kept_test limits_test pending_shares_test settings_test spec_test vulns_test wheel_test)
   skep_test(scheduler_${test} SOURCES ${test}.c LINK scheduler_core)
 endforeach()
 skep_test(scheduler_auto_idle_test SOURCES auto_idle_test.c LINK scheduler_placement)

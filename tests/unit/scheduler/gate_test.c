@@ -10,8 +10,10 @@ static void a_person_without_a_binding_is_refused_everywhere(void **state)
         struct any r;
         const struct access_row *row = any_fill(&r, n / 2, n % 2 == 0 ? "" : "a/f", "");
         if (pass(w, NOBODY, &r.m)) {
-            assert_non_null(strstr(
-                "whoami renew call_cancel credit items sso.logout personal_token.end", row->name));
+            assert_non_null(
+                strstr("whoami renew call_cancel credit items sso.logout personal_token.end "
+                       "invitation.accept",
+                       row->name));
             open++;
         } else if (r.m.type == MESSAGE_QUERY || r.m.type == MESSAGE_ADMIN) {
             assert_non_null(strstr(w->text, "DENIED"));
@@ -19,7 +21,7 @@ static void a_person_without_a_binding_is_refused_everywhere(void **state)
             assert_null(strstr(w->text, " root --in")); /* No refusal advises that role. */
         }
     }
-    assert_int_equal(open, 14);
+    assert_int_equal(open, 16);
     assert_false(call(w, NOBODY, 7, "a/f"));
     expect(w, "u3 call_reply 7 DENIED nobody lacks function.call in a; an owner of the namespace "
               "or alice can grant it: skep access grant nobody invoker --in a\n");
