@@ -342,6 +342,10 @@ void instance_secrets_adopted(struct instance *i, int fd);
 /* Writes an error message of the runner, cut to fit, without the instance's secrets. */
 void instance_secrets_hide(struct instance *i, struct bytes error,
                            char out[RUNNER_ERROR_BYTES_MAX + 1]);
+/* Returns a copy of a failure's output in `out`, with the instance's secrets overwritten. The
+ * result is empty if the output is too large, or if the secrets are not known. */
+struct bytes instance_secrets_hide_in_output(struct instance *i, struct bytes output,
+                                             uint8_t out[RUNNER_FAILURE_OUTPUT_BYTES_MAX]);
 /* Called with its cell's CELL_EVENT_SECRETS. */
 void instance_secrets_taken(struct instance *i, const struct cell_event *e);
 

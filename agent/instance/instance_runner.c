@@ -144,14 +144,17 @@ static void result_take(struct instance *i, const struct runner_frame *f)
     }
     char text[RUNNER_ERROR_BYTES_MAX + 1];
     struct bytes error = f->data;
-    const struct bytes output = runner_failure_output_take(&error, f->arg >> RUNNER_KIND_BITS);
-    const bool keeps = code == STATUS_FAILED && output.size <= RUNNER_FAILURE_OUTPUT_BYTES_MAX;
+    uint8_t masked[RUNNER_FAILURE_OUTPUT_BYTES_MAX];
+    const struct bytes sent = runner_failure_output_take(&error, f->arg >> RUNNER_KIND_BITS);
+    struct bytes output = bytes_of(NULL, 0);
+    if (code == STATUS_FAILED) {
+        output = instance_secrets_hide_in_output(i, sent, masked);
+    }
     instance_secrets_hide(i, error, text);
     if (i->meta.hold != HOLD_EXEC) {
         remedy_add(text, sizeof text, instance_remedy_find(i, bytes_of(text, strlen(text))));
     }
-    result_tell(i, f->id, code, text[0] != '\0' ? text : status_text(code),
-                keeps ? output : bytes_of(NULL, 0), f->arg);
+    result_tell(i, f->id, code, text[0] != '\0' ? text : status_text(code), output, f->arg);
 }
 
 /* The parts add up to the whole; all but the first begin where the one before ends. */

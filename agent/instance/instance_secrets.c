@@ -8,9 +8,9 @@
  * The instance that a snapshot is made of gets none. Its files are placeholders, which the
  * agent watches: what code concludes from a missing secret must not get into a snapshot.
  *
- * The supervisor hides the values in the log. Error messages do not pass through the supervisor, so
- * the agent has the same mask, in memory only. The next agent gets the values from the
- * supervisor. */
+ * The supervisor hides the values in the log. Error messages and the outputs of failures do not
+ * pass through the supervisor, so the agent has the same mask, in memory only. The next agent gets
+ * the values from the supervisor. */
 #include "agent/instance/instance.h"
 
 #include "agent/cell/common/logmask.h"
@@ -282,6 +282,17 @@ void instance_secrets_hide(struct instance *i, struct bytes error,
     }
     logmask_write(&i->mask, error, error_add, &e);
     logmask_flush(&i->mask, error_add, &e);
+}
+
+struct bytes instance_secrets_hide_in_output(struct instance *i, struct bytes output,
+                                             uint8_t out[RUNNER_FAILURE_OUTPUT_BYTES_MAX])
+{
+    if (output.size == 0 || output.size > RUNNER_FAILURE_OUTPUT_BYTES_MAX || i->mask_awaited) {
+        return bytes_of(NULL, 0);
+    }
+    memcpy(out, output.data, output.size);
+    logmask_overwrite(&i->mask, out, output.size);
+    return bytes_of(out, output.size);
 }
 
 void instance_table_update_secrets(struct instance_table *t, const struct secrets_update *m)

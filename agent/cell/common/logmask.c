@@ -17,6 +17,7 @@ enum {
     STEP_BYTES = 2,                                 /* what a step of one text counts for */
     MARKS_PER_STEP = 64,
 };
+_Static_assert((int)LOGMASK_OVERWRITE_BYTES_MAX <= (int)ROOM_BYTES, "such a text waits whole");
 _Static_assert(TEXT_BYTES_MAX <= UINT16_MAX, "a place in a text has 16 bits");
 _Static_assert((int)LOGMASK_VALUE_BYTES_MAX <= (int)LINE_SET_TEXT_BYTES_MAX, "any lines fit");
 _Static_assert((LOGMASK_VALUE_BYTES_MAX & (LOGMASK_VALUE_BYTES_MAX - 1)) == 0,
@@ -625,7 +626,8 @@ void logmask_end(struct logmask *m, logmask_sink sink, void *data)
     logmask_flush(m, sink, data);
 }
 
-void logmask_flush(struct logmask *m, logmask_sink sink, void *data)
+/* Decides all bytes that wait. */
+static void search_end(struct logmask *m)
 {
     escape_end(m);
     normal_reset(m);
@@ -635,6 +637,50 @@ void logmask_flush(struct logmask *m, logmask_sink sink, void *data)
             m->values[i]->texts[k].matched = 0;
         }
     }
+}
+
+void logmask_flush(struct logmask *m, logmask_sink sink, void *data)
+{
+    search_end(m);
     release(m, sink, data);
     m->in_mask = false;
+}
+
+/* ---- In place ---- */
+
+/* The normal form lacks the first byte of U+0080 to U+00BF, and a value that ends with a backslash
+ * matches half of that backslash's escape. */
+static void halves_hide(struct logmask *m)
+{
+    bool in_escape = false; /* the byte before is a backslash that begins an escape */
+    for (size_t at = 0; at < m->size; at++) {
+        const uint8_t byte = m->waiting[at];
+        if (in_escape && byte == '\\' && m->hidden[at - 1] != 0) {
+            m->hidden[at] = 1;
+        }
+        const bool continues = (byte & 0xC0) == 0x80;
+        if (at > 0 && continues && m->hidden[at] != 0 && m->waiting[at - 1] == 0xC2) {
+            m->hidden[at - 1] = 1;
+        }
+        in_escape = byte == '\\' && !in_escape;
+    }
+}
+
+void logmask_overwrite(struct logmask *m, uint8_t *text, size_t size)
+{
+    CHECK(m->size == 0 && size <= LOGMASK_OVERWRITE_BYTES_MAX);
+    if (m->count == 0) {
+        return;
+    }
+    for (size_t at = 0; at < size; at++) {
+        byte_take(m, text[at]);
+    }
+    search_end(m);
+    halves_hide(m);
+    for (size_t at = 0; at < size; at++) {
+        if (m->hidden[at] != 0) {
+            text[at] = '*';
+        }
+    }
+    m->size = 0;
 }

@@ -29,6 +29,7 @@ enum {
     LOGMASK_VALUE_BYTES_MIN = 8, /* shorter ones would hide ordinary words */
     LOGMASK_VALUE_BYTES_MAX = 32 << 10,
     LOGMASK_VALUES_MAX = 48, /* then the one goes that was added longest ago, unless it is pinned */
+    LOGMASK_OVERWRITE_BYTES_MAX = 64 << 10,
     LOGMASK_SAVED_BYTES_MAX = 4 + LOGMASK_VALUES_MAX * (4 + LOGMASK_VALUE_BYTES_MAX),
 };
 
@@ -81,6 +82,10 @@ size_t logmask_write(struct logmask *m, struct bytes in, logmask_sink sink, void
 void logmask_end(struct logmask *m, logmask_sink sink, void *data);
 /* The stream is complete: what waits goes out, and the beginning of a value is ordinary text. */
 void logmask_flush(struct logmask *m, logmask_sink sink, void *data);
+/* Replaces each byte of the values in a complete text by '*', so that the sizes in a binary format
+ * stay right. UTF-8 and the strings of JSON stay valid. The mask's stream must have ended, and the
+ * text has at most LOGMASK_OVERWRITE_BYTES_MAX bytes. */
+void logmask_overwrite(struct logmask *m, uint8_t *text, size_t size);
 /* Wipes and frees. Safe on zeroed memory and twice. */
 void logmask_close(struct logmask *m);
 

@@ -385,6 +385,46 @@ static void all_variables_of_the_largest_secret_are_hidden(void **state)
     expect_one(env, last, "***");
 }
 
+static void expect_overwritten(const char *value, const char *in, const char *expected)
+{
+    struct logmask m = {.count = 0};
+    char text[128];
+    add(&m, value);
+    for (int round = 0; round < 2; round++) {
+        (void)snprintf(text, sizeof text, "%s", in);
+        logmask_overwrite(&m, (uint8_t *)text, strlen(text));
+        assert_string_equal(text, expected);
+    }
+    expect_masked(&m, "plain", "plain");
+    logmask_close(&m);
+}
+
+static void an_overwritten_text_keeps_its_size_and_its_encoding(void **state)
+{
+    (void)state;
+    expect_overwritten("12345678", "[\"12345678\",\"1234567", "[\"********\",\"1234567");
+    expect_overwritten("1234\"5678", "\"1234\\\"5678\\\"\"", "\"**********\\\"\"");
+    expect_overwritten("12345678\\", "\"12345678\\\\\"", "\"**********\"");
+    expect_overwritten("KEY=\xC2\xA7"
+                       "2345678\n",
+                       "\"\xC2\xA7"
+                       "2345678\"",
+                       "\"*********\"");
+    expect_overwritten("short", "short", "short");
+}
+
+static void the_largest_text_is_overwritten_to_its_end(void **state)
+{
+    static uint8_t text[LOGMASK_OVERWRITE_BYTES_MAX];
+    struct logmask m = {.count = 0};
+    (void)state;
+    memset(text, 'a', sizeof text);
+    add(&m, "aaaaaaaa");
+    logmask_overwrite(&m, text, sizeof text);
+    assert_null(memchr(text, 'a', sizeof text));
+    logmask_close(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -412,6 +452,8 @@ int main(void)
         cmocka_unit_test(a_complete_text_may_end_like_a_beginning),
         cmocka_unit_test(a_match_is_not_mistaken_for_one_4_gib_earlier),
         cmocka_unit_test(pinned_values_stay_also_in_a_copy),
+        cmocka_unit_test(an_overwritten_text_keeps_its_size_and_its_encoding),
+        cmocka_unit_test(the_largest_text_is_overwritten_to_its_end),
     };
     return cmocka_run_group_tests_name("log mask", tests, NULL, NULL);
 }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import contextlib
 import functools
+import json
 import os
 from collections.abc import Sequence
 
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 _TEXT_BYTES_MAX = 2 << 10
 _TRACEBACK_BYTES_MAX = 6 << 10
 _MEMBER_BYTES = (4096, 512, 64)  # the sizes to which arguments and attributes are cut, until the exception fits
+_SECRET_CHARS_MIN = 8  # The agent masks no shorter value.
 _SLOTS = ((ImportError, "name"), (ImportError, "path"), (AttributeError, "name"), (NameError, "name"))  # attributes that vars() lacks
 
 
@@ -74,9 +76,27 @@ def _stand_in(module: str, name: str, base: str, text: str) -> Exception:
     return made
 
 
-def _rebuild(names: Sequence[str], arguments: list[Any], state: dict[Any, Any]) -> Exception | None:
+def _fits_masked(masked: str, name: str) -> bool:
+    return len(masked) == len(name) and all(shown in ("*", char) for shown, char in zip(masked, name))
+
+
+def _unmasked_class(module: str, name: str, base: type) -> type | None:
+    """The agent also masks a secret that is part of a class's name, such as APP=billing_api. Finds the only imported class that fits."""
+    found, pending = set(), [base]
+    while pending:
+        kind = pending.pop()
+        pending += type.__subclasses__(kind)
+        own_module, own_name = class_name(kind)
+        if _fits_masked(f"{module}:{name}", f"{own_module}:{own_name}"):
+            found.add(imported_class(own_module, own_name))
+    return found.pop() if len(found) == 1 else None
+
+
+def _rebuild(names: Sequence[str], arguments: list[Any], state: dict[Any, Any], is_masked: bool = False) -> Exception | None:
     module, name, base = names[0], names[1], _built_in(names[2])
     kind = getattr(skep, name, None) if module == "skep" and name.isidentifier() else imported_class(module, name)
+    if kind is None and is_masked and "*" in module + name:
+        kind = _unmasked_class(module, name, base)
     if not isinstance(kind, type) or not issubclass(kind, base):
         return None
     if (issubclass(base, SyntaxError) or base.__name__ == "ExceptionGroup") and any(type(one) not in (list, tuple) for one in arguments[1:]):
@@ -101,10 +121,30 @@ def read(module: str, name: str, base: str, text: str, arguments: Any, *state: A
     return _stand_in(*names) if made is None else made
 
 
+def _variable_around(text: str | bytes, at: int) -> tuple[int, int]:
+    """Where the variable's value lies that a cut at this offset would divide. The agent's mask knows only whole secrets."""
+    start = end = at
+    for value in os.environ.values():
+        if len(value) < _SECRET_CHARS_MIN:
+            continue
+        for form in {value, repr(value)[1:-1], json.dumps(value)[1:-1]}:
+            sought: Any = form if isinstance(text, str) else os.fsencode(form)
+            found = text.find(sought, max(0, at - len(sought) + 1), at + len(sought) - 1)
+            if found >= 0:
+                start, end = min(start, found), max(end, found + len(sought))
+    return start, end
+
+
+def _without_middle(text: str, keep: int) -> str:
+    head_end, _ = _variable_around(text, keep // 4)
+    _, tail_start = _variable_around(text, len(text) - keep * 3 // 4)
+    return f"{text[:head_end]} [...] {text[tail_start:]}"
+
+
 def _cut(text: str, size: int) -> str:
     """Keeps the start and the end, within `size` bytes of JSON."""
     keep = size
-    while len(values.dumps(short := text if len(text) <= keep else f"{text[:keep // 4]} [...] {text[len(text) - keep * 3 // 4:]}")) > size + 32:
+    while len(values.dumps(short := text if len(text) <= keep else _without_middle(text, keep))) > size + 32:
         keep = keep * 3 // 4
     return short
 
@@ -124,7 +164,10 @@ def _traceback(error: BaseException, hide: Sequence[str]) -> str:
 
 def _small(member: object, size: int, pickle: bool) -> bytes:
     """Each member is a message, so that a member which the receiver cannot decode does not cost the whole exception."""
-    member = _cut(member, size) if type(member) is str else member[:size] if type(member) is bytes else member
+    if type(member) is str:
+        member = _cut(member, size)
+    elif type(member) is bytes and len(member) > size:
+        member = member[:_variable_around(member, size)[0]]
     with contextlib.suppress(Exception):
         if len(data := values.dumps(member, pickle=pickle, lenient=True)) <= size + 64:
             return data
@@ -151,7 +194,8 @@ def load(data: bytes, pickle: bool) -> BaseException:
     try:
         head, arguments, state = expect(values.loads(data), list)
         module, name, base, text, trace = (expect(part, str) for part in expect(head, list))
-        made = _rebuild((module, name, base), [member(one) for one in expect(arguments, list)], {key: member(state[key]) for key in expect(state, dict)})
+        made = _rebuild((module, name, base), [member(one) for one in expect(arguments, list)], {key: member(state[key]) for key in expect(state, dict)},
+                        is_masked=True)
     except ValueError as error:
         raise skep.Invalid(f"the exception is damaged: {error}") from None
     try:
