@@ -16,8 +16,8 @@
 
 #include "common/buffer.h"
 #include "common/ids.h"
+#include "common/pki/token_form.h"
 
-#define INVITATION_PREFIX "skepinv_"
 enum { INVITATION_URL_BYTES_MAX = 512, INVITATION_BYTES_MAX = 1024 };
 
 struct invitation {

@@ -21,7 +21,7 @@ else()
 endif()
 
 skep_library(skep_http_response
-  SOURCES header.c response.c
+  SOURCES header.c header_tokens.c response.c
   LINK skep_common llhttp)
 
 skep_library(skep_http_certificate SOURCES certificate.c LINK skep_common PkgConfig::openssl)

@@ -18,6 +18,7 @@
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "common/pki/sign.h"
+#include "common/pki/token_form.h"
 #include "common/pki/x509.h"
 
 #include <openssl/err.h>
@@ -26,7 +27,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char token_prefix[] = "skep-join-v1.";
+static const char token_prefix[] = JOIN_TOKEN_V1_PREFIX;
 static const char token_family[] = "skep-join-";
 
 enum {

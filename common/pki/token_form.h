@@ -8,6 +8,10 @@
 #include <string.h>
 
 #define TOKEN_PREFIX "skep_"
+/* The beginnings of the other credentials that people copy. Base64url follows them. */
+#define INVITATION_PREFIX "skepinv_"
+#define JOIN_TOKEN_V1_PREFIX "skep-join-v1."
+
 enum { TOKEN_DIGITS = 64, TOKEN_STRING_BYTES = sizeof TOKEN_PREFIX + TOKEN_DIGITS };
 
 /* Returns the first token in the text; NULL: it has none. */

@@ -2,6 +2,7 @@
 
 #include "common/base64.h"
 #include "common/dates.h"
+#include "common/http/header_tokens.h"
 #include "common/runner/upload.h"
 #include "common/trace_context.h"
 
@@ -438,7 +439,7 @@ static struct status head_write(const struct http_request *r, struct buffer *out
                       r->host[0] != '\0' ? r->host : "localhost"));
     for (const struct http_header *h = r->headers; h < r->headers + r->headers_count; h++) {
         if (!http_list_has(API_LOCAL_HEADERS ",expect,host", h->name)) {
-            TRY(buffer_printf(out, "%s: %s\r\n", h->name, h->value));
+            TRY(header_tokens_write_without(h, out));
         }
     }
     if (api_request_upgrades(r)) {

@@ -317,7 +317,6 @@ static void serve(struct endpoints *e, struct http_request *r, const char *host,
     char of_page[PAGE_CREDENTIAL_BYTES];
     target.by_cookie = way == LOGIN_NONE && route->public_credential == NULL && r->secure &&
                        r->side_port == 0 && page_credential_find(r, host, of_page);
-    target.headers.drop_authorization = way == LOGIN_BEARER || way == LOGIN_BASIC;
     target.anonymous = route->public_credential != NULL;
     target.concealed =
         !target.anonymous && (route->function[0] == '\0' || strchr(route->function, '/') != NULL);
@@ -326,8 +325,7 @@ static void serve(struct endpoints *e, struct http_request *r, const char *host,
                                            : own.token;
     const bool lacks_login =
         !target.anonymous && way == LOGIN_NONE && !in_query && !in_cookie && !target.by_cookie;
-    target.headers.drop_api_key = lacks_login && login_api_key_find(r, own.token);
-    const bool unknown = lacks_login && !target.headers.drop_api_key;
+    const bool unknown = lacks_login && !login_api_key_find(r, own.token);
     if (unknown && has_logins(e, r) && login_is_navigation(r) &&
         strcmp(r->query, PAGE_PASSWORD_QUERY) != 0) {
         login_redirect(e, r, host, false);

@@ -1,6 +1,6 @@
 #include "scheduler/web/proxy/function_headers.h"
 #include "common/hash.h"
-#include "common/pki/token_form.h"
+#include "common/http/header_tokens.h"
 #include "common/runner/upload.h"
 #include "proto/sandbox_link.h"
 #include "scheduler/web/base/page_login.h"
@@ -153,7 +153,8 @@ static void cookies_put(struct buffer *out, const char *list,
         const char *rest = name + name_size;
         const bool suffixed = suffix_size > 0 && name_size > suffix_size &&
                               memcmp(rest - suffix_size, rules->cookie_suffix, suffix_size) == 0;
-        if (!cookie_is_own(list, rules->own_cookie) &&
+        const bool has_token = header_tokens_found(bytes_of(name, (size_t)(end - name)));
+        if (!has_token && !cookie_is_own(list, rules->own_cookie) &&
             (suffix_size == 0 || suffixed || !cookie_is_reserved(name))) {
             const char *begin = any ? list : name;
             text_put(out, any ? ";" : "cookie: ");
@@ -204,7 +205,8 @@ static void source_put(struct buffer *out, const struct http_header *h, const ch
                        const char *local)
 {
     const char *path = path_at(h->value, host);
-    if (strstr(h->value, SANDBOX_LINK_NAME "=") != NULL) {
+    if (strstr(h->value, SANDBOX_LINK_NAME "=") != NULL ||
+        header_tokens_found(bytes_of(h->value, strlen(h->value)))) {
         return;
     }
     text_put(out, h->name);
@@ -221,16 +223,12 @@ static bool request_header_passes(const struct http_header *h,
     static const char *const never[] = {
         "expect", "host", "http2-settings", "proxy", "proxy-authorization", NULL};
     static const char *const forwarded[] = {"forwarded", "x-forwarded-", "x-real-ip", NULL};
-    if ((rules->stateless && strcmp(h->name, "cookie") == 0) ||
-        (rules->drop_api_key && strcmp(h->name, "x-api-key") == 0)) {
+    if (rules->stateless && strcmp(h->name, "cookie") == 0) {
         return false;
     }
     if (name_is_among(h->name, forwarded)) {
         return rules->behind_proxy && strchr(h->name, '_') == NULL &&
                strcmp(h->name, "x-forwarded-for") != 0;
-    }
-    if (h->name[0] == 'a' && strcmp(h->name, "authorization") == 0) {
-        return !rules->drop_authorization && token_form_find(h->value) == NULL;
     }
     return !is_local(h->name) && !name_is_among(h->name, never);
 }
@@ -314,7 +312,7 @@ struct status function_request_write(const struct http_request *r,
         } else if (visits && name_is_among(h->name, sources)) {
             source_put(out, h, r->host, local);
         } else {
-            header_put(out, h->name, h->value);
+            TRY(header_tokens_write_without(h, out));
         }
     }
     forwarded_put(out, r, rules->behind_proxy);

@@ -1,5 +1,5 @@
 /* Which headers pass between a client and a web function. Both heads are written anew from parsed
- * parts, so neither side's framing reaches the other.
+ * parts, so neither side's framing reaches the other. No token of Skep passes, in any header.
  *
  * Thread: any; no shared state. */
 #ifndef SCHEDULER_WEB_PROXY_FUNCTION_HEADERS_H
@@ -9,9 +9,7 @@
 #include "common/http/response.h"
 
 struct function_header_rules {
-    bool behind_proxy;       /* the client is a configured proxy: its forwarded headers are kept */
-    bool drop_authorization; /* the header is meant for Skep; one with a Skep token never passes */
-    bool drop_api_key;       /* x-api-key has carried the login */
+    bool behind_proxy; /* the client is a configured proxy: its forwarded headers are kept */
     /* A cookie that the function neither gets nor sets, besides those of page_login.h; or NULL. */
     const char *own_cookie;
     /* Not 0: the request is a visit to this port of a sandbox. Development servers accept only

@@ -116,7 +116,7 @@ static struct status cookie_redirect(const struct visit *v, struct buffer *to)
 static void proxy(struct front *f, const struct visit *v, bool behind_proxy)
 {
     struct name space;
-    char credential[sizeof PUBLIC_CREDENTIAL + sizeof space.text], token[BROWSER_TOKEN_BYTES + 1];
+    char credential[sizeof PUBLIC_CREDENTIAL + sizeof space.text];
     qname_namespace(v->link.function.text, &space);
     (void)snprintf(credential, sizeof credential, PUBLIC_CREDENTIAL "%s", space.text);
     const struct function_target target = {
@@ -126,7 +126,6 @@ static void proxy(struct front *f, const struct visit *v, bool behind_proxy)
         .link = v->text,
         .hold = v->link.hold,
         .headers = {.behind_proxy = behind_proxy && !v->http->forwarded,
-                    .drop_authorization = login_token_find(v->http, token) == LOGIN_BASIC,
                     .own_cookie = LOCAL_COOKIE,
                     .sandbox_port = v->link.port,
                     .query_link = v->place == LINK_IN_QUERY ? v->text : NULL,

@@ -69,9 +69,8 @@ static struct world {
     struct bytes client, response;
     struct endpoints endpoints;
     struct http_config acme;
-    /* By drop_authorization; the other rules are the same for a whole connection. */
-    struct function_header_rules rules[2];
-    size_t reserved; /* by the first buffer_reserve since this was 0 */
+    struct function_header_rules rules; /* the same for a whole connection */
+    size_t reserved;                    /* by the first buffer_reserve since this was 0 */
 } world;
 static char folder[FUZZ_FOLDER_BYTES], token_file[FUZZ_FOLDER_BYTES + 8];
 
@@ -177,7 +176,7 @@ static bool is_own_cookie(const char *pair)
            (has(DEVELOPMENT) && is_named(pair, BROWSER_KEY_NAME));
 }
 
-static void line_check(char *line, const struct function_header_rules *rules)
+static void line_check(char *line)
 {
     char *value = strstr(line, ": ");
     CHECK(value != NULL && strpbrk(line, "\r\n") == NULL);
@@ -186,8 +185,8 @@ static void line_check(char *line, const struct function_header_rules *rules)
     }
     value += strlen(": ");
     CHECK(!begins(line, "skep-") && !begins(line, "transfer-encoding:") && !begins(line, "proxy:"));
-    CHECK_IMPLIES(begins(line, "authorization:"),
-                  !rules->drop_authorization && token_form_find(value) == NULL);
+    const bool is_gateways = begins(line, "host:") || begins(line, "x-forwarded-");
+    CHECK_IMPLIES(!is_gateways, token_form_find(value) == NULL);
     CHECK_IMPLIES(begins(line, "forwarded:") || begins(line, "x-real-ip:"), has(FROM_PROXY));
     if (begins(line, "x-forwarded-for:")) {
         CHECK(has(FROM_PROXY) ? strcmp(strrchr(line, ' '), " " PROXY) == 0
@@ -227,7 +226,7 @@ static void request_check(const struct http_request *r, const struct function_he
         end = strstr(line, "\r\n");
         CHECK(end != NULL);
         *end = '\0';
-        line_check(line, rules);
+        line_check(line);
         hosts += begins(line, "host:");
         if (begins(line, "content-length:")) {
             lengths++;
@@ -378,7 +377,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
                           const struct function_target *target)
 {
     static const struct http_handler handler = {.on_request = on_proxied, .on_gone = on_gone};
-    struct function_header_rules *rules = &world.rules[target->headers.drop_authorization];
+    struct function_header_rules *rules = &world.rules;
     (void)f;
     if (target->link != NULL) {
         struct sandbox_link link;

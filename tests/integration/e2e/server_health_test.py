@@ -111,7 +111,7 @@ class ServerHealth(ClusterCase):
             self.assertEqual(seen(closed, x_api_key=token), ["user/token.chat", None])
         self.assertEqual(seen(closed, Authorization=f"Bearer {token}", x_api_key="own"), ["user/token.chat", "own"])
         self.assertEqual(closed.request("GET", "/", x_api_key="own").status, 401)
-        self.assertEqual(seen(Site(self.cluster, "open").wait_routed(), x_api_key=token), [None, token])
+        self.assertEqual(seen(Site(self.cluster, "open").wait_routed(), x_api_key=token), [None, None])
         with WebSocket(Site(self.cluster, "socket"), Authorization=f"Bearer {token}", skep_caller="user/root") as socket:
             self.assertEqual(socket.frame()[1], b"user/token.chat")
         self.assertEqual(seen(closed, bytes(5 << 20), x_api_key=token), ["user/token.chat", None])

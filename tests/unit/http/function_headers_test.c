@@ -87,9 +87,37 @@ static void skeps_credentials_never_reach_the_function(void **state)
     (void)state;
     request_expect(r, (struct function_header_rules){.own_cookie = "login"},
                    GET "authorization: Basic YTpi\r\ncookie: a=2; login2=3\r\n" OURS "\r\n");
-    request_expect(
-        r, (struct function_header_rules){.own_cookie = "login", .drop_authorization = true},
-        GET "cookie: a=2; login2=3\r\n" OURS "\r\n");
+}
+
+#define DIGITS "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+#define TOKEN "skep_" DIGITS
+
+static void a_token_passes_in_no_header(void **state)
+{
+    const struct http_header headers[] = {
+        {"x-api-key", "own"},
+        {"x-api-key", TOKEN},
+        {"x_api_key", "\"" TOKEN "\""},
+        {"authorization", "Bearer own"},
+        {"authorization", "token " TOKEN},
+        {"authorization", "Basic bWU6c2tlcF8wMTIzNDU2Nzg5YWJjZGVmMDEyMzQ1Njc4OWFiY2RlZjAxMjM0"
+                          "NTY3ODlhYmNkZWYwMTIzNDU2Nzg5YWJjZGVm"},
+        {"x-auth", "bASIC\t c2tlcF8wMTIzNDU2Nzg5YWJjZGVmMDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"
+                   "ODlhYmNkZWYwMTIzNDU2Nzg5YWJjZGVmOg"},
+        {"x-invitation", "skepinv_" DIGITS "-_"},
+        {"x-join", "skep-join-v1." DIGITS},
+        {"referer", "https://f.test/?key=" TOKEN},
+        {"cookie", "a=" TOKEN "; b=2; c=" TOKEN},
+        {"sec-websocket-protocol", "key." TOKEN ", chat, v2"},
+        {"sec-websocket-protocol", TOKEN},
+        {"x-metric", "skep_agent_" DIGITS},
+        {"x-empty", ""}};
+    const struct http_request r = request_of(headers, COUNT(headers));
+    (void)state;
+    request_expect(r, (struct function_header_rules){0},
+                   GET "x-api-key: own\r\nauthorization: Bearer own\r\ncookie: b=2\r\n"
+                       "sec-websocket-protocol: chat, v2\r\nx-metric: skep_agent_" DIGITS
+                       "\r\nx-empty: \r\n" OURS "\r\n");
 }
 
 static void only_a_websocket_handshake_upgrades(void **state)
@@ -219,6 +247,7 @@ int main(void)
         cmocka_unit_test(the_clients_framing_is_replaced),
         cmocka_unit_test(forwarded_headers_are_kept_only_from_a_proxy),
         cmocka_unit_test(skeps_credentials_never_reach_the_function),
+        cmocka_unit_test(a_token_passes_in_no_header),
         cmocka_unit_test(only_a_websocket_handshake_upgrades),
         cmocka_unit_test(the_functions_framing_is_dropped),
         cmocka_unit_test(a_redirect_keeps_the_link_only_on_its_host),
