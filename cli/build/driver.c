@@ -189,8 +189,7 @@ static void command_needs_fill(const struct driver *r, const struct step *step,
     needs->secrets = list_new(r, step->mounts_count + 1, sizeof *needs->secrets);
     needs->volumes = list_new(r, step->volumes_count + 1, sizeof *needs->volumes);
     for (size_t i = 0; i < step->volumes_count; i++) {
-        needs->volumes[needs->volumes_count++] =
-            (struct volume_use){.path = step->volumes[i].key, .shared = step->volumes[i].value};
+        needs->volumes[needs->volumes_count++] = step->volumes[i];
     }
     needs->layers = list_new(r, f->layers_count + 1, sizeof *needs->layers);
     for (size_t i = 0; i < f->layers_count && step->packages; i++) {

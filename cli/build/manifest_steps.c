@@ -6,6 +6,7 @@
 #include "cli/common/programs.h"
 #include "cli/deploy/deployment.h"
 #include "common/manifest/root.h"
+#include "common/manifest/step_needs.h"
 #include "common/mem.h"
 
 #include <string.h>
@@ -180,6 +181,30 @@ static void mounts_add(struct step_writer *w, const struct step_spec *s, struct 
     }
 }
 
+static struct status volumes_add(struct step_writer *w, const struct step_spec *s,
+                                 struct step *step)
+{
+    if (s->read_only_count > 0 &&
+        deployment_cluster_is_older(w->planning.deployment, STEP_READ_ONLY_VERSION)) {
+        return status_fail(w->planning.msg, STATUS_UNSUPPORTED,
+                           "%s: a read-only volume of a build step needs cluster version %d; see "
+                           "skep cluster finalize",
+                           step->where, STEP_READ_ONLY_VERSION);
+    }
+    struct volume_use *volumes = zalloc(w, s->volumes_count + 1, sizeof *volumes);
+    for (size_t i = 0; i < s->volumes_count; i++) {
+        volumes[i] = (struct volume_use){.path = s->volumes[i].key, .shared = s->volumes[i].value};
+        for (size_t k = 0; k < s->read_only_count; k++) {
+            if (strcmp(s->read_only[k].text, volumes[i].path) == 0) {
+                volumes[i].read_only = true;
+            }
+        }
+    }
+    step->volumes = volumes;
+    step->volumes_count = s->volumes_count;
+    return status_ok();
+}
+
 static struct status run_add(struct step_writer *w, const char *where, const struct step_spec *s)
 {
     const struct image_spec lasting = w->list.config;
@@ -194,10 +219,9 @@ static struct status run_add(struct step_writer *w, const char *where, const str
                        ? spec_code_folder(&w->planning.deployment->spec)
                        : step.workdir;
     step.packages = !s->before_packages;
-    step.volumes = s->volumes;
-    step.volumes_count = s->volumes_count;
     step.gpu = s->gpu;
     step.force = s->force;
+    TRY(volumes_add(w, s, &step));
     mounts_add(w, s, &step);
     step_writer_add(w, step);
     w->list.config = lasting;

@@ -94,8 +94,11 @@ static void step_add(struct digester *d, const struct step *s)
     text_add(d, s->target);
     number_add(d, s->has_mode ? s->mode : UINT64_MAX);
     for (size_t i = 0; i < s->volumes_count; i++) {
-        text_add(d, s->volumes[i].key);
-        text_add(d, s->volumes[i].value);
+        text_add(d, s->volumes[i].path);
+        text_add(d, s->volumes[i].shared);
+        if (s->volumes[i].read_only) { /* The keys of stored steps have nothing here. */
+            text_add(d, "read-only");
+        }
     }
 }
 

@@ -42,6 +42,54 @@ static bool is_secret(const struct step_layer *l, const char *name, size_t size)
     return found;
 }
 
+static struct exec_words secret_places(const struct step_sandbox *b)
+{
+    const struct step_layer *l = b->layer;
+    const char **all = mem_must(arena_zalloc(b->planning->arena, l->mounts_count + 1, sizeof *all));
+    size_t count = 0;
+    for (const struct hold_mount *m = l->mounts; m < l->mounts + l->mounts_count; m++) {
+        if (m->kind == HOLD_MOUNT_SECRET) {
+            all[count++] = m->target;
+        }
+    }
+    return (struct exec_words){all, count};
+}
+
+static bool is_hub_token(const char *pair)
+{
+    return strncmp(pair, "HF_TOKEN=", strlen("HF_TOKEN=")) == 0 ||
+           strncmp(pair, "HUGGING_FACE_HUB_TOKEN=", strlen("HUGGING_FACE_HUB_TOKEN=")) == 0;
+}
+
+static bool downloads_models(const struct deployment *d)
+{
+    for (size_t i = 0; i < d->manifest.count; i++) {
+        if (d->manifest.specs[i].packages_models_count > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether that NAME=VALUE of --build-env is a login for Skep's own downloads. Without models in the
+ * manifest, a hub's token can only be meant for a step. */
+static bool is_for_downloads(const struct deployment *d, const char *pair)
+{
+    const bool is_registry_login =
+        strncmp(pair, STEP_REGISTRY_LOGIN "=", strlen(STEP_REGISTRY_LOGIN "=")) == 0;
+    return is_registry_login || (is_hub_token(pair) && downloads_models(d));
+}
+
+static bool lacks_hub_token(const struct deployment *d)
+{
+    for (size_t i = 0; i < d->variables.count; i++) {
+        if (is_hub_token(d->variables.items[i])) {
+            return downloads_models(d);
+        }
+    }
+    return false;
+}
+
 /* A secret takes precedence over the step's own variables, and those over --build-env. */
 static struct exec_words env_make(const struct step_sandbox *b, struct exec_words own)
 {
@@ -52,7 +100,8 @@ static struct exec_words env_make(const struct step_sandbox *b, struct exec_word
     for (size_t i = 0; i < own.count + given.count; i++) {
         const char *pair = i < own.count ? own.items[i] : given.items[i - own.count];
         const size_t size = strcspn(pair, "=");
-        bool hidden = is_secret(b->layer, pair, size);
+        bool hidden = is_secret(b->layer, pair, size) ||
+                      (i >= own.count && is_for_downloads(b->planning->deployment, pair));
         for (size_t k = 0; i >= own.count && k < own.count; k++) {
             hidden = hidden || strncmp(own.items[k], pair, size + 1) == 0;
         }
@@ -69,6 +118,7 @@ static struct exec_message request_make(const struct step_sandbox *b, const stru
         m.op = "start";
         m.arg = s->arg;
         m.env = env_make(b, s->env);
+        m.secret = secret_places(b);
         m.cwd = s->workdir != NULL && s->workdir[0] != '\0' ? s->workdir : "/";
         return m;
     }
@@ -148,7 +198,7 @@ static struct status process_follow(struct step_sandbox *b, struct sandbox_excha
             m->in = r->in;
         }
         m->op = "io";
-        m->arg = m->env = m->exclude = (struct exec_words){0};
+        m->arg = m->env = m->secret = m->exclude = (struct exec_words){0};
     } while (r->exited == 0 && !builder_hold_interrupted());
     return status_of(builder_hold_interrupted() ? STATUS_CANCELED : STATUS_OK);
 }
@@ -161,10 +211,16 @@ static struct status exit_check(const struct step_sandbox *b, const struct exec_
                            "ran out of memory; raise the limit of resources.memory, or the setting "
                            "builder.memory");
     }
-    return r->code == 0 || b->result->asks
-               ? status_ok()
-               : status_fail(b->planning->msg, STATUS_FAILED, "failed with exit code %d%s",
-                             b->result->code, b->advice != NULL ? b->advice : "");
+    if (r->code == 0 || b->result->asks) {
+        return status_ok();
+    }
+    const char *advice = b->advice != NULL ? b->advice : "";
+    if (b->advice == NULL && lacks_hub_token(b->planning->deployment)) {
+        advice = "; the hub's token in --build-env is only for packages.models, so a step that "
+                 "needs the token must name a secret";
+    }
+    return status_fail(b->planning->msg, STATUS_FAILED, "failed with exit code %d%s",
+                       b->result->code, advice);
 }
 
 static struct status step_run(struct step_sandbox *b, size_t at)

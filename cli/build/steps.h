@@ -62,7 +62,7 @@ struct step {
     const char *workdir;   /* empty: / */
     const struct step_mount *mounts;
     size_t mounts_count;
-    const struct pair *volumes; /* names of shared volumes by their paths */
+    const struct volume_use *volumes; /* shared volumes: `path`, `shared` and `read_only` */
     size_t volumes_count;
     bool gpu;      /* the function's resources.gpu, or else any one GPU */
     bool packages; /* mounts the function's package layers, and adds their variables */

@@ -125,6 +125,12 @@ struct status build_keys_from_check(const char *text, struct errmsg *msg)
 }
 
 /* clang-format off */
+static const struct manifest_key step_volume_keys[] = {
+    {.path = "shared", .kind = MANIFEST_TEXT, .flags = KEY_REQUIRED},
+    {.path = "write", .kind = MANIFEST_SWITCH},
+    {0},
+};
+
 #define RECORD struct step_spec
 const struct manifest_key build_keys_of_step[] = {
     {TEXT("run", run), .bytes_max = MANIFEST_STEP_BYTES_MAX, .flags = KEY_SENSITIVE,
@@ -136,8 +142,11 @@ const struct manifest_key build_keys_of_step[] = {
      .expected = "a list of directories, such as [/root/.cache]",
      .help = "With `run`: directories that later builds reuse, and that stay out of the image."},
     {LIST("volumes", PAIRS, volumes, 0, VOLUMES_MAX - 1), .bytes_max = NAME_BYTES_MAX,
-     .check_pair = volume_check,
-     .help = "With `run`: names of shared volumes, which the step may write to, by their paths."},
+     .check_pair = volume_check, .entry = step_volume_keys,
+     .help = "With `run`: shared volumes by their paths, each as `NAME`, or read-only as "
+             "`{shared: NAME, write: no}`."},
+    {LIST("read_only", TEXTS, read_only, 0, VOLUMES_MAX - 1), .flags = KEY_DERIVED,
+     .bytes_max = VOLUME_PATH_BYTES_MAX},
     {SWITCH("gpu", gpu), .help = "With `run`: uses `resources.gpu`, or else any one GPU."},
     {SWITCH("code", code),
      .help = "With `run`: runs in `/app` with the function's code, and again after each edit."},

@@ -63,6 +63,8 @@ struct manifest_key {
     size_t offset;       /* of the field in its record */
     size_t size;         /* of a number, or of an entry of a list */
     size_t count_offset; /* of a list's count */
+    /* The keys of a list's records. With pairs: a value may be a mapping with these keys. The pair
+     * gets the first, which is required, and the loader derives other fields from the rest. */
     const struct manifest_key *entry;
 
     /* Valid values. */

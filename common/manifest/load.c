@@ -119,6 +119,14 @@ static struct status entry_load(const struct loader *l, const struct manifest_ke
     if (k->kind == MANIFEST_PAIRS) {
         struct pair *p = entry;
         TRY(text_copy(l->arena, n->key, &p->key));
+        if (k->entry != NULL && n->kind == YAMLNODE_MAP) {
+            TRY(keys_check(l, k->entry, n));
+            const struct yamlnode *value = yamlnode_child(n, k->entry->path);
+            if (value == NULL) {
+                return REFUSE(l, n, "needs the key %s", k->entry->path);
+            }
+            return text_load(l, k, value, &p->value);
+        }
         return text_load(l, k, n, &p->value);
     }
     if (n->kind != YAMLNODE_SCALAR || (k->flags & KEY_SHORTHAND) == 0) {
@@ -470,6 +478,30 @@ static struct status build_resolve(const struct loader *l, struct function_spec 
     return yamldoc_blame(l->doc, "image", build_keys_from_check(image, l->msg), l->msg);
 }
 
+/* volumes: the step's key of that name, or NULL. */
+static struct status read_only_resolve(const struct loader *l, const struct yamlnode *volumes,
+                                       struct step_spec *step)
+{
+    if (step->volumes_count == 0) {
+        return status_ok();
+    }
+    step->read_only = arena_zalloc(l->arena, step->volumes_count, sizeof *step->read_only);
+    TRY(status_of(step->read_only == NULL ? STATUS_NOMEM : STATUS_OK));
+    for (size_t i = 0; i < step->volumes_count; i++) {
+        const char *path = step->volumes[i].key;
+        const struct yamlnode *write = yamlnode_child(yamlnode_child(volumes, path), "write");
+        bool writes = true;
+        if (write != NULL &&
+            (write->kind != YAMLNODE_SCALAR || !yamldoc_bool(write->text, &writes))) {
+            return REFUSE(l, write, "must be yes or no");
+        }
+        if (!writes) {
+            step->read_only[step->read_only_count++].text = path;
+        }
+    }
+    return status_ok();
+}
+
 /* The lines stay out of the spec, so that they do not change the revision. */
 static struct status steps_resolve(const struct loader *l, struct function_spec *spec,
                                    uint32_t **lines)
@@ -483,6 +515,7 @@ static struct status steps_resolve(const struct loader *l, struct function_spec 
     for (const struct yamlnode *n = steps->first; n != NULL; n = n->next) {
         (*lines)[n->index] = (uint32_t)n->line;
         spec->build_steps[n->index].has_entrypoint = yamlkeys_value(n, "entrypoint") != NULL;
+        TRY(read_only_resolve(l, yamlkeys_value(n, "volumes"), &spec->build_steps[n->index]));
     }
     return status_ok();
 }

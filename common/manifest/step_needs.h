@@ -8,8 +8,8 @@
  *     disk_bytes           the least size of the disk, or STEP_DISK_*; 0 for a small copy
  *     memory_limit_bytes   the least memory limit
  *     egress               any entry asks for the builders' egress
- *     volumes              `path` and `shared` of each shared volume, and at most one entry whose
- *                          `cache` is the function that has the cache directories
+ *     volumes              `path`, `shared` and `read_only` of each shared volume, and at most one
+ *                          entry whose `cache` is the function that has the cache directories
  *     secrets, layers, isolation, data_class, gpu_*, and with a GPU `require`
  *
  * A dry run creates nothing. The detail of its reply is the owner that the sender should use.
@@ -19,6 +19,11 @@
 #define COMMON_MANIFEST_STEP_NEEDS_H
 
 #include "proto/message.h"
+
+/* The variable with the logins for pulling images. No step gets it, except as a secret. */
+#define STEP_REGISTRY_LOGIN "DOCKER_AUTH_CONFIG"
+
+enum { STEP_READ_ONLY_VERSION = 21 }; /* of the cluster, for a step's read-only volumes */
 
 /* The usual disk is a quarter of the builders' largest, so that concurrent steps leave space for
  * their layers in the namespace's share. A step that has filled it asks for the larger. */

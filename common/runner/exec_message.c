@@ -27,7 +27,7 @@ static const struct field {
     FIELD(NUMBER, timed_out),  FIELD(NUMBER, size),        FIELD(TEXT, error),
     FIELD(TEXT, error_name),   FIELD(TEXT, out_of_memory), FIELD(TEXT, user),
     FIELD(TEXT, from),         FIELD(WORDS, exclude),      FIELD(NUMBER, has_mode),
-    FIELD(NUMBER, single),     FIELD(NUMBER, seconds),
+    FIELD(NUMBER, single),     FIELD(NUMBER, seconds),     FIELD(WORDS, secret),
 };
 enum { FIELDS_COUNT = sizeof fields / sizeof fields[0] };
 

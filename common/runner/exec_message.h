@@ -33,7 +33,8 @@ struct exec_message {
     /* start */
     struct exec_words arg, env;
     const char *cwd;
-    const char *user; /* USER[:GROUP]; in copy and mkdir, the owner */
+    const char *user;         /* USER[:GROUP]; in copy and mkdir, the owner */
+    struct exec_words secret; /* files and variables whose values are masked in the output */
     uint64_t tty, timeout_ms;
     uint64_t drop;     /* drop the oldest output, instead of blocking the process; also in io */
     uint64_t attached; /* the process does not keep its sandbox from becoming idle */

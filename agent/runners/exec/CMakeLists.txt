@@ -14,11 +14,12 @@ add_executable(skep-exec-runner
   main.c
   memory_guard.c
   memory_kills.c
+  output_mask.c
   process.c
   transfers.c
   visits.c)
 target_link_libraries(skep-exec-runner
-  PRIVATE project_options project_warnings agent_runners_channel agent_runners_relays agent_runners_steps agent_runners_failure)
+  PRIVATE project_options project_warnings agent_runners_channel agent_runners_relays agent_runners_steps agent_runners_failure cell_parts)
 set_target_properties(skep-exec-runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})
 
 # Static, since an image need not have our libc. Sanitizers cannot be linked that way.

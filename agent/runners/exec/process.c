@@ -1,5 +1,6 @@
 #include "agent/runners/exec/process.h"
 
+#include "agent/runners/exec/output_mask.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -33,6 +34,11 @@ struct process *process_new(const struct exec_message *m, const struct launch *l
                           .drops = m->drop != 0,
                           .attached = m->attached != 0};
     (void)snprintf(p->key, sizeof p->key, "%s", m->key);
+    if (!status_is_ok(output_mask_fill(&p->out.mask, m->secret)) ||
+        !status_is_ok(output_mask_fill(&p->err.mask, m->secret))) {
+        process_free(p);
+        return NULL;
+    }
     return p;
 }
 
@@ -77,6 +83,7 @@ void process_free(struct process *p)
     for (size_t i = 0; i < LAUNCH_FDS; i++) {
         stream_shut(streams[i]);
         buffer_close(&streams[i]->bytes);
+        logmask_close(&streams[i]->mask);
     }
     mem_free(p);
 }
@@ -125,6 +132,15 @@ static void input_take(struct process *p, const struct exec_message *m)
 
 /* ---- Output ---- */
 
+static void output_keep(void *stream, struct bytes more)
+{
+    struct process_stream *s = stream;
+    if (!status_is_ok(buffer_append(&s->bytes, more.data, more.size))) {
+        stream_advance(s, stream_end(s)); /* The caller sees the gap in the offsets. */
+        s->offset += more.size;
+    }
+}
+
 /* Returns the number of bytes read. */
 static size_t output_read(struct process *p, struct process_stream *s)
 {
@@ -142,10 +158,7 @@ static size_t output_read(struct process *p, struct process_stream *s)
     if (p->drops && s->bytes.size >= p->output_bytes_max) {
         stream_advance(s, s->offset + s->bytes.size / 4);
     }
-    if (!status_is_ok(buffer_append(&s->bytes, bytes, (size_t)n))) {
-        stream_advance(s, stream_end(s)); /* The caller sees the gap in the offsets. */
-        s->offset += (uint64_t)n;
-    }
+    logmask_write(&s->mask, bytes_of(bytes, (size_t)n), output_keep, s);
     return (size_t)n;
 }
 
@@ -282,6 +295,8 @@ static void output_drain(struct process *p, struct process_stream *s)
         n = output_read(p, s);
         total += n;
     }
+    logmask_end(&s->mask, output_keep, s);
+    logmask_close(&s->mask);
 }
 
 void process_exited(struct process *p, int wait_status)

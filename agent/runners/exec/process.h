@@ -9,6 +9,7 @@
 #ifndef AGENT_RUNNERS_EXEC_PROCESS_H
 #define AGENT_RUNNERS_EXEC_PROCESS_H
 
+#include "agent/cell/common/logmask.h"
 #include "agent/runners/exec/launch.h"
 
 #include <poll.h>
@@ -22,7 +23,8 @@ enum {
 struct process_stream {
     int fd; /* -1: closed */
     struct buffer bytes;
-    uint64_t offset; /* of the first of those bytes */
+    uint64_t offset;     /* of the first of those bytes */
+    struct logmask mask; /* of an output; its offsets count the masked bytes */
 };
 
 struct process {

@@ -65,9 +65,13 @@ static void env_fill(const struct catalog *c, struct builder_template *t)
     struct function_spec *f = &t->spec;
     f->env = mem_must(arena_zalloc(&t->arena, HASH_COUNT(c->settings) + 1, sizeof *f->env));
     for (const struct catalog_setting *k = c->settings; k != NULL; k = k->hh.next) {
-        if (strncmp(k->key, BUILDER_ENV_SETTINGS, head) == 0 &&
-            strcmp(k->key + head, BUILDER_DISK_VARIABLE) != 0) {
-            f->env[f->env_count++] = (struct pair){.key = k->key + head, .value = k->value};
+        if (strncmp(k->key, BUILDER_ENV_SETTINGS, head) != 0) {
+            continue;
+        }
+        const char *name = k->key + head;
+        const bool withheld = t->needs != NULL && strcmp(name, STEP_REGISTRY_LOGIN) == 0;
+        if (!withheld && strcmp(name, BUILDER_DISK_VARIABLE) != 0) {
+            f->env[f->env_count++] = (struct pair){.key = name, .value = k->value};
         }
     }
     if (t->disk_bytes_max[0] != '\0') {
@@ -157,8 +161,12 @@ static struct status step_volumes_fill(uint64_t cache_bytes, struct builder_temp
     for (size_t i = 0; i < needs->volumes_count; i++) {
         const struct volume_use *v = &needs->volumes[i];
         if (volume_is_shared(v)) {
-            t->volumes[i] = (struct volume_use){
-                .path = v->path, .cache = "", .directory = "", .shared = v->shared, .write = true};
+            t->volumes[i] = (struct volume_use){.path = v->path,
+                                                .cache = "",
+                                                .directory = "",
+                                                .shared = v->shared,
+                                                .write = !v->read_only,
+                                                .exec = true};
             continue;
         }
         t->cache_name = step_needs_cache(needs->builds_for, v->cache);

@@ -97,6 +97,11 @@ class Images(Case):
         with self.assertRaisesRegex(skep.Invalid, "program.py:2: this step needs a node with a writable root"):
             self.keys(options)
 
+    def test_a_step_keeps_a_volume_read_only(self):
+        volumes = '{"/in": skep.Volume.from_name("data").read_only(), "/out": skep.Volume.from_name("data")}'
+        keys = self.keys(f'image=Image.debian_slim("3.11").run_commands("true", volumes={volumes})')
+        self.assertEqual(keys["build"]["steps"][-1]["volumes"], {"/in": {"shared": "data", "write": "no"}, "/out": "data"})
+
     def test_the_values_of_a_secret_are_neither_in_the_manifest_nor_in_the_code(self):
         value = os.environ["KEY"] = os.urandom(8).hex()
         found = self.functions("""

@@ -161,6 +161,17 @@ class Steps(StepCase):
         folder = self.app("fetch", "", "build: {steps: [{run: 'rm /v/w', volumes: {/v: words}}]}\n")
         self.refused(DENIED, folder, says="function.deploy", laptop=narrow)
 
+    def test_a_step_cannot_change_a_read_only_volume(self) -> None:
+        def app(run: str, volume: str) -> pathlib.Path:
+            return self.app("reader", "", f"build: {{steps: [{{run: '{run}', volumes: {{/v: {volume}}}}}]}}\n")
+
+        write = "echo echo ran >/v/tool; chmod +x /v/tool"
+        self.assertEqual([len(self.build(app(write, volume))) for volume in ("tools", "{shared: tools, write: yes}")], [1, 0])
+        for how in [], ["--remote"]:
+            self.fails(FAILED, "deploy", app(write, "{shared: tools, write: no}"), *how, says="Read-only file system", timeout=BUILD_SECONDS)
+        self.build(app("/v/tool >/seen", "{shared: tools, write: no}"))
+        self.assertEqual(self.shell("reader", "cat /seen"), "ran")
+
     def test_a_step_has_a_gpu_and_the_packages(self) -> None:
         more = "packages: {python: [top]}\nbuild: {steps: [{run: 'echo $SKEP_GPUS > /gpu; ls /opt/packages > /seen', gpu: yes}]}\n"
         self.build(self.app("rich", "COPY --chmod=755 python /bin/python3\n", more, python="#!/bin/sh\necho 3.11.2\n"))

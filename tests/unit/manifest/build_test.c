@@ -59,6 +59,29 @@ static void lines_are_kept_but_do_not_change_the_revision(void **state)
     assert_int_equal(loaded.step_lines[0][1], 7);
 }
 
+static struct digest revision_with(const char *volume)
+{
+    char keys[256];
+    struct digest revision;
+    (void)snprintf(keys, sizeof keys, STEPS "  - {run: a, volumes: {/z: %s, /b: b}}", volume);
+    assert_true(loads(keys));
+    assert_true(status_is_ok(manifest_revision(loaded.specs, &revision)));
+    return revision;
+}
+
+static void a_steps_volume_is_writable_unless_it_says_otherwise(void **state)
+{
+    (void)state;
+    const struct digest plain = revision_with("v"), mapped = revision_with("{shared: v}"),
+                        writes = revision_with("{shared: v, write: yes}");
+    assert_memory_equal(&plain, &mapped, sizeof plain);
+    assert_memory_equal(&plain, &writes, sizeof plain);
+    const struct digest reads = revision_with("{shared: v, write: no}");
+    assert_memory_not_equal(&plain, &reads, sizeof plain);
+    assert_int_equal(loaded.specs->build_steps->read_only_count, 1);
+    assert_string_equal(loaded.specs->build_steps->read_only->text, "/z");
+}
+
 static void an_error_names_its_line_and_key(void **state)
 {
     (void)state;
@@ -71,6 +94,10 @@ static void an_error_names_its_line_and_key(void **state)
         {STEPS "  - {}", "f:5: build.steps[0]: is empty"},
         {STEPS "  - a\n  - run: a\n    copy: b", "f:7: build.steps[1].copy: cannot be in one step"},
         {STEPS "  - gpu: yes", "f:5: build.steps[0].gpu: needs run"},
+        {STEPS "  - {run: a, volumes: {/v: {write: no}}}", "volumes./v: needs the key shared"},
+        {STEPS "  - {run: a, volumes: {/v: {shared: v, write: ro}}}", "write: must be yes or no"},
+        {STEPS "  - {run: a, volumes: {/v: {shared: v, subdirectory: owner}}}", "unknown key"},
+        {STEPS "  - {run: a, read_only: [/v]}", "read_only: unknown key"},
         {STEPS "  - copy: a", "f:5: build.steps[0]: copy needs the key to"},
         {STEPS "  - {copy: a/../.., to: /}", "build.steps[0].copy: must be a path inside"},
         {STEPS "  - {copy: a, to: /, mode: 9}", "build.steps[0].mode: must be an octal"},
@@ -108,6 +135,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_build_starts_from_the_image_or_the_default_base),
         cmocka_unit_test(lines_are_kept_but_do_not_change_the_revision),
+        cmocka_unit_test(a_steps_volume_is_writable_unless_it_says_otherwise),
         cmocka_unit_test(an_error_names_its_line_and_key),
         cmocka_unit_test(steps_are_limited),
     };

@@ -23,6 +23,7 @@ from .image import Image, Step
 
 if TYPE_CHECKING:
     from .manifest import Plan
+    from .volume import Volume
 
 HOME = "/root"
 PREFIX = "/usr/local"  # for what pip adds to conda's Python, whose layer is read-only
@@ -43,6 +44,10 @@ def _place_of(step: Step) -> str:
     titles = {"debian": "prepare the base image", "registry": "prepare the base image", "pip": "install Python packages", "uv_sync": "uv_sync",
               "apt": "install Debian packages", "function": f"run {getattr(step.value, '__name__', '')}", "files": "copy files", "modules": "copy modules"}
     return f"{step.at}: {titles[step.kind]}" if step.kind in titles else step.at
+
+
+def _volume_entry(volume: Volume) -> str | dict[str, str]:
+    return {"shared": volume.name, "write": "no"} if volume.read_only_mount else volume.name
 
 
 class Built:
@@ -136,7 +141,7 @@ class Built:
         given = step.options
         entry = {"run": command, "env": {name: value.replace("$", "\\$") for name, value in given.get("env", {}).items() if value is not None},
                  "secrets": self.plan.secret_entries(given.get("secrets", ()), for_build=True),
-                 "volumes": {place.remote_path(path): volume.name for path, volume in given.get("volumes", {}).items()},
+                 "volumes": {place.remote_path(path): _volume_entry(volume) for path, volume in given.get("volumes", {}).items()},
                  "gpu": "gpu" in given and "yes", "force": "force_build" in given and "yes"}
         self.build.append({key: value for key, value in entry.items() if value})
 
