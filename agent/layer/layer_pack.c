@@ -225,6 +225,13 @@ static bool name_is_packed(const struct packer *p, const struct layer_view *in, 
     return needed;
 }
 
+static bool is_omitted(const struct packer *p, int directory, const char *name)
+{
+    struct stat st;
+    return p->how.omitted != NULL && strcmp(name, p->how.omitted) == 0 &&
+           fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode);
+}
+
 static struct status names_read(struct packer *p, const struct layer_view *in, size_t layer,
                                 uint32_t index)
 {
@@ -241,7 +248,8 @@ static struct status names_read(struct packer *p, const struct layer_view *in, s
             break;
         }
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
-            !is_app(p, index, e->d_name) && name_is_packed(p, in, layer, e->d_name)) {
+            !is_app(p, index, e->d_name) && name_is_packed(p, in, layer, e->d_name) &&
+            !is_omitted(p, in->fds[layer], e->d_name)) {
             s = entry_add(p, index, e->d_name);
         }
     }

@@ -17,6 +17,9 @@
 #include <fcntl.h>
 #include <string.h>
 
+/* The Python client of release 0.2.0 keeps a sandbox's secret variables in this file in /tmp. */
+#define CLIENT_SETTINGS_NAME ".skep-sandbox"
+
 enum { WINDOW_BYTES = 16 * IMAGE_CHUNK_BYTES };
 
 /* ---- How the image runs. The overlay also shows mount points, so these look into the layers. */
@@ -100,6 +103,7 @@ static void frozen_pack(void *data)
                                 .ids = s->ids,
                                 .bytes_max = p->reserved_bytes,
                                 .plain = s->root < 0,
+                                .omitted = CLIENT_SETTINGS_NAME,
                                 .needed_bytes = &p->needed_bytes,
                                 .cancel = &p->cancel};
     if (!how.plain) {

@@ -50,6 +50,7 @@ class Saves(SandboxCase):
         function = self.client.function(name)
         with function.sandbox() as box:
             output(box, f"{APP_EDITS}; {ROOT_EDITS if has_image else 'true'}; echo >/cache/{name}; cat /run/secrets/{name}")
+            box.write("/tmp/.skep-sandbox", "the secrets of a client of release 0.2.0")
             before, node = output(box, listing), cluster.ps(name)[0]["node"]
             box.save(name)
             output(box, "rm old/data")
@@ -60,7 +61,7 @@ class Saves(SandboxCase):
             output(box, "echo c >>old/data")
             cluster.skep("sandbox", "save", box.id, name, env={**cluster.environ, **{f"SKEP_{key.upper()}": self.web[key] for key in ("url", "ca", "token")}})
         with self.client.function("box" if has_image else "tools").sandbox(saved=name) as box:
-            self.assertEqual(output(box, f"[ ! -e /cache/{name} ]; [ ! -e /run/secrets/{name} ]; cat old/data"), "ab\nc\n")
+            self.assertEqual(output(box, f"[ ! -e /cache/{name} ]; [ ! -e /run/secrets/{name} ]; [ ! -e /tmp/.skep-sandbox ]; cat old/data"), "ab\nc\n")
         self.assertRaises(skep.Error, self.client.function("lab/box").sandbox, saved=name)
 
     def test_a_root_returns_on_another_node(self) -> None:

@@ -27,7 +27,9 @@ if TYPE_CHECKING:
 _SECONDS_MAX = 24 * 3600
 _IDLE_SECONDS_MIN = 5
 _UNREAD_SECONDS = 300  # A sandbox keeps the output of an entry point that has exited for this long.
-_SETTINGS_FILE = "/tmp/.skep-sandbox"  # tells from_id the variables, the working directory and the entry point
+# Tells from_id the variables, the working directory and the entry point. It has secrets, and /dev/shm is neither saved nor on a disk.
+_SETTINGS_FILE = "/dev/shm/.skep-sandbox"
+_OLD_SETTINGS_FILE = "/tmp/.skep-sandbox"  # of release 0.2.0; agents leave it out of saves
 _ENTRY_KEY = "entry-point"
 _EXITED = "its entry point exited with "
 _TIMED_OUT, _KILLED = 124, 137
@@ -58,6 +60,13 @@ def _check_command(args: Sequence[object], workdir: str | None) -> None:
         raise skep.Invalid(f"{place.caller()}: pass the command's words as separate strings")
     if workdir is not None and not workdir.startswith("/"):
         raise skep.Invalid(f"{place.caller()}: workdir= must be an absolute path")
+
+
+async def _read_settings(waits: Waits, box: skep.Sandbox) -> Any:
+    try:
+        return await waits.call(box, "read", _SETTINGS_FILE)
+    except FileNotFoundError:
+        return await waits.call(box, "read", _OLD_SETTINGS_FILE)
 
 
 class _Exec(Protocol):
@@ -178,7 +187,7 @@ class Sandbox:
         made = Sandbox(sandbox_id, None)
         try:
             made._box = box = await waits.call(cluster.client(), "attach", sandbox_id)
-            env, workdir, has_entry = json.loads(await waits.call(box, "read", _SETTINGS_FILE))
+            env, workdir, has_entry = json.loads(await _read_settings(waits, box))
             made._env, made._workdir = {str(name): str(value) for name, value in dict(env).items()}, str(workdir) if workdir else None
         except FileNotFoundError:
             return made
