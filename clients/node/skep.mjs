@@ -1053,7 +1053,8 @@ const stallsShown = new Set(); // of kinds, by function
 function noteStall(name, { stalled, stalled_why: why }) {
   if (!stalled || stallsShown.has(`${stalled} ${name}`)) return;
   stallsShown.add(`${stalled} ${name}`);
-  process.emitWarning(`still waiting: ${why}`);
+  // The reason may quote a function, and warnings go to a terminal.
+  process.emitWarning(`still waiting: ${why}`.replace(/[\x00-\x08\x0b-\x1f\x7f-\x9f]/g, "?"));
 }
 
 // The outcome of an invocation, after a "wait" for its end or at once for a "poll".

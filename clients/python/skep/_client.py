@@ -470,6 +470,17 @@ def _value(outcome: dict[str, Any], output: Output) -> Any:
     return _decode(base64.b64decode(outcome.get("output_base64", "")) if text is None else text.encode(), output, outcome["invocation"])
 
 
+def _printable(text: str, stream: IO[str]) -> str:
+    """A function's text without control characters, if the stream is a terminal."""
+    return re.sub("[\x00-\x08\x0b-\x1f\x7f-\x9f]", "?", text.replace("\r\n", "\n")) if stream.isatty() else text
+
+
+def _explain(text: str) -> None:
+    """The cluster's explanations may quote a function."""
+    if sys.stderr is not None:
+        print(_printable(f"skep: {text}", sys.stderr), file=sys.stderr, flush=True)
+
+
 # ---- Waiting ----
 
 
@@ -1315,7 +1326,7 @@ class Client:
             self.on_wait(fields["stalled_why"], kind)
         elif kind and self._printed.get(function) != kind:
             self._printed[function] = kind
-            print(f"skep: still waiting: {fields['stalled_why']}", file=sys.stderr, flush=True)
+            _explain(f"still waiting: {fields['stalled_why']}")
 
     async def _dial(self, waiter: _Waiter, deadline: _Deadline, proxy: _Proxy | None, limit: float = _CONNECT_S) -> _Connection:
         host, port = (proxy.host, proxy.port) if proxy else (self._host, self._port)
@@ -1644,6 +1655,7 @@ class Invocation:
         self.id = _path_part("invocation id", invocation_id)
         self.key: str | None = None
         self.existing = False
+        self._function: str | None = None  # known once it has ended
         self._is_own = False  # Its key was made up here, so no other spawn expects its output.
 
     def __repr__(self) -> str:
@@ -1738,7 +1750,7 @@ class Invocation:
                 self._client._note_stall(outcome.get("function", ""), outcome)
                 waits = min(2 * waits, _LONG_WAIT_S)
                 if outcome.get("blocked") and not blocked and time.monotonic() < until:
-                    print(f"skep: still waiting: {outcome['blocked']}", file=sys.stderr, flush=True)
+                    _explain(f"still waiting: {outcome['blocked']}")
                 blocked = f": {outcome['blocked']}" if outcome.get("blocked") else blocked
                 if time.monotonic() >= until:
                     raise _error(NotEnded, {"message": f"{self.id} has not finished yet{blocked}", "invocation": self.id})
@@ -1746,6 +1758,7 @@ class Invocation:
             if error._expired:
                 raise _error(NotEnded, {"message": f"the state of {self.id} is not known: {error}", "invocation": self.id}) from None
             raise
+        self._function = outcome.get("function")
         return outcome
 
     async def _cancel(self, waiter: _Waiter, reason: str) -> bool:

@@ -125,7 +125,7 @@ def _prepared(chosen: Any, title: str, words: list[str]) -> tuple[Any, list[str]
         function = getattr(Cls(unit)(**parameters), member) if member else Function(unit)
         for result in function.remote_gen(*args, **kwargs) if unit.yields(raw) else [function.remote(*args, **kwargs)]:
             if result is not None:
-                print(result)
+                print(skep._printable(str(result), sys.stdout))
 
     return call, rest
 
@@ -182,6 +182,6 @@ def run(words: list[str], at: int) -> int:
         whole = traceback.TracebackException.from_exception(error)
         own = [frame for frame in whole.stack if not frame.filename.startswith((place.LIBRARY + os.sep, "<frozen importlib"))]
         whole.stack[:] = own if own or isinstance(error, SyntaxError) else whole.stack
-        sys.stderr.write("".join(whole.format()))
+        sys.stderr.write(skep._printable("".join(whole.format()), sys.stderr))
         return 1
     return 0

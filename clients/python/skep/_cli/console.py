@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import codecs
-import re
 import sys
 from typing import TextIO
 
-_CONTROLS = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+from .._client import _printable
 
 
 class Output:
@@ -16,13 +15,13 @@ class Output:
     def __init__(self, stream: TextIO, kind: str = "text") -> None:
         self._stream = stream
         self._raw = kind != "text" and not stream.isatty()
-        self._safe = kind != "terminal" and stream.isatty()
+        self._safe = kind != "terminal"
         self._decoder = codecs.getincrementaldecoder("utf-8")("replace")
 
     def write(self, data: bytes) -> None:
         if not self._raw:
             text = self._decoder.decode(data)
-            data = (_CONTROLS.sub("?", text.replace("\r\n", "\n")) if self._safe else text).encode(self._stream.encoding or "utf-8", "replace")
+            data = (_printable(text, self._stream) if self._safe else text).encode(self._stream.encoding or "utf-8", "replace")
         rest = memoryview(data)
         while rest:  # Without a buffer, a write may be short.
             rest = rest[self._stream.buffer.write(rest):]

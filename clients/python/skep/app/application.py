@@ -58,6 +58,13 @@ class Unit:
         return place.pickle_allowed() if self.raw is None else self.app._top().pickle and self.options.get("allow_pickle", True)
 
     @property
+    def unpickles(self) -> bool:
+        """Whether this process loads the pickles in the function's answers. Loading runs the sender's code."""
+        if self.raw is not None or not self.pickle:
+            return self.pickle
+        return self.app._current_names().namespace == cluster.namespace()
+
+    @property
     def is_detached(self) -> bool:
         run = self.app._top()._run
         return run is not None and run.is_detached
@@ -125,7 +132,7 @@ class Unit:
 class App:
     def __init__(self, name: str | None = None, *, image: Image | None = None, secrets: Collection[Secret] = (), volumes: Mapping[Any, Volume] | None = None,
                  include_source: bool = True, pickle: bool = False, **rest: None) -> None:
-        """`pickle` lets any object travel. Every caller can then run code in the functions, and the functions in their callers."""
+        """`pickle` lets any object travel. Every caller can then run code in the functions, and the functions in the callers of their namespace."""
         place.refuse_keywords("App", rest)
         self.name, self.image, self.secrets, self.volumes = name, image or Image.debian_slim(), list(secrets or ()), dict(volumes or {})
         self.include_source, self.pickle, self._default_image = include_source, pickle, None if image else self.image

@@ -57,11 +57,22 @@ def _fits_a_call(payload: bytes) -> bool:
     return len(payload) <= 4 << 20 or "SKEP_API_SOCKET" not in os.environ
 
 
+def _is_of_own_namespace(invocation: Any) -> bool:
+    """For an invocation whose outcome has been read. An instance does not learn the function, but reads only the jobs of its callees."""
+    if not place.is_local():
+        return not place.INSTANCE.get("calls_other_namespaces")
+    if invocation._function is None:
+        return False
+    namespace, _, _ = invocation._function.rpartition("/")
+    return bool((namespace or "default") == cluster.namespace())
+
+
 class FunctionCall(Generic[R]):
     """A spawned call. Any client or function of the application can follow it by its `object_id`."""
 
     def __init__(self, object_id: str, pickle: bool | None = None) -> None:
-        self.object_id, self._pickle = object_id, place.pickle_allowed() if pickle is None else pickle
+        self.object_id = object_id
+        self._pickle = pickle  # whether its pickles are loaded; None until the outcome has shown whose function it is
         self._private: Any = None  # The invocation of a `remote`: nobody else reads its output, so a full store may evict the output.
 
     def __repr__(self) -> str:
@@ -74,16 +85,30 @@ class FunctionCall(Generic[R]):
 
     async def _output(self, waits: Waits, timeout: float | None = None) -> bytes:
         try:
-            invocation = self._private or cluster.caller().invocation(self.object_id, output="bytes")
-            return await waits.call(invocation, "result", timeout)  # type: ignore[no-any-return]
+            return await self._result(waits, timeout)
         except skep.NotEnded as error:
             failure: BaseException = builtins.TimeoutError(str(error))
         except skep.Error as error:
-            failure = _revive(error, self._pickle)
+            failure = _revive(error, bool(self._pickle))
         raise failure
 
+    async def _result(self, waits: Waits, timeout: float | None) -> bytes:
+        invocation = self._private or cluster.caller().invocation(self.object_id, output="bytes")
+        try:
+            output: bytes = await waits.call(invocation, "result", timeout)
+        except skep.Failed:
+            self._decide_on_pickle(invocation)
+            raise
+        self._decide_on_pickle(invocation)
+        return output
+
+    def _decide_on_pickle(self, invocation: Any) -> None:
+        if self._pickle is None:
+            self._pickle = place.pickle_allowed() and _is_of_own_namespace(invocation)
+
     async def _get(self, waits: Waits, timeout: float | None = None) -> Any:
-        return _load(await self._output(waits, timeout), self._pickle)
+        output = await self._output(waits, timeout)
+        return _load(output, bool(self._pickle))
 
     async def _cancel(self, waits: Waits, terminate_containers: bool = False) -> None:
         if terminate_containers:
@@ -203,7 +228,7 @@ class Function(Generic[P, R, L]):
 
     async def _durably(self, waits: Waits, target: Any, payload: bytes) -> bytes:
         spawned = await self._spawned(waits, target, payload)
-        call: FunctionCall[Any] = FunctionCall(spawned.id, self._unit.pickle)
+        call: FunctionCall[Any] = FunctionCall(spawned.id, self._unit.unpickles)
         call._private = spawned
         try:
             return await call._output(waits)
@@ -234,15 +259,15 @@ class Function(Generic[P, R, L]):
                 data = b"".join([piece async for piece in self._pieces(waits, target, payload)])
                 unit.has_retries = data == WANTS_SPAWN
             except skep.Error as error:
-                failure = None if isinstance(error, skep.Busy) and error.retry_after else _revive(error, unit.pickle)
+                failure = None if isinstance(error, skep.Busy) and error.retry_after else _revive(error, unit.unpickles)
             if failure is not None:
                 raise failure
         if data == WANTS_SPAWN:
             data = await self._durably(waits, target, payload if is_durable else self._payload(args, kwargs, SPAWN))
-        return _load(data, unit.pickle)
+        return _load(data, unit.unpickles)
 
     async def _remote_gen(self, waits: Waits, /, *args: Any, **kwargs: Any) -> AsyncGenerator[Any, None]:
-        target, payload, reader = self._target(True), self._payload(args, kwargs, ITEMS), values.Reader(pickle=self._unit.pickle)
+        target, payload, reader = self._target(True), self._payload(args, kwargs, ITEMS), values.Reader(pickle=self._unit.unpickles)
         pieces = (self._pieces if _fits_a_call(payload) else self._one_piece)(waits, target, payload)
         try:
             async for piece in pieces:
@@ -251,7 +276,7 @@ class Function(Generic[P, R, L]):
             reader.close()
             return
         except skep.Error as error:
-            failure = _revive(error, self._unit.pickle)
+            failure = _revive(error, self._unit.unpickles)
         finally:
             await pieces.aclose()
         raise failure
@@ -259,12 +284,12 @@ class Function(Generic[P, R, L]):
     async def _spawn(self, waits: Waits, /, *args: Any, **kwargs: Any) -> FunctionCall[Any]:
         target = self._target()
         spawned = await self._spawned(waits, target, self._payload(args, kwargs, SPAWN), ttl=RESULT_TTL, **_in_runner(target))
-        return FunctionCall(spawned.id, self._unit.pickle)
+        return FunctionCall(spawned.id, self._unit.unpickles)
 
     async def _starmap(self, waits: Waits, rows: Any, *, kwargs: dict[str, Any] | None = None, order_outputs: bool = True, return_exceptions: bool = False,
                        wrap_returned_exceptions: bool = False) -> AsyncGenerator[Any, None]:
         place.refuse_keywords("map", {"wrap_returned_exceptions": wrap_returned_exceptions})
-        target, pickle, options = self._target(), self._unit.pickle, {"ordered": order_outputs, "errors": "return"}
+        target, pickle, options = self._target(), self._unit.unpickles, {"ordered": order_outputs, "errors": "return"}
 
         def encode(row: Iterable[Any]) -> bytes:
             return self._payload(row, kwargs or {}, SPAWN)

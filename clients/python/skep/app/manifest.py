@@ -242,12 +242,18 @@ class Plan:
         settings = {"namespace": self.names.namespace, "app": self.names.app, "suffix": self.names.suffix, "module": local_files.import_name(module),
                     "unit": unit.tag, "members": members, "files": files, "workdir": built.workdir, "links": links, "urls": wants_urls and self.urls,
                     "volumes": mounts, "pickle": unit.pickle, "required": [name for secret in given["secrets"] for name in secret.required_keys]}
+        calls = given.get("manifest", {}).get("calls", self._callees(reach))
+        settings["calls_other_namespaces"] = unit.pickle and any(self._is_of_other_namespace(name) for name in calls or ())
         keys["env"][place.VARIABLE] = json.dumps({key: value for key, value in settings.items() if value or key == "suffix"}, separators=(",", ":"))
-        keys.update(application=self.names.of(), calls=self._callees(reach), **({"code": CODE_FOLDER} if "image" in keys else {}))
+        keys.update(application=self.names.of(), calls=calls, **({"code": CODE_FOLDER} if "image" in keys else {}))
         self._add_rules(keys, unit, given, [unit.marks_of(member) for member in members])
         keys[deploy_tool.PLACE] = unit.at
         _merge(keys, given.get("manifest", {}))
         return {key: value for key, value in keys.items() if value not in ({}, [])}
+
+    def _is_of_other_namespace(self, callee: object) -> bool:
+        namespace, _, _ = str(callee).rpartition("/")
+        return namespace not in ("", self.names.namespace)
 
     def _callees(self, reach: Reach) -> list[str]:
         """An application's functions may call each other anyway, so for those the list only reserves capacity."""

@@ -83,8 +83,10 @@ def refuse_keywords(what: str, rest: Mapping[str, object]) -> None:
 def note(text: str) -> None:
     """Tells the author once."""
     if is_local() and text not in _noted:
+        from .._client import _explain
+
         _noted.add(text)
-        print(f"skep: {text}", file=sys.stderr, flush=True)
+        _explain(text)
 
 
 def remote_path(path: str | os.PathLike[str]) -> str:

@@ -11,7 +11,7 @@ from typing import Any, Generic, TypeVar
 
 import skep
 
-from . import place
+from . import output, place
 from .aio import Waits, dual, dual_iter
 from .refused import Refused
 
@@ -54,7 +54,7 @@ class StreamReader(Generic[T]):
             self._unread += fresh
         elif self._kind is StreamType.STDOUT and self._decoder:
             terminal = sys.stdout if self.file_descriptor == 1 else sys.stderr
-            print(self._decoder.decode(fresh), end="", file=terminal, flush=True)
+            output.show(terminal, self._decoder.decode(fresh))
 
     def _take(self, by_line: bool) -> Any:
         with self._process._lock:

@@ -176,7 +176,7 @@ def _write_pickle(writer: Writer, value: object) -> object:
 
 def _read_pickle(source: Source, senders_main: str | None, size: int) -> object:
     if not source.pickle:
-        raise Unfit("it is pickled, which needs App(pickle=True) on both sides")
+        raise Unfit("it is pickled, which needs App(pickle=True) on both sides, and is refused if it may come from another namespace")
     import pickle
 
     class Unpickler(pickle.Unpickler):
