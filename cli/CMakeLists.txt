@@ -205,6 +205,7 @@ skep_library(skep_cli
     exercise/report_text.c
     exercise/retried.c
     exercise/samples.c
+    exercise/sandboxes.c
     exercise/shadow.c
     exercise/shadow_keeper.c
     exercise/targets.c

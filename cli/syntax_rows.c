@@ -25,7 +25,7 @@ static const struct verb_option common[] = {
 #define EXERCISE_IN "--in applies to --function and --except."
 #define EXERCISE_CHOICES OPT("function", "NAME", "Aim at this function: its node, zone or calls"), \
     OPT("check", "COMMAND", "Run this command each second; exit code 0 is success (repeatable)"), \
-    OPT("except", "FUNCTION", "Do not evaluate this function (repeatable)"),                       \
+    OPT("except", "FUNCTION|ID", "Do not evaluate it, and let its sandboxes end (repeatable)"),    \
     OPT("node", "NAME", "Use this node instead of the nodes that the file selects"),               \
     OPT("zone", "VALUE", "Use this value for the label that the file selects"),                    \
     OPT("share", "PERCENT", "Share of the attempts or nodes that the faults hit"),                 \

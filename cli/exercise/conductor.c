@@ -8,6 +8,7 @@
 #include "cli/exercise/procedure.h"
 #include "cli/exercise/report.h"
 #include "cli/exercise/retried.h"
+#include "cli/exercise/sandboxes.h"
 #include "cli/exercise/targets.h"
 #include "cli/exercise/trial_plan.h"
 #include "cli/exercise/user_traffic.h"
@@ -221,6 +222,7 @@ static bool fault_order(struct conductor *c, size_t step)
     s->ordered_us = trial_now_us(t);
     t->during_us = t->during_us == 0 ? s->ordered_us : t->during_us;
     trial_event(t, "step %zu: %s", step + 1, trial_plan_step_text(t, s));
+    sandboxes_hit(t, &c->stage->view, step);
     struct status ordered = orders_step(c->link, t, step, &msg);
     s->begun_us = s->ended_us = trial_now_us(t);
     if (status_is_ok(ordered)) {
@@ -255,6 +257,20 @@ static void fault_release(struct conductor *c, size_t step)
     c->next_fault_us = deadline_in(c, RELEASE_MS);
 }
 
+/* A sandbox may have opened just as the fault was ordered. It survives if the fault ends soon. */
+static void sandboxes_protect(struct conductor *c, size_t step)
+{
+    struct trial *t = c->trial;
+    if (!trial_step_lasts(&t->steps[step], trial_now_us(t))) {
+        return;
+    }
+    sandboxes_hit(t, &c->stage->view, step);
+    const char *obstacle = sandboxes_obstacle(t, &c->stage->view, step);
+    if (obstacle != NULL) {
+        trial_decide(t, VERDICT_ABORTED, "step %zu was ended: %s", step + 1, obstacle);
+    }
+}
+
 /* A fault lasts as long as the file says, and is then held while anything may still recover. */
 static void fault_hold(struct conductor *c, size_t step, struct evidence *evidence)
 {
@@ -268,6 +284,9 @@ static void fault_hold(struct conductor *c, size_t step, struct evidence *eviden
         /* The view that aborts the run is evidence too. */
         (void)poll_after(c, kill ? POLL_FAST_MS : POLL_MS);
         evidence_observe(evidence, &c->observer.view, trial_now_us(t));
+        if (!kill) {
+            sandboxes_protect(c, step);
+        }
     }
     const uint64_t now_us = trial_now_us(t);
     const bool lasts = !kill && trial_step_lasts(s, now_us);
@@ -488,6 +507,10 @@ static void live_run(struct conductor *c)
     c->checks = checks_start(t, &interrupted);
     steps_run(c);
     const char *unproven = counted ? retries_await(c) : NULL;
+    if (t->sandboxes_are_watched) {
+        (void)sandboxes_read(t, c->link, CLIENT_CONNECT_MS, NULL);
+        sandboxes_finish(t, &c->observer.view);
+    }
     t->ended_us = trial_now_us(t);
     checks_finish(c->checks, t, &c->observer.functions);
     user_functions_finish(&c->observer.functions, t);

@@ -122,7 +122,7 @@ struct exercise {
     size_t steps_count;
     struct exercise_check checks[EXERCISE_CHECKS_MAX];
     size_t checks_count;
-    const char *excepted[EXERCISE_NAMES_MAX]; /* functions that are not judged */
+    const char *excepted[EXERCISE_NAMES_MAX]; /* functions that are not judged; sandbox IDs */
     size_t excepted_count;
     struct bound criteria[CRITERIA_COUNT];
     struct {

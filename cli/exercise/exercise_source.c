@@ -237,12 +237,16 @@ static struct status excepted_set(struct exercise *e, const char *list, const ch
     while (rest != NULL) {
         char qualified[2 * sizeof checked.text];
         const char *name = strsep(&rest, ",");
-        if (in != NULL && strchr(name, '/') == NULL) {
+        struct id128 id;
+        const bool is_sandbox = status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL));
+        if (in != NULL && !is_sandbox && strchr(name, '/') == NULL) {
             (void)snprintf(qualified, sizeof qualified, "%s/%s", in, name);
             name = mem_must(arena_text(&e->arena, qualified, strlen(qualified)));
         }
         name = qname_strip_default(name);
-        TRY(qname_parse("--except", name, strlen(name), &checked, msg));
+        if (!is_sandbox) {
+            TRY(qname_parse("--except", name, strlen(name), &checked, msg));
+        }
         if (e->excepted_count == EXERCISE_NAMES_MAX) {
             return status_fail(msg, STATUS_INVALID, "--except: at most %d functions",
                                EXERCISE_NAMES_MAX);

@@ -1,6 +1,7 @@
 #include "cli/exercise/observer.h"
 
 #include "cli/common/cli.h"
+#include "cli/exercise/sandboxes.h"
 #include "cli/exercise/targets.h"
 #include "common/mem.h"
 
@@ -141,6 +142,10 @@ static void counters_read(struct observer *o)
                                       alert_take, o, NULL))) {
         o->alerts_known = true;
     }
+    /* Last, because a step's fault is ordered right after this. */
+    if (o->trial->sandboxes_are_watched) {
+        (void)sandboxes_read(o->trial, o->link, ASK_MS, NULL);
+    }
 }
 
 void observer_poll(struct observer *o)
@@ -220,7 +225,7 @@ const char *observer_obstacle(const struct observer *o, size_t step)
         return trial_text(t, "the guard healthy now fails: %s; nodes out of service: %zu", v->why,
                           o->nodes_away);
     }
-    return NULL;
+    return sandboxes_obstacle(t, o->plan, step);
 }
 
 void observer_close(struct observer *o)

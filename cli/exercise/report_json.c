@@ -85,6 +85,22 @@ static void subjects_put(json_t *list, const struct trial *t)
     }
 }
 
+static void sandboxes_put(json_t *list, const struct trial *t)
+{
+    for (const struct trial_sandbox *box = t->sandboxes; box != NULL; box = box->hh.next) {
+        if (box->end == NULL) {
+            continue;
+        }
+        json_t *o = item(list);
+        put(o, "id", json_text(box->id));
+        put(o, "function", json_text(box->function));
+        put(o, "node", json_text(box->node));
+        put(o, "owner", json_text(box->owner));
+        put(o, "excepted", json_boolean(box->is_excepted));
+        put(o, "end", json_text(box->end));
+    }
+}
+
 static void steps_put(json_t *list, const struct trial *t, const struct findings *f)
 {
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -200,6 +216,7 @@ void report_json(const struct report *r, FILE *to)
     put(root, "file", json_text(r->file));
     put(root, "platform_only", json_boolean(workload_is_platform_only(t)));
     subjects_put(child(root, "workload", json_array()), t);
+    sandboxes_put(child(root, "sandboxes_ended", json_array()), t);
     criteria_put(child(root, "criteria", json_object()), t);
     steps_put(child(root, "steps", json_array()), t, r->findings);
     record_put(root, t);

@@ -176,6 +176,16 @@ static void subjects_rows(struct report *r)
     }
 }
 
+static void sandboxes_rows(struct report *r)
+{
+    for (const struct trial_sandbox *box = r->trial->sandboxes; box != NULL; box = box->hh.next) {
+        if (box->end != NULL) {
+            ROW(r, REPORT_SANDBOXES, box->id, box->function, box->node, box->owner,
+                box->is_excepted ? "yes" : "no", box->end);
+        }
+    }
+}
+
 static void steps_rows(struct report *r)
 {
     const struct trial *t = r->trial;
@@ -260,6 +270,10 @@ static const struct report_table empty_tables[REPORT_PARTS] = {
              "which its work waited or failed, and nothing succeeded. It passes only if a fault "
              "hit it, and it served while that fault lasted.",
          .headings = {"kind", "name", "ok", "failed", "recovery", "limit", "verdict"}},
+    [REPORT_SANDBOXES] = {.title = "Sandboxes that ended",
+                          .caption = "Their unsaved files are gone. The criterion lost counts only "
+                                     "spawns.",
+                          .headings = {"id", "function", "node", "owner", "excepted", "end"}},
     [REPORT_GATEWAY] = {.title = "Platform: through a gateway",
                         .caption =
                             "A stream fails when it is cut. Its recovery is its longest pause.",
@@ -299,6 +313,7 @@ void report_init(struct report *r, const struct trial *t, const struct findings 
     digest_format(&file, r->file_sha256);
     run_rows(r);
     subjects_rows(r);
+    sandboxes_rows(r);
     criteria_rows(r);
     steps_rows(r);
     record_rows(r);

@@ -67,6 +67,7 @@ const char *targets_text(struct trial *t, const char *const *targets, size_t cou
 enum { OF_NAMED, OF_CHECKED, WITH_TRAFFIC, OF_ANY, WORTHS };
 struct worth {
     uint64_t counts[WORTHS];
+    bool has_sandboxes; /* that --except does not let end; also elsewhere in a zone to be chosen */
 };
 
 struct choice {
@@ -120,8 +121,34 @@ static struct status schedulers_add(const struct choice *c, const struct selecto
     return on->leader ? add(c, TARGET_SCHEDULER, v->leader.text) : status_ok();
 }
 
-static struct worth *worths_count(struct trial *t, const struct view *v, const char *function)
+/* The node's ",KEY=VALUE," in its labels; NULL: it has no such label. */
+static const char *label_find(struct trial *t, const struct view_node *n, const char *key)
 {
+    const char *at = n->labels != NULL ? strstr(n->labels, trial_text(t, ",%s=", key)) : NULL;
+    return at == NULL ? NULL : trial_text(t, "%.*s", (int)strcspn(at + 1, ",") + 2, at);
+}
+
+static void sandboxes_mark(struct trial *t, const struct view *v, const struct selector *on,
+                           struct worth *worths)
+{
+    for (const struct trial_sandbox *box = t->sandboxes; box != NULL; box = box->hh.next) {
+        const struct view_node *n = view_node_find(v, box->node);
+        if (n == NULL || box->is_excepted || worths[n - v->nodes].has_sandboxes) {
+            continue;
+        }
+        worths[n - v->nodes].has_sandboxes = true;
+        const char *zone = on->label_key != NULL ? label_find(t, n, on->label_key) : NULL;
+        for (size_t i = 0; zone != NULL && i < v->nodes_count; i++) {
+            if (v->nodes[i].labels != NULL && strstr(v->nodes[i].labels, zone) != NULL) {
+                worths[i].has_sandboxes = true;
+            }
+        }
+    }
+}
+
+static struct worth *worths_count(struct trial *t, const struct view *v, const struct selector *on)
+{
+    const char *function = on->function;
     struct worth *worths = mem_must(arena_zalloc(&t->arena, v->nodes_count + 1, sizeof *worths));
     for (size_t i = 0; i < v->nodes_count; i++) {
         worths[i].counts[OF_ANY] = v->nodes[i].instances;
@@ -136,11 +163,25 @@ static struct worth *worths_count(struct trial *t, const struct view *v, const c
             counts[WITH_TRAFFIC] += each->has_traffic;
         }
     }
+    sandboxes_mark(t, v, on, worths);
     return worths;
 }
 
+/* A node without sandboxes comes first, unless the fault would then miss the function that the user
+ * has asked about. */
 static bool is_worth_more(const struct worth *a, const struct worth *b)
 {
+    for (size_t aim = OF_NAMED; aim <= OF_CHECKED; aim++) {
+        if ((a->counts[aim] > 0) != (b->counts[aim] > 0)) {
+            return a->counts[aim] > 0;
+        }
+        if (a->counts[aim] > 0) {
+            break;
+        }
+    }
+    if (a->has_sandboxes != b->has_sandboxes) {
+        return b->has_sandboxes;
+    }
     size_t i = 0;
     while (i < WORTHS - 1 && a->counts[i] == b->counts[i]) {
         i++;
@@ -184,13 +225,12 @@ static struct status label_choose(const struct choice *c, const struct selector 
 {
     TRY(aim_check(c, on->function));
     const struct view_node *n = best_find(c);
-    const char *key = trial_text(c->trial, ",%s=", on->label_key);
-    const char *at = n != NULL && n->labels != NULL ? strstr(n->labels, key) : NULL;
+    const char *at = n != NULL ? label_find(c->trial, n, on->label_key) : NULL;
     if (at == NULL) {
         return status_fail(c->msg, STATUS_NOT_FOUND, "the node of %s has no label %s", on->function,
                            on->label_key);
     }
-    at += strlen(key);
+    at += strlen(on->label_key) + strlen(",=");
     *value = trial_text(c->trial, "%.*s", (int)strcspn(at, ","), at);
     return status_ok();
 }
@@ -264,7 +304,7 @@ struct status targets_resolve(struct trial *t, const struct view *v, const char 
         const struct choice c = {.trial = t,
                                  .step = s,
                                  .view = v,
-                                 .worths = worths_count(t, v, s->step->on.function),
+                                 .worths = worths_count(t, v, &s->step->on),
                                  .msg = msg};
         s->targets = mem_must(arena_zalloc(&t->arena, EXERCISE_TARGETS_MAX, sizeof *s->targets));
         struct status resolved = step_resolve(&c, probe);

@@ -9,6 +9,7 @@
 
 #include "cli/exercise/exercise_file.h"
 #include "cli/exercise/samples.h"
+#include "common/hash.h"
 
 enum { TRIAL_GUARDS_MAX = 16, TRIAL_EVENTS_MAX = 512, TRIAL_NOTES_MAX = 32, TRIAL_CALLEES_MAX = 8 };
 
@@ -52,6 +53,19 @@ struct trial_instance {
     bool has_traffic; /* its function has had some in the last minute */
 };
 
+/* A sandbox that was seen with an instance: sandboxes.h. */
+struct trial_sandbox {
+    const char *id, *function, *owner, *node;
+    bool is_excepted; /* --except lets it end */
+    bool is_planned;  /* the plan says that a step can end it */
+    bool is_hit;      /* by a fault that can end it */
+    bool is_open;
+    bool is_listed;  /* in the last answer */
+    bool had_notice; /* that it may lose its capacity */
+    const char *end; /* how it ended; NULL: it is open, or no fault has a part in its end */
+    UT_hash_handle hh;
+};
+
 /* The functions that a check's command names. */
 struct trial_callees {
     const char *names[TRIAL_CALLEES_MAX];
@@ -68,6 +82,11 @@ struct trial {
     size_t functions_count;
     struct trial_instance *instances;
     size_t instances_count, instances_capacity;
+    struct trial_sandbox *sandboxes; /* by ID */
+    bool sandboxes_are_watched;      /* the plan could list them */
+    bool sandboxes_are_stale;        /* the last read has failed */
+    size_t sandboxes_ended;          /* those with an `end` */
+    size_t sandboxes_destroyed;      /* of these, those that fail the run */
     struct trial_callees callees[EXERCISE_CHECKS_MAX];
     bool checks_ran; /* once, which has started the functions that they call */
     bool unattended; /* nobody watches the command, as under a timer */

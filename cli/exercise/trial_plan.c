@@ -4,10 +4,12 @@
 #include "cli/exercise/aims.h"
 #include "cli/exercise/measure.h"
 #include "cli/exercise/orders.h"
+#include "cli/exercise/sandboxes.h"
 #include "cli/exercise/targets.h"
 #include "cli/exercise/user_traffic.h"
 #include "common/mem.h"
 #include "proto/drill.h"
+#include "proto/holds.h"
 
 #include <string.h>
 
@@ -254,6 +256,17 @@ static void holds_plan(struct trial *t, const struct view *v)
     }
 }
 
+/* Returns why the sandboxes cannot be listed; NULL: they can, or no step concerns them. */
+static const char *sandboxes_watch(struct trial *t, const struct view *v, struct leader_link *link)
+{
+    struct errmsg msg = {.text = ""};
+    if (t->steps_count == 0 || !v->nodes_known || v->cluster_version < HOLD_VERSION) {
+        return NULL;
+    }
+    t->sandboxes_are_watched = status_is_ok(sandboxes_read(t, link, CLIENT_CONNECT_MS, &msg));
+    return t->sandboxes_are_watched ? NULL : trial_text(t, "%s", msg.text);
+}
+
 struct status trial_plan_make(struct trial *t, struct view *v, struct leader_link *link,
                               struct errmsg *msg)
 {
@@ -262,6 +275,7 @@ struct status trial_plan_make(struct trial *t, struct view *v, struct leader_lin
                          user_take, t, msg));
     TRY(view_make(v, t->exercise, link, msg));
     TRY(t->steps_count > 0 ? aims_read(t, link, msg) : status_ok());
+    const char *unread = sandboxes_watch(t, v, link);
     const bool resolved = status_is_ok(targets_resolve(t, v, PROBE_FUNCTION, msg));
     if (!resolved) {
         trial_guard(t, "targets", "found", msg->text, false);
@@ -271,6 +285,7 @@ struct status trial_plan_make(struct trial *t, struct view *v, struct leader_lin
         return status_ok();
     }
     holds_plan(t, v);
+    sandboxes_guard(t, v, unread);
     TRY(faults_guard(t, link, msg));
     if (t->exercise->criteria[CRITERION_RTO].set) {
         stranded_guard(t, link);

@@ -50,6 +50,18 @@ static void line_print(FILE *to, const char *heading, const char *text)
     (void)fputc('\n', to);
 }
 
+static void sandboxes_print(FILE *to, struct trial *t)
+{
+    for (const struct trial_sandbox *box = t->sandboxes; box != NULL; box = box->hh.next) {
+        if (box->is_planned) {
+            line_print(to, "can end",
+                       trial_text(t, "sandbox %s of %s on %s, opened by %s%s", box->id,
+                                  box->function, box->node, box->owner,
+                                  box->is_excepted ? " (--except)" : ""));
+        }
+    }
+}
+
 static void text_print(FILE *to, struct trial *t)
 {
     const struct exercise *e = t->exercise;
@@ -81,6 +93,7 @@ static void text_print(FILE *to, struct trial *t)
     if (t->functions_count > 0) {
         line_print(to, "functions", targets_text(t, t->functions, t->functions_count));
     }
+    sandboxes_print(to, t);
     const char *criteria = "";
     for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
         if (e->criteria[c].set) {
@@ -112,6 +125,20 @@ static json_t *texts_json(const char *const *texts, size_t count)
     return list;
 }
 
+static json_t *sandboxes_json(const struct trial *t)
+{
+    json_t *list = json_array();
+    for (const struct trial_sandbox *box = t->sandboxes; box != NULL; box = box->hh.next) {
+        if (box->is_planned) {
+            (void)json_array_append_new(list,
+                                        json_pack("{ss ss ss ss sb}", "id", box->id, "function",
+                                                  box->function, "node", box->node, "owner",
+                                                  box->owner, "excepted", box->is_excepted));
+        }
+    }
+    return list;
+}
+
 static json_t *plan_json(struct trial *t)
 {
     const struct exercise *e = t->exercise;
@@ -132,11 +159,11 @@ static json_t *plan_json(struct trial *t)
                                     json_pack("{ss ss so sb}", "name", g->name, "limit", g->limit,
                                               "value", text_json(g->value), "ok", g->ok));
     }
-    return json_pack("{ss so ss so so so ss so so}", "exercise", t->exercise->name, "file",
+    return json_pack("{ss so ss so so so ss so so so}", "exercise", t->exercise->name, "file",
                      text_json(t->exercise->path), "cluster", t->cluster, "steps", steps,
                      "functions", texts_json(t->functions, t->functions_count), "guards", guards,
                      "verdict", verdict_name(t->verdict), "why", text_json(t->why), "checks",
-                     checks);
+                     checks, "sandboxes", sandboxes_json(t));
 }
 
 void trial_plan_print(FILE *to, bool json, struct trial *t)

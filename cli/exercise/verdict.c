@@ -1,5 +1,6 @@
 #include "cli/exercise/verdict.h"
 
+#include "cli/exercise/sandboxes.h"
 #include "cli/exercise/workload.h"
 
 static bool is_about_work(enum criterion c)
@@ -62,20 +63,25 @@ static void steps_judge(struct trial *t)
     }
 }
 
+static void reason_add(struct trial *t, const char *text)
+{
+    t->why = trial_text(t, "%s%s%s", t->why, t->why[0] != '\0' ? "; " : "", text);
+}
+
 void verdict_judge(struct trial *t)
 {
     workload_apply(t);
     const char *failed = criteria_with(t, VERDICT_FAILED);
     const char *missing = criteria_with(t, VERDICT_NOT_MEASURED);
     if (verdict_of_criterion(t, CRITERION_LOST) != VERDICT_FAILED &&
-        verdict_of_criterion(t, CRITERION_TWICE) != VERDICT_FAILED) {
+        verdict_of_criterion(t, CRITERION_TWICE) != VERDICT_FAILED && t->sandboxes_destroyed == 0) {
         steps_judge(t);
     } else if (t->verdict == VERDICT_NOT_MEASURED) {
         /* Lost work is a result, whatever else the run could not measure. */
         trial_note(t, "Also, %s.", t->why);
         t->verdict = VERDICT_NONE;
     }
-    if (failed[0] != '\0') {
+    if (failed[0] != '\0' || t->sandboxes_destroyed > 0) {
         trial_decide(t, VERDICT_FAILED, "%s", failed);
     } else if (missing[0] != '\0') {
         trial_decide(t, VERDICT_NOT_MEASURED, "%s", missing);
@@ -87,7 +93,10 @@ void verdict_judge(struct trial *t)
                      unproven);
     }
     if (t->caveat != NULL && t->caveat[0] != '\0') {
-        t->why = trial_text(t, "%s%s%s", t->why, t->why[0] != '\0' ? "; " : "", t->caveat);
+        reason_add(t, t->caveat);
+    }
+    if (t->sandboxes_ended > 0) {
+        reason_add(t, trial_text(t, "%s ended", sandboxes_count_text(t, t->sandboxes_ended)));
     }
 }
 
@@ -96,7 +105,7 @@ enum verdict verdict_of_platform(const struct trial *t)
     if (t->verdict != VERDICT_FAILED) {
         return t->verdict == VERDICT_PASSED ? VERDICT_PASSED : VERDICT_NOT_MEASURED;
     }
-    bool is_explained = false, has_own = false;
+    bool is_explained = false, has_own = t->sandboxes_destroyed > 0;
     for (size_t i = 0; i < t->subjects_count; i++) {
         const bool failed = subject_verdict(&t->subjects[i]) == VERDICT_FAILED;
         *(t->subjects[i].kind == SUBJECT_GATEWAY ? &has_own : &is_explained) |= failed;

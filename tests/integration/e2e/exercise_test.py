@@ -132,6 +132,30 @@ class Exercises(ClusterCase):
         self.assertEqual([(s["name"], s["verdict"], s["excused"]) for s in report["workload"]],
                          [("pay", "failed", None), ("check-2", "passed", None), ("check-3", "passed", None), ("pay", "not measured", "excused by --except")])
 
+    def test_a_sandbox_ends_only_with_consent_and_the_report_names_it(self):
+        c = self.cluster
+        c.deploy_python("desk", "def handle(x): return 1", resources="{cpu: 100m}")
+        self.addCleanup(c.skep, "function", "delete", "desk", "--yes")
+        command = c.start_skep("exec", "desk", "--", "sleep", "600", stderr=subprocess.DEVNULL)
+        self.addCleanup(command.wait)
+        self.addCleanup(command.kill)
+        box = wait_for(lambda: [r["invocation"] for r in c.rows("sandbox", "list") if r["state"] == "running"], "the sandbox runs")[0]
+        path = self.write("frozen", "{fault: net.cut, on: 'node:n1', for: 5m}")
+        plan = self.run_file(REFUSED, path, "--yes")
+        self.assertEqual([(s["id"], s["node"]) for s in plan["sandboxes"]], [(box, "n1")])
+        self.assertNotIn("desk", self.record("frozen")["why"])
+
+        run = c.start_skep("exercise", "run", path, "--out", self.directory, "-o", "json", "--except", box, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        self.addCleanup(run.kill)
+        self.addCleanup(c.skep, "exercise", "forget", "frozen", check=False)
+        wait_for(lambda: c.rows("node", "list")[0]["state"] != "ready", "the node is cut off", RUN_SECONDS)
+        c.skep("cancel", box)  # The loss of the node would take 25 s.
+        run.send_signal(signal.SIGINT)
+        report = json.loads(run.communicate(timeout=RUN_SECONDS)[0])
+        self.assertEqual([(s["id"], s["function"], s["excepted"]) for s in report["sandboxes_ended"]], [(box, "desk", True)])
+        self.assertRegex(report["why"], "1 sandbox ended$")
+        self.healthy()
+
     def test_retries_are_proven_only_by_invocations_that_have_ended(self):
         c = self.cluster
         c.deploy_python("mail", "def handle(x): raise RuntimeError()", retries="{max: 1, backoff: 6s}", resources="{cpu: 100m}")

@@ -10,7 +10,9 @@
 #include "cli/exercise/evidence.h"
 #include "cli/exercise/exercise_source.h"
 #include "cli/exercise/observer.h"
+#include "cli/exercise/sandboxes.h"
 #include "cli/exercise/targets.h"
+#include "cli/exercise/verdict.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -310,6 +312,153 @@ static void a_target_that_is_already_away_gets_no_fault(void **state)
     assert_string_equal(observer_obstacle(&w, 0), "scheduler/s2 is already out of service");
 }
 
+/* ---- Sandboxes ---- */
+
+static struct trial_sandbox *sandbox_open(const char *id, const char *function, const char *node)
+{
+    struct pair fields[] = {{.key = "invocation", .value = id},
+                            {.key = "function", .value = function},
+                            {.key = "node", .value = node},
+                            {.key = "state", .value = "running"}};
+    struct trial_sandbox *box;
+    sandboxes_row_take(&t, &(struct record){.fields = fields, .fields_count = 4});
+    HASH_FIND_STR(t.sandboxes, id, box);
+    return box;
+}
+
+static const char *targets_chosen_again(void)
+{
+    t.steps[0].targets_count = 0;
+    assert_true(status_is_ok(targets_resolve(&t, &plan, "probe", &msg)));
+    return targets_of(0);
+}
+
+static void the_choice_avoids_nodes_and_zones_with_sandboxes(void **state)
+{
+    (void)state;
+    plan_ok("{fault: node.lost, on: {nodes: 1}, for: 5s}");
+    sandbox_open("v1", "desk", "n2");
+    assert_string_equal(targets_chosen_again(), "agent/n1");
+
+    struct trial_instance instances[] = {{.function = "web", .node = "n3"},
+                                         {.function = "web", .node = "n3"},
+                                         {.function = "web", .node = "n1"}};
+    plan_ok("{fault: zone.lost, on: {label: {zone: a}}, for: 5s}");
+    e.steps[0].on.function = "web";
+    e.steps[0].on.label_value = NULL;
+    t.instances = instances;
+    t.instances_count = 3;
+    assert_string_equal(targets_chosen_again(), "agent/n2, agent/n3");
+    sandbox_open("v1", "desk", "n2");
+    assert_string_equal(targets_chosen_again(), "agent/n1");
+    t.instances_count = 2; /* Another zone would prove nothing about the function. */
+    assert_string_equal(targets_chosen_again(), "agent/n2, agent/n3");
+    t.instances = NULL;
+}
+
+static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *step;
+        bool refused;
+    } cases[] = {
+        {"{fault: node.lost, on: 'node:n2', for: 5s}", true},
+        {"{fault: node.lost, on: 'node:n1', for: 5s}", false},
+        {"{fault: process.kill, on: 'node:n2'}", true},
+        {"{fault: process.pause, on: 'node:n2', for: 5s}", true},
+        {"{fault: net.cut, on: 'node:n2', for: 5s}", true},
+        {"{fault: net.cut, on: 'node:n2', from: [web, 'scheduler:s1'], for: 5s}", true},
+        {"{fault: net.cut, on: 'node:n2', from: [web, agents], for: 5s}", false},
+        {"{fault: net.slow, on: 'node:n2', delay: 5s, for: 5s}", true},
+        {"{fault: net.slow, on: 'node:n2', delay: 200ms, for: 5s}", false},
+        {"{fault: zone.lost, on: {label: {zone: a}}, for: 5s}", true},
+        {"{fault: zone.lost, on: {label: {zone: ab}, scheduler: s1}, for: 5s}", false},
+        {"{fault: zone.lost, on: {label: {zone: ab}, scheduler: [s1, s2]}, for: 5s}", true},
+        {"{fault: net.cut, on: leader, from: agents, for: 5s}", true},
+        {"{fault: net.cut, on: leader, from: 'node:n2', for: 5s}", true},
+        {"{fault: net.cut, on: leader, from: 'node:n1', for: 5s}", false},
+        {"{fault: net.cut, on: leader, for: 5s}", false},
+        {"{fault: net.cut, on: schedulers, from: schedulers, for: 5s}", false},
+        {"{fault: process.pause, on: schedulers, for: 30s}", false},
+        {"{fault: node.drain, on: 'node:n2', for: 5s}", false},
+        {"{fault: disk.full, on: leader, for: 5s}", false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        plan_ok(cases[i].step);
+        const struct trial_sandbox *box = sandbox_open("v1", "lab/desk", "n2");
+        sandboxes_guard(&t, &plan, NULL);
+        const bool refused = t.guards_count == 1 && !t.guards[0].ok;
+        if (refused != cases[i].refused || box->is_planned != refused) {
+            fail_msg("%s", cases[i].step);
+        }
+        assert_true(t.guards_count == 0 || strstr(t.guards[0].value, "lab/desk") == NULL);
+    }
+    plan_ok("{fault: net.cut, on: leader, for: 5s}");
+    plan.schedulers_count = 1; /* The only scheduler goes on leading. */
+    assert_true(sandboxes_step_endangers(&t.steps[0], &plan, "n2"));
+}
+
+static void except_lets_the_sandboxes_of_a_function_or_one_sandbox_end(void **state)
+{
+    (void)state;
+    static char names[] = "desk,v-00000000000000000000000001", in[] = "lab";
+    plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
+    assert_true(
+        status_is_ok(exercise_adjust(&e, &(struct options){.except = names, .in = in}, &msg)));
+    sandbox_open("v1", "lab/desk", "n2");
+    sandbox_open("v-00000000000000000000000001", "lab/tools", "n2");
+    sandboxes_guard(&t, &plan, NULL);
+    assert_true(t.guards[0].ok);
+    assert_string_equal(t.guards[0].value, "--except lets 2 sandboxes end");
+    sandboxes_guard(&t, &plan, "denied");
+    assert_false(t.guards[1].ok);
+}
+
+static void a_sandbox_that_opens_after_the_plan_holds_the_fault_back(void **state)
+{
+    (void)state;
+    plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
+    struct observer w = {.trial = &t, .plan = &plan, .view = now};
+    assert_null(observer_obstacle(&w, 0));
+    struct trial_sandbox *box = sandbox_open("v1", "desk", "n2");
+    assert_non_null(strstr(observer_obstacle(&w, 0), "can end 1 sandbox on n2"));
+    sandboxes_end_take(&t, box, STATUS_CANCELED);
+    assert_null(observer_obstacle(&w, 0));
+    t.sandboxes_are_stale = true;
+    assert_non_null(strstr(observer_obstacle(&w, 0), "cannot list them"));
+}
+
+/* Judges a run without other findings, in which a sandbox on that node has ended so. */
+static void judged(const char *node, bool is_excepted, enum status_code code)
+{
+    plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
+    struct trial_sandbox *box = sandbox_open("v1", "desk", node);
+    box->is_excepted = is_excepted;
+    t.during_us = 1;
+    t.steps[0].ordered = t.steps[0].took_effect = true;
+    trial_measured(&t, CRITERION_LOST, 0);
+    sandboxes_hit(&t, &plan, 0);
+    sandboxes_end_take(&t, box, code);
+    verdict_judge(&t);
+}
+
+static void a_sandbox_that_ends_fails_the_run_unless_it_was_excepted(void **state)
+{
+    (void)state;
+    judged("n1", false, STATUS_CANCELED);
+    assert_int_equal(t.verdict, VERDICT_PASSED);
+    assert_string_equal(t.why, "");
+    judged("n2", true, STATUS_UNKNOWN);
+    assert_int_equal(t.verdict, VERDICT_PASSED);
+    assert_string_equal(t.why, "1 sandbox ended");
+    judged("n1", false, STATUS_UNKNOWN);
+    assert_int_equal(t.verdict, VERDICT_FAILED);
+    assert_string_equal(t.why, "1 sandbox ended");
+    judged("n2", false, STATUS_NOT_FOUND);
+    assert_int_equal(verdict_of_platform(&t), VERDICT_FAILED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -328,6 +477,14 @@ int main(void)
         cmocka_unit_test_teardown(a_conductor_that_is_cut_off_measures_nothing, teardown),
         cmocka_unit_test_teardown(a_guard_that_fails_after_the_plan_holds_the_fault_back, teardown),
         cmocka_unit_test_teardown(a_target_that_is_already_away_gets_no_fault, teardown),
+        cmocka_unit_test_teardown(the_choice_avoids_nodes_and_zones_with_sandboxes, teardown),
+        cmocka_unit_test_teardown(the_guard_refuses_each_fault_that_can_end_a_sandbox, teardown),
+        cmocka_unit_test_teardown(except_lets_the_sandboxes_of_a_function_or_one_sandbox_end,
+                                  teardown),
+        cmocka_unit_test_teardown(a_sandbox_that_opens_after_the_plan_holds_the_fault_back,
+                                  teardown),
+        cmocka_unit_test_teardown(a_sandbox_that_ends_fails_the_run_unless_it_was_excepted,
+                                  teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
