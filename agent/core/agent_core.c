@@ -370,6 +370,15 @@ static void cluster_leave(struct agent_core *c)
     }
 }
 
+/* The lease may also have lapsed because this agent was paused. */
+static void lease_renew(struct agent_core *c, uint64_t now_us)
+{
+    if (!agent_core_has_lease(c, now_us)) {
+        core_holds_resume(c, now_us);
+    }
+    c->lease_seen_us = now_us;
+}
+
 /* A leader announces itself. The same term over another connection is the same leader, connected
  * anew: Raft elects one a term. */
 static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, const struct message *m)
@@ -388,6 +397,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     p->foreign = false;
     p->refusal[0] = '\0';
     bool other = newer || c->leader != peer;
+    lease_renew(c, now_us);
     c->term = m->term;
     c->leader = peer;
     core_peer_await(c, peer);
@@ -404,7 +414,6 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     c->leader_takes_parts = m->lead.takes_parts;
     c->leader_version = p->version;
     c->leader_since_us = other ? now_us : c->leader_since_us;
-    c->lease_seen_us = now_us;
     c->env.lead(c->env.data, peer, m->term, &m->lead);
     if (other) {
         core_calls_follow_peers(c, now_us);
@@ -450,7 +459,7 @@ static void reply_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
     if (peer != c->leader || m->reply.code != STATUS_OK) {
         return;
     }
-    c->lease_seen_us = now_us;
+    lease_renew(c, now_us);
     allegiance_confirm(&c->allegiance);
     if (core_records_have_gap(c) && c->leader_version >= ROUTED_VERSION) {
         peer_register(c, now_us, peer_find(c, peer));

@@ -92,13 +92,20 @@ void core_hold_renew(struct agent_core *c, uint64_t now_us, struct id128 hold, u
     }
 }
 
+void core_holds_resume(struct agent_core *c, uint64_t now_us)
+{
+    for (struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+        core_hold_active(c, now_us, i);
+    }
+}
+
 uint64_t core_holds_tick(struct agent_core *c, uint64_t now_us)
 {
+    if (!agent_core_has_lease(c, now_us)) {
+        return NEVER_US; /* No call can arrive until core_holds_resume. */
+    }
     uint64_t next_us = NEVER_US;
     for (struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
-        if (!agent_core_has_lease(c, now_us)) { /* No call can arrive. */
-            i->active_us = now_us;
-        }
         const uint64_t due_us = idle_due_us(i);
         if (due_us > now_us) {
             next_us = due_us < next_us ? due_us : next_us;

@@ -326,6 +326,8 @@ void core_hold_active(struct agent_core *c, uint64_t now_us, struct core_instanc
 void core_hold_end(struct agent_core *c, struct core_attempt *a, enum status_code verdict,
                    const char *text);
 void core_hold_renew(struct agent_core *c, uint64_t now_us, struct id128 hold, uint32_t left_ms);
+/* The agent has its lease back, so calls can arrive again: all idle times begin anew. */
+void core_holds_resume(struct agent_core *c, uint64_t now_us);
 /* Ends idle holds; returns when the next is due. */
 uint64_t core_holds_tick(struct agent_core *c, uint64_t now_us);
 

@@ -94,6 +94,19 @@ static void a_sandbox_is_not_idle_while_no_leader_can_call_it(void **state)
     assert_null(strstr(r->text, "kill"));
 }
 
+/* After its own pause, the agent reads the leader's message before its timer fires. */
+static void the_idle_time_begins_anew_when_the_leader_is_heard_again(void **state)
+{
+    struct recording *r = held(state, 1000);
+    r->now_us += 20 * SECOND_US;
+    const uint64_t heard_us = r->now_us;
+    receive_lead(r, 1, 5, 60000);
+    tick_at(r, heard_us + 4 * SECOND_US);
+    assert_null(strstr(r->text, "kill"));
+    tick_at(r, heard_us + 5 * SECOND_US);
+    has(r, "kill i1");
+}
+
 static void a_renewal_replaces_the_timeout(void **state)
 {
     struct recording *r = held(state, 60000);
@@ -118,6 +131,7 @@ int main(void)
         TEST(a_held_instance_takes_only_the_calls_of_its_hold),
         TEST(a_running_command_postpones_the_idle_end),
         TEST(a_sandbox_is_not_idle_while_no_leader_can_call_it),
+        TEST(the_idle_time_begins_anew_when_the_leader_is_heard_again),
         TEST(a_renewal_replaces_the_timeout),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
