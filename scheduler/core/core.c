@@ -51,6 +51,7 @@
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/nodes/lead_messages.h"
 #include "scheduler/core/nodes/node_events.h"
+#include "scheduler/core/nodes/own_pauses.h"
 #include "scheduler/core/nodes/snapshot_orders.h"
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/rounds.h"
@@ -144,6 +145,7 @@ void core_free(struct core *c)
     deploy_leases_close(c);
     uploads_close(c);
     restore_close(&c->restore);
+    mem_free(c->restored.nodes);
     catalog_close(&c->catalog);
     mem_free(c);
 }
@@ -210,6 +212,7 @@ void core_peer_close(struct core *c, struct core_time now, uint64_t peer)
     }
     c->gate.now = now;
     if (p->who.role == ROLE_AGENT) {
+        own_pauses_note(c, now);
         nodes_peer_close(c, now, peer);
         nested_waits_forget(c, peer, 0);
         snapshot_orders_forget_peer(c, peer);
@@ -535,6 +538,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     c->usages.now_ms = now.unix_ms;
     usage_accounts_begin(c, now);
     c->usage_since_us = now.mono_us;
+    c->listens_since_us = c->ran_us = now.mono_us;
     c->inherited_index = c->catalog.index;
     c->holds_checked = false;
     c->settle_until_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000;
@@ -556,6 +560,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
 
 void core_tick(struct core *c, struct core_time now)
 {
+    own_pauses_note(c, now);
     audit_tick(c, now);
     namespace_deletions_tick(c, now);
     quotes_tick(c, now);

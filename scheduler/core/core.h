@@ -83,6 +83,9 @@ struct core_access {
 struct core_config {
     uint32_t lease_ms;   /* after which a node is silent or lost; 0: SILENCE_SHORT_MS */
     uint32_t silence_ms; /* after which a silent node is lost; 0: SILENCE_LONG_MS */
+    /* A longer gap between two ticks is a pause of this scheduler (nodes/own_pauses.h).
+     * 0: no gap is, because the caller skips the ticks in which nothing happens. */
+    uint32_t pause_ms;
     /* how long a new leader waits for agents' reports before it starts instances, and longer
      * while reports go on coming; 0: 1000 */
     uint32_t settle_ms;
@@ -107,6 +110,7 @@ enum {
     CORE_WORK_BYTES_MAX = 1536 << 20,
     CORE_DECISIONS_MAX = 1024,
     CORE_TICK_MS = 10,                  /* how often core_tick wants to be called */
+    CORE_PAUSE_MS = 1000,               /* core_config.pause_ms of a daemon */
     CORE_ISOLATION_MS = 10 * 60 * 1000, /* between a node's isolation checks, unless it is set */
     CORE_ISOLATION_MS_MIN = 1000,
     CORE_ISOLATION_ANSWER_MS = 90 * 1000, /* how long an agent may take for a round */

@@ -123,7 +123,8 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     TRY(server_make_folder(s->config->data, msg));
     struct core_env env = *core_env_table();
     env.data = s;
-    const struct core_config core_config = {.payload_files_bytes_max = s->config->payload_bytes_max,
+    const struct core_config core_config = {.pause_ms = CORE_PAUSE_MS,
+                                            .payload_files_bytes_max = s->config->payload_bytes_max,
                                             .access = access_of(&s->config->access)};
     s->core = core_new(&env, &core_config);
     s->revocations = revocations_new();

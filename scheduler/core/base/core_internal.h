@@ -72,6 +72,14 @@ struct attempt_leases {
     bool adoption_ended; /* this leader has begun to record its term */
 };
 
+/* The last restore that this scheduler has applied: invocations/holds.h. */
+struct restored_holds {
+    uint64_t index; /* of its command; 0: none */
+    uint64_t since_us;
+    struct name *nodes; /* of the backup, that may yet report one of its holds */
+    size_t nodes_count;
+};
+
 struct core {
     struct core_env env;
     struct core_config config;
@@ -100,10 +108,14 @@ struct core {
     uint64_t term;
     uint64_t confirmed_us; /* when it made its last proposal that was committed; 0: never */
     struct attempt_leases attempt_leases;
-    uint64_t inherited_index;                 /* of the last command of earlier leaders */
-    bool holds_checked;                       /* no hold of theirs waits any more */
-    bool holds_run;                           /* or did at the last check of their quotas */
-    uint64_t hold_quotas_us;                  /* when that check is due */
+    uint64_t ran_us;           /* when this scheduler last ran: nodes/own_pauses.h */
+    uint64_t woke_us;          /* when its last pause of more than a lease ended; 0: never */
+    uint64_t listens_since_us; /* when it became the leader, postponed by its pauses */
+    struct restored_holds restored;
+    uint64_t inherited_index; /* of the last command of earlier leaders, or of a restore */
+    bool holds_checked;       /* no hold of theirs waits any more */
+    bool holds_run;           /* or did at the last check of their quotas */
+    uint64_t hold_quotas_us;  /* when that check is due */
     uint64_t settle_until_us, settle_last_us; /* the second bounds the first */
     char leader_name[NAME_BYTES_MAX + 1];
     char leader_address[CATALOG_TEXT_BYTES_MAX];

@@ -6,6 +6,7 @@
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
@@ -203,6 +204,9 @@ static struct status state_load(struct core *c, struct core_time now, struct byt
         if (!status_is_ok(s)) {
             jobs_clear(&c->catalog.jobs);
         }
+    }
+    if (status_is_ok(s)) {
+        holds_restored(c, now, &from, cmd->command_restore.kind != RESTORE_OTHER_CA);
     }
     jobs_release(&jobs);
     arena_close(&a);

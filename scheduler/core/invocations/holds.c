@@ -238,12 +238,58 @@ bool holds_may_start(struct core *c, const struct job *j)
     return !lost && (j->function->hold == HOLD_NONE || status_is_ok(hold_rights_check(c, j, NULL)));
 }
 
+void holds_restored(struct core *c, struct core_time now, const struct state *backup,
+                    bool nodes_may_return)
+{
+    struct restored_holds *r = &c->restored;
+    mem_free(r->nodes);
+    *r = (struct restored_holds){.index = c->catalog.index, .since_us = now.mono_us};
+    c->inherited_index = r->index;
+    c->holds_checked = false;
+    if (!nodes_may_return || backup->nodes_count == 0) {
+        return;
+    }
+    r->nodes = mem_must(mem_zalloc(backup->nodes_count, sizeof *r->nodes));
+    r->nodes_count = backup->nodes_count;
+    for (size_t i = 0; i < r->nodes_count; i++) {
+        (void)snprintf(r->nodes[i].text, sizeof r->nodes[i].text, "%s", backup->nodes[i].name);
+    }
+}
+
+/* The catalog lacks the backup's nodes until they register. */
+static bool awaits_restored_nodes(struct core *c, struct core_time now)
+{
+    struct restored_holds *r = &c->restored;
+    while (r->nodes_count > 0) {
+        const struct node *n = node_find(c, r->nodes[r->nodes_count - 1].text);
+        if (n == NULL || !n->registered) {
+            return now.mono_us < r->since_us + REPORT_US;
+        }
+        r->nodes_count--;
+    }
+    return false;
+}
+
+static bool awaits_reports(struct core *c, struct core_time now)
+{
+    const bool all_reported = c->nodes_reported >= HASH_COUNT(c->catalog.nodes);
+    if (!all_reported && now.mono_us < c->listens_since_us + REPORT_US) {
+        return true;
+    }
+    return awaits_restored_nodes(c, now);
+}
+
+static const char *loss_text(const struct core *c, const struct job *j)
+{
+    if (j->index <= c->restored.index && !j->has_held) {
+        return "the cluster was restored from a backup, and no node runs its instance any more";
+    }
+    return "its instance was lost, or the leader changed before it had an instance";
+}
+
 void holds_tick(struct core *c, struct core_time now)
 {
-    static const char lost[] =
-        "its instance was lost, or the leader changed before it had an instance";
-    if (c->holds_checked || (c->nodes_reported < HASH_COUNT(c->catalog.nodes) &&
-                             now.mono_us < c->usage_since_us + REPORT_US)) {
+    if (c->holds_checked || awaits_reports(c, now)) {
         return;
     }
     c->holds_checked = true;
@@ -251,7 +297,7 @@ void holds_tick(struct core *c, struct core_time now)
         struct job *j = f->hold != HOLD_NONE ? f->lists[JOB_LIST_QUEUED] : NULL;
         for (; j != NULL; j = j->list_next) {
             if (j->lane != NULL && is_lost(c, j) &&
-                !waiting_end(c, now, j, STATUS_UNAVAILABLE, lost)) {
+                !waiting_end(c, now, j, STATUS_UNAVAILABLE, loss_text(c, j))) {
                 c->holds_checked = false;
                 break;
             }

@@ -46,6 +46,11 @@ void holds_dedicated_yield(struct core *c, struct core_time now, struct id128 ho
 void holds_waiting_expire(struct core *c, struct core_time now, const char *function,
                           uint64_t wait_ms);
 
+/* Called on every replica once a backup's state is restored. Its holds are treated like those of an
+ * earlier leader: a hold goes on if a node reports it, and ends otherwise. nodes_may_return: the
+ * backup's nodes have certificates of this cluster. */
+void holds_restored(struct core *c, struct core_time now, const struct state *backup,
+                    bool nodes_may_return);
 /* False for a hold that may have had an instance, since it must not get another, and for a hold
  * whose right has ended. */
 bool holds_may_start(struct core *c, const struct job *j);

@@ -46,6 +46,7 @@ struct node {
     uint64_t gateways_told;          /* core.gateways_changes, as its agent knows it */
     char gateways[REASON_BYTES_MAX]; /* that its agent is connected to, as a comma list */
     uint64_t seen_us;                /* when its lease began */
+    bool redials;                    /* its agent gave up the connection while the leader paused */
     bool admitted;                   /* the catalog has it */
     bool admission_waits;            /* for room among the changes in flight */
     bool counted;                    /* in core.nodes_reported */

@@ -32,7 +32,10 @@ uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m)
     if (n != NULL) {
         return !n->lost ? 0 : now_us > n->seen_us ? now_us - n->seen_us : 1;
     }
-    const uint64_t silent_us = w == NULL ? 0 : now_us - w->began_us;
+    if (w == NULL || now_us < w->began_us + w->paused_us) {
+        return 0;
+    }
+    const uint64_t silent_us = now_us - w->began_us - w->paused_us;
     return silent_us > c->config.lease_ms * UINT64_C(1000) ? silent_us : 0;
 }
 

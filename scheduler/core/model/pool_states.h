@@ -54,6 +54,7 @@ struct machine_watch {
     uint32_t listed, alive;     /* by the last list: machines of the name; and those not stopped */
     uint64_t absent_us; /* when the first of the lists in a row without it alive was ordered */
     uint64_t faulty_us; /* since when its node has a failed GPU; 0: it has none */
+    uint64_t paused_us; /* how long the leader was paused since it watches the machine */
     bool replaces;      /* an outdated machine leaves once this one serves */
     UT_hash_handle hh;
 };
@@ -78,6 +79,7 @@ struct pool_watch {
     uint64_t index;      /* of the record that the faults belong to */
     uint64_t changed_us; /* when this leader saw that record first */
     uint64_t began_us;   /* since when this leader watches the pool */
+    uint64_t paused_us;  /* how long it was paused since */
     uint64_t due_us;     /* of the next look */
     uint32_t proposals;  /* in flight; no look happens meanwhile */
     struct pool_want want;

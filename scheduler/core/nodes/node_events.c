@@ -68,7 +68,7 @@ static bool runs_attempts(const struct node *n)
 /* Whether open work waits for the node beyond its lease. */
 static bool is_expected(const struct node *n)
 {
-    return n->registered || (n->agent_stops && runs_attempts(n));
+    return n->registered || n->redials || (n->agent_stops && runs_attempts(n));
 }
 
 /* The node has become ready, or is no longer. */
@@ -156,11 +156,16 @@ void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
     if (n == NULL) {
         return; /* A newer connection of the same node has taken its place. */
     }
+    /* An agent closes its connection to a leader that is paused, so that end is no sign of the
+     * agent's death. */
+    const bool has_just_woken = c->woke_us != 0 && !lease_has_passed(c, now, c->woke_us);
+    n->redials = n->redials || (has_just_woken && n->registered);
     n->peer = 0;
     n->registered = false;
     /* The end of a silent connection does not prolong the silence. */
-    if (!c->leader || !n->silent ||
-        now.mono_us + c->config.lease_ms * UINT64_C(1000) < n->lease.deadline_us) {
+    const bool ends_sooner =
+        !n->redials && now.mono_us + c->config.lease_ms * UINT64_C(1000) < n->lease.deadline_us;
+    if (!c->leader || !n->silent || ends_sooner) {
         lease_renew(c, now, n);
     }
     state_changed(c, n);
@@ -177,7 +182,7 @@ void nodes_begin(struct core *c, struct core_time now)
     for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         lease_renew(c, now, n);
         n->registered = false;
-        n->silent = n->lost = false;
+        n->silent = n->lost = n->redials = false;
         n->drain = (struct drain){.on = false};
         isolation_forget(n);
         node_snapshots_forget(c, n);
@@ -354,7 +359,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     node_volumes_keep(c, n, m->node_register.volumes_count > 0 ? m->node_register.volumes : NULL);
     /* Not before: what the report lacks would be replaced here and then taken for lacking too. */
     n->registered = true;
-    n->lost = false;
+    n->lost = n->redials = false;
     isolation_registered(c, now, n, m->node_register.probe);
     node_look_at(c, n, 0); /* It may be overbooked. */
     state_changed(c, n);
@@ -466,7 +471,7 @@ static void node_lose(struct core *c, struct node *n)
         gateway_routes_strand(i);
     }
     n->lost = true;
-    n->registered = false;
+    n->registered = n->redials = false;
     node_gpus_forget(c, n);
     usage_levels_node_lost(c, n);
     node_snapshots_forget(c, n);

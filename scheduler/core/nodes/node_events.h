@@ -7,7 +7,8 @@
  * A node is silent once its lease has passed although its connection is open, or while its attempts
  * wait for an agent that has announced its exit. Its instances then count for nothing, so others
  * replace them, but they keep their attempts and sessions. An open connection loses no message, so
- * the next heartbeat ends the silence without a registration. */
+ * the next heartbeat ends the silence without a registration. A node whose connection has ended
+ * during a pause of the leader (own_pauses.h) becomes silent too, instead of lost. */
 #ifndef SCHEDULER_CORE_NODES_NODE_EVENTS_H
 #define SCHEDULER_CORE_NODES_NODE_EVENTS_H
 

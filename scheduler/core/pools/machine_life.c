@@ -63,7 +63,7 @@ static void step_booting(struct pool_look *k, const struct catalog_machine *m,
                      k->pool->deleting ? deleted : machine_outdated(k->core, m));
         return;
     }
-    if (state_age_ms(k, m) >= pool_boot_max_ms(k->pool)) {
+    if (state_age_ms(k, m) >= pool_boot_max_ms(k->pool) + w->paused_us / 1000) {
         unit_format(UNIT_DURATION, pool_boot_max_ms(k->pool), limit);
         (void)snprintf(why, sizeof why, "it did not join within %s", limit);
     } else if (is_absent(k, w) && listed_after(k, m, UINT64_C(2000) * ABSENT_S)) {

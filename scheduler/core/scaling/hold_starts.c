@@ -101,8 +101,22 @@ static const struct job *next_choose(const struct core *c, struct core_time now,
     return j == NULL && f->dedicates ? next_find(c, now, f, false) : j;
 }
 
+/* The holds of an earlier leader or of a backup wait only for the report of their node. */
+static bool any_needs_instance(const struct core *c, const struct function_state *f)
+{
+    for (const struct job *j = f->jobs->lists[JOB_LIST_QUEUED]; j != NULL; j = j->list_next) {
+        if (hold_starts_find_waiting(c, j->id) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool hold_starts_choose(struct core *c, struct core_time now, struct function_state *f)
 {
+    if (f->base != NULL && !any_needs_instance(c, f)) {
+        return false;
+    }
     const struct job *j = next_choose(c, now, f);
     if (f->base != NULL && (j != NULL ? hold_starts_side(c, f, j) : f->side) != f->next) {
         return false;

@@ -9,6 +9,8 @@
 #include "common/silence.h"
 #include "proto/holds.h"
 #include "proto/volumes.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/state/catalog_restore.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <string.h>
@@ -534,6 +536,226 @@ static void a_hold_is_not_told_of_a_staged_deploy(void **state)
     has(w, "outcome 8 v1");
 }
 
+/* ---- Pauses of the leader ---- */
+
+enum { LONG_PAUSE_MS = 2 * SILENCE_LONG_MS, MARGIN_MS = 500 };
+
+/* v1 holds i1. From now on, a long world_tick is a pause. */
+static struct world *held_under_a_leader_that_pauses(void **state)
+{
+    struct world *w = *state;
+    w->core->config.pause_ms = CORE_PAUSE_MS;
+    user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_HANDLER, .timeout_ms = 3600000});
+    world_run(w, 100);
+    held_report(w, 1, (struct id128){0});
+    held_report(w, 1, invocation_n(w, 1));
+    forget_lines(w);
+    return w;
+}
+
+static bool is_open(const struct world *w, struct id128 hold)
+{
+    return jobs_find(&core_catalog(w->core)->jobs, hold)->state == INVOCATION_QUEUED;
+}
+
+/* The agent of n1 registers with the instance that the hold has. */
+static void held_register(struct world *w, uint64_t term, struct id128 hold,
+                          struct instance_report instance)
+{
+    struct attempt_report attempt = {.invocation = hold,
+                                     .attempt = 1,
+                                     .attempt_term = WORLD_TERM,
+                                     .instance = instance.instance,
+                                     .durable = true};
+    instance.hold = HOLD_HANDLER;
+    instance.holder = hold;
+    instance.concurrency = 2;
+    instance.inflight = 1;
+    core_agent_speaks(w->core, AGENT, HOLD_VERSION);
+    core_receive(w->core, w->now, AGENT,
+                 &(struct message){.type = MESSAGE_NODE_REGISTER,
+                                   .term = term,
+                                   .node_register = {.boot = 1,
+                                                     .cpu_millis = WORLD_CPU,
+                                                     .memory_bytes = WORLD_MEMORY,
+                                                     .instances = &instance,
+                                                     .instances_count = 1,
+                                                     .attempts = &attempt,
+                                                     .attempts_count = 1}});
+    w->alive[1] = true;
+}
+
+static void first_hold_takes_calls(struct world *w)
+{
+    world_run(w, MARGIN_MS);
+    forget_lines(w);
+    held_call(w, 1, 1, 1);
+    has(w, " i1 x\n");
+}
+
+static void a_pause_is_no_silence_also_if_the_agent_wakes_last(void **state)
+{
+    struct world *w = held_under_a_leader_that_pauses(state);
+    world_tick(w, LONG_PAUSE_MS);
+    w->alive[1] = false;
+    world_run(w, SILENCE_LONG_MS / 2);
+    w->alive[1] = true;
+    first_hold_takes_calls(w);
+}
+
+static void short_pauses_do_not_add_up_to_a_silence(void **state)
+{
+    struct world *w = held_under_a_leader_that_pauses(state);
+    for (int pauses = 0; pauses < 12; pauses++) {
+        world_tick(w, SILENCE_SHORT_MS - MARGIN_MS);
+    }
+    first_hold_takes_calls(w);
+}
+
+/* The leader reads the end of the connection before its first tick. */
+static void an_agent_that_gave_up_a_paused_leader_has_time_to_return(void **state)
+{
+    struct world *w = held_under_a_leader_that_pauses(state);
+    w->now.mono_us += LONG_PAUSE_MS * UINT64_C(1000);
+    w->now.unix_ms += LONG_PAUSE_MS;
+    agent_heartbeat(w, 1, 0);
+    agent_close(w, 1);
+    w->alive[1] = false;
+    world_run(w, SILENCE_LONG_MS / 2);
+    agent_open(w, 1);
+    held_register(w, WORLD_TERM, invocation_n(w, 1), report_n(w, 1, INSTANCE_READY));
+    first_hold_takes_calls(w);
+
+    world_run(w, SILENCE_SHORT_MS);
+    agent_close(w, 1);
+    w->alive[1] = false;
+    world_run(w, SILENCE_SHORT_MS + MARGIN_MS);
+    assert_false(is_open(w, invocation_n(w, 1))); /* That end has nothing to do with the pause. */
+}
+
+static void a_dead_node_is_lost_under_a_leader_that_keeps_pausing(void **state)
+{
+    struct world *w = held_under_a_leader_that_pauses(state);
+    for (int pauses = 0; pauses < SILENCE_LONG_MS / CORE_PAUSE_MS - 1; pauses++) {
+        world_tick(w, LONG_PAUSE_MS);
+    }
+    assert_true(is_open(w, invocation_n(w, 1)));
+    world_tick(w, LONG_PAUSE_MS);
+    world_tick(w, LONG_PAUSE_MS);
+    assert_false(is_open(w, invocation_n(w, 1)));
+}
+
+static void a_new_leader_that_pauses_still_waits_for_the_reports(void **state)
+{
+    struct world *w = held_under_a_leader_that_pauses(state);
+    world_follow(w, "");
+    world_tick(w, LONG_PAUSE_MS);
+    world_lead(w, WORLD_TERM + 1);
+    w->alive[1] = false;
+    world_tick(w, LONG_PAUSE_MS);
+    world_run(w, SILENCE_LONG_MS / 2);
+    held_register(w, WORLD_TERM + 1, invocation_n(w, 1), report_n(w, 1, INSTANCE_READY));
+    first_hold_takes_calls(w);
+}
+
+static void a_pause_does_not_fail_the_start_of_an_instance(void **state)
+{
+    struct world *w = held_under_a_leader_that_pauses(state);
+    hold_spawn(w, NULL);
+    world_run(w, 100);
+    has(w, "a1 start i2");
+    world_tick(w, LONG_PAUSE_MS);
+    world_run(w, MARGIN_MS);
+    held_report(w, 2, (struct id128){0});
+    has(w, "a1 invoke v2.1 i2");
+}
+
+/* ---- Restores ---- */
+
+/* A new cluster, into which a backup with an open hold is restored. */
+struct restored {
+    struct world *world;
+    struct id128 hold;
+    struct instance_report instance;
+};
+
+static struct restored restored_from(void **state, enum restore_kind kind)
+{
+    struct world *first = *state;
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = HOLD_VERSION}};
+    struct buffer backup = {0};
+    have_held(first, 1, "a");
+    world_snapshot(first, &backup);
+    struct restored r = {.hold = invocation_n(first, 1),
+                         .instance = report_n(first, 1, INSTANCE_READY)};
+    assert_int_equal(world_teardown(state), 0);
+    assert_int_equal(world_setup(state), 0);
+    struct world *w = r.world = *state;
+    w->seed = 1000; /* Its IDs differ from those of the first cluster. */
+    world_lead(w, WORLD_TERM);
+    user_open(w, 1);
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+    agent_up(w, 2);
+    core_agent_speaks(w->core, AGENT + 1, HOLD_VERSION);
+    w->alive[2] = true;
+    const struct command restore = {.type = COMMAND_RESTORE,
+                                    .by = "",
+                                    .command_restore = {.restore = {.high = 1},
+                                                        .total = backup.size,
+                                                        .data = bytes_of(backup.data, backup.size),
+                                                        .kind = kind}};
+    assert_int_equal(world_apply(w, &restore).code, STATUS_OK);
+    buffer_close(&backup);
+    return r;
+}
+
+static void restored_call(const struct restored *r)
+{
+    core_receive(r->world->core, r->world->now, 1,
+                 &(struct message){.type = MESSAGE_CALL,
+                                   .request = 8,
+                                   .call = {.function = "f",
+                                            .payload = bytes_of("x", 1),
+                                            .hold = r->hold,
+                                            .instance = r->instance.instance}});
+}
+
+static void has_ended_by_the_restore(const struct restored *r)
+{
+    assert_null(strstr(r->world->text, "start"));
+    restored_call(r);
+    has(r->world, "NOT_FOUND the sandbox has ended: the cluster was restored from a backup");
+}
+
+static void a_restore_under_another_ca_ends_holds_at_once(void **state)
+{
+    const struct restored r = restored_from(state, RESTORE_OTHER_CA);
+    world_run(r.world, MARGIN_MS);
+    has_ended_by_the_restore(&r);
+}
+
+static void a_restored_hold_ends_if_its_node_stays_away(void **state)
+{
+    const struct restored r = restored_from(state, RESTORE_DATA);
+    world_run(r.world, SILENCE_LONG_MS - MARGIN_MS);
+    assert_true(is_open(r.world, r.hold));
+    world_run(r.world, 2 * MARGIN_MS);
+    has_ended_by_the_restore(&r);
+}
+
+static void a_restored_hold_goes_on_if_its_node_still_runs_it(void **state)
+{
+    const struct restored r = restored_from(state, RESTORE_DATA);
+    world_run(r.world, SILENCE_LONG_MS / 2);
+    agent_open(r.world, 1);
+    held_register(r.world, WORLD_TERM, r.hold, r.instance);
+    world_run(r.world, SILENCE_LONG_MS);
+    assert_null(strstr(r.world->text, "start"));
+    restored_call(&r);
+    has(r.world, "a1 invoke");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -562,6 +784,15 @@ int main(void)
         TEST(a_hold_is_not_told_of_a_staged_deploy),
         TEST(a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens),
         TEST(a_key_does_not_shorten_a_hold_that_started_late),
+        TEST(a_pause_is_no_silence_also_if_the_agent_wakes_last),
+        TEST(short_pauses_do_not_add_up_to_a_silence),
+        TEST(an_agent_that_gave_up_a_paused_leader_has_time_to_return),
+        TEST(a_dead_node_is_lost_under_a_leader_that_keeps_pausing),
+        TEST(a_new_leader_that_pauses_still_waits_for_the_reports),
+        TEST(a_pause_does_not_fail_the_start_of_an_instance),
+        TEST(a_restore_under_another_ca_ends_holds_at_once),
+        TEST(a_restored_hold_ends_if_its_node_stays_away),
+        TEST(a_restored_hold_goes_on_if_its_node_still_runs_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -254,6 +254,21 @@ static void a_machine_stays_if_its_successor_cannot_run_its_work(void **state)
     expect_records(provider.world, "because its successor would not run api");
 }
 
+static void a_pause_of_the_leader_is_no_time_to_boot(void **state)
+{
+    (void)state;
+    provider.world->core->config.pause_ms = CORE_PAUSE_MS;
+    provider.boot_ms = 20000;
+    pool_create("cpu", "2");
+    pool_set("cpu", "boot_max", "90s");
+    pool_set("cpu", "min", "1");
+    run(10000);
+    assert_int_equal(counts("cpu").booting, 1);
+    world_tick(provider.world, 120000);
+    expect_steady("cpu", 1);
+    assert_int_equal(provider.added, 1);
+}
+
 static void a_typo_that_is_corrected_during_the_boot_costs_no_machine(void **state)
 {
     (void)state;
@@ -380,6 +395,7 @@ int main(void)
         TEST(the_successor_exceeds_max_and_serves_first),
         TEST(a_refused_option_removes_no_machine),
         TEST(a_machine_stays_if_its_successor_cannot_run_its_work),
+        TEST(a_pause_of_the_leader_is_no_time_to_boot),
         TEST(a_typo_that_is_corrected_during_the_boot_costs_no_machine),
         TEST(a_successor_is_judged_after_its_gvisor_probe),
         TEST(a_machine_that_recovers_is_not_outdated),
