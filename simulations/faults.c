@@ -279,6 +279,42 @@ static void fault_power(struct world *w, void *data, uint64_t arg)
     }
 }
 
+/* ---- Freezes ---- */
+
+enum {
+    FREEZE_MS_MIN = 2000,
+    FREEZE_MS_MAX = 40000,
+    AGENT_LATE_MS_MAX = 2000, /* less than any silence that loses a node */
+    AWAKE_MS_MAX = 12000,
+};
+
+/* A majority of the schedulers stands still. In a paused machine, the agents do too, and each of
+ * them wakes before or after the schedulers. */
+static void freeze(struct world *w, void *data, uint64_t end_us)
+{
+    const uint64_t for_ms = world_between(w, FREEZE_MS_MIN, FREEZE_MS_MAX);
+    const uint64_t over_us = (for_ms + AGENT_LATE_MS_MAX) * MS_US;
+    if (world_now(w) + over_us > end_us) {
+        return;
+    }
+    const uint32_t count = w->schedulers->count;
+    const uint64_t frozen = world_between(w, count / 2 + 1, count), first = world_below(w, count);
+    for (uint64_t i = 0; i < frozen; i++) {
+        scheduler_pause(&w->schedulers->each[(first + i) % count], for_ms * MS_US);
+    }
+    const bool with_agents = frozen == count && world_chance(w, 500);
+    for (uint32_t i = 0; with_agents && i < w->agents->count; i++) {
+        agent_pause(&w->agents->each[i], world_between(w, 1, for_ms + AGENT_LATE_MS_MAX) * MS_US);
+    }
+    world_after(w, over_us + world_between(w, 1, AWAKE_MS_MAX) * MS_US, freeze, data, end_us);
+}
+
+void faults_freezes(struct world *w)
+{
+    const uint64_t end_us = world_now(w) + w->shape.seconds * SECOND_US;
+    world_after(w, world_between(w, 5000, AWAKE_MS_MAX) * MS_US, freeze, NULL, end_us);
+}
+
 /* ---- Payloads ---- */
 
 static void store_empties(struct world *w, void *data, uint64_t arg)

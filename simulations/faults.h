@@ -14,6 +14,8 @@ void faults_plan(struct world *w, enum feature feature);
 /* These two begin a fault that lasts until faults_heal. */
 void faults_packet_loss(struct world *w);
 void faults_resets(struct world *w);
+/* Plans the feature `freezes`. */
+void faults_freezes(struct world *w);
 /* Everything works again, and everybody who died is started. */
 void faults_heal(struct world *w);
 /* Every disk at its normal speed. */

@@ -49,6 +49,10 @@ static const struct row {
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
+    [FEATURE_FREEZES] = {"freezes", "most or all daemons stand still together, and no hold is lost",
+                         FAULT, 10, .needs = F(HOLDS),
+                         .excludes = ALL & ~(F(FREEZES) | F(HOLDS) | F(FIVE_SCHEDULERS)),
+                         .shape = {.schedulers = 1, .seconds = 120}, .plan = faults_freezes},
     [FEATURE_HOLDS] = {"holds", "owners hold instances and call them, beside the ordinary work",
                        LOSSY, 300,
                        .excludes = F(SERVICES) | F(POOLS) | F(CONTENTION) | F(FLEET) | F(UPGRADE) |
@@ -231,6 +235,7 @@ static const struct {
     {"durable", DURABLE_FAULTS | F(ADMIN) | F(MANY_SPAWNS)},
     {"writers", DURABLE_FAULTS | F(WRITERS) | F(STORM) | F(CLOCK_JUMPS) | F(ADMIN)},
     {"holds", DURABLE_FAULTS | F(HOLDS) | F(GATEWAYS) | F(MANY_CALLS) | F(ADMIN)},
+    {"freezes", F(FREEZES)},
     {"clocks", COMMON_FAULTS | CRASHES | F(CLOCK_JUMPS) | F(AGENT_CRASHES) | F(AGENT_PAUSES) |
                    F(ADMIN) | F(MANY_SPAWNS)},
     {"members", STORE_LOAD | LINK_FAULTS | F(MEMBERS) | F(AGENT_CRASHES)},
@@ -311,16 +316,21 @@ struct status feature_check(uint64_t set, struct errmsg *msg)
     return status_ok();
 }
 
+static uint64_t with_fitting(uint64_t set, uint64_t wished, uint64_t without)
+{
+    const uint64_t added = with_needs(wished) & ~set;
+    const bool fits = (added & without) == 0 && status_is_ok(feature_check(set | added, NULL));
+    return fits ? set | added : set;
+}
+
 uint64_t feature_resolve(uint64_t wished, uint64_t with, uint64_t without)
 {
     uint64_t set = with_needs(with);
+    set = with_fitting(set, wished & F(FREEZES), without);
     for (size_t n = 1; n <= FEATURE_COUNT_; n++) {
-        /* The first three displace no other. */
+        /* Holds, writers and gateways displace no other. */
         const size_t f = (n + FEATURE_GATEWAYS) % FEATURE_COUNT_;
-        const uint64_t added = with_needs(wished & bit(f)) & ~set;
-        if ((added & without) == 0 && status_is_ok(feature_check(set | added, NULL))) {
-            set |= added;
-        }
+        set = with_fitting(set, wished & bit(f), without);
     }
     return set;
 }

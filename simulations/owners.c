@@ -7,6 +7,7 @@
 #include <string.h>
 
 enum { OWNERS = 6, CONSOLE = 1, SANDBOX_MAX = 4, IDLE_MS = 5000, CALL_MS = 2000, WAIT_MS = 8000 };
+enum { LONG_TIMEOUT_MS = 120000 };
 enum { CROSSED_PERMILLE = 100, LEAVES_PERMILLE = 40, SILENT_PERMILLE = 20 };
 
 struct owner {
@@ -112,6 +113,25 @@ void owners_adopt(const struct instance_run *i, uint64_t now_us)
 
 /* ---- Owners ---- */
 
+/* A hold may time out or become idle around a freeze, but neither its node nor its instance may
+ * count as lost. */
+static void end_check(struct world *w, const struct owner *o, const struct outcome *m)
+{
+    const bool is_lost =
+        m->state == INVOCATION_CANCELED && strstr(m->result_message, "was lost") != NULL;
+    if (world_has(w, FEATURE_FREEZES) && is_lost && !id_is_zero(o->instance)) {
+        world_fail(w, "hold %08x has ended without a cause: %s", world_short(o->hold),
+                   m->result_message);
+    }
+}
+
+/* With freezes, a hold must be able to outlast them. */
+static uint32_t timeout_draw_ms(struct world *w)
+{
+    const uint64_t most_ms = world_has(w, FEATURE_FREEZES) ? LONG_TIMEOUT_MS : WAIT_MS;
+    return (uint32_t)world_between(w, 1000, most_ms);
+}
+
 static void on_answer(void *data, const struct message *m)
 {
     struct owners *all = data;
@@ -120,6 +140,7 @@ static void on_answer(void *data, const struct message *m)
         *o = (struct owner){
             .function = o->function, .hold = m->spawn_reply.invocation, .asks = true};
     } else if (m->type == MESSAGE_OUTCOME && id_compare(m->outcome.invocation, o->hold) == 0) {
+        end_check(all->world, o, &m->outcome);
         o->asks = id_is_zero(m->outcome.instance);
         if (!o->asks && !id_is_zero(o->instance) &&
             id_compare(o->instance, m->outcome.instance) != 0) {
@@ -158,7 +179,7 @@ static void owner_act(struct world *w, struct scheduler *leader, uint32_t n)
                              .spawn = {.function = o->function->name,
                                        .hold = n % 2 == 0 ? HOLD_EXEC : HOLD_HANDLER,
                                        .deadline_ms = WAIT_MS * 3,
-                                       .timeout_ms = (uint32_t)world_between(w, 1000, WAIT_MS)}};
+                                       .timeout_ms = timeout_draw_ms(w)}};
     } else if (world_chance(w, SILENT_PERMILLE)) {
         o->hold = (struct id128){0};
         return;

@@ -482,6 +482,7 @@ void scheduler_start(struct scheduler *s)
                                  .payload_dropped = env_dropped,
                                  .admitted = env_admitted};
     struct core_config core_config = {.silence_ms = network_silence_ms(w->network),
+                                      .pause_ms = CORE_PAUSE_MS,
                                       .attempt_lease_ms = WRITERS_LEASE_MS,
                                       .payload_files_bytes_max =
                                           world_has(w, FEATURE_PARTS) ? HANDLERS_STORE_BYTES : 0};

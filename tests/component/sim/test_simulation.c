@@ -101,6 +101,15 @@ static void durable_work_is_never_lost(void **state)
     run_seeds("durable", 1, SEEDS);
 }
 
+static void no_hold_is_lost_in_a_freeze(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        const struct simulation_result r = run("freezes", seed);
+        assert_in_range(r.calls_ok, 1, r.calls - 1); /* Some calls time out in the freezes. */
+    }
+}
+
 static void clocks_may_jump(void **state)
 {
     (void)state;
@@ -386,6 +395,7 @@ int main(void)
         cmocka_unit_test(a_storm_is_weathered),
         cmocka_unit_test(without_faults_every_call_succeeds),
         cmocka_unit_test(durable_work_is_never_lost),
+        cmocka_unit_test(no_hold_is_lost_in_a_freeze),
         cmocka_unit_test(clocks_may_jump),
         cmocka_unit_test(members_may_come_and_go),
         cmocka_unit_test(an_upgrade_disturbs_nobody),
