@@ -113,7 +113,14 @@ enum user_change {
 enum sso_change { SSO_LINK = 1, SSO_UNLINK = 2, SSO_LOGOUT = 3 };
 
 /* access_invitations.h explains the kinds. The numbers are stored. */
-enum token_kind { TOKEN_PROGRAM, TOKEN_EARLIER, TOKEN_INVITATION, TOKEN_LOGIN, TOKEN_KINDS };
+enum token_kind {
+    TOKEN_PROGRAM,
+    TOKEN_EARLIER,
+    TOKEN_INVITATION,
+    TOKEN_LOGIN,
+    TOKEN_REPLACEMENT,
+    TOKEN_KINDS,
+};
 
 /* "cluster", "NAMESPACE" or "NAMESPACE/FUNCTION", also in the namespace default. */
 struct access_scope {

@@ -67,8 +67,7 @@ static struct status apply_binding_put(struct catalog *c, const struct command *
     return status_ok();
 }
 
-/* A temporary administrator must not depose those who would outlast the temporary binding. */
-static struct status outlasts_check(const struct catalog *c, const char *actor,
+struct status access_outlasts_check(const struct catalog *c, const char *actor,
                                     const struct access_binding *b, struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(&c->access, actor);
@@ -94,7 +93,7 @@ static struct status apply_binding_end(struct catalog *c, const struct command *
                            "no binding has the id %" PRIu64 "; see skep access list", id);
     }
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &b->scope, msg));
-    TRY(outlasts_check(c, access_actor(cmd), b, msg));
+    TRY(access_outlasts_check(c, access_actor(cmd), b, msg));
     TRY(access_keepers_check(c, &(struct access_loss){.binding = b}, msg));
     access_tokens_delegate(c);
     struct access_user *u = b->user;
@@ -250,7 +249,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
         if (!access_scope_holds(&space, &k->scope)) {
             continue;
         }
-        if (k->kind != TOKEN_LOGIN || !access_login_move(c, k)) {
+        if (!access_token_has_user(k) || !access_login_move(c, k)) {
             access_token_end(c, k);
         }
     }
@@ -390,7 +389,7 @@ static struct status apply_user_remove(struct catalog *c, const char *actor, con
         return status_fail(msg, STATUS_INVALID, "you cannot remove yourself");
     }
     for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
-        TRY(b->user == u ? outlasts_check(c, actor, b, msg) : status_ok());
+        TRY(b->user == u ? access_outlasts_check(c, actor, b, msg) : status_ok());
     }
     TRY(access_keepers_check(c, &(struct access_loss){.user = u}, msg));
     TRY(u == NULL ? access_bindings_make_room(c, 0, msg) : status_ok());

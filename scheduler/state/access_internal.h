@@ -140,6 +140,9 @@ void access_tell_restricted(const struct catalog *c, const char *creator,
 void access_tell_revoked(const struct catalog *c, const char *name, struct errmsg *msg);
 
 /* access_apply.c */
+/* A temporary administrator must not depose those who would outlast the temporary binding. */
+struct status access_outlasts_check(const struct catalog *c, const char *actor,
+                                    const struct access_binding *b, struct errmsg *msg);
 /* Applies any command of access. */
 struct status access_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 

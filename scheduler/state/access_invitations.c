@@ -7,6 +7,7 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
@@ -20,18 +21,12 @@ const struct access_token *access_login_shown(const struct access *a, const stru
                                               uint64_t now_ms)
 {
     const struct access_token *k = access_token_shown(a, hash, now_ms);
-    if (k == NULL || k->kind != TOKEN_LOGIN) {
-        return NULL;
-    }
-    if (strcmp(k->by, k->name) == 0) {
-        return k;
-    }
-    const struct access_user *creator = access_user_find(a, k->by);
-    if (creator != NULL && creator->suspended) {
-        return NULL;
-    }
-    const bool may_grant = (access_rights(creator, &k->scope, now_ms) & MAY(ACCESS_GRANT)) != 0;
-    return may_grant || a->mode != ACCESS_ENFORCE ? k : NULL;
+    return k != NULL && k->kind == TOKEN_LOGIN ? k : NULL;
+}
+
+bool access_token_has_user(const struct access_token *k)
+{
+    return k->kind == TOKEN_LOGIN || k->kind == TOKEN_REPLACEMENT;
 }
 
 /* An acceptance was a rotation, which sets the time of the review. An open invitation is unused. */
@@ -62,7 +57,7 @@ const struct access_token *access_person_token(const struct catalog *c, const ch
 const char *access_token_giver(const struct access *a, const struct access_token *k)
 {
     const struct access_user *u = access_user_find(a, k->name);
-    if (k->kind == TOKEN_LOGIN && u != NULL && strcmp(k->by, k->name) == 0) {
+    if (k->kind == TOKEN_LOGIN && u != NULL) {
         return u->invited_by;
     }
     return k->by;
@@ -152,18 +147,20 @@ struct status access_invitation_check(const struct catalog *c, const char *actor
     TRY(person_check(c, name, msg));
     if (!status_is_ok(access_may_be(c, actor, name, NULL)) ||
         !may_replace_earlier(c, actor, name)) {
-        return status_fail(msg, STATUS_DENIED,
-                           "%s exists, and has a role that %s cannot grant. For the same person, "
-                           "see skep access grant; for another person, choose another name",
-                           name, actor);
+        return status_fail(
+            msg, STATUS_DENIED,
+            "%s exists, and has a role that %s cannot grant; choose another name, or "
+            "ask a user who can grant all of that user's roles",
+            name, actor);
     }
-    /* The invitation would lift or add a revocation of certificates. */
+    /* As for a join token: the login would share all later roles with a certificate, or the
+     * invitation would lift a revocation. */
     const struct access_user *u = access_user_find(&c->access, name);
-    const bool revokes = access_user_revoked(c, name) || (has_certificate(u) && !has_roles(c, u));
-    if (revokes &&
+    const bool is_guarded = access_user_revoked(c, name) || has_certificate(u);
+    if (is_guarded && strcmp(actor, name) != 0 &&
         !status_is_ok(access_has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, NULL))) {
         return status_fail(msg, STATUS_DENIED,
-                           "%s is the name of a removed user, or of a certificate; choose another "
+                           "%s has a certificate, or was removed; choose another "
                            "name, or ask a user with access.change in the cluster",
                            name);
     }
@@ -223,7 +220,7 @@ static bool renews_login(const struct access_token *k, const struct access_user 
 static bool is_newcomer(const struct catalog *c, const struct access_token *k)
 {
     const struct access_user *u = access_user_find(&c->access, k->name);
-    if (k->kind == TOKEN_LOGIN || strcmp(k->by, k->name) == 0) {
+    if (access_token_has_user(k) || strcmp(k->by, k->name) == 0) {
         return false;
     }
     if (u == NULL || u->holder_ms == 0) {
@@ -238,8 +235,12 @@ static bool is_newcomer(const struct catalog *c, const struct access_token *k)
 /* Two teams may have invited different people under one name, when tokens were all they got. */
 static bool stays_token(const struct catalog *c, const struct access_token *k)
 {
-    if (k->kind == TOKEN_INVITATION || k->kind == TOKEN_LOGIN) {
+    if (k->kind == TOKEN_INVITATION || access_token_has_user(k)) {
         return false;
+    }
+    /* A personal token may have created the token, but could not grant such a role. */
+    if ((access_role_rights(k->role, &k->scope) & ~RIGHTS_OF_PERSONAL_TOKENS) != 0) {
+        return true;
     }
     const bool is_free =
         is_newcomer(c, k) || renews_login(k, access_user_find(&c->access, k->name));
@@ -252,7 +253,7 @@ static bool needs_binding(const struct catalog *c, const struct access_token *k,
 {
     const struct access_user *u = access_user_find(&c->access, k->name);
     const struct access_binding *b = binding_of(c, u, k);
-    if (k->kind == TOKEN_LOGIN && (has_certificate(u) || (b == NULL && has_roles(c, u)))) {
+    if (access_token_has_user(k) && (has_certificate(u) || (b == NULL && has_roles(c, u)))) {
         return false;
     }
     if (b == NULL) {
@@ -306,6 +307,21 @@ static void token_succeed(struct catalog *c, struct access_user *u, const struct
     access_tenant_settings_move(c, k->user, u->name);
 }
 
+/* Users inherit their inviter's isolation setting, so inviters must not form a cycle. If the new
+ * inviter descends from the user, that branch moves up to the user's former inviter. */
+static void inviter_set(struct catalog *c, struct access_user *u, const char *inviter)
+{
+    struct access_user *above = access_user_find(&c->access, inviter);
+    for (unsigned n = 0; above != NULL && above->invited && n < HASH_COUNT(c->access.users); n++) {
+        if (strcmp(above->invited_by, u->name) == 0) {
+            memcpy(above->invited_by, u->invited_by, sizeof above->invited_by);
+            break;
+        }
+        above = access_user_find(&c->access, above->invited_by);
+    }
+    (void)snprintf(u->invited_by, sizeof u->invited_by, "%s", inviter);
+}
+
 static void user_admit(struct catalog *c, const struct access_token *k, bool newcomer)
 {
     struct access_user *u = access_user_put(&c->access, k->name);
@@ -318,7 +334,7 @@ static void user_admit(struct catalog *c, const struct access_token *k, bool new
         token_succeed(c, u, k);
     }
     if (strcmp(k->by, u->name) != 0) {
-        memcpy(u->invited_by, k->by, sizeof u->invited_by);
+        inviter_set(c, u, k->by);
     }
     access_private_user_opened(c, k->by, u->name, "invited");
 }
@@ -397,21 +413,24 @@ struct status access_invitation_apply_accept(struct catalog *c, const struct com
 
 /* ---- Ending ---- */
 
-void access_login_binding_end(struct catalog *c, const struct access_token *login)
+struct status access_login_binding_end(struct catalog *c, const char *actor,
+                                       const struct access_token *login, struct errmsg *msg)
 {
-    CHECK(login->kind == TOKEN_LOGIN);
+    CHECK(access_token_has_user(login));
     const struct access_user *u = access_user_find(&c->access, login->name);
     struct access_binding *b = binding_of(c, u, login);
     if (b == NULL || has_certificate(u) || strcmp(b->reason, binding_reason) != 0) {
-        return;
+        return status_ok();
     }
+    TRY(access_outlasts_check(c, actor, b, msg));
     access_tokens_delegate(c);
     access_binding_end(&c->access, b);
+    return status_ok();
 }
 
 bool access_login_move(struct catalog *c, struct access_token *login)
 {
-    CHECK(login->kind == TOKEN_LOGIN);
+    CHECK(access_token_has_user(login));
     for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         if (strcmp(b->user->name, login->name) != 0 || !access_binding_live(b, c->time_ms) ||
             access_token_in(c, login->name, &b->scope) != NULL) {
@@ -430,7 +449,9 @@ void access_logins_end(struct catalog *c, const char *name, const struct access_
 {
     struct access_token *k, *next;
     HASH_ITER(hh, c->access.tokens, k, next) {
-        if (k->kind == TOKEN_LOGIN && k != kept && strcmp(k->name, name) == 0) {
+        const bool is_own = access_token_has_user(k) && strcmp(k->name, name) == 0;
+        const bool is_open = k->kind == TOKEN_INVITATION || k->kind == TOKEN_REPLACEMENT;
+        if (k != kept && (is_own || (is_open && strcmp(k->by, name) == 0))) {
             access_token_end(c, k);
         }
     }

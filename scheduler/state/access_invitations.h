@@ -1,15 +1,14 @@
 /* Invitations, and the logins that they become. Both are records of the table of API tokens, so
  * they are listed, rotated, revoked, bounded and backed up like API tokens.
  *
- *     skep invite            skep login
- *     ---------> INVITATION ------------> LOGIN <--+
- *                                           |      | skep login
- *                                           +------+
- *                                    skep invite --replace
+ *     skep invite            skep login         skep invite --replace
+ *     ---------> INVITATION ------------> LOGIN ---------------------> REPLACEMENT
+ *                                           ^        skep login             |
+ *                                           +-------------------------------+
  *
- * A login has no rights of its own: its requests are those of the user who has the token's name.
- * Its role and scope only decide who may list, replace and revoke it. Its creator is that user,
- * except between a replacement and its acceptance.
+ * An invitation or a replacement acts like any API token of its creator. A login has no rights of
+ * its own: its requests are those of the user who has the token's name, and who counts as its
+ * creator. Its role and scope only decide who may list, replace and revoke it.
  *
  * Before ACCESS_VERSION_INVITATIONS, an accepted invitation stayed an API token of the inviter, and
  * nothing in the state tells it from another rotated token. Such tokens have the kind EARLIER, and
@@ -23,8 +22,7 @@
 
 #include "scheduler/state/catalog.h"
 
-/* Finds the value of a login. NULL if it has expired, or if it is a replacement whose creator can
- * no longer grant access. */
+/* Finds the value of a login; NULL too if it has expired. */
 const struct access_token *access_login_shown(const struct access *a, const struct digest *hash,
                                               uint64_t now_ms);
 /* Whether an API token may be the invitation or the login of the person who has its name. */
@@ -34,6 +32,8 @@ const struct access_token *access_person_token(const struct catalog *c, const ch
 
 /* ---- For scheduler/state ---- */
 
+/* Whether the token is a login, or the replacement of a login. */
+bool access_token_has_user(const struct access_token *k);
 /* Whether the actor may invite that name. DENIED, INVALID, LIMIT. */
 NODISCARD struct status access_invitation_check(const struct catalog *c, const char *actor,
                                                 const char *name, struct errmsg *msg);
@@ -46,11 +46,13 @@ const char *access_token_giver(const struct access *a, const struct access_token
 /* INVALID if a binding of that name would not reach the login that the actor probably means. */
 NODISCARD struct status access_grantee_check(const struct catalog *c, const char *actor,
                                              const char *name, struct errmsg *msg);
-/* Ends the binding that came with a login, unless its user has a certificate. */
-void access_login_binding_end(struct catalog *c, const struct access_token *login);
+/* Ends the binding that came with a login, unless its user has a certificate. DENIED. */
+NODISCARD struct status access_login_binding_end(struct catalog *c, const char *actor,
+                                                 const struct access_token *login,
+                                                 struct errmsg *msg);
 /* Moves a login to the role and scope of another binding of its user. False: there is none. */
 bool access_login_move(struct catalog *c, struct access_token *login);
-/* Ends a user's logins, except `kept`, which may be NULL. */
+/* Ends a user's logins and the invitations by that user, except `kept`, which may be NULL. */
 void access_logins_end(struct catalog *c, const char *name, const struct access_token *kept);
 /* Gives a kind to the tokens that come from a cluster of the version `earlier`, and ends those
  * whose person was removed. */

@@ -370,8 +370,8 @@ struct status access_token_apply_end(struct catalog *c, const struct command *cm
     TRY(token_name_check(cmd->command_api_token_end.name, msg));
     TRY(access_token_named(c, cmd, &k, msg));
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
-    if (k->kind == TOKEN_LOGIN) {
-        access_login_binding_end(c, k);
+    if (access_token_has_user(k)) {
+        TRY(access_login_binding_end(c, access_actor(cmd), k, msg));
     }
     access_token_end(c, k);
     return status_ok();
@@ -386,7 +386,7 @@ static struct status rotation_judge(const struct catalog *c, const char *actor,
                                     struct errmsg *msg)
 {
     TRY(access_gift_judge(c, actor, k->role->name, k->scope.text, g, msg));
-    if (k->kind == TOKEN_INVITATION || k->kind == TOKEN_LOGIN) {
+    if (k->kind == TOKEN_INVITATION || access_token_has_user(k)) {
         TRY(access_invitation_check(c, actor, k->name, msg));
     }
     const bool is_own =
@@ -463,14 +463,15 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
     TRY(rotation_judge(c, access_actor(cmd), k, &g, msg));
     TRY(overlap_check(c, k, r->overlap_ms, msg));
     TRY(access_token_hash_check(&c->access, &r->hash, msg));
-    if (k->kind == TOKEN_LOGIN) {
-        access_private_user_opened(c, access_actor(cmd), k->name, "replaced the login of");
-    } else {
-        access_private_given(c, access_actor(cmd), k->user, k->role, &k->scope, g.until_ms);
-    }
+    access_private_given(c, access_actor(cmd), k->user, k->role, &k->scope, g.until_ms);
     access_token_value_put(c, k, &r->hash, &g, r->overlap_ms);
     (void)snprintf(k->by, sizeof k->by, "%s", access_actor(cmd));
     k->delegated = begins_delegated(c, k);
-    k->lasting = r->lasting;
+    if (k->kind == TOKEN_LOGIN && strcmp(k->by, k->name) != 0) {
+        k->kind = TOKEN_REPLACEMENT;
+    }
+    /* A role that was given for a limited time stays limited. */
+    const bool may_last = k->lasting || k->kind == TOKEN_PROGRAM || k->kind == TOKEN_EARLIER;
+    k->lasting = r->lasting && may_last;
     return status_ok();
 }

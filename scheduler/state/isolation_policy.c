@@ -50,7 +50,7 @@ static const char *giver_of(const struct access *a, const char *tenant)
 }
 
 /* A token or an invitation is no way around what is demanded of its maker. The nearest maker with a
- * setting decides, and `key` names that setting. Users can invite each other in a cycle. */
+ * setting decides, and `key` names that setting. */
 static bool giver_needs_gvisor(const struct catalog *c, const char *tenant,
                                char key[CATALOG_TEXT_BYTES_MAX])
 {

@@ -2,7 +2,6 @@
 
 #include "common/hex.h"
 #include "scheduler/state/access_internal.h"
-#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/values/state_hash.h"
 
@@ -200,13 +199,8 @@ bool token_holder_find(const struct access *a, const struct digest *hash, uint64
 {
     *out = (struct identity){.role = ROLE_USER};
     const struct access_token *k = access_token_shown(a, hash, at_ms);
-    if (k != NULL && k->kind != TOKEN_LOGIN) {
-        memcpy(out->name.text, k->user, sizeof out->name.text);
-        return true;
-    }
-    const struct access_token *login = access_login_shown(a, hash, at_ms);
-    if (login != NULL) {
-        memcpy(out->name.text, login->name, sizeof out->name.text);
+    if (k != NULL) {
+        memcpy(out->name.text, k->kind == TOKEN_LOGIN ? k->name : k->user, sizeof out->name.text);
         return true;
     }
     const struct personal_token *own = personal_token_shown(a, hash, at_ms);

@@ -4,6 +4,7 @@
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_invitations.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
@@ -250,6 +251,8 @@ static struct status link_apply(struct catalog *c, const char *actor,
     access_tokens_delegate(c);
     access_private_user_opened(c, actor, m->name, "linked an account to");
     link_make(c, m->name, subject)->email[0] = '\0';
+    access_user_find(&c->access, m->name)->invited = false;
+    access_logins_end(c, m->name, NULL);
     sso_link_reset(&c->access, access_user_find(&c->access, m->name));
     return subject[0] != '\0' ? status_ok()
                               : status_fail(msg, STATUS_OK,
@@ -282,6 +285,7 @@ struct status sso_apply_user(struct catalog *c, const struct command *cmd, struc
     }
     /* Without the link, a login's certificate could be renewed forever. */
     TRY(catalog_user_revoke(c, u->name, "unlinked from the identity provider", msg));
+    access_logins_end(c, u->name, NULL); /* A restore may have brought a login back. */
     access_tokens_delegate(c);
     sso_link_reset(&c->access, u);
     mem_free(u->link);

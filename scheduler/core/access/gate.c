@@ -540,6 +540,11 @@ static struct status credential_check(const struct peer *p, const struct asker *
             continue;
         }
         const char *permission = permission_name((enum permission)__builtin_ctz(rights));
+        if (p->invited && rights == MAY(ACCESS_GRANT)) {
+            return status_fail(msg, STATUS_DENIED,
+                               "a login from an invitation has %s only in the access mode enforce",
+                               permission);
+        }
         if (p->invited) {
             return status_fail(msg, STATUS_DENIED,
                                "a login from an invitation cannot have %s; it requires a "

@@ -257,7 +257,8 @@ static const char *token_kind_name(enum token_kind kind)
     static const char *const names[TOKEN_KINDS] = {[TOKEN_PROGRAM] = "token",
                                                    [TOKEN_EARLIER] = "token",
                                                    [TOKEN_INVITATION] = "invitation",
-                                                   [TOKEN_LOGIN] = "login"};
+                                                   [TOKEN_LOGIN] = "login",
+                                                   [TOKEN_REPLACEMENT] = "invitation"};
     return names[kind];
 }
 

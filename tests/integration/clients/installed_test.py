@@ -160,7 +160,7 @@ class Installed(ClusterCase):
         bob(*program, "logout")
         bob(*python, "token", "print", code=DENIED, says="no token is saved")
         accepted = [row for row in cluster.rows("audit", "list", "--object", "bob", "--in", "default") if row["action"] == "invitation.accept"]
-        self.assertEqual([row["who"] for row in accepted], ["user/token.bob", "user/bob"])
+        self.assertEqual([row["who"] for row in accepted], ["user/token.bob"] * 2)
 
     def test_npm_installs_from_a_path_and_from_git_and_the_client_works(self) -> None:
         for name, source in (("path", str(self.checkout)), ("git", f"git+file://{self.checkout}")):

@@ -156,7 +156,7 @@ static void removing_the_inviter_voids_only_open_invitations(void **state)
     const struct digest replacement = offered;
     IS(OK, offer("olga", "bob", "developer", "a"));
     IS(OK, change("sam", "olga", USER_SUSPEND));
-    assert_string_equal(holder(replacement), "");
+    assert_int_equal(token_rights(replacement), 0);
     IS(DENIED, accept_offer());
     IS(OK, change("sam", "olga", USER_REMOVE));
     assert_string_equal(holder(replacement), "");
@@ -185,12 +185,14 @@ static void an_existing_name_needs_the_right_to_grant_all_of_its_roles(void **st
     IS(DENIED, accept_offer());
 }
 
-static void an_owner_cannot_take_the_name_of_a_certificate_without_roles(void **state)
+static void an_owner_cannot_take_the_name_of_a_certificate(void **state)
 {
     (void)state;
     IS(OK, invite("alice", "1", "carl", ""));
     IS(OK, join("1", "carl"));
+    IS(OK, grant("olga", "carl", "viewer", "a", 0));
     IS(DENIED, offer("olga", "carl", "viewer", "a"));
+    IS(OK, unbind("carl"));
     (void)admit("alice", "carl", "viewer", "a");
     assert_non_null(catalog_revoked_find(&catalog, "user", "carl"));
 }
@@ -198,13 +200,16 @@ static void an_owner_cannot_take_the_name_of_a_certificate_without_roles(void **
 static void a_join_ends_the_login_that_somebody_else_gave_to_the_name(void **state)
 {
     (void)state;
-    const struct digest otto = admit("olga", "otto", "viewer", "a");
+    const struct digest otto = admit("olga", "otto", "owner", "a");
+    IS(OK, offer("otto", "later", "viewer", "a"));
+    const struct digest spare = offered;
     const struct digest kim = admit("alice", "kim", "viewer", "a");
     IS(OK, invite("alice", "1", "otto", "operator@cluster"));
     IS(OK, join("1", "otto"));
     IS(OK, invite("alice", "2", "kim", ""));
     IS(OK, join("2", "kim"));
     assert_string_equal(holder(otto), "");
+    assert_string_equal(holder(spare), "");
     assert_string_equal(holder(kim), "kim");
 }
 
@@ -246,6 +251,7 @@ static void a_replacement_keeps_the_user_and_brings_back_no_exchanged_role(void 
     IS(OK, grant("olga", "kim", "viewer", "a", 0));
     IS(OK, replace("olga", "kim", "a"));
     assert_string_equal(holder(first), "");
+    assert_string_equal(holder(offered), "token.kim");
     IS(OK, accept_offer());
     assert_string_equal(holder(login), "kim");
     assert_int_equal(rights("kim", "a"), MAY(FUNCTION_READ));
@@ -265,6 +271,37 @@ static void only_the_inviter_renews_an_expired_user_by_a_new_invitation(void **s
     }
     assert_int_equal(since_ms[1], since_ms[0]);
     assert_true(since_ms[2] > since_ms[1]);
+}
+
+static void a_replacement_extends_a_limited_role_and_leaves_it_limited(void **state)
+{
+    (void)state;
+    IS(OK, offer_for("olga", "kim", "developer", "a", LOGIN_MS, false));
+    IS(OK, accept_offer());
+    now_ms += LOGIN_MS;
+    IS(OK, replace("olga", "kim", "a"));
+    IS(OK, accept_offer());
+    assert_int_equal(user("kim")->holdings->bindings->until_ms, now_ms + LOGIN_MS);
+}
+
+static void a_temporary_owner_cannot_depose_an_invited_owner(void **state)
+{
+    (void)state;
+    const struct digest ann = admit("alice", "ann", "owner", "a");
+    IS(OK, grant("alice", "tim", "owner", "a", HOUR_MS));
+    IS(DENIED, revoke_token("tim", "ann"));
+    assert_string_equal(holder(ann), "ann");
+}
+
+static void a_link_to_single_sign_on_ends_the_login(void **state)
+{
+    (void)state;
+    const struct digest kim = admit("olga", "kim", "developer", "a");
+    struct pair options[] = {{"issuer", "https://id.example", 0}, {"client", "skep", 0}};
+    IS(OK, AS("alice", SSO_SET, sso_set, .options = options, .options_count = 2));
+    IS(OK, AS("alice", SSO_USER, sso_user, .name = "kim", .change = SSO_LINK, .subject = "1"));
+    assert_string_equal(holder(kim), "");
+    IS(DENIED, offer("alice", "kim", "developer", "a"));
 }
 
 static void a_login_outlasts_its_namespace_if_the_user_has_another_role(void **state)
@@ -303,6 +340,11 @@ static void an_invitation_is_no_way_around_gvisor(void **state)
     IS(OK, isolation_settings_check(&catalog, &spec, "bob", &said).code);
     IS(OK, catalog_setting_put(&catalog, "tenant.olga.isolation", "gvisor", &said).code);
     IS(DENIED, isolation_settings_check(&catalog, &spec, "bob", &said).code);
+    (void)admit("ann", "carl", "owner", "a");
+    IS(OK, replace("carl", "ann", "a"));
+    IS(OK, accept_offer());
+    IS(DENIED, isolation_settings_check(&catalog, &spec, "ann", &said).code);
+    IS(DENIED, isolation_settings_check(&catalog, &spec, "carl", &said).code);
 }
 
 /* ---- Invitations of release 0.2.0 ---- */
@@ -382,6 +424,9 @@ static void an_older_client_invites_a_user_but_takes_no_name(void **state)
     IS(OK, offer_for("olga", "alice", "developer", "a", 0, false));
     IS(OK, accept_offer());
     assert_string_equal(holder(login), "token.alice");
+    IS(OK, offer_for("alice", "admin", "root", "cluster", 0, false));
+    IS(OK, accept_offer());
+    assert_string_equal(holder(login), "token.admin");
     IS(OK, offer_for("alice", "bob", "developer", "a", 0, false));
     now_ms++;
     IS(OK, change("sam", "bob", USER_REMOVE));
@@ -398,12 +443,15 @@ int main(void)
         FINALIZED(a_removed_name_returns_only_by_access_change_and_inherits_nothing),
         FINALIZED(removing_the_inviter_voids_only_open_invitations),
         FINALIZED(an_existing_name_needs_the_right_to_grant_all_of_its_roles),
-        FINALIZED(an_owner_cannot_take_the_name_of_a_certificate_without_roles),
+        FINALIZED(an_owner_cannot_take_the_name_of_a_certificate),
         FINALIZED(a_join_ends_the_login_that_somebody_else_gave_to_the_name),
         FINALIZED(an_invited_owner_invites_and_grants_within_her_own_term),
         FINALIZED(a_revoked_login_takes_its_binding_and_leaves_nothing_to_the_name),
         FINALIZED(a_replacement_keeps_the_user_and_brings_back_no_exchanged_role),
         FINALIZED(only_the_inviter_renews_an_expired_user_by_a_new_invitation),
+        FINALIZED(a_replacement_extends_a_limited_role_and_leaves_it_limited),
+        FINALIZED(a_temporary_owner_cannot_depose_an_invited_owner),
+        FINALIZED(a_link_to_single_sign_on_ends_the_login),
         FINALIZED(a_login_outlasts_its_namespace_if_the_user_has_another_role),
         FINALIZED(an_invited_root_is_reviewed_once_and_cannot_keep_the_cluster),
         FINALIZED(an_invitation_is_no_way_around_gvisor),
