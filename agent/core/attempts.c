@@ -110,7 +110,7 @@ static void result_deliver(struct agent_core *c, uint64_t now_us, const struct r
 {
     result_count(c, r);
     if (r->durable) {
-        core_kept_put(c, now_us, r, function);
+        core_kept_put(c, now_us, r, function, false);
     } else {
         core_held_put(c, now_us, r, function, origin);
     }
@@ -480,6 +480,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
         core_record_end(c, now_us, a, r);
     }
     struct core_instance *i = a->instance;
+    const bool is_hold = core_attempt_is_hold(a);
     attempt_remove(c, a);
     if (i->hold != HOLD_NONE && i->state != INSTANCE_ENDED) {
         core_hold_active(c, now_us, i);
@@ -492,6 +493,9 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     } else if (routed) {
         result_count(c, r);
         core_held_put_routed(c, now_us, r, function, origin, unsent);
+    } else if (is_hold) {
+        result_count(c, r);
+        core_kept_put(c, now_us, r, function, true);
     } else if (unsent == NULL) {
         result_deliver(c, now_us, r, function, origin);
     } else {

@@ -442,10 +442,11 @@ void core_held_drop(struct agent_core *c, struct core_held *h);
 void core_results_flush(struct agent_core *c, uint64_t now_us);
 /* Keeps the result of a durable attempt, and sends it while a leader takes it. */
 void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r,
-                   const char *function);
+                   const char *function, bool ends_hold);
 /* Whether the function's namespace may start another durable attempt, given the kept results. */
 bool core_kept_admits(const struct agent_core *c, const char *function);
-/* Lists the successful results that are not sent yet; out has room for all kept results. */
+/* Lists the unsent results that the leader must wait for: successes, and the ends of holds, whose
+ * cause it could not tell otherwise. out has room for all kept results. */
 size_t core_kept_unsent(const struct agent_core *c, struct attempt_report *out);
 /* Sends the results that are due. all: sends those again that were sent before, too, since a new
  * leader may not have them. */

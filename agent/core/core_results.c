@@ -47,6 +47,7 @@ struct core_kept {
     struct core_result_share *share;
     size_t bytes;
     uint64_t put_us;
+    bool ends_hold;
     bool sent;
     uint64_t again_us; /* sent: when it is sent again */
     struct core_kept *prev, *next;
@@ -337,7 +338,7 @@ size_t core_kept_unsent(const struct agent_core *c, struct attempt_report *out)
     size_t count = 0;
     for (const struct core_kept *k = c->kept_unsent; k != NULL && count < 2 * RESULTS_KEPT_MAX;
          k = k->next) {
-        if (k->r.code == STATUS_OK) {
+        if (k->r.code == STATUS_OK || k->ends_hold) {
             out[count++] = (struct attempt_report){.invocation = k->r.invocation,
                                                    .attempt = k->r.attempt,
                                                    .attempt_term = k->r.attempt_term,
@@ -422,7 +423,7 @@ void core_kept_flush(struct agent_core *c, uint64_t now_us, bool all)
 }
 
 void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r,
-                   const char *function)
+                   const char *function, bool ends_hold)
 {
     struct core_kept *k = kept_find(c, r->invocation, r->attempt, r->attempt_term);
     if (k != NULL) {
@@ -441,7 +442,8 @@ void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r
                             .r = result_copy(r, (uint8_t *)(k + 1)),
                             .share = share,
                             .bytes = bytes,
-                            .put_us = now_us};
+                            .put_us = now_us,
+                            .ends_hold = ends_hold};
     if (r->revision.size == sizeof k->revision) {
         memcpy(&k->revision, r->revision.data, sizeof k->revision);
         k->r.revision = bytes_of(&k->revision, sizeof k->revision);

@@ -87,6 +87,10 @@ static bool on_send(void *data, uint64_t peer, const struct message *m)
         if (m->node_register.stopped_calls_count > 0) {
             note(r, " stopped=%zu", m->node_register.stopped_calls_count);
         }
+        for (size_t i = 0; i < m->node_register.finished_count; i++) {
+            note(r, " finished=v%llu",
+                 (unsigned long long)m->node_register.finished[i].invocation.low - 100);
+        }
         if (m->node_register.gpu_count > 0) {
             note(r, " gpus=%zu", m->node_register.gpu[0].gpus_count);
         }

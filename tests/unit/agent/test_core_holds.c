@@ -107,6 +107,19 @@ static void the_idle_time_begins_anew_when_the_leader_is_heard_again(void **stat
     has(r, "kill i1");
 }
 
+static void a_registration_announces_the_end_of_a_hold(void **state)
+{
+    struct recording *r = held(state, 1000);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    tick_at(r, r->now_us + 3601 * (uint64_t)SECOND_US);
+    has(r, "kill i1");
+    agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "killed");
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 1)));
+    has(r, "finished=v1");
+    receive_lead(r, 1, 5, 1000);
+    has(r, "its timeout has passed");
+}
+
 static void a_renewal_replaces_the_timeout(void **state)
 {
     struct recording *r = held(state, 60000);
@@ -132,6 +145,7 @@ int main(void)
         TEST(a_running_command_postpones_the_idle_end),
         TEST(a_sandbox_is_not_idle_while_no_leader_can_call_it),
         TEST(the_idle_time_begins_anew_when_the_leader_is_heard_again),
+        TEST(a_registration_announces_the_end_of_a_hold),
         TEST(a_renewal_replaces_the_timeout),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
