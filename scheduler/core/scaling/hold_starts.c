@@ -10,10 +10,15 @@
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/instance_states.h"
 
+static bool needs_instance(const struct core *c, const struct job *j)
+{
+    return j->lane != NULL && !j->has_held && j->index > c->inherited_index;
+}
+
 struct job *hold_starts_find_waiting(const struct core *c, struct id128 hold)
 {
     struct job *j = jobs_find(&c->catalog.jobs, hold);
-    return j != NULL && j->lane != NULL && !j->has_held && j->index > c->inherited_index ? j : NULL;
+    return j != NULL && needs_instance(c, j) ? j : NULL;
 }
 
 struct revision_state *hold_starts_side(const struct core *c, const struct function_state *f,
@@ -101,12 +106,16 @@ static const struct job *next_choose(const struct core *c, struct core_time now,
     return j == NULL && f->dedicates ? next_find(c, now, f, false) : j;
 }
 
-/* The holds of an earlier leader or of a backup wait only for the report of their node. */
+/* A hold that may have had an instance waits only for the report of its node, or for its end. */
 static bool any_needs_instance(const struct core *c, const struct function_state *f)
 {
-    for (const struct job *j = f->jobs->lists[JOB_LIST_QUEUED]; j != NULL; j = j->list_next) {
-        if (hold_starts_find_waiting(c, j->id) != NULL) {
-            return true;
+    for (uint32_t priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
+        for (const struct job_lane *l = f->jobs->lanes[priority]; l != NULL; l = l->next) {
+            for (const struct job *j = l->jobs; j != NULL; j = j->next) {
+                if (needs_instance(c, j)) {
+                    return true;
+                }
+            }
         }
     }
     return false;
@@ -115,6 +124,9 @@ static bool any_needs_instance(const struct core *c, const struct function_state
 bool hold_starts_choose(struct core *c, struct core_time now, struct function_state *f)
 {
     if (f->base != NULL && !any_needs_instance(c, f)) {
+        if (now.mono_us >= f->jobs_pause_us) {
+            c->holds_checked = false; /* A hold waits again if the log has refused its end. */
+        }
         return false;
     }
     const struct job *j = next_choose(c, now, f);

@@ -670,6 +670,54 @@ static void a_pause_does_not_fail_the_start_of_an_instance(void **state)
     has(w, "a1 invoke v2.1 i2");
 }
 
+/* ---- Ends that are delayed ---- */
+
+static void a_hold_that_ended_while_its_agent_was_away_keeps_its_cause(void **state)
+{
+    struct world *w = *state;
+    have_held(w, 1, NULL);
+    struct attempt_report finished = {.invocation = invocation_n(w, 1),
+                                      .attempt = 1,
+                                      .attempt_term = WORLD_TERM,
+                                      .instance = instance_n(w, 1),
+                                      .durable = true};
+    agent_close(w, 1);
+    agent_open(w, 1);
+    agent_register(w, 1,
+                   &(struct node_register){.boot = 1,
+                                           .cpu_millis = WORLD_CPU,
+                                           .memory_bytes = WORLD_MEMORY,
+                                           .finished = &finished,
+                                           .finished_count = 1});
+    world_run(w, MARGIN_MS);
+    core_receive(w->core, w->now, AGENT,
+                 &(struct message){.type = MESSAGE_RESULT,
+                                   .result = {.invocation = finished.invocation,
+                                              .attempt = 1,
+                                              .attempt_term = WORLD_TERM,
+                                              .instance = finished.instance,
+                                              .durable = true,
+                                              .code = STATUS_TIMEOUT,
+                                              .message = "its timeout has passed"}});
+    world_run(w, MARGIN_MS);
+    held_call(w, 1, 1, 1);
+    has(w, "the sandbox has ended: its timeout has passed");
+}
+
+static void a_lost_hold_ends_although_the_log_refused_its_end_at_first(void **state)
+{
+    struct world *w = *state;
+    have_held(w, 1, NULL);
+    w->propose_code = STATUS_UNAVAILABLE;
+    agent_event(w, 1, 1, INSTANCE_ENDED, STATUS_CRASHED, "killed");
+    world_run(w, 2000);
+    assert_true(is_open(w, invocation_n(w, 1)));
+    w->propose_code = STATUS_OK;
+    world_run(w, 2000);
+    assert_false(is_open(w, invocation_n(w, 1)));
+    assert_null(strstr(w->text, "start"));
+}
+
 /* ---- Restores ---- */
 
 /* A new cluster, into which a backup with an open hold is restored. */
@@ -756,6 +804,23 @@ static void a_restored_hold_goes_on_if_its_node_still_runs_it(void **state)
     has(r.world, "a1 invoke");
 }
 
+static void the_next_leader_also_waits_for_the_node_of_a_restored_hold(void **state)
+{
+    const struct restored r = restored_from(state, RESTORE_DATA);
+    world_follow(r.world, "");
+    world_lead(r.world, WORLD_TERM + 1);
+    core_receive(
+        r.world->core, r.world->now, AGENT + 1,
+        &(struct message){
+            .type = MESSAGE_NODE_REGISTER,
+            .term = WORLD_TERM + 1,
+            .node_register = {.boot = 1, .cpu_millis = WORLD_CPU, .memory_bytes = WORLD_MEMORY}});
+    world_run(r.world, SILENCE_LONG_MS - MARGIN_MS);
+    assert_true(is_open(r.world, r.hold));
+    world_run(r.world, 2 * MARGIN_MS);
+    has_ended_by_the_restore(&r);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -790,6 +855,9 @@ int main(void)
         TEST(a_dead_node_is_lost_under_a_leader_that_keeps_pausing),
         TEST(a_new_leader_that_pauses_still_waits_for_the_reports),
         TEST(a_pause_does_not_fail_the_start_of_an_instance),
+        TEST(a_hold_that_ended_while_its_agent_was_away_keeps_its_cause),
+        TEST(a_lost_hold_ends_although_the_log_refused_its_end_at_first),
+        TEST(the_next_leader_also_waits_for_the_node_of_a_restored_hold),
         TEST(a_restore_under_another_ca_ends_holds_at_once),
         TEST(a_restored_hold_ends_if_its_node_stays_away),
         TEST(a_restored_hold_goes_on_if_its_node_still_runs_it),
