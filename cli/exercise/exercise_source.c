@@ -248,7 +248,7 @@ static struct status excepted_set(struct exercise *e, const char *list, const ch
             TRY(qname_parse("--except", name, strlen(name), &checked, msg));
         }
         if (e->excepted_count == EXERCISE_NAMES_MAX) {
-            return status_fail(msg, STATUS_INVALID, "--except: at most %d functions",
+            return status_fail(msg, STATUS_INVALID, "--except: at most %d names",
                                EXERCISE_NAMES_MAX);
         }
         e->excepted[e->excepted_count++] = name;

@@ -1,11 +1,18 @@
 #include "cli/exercise/sandboxes.h"
 
 #include "cli/common/cli.h"
+#include "cli/exercise/aims.h"
+#include "cli/exercise/checks.h"
 #include "cli/exercise/targets.h"
 #include "common/mem.h"
 #include "common/silence.h"
 
 #include <string.h>
+
+enum {
+    OWN_PAUSES_VERSION = 21, /* of the cluster: a leader's pause no longer loses its nodes */
+    END_EVENTS_MAX = 20,     /* so that the timeline keeps space for the run's other events */
+};
 
 const char *sandboxes_count_text(struct trial *t, size_t count)
 {
@@ -13,6 +20,23 @@ const char *sandboxes_count_text(struct trial *t, size_t count)
 }
 
 /* ---- Reading ---- */
+
+/* Whether the exercise's user has opened the sandbox after the plan, in a function that a check
+ * names. Such a check would otherwise delay or abort its own run. */
+static bool is_of_check(struct trial *t, const struct record *row)
+{
+    const char *function = record_value(row, "function");
+    if (!t->sandboxes_are_watched || !record_is(row, "own", "true")) {
+        return false;
+    }
+    for (size_t i = 0; i < t->exercise->checks_count; i++) {
+        if (trial_callees_have(&t->callees[i], function) ||
+            aims_command_names(check_text(t, &t->exercise->checks[i]), function, "")) {
+            return true;
+        }
+    }
+    return false;
+}
 
 void sandboxes_row_take(struct trial *t, const struct record *row)
 {
@@ -29,8 +53,8 @@ void sandboxes_row_take(struct trial *t, const struct record *row)
         box->function = trial_text(t, "%s", record_value(row, "function"));
         box->owner = trial_text(t, "%s", record_value(row, "tenant"));
         box->node = trial_text(t, "%s", record_value(row, "node"));
-        box->is_excepted =
-            exercise_excepts(t->exercise, box->function) || exercise_excepts(t->exercise, id);
+        box->is_excepted = exercise_excepts(t->exercise, box->function) ||
+                           exercise_excepts(t->exercise, id) || is_of_check(t, row);
         box->is_open = true;
         HASH_ADD_KEYPTR(hh, t->sandboxes, box->id, (unsigned)strlen(box->id), box);
     }
@@ -56,8 +80,12 @@ void sandboxes_end_take(struct trial *t, struct trial_sandbox *box, enum status_
     }
     t->sandboxes_ended++;
     /* Quotas and priorities also end sandboxes without any fault. */
-    t->sandboxes_destroyed += !box->is_excepted && !lost_capacity;
-    trial_event(t, "sandbox %s of %s ended: %s", box->id, box->function, box->end);
+    if (!box->is_excepted && !lost_capacity) {
+        t->sandboxes_destroyed++;
+    }
+    if (t->sandboxes_ended <= END_EVENTS_MAX) {
+        trial_event(t, "sandbox %s of %s ended: %s", box->id, box->function, box->end);
+    }
 }
 
 static void listed_take(void *data, const struct record *row)
@@ -83,7 +111,7 @@ static void ending_take(void *data, const struct record *row)
     }
 }
 
-/* A list of several pages can also miss a sandbox that is open. */
+/* Asks how a sandbox that is no longer listed has ended. */
 static struct status missing_ask(struct trial *t, struct trial_sandbox *box,
                                  struct leader_link *link, uint32_t timeout_ms, struct errmsg *msg)
 {
@@ -168,13 +196,29 @@ static bool network_endangers(const struct trial_step *s, const struct view *v, 
     return is_cut_from(s->step, "agents", TARGET_AGENT, node) && target_can_lead(s, v);
 }
 
+/* An older leader loses its nodes when it wakes, unless another scheduler has replaced it. */
+static bool pause_loses_nodes(const struct trial_step *s, const struct view *v)
+{
+    if (v->cluster_version >= OWN_PAUSES_VERSION || !step_has_kind(s, TARGET_SCHEDULER)) {
+        return false;
+    }
+    size_t voters = 0, awake = 0;
+    for (size_t i = 0; i < v->schedulers_count; i++) {
+        const struct view_scheduler *k = &v->schedulers[i];
+        voters += k->voter;
+        awake += view_scheduler_counts(k) && !step_has_target(s, TARGET_SCHEDULER, k->name.text);
+    }
+    return awake <= voters / 2;
+}
+
 /* The length of a fault does not matter: a run may hold it longer, an agent may be slow to return,
  * and an attached client may give up. */
 bool sandboxes_step_endangers(const struct trial_step *s, const struct view *v, const char *node)
 {
     switch (s->step->fault) {
-    case STEP_PROCESS_KILL:
     case STEP_PROCESS_PAUSE:
+        return step_has_target(s, TARGET_AGENT, node) || pause_loses_nodes(s, v);
+    case STEP_PROCESS_KILL:
     case STEP_NODE_LOST:
         return step_has_target(s, TARGET_AGENT, node);
     case STEP_NET_CUT:
@@ -310,8 +354,7 @@ void sandboxes_finish(struct trial *t, const struct view *v)
         uncertain += box->is_open && box->is_hit && !is_back;
     }
     if (uncertain > 0) {
-        const char *count = sandboxes_count_text(t, uncertain);
-        trial_note(t, "The faults hit %s whose fate is not known; see skep sandbox list.", count);
-        trial_decide(t, VERDICT_NOT_MEASURED, "the fate of %s is not known", count);
+        trial_note(t, "The faults hit %s whose fate is not known; see skep sandbox list.",
+                   sandboxes_count_text(t, uncertain));
     }
 }

@@ -1,5 +1,6 @@
 /* The open sandboxes of a cluster during a trial, with shells, `skep exec` and builds. They cannot
- * run again elsewhere, so a fault must not hit one unless --except names it or its function.
+ * run again elsewhere, so a fault must not hit one unless --except names it or its function, or
+ * one of the run's checks has opened it.
  *
  * The cluster records a run's reason, and alerts quote it. So reasons have only counts and nodes.
  * The plan and the report have what `skep sandbox list` shows to the same user.

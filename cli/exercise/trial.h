@@ -56,7 +56,7 @@ struct trial_instance {
 /* A sandbox that was seen with an instance: sandboxes.h. */
 struct trial_sandbox {
     const char *id, *function, *owner, *node;
-    bool is_excepted; /* --except lets it end */
+    bool is_excepted; /* --except lets it end, or a check has opened it */
     bool is_planned;  /* the plan says that a step can end it */
     bool is_hit;      /* by a fault that can end it */
     bool is_open;

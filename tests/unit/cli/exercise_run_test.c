@@ -319,9 +319,10 @@ static struct trial_sandbox *sandbox_open(const char *id, const char *function, 
     struct pair fields[] = {{.key = "invocation", .value = id},
                             {.key = "function", .value = function},
                             {.key = "node", .value = node},
-                            {.key = "state", .value = "running"}};
+                            {.key = "state", .value = "running"},
+                            {.key = "own", .value = strncmp(id, "own", 3) == 0 ? "true" : "false"}};
     struct trial_sandbox *box;
-    sandboxes_row_take(&t, &(struct record){.fields = fields, .fields_count = 4});
+    sandboxes_row_take(&t, &(struct record){.fields = fields, .fields_count = 5});
     HASH_FIND_STR(t.sandboxes, id, box);
     return box;
 }
@@ -386,6 +387,7 @@ static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **state)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         plan_ok(cases[i].step);
+        plan.cluster_version = 21;
         const struct trial_sandbox *box = sandbox_open("v1", "lab/desk", "n2");
         sandboxes_guard(&t, &plan, NULL);
         const bool refused = t.guards_count == 1 && !t.guards[0].ok;
@@ -397,6 +399,43 @@ static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **state)
     plan_ok("{fault: net.cut, on: leader, for: 5s}");
     plan.schedulers_count = 1; /* The only scheduler goes on leading. */
     assert_true(sandboxes_step_endangers(&t.steps[0], &plan, "n2"));
+}
+
+static void a_pause_of_an_older_leader_without_a_successor_can_end_sandboxes(void **state)
+{
+    (void)state;
+    plan_ok("{fault: process.pause, on: schedulers, for: 30s}");
+    plan.cluster_version = 20;
+    assert_true(sandboxes_step_endangers(&t.steps[0], &plan, "n2"));
+    plan_ok("{fault: process.pause, on: leader, for: 30s}");
+    plan.cluster_version = 20;
+    assert_false(sandboxes_step_endangers(&t.steps[0], &plan, "n2"));
+}
+
+static void the_sandboxes_of_a_check_do_not_hold_the_fault_back(void **state)
+{
+    (void)state;
+    plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
+    assert_true(status_is_ok(exercise_check_add(&e, "a", "skep exec desk -- true", &msg)));
+    assert_false(sandbox_open("own-before-the-plan", "desk", "n1")->is_excepted);
+    t.sandboxes_are_watched = true;
+    sandbox_open("own-of-the-check", "desk", "n2");
+    assert_null(sandboxes_obstacle(&t, &plan, 0));
+    sandbox_open("own-shell", "tools", "n2");
+    sandbox_open("of-a-colleague", "desk", "n2");
+    assert_non_null(strstr(sandboxes_obstacle(&t, &plan, 0), "can end 2 sandboxes on n2"));
+}
+
+static void the_unknown_fate_of_an_excepted_sandbox_decides_nothing(void **state)
+{
+    (void)state;
+    plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
+    sandbox_open("v1", "desk", "n2")->is_excepted = true;
+    sandboxes_hit(&t, &plan, 0);
+    t.sandboxes_are_stale = true;
+    sandboxes_finish(&t, &now);
+    assert_int_equal(t.notes_count, 1);
+    assert_int_equal(t.verdict, VERDICT_NONE);
 }
 
 static void except_lets_the_sandboxes_of_a_function_or_one_sandbox_end(void **state)
@@ -479,6 +518,11 @@ int main(void)
         cmocka_unit_test_teardown(a_target_that_is_already_away_gets_no_fault, teardown),
         cmocka_unit_test_teardown(the_choice_avoids_nodes_and_zones_with_sandboxes, teardown),
         cmocka_unit_test_teardown(the_guard_refuses_each_fault_that_can_end_a_sandbox, teardown),
+        cmocka_unit_test_teardown(a_pause_of_an_older_leader_without_a_successor_can_end_sandboxes,
+                                  teardown),
+        cmocka_unit_test_teardown(the_sandboxes_of_a_check_do_not_hold_the_fault_back, teardown),
+        cmocka_unit_test_teardown(the_unknown_fate_of_an_excepted_sandbox_decides_nothing,
+                                  teardown),
         cmocka_unit_test_teardown(except_lets_the_sandboxes_of_a_function_or_one_sandbox_end,
                                   teardown),
         cmocka_unit_test_teardown(a_sandbox_that_opens_after_the_plan_holds_the_fault_back,
