@@ -16,6 +16,7 @@ enum {
     NORMAL_BYTES_MIN = LOGMASK_VALUE_BYTES_MIN / 2, /* the normal form has no backslashes */
     STEP_BYTES = 2,                                 /* what a step of one text counts for */
     MARKS_PER_STEP = 64,
+    DROPPED_LEAD = 0xC2, /* begins U+0080 to U+00BF in UTF-8, and is not in the normal form */
 };
 _Static_assert((int)LOGMASK_OVERWRITE_BYTES_MAX <= (int)ROOM_BYTES, "such a text waits whole");
 _Static_assert(TEXT_BYTES_MAX <= UINT16_MAX, "a place in a text has 16 bits");
@@ -481,7 +482,12 @@ static size_t normal_hide(struct logmask *m, size_t size, uint64_t to)
     }
     n->found_to = to;
     size_t bytes = to - from;
-    memset(m->hidden + m->size - normal_age(n, from), 1, bytes);
+    const size_t at = m->size - normal_age(n, from);
+    memset(m->hidden + at, 1, bytes);
+    if (bytes > 0 && at > 0 && m->waiting[at - 1] == DROPPED_LEAD &&
+        (m->waiting[at] & 0xC0) == 0x80) {
+        m->hidden[at - 1] = 1;
+    }
     return bytes / MARKS_PER_STEP;
 }
 
@@ -568,10 +574,19 @@ static size_t byte_take(struct logmask *m, uint8_t byte)
     return steps;
 }
 
-/* Lets all go out that is decided. */
-static void release(struct logmask *m, logmask_sink sink, void *data)
+/* How many of the last bytes may be the beginning of a text. */
+static size_t undecided(const struct logmask *m)
 {
-    size_t held = normal_held(&m->normal) > m->open ? normal_held(&m->normal) : m->open;
+    size_t held = normal_held(&m->normal);
+    if (held < m->size && m->waiting[m->size - held - 1] == DROPPED_LEAD) {
+        held++;
+    }
+    return held > m->open ? held : m->open;
+}
+
+/* Lets all but the last `held` bytes go out. */
+static void release(struct logmask *m, size_t held, logmask_sink sink, void *data)
+{
     size_t end = m->size - held;
     for (size_t at = 0, until = 0; at < end; at = until) {
         bool hidden = m->hidden[at] != 0;
@@ -603,7 +618,7 @@ size_t logmask_write(struct logmask *m, struct bytes in, logmask_sink sink, void
         while (at < in.size && m->size < ROOM_BYTES) {
             steps += byte_take(m, in.data[at++]);
         }
-        release(m, sink, data);
+        release(m, undecided(m), sink, data);
     }
     return in.size + steps * STEP_BYTES;
 }
@@ -642,14 +657,13 @@ static void search_end(struct logmask *m)
 void logmask_flush(struct logmask *m, logmask_sink sink, void *data)
 {
     search_end(m);
-    release(m, sink, data);
+    release(m, 0, sink, data);
     m->in_mask = false;
 }
 
 /* ---- In place ---- */
 
-/* The normal form lacks the first byte of U+0080 to U+00BF, and a value that ends with a backslash
- * matches half of that backslash's escape. */
+/* A value that ends with a backslash matches half of that backslash's escape. */
 static void halves_hide(struct logmask *m)
 {
     bool in_escape = false; /* the byte before is a backslash that begins an escape */
@@ -657,10 +671,6 @@ static void halves_hide(struct logmask *m)
         const uint8_t byte = m->waiting[at];
         if (in_escape && byte == '\\' && m->hidden[at - 1] != 0) {
             m->hidden[at] = 1;
-        }
-        const bool continues = (byte & 0xC0) == 0x80;
-        if (at > 0 && continues && m->hidden[at] != 0 && m->waiting[at - 1] == 0xC2) {
-            m->hidden[at - 1] = 1;
         }
         in_escape = byte == '\\' && !in_escape;
     }

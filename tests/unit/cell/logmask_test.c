@@ -385,6 +385,12 @@ static void all_variables_of_the_largest_secret_are_hidden(void **state)
     expect_one(env, last, "***");
 }
 
+static void a_variable_is_hidden_with_all_of_its_first_character(void **state)
+{
+    (void)state;
+    expect_one("KEY=\u00A7secrets\n", "a \u00A7secrets \u00A7se \xC2", "a *** \u00A7se \xC2");
+}
+
 static void expect_overwritten(const char *value, const char *in, const char *expected)
 {
     struct logmask m = {.count = 0};
@@ -452,6 +458,7 @@ int main(void)
         cmocka_unit_test(a_complete_text_may_end_like_a_beginning),
         cmocka_unit_test(a_match_is_not_mistaken_for_one_4_gib_earlier),
         cmocka_unit_test(pinned_values_stay_also_in_a_copy),
+        cmocka_unit_test(a_variable_is_hidden_with_all_of_its_first_character),
         cmocka_unit_test(an_overwritten_text_keeps_its_size_and_its_encoding),
         cmocka_unit_test(the_largest_text_is_overwritten_to_its_end),
     };
