@@ -9,6 +9,7 @@
 
 #define BLANKS " \t"
 #define BASIC "basic"
+#define COMMON_PREFIX "skep" /* of all forms */
 
 enum {
     ENCODED_BYTES_MIN = 64,  /* behind the prefix of an invitation or a join token */
@@ -44,6 +45,9 @@ static bool has_plain_token(struct bytes text)
     static const struct form forms[] = {{TOKEN_PREFIX, "0123456789abcdef", TOKEN_DIGITS},
                                         {INVITATION_PREFIX, base64url, ENCODED_BYTES_MIN},
                                         {JOIN_TOKEN_V1_PREFIX, base64url, ENCODED_BYTES_MIN}};
+    if (memmem(text.data, text.size, COMMON_PREFIX, strlen(COMMON_PREFIX)) == NULL) {
+        return false;
+    }
     for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
         if (has_form(text, &forms[i])) {
             return true;
@@ -71,7 +75,9 @@ static bool has_basic_token(struct bytes text)
             encoded[count++] = byte;
         }
     }
-    count -= count % 4 == 1; /* A single digit is no byte. */
+    if (count % 4 == 1) { /* A single digit is no byte. */
+        count--;
+    }
     const bool found = base64_decode(bytes_of(encoded, count), decoded, &size) &&
                        has_plain_token(bytes_of(decoded, size));
     mem_wipe(encoded, count);
