@@ -225,11 +225,15 @@ static bool name_is_packed(const struct packer *p, const struct layer_view *in, 
     return needed;
 }
 
-static bool is_omitted(const struct packer *p, int directory, const char *name)
+static bool is_omitted(const struct packer *p, uint32_t parent, int directory, const char *name)
 {
+    if (p->how.omitted == NULL || p->how.plain || strcmp(name, p->how.omitted) != 0) {
+        return false;
+    }
+    const bool in_tmp =
+        parent != 0 && entry_at(p, parent)->parent == 0 && strcmp(name_of(p, parent), "tmp") == 0;
     struct stat st;
-    return p->how.omitted != NULL && strcmp(name, p->how.omitted) == 0 &&
-           fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode);
+    return in_tmp && fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode);
 }
 
 static struct status names_read(struct packer *p, const struct layer_view *in, size_t layer,
@@ -249,7 +253,7 @@ static struct status names_read(struct packer *p, const struct layer_view *in, s
         }
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
             !is_app(p, index, e->d_name) && name_is_packed(p, in, layer, e->d_name) &&
-            !is_omitted(p, in->fds[layer], e->d_name)) {
+            !is_omitted(p, index, in->fds[layer], e->d_name)) {
             s = entry_add(p, index, e->d_name);
         }
     }

@@ -32,7 +32,7 @@ struct layer_packing {
     /* `upper` is an ordinary directory. The layer gets its files, directories and symbolic links,
      * which needs no root. */
     bool plain;
-    const char *omitted;    /* regular files of this name are left out */
+    const char *omitted;    /* a regular file of this name in /tmp is left out */
     uint64_t *needed_bytes; /* gets the size with the metadata, which must also fit bytes_max */
     const atomic_bool *cancel;
 };
