@@ -303,7 +303,7 @@ class Stage:
         arg, network = self.command(line), self.flag(line, "network")
         if network not in ("", "default", "none"):
             raise unsupported(f"RUN --network={network}", "remove the option, since a step has its own network")
-        mounts = [self.mount(flag) for flag in flags(line, "mount")]
+        mounts = [self.mount(line, flag) for flag in flags(line, "mount")]
         if len(line.heredocs) != 1 or not library().parse_heredoc(line.args[0]):
             arg[-1] += "".join(f"\n{each.content}{each.name}" for each in line.heredocs)
         elif (script := heredoc_text(line.heredocs[0])).startswith("#!"):
@@ -315,7 +315,7 @@ class Stage:
         self.steps.append(self.step(line, "run", arg=arg, env=[f"{name}={value}" for name, value in env.items()], mounts=mounts,
                                     user=self.config.get("User", ""), workdir=self.path(""), offline=network == "none"))
 
-    def mount(self, flag: str) -> Json:
+    def mount(self, line: Line, flag: str) -> Json:
         raw = mount_options(flag)
         given = {key: self.word(value) for key, value in raw.items()}
         kind, target = given.pop("type").lower(), given.pop("target", "")
@@ -325,6 +325,8 @@ class Stage:
             raise unsupported(f"the option {key} of a {kind} mount", "the options are target, " + ", ".join(sorted(MOUNT_KEYS[kind])))
         mount: Json = {key: number(key, given[key], base, most) for key, base, most in (("uid", 10, ID_MAX), ("gid", 10, ID_MAX), ("mode", 8, 0o7777))
                        if key in given}
+        if kind in ("cache", "tmpfs") and given.get("rw", "").lower() in ("false", "0"):
+            self.plan.notes.append(f"{self.plan.where(line.start_line)}: rw={given['rw']} has no effect, since a {kind} mount is always writable")
         if kind == "secret":
             name = given.get("id") or given.get("source") or posixpath.basename(target)
             mount |= {"id": re.sub(r"[^a-z0-9._-]", "-", name.lower()).lstrip("._-"), "env": given.get("env", ""),

@@ -63,6 +63,11 @@ class Planner(unittest.TestCase):
         self.assertRegex(answer["notes"][0], "^Dockerfile:2: ARG A has no effect")
         self.assertEqual(self.plan("FROM server\nARG A=image PATH B=1\nENV B=2")["notes"], [])
 
+    def test_a_mount_that_cannot_be_read_only_gets_a_note(self) -> None:
+        for kind in "cache", "tmpfs":
+            notes = self.plan(f"FROM base\nRUN --mount=type={kind},target=/a,rw x\nRUN --mount=type={kind},target=/a,rw=false x")["notes"]
+            self.assertEqual(notes, [f"Dockerfile:3: rw=false has no effect, since a {kind} mount is always writable"])
+
     def test_sources_follow_the_rules_and_stay_in_the_context(self) -> None:
         self.assertEqual(self.copied(".", "*\n!**/util.py\n!*.lock\n!*.yaml"), ["src", "src/lib", "src/lib/util.py", "uv.lock"])
         self.assertEqual(self.copied("latest skep.yaml none* s*/*.[^p]*"), ["util.py", "skep.yaml", "run.sh"])
