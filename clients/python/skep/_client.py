@@ -472,7 +472,9 @@ def _value(outcome: dict[str, Any], output: Output) -> Any:
 
 def _printable(text: str, stream: IO[str]) -> str:
     """A function's text without control characters, if the stream is a terminal."""
-    return re.sub("[\x00-\x08\x0b-\x1f\x7f-\x9f]", "?", text.replace("\r\n", "\n")) if stream.isatty() else text
+    if not hasattr(stream, "isatty") or not stream.isatty():  # A program's own stream may have only write and flush.
+        return text
+    return re.sub("[\x00-\x08\x0b-\x1f\x7f-\x9f]", "?", text.replace("\r\n", "\n"))
 
 
 def _explain(text: str) -> None:

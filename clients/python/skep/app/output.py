@@ -38,11 +38,10 @@ class enable_output:
 
 
 def show(stream: TextIO, text: str) -> None:
-    if stream.isatty():
+    if hasattr(stream, "isatty") and stream.isatty():  # A program's own stream may have only write and flush.
         text = _CONTROLS.sub(lambda found: "?" if found[1] else found[0], text)
-    encoding = stream.encoding or "utf-8"
-    stream.write(text.encode(encoding, "replace").decode(encoding))
-    stream.flush()
+    encoding = getattr(stream, "encoding", None) or "utf-8"
+    print(text.encode(encoding, "replace").decode(encoding), end="", file=stream, flush=True)
 
 
 def _follow(name: str) -> None:
