@@ -486,7 +486,9 @@ static struct status read_only_resolve(const struct loader *l, const struct yaml
         return status_ok();
     }
     step->read_only = arena_zalloc(l->arena, step->volumes_count, sizeof *step->read_only);
-    TRY(status_of(step->read_only == NULL ? STATUS_NOMEM : STATUS_OK));
+    if (step->read_only == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
     for (size_t i = 0; i < step->volumes_count; i++) {
         const char *path = step->volumes[i].key;
         const struct yamlnode *write = yamlnode_child(yamlnode_child(volumes, path), "write");

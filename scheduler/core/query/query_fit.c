@@ -4,6 +4,7 @@
 #include "common/function/layer_kind.h"
 #include "common/function/manifest_limits.h"
 #include "common/hex.h"
+#include "common/manifest/step_needs.h"
 #include "proto/codec.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/model/functions.h"
@@ -304,5 +305,6 @@ struct status ask_offers(const struct core *c, const struct query *q, struct tab
     put_bool(t, "gvisor", is_offered(c, name, (struct function_spec){.isolation = "gvisor"}));
     put(t, "python", VALUE_TEXT, nodes_usual_python(c));
     put_gateway(c, t);
+    put_bool(t, "read_only_steps", core_cluster_version(c) >= STEP_READ_ONLY_VERSION);
     return status_ok();
 }

@@ -18,7 +18,7 @@ from unittest import mock
 import mock_api
 import skep
 from skep._cli import entry_options
-from skep.app import cluster, deploy_tool, handlers, local_files, manifest, place, values
+from skep.app import cluster, deploy_tool, handlers, local_files, manifest, output, place, values
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -28,7 +28,7 @@ class Case(unittest.TestCase):
         stack = contextlib.ExitStack()
         self.addCleanup(stack.close)
         self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())).resolve()
-        self.offers = {"writable_root": True, "gvisor": False, "python": "3.11", "gateway": ""}
+        self.offers = {"writable_root": True, "gvisor": False, "python": "3.11", "gateway": "", "read_only_steps": True}
         for patch in (mock.patch.object(cluster, "offers", mock.Mock(return_value=self.offers)), mock.patch.object(place, "_noted", set()),
                       mock.patch.dict(os.environ, SKEP_NAMESPACE="lab", XDG_CACHE_HOME=str(self.folder / "cache"), SKEP_PROGRAM=""),
                       mock.patch.object(sys, "path", [str(self.folder), *sys.path]), mock.patch.object(sys, "dont_write_bytecode", True)):
@@ -101,6 +101,12 @@ class Images(Case):
         volumes = '{"/in": skep.Volume.from_name("data").read_only(), "/out": skep.Volume.from_name("data")}'
         keys = self.keys(f'image=Image.debian_slim("3.11").run_commands("true", volumes={volumes})')
         self.assertEqual(keys["build"]["steps"][-1]["volumes"], {"/in": {"shared": "data", "write": "no"}, "/out": "data"})
+
+    def test_an_older_cluster_gets_a_steps_volume_as_before_with_a_warning(self):
+        del self.offers["read_only_steps"]
+        keys = self.keys('image=Image.debian_slim("3.11").run_commands("true", volumes={"/in": skep.Volume.from_name("data").read_only()})')
+        self.assertEqual(keys["build"]["steps"][-1]["volumes"], {"/in": "data"})
+        self.assertIn("can write to the read-only volume data", self.notes.getvalue())
 
     def test_the_values_of_a_secret_are_neither_in_the_manifest_nor_in_the_code(self):
         value = os.environ["KEY"] = os.urandom(8).hex()
@@ -234,6 +240,13 @@ class Locks(Case):
 
 
 class Calls(Case):
+    def test_a_programs_own_stream_needs_only_write_and_flush(self):
+        stream = mock.Mock(spec=["write", "flush"])
+        with contextlib.redirect_stderr(stream):
+            place.note("a note")
+        output.show(stream, "a text")
+        self.assertEqual("".join(call.args[0] for call in stream.write.call_args_list), "skep: a note\na text")
+
     def test_json_for_a_class_with_several_methods_must_name_the_method(self):
         unit = self.load("""
             @app.cls()

@@ -432,6 +432,27 @@ def fixture_of(files):
     return files.VERSION, files.CLUSTER, files.SEAL
 
 
+class FromVersionTwenty(Files):
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionTwenty)
+
+    def test_a_steps_read_only_volume_waits_for_version_21(self) -> None:
+        def plan(write: str) -> subprocess.CompletedProcess:
+            step = f"{{run: ls, volumes: {{/v: {{shared: v, write: {write}}}}}}}"
+            self.write("reader/skep.yaml", f"name: reader\nimage: owned\ncommand: [cat]\nbuild: {{steps: [{step}]}}\n")
+            return run([os.path.join(BIN, "skep"), "deploy", "reader", "--plan"], env=self.environ, cwd=self.folder, text=True)
+
+        os.mkdir(os.path.join(self.folder, "reader"))
+        process = self.serve(BIN)
+        refused, writable = plan("no"), plan("yes")
+        self.assertEqual(refused.returncode, USAGE, refused.stderr)
+        self.assertRegex(refused.stderr, "read-only volume of a build step needs cluster version 21.*skep cluster finalize")
+        self.assertEqual(writable.returncode, DONE, writable.stderr)
+        self.skep("cluster", "finalize")
+        accepted = plan("no")
+        self.assertEqual(accepted.returncode, DONE, accepted.stderr)
+        self.end(process)
+
+
 class FromVersionNineteen(Files):
     VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionNineteen)
 

@@ -9,6 +9,7 @@
 #include "common/function/image_ref.h"
 #include "common/hex.h"
 #include "common/manifest/sizes.h"
+#include "common/manifest/step_needs.h"
 #include "proto/codec.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -137,7 +138,7 @@ static void expect_offers(struct world *w, const char *space, const char *row)
 static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
 {
     struct world *w = *state;
-    expect_offers(w, "", "writable_root=false gvisor=false python= gateway=");
+    expect_offers(w, "", "writable_root=false gvisor=false python= gateway= read_only_steps=false");
     agent_open(w, 2);
     agent_register(
         w, 2,
@@ -154,6 +155,10 @@ static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
     assert_int_equal(world_apply(w, &reserve).code, STATUS_OK);
     expect_offers(w, "default", "writable_root=false gvisor=false");
     expect_offers(w, "lab", "writable_root=true gvisor=true");
+    const struct command finalize = {.type = COMMAND_CLUSTER_VERSION,
+                                     .command_cluster_version = {STEP_READ_ONLY_VERSION}};
+    assert_int_equal(world_apply(w, &finalize).code, STATUS_OK);
+    expect_offers(w, "", "read_only_steps=true");
 }
 
 int main(void)

@@ -94,6 +94,10 @@ def has_writable_root() -> bool:
     return bool(offers()["writable_root"])
 
 
+def has_read_only_steps() -> bool:
+    return bool(offers().get("read_only_steps"))  # Older schedulers lack the field.
+
+
 def has_gvisor() -> bool:
     return bool(offers()["gvisor"])
 

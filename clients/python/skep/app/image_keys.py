@@ -47,7 +47,12 @@ def _place_of(step: Step) -> str:
 
 
 def _volume_entry(volume: Volume) -> str | dict[str, str]:
-    return {"shared": volume.name, "write": "no"} if volume.read_only_mount else volume.name
+    if not volume.read_only_mount:
+        return volume.name
+    if not cluster.has_read_only_steps():
+        place.note(f"a build step can write to the read-only volume {volume.name}, until the cluster is upgraded and finalized")
+        return volume.name
+    return {"shared": volume.name, "write": "no"}
 
 
 class Built:
