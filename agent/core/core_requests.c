@@ -426,6 +426,17 @@ static struct bytes failure_output_of(const struct message *m)
                                                                              : bytes_of(NULL, 0);
 }
 
+static bool is_of_namespace(const struct outcome *o, const struct core_instance *i)
+{
+    if (o->function == NULL || o->function[0] == '\0') {
+        return false;
+    }
+    struct name own, other;
+    qname_namespace(i->function.text, &own);
+    qname_namespace(o->function, &other);
+    return strcmp(own.text, other.text) == 0;
+}
+
 static void answer_pass(struct agent_core *c, struct core_request *r, const struct message *m)
 {
     struct runner_answer answer = answer_of(m);
@@ -436,6 +447,9 @@ static void answer_pass(struct agent_core *c, struct core_request *r, const stru
         payload_is_large(le64toh(size))) {
         answer.flags = RUNNER_ANSWER_IN_PARTS;
         answer.data = bytes_of(&size, sizeof size);
+    }
+    if (m->type == MESSAGE_OUTCOME && is_of_namespace(&m->outcome, r->asker.instance)) {
+        answer.flags |= RUNNER_ANSWER_OWN_NAMESPACE;
     }
     (void)c->env.answer(c->env.data, r->asker.instance->id, &answer);
     request_free(c, r);

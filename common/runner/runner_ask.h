@@ -69,6 +69,8 @@ enum {
     RUNNER_ANSWER_ITEM = 16,
     RUNNER_ANSWER_CREDIT = 32, /* the data is the offset below which input may begin, 8 bytes */
     RUNNER_ANSWER_MORE = 64,   /* with RUNNER_ANSWER_ITEM: the next item continues this item */
+    /* Of a result: the invocation's function is in the namespace of the asking instance. */
+    RUNNER_ANSWER_OWN_NAMESPACE = 128,
 };
 
 struct runner_ask {

@@ -106,6 +106,7 @@ class Invocation:
         self.id, self._output, self._made_in = asks.id_text(*asks.id_parts(invocation_id)), output_check(output), asks.context_now()
         self.key: str | None = None
         self.existing = False
+        self._in_own_namespace = False  # known once it has ended
 
     def __repr__(self) -> str:
         return f"<skep.Invocation {self.id}>"
@@ -154,6 +155,7 @@ class Invocation:
         outcome = outcome or await self._ask(how, asks.RESULT, time.monotonic() + GRACE_S)
         if outcome is None or outcome.state == asks.QUEUED:
             raise errors.make(errors.NotEnded, f"{self.id} has not finished yet", invocation=self.id)
+        self._in_own_namespace = bool(outcome.flags & asks.OWN_NAMESPACE)
         return value_of(outcome, self._output)
 
     async def _cancel(self, how: asks.How, reason: str) -> bool:

@@ -58,8 +58,11 @@ def _fits_a_call(payload: bytes) -> bool:
 
 
 def _is_of_own_namespace(invocation: Any) -> bool:
-    """For an invocation whose outcome has been read. An instance does not learn the function, but reads only the jobs of its callees."""
+    """For an invocation whose outcome has been read."""
     if not place.is_local():
+        if getattr(invocation, "_in_own_namespace", False):
+            return True
+        # Older agents and a server's socket do not name the namespace, but an instance reads only the jobs of its callees.
         return not place.INSTANCE.get("calls_other_namespaces")
     if invocation._function is None:
         return False
