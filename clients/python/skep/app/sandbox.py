@@ -29,7 +29,7 @@ _IDLE_SECONDS_MIN = 5
 _UNREAD_SECONDS = 300  # A sandbox keeps the output of an entry point that has exited for this long.
 # Tells from_id the variables, the working directory and the entry point. It has secrets, and /dev/shm is neither saved nor on a disk.
 _SETTINGS_FILE = "/dev/shm/.skep-sandbox"
-_OLD_SETTINGS_FILE = "/tmp/.skep-sandbox"  # of release 0.2.0; agents leave it out of saves
+_OLD_SETTINGS_FILE = "/tmp/.skep-sandbox"  # Clients of release 0.2.0 use only this file. Newer clients write no secret to it.
 _ENTRY_KEY = "entry-point"
 _EXITED = "its entry point exited with "
 _TIMED_OUT, _KILLED = 124, 137
@@ -131,20 +131,23 @@ class Sandbox:
         box = await sandbox_function.open_sandbox(waits, app._title() if app else "skep", timeout, idle, options, manifest or {})
         made = Sandbox(box.id, box)
         try:
-            await made._prepare(waits, args, variables, workdir, pty)
+            await made._prepare(waits, args, variables, _variables(None, env), workdir, pty)
         except BaseException:
             with contextlib.suppress(skep.Error):
                 await waits.call(box, "close")
             raise
         return made
 
-    async def _prepare(self, waits: Waits, args: Sequence[str], variables: dict[str, str], workdir: str | None, pty: bool) -> None:
+    async def _prepare(self, waits: Waits, args: Sequence[str], variables: dict[str, str], plain: dict[str, str], workdir: str | None, pty: bool) -> None:
+        """`plain` has the variables that are no secrets."""
         box = self._open()
         if workdir:
             await self.filesystem._make_directory(waits, workdir)
         self._env, self._workdir = variables, workdir
         if args or variables or workdir:
             await waits.call(box, "write", _SETTINGS_FILE, json.dumps([variables, workdir, bool(args)]), mode=0o600)
+        if args or plain or workdir:
+            await waits.call(box, "write", _OLD_SETTINGS_FILE, json.dumps([plain, workdir, bool(args)]), mode=0o600)
         if args:  # Nobody may ever read the output, so the oldest is dropped.
             entry = skep.Process(box, args, variables, workdir, None)
             entry._key = _ENTRY_KEY
