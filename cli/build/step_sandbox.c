@@ -55,39 +55,9 @@ static struct exec_words secret_places(const struct step_sandbox *b)
     return (struct exec_words){all, count};
 }
 
-static bool is_hub_token(const char *pair)
+static bool is_registry_login(const char *pair)
 {
-    return strncmp(pair, "HF_TOKEN=", strlen("HF_TOKEN=")) == 0 ||
-           strncmp(pair, "HUGGING_FACE_HUB_TOKEN=", strlen("HUGGING_FACE_HUB_TOKEN=")) == 0;
-}
-
-static bool downloads_models(const struct deployment *d)
-{
-    for (size_t i = 0; i < d->manifest.count; i++) {
-        if (d->manifest.specs[i].packages_models_count > 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Whether that NAME=VALUE of --build-env is a login for Skep's own downloads. Without models in the
- * manifest, a hub's token can only be meant for a step. */
-static bool is_for_downloads(const struct deployment *d, const char *pair)
-{
-    const bool is_registry_login =
-        strncmp(pair, STEP_REGISTRY_LOGIN "=", strlen(STEP_REGISTRY_LOGIN "=")) == 0;
-    return is_registry_login || (is_hub_token(pair) && downloads_models(d));
-}
-
-static bool lacks_hub_token(const struct deployment *d)
-{
-    for (size_t i = 0; i < d->variables.count; i++) {
-        if (is_hub_token(d->variables.items[i])) {
-            return downloads_models(d);
-        }
-    }
-    return false;
+    return strncmp(pair, STEP_REGISTRY_LOGIN "=", strlen(STEP_REGISTRY_LOGIN "=")) == 0;
 }
 
 /* A secret takes precedence over the step's own variables, and those over --build-env. */
@@ -100,8 +70,8 @@ static struct exec_words env_make(const struct step_sandbox *b, struct exec_word
     for (size_t i = 0; i < own.count + given.count; i++) {
         const char *pair = i < own.count ? own.items[i] : given.items[i - own.count];
         const size_t size = strcspn(pair, "=");
-        bool hidden = is_secret(b->layer, pair, size) ||
-                      (i >= own.count && is_for_downloads(b->planning->deployment, pair));
+        bool hidden =
+            is_secret(b->layer, pair, size) || (i >= own.count && is_registry_login(pair));
         for (size_t k = 0; i >= own.count && k < own.count; k++) {
             hidden = hidden || strncmp(own.items[k], pair, size + 1) == 0;
         }
@@ -215,10 +185,6 @@ static struct status exit_check(const struct step_sandbox *b, const struct exec_
         return status_ok();
     }
     const char *advice = b->advice != NULL ? b->advice : "";
-    if (b->advice == NULL && lacks_hub_token(b->planning->deployment)) {
-        advice = "; the hub's token in --build-env is only for packages.models, so a step that "
-                 "needs the token must name a secret";
-    }
     return status_fail(b->planning->msg, STATUS_FAILED, "failed with exit code %d%s",
                        b->result->code, advice);
 }

@@ -129,6 +129,8 @@ CHANNELS = [
     ("a step's errors", lambda case: case.said, r"(\*\*\*\s*){3}.*exit code 1", LOGIN),
     ("a save", python(f"saved_files({SECRET!r}, False)"), "kept", SECRET),
     ("a save of release 0.2.0", python(f"saved_files({SECRET!r}, True)"), "kept", SECRET),
+    ("a sandbox's file for release 0.2.0",
+     python(f"released_settings({SECRET!r})"), '"MODE": "fast".*"/work"', SECRET),
 
     ("a function with a login", request("closed"), "the-apps.*" + OWN_KEYS, TOKEN),
     ("a public function", request("open"), "the-apps.*" + OWN_KEYS, TOKEN),
@@ -138,9 +140,8 @@ CHANNELS = [
 
     ("RUN", build(), "NAMED is set.*OTHER=given", LOGIN),
     ("RUN in a remote deploy", build("--remote"), "NAMED is set.*OTHER=given", LOGIN),
-    ("a step beside models", build("--build-env", f"HF_TOKEN={LOGIN}", image="tiny-1",
-                                   **BEFORE_MODELS), "OTHER=given.*must name a secret", LOGIN),
-    ("a step without models", build("--build-env", "HF_TOKEN=own"), "HF_TOKEN=own", LOGIN),
+    ("a step beside models",
+     build("--build-env=HF_TOKEN=own", image="tiny-1", **BEFORE_MODELS), "HF_TOKEN=own", LOGIN),
 
     ("an own pickle", python("function('act').remote('')"), PICKLE, FOREIGN),
     ("an own pickle by ID", python("by_id(function('act').spawn('')).get()"), PICKLE, FOREIGN),
@@ -148,6 +149,8 @@ CHANNELS = [
      python("function('relay').remote('default', '')"), PICKLE, FOREIGN),
     ("an own pickle by ID in an instance",
      python("model().look_up.remote(model().handle.remote().object_id)"), PICKLE, FOREIGN),
+    ("an own pickle by ID in a caller of other namespaces",
+     python("function('relay').remote('default', '', True)"), PICKLE, FOREIGN),
     ("from_name", python("function('act', 'models').remote('')"), FOREIGN, PICKLE),
     ("Cls.from_name", python("model('models').answer.remote()"), FOREIGN, PICKLE),
     ("an exception", python("function('act', 'models').remote('raise pickle')"), FOREIGN, PICKLE),
