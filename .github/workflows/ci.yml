@@ -23,7 +23,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # The history decides which heavy suite runs.
           persist-credentials: false
 
       - name: Free disk space for the builds
@@ -44,7 +43,7 @@ jobs:
             sudo modprobe erofs
           fi
 
-      # Some heavy suites need micromamba, and the tree sees none of the runner's programs.
+      # Some tests need micromamba, and the tree sees none of the runner's programs.
       - name: Make the Debian tree, with micromamba
         run: |
           "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
@@ -52,5 +51,3 @@ jobs:
 
       - name: Test
         run: .ci/run
-        env:
-          SKEP_BASE: ${{ github.event.pull_request.base.sha }}

@@ -13,6 +13,7 @@ import sys
 import tempfile
 import time
 
+PR_SET_PDEATHSIG = 1
 PR_SET_CHILD_SUBREAPER = 36
 SETTLE_SECONDS = float(os.environ.get("SKEP_SETTLE_SECONDS", "5"))
 
@@ -92,7 +93,11 @@ def main():
     # Ctrl-C reaches the command too; this process stays to clean up after it. The command would inherit SIG_IGN, but not a handler.
     signal.signal(signal.SIGINT, lambda *_: None)
     child = subprocess.Popen(command, stdin=subprocess.DEVNULL, env={**os.environ, "TMPDIR": scratch})
+    # If the caller is killed, its tests must not run on beside those of the next run.
+    signal.signal(signal.SIGTERM, lambda *_: os.kill(child.pid, signal.SIGKILL))
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
     code = wait_for(child.pid)
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
     left = leftover_processes()
     left += [f"file {os.path.join(scratch, name)}" for name in sorted(os.listdir(scratch))]
     if os.environ.get("CI"):

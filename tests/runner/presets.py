@@ -10,7 +10,7 @@ import re
 import subprocess
 import sys
 import xml.etree.ElementTree
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 import machine
@@ -18,6 +18,11 @@ import skips
 from tiers import Test
 
 NOISE = re.compile(r"^ *Start +\d+: |^Label Time Summary|sec\*proc|^Test project |^$")
+VERDICT = re.compile(r"^ *\d+/\d+ +Test +#\d+: (?P<name>\S+) \.* *(?P<verdict>\S.*?) +(?P<seconds>[\d.]+) sec$")
+
+# Failures of a whole run of ctest, for which any of its tests may be to blame.
+LEFT_BEHIND = "processes, files or mounts left behind"
+CTEST_FAILED = "ctest"
 
 
 @dataclass
@@ -25,6 +30,19 @@ class Results:
     passed: dict[str, int] = field(default_factory=dict)  # seconds, by test
     failed: dict[str, str] = field(default_factory=dict)  # output, by test or check
     skipped: list[str] = field(default_factory=list)  # TEST:CASE
+
+    def add_skips(self, cases: Sequence[str], allowed: Sequence[Sequence[str]]) -> None:
+        for skip in dict.fromkeys(cases):
+            if skips.is_allowed(skip, allowed):
+                self.skipped.append(skip)
+            else:
+                self.failed[f"{skip} (skipped, and no reason in tests/skips.txt holds here)"] = ""
+
+    def is_clean_pass(self, name: str) -> bool:
+        """Whether the test passed, and cannot be the cause of a forbidden skip or of a failure of the whole run."""
+        if name not in self.passed or LEFT_BEHIND in self.failed or CTEST_FAILED in self.failed:
+            return False
+        return not any(failure.startswith(f"{name}:") for failure in self.failed)
 
 
 @functools.cache
@@ -100,21 +118,60 @@ def read_results(log: str, report: xml.etree.ElementTree.Element, allowed_skips:
             results.passed[name] = math.ceil(float(case.attrib["time"]))
         elif case.get("status") == "fail":
             results.failed[name] = written.get(name, "")
-    for skip in dict.fromkeys(skips.skipped_cases(log.splitlines()) + skips.skipped_tests(report)):
-        if skips.is_allowed(skip, allowed_skips):
-            results.skipped.append(skip)
-        else:
-            results.failed[f"{skip} (skipped, and no reason in tests/skips.txt holds here)"] = ""
+    results.add_skips(skips.skipped_cases(log.splitlines()) + skips.skipped_tests(report), allowed_skips)
     return results
 
 
-def run_tests(preset: str, tests: Sequence[Test]) -> Results:
-    """A skip that tests/skips.txt does not allow is a failure, and so is anything that the tests leave behind."""
+class RunningLog:
+    """ctest's log under its temporary name. ctest writes a test's output there before it prints the verdict."""
+
+    def __init__(self, directory: pathlib.Path) -> None:
+        self.directory = directory
+        self.offset = 0
+        self.unread = ""
+        for stale in directory.glob("LastTest.log*"):
+            stale.unlink()
+
+    def take(self, name: str) -> str | None:
+        """The part of the log for the next test that has ended. None if ctest has ended too, and has renamed the log."""
+        for path in self.directory.glob("LastTest.log.tmp*"):
+            with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+                file.seek(self.offset)
+                self.unread += file.read().decode(errors="replace")
+                self.offset = file.tell()
+        part = re.search(rf"^\d+/\d+ Test: {re.escape(name)}$.*?<end of output>$", self.unread, flags=re.M | re.S)
+        if not part:
+            return None
+        self.unread = self.unread[part.end():]
+        return part[0]
+
+
+def read_verdict(line: str, log: RunningLog, allowed_skips: Sequence[Sequence[str]]) -> Results | None:
+    """The result of one test, if this line of ctest announces it."""
+    match = VERDICT.match(line)
+    if not match:
+        return None
+    name = match["name"]
+    written = log.take(name)
+    if written is None or match["verdict"].startswith(("***Skipped", "***Not Run")):
+        return None
+    if match["verdict"] != "Passed":
+        return Results(failed={name: written})
+    results = Results(passed={name: math.ceil(float(match["seconds"]))})
+    results.add_skips(skips.skipped_cases(written.splitlines()), allowed_skips)
+    return results
+
+
+def run_tests(preset: str, tests: Sequence[Test], seconds: Mapping[str, int], on_verdict: Callable[[Results], None]) -> Results:
+    """A skip that tests/skips.txt does not allow is a failure, and so is anything that the tests leave behind.
+    seconds: the known durations, by test. on_verdict gets each test's result as the test ends; the returned results overrule those."""
     directory = pathlib.Path(f"build/{preset}/Testing").absolute()
     (directory / "Temporary").mkdir(parents=True, exist_ok=True)
     # ctest starts the longest tests first, by this file.
-    known = "".join(f"{test.name} 1 {test.cost()}\n" for test in tests)
+    known = "".join(f"{test.name} 1 {test.cost(seconds.get(test.name))}\n" for test in tests)
     (directory / "Temporary/CTestCostData.txt").write_text(known + "---\n", encoding="utf-8")
+    running_log = RunningLog(directory / "Temporary")
+    allowed_skips = skips.read_allowed("tests/skips.txt")
     report = directory / "junit.xml"
     report.unlink(missing_ok=True)
     container = [sys.executable, "tests/runner/contained.py"] if machine.has_proc() else []
@@ -125,6 +182,8 @@ def run_tests(preset: str, tests: Sequence[Test]) -> Results:
         try:
             for line in ctest.stdout or ():
                 left_behind |= line.startswith("contained: left behind")
+                if verdict := read_verdict(line, running_log, allowed_skips):
+                    on_verdict(verdict)
                 if not NOISE.search(line):
                     print(line, end="")
         except KeyboardInterrupt:
@@ -132,11 +191,11 @@ def run_tests(preset: str, tests: Sequence[Test]) -> Results:
             ctest.communicate()
             raise
     if not report.exists():
-        return Results(failed={"ctest": ""})
+        return Results(failed={CTEST_FAILED: ""})
     log = (directory / "Temporary/LastTest.log").read_text(encoding="utf-8", errors="replace")
-    results = read_results(log, xml.etree.ElementTree.parse(report).getroot(), skips.read_allowed("tests/skips.txt"))
+    results = read_results(log, xml.etree.ElementTree.parse(report).getroot(), allowed_skips)
     if left_behind:
-        results.failed["processes, files or mounts left behind"] = ""
+        results.failed[LEFT_BEHIND] = ""
     elif ctest.returncode != 0 and not results.failed:
-        results.failed["ctest"] = ""
+        results.failed[CTEST_FAILED] = ""
     return results

@@ -2,8 +2,11 @@
 
 import contextlib
 import io
+import json
 import os
 import pathlib
+import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -13,10 +16,10 @@ from unittest import mock
 from xml.etree import ElementTree
 
 import presets
+import record
 import session
 import skips
 import tiers
-import tree
 from tiers import Test
 
 TIERS = tiers.parse("""
@@ -43,6 +46,13 @@ WEB = Test("e2e_web", ("e2e", "sandbox"))
 TESTS = [Test("arena", ("unit",)), Test("slow_one", ("unit",)), Test("cell", ("component", "sandbox")), WEB, Test("vm")]
 
 
+def new_session(retries=False, only=None):
+    """A session whose record stays empty."""
+    empty = mock.create_autospec(record.Record, instance=True, seconds={}, tree=mock.Mock())
+    empty.find_pass.return_value = None
+    return session.Session(TIERS, empty, retries=retries, only=only)
+
+
 class Tiers(unittest.TestCase):
     def problems(self, tests=TESTS):
         return list(tiers.problems(TIERS, {"release": tests, "asan": tests}))
@@ -63,30 +73,17 @@ class Tiers(unittest.TestCase):
 
 
 class Suites(unittest.TestCase):
-    FILES = {"agent/cell/plan.c": "1", "scheduler/main.c": "2", "cli/main.c": "3"}
+    FILES = ["agent/cell/plan.c", "scheduler/main.c", "cli/main.c"]
 
-    def chosen(self, *paths):
-        return {tree.choose_suite(TIERS, {**self.FILES, "a.c": str(n)}, paths)[0].name for n in range(10, 30)}
-
-    def test_a_change_picks_the_suite_of_the_nearest_directory(self):
-        self.assertEqual(self.chosen("agent/cell/sentry/new.c"), {"vm"})
-        self.assertEqual(self.chosen("agent/cell.c", "scheduler/new.c"), {"chaos"})
-        self.assertEqual(self.chosen("agent/cell/plan.c", "scheduler/new.c"), {"vm", "chaos"})
+    def test_a_change_touches_the_suite_of_the_nearest_directory(self):
+        self.assertEqual(tiers.touched_suites(TIERS, ["agent/cell/sentry/new.c"]), ["vm"])
+        self.assertEqual(tiers.touched_suites(TIERS, ["agent/cell.c", "scheduler/new.c"]), ["chaos"])
+        self.assertEqual(tiers.touched_suites(TIERS, self.FILES), ["vm", "chaos"])
+        self.assertEqual(tiers.touched_suites(TIERS, ["cli/main.c"]), [])
 
     def test_each_directory_of_the_product_needs_a_suite(self):
         self.assertEqual(list(tiers.directory_problems(TIERS, self.FILES, lambda name: name != "agent")),
                          ["tests/tiers.toml: [chaos]: there is no directory agent", "tests/tiers.toml: the directory cli has no heavy suite"])
-
-    def test_an_unknown_base_is_named(self):
-        with mock.patch.dict(os.environ, SKEP_BASE="no-such-commit"), self.assertRaisesRegex(SystemExit, "SKEP_BASE=no-such-commit"):
-            tree.changed_paths()
-
-    def test_other_changes_give_each_suite_its_turn(self):
-        self.assertEqual(self.chosen("cli/main.c"), {"vm", "chaos"})
-
-    def test_the_seed_follows_the_content_and_not_the_order(self):
-        self.assertEqual(tree.seed(self.FILES), tree.seed(dict(reversed(self.FILES.items()))))
-        self.assertNotEqual(tree.seed(self.FILES), tree.seed({**self.FILES, "cli/main.c": "4"}))
 
 
 class Skips(unittest.TestCase):
@@ -129,9 +126,9 @@ class Retries(unittest.TestCase):
         second = presets.Results(passed={test.name: 1}) if second_passes else presets.Results(failed={test.name: output})
         printed = io.StringIO()
         with mock.patch("presets.run_tests", side_effect=[first, second]), contextlib.redirect_stdout(printed):
-            run = session.Session(TIERS, retries=retries, only=None)
+            run = new_session(retries=retries)
             run.test("asan", [test])
-            return run.finish(), [line for line in printed.getvalue().splitlines() if "SKEP_NEW_SEED" not in line][-2:]
+            return run.finish(), [line for line in printed.getvalue().splitlines() if "SKEP_NEW_SEED" not in line][-3:-1]
 
     def test_a_theme_that_passes_alone_is_named_as_flaky(self):
         self.assertEqual(self.summary(), (0, ["FLAKY: e2e_web (asan)", "1 passed, 0 failed, 0 skipped"]))
@@ -152,7 +149,7 @@ class Retries(unittest.TestCase):
 class EmptyTiers(unittest.TestCase):
     def passes(self, only):
         with mock.patch("presets.tests_of", return_value=TESTS[:-1]), contextlib.redirect_stdout(io.StringIO()):
-            return session.Session(TIERS, retries=False, only=only).run_tiers([TIERS["vm"]])
+            return new_session(only=only).run_tier(TIERS["vm"])
 
     def test_a_tier_whose_tests_are_missing_fails(self):
         self.assertFalse(self.passes(only=None))
@@ -161,14 +158,14 @@ class EmptyTiers(unittest.TestCase):
         self.assertTrue(self.passes(only="arena"))
 
 
-class SharedRuns(unittest.TestCase):
-    def test_tiers_that_run_together_share_one_ctest_in_each_preset(self):
+class Order(unittest.TestCase):
+    def test_the_sanitized_build_goes_ahead_beside_the_tests_of_the_release_build(self):
         with mock.patch("presets.tests_of", return_value=TESTS), mock.patch("presets.build", return_value=True), \
                 mock.patch("presets.building_ahead") as ahead, mock.patch("machine.has_sandboxes", return_value=True), \
                 mock.patch("presets.run_tests", return_value=presets.Results()) as run, contextlib.redirect_stdout(io.StringIO()):
-            session.Session(TIERS, retries=False, only=None).run_tiers([TIERS["ci"], TIERS["vm"]])
-        self.assertEqual([(preset, [test.name for test in tests]) for (preset, tests), _ in run.call_args_list],
-                         [("release", ["slow_one", "cell", "vm"]), ("asan", ["e2e_web"])])
+            new_session().run_tier(TIERS["ci"])
+        self.assertEqual([(preset, [test.name for test in tests]) for (preset, tests, *_), _ in run.call_args_list],
+                         [("release", ["slow_one", "cell"]), ("asan", ["e2e_web"])])
         ahead.assert_called_once_with("asan")
 
     def test_a_test_with_several_processors_starts_before_its_equals(self):
@@ -178,7 +175,7 @@ class SharedRuns(unittest.TestCase):
 class Containers(unittest.TestCase):
     def split(self, ci=False, proc=True):
         """The tests that run without namespaces, and the lines for the others."""
-        run = session.Session(TIERS, retries=ci, only=None)
+        run = new_session(retries=ci)
         with mock.patch("machine.has_sandboxes", return_value=False), mock.patch("machine.has_proc", return_value=proc):
             return [test.name for test in run.runnable("release", [Test("vault", ("unit", "sandbox")), Test("arena"), WEB])], run.skipped
 
@@ -221,13 +218,218 @@ class Interrupts(unittest.TestCase):
 
     def test_daemons_and_temporary_files_are_removed(self):
         daemon, directory = self.interrupt("ctest", 'setsid sleep 60 >/dev/null 2>&1 & exec bash -c "echo ready $! $TMPDIR; exec sleep 60"',
-                                           "import presets; presets.run_tests('release', [])")
+                                           "import presets; presets.run_tests('release', [], {}, print)")
         self.assertFalse(os.path.exists(f"/proc/{daemon}"))
         self.assertFalse(os.path.exists(directory))
 
     def test_the_user_gets_the_build_directory_back(self):
         self.interrupt("sudo", '[ "$1" != chown ] || exec touch chowned; echo ready; exec sleep 60', "import main; raise SystemExit(main.run_as_root())")
         self.assertTrue((self.root / "chowned").exists())
+
+
+class Project(unittest.TestCase):
+    """The whole runner, with the real CMake and ctest, in a project whose checks are shell scripts in build/.
+    The tier quick has the command `style` and the tests a, b and c, which run in that order. The tier ci has d, and the suite heavy has e."""
+
+    ALL = ["style", "a", "b", "c"]
+    FILES = {
+        ".gitignore": "/build/\n",
+        "manual.md": "text\n",
+        "engine/main.c": "",
+        "tests/skips.txt": "b:* | test -e build/lacks | this machine lacks something\n",
+        "deploy/install-deps.sh": "#!/bin/sh\n",
+        "check": '#!/bin/sh\necho "$1 $SKEP_NEW_SEED" >>build/ran\n[ ! -e "build/$1" ] || . "build/$1"\n',
+        "CMakeLists.txt": """
+            cmake_minimum_required(VERSION 3.25)
+            project(sample NONE)
+            enable_testing()
+            set(timeout 100)
+            foreach(name a b c d e)
+              add_test(NAME ${name} COMMAND ./check ${name} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+              math(EXPR timeout "${timeout} - 1")
+              set_tests_properties(${name} PROPERTIES TIMEOUT ${timeout} RESOURCE_LOCK one)
+            endforeach()
+            """,
+        "CMakePresets.json": json.dumps({
+            "version": 6,
+            "configurePresets": [{"name": "release", "generator": "Ninja", "binaryDir": "build/release"}],
+            "buildPresets": [{"name": "release", "configurePreset": "release"}],
+            "testPresets": [{"name": "release", "configurePreset": "release", "execution": {"jobs": 2}, "output": {"outputOnFailure": True}}]}),
+        "tests/tiers.toml": """
+            quick = {about = "", release = ["a", "b", "c"], commands.style = "./check style"}
+            ci = {about = "", release = ["d"]}
+            heavy = {about = "", release = ["e"], directories = ["engine"]}
+            """,
+        # The sample needs no root, so the runner must not ask for it.
+        "tests/run.sh": f"""#!/bin/sh
+            exec {sys.executable} -B -c 'import os, runpy; os.geteuid = lambda: 0; runpy.run_module("main", run_name="__main__")' "$@"
+            """,
+    }
+
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, text in self.FILES.items():
+            self.write(name, text)
+        for name in "tests/lint/files.sh", "tests/runner/contained.py", ".ci/run":
+            self.write(name, pathlib.Path("../..", name).read_text())
+        (self.root / "build").mkdir()
+        self.environ = {"PATH": os.environ["PATH"], "PYTHONPATH": os.getcwd(), "SKEP_SETTLE_SECONDS": "0.2"}
+        self.git("init", "--initial-branch=main")
+        self.commit()
+
+    def write(self, name, text):
+        path = self.root / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+        path.chmod(0o755)
+
+    def git(self, *arguments):
+        subprocess.run(["git", "-c", "user.name=test", "-c", "user.email=root@localhost", *arguments], cwd=self.root, env=self.environ,
+                       capture_output=True, check=True)
+
+    def commit(self):
+        self.git("add", ".")
+        self.git("commit", "--message=change")
+
+    def start(self, command, **variables):
+        self.write("build/ran", "")
+        return subprocess.Popen(command.split(), cwd=self.root, env=self.environ | variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                                start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+
+    def finish(self, runner):
+        """Returns the checks that ran, in order."""
+        self.output = runner.communicate()[0]
+        self.status = runner.returncode
+        rows = [line.split() for line in (self.root / "build/ran").read_text().splitlines()]
+        self.seeds = {seed for _, seed in rows}
+        return [name for name, _ in rows]
+
+    def ran(self, command="tests/run.sh", **variables):
+        return self.finish(self.start(command, **variables))
+
+    def interrupt_in_c(self, command, interrupt):
+        """Calls `interrupt` with the runner's process ID, after b has passed and while c runs. Returns when c has ended."""
+        os.mkfifo(self.root / "build/pipe")
+        self.write("build/c", "exec sleep 600 >build/pipe")
+        runner = self.start(command)
+        self.assertTrue(any(re.search(r": b \.+ +Passed", line) for line in runner.stdout))
+        with open(self.root / "build/pipe") as held_by_c:
+            interrupt(runner.pid)
+            held_by_c.read()
+        self.assertEqual(self.finish(runner), self.ALL)
+        self.write("build/c", "")
+
+    def assert_ends(self, status, *lines):
+        self.assertEqual((self.status, *self.output.splitlines()[-len(lines):]), (status, *lines), self.output)
+
+
+class Continuing(Project):
+    def test_ctrl_c_loses_only_the_running_test(self):
+        self.interrupt_in_c("tests/run.sh", lambda pid: os.killpg(pid, signal.SIGINT))
+        self.assertEqual(self.ran(), ["c"])
+        self.assert_ends(0, "4 passed, 0 failed, 0 skipped", "4 of 4 passed on this tree")
+        self.assertEqual(self.ran(), [])
+        self.assert_ends(0, "An earlier run gave 4 of the passes. To run everything again, add --again.", "4 passed, 0 failed, 0 skipped",
+                         "4 of 4 passed on this tree")
+
+    def test_a_killed_full_run_continues_with_its_seed(self):
+        self.interrupt_in_c("tests/run.sh --full", lambda pid: os.kill(pid, signal.SIGKILL))
+        drawn = self.seeds
+        self.assertEqual((self.ran("tests/run.sh --full heavy"), self.seeds), (["e"], drawn))
+        self.assertEqual((self.ran("tests/run.sh --full"), self.seeds), (["c", "d"], drawn))
+        self.assert_ends(0, "6 of 6 passed on this tree")
+        self.assertEqual(self.ran("tests/run.sh --full heavy --again"), ["e"])
+        self.assertNotEqual(self.seeds, drawn)
+
+    def test_another_seed_or_page_runs_everything_and_the_longest_test_first(self):
+        self.ran()
+        [path] = self.root.glob("build/passes/*.json")
+        stored = json.loads(path.read_text())
+        stored["outcomes"]["c (release)"]["seconds"] = 500
+        path.write_text(json.dumps(stored))
+        ran = self.ran(SKEP_NEW_SEED="7")
+        self.assertEqual((ran[:2], len(ran), self.seeds), (["style", "c"], 4, {"7"}))
+        self.write("manual.md", "other text\n")
+        self.assertCountEqual(self.ran(), self.ALL)
+        self.write("manual.md", "text\n")
+        self.assertEqual(self.ran(), [])
+
+    def test_an_edit_during_the_run_ends_the_recording_even_if_it_is_undone(self):
+        self.write("build/a", "cp -p manual.md build/saved; echo other >manual.md; cp -p build/saved manual.md")
+        self.ran()
+        self.assert_ends(0, "4 passed, 0 failed, 0 skipped", "manual.md changed during the run, so these results do not hold for this tree")
+        self.write("build/a", "touch engine/new.c")
+        self.assertEqual(self.ran(), ["a", "b", "c"])
+        self.assert_ends(0, "engine/new.c changed during the run, so these results do not hold for this tree")
+
+    def test_a_failure_runs_again_and_is_then_flaky(self):
+        self.write("build/style", "exit 1")
+        self.write("build/b", "exit 1")
+        self.ran()
+        self.assert_ends(1, "2 passed, 2 failed, 0 skipped", "2 of 4 passed on this tree")
+        self.write("build/b", "")
+        self.assertEqual(self.ran(), ["style", "b"])
+        self.assertIn("FLAKY: b (release)\nFAILED: quick: style\n", self.output)
+
+    def test_leftovers_withdraw_the_passes_of_their_run(self):
+        self.write("build/a", "touch $TMPDIR/forgotten")
+        self.ran()
+        self.assertEqual(self.status, 1)
+        self.assertEqual(self.ran(), ["a", "b", "c"])
+
+    def test_a_pass_with_a_skip_holds_only_while_the_skip_is_allowed(self):
+        self.write("build/b", "echo SKIP gpu")
+        self.interrupt_in_c("tests/run.sh", lambda pid: os.kill(pid, signal.SIGKILL))
+        self.write("build/lacks", "")
+        self.assertEqual(self.ran(), ["b", "c"])
+        self.assertEqual(self.ran(), [])
+        self.assert_ends(0, "4 passed, 0 failed, 1 skipped", "4 of 4 passed on this tree")
+        (self.root / "build/lacks").unlink()
+        self.assertEqual(self.ran(), ["b"])
+        self.assertEqual(self.status, 1)
+
+    def test_a_damaged_record_counts_as_empty(self):
+        self.ran("tests/run.sh --full heavy")
+        [path] = self.root.glob("build/passes/*.json")
+        good = path.read_bytes()
+        self.assertTrue(record.read_outcomes(path))
+        for damaged in (b"", good[:-3], b"\xff" * 9, b"[" * 9999, b"[]", b'{"outcomes": 1}', b'{"outcomes": {"e": 1}}', good.replace(b"true", b'"no"'),
+                        good.replace(b"[]", b"[1]"), good.replace(b"skips", b"skops")):
+            path.write_bytes(damaged)
+            self.assertEqual(record.read_outcomes(path), {}, damaged)
+        for path in self.root.glob("build/passes/*"):
+            path.write_bytes(b"\xff")
+        self.assertEqual(self.ran("tests/run.sh --full heavy"), ["e"])
+        shutil.rmtree(self.root / "build/passes")
+        self.write("build/passes", "no directory")
+        self.assertEqual(self.ran("tests/run.sh --full heavy"), ["e"])
+        self.assert_ends(0, "1 of 1 passed on this tree")
+
+
+class Gate(Project):
+    def test_ci_trusts_no_record_and_is_the_same_for_every_commit(self):
+        gate = [*self.ALL, "d"]
+        self.assertCountEqual(self.ran("tests/run.sh --ci"), gate)
+        seeds = self.seeds
+        self.assertCountEqual(self.ran(".ci/run"), gate)
+        self.write("engine/main.c", "changed")
+        self.commit()
+        self.assertCountEqual(self.ran(".ci/run"), gate)
+        self.assertEqual(self.seeds, seeds)
+
+    def test_the_plan_names_the_suites_that_a_branch_touches(self):
+        self.git("switch", "--create", "topic")
+        self.write("engine/main.c", "changed")
+        self.commit()
+        self.assertEqual(self.ran("tests/run.sh --ci --plan"), [])
+        self.assertIn("since main touch these heavy suites: tests/run.sh --full heavy\n", self.output)
+        self.ran("tests/run.sh --plan", SKEP_BASE="HEAD")
+        self.assertIn("touch no heavy suite", self.output)
+        self.write("engine/untracked.c", "")
+        self.ran("tests/run.sh --plan", SKEP_BASE="HEAD")
+        self.assertIn("--full heavy\n", self.output)
+        self.ran("tests/run.sh --plan", SKEP_BASE="no-such-commit")
+        self.assert_ends(1, "tests/run.sh: git cannot compare the tree with SKEP_BASE=no-such-commit")
 
 
 class Leftovers(unittest.TestCase):

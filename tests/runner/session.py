@@ -1,6 +1,8 @@
 """One run of tests/run.sh: its steps with their times, and the count of what passed, failed and was skipped."""
 
 import contextlib
+import functools
+import math
 import os
 import re
 import shlex
@@ -10,7 +12,9 @@ from collections.abc import Callable, Mapping, Sequence
 
 import machine
 import presets
+import skips
 import tiers
+from record import Outcome, Record
 from tiers import Test, Tier
 
 SLOWEST_SHOWN = 10
@@ -24,15 +28,22 @@ def may_retry(test: Test, output: str) -> bool:
     return "e2e" in test.labels and test.name not in LOST_WORK_THEMES and not PRODUCT_FAULT.search(output)
 
 
+def full_name(preset: str, name: str) -> str:
+    return f"{name} ({preset})"
+
+
 class Session:
-    def __init__(self, all_tiers: Mapping[str, Tier], retries: bool, only: str | None) -> None:
+    def __init__(self, all_tiers: Mapping[str, Tier], record: Record, retries: bool, only: str | None) -> None:
         """retries: as in CI, a failed end-to-end theme runs once more, alone. only: a pattern; other tests and all commands are left out."""
         self.tiers = all_tiers
+        self.record = record
         self.retries = retries
         self.only = only
         self.measured: dict[tuple[str, str], int] = {}  # seconds, by preset and test
         self.times: list[tuple[str, float]] = []
+        self.required: set[str] = set()  # the tests and commands of this run, and the steps that failed
         self.passed = 0
+        self.passed_earlier = 0  # included in passed
         self.failed: list[str] = []
         self.skipped: list[str] = []
         self.flaky: list[str] = []
@@ -54,50 +65,92 @@ class Session:
         good = self.step(name, action)
         if not good:
             self.failed.append(name)
+            self.required.add(name)
         return good
 
     def install(self, options: Sequence[str]) -> bool:
         return self.prepare("install packages", lambda: subprocess.run(["deploy/install-deps.sh", *options], check=False).returncode == 0)
 
-    def command(self, name: str, line: str) -> None:
-        self.passed += self.prepare(name, lambda: subprocess.run(shlex.split(line), check=False).returncode == 0)
+    def reuse_pass(self, name: str, preset: str = "") -> bool:
+        """Counts the pass of an earlier run, if it still holds. name: a command, or a test of the preset."""
+        if preset:
+            name = full_name(preset, name)
+        self.required.add(name)
+        outcome = self.record.find_pass(name)
+        if outcome is None:
+            return False
+        # The machine may have got what a skipped case needs.
+        if not all(skips.is_allowed(skip, skips.read_allowed("tests/skips.txt")) for skip in outcome.skips):
+            self.record.withdraw([name])
+            return False
+        self.passed += 1
+        self.passed_earlier += 1
+        self.skipped += [full_name(preset, skip) for skip in outcome.skips]
+        return True
 
-    def selected(self, tier: Tier, preset: str) -> list[Test]:
-        tests = tiers.members(self.tiers, tier, preset, presets.tests_of(preset))
-        return [test for test in tests if self.only is None or test.matches(self.only)]
+    def command(self, name: str, line: str) -> None:
+        good = self.prepare(name, lambda: subprocess.run(shlex.split(line), check=False).returncode == 0)
+        self.record.add({name: Outcome(good, seconds=math.ceil(self.times[-1][1]))})
+        self.passed += good
+
+    def record_results(self, preset: str, results: presets.Results) -> None:
+        outcomes = {full_name(preset, name): Outcome(passed=False) for name in results.failed}
+        doubtful = []
+        for name, seconds in results.passed.items():
+            if results.is_clean_pass(name):
+                skipped = [skip for skip in results.skipped if skip.startswith(f"{name}:")]
+                outcomes[full_name(preset, name)] = Outcome(True, seconds, skipped)
+            else:
+                doubtful.append(full_name(preset, name))
+        if doubtful:
+            self.record.withdraw(doubtful)
+        self.record.add(outcomes)
+
+    def run_ctest(self, preset: str, tests: Sequence[Test]) -> presets.Results:
+        known = self.record.seconds
+        seconds = {test.name: known[name] for test in tests if (name := full_name(preset, test.name)) in known}
+        results = presets.run_tests(preset, tests, seconds, functools.partial(self.record_results, preset))
+        self.record_results(preset, results)
+        return results
 
     def test(self, preset: str, tests: Sequence[Test]) -> bool:
-        results = presets.run_tests(preset, tests)
+        results = self.run_ctest(preset, tests)
         for test in tests:
             if self.retries and test.name in results.failed and may_retry(test, results.failed[test.name]):
                 print(f"{test.name} failed; it runs once more, alone")
-                again = presets.run_tests(preset, [test])
+                again = self.run_ctest(preset, [test])
                 if again.passed and not again.failed:
                     del results.failed[test.name]
-                    self.flaky.append(f"{test.name} ({preset})")
+                    self.flaky.append(full_name(preset, test.name))
                     self.passed += 1
         self.passed += len(results.passed)
-        self.failed += [f"{name} ({preset})" for name in results.failed]
-        self.skipped += [f"{name} ({preset})" for name in results.skipped]
+        self.failed += [full_name(preset, name) for name in results.failed]
+        self.skipped += [full_name(preset, name) for name in results.skipped]
         self.measured.update({(preset, name): seconds for name, seconds in results.passed.items()})
         return not results.failed
 
     def prepare_preset(self, tier: Tier, preset: str) -> list[Test]:
-        """Builds, runs the tier's commands, and returns the tests that can run."""
-        commands = tier.commands if preset == "release" and self.only is None else {}
+        """Builds, runs the tier's commands, and returns the tests that can run. Leaves out what has passed on this tree."""
+        commands = {}
+        if preset == "release" and self.only is None:
+            named = {f"{tier.name}: {name}": line for name, line in tier.commands.items()}
+            commands = {name: line for name, line in named.items() if not self.reuse_pass(name)}
         tests: list[Test] = []
 
         def build() -> bool:
-            tests.extend(self.selected(tier, preset))
-            if not tests and preset in tier.patterns and self.only is None:
+            selected = tiers.members(self.tiers, tier, preset, presets.tests_of(preset), self.only)
+            if not selected and preset in tier.patterns and self.only is None:
                 print(f"the tier {tier.name} selects no test in the preset {preset}")
                 return False
+            tests.extend(test for test in selected if not self.reuse_pass(test.name, preset))
+            if len(tests) < len(selected):
+                print(f"{len(selected) - len(tests)} of {len(selected)} tests passed in an earlier run")
             return not (tests or commands) or presets.build(preset, tier.build.get(preset), tests)
 
         if not self.prepare(f"{tier.name}: build {preset}", build):
             return []
         for name, line in commands.items():
-            self.command(f"{tier.name}: {name}", line)
+            self.command(name, line)
         return tests
 
     def runnable(self, preset: str, tests: Sequence[Test]) -> list[Test]:
@@ -106,24 +159,30 @@ class Session:
         self.skipped += [f"{test.name} ({preset}): {obstacle}" for test, obstacle in obstacles.items() if obstacle]
         return [test for test in tests if not obstacles[test]]
 
-    def run_preset(self, together: Sequence[Tier], preset: str) -> None:
-        tests = self.runnable(preset, [test for tier in together for test in self.prepare_preset(tier, preset)])
-        asan_follows = preset == "release" and self.only is None and any("asan" in tier.patterns for tier in together)
+    def run_preset(self, tier: Tier, preset: str) -> None:
+        tests = self.runnable(preset, self.prepare_preset(tier, preset))
+        asan_follows = preset == "release" and self.only is None and "asan" in tier.patterns
 
         def run() -> bool:
             with presets.building_ahead("asan") if asan_follows else contextlib.nullcontext():
                 return self.test(preset, tests)
 
         if tests:
-            self.step(f"{' and '.join(tier.name for tier in together)}: test {preset}", run)
+            self.step(f"{tier.name}: test {preset}", run)
 
-    def run_tiers(self, together: Sequence[Tier]) -> bool:
-        """The tiers share one run of ctest in each preset, so the waits of one overlap the work of another. A step that fails does not stop the others.
-        Returns whether all of them passed."""
+    def run_tier(self, tier: Tier) -> bool:
+        """A step that fails does not stop the others. Returns whether all of them passed."""
         failed_before = len(self.failed)
         for preset in tiers.PRESETS:
-            self.run_preset([tier for tier in together if preset in tier.patterns or (preset == "release" and tier.commands)], preset)
+            if preset in tier.patterns or (preset == "release" and tier.commands):
+                self.run_preset(tier, preset)
         return len(self.failed) == failed_before
+
+    def state_of_the_tree(self) -> str:
+        if path := self.record.tree.edited_file():
+            return f"{path} changed during the run, so these results do not hold for this tree"
+        passes = [name for name in self.required if self.record.find_pass(name)]
+        return f"{len(passes)} of {len(self.required)} passed on this tree"
 
     def finish(self) -> int:
         """Prints the summary, and returns the exit status."""
@@ -137,10 +196,14 @@ class Session:
         for name, took in [*self.times, ("total", sum(took for _, took in self.times))]:
             print(f"{took:6.0f}  {name}")
         print()
-        for word, names in (("SKIPPED", self.skipped), ("FLAKY", self.flaky), ("FAILED", self.failed)):
+        flaky = {name for name in self.required if (outcome := self.record.find_pass(name)) and outcome.flaky}
+        for word, names in (("SKIPPED", self.skipped), ("FLAKY", sorted(flaky.union(self.flaky))), ("FAILED", self.failed)):
             for name in names:
                 print(f"{word}: {name}")
         if self.failed and "SKEP_NEW_SEED" in os.environ:
             print(f"To repeat the random inputs, set SKEP_NEW_SEED={os.environ['SKEP_NEW_SEED']}")
+        if self.passed_earlier:
+            print(f"An earlier run gave {self.passed_earlier} of the passes. To run everything again, add --again.")
         print(f"{self.passed} passed, {len(self.failed)} failed, {len(self.skipped)} skipped")
+        print(self.state_of_the_tree())
         return 1 if self.failed else 0

@@ -19,8 +19,11 @@ class Test:
     def matches(self, pattern: str) -> bool:
         return set(pattern[1:].split("+")) <= set(self.labels) if pattern.startswith("@") else fnmatch.fnmatchcase(self.name, pattern)
 
-    def cost(self) -> int:
-        """The timeout stands in for the duration. A test that needs several of ctest's slots gets them only at the beginning, or alone at the end."""
+    def cost(self, seconds: int | None = None) -> int:
+        """Without measured seconds, the timeout stands in for the duration.
+        A test that needs several of ctest's slots gets them only at the beginning, or alone at the end."""
+        if seconds is not None:
+            return seconds * self.processors
         return 1 if "unit" in self.labels else 2 if "fuzz" in self.labels else self.timeout_s * self.processors
 
 
@@ -59,14 +62,20 @@ def tier_of(tiers: Mapping[str, Tier], preset: str, test: Test) -> Tier | None:
     return next((tier for tier in tiers.values() if tier.selects(preset, test)), None)
 
 
-def members(tiers: Mapping[str, Tier], tier: Tier, preset: str, tests: Sequence[Test]) -> list[Test]:
-    return [test for test in tests if tier_of(tiers, preset, test) is tier]
+def members(tiers: Mapping[str, Tier], tier: Tier, preset: str, tests: Sequence[Test], only: str | None) -> list[Test]:
+    """only: a pattern that the tests must also match."""
+    return [test for test in tests if tier_of(tiers, preset, test) is tier and (only is None or test.matches(only))]
 
 
 def suite_of(tiers: Mapping[str, Tier], path: str) -> Tier | None:
     """The heavy suite that lists the nearest directory above a file."""
     listed = {directory: tier for tier in tiers.values() for directory in tier.directories}
     return next((listed[str(parent)] for parent in pathlib.PurePath(path).parents if str(parent) in listed), None)
+
+
+def touched_suites(tiers: Mapping[str, Tier], paths: Iterable[str]) -> list[str]:
+    owners = [suite_of(tiers, path) for path in paths]
+    return [tier.name for tier in tiers.values() if tier in owners]
 
 
 def problems(tiers: Mapping[str, Tier], tests: Mapping[str, Sequence[Test]]) -> Iterator[str]:

@@ -1,45 +1,93 @@
-"""What a CI run takes from the source tree: its seed from the content, and its heavy suite from the recent changes."""
+"""The source tree as a test run sees it: its digest, edits during the run, and recent changes."""
 
 import hashlib
 import os
 import pathlib
 import subprocess
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
-from tiers import Tier, suite_of
-
-RECENT_COMMITS = 20  # A fresh clone does not say where the submitted work begins.
-
-Files = Mapping[str, str]  # the digest of each file, by path
+DEFAULT_BASES = ("origin/main", "main")
 
 
-def read() -> Files:
-    """All files but the manual, so that editing a page changes no seed."""
-    paths = subprocess.run(["tests/lint/files.sh", "all"], stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
-    return {path: hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest() for path in paths if not path.endswith(".md")}
+def list_files() -> list[str]:
+    listing = subprocess.run(["tests/lint/files.sh", "all"], stdout=subprocess.PIPE, check=True)
+    return sorted(os.fsdecode(line) for line in listing.stdout.splitlines())
 
 
-def seed(files: Files) -> int:
-    lines = (f"{path} {files[path]}\n" for path in sorted(files))
-    return int(hashlib.sha256("".join(lines).encode()).hexdigest()[:8], 16)
+def change_times(paths: Iterable[str]) -> dict[str, int]:
+    """Unlike the modification time, no program can set this time back. A missing file has none."""
+    times = {}
+    for path in paths:
+        try:
+            times[path] = os.stat(path).st_ctime_ns
+        except OSError:
+            continue
+    return times
 
 
-def changed_paths() -> list[str]:
-    """The files that differ from the commit SKEP_BASE, or that the recent commits changed. Empty where git has no such history."""
-    base = os.environ.get("SKEP_BASE")
-    command = ["git", "diff", "--name-only", "--no-renames", base or f"HEAD~{RECENT_COMMITS}", "--"]
+class Tree:
+    """All files that git does not ignore. That includes the manual, which many tests read."""
+
+    def __init__(self) -> None:
+        paths = list_files()
+        directories = {str(parent) for path in paths for parent in pathlib.PurePath(path).parents}
+        self._files = change_times(paths)
+        self._directories = change_times(directories)
+        self._edited: str | None = None
+        digest = hashlib.sha256()
+        for path in self._files:
+            content = hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest()
+            digest.update(ascii((path, os.access(path, os.X_OK), content)).encode())
+        self.digest = digest.hexdigest()
+
+    def edited_file(self) -> str | None:
+        """A file that was written, added or removed since the digest, even if that was undone."""
+        if self._edited is None:
+            self._edited = self._written_file() or self._added_file()
+        return self._edited
+
+    def _written_file(self) -> str | None:
+        now = change_times(self._files)
+        return next((path for path, time in self._files.items() if now.get(path) != time), None)
+
+    def _added_file(self) -> str | None:
+        now = change_times(self._directories)
+        if now == self._directories:
+            return None
+        self._directories = now
+        return next((path for path in list_files() if path not in self._files), None)
+
+
+def git(*arguments: str) -> list[str] | None:
+    """The lines that git prints, or None if it fails."""
     try:
-        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
-    except (FileNotFoundError, subprocess.CalledProcessError) as error:
-        if base:
-            raise SystemExit(f"tests/run.sh: git cannot compare the tree with SKEP_BASE={base}") from error
-        return []
+        done = subprocess.run(["git", *arguments], capture_output=True, text=True, check=True)
+    except (FileNotFoundError, subprocess.CalledProcessError):
+        return None
+    return done.stdout.splitlines()
 
 
-def choose_suite(tiers: Mapping[str, Tier], files: Files, paths: Iterable[str]) -> tuple[Tier, list[Tier]]:
-    """The heavy suite of a CI run, and the suites of all changed paths. The seed decides between several."""
-    suites = [tier for tier in tiers.values() if tier.directories]
-    owners = [suite_of(tiers, path) for path in paths]
-    changed = [suite for suite in suites if suite in owners]
-    candidates = changed or suites
-    return candidates[seed(files) % len(candidates)], changed
+def changes_since(base: str) -> list[str] | None:
+    """The files that changed since HEAD branched off from the base, committed or not."""
+    fork = git("merge-base", base, "HEAD")
+    if not fork:
+        return None
+    changed = git("diff", "--name-only", "--no-renames", fork[0], "--")
+    added = git("ls-files", "--others", "--exclude-standard")
+    if changed is None or added is None:
+        return None
+    return changed + added
+
+
+def changes() -> tuple[str, list[str]] | None:
+    """The base, and the files that changed since. None if git knows no default base."""
+    if base := os.environ.get("SKEP_BASE"):
+        paths = changes_since(base)
+        if paths is None:
+            raise SystemExit(f"tests/run.sh: git cannot compare the tree with SKEP_BASE={base}")
+        return base, paths
+    for base in DEFAULT_BASES:
+        paths = changes_since(base)
+        if paths is not None:
+            return base, paths
+    return None
