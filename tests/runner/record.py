@@ -25,10 +25,13 @@ class Outcome:
     seconds: int = 0
     skips: list[str] = dataclasses.field(default_factory=list)  # as TEST:CASE
     flaky: bool = False  # it had failed before, with the same tree and seed
+    committed_tree: str = ""  # of a command, since some commands test a clone of HEAD
 
     def is_valid(self) -> bool:
         types = [type(value) for value in vars(self).values()]
-        return types == [bool, int, list, bool] and all(type(skip) is str for skip in self.skips)
+        if types != [bool, int, list, bool, str]:
+            return False
+        return all(isinstance(skip, str) for skip in self.skips)
 
 
 def read_outcomes(path: pathlib.Path) -> dict[str, Outcome]:

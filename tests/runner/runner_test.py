@@ -354,6 +354,12 @@ class Continuing(Project):
         self.write("manual.md", "text\n")
         self.assertEqual(self.ran(), [])
 
+    def test_a_commit_repeats_only_the_commands_since_they_may_clone_it(self):
+        self.write("engine/main.c", "changed")
+        self.ran()
+        self.commit()
+        self.assertEqual(self.ran(), ["style"])
+
     def test_an_edit_during_the_run_ends_the_recording_even_if_it_is_undone(self):
         self.write("build/a", "cp -p manual.md build/saved; echo other >manual.md; cp -p build/saved manual.md")
         self.ran()

@@ -14,6 +14,7 @@ import machine
 import presets
 import skips
 import tiers
+import tree
 from record import Outcome, Record
 from tiers import Test, Tier
 
@@ -79,8 +80,10 @@ class Session:
         outcome = self.record.find_pass(name)
         if outcome is None:
             return False
+        has_other_commit = not preset and outcome.committed_tree != tree.committed_tree()
         # The machine may have got what a skipped case needs.
-        if not all(skips.is_allowed(skip, skips.read_allowed("tests/skips.txt")) for skip in outcome.skips):
+        may_skip = all(skips.is_allowed(skip, skips.read_allowed("tests/skips.txt")) for skip in outcome.skips)
+        if has_other_commit or not may_skip:
             self.record.withdraw([name])
             return False
         self.passed += 1
@@ -89,8 +92,9 @@ class Session:
         return True
 
     def command(self, name: str, line: str) -> None:
+        committed_tree = tree.committed_tree()
         good = self.prepare(name, lambda: subprocess.run(shlex.split(line), check=False).returncode == 0)
-        self.record.add({name: Outcome(good, seconds=math.ceil(self.times[-1][1]))})
+        self.record.add({name: Outcome(good, seconds=math.ceil(self.times[-1][1]), committed_tree=committed_tree)})
         self.passed += good
 
     def record_results(self, preset: str, results: presets.Results) -> None:

@@ -67,6 +67,11 @@ def git(*arguments: str) -> list[str] | None:
     return done.stdout.splitlines()
 
 
+def committed_tree() -> str:
+    """The ID of the files in HEAD. Empty without git."""
+    return "".join(git("rev-parse", "HEAD^{tree}") or [])
+
+
 def changes_since(base: str) -> list[str] | None:
     """The files that changed since HEAD branched off from the base, committed or not."""
     fork = git("merge-base", base, "HEAD")
