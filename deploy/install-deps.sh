@@ -14,7 +14,7 @@
 #   deploy/install-deps.sh --buildah   also buildah, to compare the images of Dockerfiles
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --foreign   also an older glibc and Python, to imitate other distributions
-#   deploy/install-deps.sh --previous  also the libraries of the previous release, to test the upgrade
+#   deploy/install-deps.sh --previous  also what only the previous release needs to build, if anything, to test the upgrade
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
 # With --list it installs nothing and prints the packages' names, one a line.
@@ -47,7 +47,6 @@ with_web=false
 with_projects=false
 with_buildah=false
 with_foreign=false
-with_previous=false
 with_packaging=false
 only_list=false
 for option in "$@"; do
@@ -65,7 +64,7 @@ for option in "$@"; do
     --buildah) with_buildah=true ;;
     --opentelemetry) with_opentelemetry=true ;;
     --foreign) with_foreign=true ;;
-    --previous) with_previous=true ;;
+    --previous) ;; # Release 0.2.0 builds with the same packages as this tree.
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
     -h | --help)
@@ -159,7 +158,6 @@ packages=("${run_packages[@]}")
 ! $with_examples || packages+=("${examples_packages[@]}")
 ! $with_ec2 || packages+=(awscli)
 ! $with_buildah || packages+=(netavark)
-! $with_previous || packages+=(liblz4-dev)
 ! $with_packaging || packages+=("${packaging_packages[@]}")
 if $only_list; then
     printf '%s\n' "${packages[@]}" | sort -u
@@ -393,18 +391,6 @@ if $with_projects; then
     from_npm pnpm 10
     from_npm yarn 1
     from_npm @yarnpkg/cli-dist 4
-fi
-
-# The previous release links Debian 12's binary libraft, and refuses Debian 13's.
-unpack_previous_libraft() {
-    local sources
-    need_root "Debian 12's libraft-dev"
-    refresh &&
-        sources=$({ debian_sources bookworm bookworm && debian_sources trixie bookworm; } | grep ' bookworm main$') &&
-        with_sources "$cache/skep-raft.apt" "$sources" replace "$cache/skep-raft" true libraft-dev
-}
-if $with_previous && [ ! -d "$cache/skep-raft" ]; then
-    unpack_previous_libraft || fail "could not unpack Debian 12's libraft-dev into $cache/skep-raft"
 fi
 
 # ---- Packages of conda-forge ----

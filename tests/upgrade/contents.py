@@ -1,15 +1,19 @@
 """What the previous release stores in the cluster, and the checks that all of it still works."""
 
 import json
+import re
+import subprocess
 import unittest
 from pathlib import Path
 
-from cluster import FAILED, wait_for
+from cluster import FAILED, free_ports, wait_for
+from debian_images import Entry, symlink, write_image
 from projects import write_files, write_wheel
 
 NODES = ("n1", "n2")
 SECRET = "correct horse"
 LARGE = "x" * 50000  # is stored outside the Raft log
+CALL_BYTES = 20 << 20  # travels in pieces
 WAIT_SECONDS = 90
 
 PYTHON = {"runtime": "python", "handler": "main.py:handle"}
@@ -39,6 +43,29 @@ def handle(value):
     print("last words", flush=True)
     return value + "-" + open("/data/repair").read()
 """
+MODEL = """
+import os, pathlib
+def handle(value):
+    return [len(value), os.environ["COLOR"], pathlib.Path("tuned/weights").read_text()]
+"""
+DOCKERFILE = """
+FROM tiny:1
+RUN mkdir /srv && echo {word} >/srv/word && chown -R 33:44 /srv
+USER 33:44
+WORKDIR /srv
+"""
+APPLICATION = """
+import skep
+app = skep.App("sums")
+
+@app.function(cpu=0.1)
+def square(number):
+    return number * number
+
+@app.function(cpu=0.1)
+def total(count):
+    return sum(square.map(range(count)))
+"""
 
 # The fields of each listing that no step of an upgrade may change.
 LISTINGS = {
@@ -50,6 +77,8 @@ LISTINGS = {
     "image list": ("name", "digest"),
     "schedule list": ("function", "cron"),
     "setting list": ("key", "value"),
+    "webhook list": ("name", "set_by"),
+    "gateway list": ("name",),
     "invocation list lab/archive": ("invocation", "state"),
     "invocation list lab/parked": ("invocation", "state"),
     "invocation list lab/fragile": ("invocation", "state"),
@@ -80,12 +109,30 @@ def write_cart(cluster, name, **keys):
     return directory
 
 
+def write_built(cluster, name, word, **keys):
+    directory = write_project(cluster, name, image="./Dockerfile", command=["sh"], root="writable",
+                              **keys)
+    write_files(directory, {"Dockerfile": DOCKERFILE.format(word=word)})
+    return directory
+
+
+def write_busybox_image(path):
+    def output(*command):
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+    files = {f"bin/{name}": symlink("busybox") for name in output("/bin/busybox", "--list").split()}
+    for program in "/bin/busybox", *re.findall(r"/\S+", output("ldd", "/bin/busybox")):
+        files[program[1:]] = Entry(Path(program).read_bytes(), 0o755)
+    return write_image(path, None, files)
+
+
 class Contents:
     def __init__(self, cluster):
         self.cluster, self.notes = cluster, []
         self.jobs = {}  # the output of each accepted job, by its ID
         self._add_access()
         self._add_functions()
+        self._add_images_and_applications()
         self._add_jobs()
         self.listed = self._listings()
         expect.assertEqual({row[0] for row in self.listed}, set(LISTINGS))
@@ -105,6 +152,9 @@ class Contents:
         skep("token", "revoke", "retired")
         for value in "an earlier value", SECRET:
             skep("secret", "set", "shop/db", "--file", "-", input=value.encode())
+        skep("secret", "set", "shop/settings", "--file", "-", input=b"COLOR=gray\n")
+        hook = f"http://127.0.0.1:{free_ports(1)[0]}/hook"
+        skep("webhook", "set", "alerts", "--url-file", "-", input=hook.encode())
 
     def _add_functions(self):
         def deploy(name, code=None, **keys):
@@ -128,6 +178,27 @@ class Contents:
         deploy("lab/archive", ECHO, schedules=[{"name": "leap", "cron": "0 0 29 2 *"}])
         deploy("lab/parked", ECHO, placement={"require": {"rack": "new"}})
         deploy("lab/fragile", FRAGILE, retries={"max": 0}, volumes={"/data": {"shared": "data"}})
+
+    def _add_images_and_applications(self):
+        cluster = self.cluster
+        cluster.skep("image", "import", "tiny-1", write_busybox_image(f"{cluster.folder}/tiny"))
+        cluster.skep("deploy", write_project(cluster, "shop/desk", image="tiny-1", command=["sh"],
+                                             isolation="cell", sandbox={"max": 4}))
+        cluster.skep("deploy", write_built(cluster, "shop/built", "built"), timeout=WAIT_SECONDS)
+        model = write_project(cluster, "shop/model", MODEL, packages={"models": ["./tuned"]},
+                              secrets=[{"name": "settings", "variables": True}],
+                              resources={"cpu": ["100m", 2], "memory": ["64Mi", "1Gi"]})
+        write_files(model, {"tuned/weights": "1 2 3"})
+        cluster.skep("deploy", model)
+        write_files(cluster.folder, {"projects/sums/sums.py": APPLICATION})
+        cluster.skep("deploy", Path(cluster.folder, "projects/sums/sums.py"), timeout=WAIT_SECONDS)
+        wait_for(self._has_usage, "the usage is committed", WAIT_SECONDS)
+        wait_for(lambda: b"skep.step-" not in cluster.skep("function", "list").stdout,
+                 "the temporary functions of the build are gone", WAIT_SECONDS)
+
+    def _has_usage(self):
+        return any(row["function"].endswith("echo")
+                   for row in self.cluster.rows("usage", "--by", "function"))
 
     def _add_jobs(self):
         self.finished = {self.spawn("lab/archive", value, "--key", value[:5]): value
@@ -160,8 +231,21 @@ class Contents:
             json.loads(self.cluster.call(name, json.dumps(note))),
             {"package": "1.0", "secret": SECRET, "nested": [note, note], "notes": self.notes})
 
+    def check_built(self, name, word):
+        """The image's user can write to the directory that the build gave it."""
+        expect.assertEqual(self.cluster.call(name, "id -u; cp word copy; cat copy").decode(),
+                           f"33\n{word}\n")
+
+    def check_images_and_applications(self):
+        self.check_built("shop/built", "built")
+        large = self.cluster.skep("call", "shop/model", "--file", "-",
+                                  input=json.dumps("x" * CALL_BYTES).encode())
+        expect.assertEqual(json.loads(large.stdout), [CALL_BYTES, "gray", "1 2 3"])
+        expect.assertEqual(json.loads(self.cluster.call("sums-total", "4")), 14)
+
     def check_stored(self):
         expect.assertEqual(self.listed - self._listings(), set())
+        expect.assertTrue(self._has_usage())
         self.check_results(self.finished)
         expect.assertIn(self.spawn("lab/archive", "small", "--key", "small"), self.finished)
         expect.assertIn(b"last words", self.cluster.skep("logs", self.dead).stdout)
@@ -175,6 +259,7 @@ class Contents:
                     if row["state"] == "done"}
 
         earlier = ticks()
+        self.check_images_and_applications()
         for node in NODES:
             cart = f"shop/cart-{node}"
             self.check_cart(cart)

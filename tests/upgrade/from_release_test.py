@@ -16,7 +16,8 @@ from pathlib import Path
 
 import previous_release
 from cluster import BIN, DONE, STABLE_ELECTION_TIMEOUT, Cluster, run, wait_for
-from contents import NODES, WAIT_SECONDS, Contents, on, write_cart
+from colleagues import Colleague
+from contents import NODES, WAIT_SECONDS, Contents, on, write_built, write_cart
 from old_clients import OldClients
 from traffic import Traffic
 from web_apps import Site
@@ -44,12 +45,17 @@ class FromThePreviousRelease(unittest.TestCase):
             self.cluster.configure_raft(name, "snapshot_entries: 1024")
         self.contents = Contents(self.cluster)
         self.clients = OldClients(self.cluster, self.contents.tokens)
+        self.colleagues = []  # who have logged in
+        self.admit(Colleague(self.cluster, "kim"))
+        latecomer = Colleague(self.cluster, "lee")
         self.back_up()
         with Traffic(self.requests()) as self.traffic:
             self.check("the previous release")
             self.upgrade()
+            self.admit(Colleague(self.cluster, "ida"))
             self.roll_back_and_forward()
             self.finalize()
+            self.admit(latecomer)
             self.replace_agent("n2", NEW)
             self.check("all daemons are new")
         self.assertEqual(self.traffic.failures, [])
@@ -57,6 +63,7 @@ class FromThePreviousRelease(unittest.TestCase):
               f"failed during restarts: {dict(self.traffic.excused)}", file=sys.stderr)
         self.contents.check_results(self.contents.jobs)
         self.contents.run_waiting_jobs()
+        self.remove_colleagues()
         self.new_skep("audit", "export", "--to", self.recovery / "audit")
         self.new_skep("audit", "verify", self.recovery / "audit", "--ca", self.recovery / "ca.crt")
         self.cluster.programs = NEW
@@ -81,7 +88,6 @@ class FromThePreviousRelease(unittest.TestCase):
 
     def roll_back_and_forward(self):
         """Each kind of old daemon starts from the files that the new daemon has written."""
-        self.new_skep("setting", "set", "functions.ports", "none")  # as the changelog advises
         self.cause_raft_snapshots()
         leader = self.cluster.elected()
         self.replace_gateway(OLD)
@@ -106,6 +112,12 @@ class FromThePreviousRelease(unittest.TestCase):
         self.cluster.transfer(successor)
         self.check("another leader, from a Raft snapshot of the new version")
 
+    def remove_colleagues(self):
+        for colleague in self.colleagues:
+            colleague.check_works()
+            self.new_skep("user", "remove", colleague.name, "--yes")
+            colleague.check_is_refused()
+
     def restore_in_a_new_cluster(self):
         self.start_cluster(1, NEW)
         self.new_skep("backup", "restore", self.recovery / "backup", "--yes", "--ca",
@@ -115,6 +127,7 @@ class FromThePreviousRelease(unittest.TestCase):
         self.contents.cluster, self.contents.notes = self.cluster, []  # Backups have no volumes.
         self.contents.check_results(self.contents.finished)
         self.contents.check_cart("shop/cart-n1")
+        self.contents.check_images_and_applications()
         self.contents.run_waiting_jobs()
         self.cluster.stop()
 
@@ -124,6 +137,8 @@ class FromThePreviousRelease(unittest.TestCase):
         self.contents.check_stored()
         self.contents.check_running()
         self.clients.check()
+        for colleague in self.colleagues:
+            colleague.check_works()
         deployers = {"old": self.cluster.skep, "new": self.new_skep,
                      "remote": self.clients.python_skep}
         for node in NODES:
@@ -133,6 +148,9 @@ class FromThePreviousRelease(unittest.TestCase):
                 project = write_cart(self.cluster, name, env={"PHASE": phase}, **on(node))
                 skep("deploy", project, "--rebuild")
                 self.contents.check_cart(name)
+                word = f"{phase}: {kind} on {node}"  # No build has cached this step.
+                skep("deploy", write_built(self.cluster, f"{name}-built", word, **on(node)))
+                self.contents.check_built(f"{name}-built", word)
         self.traffic.check()
         self.assertEqual(self.cluster.broken(), [])
 
@@ -145,6 +163,10 @@ class FromThePreviousRelease(unittest.TestCase):
         self.addCleanup(lambda: sys.stderr.write(cluster.logs()))  # A stopped cluster has no logs.
         cluster.environ["XDG_CACHE_HOME"] = os.path.join(cluster.folder, "cache")
         cluster.start()
+
+    def admit(self, colleague):
+        colleague.log_in_and_save_a_sandbox()
+        self.colleagues.append(colleague)
 
     def back_up(self):
         self.cluster.skep("backup", "create", self.recovery / "backup")

@@ -11,16 +11,14 @@ import shutil
 import subprocess
 from pathlib import Path
 
-COMMIT = "ee1da187a383ef68f461ed8ccf018365dcab3936"
+COMMIT = "c5e2ee9e3c4c851be5906e634247ef9585c630c9"
 
 ROOT = Path(__file__).resolve().parents[2]
 SOURCE = ROOT / "build/previous" / COMMIT[:8]
-BUILD = SOURCE / "build"
+# With the release's own preset and directory, ccache has what a checkout of that commit compiled.
+BUILD = SOURCE / "build/release"
 PROGRAMS = str(BUILD / "bin")
-TARGETS = ("skep", "skep-scheduler", "skep-web", "agent/all")
-# -gtoggle omits the debug information. With -w, a newer compiler's warnings do not stop the build.
-OPTIONS = ("-GNinja", "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_C_COMPILER=gcc",
-           "-DCMAKE_C_FLAGS=-gtoggle -w")
+TARGETS = ("skep", "skep-scheduler", "skep-web", "agent/all", "cli/all")
 
 
 def run(*command: str | Path, advice: str = "", data: bytes = b"") -> bytes:
@@ -47,7 +45,7 @@ def build() -> None:
     if not SOURCE.exists():
         extract()
     if not (BUILD / "build.ninja").exists():
-        run("cmake", "--fresh", "-S", SOURCE, "-B", BUILD, *OPTIONS,
+        run("cmake", "--fresh", "-S", SOURCE, "--preset", "release",
             advice="`deploy/install-deps.sh --previous` installs its libraries.")
     jobs = os.environ.get("CMAKE_BUILD_PARALLEL_LEVEL") or str(len(os.sched_getaffinity(0)))
     run("cmake", "--build", BUILD, "--parallel", jobs, "--target", *TARGETS)
