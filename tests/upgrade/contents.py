@@ -141,6 +141,8 @@ class Contents:
         skep = self.cluster.skep
         skep("setting", "set", "seal.required", "yes")
         skep("setting", "set", "builder.disk", "256Mi")
+        # The default, a whole CPU, does not fit if one node has got most of the minimums.
+        skep("setting", "set", "builder.cpu", "250m")
         for namespace in "shop", "lab":
             skep("namespace", "create", namespace, "--owner", "olga")
         skep("role", "put", "support", "--may", "function.read,log.read")
@@ -193,8 +195,14 @@ class Contents:
         write_files(cluster.folder, {"projects/sums/sums.py": APPLICATION})
         cluster.skep("deploy", Path(cluster.folder, "projects/sums/sums.py"), timeout=WAIT_SECONDS)
         wait_for(self._has_usage, "the usage is committed", WAIT_SECONDS)
-        wait_for(lambda: b"skep.step-" not in cluster.skep("function", "list").stdout,
-                 "the temporary functions of the build are gone", WAIT_SECONDS)
+        self.wait_for_the_end_of_builds()
+
+    def wait_for_the_end_of_builds(self):
+        def has_ended():
+            listings = [self.cluster.skep("function", "list"), self.cluster.skep("ps")]
+            return not any(b"skep.step-" in listing.stdout for listing in listings)
+
+        wait_for(has_ended, "the functions and sandboxes of build steps are gone", WAIT_SECONDS)
 
     def _has_usage(self):
         return any(row["function"].endswith("echo")

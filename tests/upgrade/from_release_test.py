@@ -151,6 +151,7 @@ class FromThePreviousRelease(unittest.TestCase):
                 word = f"{phase}: {kind} on {node}"  # No build has cached this step.
                 skep("deploy", write_built(self.cluster, f"{name}-built", word, **on(node)))
                 self.contents.check_built(f"{name}-built", word)
+        self.contents.wait_for_the_end_of_builds()
         self.traffic.check()
         self.assertEqual(self.cluster.broken(), [])
 
