@@ -1,5 +1,9 @@
 #include "cli/common/usable_nodes.h"
 
+#include <string.h>
+
+#include "common/mem.h"
+
 bool namespace_is_confined(struct client *c, const char *space)
 {
     struct arena a = {0};
@@ -15,4 +19,13 @@ bool node_is_usable_by(const struct record *node, const char *space, bool confin
 {
     return record_is(node, "reserved_for", space) ||
            (!confined && record_is(node, "reserved_for", ""));
+}
+
+const char *node_labels_of(const struct record *node, struct arena *a)
+{
+    const char *labels = record_value(node, "labels"), *name = record_value(node, "name");
+    const size_t size = strlen(labels) + sizeof ",node=" + strlen(name);
+    char *text = mem_must(arena_alloc(a, size));
+    (void)snprintf(text, size, "%s%snode=%s", labels, labels[0] != '\0' ? "," : "", name);
+    return text;
 }

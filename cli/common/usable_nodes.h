@@ -10,4 +10,8 @@ bool namespace_is_confined(struct client *c, const char *space);
 /* node: a row of the query "nodes". */
 bool node_is_usable_by(const struct record *node, const char *space, bool confined);
 
+/* Returns the labels of a row of the query `node` as KEY=VALUE, separated by commas. They end with
+ * node=NAME, as for placement. The text is in the arena. */
+const char *node_labels_of(const struct record *node, struct arena *a);
+
 #endif

@@ -196,9 +196,9 @@ static struct status agent_write(const struct dev *d, const struct daemon *k, st
     struct status s = put_member(d, k, &text);
     if (status_is_ok(s)) {
         s = buffer_printf(&text,
-                          "capacity: {cpu: %d, memory: %" PRIu64 "Mi}\nlabels: {node: %s}\n"
+                          "capacity: {cpu: %d, memory: %" PRIu64 "Mi}\n"
                           "listen: 127.0.0.1:0\n" ALLOW_FAULTS,
-                          get_nprocs(), share_mib, k->name);
+                          get_nprocs(), share_mib);
     }
     if (status_is_ok(s)) {
         s = put_cells(d, k, &text);

@@ -1,6 +1,7 @@
 #include "cli/exercise/view.h"
 
 #include "cli/common/cli.h"
+#include "cli/common/usable_nodes.h"
 #include "common/mem.h"
 
 #include <stdlib.h>
@@ -106,7 +107,7 @@ struct labels_reading {
 static void labels_take(void *data, const struct record *row)
 {
     const struct labels_reading *r = data;
-    const char *labels = record_value(row, "labels");
+    const char *labels = node_labels_of(row, r->arena);
     const size_t size = strlen(labels) + sizeof ",,";
     char *text = mem_must(arena_alloc(r->arena, size));
     (void)snprintf(text, size, ",%s,", labels);

@@ -1,5 +1,6 @@
 /* skep node roll: takes nodes out of service a few at a time, runs the user's command for each, and
  * brings them back. */
+#include "cli/common/usable_nodes.h"
 #include "cli/remote/cluster_view.h"
 #include "cli/remote/node_proof.h"
 #include "cli/remote/roll_mark.h"
@@ -360,7 +361,7 @@ static struct status node_offer(struct roll *r, const struct record *row, struct
     if (r->options->label != NULL && !n.resumes) {
         TRY(cluster_view_ask(&r->view, "node", n.item.name, &shown, msg));
         if (shown.rows_count == 0 ||
-            !labels_have(record_value(&shown.rows[0], "labels"), r->options->label)) {
+            !labels_have(node_labels_of(&shown.rows[0], &r->arena), r->options->label)) {
             return status_ok();
         }
     }

@@ -109,9 +109,8 @@ class Lifecycle:
     def call_on(self, node):
         """Leaves an instance with a network of its own on the node."""
         name = f"on-{node}"
-        self.skep("node", "label", node, f"only={node}")
         self.deploy(name, f"name: {name}\nruntime: python\nhandler: main.py:handle\nstartup_timeout: 1m\ntimeout: 2m\nscaling: {{idle: 1h}}\n"
-                          f"resources: {{cpu: 100m}}\nplacement: {{require: {{only: {node}}}}}\nnetwork: {{egress: ['{WORKSTATION}:9']}}\n",
+                          f"resources: {{cpu: 100m}}\nplacement: {{require: {{node: {node}}}}}\nnetwork: {{egress: ['{WORKSTATION}:9']}}\n",
                     "def handle(payload): return payload")
         check.assertEqual(self.skep("call", name, "--data", '"here"').strip(), '"here"')
 

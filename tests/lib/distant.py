@@ -208,7 +208,7 @@ class DistantCluster(Cluster):
             else:
                 lines += [f"name: {name}", f"schedulers: {addresses}"]
             if name[0] == "n":
-                lines += [f'listen: "{self.network.address(name)}:{AGENT_PORT}"', f"labels: {{node: {name}}}", "capacity: {cpu: 16, memory: 16Gi}",
+                lines += [f'listen: "{self.network.address(name)}:{AGENT_PORT}"', "capacity: {cpu: 16, memory: 16Gi}",
                           "gvisor: {enabled: off}", "network: {egress: off}", f"cells: {{prewarmed: 0, uids: {{first: {self._first_uid(name)}, count: 4000}}}}"]
             pathlib.Path(folder, "config.yaml").write_text("\n".join(lines) + "\n")
         user = f"{self.data}/{CLIENT}"

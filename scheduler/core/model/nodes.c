@@ -104,6 +104,17 @@ void drain_changed(struct node *n)
     n->drain.clean = false;
 }
 
+bool node_has_label(const struct node *n, const struct pair *label)
+{
+    for (size_t k = 0; k < n->labels_count; k++) {
+        if (strcmp(n->labels[k].key, label->key) == 0 &&
+            strcmp(n->labels[k].value, label->value) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void label_updates_follow(const struct core *c, struct node *n)
 {
     n->reserved_for = reserved_nodes_owner(c->reservations, &c->catalog, n->name);
@@ -112,7 +123,7 @@ void label_updates_follow(const struct core *c, struct node *n)
     size_t count;
     const struct node_label *all =
         node_labels_list(&c->catalog, n->name, n->claims, n->claims_count, a, &count);
-    n->labels = mem_must(arena_zalloc(a, count, sizeof n->labels[0]));
+    n->labels = mem_must(arena_zalloc(a, count + 1, sizeof n->labels[0]));
     n->labels_count = 0;
     for (size_t i = 0; i < count; i++) {
         const struct node_label *l = &all[i];
@@ -121,6 +132,10 @@ void label_updates_follow(const struct core *c, struct node *n)
                 (struct pair){.key = mem_must(arena_text(a, l->key, strlen(l->key))),
                               .value = mem_must(arena_text(a, l->value, strlen(l->value)))};
         }
+    }
+    const struct pair own_name = {.key = "node", .value = n->name};
+    if (!node_has_label(n, &own_name)) {
+        n->labels[n->labels_count++] = own_name;
     }
 }
 

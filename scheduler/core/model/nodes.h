@@ -156,7 +156,9 @@ struct node *node_of_peer(const struct core *c, uint64_t peer);
 /* An instance runs on the node, or has ended there: its agent must say anew that it holds
  * nothing. */
 void drain_changed(struct node *n);
-/* Computes the node's labels from the catalog and its claims. node_describe must follow. */
+bool node_has_label(const struct node *n, const struct pair *label);
+/* Computes the node's labels from the catalog and its claims, and adds node=NAME, also beside
+ * another value of that key. node_describe must follow. */
 void label_updates_follow(const struct core *c, struct node *n);
 /* Takes the node's admission, mode and labels from the catalog. */
 void node_follow_catalog(struct core *c, struct node *n);

@@ -254,12 +254,7 @@ static void say_labels(struct line *l, const struct node *n, const struct functi
     line_say(l, "give it the label");
     for (size_t r = 0; r < spec->require_count; r++) {
         const struct pair *p = &spec->require[r];
-        bool there = false;
-        for (size_t k = 0; k < n->labels_count; k++) {
-            there = there || (strcmp(n->labels[k].key, p->key) == 0 &&
-                              strcmp(n->labels[k].value, p->value) == 0);
-        }
-        if (!there) {
+        if (!node_has_label(n, p)) {
             line_say(l, " %.40s=%.40s", p->key, p->value);
         }
     }

@@ -13,22 +13,11 @@
 #define MIB (UINT64_C(1) << 20)
 #define GIB (UINT64_C(1) << 30)
 
-static bool has_label(const struct node *n, const struct pair *label)
-{
-    bool found =
-        label == NULL || (strcmp(label->key, "node") == 0 && strcmp(label->value, n->name) == 0);
-    for (size_t i = 0; i < n->labels_count && !found; i++) {
-        found = strcmp(n->labels[i].key, label->key) == 0 &&
-                strcmp(n->labels[i].value, label->value) == 0;
-    }
-    return found;
-}
-
 static bool may_build(const struct core *c, const struct node *n,
                       const struct function_spec *builder)
 {
     return node_ready(n) && n->reads >= BUILDER_VERSION &&
-           has_label(n, builder->require_count > 0 ? builder->require : NULL) &&
+           (builder->require_count == 0 || node_has_label(n, builder->require)) &&
            reserved_nodes_admit(&c->catalog, n, builder->name);
 }
 

@@ -24,23 +24,12 @@ struct status make_node_label(const struct action *a, struct command *out)
     return status_ok();
 }
 
-static bool has_label(const struct node *n, const struct pair *label)
-{
-    for (size_t k = 0; k < n->labels_count; k++) {
-        if (strcmp(n->labels[k].key, label->key) == 0 &&
-            strcmp(n->labels[k].value, label->value) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* NULL: the instance's node has every required label. */
 static const struct pair *label_missing(const struct core *c, const struct instance *i)
 {
     const struct function_spec *spec = secret_updates_spec(c, i);
     for (size_t k = 0; spec != NULL && k < spec->require_count; k++) {
-        if (!has_label(i->node, &spec->require[k])) {
+        if (!node_has_label(i->node, &spec->require[k])) {
             return &spec->require[k];
         }
     }

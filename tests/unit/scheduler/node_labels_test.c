@@ -88,6 +88,33 @@ static void a_recorded_key_cannot_be_claimed_by_any_node(void **state)
     expect_node(w, "n2", "labels=zone=a ");
 }
 
+static void expect_start_for(struct world *w, const char *function, const char *value,
+                             const char *line)
+{
+    static struct pair wanted;
+    wanted = (struct pair){.key = "node", .value = value};
+    w->spec.scale_min = 1;
+    w->spec.require = &wanted;
+    w->spec.require_count = 1;
+    forget_lines(w);
+    world_deploy(w, function, 2);
+    world_run(w, 50);
+    assert_non_null(strstr(w->text, line));
+    forget_lines(w);
+}
+
+static void the_key_node_matches_a_name_and_an_explicit_label(void **state)
+{
+    struct world *w = *state;
+    claims_zone_a(w, 2);
+    expect_start_for(w, "g", "n2", "a2 start i1 g");
+    expect_start_for(w, "h", "n1", "a1 start i2 h");
+    label(w, "n2", "node", "large");
+    expect_start_for(w, "k", "large", "a2 start i3 k");
+    expect_start_for(w, "m", "n2", "a2 start i4 m");
+    expect_node(w, "n1", "labels= ");
+}
+
 static void a_pool_labels_its_nodes_unless_their_own_record_does(void **state)
 {
     struct world *w = *state;
@@ -240,6 +267,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_recorded_key_cannot_be_claimed_by_any_node),
+        TEST(the_key_node_matches_a_name_and_an_explicit_label),
         TEST(a_pool_labels_its_nodes_unless_their_own_record_does),
         TEST(bad_labels_are_refused),
         TEST(labels_survive_a_snapshot_and_a_backup_restore),
