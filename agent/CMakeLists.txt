@@ -29,4 +29,4 @@ skep_library(agent_edge
 
 skep_program(skep-agent
   SOURCES main.c
-  LINK agent_edge skep_join skep_build_stamp PkgConfig::popt)
+  LINK agent_edge cell_shared_disk skep_join skep_build_stamp PkgConfig::popt)

@@ -253,7 +253,7 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
              LOG_UINT("lease_ms", l->lease_ms));
     heartbeat_pace(a, l->lease_ms != 0 ? l->lease_ms : AGENT_LEASE_MS_DEFAULT);
     sweeper_limit(a->sweeper, l->retention_ms);
-    if (volume_store_share(a->volumes, l->shared_volumes, &cluster)) {
+    if (volume_store_share(a->volumes, l->shared_volumes, l->shared_volumes_bytes, &cluster)) {
         heartbeat_soon(a);
     }
     a->retention_ms = l->retention_ms;

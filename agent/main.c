@@ -13,6 +13,7 @@
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/vault.h"
 #include "agent/cell/common/id_range.h"
+#include "agent/cell/shared_disk.h"
 #include "agent/check/check_cell.h"
 #include "agent/check/host_check.h"
 #include "agent/egress/firewall.h"
@@ -49,6 +50,8 @@ enum {
     PATH_BYTES_MAX = 4096,
     LOCK_WAIT_MS = 10 * 1000
 };
+
+#define INSTALLED_DATA "/var/lib/skep/agent"
 
 struct options {
     char *config;
@@ -428,6 +431,10 @@ static int stop_instances(const char *folder)
     }
     if (status_is_ok(s)) {
         s = volumes_discard(folder, &msg);
+    }
+    /* The agents of skep dev share one mount, which skep dev stop ends. */
+    if (status_is_ok(s) && strcmp(folder, INSTALLED_DATA) == 0) {
+        s = shared_disk_unmount(LOCAL_VOLUMES, &msg);
     }
     id_range_locks_remove();
     return status_is_ok(s) ? EXIT_DONE : fail(&msg);

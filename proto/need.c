@@ -28,7 +28,8 @@ enum { EXERCISE_OUTCOME_SINCE = 20, EXERCISE_CHANGE_LAST_OF_7 = 7 };
     S("access.review_every", 8) S("namespaces.images", 8) S("vuln.critical", 8) S("vuln.high", 8)  \
     S("vuln.medium", 8) S("vuln.low", 8) S("vuln.scan_every", 8) S("functions.domain", 11) \
     S("calls.offline_for", 16) S("namespaces.logs", 16) S("volumes.shared", 17) \
-    S("images.builder", 19) S("sandboxes.domain", 20) S("namespaces.egress", 20) S("gpu.names", 20)
+    S("images.builder", 19) S("sandboxes.domain", 20) S("namespaces.egress", 20) \
+    S("gpu.names", 20) S("volumes.size", 21)
 /* The same for the last word of namespace.NAME.WORD. */
 #define SINCE_NAMESPACE_SETTINGS(S)                                                                \
     S(".weight", 7, QUOTA) S(".cpu", 7, QUOTA) S(".memory", 7, QUOTA) S(".gpus", 7, QUOTA)         \

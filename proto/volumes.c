@@ -3,6 +3,16 @@
 #include <stdio.h>
 #include <string.h>
 
+bool cache_is_of_steps(const char *name)
+{
+    enum { DIGITS = 16 };
+    const char *slash = strchr(name, '/');
+    const char *own = slash != NULL ? slash + 1 : name;
+    const size_t head = strlen(STEP_CACHE_PREFIX);
+    return strncmp(own, STEP_CACHE_PREFIX, head) == 0 && strlen(own + head) == DIGITS &&
+           strspn(own + head, "0123456789abcdef") == DIGITS;
+}
+
 bool spec_has_caches(const struct function_spec *spec)
 {
     for (size_t i = 0; i < spec->volumes_count; i++) {

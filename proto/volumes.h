@@ -20,6 +20,7 @@ enum {
 
 #define VOLUME_BYTES_MIN (UINT64_C(16) << 20)
 #define VOLUME_BYTES_MAX (UINT64_C(8) << 40)
+#define STEP_CACHE_PREFIX "build." /* 16 hexadecimal digits follow */
 #define SCRATCH_PATH "/scratch"
 #define DIRECTORY_ANY_NAMESPACE "*"
 
@@ -29,6 +30,16 @@ enum {
 #define SHARED_DIRECTORY ".shared"
 #define SHARED_MARKER ".skep"
 #define SHARED_ALL "*" /* as a volume's name: ROOT/NAMESPACE.CREATED itself */
+
+/* A file with the cluster's ID, in a new ROOT on a local disk. It asks the agent to mount a bounded
+ * filesystem there, which is stored in the file SHARED_DISK (agent/cell/shared_disk.h). */
+#define SHARED_DISK_REQUEST ".skep-bounded"
+#define SHARED_DISK ".skep-disk"
+#define SHARED_SIZE_SETTING "volumes.size"
+#define LOCAL_VOLUMES "/var/lib/skep/volumes" /* ROOT of a cluster on one machine */
+
+/* What shared volumes have nearly used up. */
+enum shared_shortage { SHORTAGE_NONE, SHORTAGE_BOUND, SHORTAGE_DISK, SHORTAGE_FILES };
 
 static inline bool volume_is_shared(const struct volume_use *v)
 {
@@ -62,6 +73,9 @@ static inline bool spec_has_volumes(const struct function_spec *spec)
 {
     return spec->volumes_count > 0 || spec->disk_bytes > 0;
 }
+
+/* Whether the cache, with or without its namespace, holds the cache directories of build steps. */
+bool cache_is_of_steps(const char *name);
 
 bool spec_has_caches(const struct function_spec *spec);
 /* Whether it has a writable shared volume or directory. */

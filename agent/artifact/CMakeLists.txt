@@ -1,5 +1,5 @@
 # skep-cell needs only this part.
-skep_library(agent_loop_device SOURCES loop_device.c LINK skep_common)
+skep_library(agent_loop_device SOURCES loop_device.c loop_fs.c LINK skep_common)
 
 # What instances are made of: code and images on this node.
 skep_library(agent_artifact

@@ -1,14 +1,13 @@
 #include "agent/artifact/ephemeral_fs.h"
 
 #include "agent/artifact/loop_device.h"
-#include "common/child_spawn.h"
+#include "agent/artifact/loop_fs.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/store/disk_space.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <linux/fscrypt.h>
 #include <stdio.h>
@@ -22,7 +21,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define FS_BYTES_MAX (UINT64_C(8) << 40) /* A file on ext4 has less than 16 TiB. */
 #define FEATURES                                                                                   \
     "none,encrypt,ext_attr,filetype,extent,dir_index,dir_nlink,flex_bg,sparse_super,"              \
     "sparse_super2,large_file,huge_file,extra_isize,metadata_csum,64bit"
@@ -44,45 +42,9 @@ static struct status file_make(const char *directory, int *fd, struct errmsg *ms
         return fail("create its file", errno, msg);
     }
     uint64_t bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
-    bytes = bytes < FS_BYTES_MAX ? bytes : FS_BYTES_MAX;
+    bytes = bytes < LOOP_FS_BYTES_MAX ? bytes : LOOP_FS_BYTES_MAX;
     bytes = bytes < limit.rlim_cur ? bytes : limit.rlim_cur;
     return ftruncate(*fd, (off_t)bytes) == 0 ? status_ok() : fail("size its file", errno, msg);
-}
-
-struct status ephemeral_fs_format(int file, const char *features, uint64_t inodes_min,
-                                  struct errmsg *msg)
-{
-    struct stat st;
-    char inodes[32] = "-i16384";
-    if (fstat(file, &st) == 0 && (uint64_t)st.st_size / 16384 < inodes_min) {
-        (void)snprintf(inodes, sizeof inodes, "-N%" PRIu64, inodes_min);
-    }
-    const char *const args[] = {
-        MKFS_PROGRAM,
-        "-qF",
-        "-b4096",
-        "-I256",
-        inodes,
-        "-m0",
-        "-O",
-        features,
-        "-Enum_backup_sb=0,lazy_itable_init=1,lazy_journal_init=1,nodiscard",
-        "/proc/self/fd/0",
-        NULL};
-    char *const env[] = {NULL};
-    const struct child_options options = {.fds = {file, -1, -1},
-                                          .count = 3,
-                                          .keep_mask = true,
-                                          .reset = CHILD_RESET_NONE,
-                                          .env = env};
-    pid_t pid = 0;
-    if (!status_is_ok(child_spawn(args[0], args, &options, &pid, NULL))) {
-        return fail("run " MKFS_PROGRAM " (package e2fsprogs)", errno, msg);
-    }
-    if (child_wait(pid) != 0) {
-        return status_fail(msg, STATUS_UNSUPPORTED, MKFS_PROGRAM " failed; the disk may be full");
-    }
-    return status_ok();
 }
 
 /* `discard` gives the blocks of deleted files back to the disk. */
@@ -149,7 +111,7 @@ struct status ephemeral_fs_make(const char *directory, int *mount_fd, struct err
         return status_fail(msg, STATUS_UNSUPPORTED, "the agent does not run as root");
     }
     TRY(file_make(directory, &file, msg));
-    TRY(ephemeral_fs_format(file, FEATURES, 0, msg));
+    TRY(loop_fs_format(file, FEATURES, 0, msg));
     AUTO_CLOSE int loop = loop_device_attach(file, true, device);
     if (loop < 0) {
         return fail("attach a loop device", errno, msg);

@@ -12,7 +12,6 @@
 
 /* The encrypted directory in the filesystem's root. ext4 cannot encrypt the root itself. */
 #define EPHEMERAL_FS_DIRECTORY "data"
-#define MKFS_PROGRAM "/sbin/mkfs.ext4"
 
 /* Makes the filesystem on the disk of `directory`, as large as that disk. *mount_fd is a mount that
  * is attached nowhere (see move_mount); closing it before that discards the filesystem. UNSUPPORTED
@@ -30,12 +29,7 @@ NODISCARD struct status ephemeral_fs_room(const char *directory, uint64_t bytes,
 NODISCARD struct status ephemeral_fs_reserve(const char *directory, uint64_t bytes, int *fd,
                                              struct errmsg *msg);
 
-/* Two steps that volumes share; UNSUPPORTED with the reason. The first makes ext4 in a file of
- * zeros. List its features in full, so that the host's mke2fs.conf adds none that the kernel lacks.
- * It holds a file per 16 KiB, or inodes_min files if that is more.
- * The second makes the encrypted directory in a mount, with a new key. */
-NODISCARD struct status ephemeral_fs_format(int file, const char *features, uint64_t inodes_min,
-                                            struct errmsg *msg);
+/* Makes the encrypted directory in a mount, with a new key. UNSUPPORTED with the reason. */
 NODISCARD struct status ephemeral_fs_encrypt(int mount_fd, struct errmsg *msg);
 
 #endif

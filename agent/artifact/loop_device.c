@@ -2,10 +2,12 @@
 
 #include "common/cleanup.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/loop.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -52,6 +54,37 @@ int loop_device_attach(int file, bool writable, char device[LOOP_DEVICE_PATH_BYT
 int loop_device_attach_head(int file, uint64_t bytes, char device[LOOP_DEVICE_PATH_BYTES])
 {
     return attach(file, false, bytes, device);
+}
+
+bool loop_device_has(int loop, int file)
+{
+    struct stat st;
+    struct loop_info64 info;
+    return fstat(file, &st) == 0 && ioctl(loop, LOOP_GET_STATUS64, &info) == 0 &&
+           info.lo_inode == st.st_ino && info.lo_device == st.st_dev;
+}
+
+static int open_if_attached(const char *device, int file)
+{
+    AUTO_CLOSE int loop = open(device, O_RDONLY | O_CLOEXEC);
+    return loop >= 0 && loop_device_has(loop, file) ? fd_steal(&loop) : -1;
+}
+
+int loop_device_find(int file, char device[LOOP_DEVICE_PATH_BYTES])
+{
+    DIR *dir = opendir("/sys/block");
+    if (dir == NULL) {
+        return -1;
+    }
+    int fd = -1;
+    for (const struct dirent *e; fd < 0 && (e = readdir(dir)) != NULL;) {
+        if (strncmp(e->d_name, "loop", strlen("loop")) == 0) {
+            (void)snprintf(device, LOOP_DEVICE_PATH_BYTES, "/dev/%.16s", e->d_name);
+            fd = open_if_attached(device, file);
+        }
+    }
+    (void)closedir(dir);
+    return fd;
 }
 
 bool path_is_mounted(const char *path)

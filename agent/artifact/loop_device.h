@@ -15,6 +15,10 @@ enum { LOOP_DEVICE_PATH_BYTES = 32 };
 int loop_device_attach(int file, bool writable, char device[LOOP_DEVICE_PATH_BYTES]);
 /* The same for a read-only device that has only the first bytes of the file. */
 int loop_device_attach_head(int file, uint64_t bytes, char device[LOOP_DEVICE_PATH_BYTES]);
+/* Whether the open loop device has that file. */
+bool loop_device_has(int loop, int file);
+/* Opens the loop device that has the file already, and writes its path. -1: there is none. */
+int loop_device_find(int file, char device[LOOP_DEVICE_PATH_BYTES]);
 
 /* Whether a filesystem is mounted at the path. */
 bool path_is_mounted(const char *path);

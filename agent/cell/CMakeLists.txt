@@ -2,6 +2,9 @@ add_subdirectory(common)
 add_subdirectory(filter)
 add_subdirectory(sentry)
 
+# The agent needs only this part.
+skep_library(cell_shared_disk SOURCES shared_disk.c LINK agent_loop_device skep_common)
+
 skep_library(cell_builder
   SOURCES
     agent_channel.c
@@ -23,11 +26,12 @@ skep_library(cell_builder
     step_mounts.c
     supervisor.c
     system_files.c
+    volume_sizes.c
     volume_tree.c
     walls.c
     workdir.c
     writable_root.c
-  LINK agent_layer cell_parts cell_filter cell_sentry skep_rootfs skep_runner_protocol)
+  LINK agent_layer cell_shared_disk cell_parts cell_filter cell_sentry skep_rootfs skep_runner_protocol)
 
 # Static where it can be: starting it is part of starting a cell, and the dynamic linker would be half of that.
 skep_program(skep-cell SOURCES main.c common/instance_folder.c common/cell_spec.c LINK cell_builder)

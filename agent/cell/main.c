@@ -13,6 +13,7 @@
 #include "agent/cell/confine.h"
 #include "agent/cell/launch.h"
 #include "agent/cell/supervisor.h"
+#include "agent/cell/volume_sizes.h"
 #include "agent/cell/volume_tree.h"
 #include "common/cleanup.h"
 
@@ -337,6 +338,9 @@ int main(int argc, char **argv)
     }
     if (strcmp(argv[1], CELL_CHECK_DIRECTORY) == 0) {
         _exit(volume_directory_check(argv[2], STDOUT_FILENO));
+    }
+    if (strcmp(argv[1], CELL_MEASURE_VOLUMES) == 0) {
+        _exit(volume_sizes_report(argv[2], STDOUT_FILENO));
     }
     int agent_fd = instance_folder_descriptors(argv[1]);
     if (agent_fd < 0) {

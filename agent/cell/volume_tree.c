@@ -3,6 +3,7 @@
 #include "agent/cell/common/id_range.h"
 #include "agent/cell/id_map.h"
 #include "agent/cell/namespace_user.h"
+#include "agent/cell/shared_disk.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -81,14 +82,49 @@ static bool marker_check(int root, const char *wanted)
     return wanted[0] != '\0' && strcmp(text, wanted) == 0;
 }
 
+static struct status shared_disk_order_obey(const char *path, const char *marker,
+                                            uint64_t *bound_bytes, struct errmsg *msg)
+{
+    const char *bound = getenv(CELL_BOUND_VARIABLE);
+    if (marker == NULL || bound == NULL) {
+        return status_ok();
+    }
+    char *rest = NULL;
+    struct shared_disk_order order = {.cluster = marker, .bytes = strtoull(bound, &rest, 10)};
+    order.disk_free_bytes = strtoull(rest, NULL, 10);
+    return shared_disk_keep(path, &order, bound_bytes, msg);
+}
+
+static bool space_find(int fd, struct cell_directory *out)
+{
+    struct stat st;
+    struct statfs fs;
+    if (fstatfs(fd, &fs) != 0 || fstat(fd, &st) != 0) {
+        return false;
+    }
+    const uint64_t block_bytes = (uint64_t)fs.f_frsize;
+    out->device = st.st_dev;
+    out->total_bytes = fs.f_blocks * block_bytes;
+    out->used_bytes = (fs.f_blocks - fs.f_bfree) * block_bytes;
+    out->free_bytes = fs.f_bavail * block_bytes;
+    out->files = fs.f_files;
+    out->free_files = fs.f_ffree;
+    out->is_local = shared_disk_is_local(fd);
+    return true;
+}
+
 int volume_directory_check(const char *path, int report_fd)
 {
-    struct statfs st;
-    struct cell_directory found;
-    AUTO_CLOSE int fd = source_open(path, false);
+    struct cell_directory found = {0};
+    struct errmsg why = {.text = ""};
     const char *marker = getenv(CELL_MARKER_VARIABLE);
+    if (!status_is_ok(shared_disk_order_obey(path, marker, &found.bound_bytes, &why))) {
+        (void)snprintf(found.problem, sizeof found.problem, "%.95s", why.text);
+        return file_write(report_fd, bytes_of(&found, sizeof found)) ? 0 : errno;
+    }
+    AUTO_CLOSE int fd = source_open(path, false);
     const bool answers =
-        fd >= 0 && fstatfs(fd, &st) == 0 &&
+        fd >= 0 && space_find(fd, &found) &&
         (marker != NULL ? marker_check(fd, marker) && shared_root_find(fd, path, &found)
                         : mount_find(fd, path, &found));
     return answers && file_write(report_fd, bytes_of(&found, sizeof found)) ? 0 : errno;

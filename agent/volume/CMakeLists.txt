@@ -1,6 +1,7 @@
 # Caches, scratch disks and the operator's directories on this node.
 skep_library(agent_volume
   SOURCES
+    directory_space.c
     directory_watch.c
     volume_files.c
     volume_fs.c

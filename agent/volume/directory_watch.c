@@ -1,6 +1,7 @@
 #include "agent/volume/directory_watch.h"
 
 #include "agent/cell/common/cell.h"
+#include "agent/volume/directory_space.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/folders.h"
@@ -8,6 +9,7 @@
 #include "common/mem.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,7 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PROBLEM_BYTES = 96, POINT_SHOWN_BYTES = 44 };
+enum { PROBLEM_BYTES = 96, POINT_SHOWN_BYTES = 44, NOTABLE_FRACTION = 20 };
 
 #define UNCHECKED "it has not been checked yet"
 
@@ -33,9 +35,10 @@ struct directory {
     size_t point_bytes, recorded_bytes;
     int report_fd; /* the stdout of the running check */
     uv_process_t process;
-    bool checking;  /* the handle is open or closing */
-    bool outdated;  /* the running check is of an earlier root */
-    bool remounted; /* the host's mounts have changed since the last check began */
+    bool checking; /* the handle is open or closing */
+    bool outdated; /* the running check is of an earlier root */
+    bool is_due;   /* the host's mounts or the bound have changed since the last check began */
+    struct cell_directory found; /* by the last check that had an answer */
     uint64_t begun_ms;
 };
 
@@ -47,6 +50,10 @@ struct directory_watch {
     struct config_directory shared; /* of the last directory, whose path is `root` */
     char root[SHARED_ROOT_BYTES_MAX + 1];
     char marker[sizeof CELL_MARKER_VARIABLE "=" + ID_STRING_BYTES];
+    uint64_t bound_bytes; /* of shared volumes; 0: the default */
+    enum shared_shortage shortage;
+    struct volume_survey survey;
+    char largest[sizeof(struct cell_largest_volume)];
     bool changed;
     size_t handles;
     void (*closed)(void *data);
@@ -117,6 +124,63 @@ static void point_remember(struct directory *d, size_t point_bytes)
     }
 }
 
+/* A full disk is not the volumes' shortage unless they are bounded, or take a notable part of
+ * it. */
+static bool is_shortage_of_volumes(const struct directory_watch *w, const struct directory *d)
+{
+    if (!d->found.is_local || d->found.bound_bytes != 0 || w->shortage != SHORTAGE_DISK) {
+        return true;
+    }
+    return w->survey.sizes.total_bytes >= d->found.total_bytes / NOTABLE_FRACTION;
+}
+
+/* On a local filesystem, a shortage is reported once its largest volume is known. */
+static void shortage_report(struct directory_watch *w)
+{
+    const struct directory *d = &w->all[w->count - 1];
+    struct directory_report *r = &w->reports[w->count - 1];
+    const bool is_measured = w->shortage != SHORTAGE_NONE && d->found.is_local;
+    if (is_measured) {
+        volume_survey_step(&w->survey, w->program, w->root, uv_now(w->loop));
+    } else {
+        volume_survey_close(&w->survey);
+    }
+    const bool is_told = (!is_measured || w->survey.is_known) && is_shortage_of_volumes(w, d);
+    const uint32_t shortage = is_told ? w->shortage : SHORTAGE_NONE;
+    const struct cell_largest_volume *largest =
+        shortage == SHORTAGE_FILES ? &w->survey.sizes.by_files : &w->survey.sizes.by_bytes;
+    if (shortage != r->shortage || largest->amount != r->largest_amount ||
+        strcmp(largest->path, w->largest) != 0) {
+        r->shortage = shortage;
+        r->largest_amount = largest->amount;
+        (void)snprintf(w->largest, sizeof w->largest, "%s", largest->path);
+        w->changed = true;
+    }
+}
+
+static void space_note(struct directory *d, const struct cell_directory *found)
+{
+    struct directory_watch *w = d->watch;
+    struct directory_report *r = &w->reports[d - w->all];
+    const bool fills_data = d->config->write && directory_space_is_unbounded(found, w->data);
+    /* Without root there is no remedy, and the cluster is one person's. */
+    const bool unbounded = fills_data && geteuid() == 0;
+    const uint64_t used_bytes = found->bound_bytes != 0 ? found->used_bytes >> 20 << 20 : 0;
+    if (unbounded != r->unbounded || found->bound_bytes != r->bound_bytes ||
+        used_bytes != r->used_bytes) {
+        r->unbounded = unbounded;
+        r->bound_bytes = found->bound_bytes;
+        r->used_bytes = used_bytes;
+        w->changed = true;
+    }
+    d->found = *found;
+    if (is_shared(d)) {
+        const uint64_t margin_bytes = fills_data ? directory_space_margin(w->data) : 0;
+        w->shortage = directory_space_shortage(found, margin_bytes);
+        shortage_report(w);
+    }
+}
+
 static void report_read(struct directory *d)
 {
     struct cell_directory found;
@@ -126,7 +190,13 @@ static void report_read(struct directory *d)
         problem_set(d, "skep-cell did not report its mount");
         return;
     }
+    if (found.problem[0] != '\0') {
+        d->mount_id = UINT64_MAX;
+        problem_set(d, found.problem);
+        return;
+    }
     d->mount_id = found.mount_id;
+    space_note(d, &found);
     if (found.point_bytes < d->point_bytes) {
         const int shown =
             d->point_bytes < POINT_SHOWN_BYTES ? (int)d->point_bytes : POINT_SHOWN_BYTES;
@@ -184,7 +254,10 @@ static void check_begin(struct directory *d)
 {
     struct directory_watch *w = d->watch;
     char *args[] = {(char *)(uintptr_t)w->program, CELL_CHECK_DIRECTORY, d->config->path, NULL};
-    char *env[] = {is_shared(d) ? w->marker : NULL, NULL};
+    char bound[sizeof CELL_BOUND_VARIABLE + 48];
+    (void)snprintf(bound, sizeof bound, CELL_BOUND_VARIABLE "=%" PRIu64 " %" PRIu64, w->bound_bytes,
+                   directory_space_margin(w->data));
+    char *env[] = {is_shared(d) ? w->marker : NULL, bound, NULL};
     d->report_fd = file_in_memory("directory", bytes_of("", 0));
     if (d->report_fd < 0) {
         problem_set(d, strerror(errno));
@@ -200,7 +273,7 @@ static void check_begin(struct directory *d)
                                           .stdio_count = 2};
     d->process.data = d;
     d->checking = true;
-    d->remounted = false;
+    d->is_due = false;
     d->begun_ms = uv_now(w->loop);
     w->handles++;
     if (uv_spawn(w->loop, &d->process, &options) != 0) {
@@ -219,17 +292,18 @@ void directory_watch_tick(struct directory_watch *w)
     const bool remounted = poll(&(struct pollfd){.fd = w->mounts_fd, .events = POLLPRI}, 1, 0) > 0;
     for (struct directory *d = w->all; d < w->all + w->count; d++) {
         const uint64_t passed_ms = uv_now(w->loop) - d->begun_ms;
-        d->remounted = d->remounted || remounted;
+        d->is_due = d->is_due || remounted;
         if (d->config->path[0] == '\0') {
             continue;
         }
         if (is_running(d) && passed_ms >= DIRECTORY_ANSWER_MS) {
             problem_set(d, "it does not answer");
         } else if (!d->checking &&
-                   (d->problem[0] != '\0' || d->remounted || passed_ms >= DIRECTORY_CHECK_MS)) {
+                   (d->problem[0] != '\0' || d->is_due || passed_ms >= DIRECTORY_CHECK_MS)) {
             check_begin(d);
         }
     }
+    shortage_report(w);
 }
 
 bool directory_watch_changed(struct directory_watch *w)
@@ -245,6 +319,14 @@ struct directory_report *directory_watch_reports(struct directory_watch *w, size
     return w->reports;
 }
 
+void directory_watch_bound(struct directory_watch *w, uint64_t bytes)
+{
+    if (bytes != w->bound_bytes) {
+        w->bound_bytes = bytes;
+        w->all[w->count - 1].is_due = true;
+    }
+}
+
 bool directory_watch_share(struct directory_watch *w, const char *root, const char *cluster)
 {
     struct directory *d = &w->all[w->count - 1];
@@ -258,6 +340,7 @@ bool directory_watch_share(struct directory_watch *w, const char *root, const ch
     (void)snprintf(w->root, sizeof w->root, "%s", root);
     memcpy(w->marker, marker, sizeof marker);
     (void)snprintf(d->problem, sizeof d->problem, UNCHECKED);
+    space_note(d, &(struct cell_directory){0});
     d->outdated = is_running(d);
     if (d->outdated) { /* The former root may never answer. */
         (void)uv_process_kill(&d->process, SIGKILL);
@@ -343,8 +426,10 @@ struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop
                                                          .namespaces_count = c->namespaces_count,
                                                          .write = c->write,
                                                          .encrypted = c->encrypted,
-                                                         .problem = d->problem};
+                                                         .problem = d->problem,
+                                                         .largest = ""};
     }
+    w->reports[w->count - 1].largest = w->largest;
     *out = w;
     return status_ok();
 }
@@ -354,6 +439,7 @@ void directory_watch_close(struct directory_watch *w, void (*closed)(void *data)
     w->closed = closed;
     w->closed_data = data;
     cleanup_close(&w->mounts_fd);
+    volume_survey_close(&w->survey);
     for (struct directory *d = w->all; d < w->all + w->count; d++) {
         if (is_running(d)) {
             (void)uv_process_kill(&d->process, SIGKILL);

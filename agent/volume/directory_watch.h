@@ -27,6 +27,8 @@ NODISCARD struct status directory_watch_open(struct directory_watch **out, uv_lo
 /* Does not wait for processes that hang. `closed` may come from inside this call. */
 void directory_watch_close(struct directory_watch *w, void (*closed)(void *data), void *data);
 
+/* Sets the bound of shared volumes that have one (agent/cell/shared_disk.h); 0 is the default. */
+void directory_watch_bound(struct directory_watch *w, uint64_t bytes);
 /* Offers the root of shared volumes as SHARED_DIRECTORY, while its marker has the cluster's ID. An
  * empty root ends that. True: the root is new, and is being checked. */
 bool directory_watch_share(struct directory_watch *w, const char *root, const char *cluster);

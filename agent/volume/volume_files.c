@@ -41,6 +41,7 @@ void volume_fs_of(const struct volume_store *t, const struct volume *v, struct v
     plain_fs_of(t->folder, v->id, out);
     out->bytes = v->bytes;
     out->encrypted = v->encrypted;
+    out->sparse = v->sparse;
     out->scratch = !volume_is_named(v);
     out->journal = !v->encrypted && volume_is_named(v);
     if (v->encrypted) {
@@ -112,6 +113,7 @@ static bool record_read(const char *folder, struct volume *v)
     }
     qname_namespace(read.name.text, &read.space);
     read.encrypted = encrypted != 0;
+    read.sparse = cache_is_sparse(read.name.text);
     read.used_ms = (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000;
     *v = read;
     return true;

@@ -1,33 +1,23 @@
 #include "agent/volume/volume_fs.h"
 
 #include "agent/artifact/loop_device.h"
+#include "agent/artifact/loop_fs.h"
 #include "common/cleanup.h"
 #include "common/function/package.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <linux/capability.h>
-#include <linux/loop.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
-#include <sys/sysmacros.h>
 #include <unistd.h>
 
-#define EXT4_IOC_RESIZE_FS _IOW('f', 16, uint64_t) /* Debian 12's headers lack it. */
-
-/* meta_bg, and no sparse_super2, so that the filesystem can grow while it is mounted. */
-#define FEATURES                                                                                   \
-    "none,ext_attr,filetype,extent,dir_index,dir_nlink,flex_bg,meta_bg,sparse_super,large_file,"   \
-    "huge_file,extra_isize,metadata_csum,64bit"
-
-enum { BLOCK_BYTES = 4096, FULL_TRIES_MAX = 20, FULL_PAUSE_US = 100 * 1000 };
+enum { FULL_TRIES_MAX = 20, FULL_PAUSE_US = 100 * 1000 };
 enum { SCRATCH_INODES = 256 << 10 };
 
 /* Every failure here is the node's, so the leader tries another node. */
@@ -71,6 +61,11 @@ bool volume_fs_can_grow(void)
     return !volume_fs_is_sized() || prctl(PR_CAPBSET_READ, CAP_SYS_RESOURCE, 0, 0, 0) == 1;
 }
 
+static bool allocates(const struct volume_fs *fs)
+{
+    return !fs->sparse && volume_fs_reserves(fs->home);
+}
+
 static int disk_open(const struct volume_fs *fs, int flags)
 {
     char path[VOLUME_PATH_BYTES + sizeof VOLUME_DISK];
@@ -83,14 +78,13 @@ static int disk_open(const struct volume_fs *fs, int flags)
  * may be all that the node had. */
 static struct status disk_size(const struct volume_fs *fs, int disk, struct errmsg *msg)
 {
-    const off_t bytes = (off_t)(fs->bytes / BLOCK_BYTES * BLOCK_BYTES);
+    const off_t bytes = (off_t)(fs->bytes / LOOP_FS_BLOCK_BYTES * LOOP_FS_BLOCK_BYTES);
     unsigned tries = 0;
     struct stat before;
     if (fstat(disk, &before) != 0) {
         return fail("size its file", msg);
     }
-    while (volume_fs_reserves(fs->home) && fallocate(disk, 0, 0, bytes) != 0 &&
-           errno != EOPNOTSUPP) {
+    while (allocates(fs) && fallocate(disk, 0, 0, bytes) != 0 && errno != EOPNOTSUPP) {
         const int error = errno;
         (void)!ftruncate(disk, before.st_size);
         errno = error;
@@ -106,7 +100,7 @@ static struct status disk_mount(const struct volume_fs *fs, int disk, struct err
 {
     char device[LOOP_DEVICE_PATH_BYTES], options[96];
     (void)snprintf(options, sizeof options, "errors=remount-ro,noinit_itable%s%s",
-                   fs->journal ? "" : ",nobarrier", volume_fs_reserves(fs->home) ? "" : ",discard");
+                   fs->journal ? "" : ",nobarrier", allocates(fs) ? "" : ",discard");
     AUTO_CLOSE int loop = loop_device_attach(disk, true, device);
     if (loop < 0) {
         return fail("attach a loop device", msg);
@@ -138,7 +132,7 @@ static struct status files_make(const struct volume_fs *fs, struct errmsg *msg)
 /* An inode for each block costs a sixteenth of the disk, so larger disks get no more of them. */
 static uint64_t inodes_min(const struct volume_fs *fs)
 {
-    const uint64_t blocks = fs->scratch ? fs->bytes / BLOCK_BYTES : 0;
+    const uint64_t blocks = fs->scratch ? fs->bytes / LOOP_FS_BLOCK_BYTES : 0;
     return blocks < SCRATCH_INODES ? blocks : SCRATCH_INODES;
 }
 
@@ -148,12 +142,12 @@ struct status volume_fs_make(const struct volume_fs *fs, struct errmsg *msg)
         return fail("create its directory", msg);
     }
     if (volume_fs_is_sized()) {
-        const char *features = fs->encrypted ? FEATURES ",encrypt"
-                               : fs->journal ? FEATURES ",has_journal"
-                                             : FEATURES;
+        const char *features = fs->encrypted ? LOOP_FS_FEATURES ",encrypt"
+                               : fs->journal ? LOOP_FS_FEATURES ",has_journal"
+                                             : LOOP_FS_FEATURES;
         AUTO_CLOSE int disk = disk_open(fs, O_CREAT | O_EXCL);
         TRY(disk < 0 ? fail("create its file", msg) : disk_size(fs, disk, msg));
-        TRY(of_node(ephemeral_fs_format(disk, features, inodes_min(fs), msg)));
+        TRY(of_node(loop_fs_format(disk, features, inodes_min(fs), msg)));
         TRY(disk_mount(fs, disk, msg));
     }
     return files_make(fs, msg);
@@ -171,35 +165,33 @@ struct status volume_fs_mount(const struct volume_fs *fs, struct errmsg *msg)
     return disk < 0 ? fail("open its file", msg) : disk_mount(fs, disk, msg);
 }
 
-static int loop_open(int root)
-{
-    struct stat st;
-    char path[64], link[PATH_MAX];
-    if (fstat(root, &st) != 0) {
-        return -1;
-    }
-    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u", major(st.st_dev), minor(st.st_dev));
-    const ssize_t size = readlink(path, link, sizeof link - 1);
-    link[size > 0 ? size : 0] = '\0';
-    const char *name = strrchr(link, '/');
-    (void)snprintf(path, sizeof path, "/dev%.32s", name != NULL ? name : "");
-    return size > 0 ? open(path, O_RDWR | O_CLOEXEC) : -1;
-}
-
 struct status volume_fs_grow(const struct volume_fs *fs, struct errmsg *msg)
 {
     if (!volume_fs_is_sized()) {
         return status_ok();
     }
-    const uint64_t blocks = fs->bytes / BLOCK_BYTES;
     AUTO_CLOSE int disk = disk_open(fs, 0);
     TRY(disk < 0 ? fail("open its file", msg) : disk_size(fs, disk, msg));
     AUTO_CLOSE int root = open(fs->mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    AUTO_CLOSE int loop = root < 0 ? -1 : loop_open(root);
-    return loop >= 0 && ioctl(loop, LOOP_SET_CAPACITY, 0) == 0 &&
-                   ioctl(root, EXT4_IOC_RESIZE_FS, &blocks) == 0
-               ? status_ok()
-               : fail("grow it", msg);
+    if (root < 0 || !loop_fs_grow(root, fs->bytes)) {
+        return fail("grow it", msg);
+    }
+    return status_ok();
+}
+
+uint64_t volume_fs_allocated(const struct volume_fs *fs)
+{
+    struct stat st;
+    char path[VOLUME_PATH_BYTES + sizeof VOLUME_DISK];
+    (void)snprintf(path, sizeof path, "%s/" VOLUME_DISK, fs->home);
+    return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
+}
+
+void volume_fs_limit(const struct volume_fs *fs, uint64_t free_bytes)
+{
+    AUTO_CLOSE int disk = disk_open(fs, 0);
+    AUTO_CLOSE int root = open(fs->mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    (void)!loop_fs_limit(root, disk, (struct loop_fs_limits){UINT64_MAX, free_bytes});
 }
 
 struct status volume_fs_unmount(const struct volume_fs *fs, struct errmsg *msg)

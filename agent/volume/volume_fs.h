@@ -1,6 +1,7 @@
 /* The filesystem of one cache or scratch disk: ext4 on a loop device over a file, which gives it a
  * hard size without quotas. The file's blocks are allocated at once, because a loop device loses
- * writes when its disk is full.
+ * writes when its disk is full. The cache of a build step is sparse instead, since its size is
+ * only a guess of the leader; volume_fs_limit then protects the disk.
  *
  * An encrypted filesystem has its own key, as in ephemeral_fs.h, and is mounted in the vault. It
  * does not lie in the vault: a loop device cannot bypass the page cache of an encrypted file, so
@@ -27,6 +28,7 @@ struct volume_fs {
     uint64_t bytes;
     bool encrypted;
     bool scratch; /* it never grows, so a small one can have more inodes */
+    bool sparse;  /* its file takes blocks only for what is written */
     bool journal; /* it is to survive a crash of the machine */
 };
 
@@ -50,6 +52,11 @@ NODISCARD struct status volume_fs_make(const struct volume_fs *fs, struct errmsg
 NODISCARD struct status volume_fs_mount(const struct volume_fs *fs, struct errmsg *msg);
 /* Grows it to fs->bytes while it is mounted. */
 NODISCARD struct status volume_fs_grow(const struct volume_fs *fs, struct errmsg *msg);
+/* The space that its file takes on the disk. */
+uint64_t volume_fs_allocated(const struct volume_fs *fs);
+/* Keeps a mounted, sparse filesystem from taking the disk's last free_bytes. Repeat it while the
+ * filesystem is in use. */
+void volume_fs_limit(const struct volume_fs *fs, uint64_t free_bytes);
 NODISCARD struct status volume_fs_unmount(const struct volume_fs *fs, struct errmsg *msg);
 NODISCARD struct status volume_fs_remove(const struct volume_fs *fs, struct errmsg *msg);
 

@@ -28,6 +28,7 @@ struct volume {
     uint32_t users;
     struct disk_use use;
     bool encrypted, mounted;
+    bool sparse;    /* as in volume_fs; it stays so after the cache has lost its name */
     bool uncounted; /* the scratch disk of an instance that the leader does not know */
     bool failed;    /* it could not be made, and never will be */
     bool damaged;   /* its filesystem refuses writes, so its instances are to stop */
@@ -71,6 +72,11 @@ struct volume_store {
 static inline bool volume_is_named(const struct volume *v)
 {
     return v->name.text[0] != '\0';
+}
+
+static inline bool cache_is_sparse(const char *name)
+{
+    return volume_fs_is_sized() && cache_is_of_steps(name);
 }
 
 /* ---- volume_files.c ---- */

@@ -1,6 +1,7 @@
 #include "agent/volume/volume_internal.h"
 
 #include "agent/artifact/disk_probe.h"
+#include "agent/volume/directory_space.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -201,6 +202,24 @@ static void on_work_done(uv_work_t *request, int status)
 
 /* ---- The disk budget ---- */
 
+/* In use, a sparse cache counts with its full size, so that nothing else is admitted to the space
+ * that it may still take. Idle, it counts only with the blocks that it has. */
+static void item_make_sparse(const struct volume_store *t, const struct volume *v,
+                             struct disk_item *item)
+{
+    struct volume_fs fs;
+    volume_fs_of(t, v, &fs);
+    const uint64_t allocated = volume_fs_allocated(&fs);
+    if (item->in_use) {
+        item->pending_bytes = item->bytes > allocated ? item->bytes - allocated : 0;
+        return;
+    }
+    item->bytes = allocated;
+    if (item->capped_bytes > allocated) {
+        item->capped_bytes = allocated;
+    }
+}
+
 static struct disk_item item_of(const struct volume_store *t, struct volume *v)
 {
     struct disk_item item = {.kind = STORED_VOLUME,
@@ -218,6 +237,9 @@ static struct disk_item item_of(const struct volume_store *t, struct volume *v)
         item.bytes = bytes;
         /* The file that is being created may have its blocks already. */
         item.pending_bytes = v == t->working ? 0 : bytes - v->made_bytes;
+    }
+    if (v->sparse) {
+        item_make_sparse(t, v, &item);
     }
     return item;
 }
@@ -336,6 +358,7 @@ static struct status cache_get(struct volume_store *t, const struct start *s,
     }
     if (v == NULL && (v = volume_new(t, &g->space)) != NULL) {
         v->name = name;
+        v->sparse = cache_is_sparse(name.text);
         v->namespace_ms = s->namespace_ms;
     }
     return hold_for(g, v, use->bytes, msg);
@@ -382,6 +405,7 @@ static struct volume *cache_replace(struct volume_store *t, struct volume *old, 
 {
     struct volume *v = mem_must(volume_new(t, &g->space));
     v->name = old->name;
+    v->sparse = old->sparse;
     v->namespace_ms = old->namespace_ms;
     v->replaces = old->id;
     for (size_t i = 0; i < g->ids.count; i++) {
@@ -494,10 +518,12 @@ const char *volume_store_directory(const struct volume_store *t, const char *nam
     return directory_watch_path(t->directories, name);
 }
 
-bool volume_store_share(struct volume_store *t, const char *root, const struct cluster_id *cluster)
+bool volume_store_share(struct volume_store *t, const char *root, uint64_t bound_bytes,
+                        const struct cluster_id *cluster)
 {
     char id[ID_STRING_BYTES];
     cluster_id_format(cluster, id);
+    directory_watch_bound(t->directories, bound_bytes);
     return directory_watch_share(t->directories, root != NULL ? root : "", id);
 }
 
@@ -530,8 +556,21 @@ void volume_store_damaged(struct volume_store *t, struct id128 id)
 
 /* ---- The store ---- */
 
+/* The budget does not control other users of the disk, such as a scheduler or shared volumes. */
+static void sparse_caches_limit(const struct volume_store *t)
+{
+    for (const struct volume *v = t->all; v != NULL; v = v->next) {
+        if (v->sparse && v->users > 0 && v->mounted && v != t->working) {
+            struct volume_fs fs;
+            volume_fs_of(t, v, &fs);
+            volume_fs_limit(&fs, directory_space_floor(t->folder));
+        }
+    }
+}
+
 void volume_store_tick(struct volume_store *t)
 {
+    sparse_caches_limit(t);
     plain_caches_forget(t);
     work_begin(t);
     directory_watch_tick(t->directories);

@@ -82,8 +82,9 @@ const char *volume_store_why_obsolete(const struct volume_store *t, const struct
 void volume_store_path(const struct volume_store *t, struct id128 id, char *out, size_t size);
 /* The path of a directory that volume_store_get has accepted. */
 const char *volume_store_directory(const struct volume_store *t, const char *name);
-/* As directory_watch_share. */
-bool volume_store_share(struct volume_store *t, const char *root, const struct cluster_id *cluster);
+/* As directory_watch_bound and directory_watch_share. */
+bool volume_store_share(struct volume_store *t, const char *root, uint64_t bound_bytes,
+                        const struct cluster_id *cluster);
 /* As directory_watch_mount. */
 uint64_t volume_store_directory_mount(const struct volume_store *t, const char *name);
 

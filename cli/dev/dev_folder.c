@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -177,6 +178,8 @@ static struct status remove_content(const struct dev *d, struct errmsg *msg)
         dev_path(d, d->daemons[i].name, "", path);
         TRY(remove_folder(path, msg));
     }
+    dev_path(d, DEV_VOLUMES, "", path);
+    (void)umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW); /* Without root, nothing is mounted. */
     for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
         dev_path(d, folders[i], "", path);
         TRY(package_remove(path, msg));

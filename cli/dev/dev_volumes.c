@@ -11,8 +11,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-static struct status marker_write(const struct dev *d, const char *folder,
+/* `name` is the marker, or the request for a bounded filesystem, which only root can mount. */
+static struct status marker_write(const struct dev *d, const char *folder, const char *name,
                                   const struct records *cluster, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
@@ -20,7 +22,7 @@ static struct status marker_write(const struct dev *d, const char *folder,
     if (mkdir(path, 0755) != 0 && errno != EEXIST) {
         return file_error(msg, "create", path);
     }
-    dev_path(d, folder, SHARED_MARKER, path);
+    dev_path(d, folder, name, path);
     const char *id = cluster->rows_count > 0 ? record_value(cluster->rows, "cluster_id") : "";
     return id[0] != '\0' ? file_replace(path, 0644, bytes_of(id, strlen(id)), msg)
                          : status_fail(msg, STATUS_FAILED, "the cluster has no ID yet");
@@ -33,7 +35,8 @@ struct status dev_volumes_stage(const struct dev *d, struct errmsg *msg)
     struct records r = {0};
     TRY(dev_root_connect(d, &c, msg));
     struct status s = cli_records_ask(c, "cluster", "", &a, &r, msg);
-    s = status_is_ok(s) ? marker_write(d, DEV_STAGE "/" DEV_VOLUMES, &r, msg) : s;
+    s = status_is_ok(s) ? marker_write(d, DEV_STAGE "/" DEV_VOLUMES, SHARED_DISK_REQUEST, &r, msg)
+                        : s;
     arena_close(&a);
     client_close(c);
     return s;
@@ -55,7 +58,8 @@ static struct status share(const struct dev *d, struct client *c, struct arena *
     if (d->root[0] != '\0') {
         (void)snprintf(path, sizeof path, "%s/" DEV_VOLUMES, d->root);
     } else {
-        TRY(marker_write(d, DEV_VOLUMES, &r, msg));
+        const char *name = geteuid() == 0 ? SHARED_DISK_REQUEST : SHARED_MARKER;
+        TRY(marker_write(d, DEV_VOLUMES, name, &r, msg));
         dev_path(d, DEV_VOLUMES, "", path);
     }
     if (realpath(path, root) == NULL) {

@@ -1,4 +1,5 @@
-/* The shared volumes of a development cluster, in its directory DEV_VOLUMES.
+/* The shared volumes of a development cluster, in its directory DEV_VOLUMES. An agent with root
+ * mounts a bounded filesystem there (agent/cell/shared_disk.h), and dev_remove unmounts it.
  *
  * Thread: one, blocking. */
 #ifndef CLI_DEV_DEV_VOLUMES_H

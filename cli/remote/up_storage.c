@@ -20,15 +20,24 @@ static const char BACKUPS_SCRIPT[] =
               "! systemctl is-active -q skep-scheduler || systemctl bind skep-scheduler \"$1\" ||\n"
               "    { echo \"restart skep-scheduler, so that it can write to $1\" >&2; exit 1; }\n";
 
-/* The arguments are the cluster's ID, and "create" if the directory may be new. */
-static const char VOLUMES_SCRIPT[] =
-    HOST_LOCK "set -e\n"
-              "[ \"$2\" = create ] || [ -d " LOCAL_VOLUMES " ] || exit 0\n"
-              "mkdir -p " LOCAL_VOLUMES "\n"
-              "marker=" LOCAL_VOLUMES "/" SHARED_MARKER "\n"
-              "[ \"$(cat $marker 2>/dev/null)\" != \"$1\" ] || exit 0\n"
-              "echo \"$1\" >$marker\n"
-              "echo new\n";
+/* The arguments are the cluster's ID, and "create" if the directory may be new. A directory that is
+ * empty, or whose bounded filesystem is not mounted, gets the request for that filesystem, and the
+ * agent writes the marker. A directory with files, or an operator's mount, gets the marker. */
+static const char VOLUMES_SCRIPT[] = HOST_LOCK
+    "set -e\n"
+    "[ \"$2\" = create ] || [ -d " LOCAL_VOLUMES " ] || exit 0\n"
+    "mkdir -p " LOCAL_VOLUMES "\n"
+    "cd " LOCAL_VOLUMES "\n"
+    "! grep -qsxF \"$1\" " SHARED_MARKER " " SHARED_DISK_REQUEST " || exit 0\n"
+    "file=" SHARED_MARKER "\n"
+    "if [ -e " SHARED_DISK " ]; then\n"
+    "    file=" SHARED_DISK_REQUEST "\n"
+    "elif [ -z \"$(ls -A -I " SHARED_DISK_REQUEST ")\" ] && [ ! -L " LOCAL_VOLUMES " ] &&\n"
+    "    ! mountpoint -q . && [ \"$(stat -c %u:%a .)\" = 0:755 ]; then\n"
+    "    file=" SHARED_DISK_REQUEST "\n"
+    "fi\n"
+    "echo \"$1\" >$file\n"
+    "echo new\n";
 
 enum step_result up_storage_backups(struct up *u, struct remote_host *h)
 {

@@ -6,8 +6,8 @@
 #define CLI_REMOTE_UP_STORAGE_H
 
 #include "cli/remote/up_steps.h"
+#include "proto/volumes.h"
 
-#define LOCAL_VOLUMES "/var/lib/skep/volumes"
 #define LOCAL_BACKUPS "/srv/backups"
 
 /* A step that lets a scheduler write to the directory of the backup target. */

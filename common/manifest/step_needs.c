@@ -4,10 +4,9 @@
 #include "common/mem.h"
 #include "common/store/digest.h"
 #include "proto/builders.h"
+#include "proto/volumes.h"
 
 #include <stdio.h>
-
-#define CACHE_PREFIX "build."
 
 /* The size of the namespace with its slash. */
 static int prefix_size(const char *name)
@@ -55,7 +54,7 @@ struct name step_needs_cache(const char *owner, const char *function)
     struct name cache;
     char hex[DIGEST_STRING_BYTES];
     digest_format(mem_must(status_is_ok(digest_of(parts, 2, &digest)) ? &digest : NULL), hex);
-    (void)snprintf(cache.text, sizeof cache.text, CACHE_PREFIX "%.16s", hex);
+    (void)snprintf(cache.text, sizeof cache.text, STEP_CACHE_PREFIX "%.16s", hex);
     return cache;
 }
 
@@ -63,7 +62,7 @@ bool step_needs_cache_is_of(const char *cache, const char *function)
 {
     const int size = prefix_size(function);
     if (strncmp(cache, function, (size_t)size) != 0 ||
-        strncmp(cache + size, CACHE_PREFIX, strlen(CACHE_PREFIX)) != 0) {
+        strncmp(cache + size, STEP_CACHE_PREFIX, strlen(STEP_CACHE_PREFIX)) != 0) {
         return false;
     }
     const struct name shared = step_needs_shared_owner(function);

@@ -145,6 +145,19 @@ def systemctl(words: list[str]) -> bool:
 
 # ---- The scheduler and the gateway ----
 
+def volumes_set_up() -> None:
+    """On the disk of the daemons' data, the agent mounts a bounded filesystem on a subdirectory. An operator's own filesystem is used as it is."""
+    bounded = SHARED / "volumes"
+    if any(file.exists() for file in (SHARED / ".skep", bounded / ".skep", bounded / ".skep-disk")):
+        return
+    root, file = SHARED, ".skep"
+    if SHARED.stat().st_dev == STATE.stat().st_dev and set(os.listdir(SHARED)) <= {bounded.name}:
+        root, file = bounded, ".skep-bounded"
+        root.mkdir(0o755, exist_ok=True)
+    skep("setting", "set", "volumes.shared", str(root))
+    replace(root / file, json.loads(skep("cluster", "status", "-o", "json"))[0]["cluster_id"])
+
+
 def control_set_up(options: list[str]) -> None:
     address = public_host() or socket.gethostname()
     made: dict[str, Any] = json.loads(skep("host", "init", "-o", "json", "--address", address, *options))
@@ -165,9 +178,8 @@ def control_set_up(options: list[str]) -> None:
 
     if os.environ.get("SKEP_PORTS"):
         skep("setting", "set", "functions.ports", os.environ["SKEP_PORTS"])
-    if SHARED.is_dir() and not (SHARED / ".skep").exists():
-        skep("setting", "set", "volumes.shared", str(SHARED))
-        replace(SHARED / ".skep", json.loads(skep("cluster", "status", "-o", "json"))[0]["cluster_id"])
+    if SHARED.is_dir():
+        volumes_set_up()
     if JOIN.is_dir():
         replace(JOIN / "token", skep("ca", "token", "--role", "agent", "--name", "n1", "--valid", "24h"), 0o600)
 

@@ -1,7 +1,6 @@
 #include "scheduler/core/alert_checks.h"
 
 #include "proto/node_checks.h"
-#include "proto/volumes.h"
 #include "scheduler/core/access/access_alerts.h"
 #include "scheduler/core/access/expiry_alerts.h"
 #include "scheduler/core/access/gateway_members.h"
@@ -23,6 +22,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/node_disks.h"
+#include "scheduler/core/nodes/volume_alerts.h"
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -245,13 +245,7 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
                                             .options = ""};
         alert_raise(c, now, &blocked, "%s", n->egress_why);
     }
-    const struct directory_report *shared = directory_find(&n->volumes, SHARED_DIRECTORY);
-    if (node_ready(n) && shared != NULL && shared->problem[0] != '\0') {
-        const struct alert_found unavailable = {
-            .kind = ALERT_VOLUMES_UNAVAILABLE, .object = n->name, .command = "skep volume check"};
-        alert_raise(c, now, &unavailable, "it cannot use %s for shared volumes: %s",
-                    catalog_setting_find(&c->catalog, SHARED_SETTING, ""), shared->problem);
-    }
+    volume_alerts_raise(c, now, n);
     if (node_ready(n) && node_cells_fail(n)) {
         const struct alert_found unusable = {.kind = ALERT_NODE_UNUSABLE,
                                              .object = n->name,

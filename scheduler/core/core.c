@@ -377,11 +377,14 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
 
 /* ---- Commands ---- */
 
-static bool moves_shared_volumes(const struct core *c, const struct command *cmd)
+static bool changes_shared_volumes(const struct core *c, const struct command *cmd)
 {
-    return (cmd->type == COMMAND_RESTORE &&
-            catalog_setting_find(&c->catalog, SHARED_SETTING, NULL) != NULL) ||
-           (cmd->type == COMMAND_SETTING && strcmp(cmd->command_setting.key, SHARED_SETTING) == 0);
+    if (cmd->type == COMMAND_RESTORE) {
+        return catalog_setting_find(&c->catalog, SHARED_SETTING, NULL) != NULL;
+    }
+    return cmd->type == COMMAND_SETTING &&
+           (strcmp(cmd->command_setting.key, SHARED_SETTING) == 0 ||
+            strcmp(cmd->command_setting.key, SHARED_SIZE_SETTING) == 0);
 }
 
 /* The node that the command changes; NULL: it is of another kind. */
@@ -487,9 +490,10 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (j != NULL) {
         dispatch_job(c, now, j);
     }
-    if (c->leader && (cmd->type == COMMAND_SCHEDULER_PUT || cmd->type == COMMAND_SCHEDULER_REMOVE ||
-                      c->catalog.jobs.retention_ms != retention_ms ||
-                      moves_shared_volumes(c, cmd) || conflicts_cluster_is_empty(c) != was_empty)) {
+    if (c->leader &&
+        (cmd->type == COMMAND_SCHEDULER_PUT || cmd->type == COMMAND_SCHEDULER_REMOVE ||
+         c->catalog.jobs.retention_ms != retention_ms || changes_shared_volumes(c, cmd) ||
+         conflicts_cluster_is_empty(c) != was_empty)) {
         nodes_lead(c);
     } else if (c->leader && c->catalog.revoked_index == index) {
         nodes_revoke(c);

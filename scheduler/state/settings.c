@@ -222,6 +222,16 @@ static struct status builder_cpu_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "%s is not between 100m and 1024", value);
 }
 
+static struct status volumes_size_check(const char *value, struct errmsg *msg)
+{
+    uint64_t bytes;
+    TRY(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, msg));
+    if (bytes < VOLUME_BYTES_MIN || bytes > VOLUME_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "%s is not between 16Mi and 8Ti", value);
+    }
+    return status_ok();
+}
+
 static struct status builder_bytes_check(const char *value, struct errmsg *msg)
 {
     uint64_t bytes;
@@ -387,6 +397,7 @@ static const struct {
     {TENANT_ANY "running", count_check, UNIT_COUNT, "unlimited"},
     {TENANT_ANY "weight", count_check, UNIT_COUNT, "1"},
     {SHARED_SETTING, volumes_root_check, UNIT_COUNT, ""},
+    {SHARED_SIZE_SETTING, volumes_size_check, UNIT_BYTES, "auto"},
     {VULN_SETTINGS "critical", vuln_time_check, UNIT_DURATION, "24h"},
     {VULN_SETTINGS "high", vuln_time_check, UNIT_DURATION, "7d"},
     {VULN_SETTINGS "low", vuln_time_check, UNIT_DURATION, "90d"},

@@ -30,6 +30,7 @@ SUBNET = "10.77.0"
 WORKSTATION = f"{SUBNET}.1"
 DEADLINE_S = 180
 CLONE_NEWNET = 0x40000000
+LOOP_DEVICES = "c /dev/loop-control 600 - - - 10:237\n" + "".join(f"b /dev/loop{n} 600 - - - 7:{n}\n" for n in range(256))
 V1_CONTROLLERS = {"memory", "cpu", "cpuacct", "pids", "blkio"}
 
 PREPARE = r"""
@@ -109,6 +110,7 @@ def cgroup_mounts():
 
 class Site:
     def __init__(self, name):
+        self.with_loop_devices = set()  # the hosts that can mount and limit filesystems in files
         self.name = name
         self.record = f"{SITES}/{name}"
         self.cgroup = f"skep-site-{name}"
@@ -182,13 +184,17 @@ class Site:
         write(f"{root}/etc/sysctl.d/10-site.conf", "net.ipv4.ip_forward = 0\nnet.ipv4.conf.*.forwarding = 0\n")
         write(f"{root}/etc/systemd/network/10-site.network",
               f"[Match]\nName=host0\n[Network]\nAddress={address}/24\nGateway={WORKSTATION}\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n")
+        options = self._delegate_cgroups(host)
+        if host in self.with_loop_devices:
+            write(f"{root}/etc/tmpfiles.d/loop.conf", LOOP_DEVICES)
+            options.append("--bind=/sys/fs/ext4")  # The host's own /sys is read-only.
         if user_data is not None:
             os.unlink(f"{root}/etc/cloud/cloud-init.disabled")
             write(f"{root}/var/lib/cloud/seed/nocloud/meta-data", f"instance-id: {host}\nlocal-hostname: {host}\n")
             write(f"{root}/var/lib/cloud/seed/nocloud/user-data", user_data)
         with open(self.path(f"{host}/nspawn.log"), "w") as log:
             words = ["unshare", "--mount", "env", f"CGROUP_V2={cgroup_mounts()[0]}", f"GROUP={self.cgroup}/{host}", f"DISK={disk}", "bash", "-euc", BOOT, "-",
-                     f"--machine={host}", f"--directory={disk}/root", f"--bind-ro={MEMORY}/hosts:/etc/hosts", *self._delegate_cgroups(host)]
+                     f"--machine={host}", f"--directory={disk}/root", f"--bind-ro={MEMORY}/hosts:/etc/hosts", *options]
             self.children.append(subprocess.Popen(self.command(words), stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True))
 
     def _delegate_cgroups(self, host):

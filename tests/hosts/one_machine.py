@@ -27,6 +27,7 @@ printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$(hostname)" >/run/hosts
 mount --bind /run/hosts /etc/hosts
 echo "nameserver {WORKSTATION}" >/etc/resolv.conf
 """
+VOLUMES = "/var/lib/skep/volumes"
 DONE = re.compile(rb"(.*)\nexit code (\d+) of the command\n", re.S)
 
 
@@ -79,6 +80,7 @@ class OneMachine(lifecycle.Lifecycle):
     def hosts_boot(self):
         self.cleanups.callback(self.site.close)
         self.site.open()
+        self.site.with_loop_devices = {"box"}
         self.boot(["box", "laptop"])
         shutil.copytree(PIP, self.site.path(f"laptop/root{PIP}"))
         self.owner, self.colleague = Terminal(self, "box", "admin"), Terminal(self, "laptop", "bob")
@@ -110,6 +112,22 @@ class OneMachine(lifecycle.Lifecycle):
     def volumes_and_backups_have_directories(self):
         self.owner.type("Store files and backups")
         self.owner.run("sudo find /srv/backups -name '*.skepbackup' -size +0 | grep .")
+        check.assertRegex(self.owner.run("skep volume check"), r"locks +box, box +ok")
+        check.assertNotIn("volumes_", self.owner.enter("skep alerts")[1])
+
+    def the_bound_of_volumes_outlasts_their_mount(self):
+        self.owner.run("skep setting set volumes.size 16Mi")
+        self.owner.run(f"sudo sh -ec 'systemctl stop skep-agent; umount {VOLUMES}; test ! -e {VOLUMES}/.skep; systemctl start skep-agent'")
+        check.assertEqual(self.owner.run("skep volume get models /model.bin - 2>/dev/null"), "some weights\n")
+        code, output = self.owner.enter("head -c 20M /dev/zero | skep volume put models - /large")
+        check.assertTrue(code != 0 and "No space left on device" in output, output)
+
+    def an_uninstall_unmounts_the_volumes_and_keeps_them(self):
+        self.owner.run("sudo /usr/local/lib/skep/current/install --remove")
+        self.owner.run(f"! mountpoint -q {VOLUMES}")
+        self.wait(lambda: self.owner.run(f"sudo losetup --associated {VOLUMES}/.skep-disk") == "", "the loop device is free")
+        kept = self.owner.run(f"sudo sh -ec 'mount -o loop {VOLUMES}/.skep-disk /mnt; cat /mnt/default.0/models/model.bin; umount /mnt'")
+        check.assertEqual(kept, "some weights\n")
 
     def a_later_name_gets_a_certificate(self):
         self.owner.run(f"echo {SUBNET}.11 box.test | sudo tee -a /etc/hosts")
@@ -119,7 +137,8 @@ class OneMachine(lifecycle.Lifecycle):
         check.assertIn("https://box.test:8502/", self.owner.run("skep function show site"))
 
     STEPS = [hosts_boot, the_archive_makes_a_cluster, a_colleague_installs_logs_in_and_opens_two_apps,
-             the_apps_need_the_ca_and_a_token_that_is_not_revoked, volumes_and_backups_have_directories, a_later_name_gets_a_certificate]
+             the_apps_need_the_ca_and_a_token_that_is_not_revoked, volumes_and_backups_have_directories, a_later_name_gets_a_certificate,
+             the_bound_of_volumes_outlasts_their_mount, an_uninstall_unmounts_the_volumes_and_keeps_them]
 
 
 if __name__ == "__main__":

@@ -114,6 +114,10 @@ enum {
  * have its value: ENOMSG without that file, EBADMSG with another value. */
 #define CELL_CHECK_DIRECTORY "check-directory"
 #define CELL_MARKER_VARIABLE "SKEP_MARKER"
+/* "BYTES DISK_FREE_BYTES" of struct shared_disk_order. With it, the check keeps that filesystem. */
+#define CELL_BOUND_VARIABLE "SKEP_BOUND"
+/* `skep-cell measure-volumes ROOT` writes a struct cell_volume_sizes to stdout. */
+#define CELL_MEASURE_VOLUMES "measure-volumes"
 /* Begins the message of CELL_END_SETUP if a directory is missing or on another mount. */
 #define CELL_DIRECTORY_LOST "the node's directory for "
 #define CELL_LEASE_FILE "lease"
@@ -123,6 +127,18 @@ enum {
 struct cell_directory {
     uint64_t mount_id;    /* from the device and inode of the mount's root; 1 to INT64_MAX */
     uint64_t point_bytes; /* the mount point is this prefix of the path; 0: the root filesystem */
+    uint64_t device, total_bytes, used_bytes, free_bytes, files, free_files; /* of the filesystem */
+    uint64_t bound_bytes; /* 0 unless it is the filesystem of agent/cell/shared_disk.h */
+    bool is_local;
+    char problem[96]; /* why that filesystem cannot be mounted; then the other fields are 0 */
+};
+
+struct cell_volume_sizes {
+    uint64_t total_bytes;
+    struct cell_largest_volume {
+        uint64_t amount;
+        char path[192]; /* as in DirectoryReport.largest */
+    } by_bytes, by_files;
 };
 
 enum cell_volume {

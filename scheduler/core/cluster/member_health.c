@@ -251,13 +251,17 @@ static void disk_alert(struct core *c, struct core_time now, const struct member
                           "the disk of scheduler %s is nearly full: %" PRIu64 " MiB are free",
                           m->name.text, r->free_bytes >> 20);
         }
+        const char *remedy = ", or delete images and run skep image gc";
+        if (alert_find(&c->alerts, ALERT_VOLUMES_FULL, "cluster") != NULL) {
+            remedy = "; if shared volumes are on that disk, see the alert volumes_full";
+        }
         alert_raise(c, now, &found,
-                    "the scheduler has %" PRIu64 " MiB free at %s, and %s; free disk space, or "
-                    "delete images and run skep image gc",
+                    "the scheduler has %" PRIu64 " MiB free at %s, and %s; free disk space%s",
                     r->free_bytes >> 20, m->storage.directory,
                     r->full                          ? "refuses writes"
                     : r->free_bytes < r->floor_bytes ? "refuses code, images and large payloads"
-                                                     : "will soon refuse code and large payloads");
+                                                     : "will soon refuse code and large payloads",
+                    remedy);
     }
 }
 

@@ -1,5 +1,6 @@
 #include "scheduler/core/nodes/lead_messages.h"
 
+#include "common/units.h"
 #include "proto/cluster_id.h"
 #include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
@@ -29,6 +30,9 @@ static struct message lead_make(const struct core *c, const struct node *n, stru
     }
     m.lead.nested = true;
     m.lead.shared_volumes = catalog_setting_find(&c->catalog, SHARED_SETTING, "");
+    const char *size = catalog_setting_find(&c->catalog, SHARED_SIZE_SETTING, "");
+    (void)!status_is_ok(
+        unit_parse(UNIT_BYTES, size, strlen(size), &m.lead.shared_volumes_bytes, NULL));
     m.lead.takes_parts = true;
     m.lead.empty = conflicts_cluster_is_empty(c);
     m.lead.schedulers = mem_must(arena_zalloc(a, schedulers, sizeof(struct pair)));

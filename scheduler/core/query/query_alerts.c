@@ -2,6 +2,7 @@
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/nodes/volume_alerts.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/allocation.h"
 #include "scheduler/core/scaling/crash_loops.h"
@@ -20,6 +21,12 @@ static void alert_row(const struct core *c, struct table *t, enum alert_kind kin
     const char *error = kind == ALERT_CALLS_FAIL ? failure_quote(c, t, a->object) : "";
     (void)snprintf(text, sizeof text, "%s%s%s", a->text, error[0] != '\0' ? "; last error: " : "",
                    error);
+    if (kind == ALERT_VOLUMES_FULL) {
+        const struct volume_alert_name volume = volume_alerts_largest(c);
+        if (volume.text[0] != '\0') {
+            (void)snprintf(text, sizeof text, "%s: %s", a->text, volume.text);
+        }
+    }
     if (kind == ALERT_START_FAILS) {
         gate_cut_words(c, a->object, text);
     }

@@ -136,6 +136,10 @@ void put_node_volumes(struct table *t, const struct node *n)
         put(t, "shared_volumes", VALUE_TEXT,
             shared->problem[0] == '\0' ? "available" : shared->problem);
     }
+    if (shared != NULL && shared->bound_bytes != 0) {
+        put_number(t, "shared_volumes_bytes", shared->bound_bytes);
+        put_number(t, "shared_volumes_used_bytes", shared->used_bytes);
+    }
 }
 
 /* A directory of other namespaces reads the same as one that does not exist. */

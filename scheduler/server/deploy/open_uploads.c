@@ -55,10 +55,11 @@ static struct status refuse(const struct server *s, uint64_t bytes, struct errms
     return status_fail(
         msg, STATUS_LIMIT,
         "the %s of scheduler %s is too full: the upload needs %" PRIu64 " bytes, and %" PRIu64
-        " are available%s; delete unused images and functions, or %s",
+        " are available%s; %s",
         space->disk_is_smaller ? "disk" : "chunk store", s->config->id.text, bytes,
         space->available_bytes, space->reserved_bytes > 0 ? " beside other uploads" : "",
-        space->disk_is_smaller ? "enlarge the disk" : "raise limits.chunks");
+        space->disk_is_smaller ? "free disk space or enlarge the disk; see skep alerts"
+                               : "delete unused images and functions, or raise limits.chunks");
 }
 
 static struct status space_take(struct server *s, const struct open_upload *u,

@@ -36,7 +36,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                 "start_notice? snapshot_state? snapshot_why? "
                 "stalled? stalled_why? "
                 "restart_why? canary_revision? canary_share? deployed_with? " CALLS_FAIL_TEXTS,
-        BOOLS = "calls_fail?",
+        BOOLS = "calls_fail? start_needs_operator?",
         NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer? "
                   "restarted_ms? load_us?",
         .manifest_keys = true},
@@ -106,6 +106,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                 "directories? gpu_images_why? disk_path? gateways? egress_why? sentry? "
                 "shared_volumes? python? writable_root_why?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes? "
+                  "shared_volumes_bytes? shared_volumes_used_bytes? "
                   "disk_bytes? disk_reserved_bytes? disk_total_bytes? disk_floor_bytes? "
                   "disk_evictable_bytes? disk_code_bytes? disk_image_bytes? disk_snapshot_bytes? "
                   "disk_volume_bytes?",

@@ -50,6 +50,8 @@ const KINDS = new Map(Object.entries({
   url_unavailable: ["warn", "cluster", "A web function lacks its port"],
   certificate_missing: ["warn", "cluster", "A name has no certificate"],
   volumes_unavailable: ["warn", "node", "cannot use shared volumes"],
+  volumes_full: ["bad", "other", "shared volumes are nearly full"],
+  volumes_unbounded: ["warn", "node", "volumes can fill its disk"],
   egress_blocked: ["warn", "node", "has a firewall that blocks egress"],
   pool_no_runner: ["bad", "pool", "has no runner"],
   pool_provider_fails: ["bad", "pool", "gets errors from its provider"],

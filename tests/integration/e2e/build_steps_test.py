@@ -149,6 +149,8 @@ class Steps(StepCase):
         for name, word, seen in ("keeps", "a", "a"), ("other", "b", "b"), ("keeps", "c", "ac"):
             self.build(self.app(name, f"RUN --mount=type=cache,target=/usr/cache printf {word} >> /usr/cache/all; cp /usr/cache/all /seen\n"))
             self.assertEqual(self.shell(name, "cat /seen; test ! -e /usr/cache"), seen)
+        disks = [record.with_name("disk").stat() for record in pathlib.Path(self.cluster.data).glob("n*/data/volumes/*/record")]
+        self.assertTrue(disks and all(disk.st_blocks * 512 < disk.st_size / 4 for disk in disks), disks)
 
     def test_a_step_writes_to_a_shared_volume(self) -> None:
         def app(volume: str) -> pathlib.Path:

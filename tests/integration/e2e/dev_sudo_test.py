@@ -144,6 +144,7 @@ class Sudo(unittest.TestCase):
         self.assertIn("agent runs", shell('"$@"', *AS_USER, "cat", f"{self.cluster.data}/n1/log"))
         self.run_an_image()
         self.assertEqual([file.read_text() for file in root.glob("shared-volumes/**/kept/file")], ["written\n"])
+        self.assertTrue((root / "shared-volumes").is_mount())
 
         exercise = Path(self.cluster.folder, "kill.yaml")
         exercise.write_text("exercise: kill\nwhy: An agent restarts.\nsteps: [{fault: process.kill, on: {nodes: 1}}]\ncriteria: {healthy: 120s}\n")

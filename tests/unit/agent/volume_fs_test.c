@@ -6,8 +6,12 @@
 
 #include <cmocka.h>
 
+#include "agent/cell/shared_disk.h"
+#include "agent/volume/directory_space.h"
 #include "agent/volume/volume_fs.h"
+#include "common/file.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <stdio.h>
@@ -19,7 +23,7 @@
 
 #define MIB (UINT64_C(1) << 20)
 
-static char folder[32];
+static char folder[32], shared[64];
 static bool may_mount;
 
 /* Another volume serves as the node's disk. */
@@ -31,13 +35,18 @@ static int setup(void **state)
 {
     (void)state;
     (void)snprintf(folder, sizeof folder, "/var/tmp/skep-volume-XXXXXX");
-    return mkdtemp(folder) == NULL || chdir(folder) != 0;
+    if (mkdtemp(folder) == NULL) {
+        return 1;
+    }
+    (void)snprintf(shared, sizeof shared, "%s/node/mnt/shared", folder);
+    return chdir(folder) != 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    return !status_is_ok(volume_fs_remove(&cache, NULL)) ||
+    return !status_is_ok(shared_disk_unmount(shared, NULL)) ||
+           !status_is_ok(volume_fs_remove(&cache, NULL)) ||
            !status_is_ok(volume_fs_remove(&disk, NULL)) || chdir("/") != 0 || rmdir(folder) != 0;
 }
 
@@ -72,6 +81,129 @@ static void a_small_scratch_disk_has_an_inode_for_each_block(void **state)
     assert_int_equal(volume_fs_make(&scratch, NULL).code, STATUS_OK);
     assert_int_equal(statvfs(scratch.mount, &made), 0);
     assert_true(made.f_favail >= made.f_bavail);
+}
+
+static uint64_t free_mib(const char *path)
+{
+    struct statvfs st;
+    assert_int_equal(statvfs(path, &st), 0);
+    return st.f_bavail * st.f_frsize / MIB;
+}
+
+/* Appends until ENOSPC, and returns the file's size in MiB. No accepted write may be lost. */
+static uint64_t fill(const char *path)
+{
+    static const char block[64 << 10] = "data";
+    struct stat st;
+    const int fd = open(path, O_WRONLY | O_CREAT | O_APPEND, 0600);
+    for (uint64_t n = 0; n < 256 * MIB / sizeof block; n++) {
+        if (!file_write(fd, bytes_of(block, sizeof block))) {
+            break;
+        }
+    }
+    assert_int_equal(errno, ENOSPC);
+    assert_int_equal(fsync(fd), 0);
+    assert_int_equal(fstat(fd, &st), 0);
+    assert_int_equal(close(fd), 0);
+    return (uint64_t)st.st_size / MIB;
+}
+
+static void a_sparse_cache_takes_what_it_holds_and_spares_the_disk(void **state)
+{
+    (void)state;
+    struct volume_fs sparse = cache;
+    if (!may_mount) {
+        skip();
+    }
+    sparse.sparse = true;
+    sparse.bytes = 1024 * MIB;
+    assert_int_equal(volume_fs_make(&disk, NULL).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&sparse, NULL).code, STATUS_OK);
+    assert_in_range(volume_fs_allocated(&sparse), 1, 2 * MIB);
+    volume_fs_limit(&sparse, 16 * MIB);
+    assert_in_range(fill("node/mnt/cache/mnt/file"), 24, 32);
+    assert_in_range(free_mib(disk.mount), 14, 17);
+}
+
+static uint64_t shared_keep(const char *cluster, uint64_t mib)
+{
+    const struct shared_disk_order order = {cluster, mib * MIB, 8 * MIB};
+    uint64_t bound_bytes = 1;
+    assert_int_equal(shared_disk_keep(shared, &order, &bound_bytes, NULL).code, STATUS_OK);
+    return bound_bytes / MIB;
+}
+
+static void shared_request(void)
+{
+    assert_int_equal(volume_fs_make(&disk, NULL).code, STATUS_OK);
+    assert_int_equal(mkdir(shared, 0755), 0);
+    assert_true(file_write_path(AT_FDCWD, "node/mnt/shared/" SHARED_DISK_REQUEST, O_CREAT, 0644,
+                                bytes_of("c-1\n", 4)));
+}
+
+static void shared_volumes_keep_their_files_and_their_bound(void **state)
+{
+    (void)state;
+    if (!may_mount) {
+        skip();
+    }
+    shared_request();
+    assert_int_equal(shared_keep("c-other", 0), 0);
+    assert_int_equal(shared_keep("c-1", 0), 11);
+    assert_int_equal(fill("node/mnt/shared/file"), 10);
+
+    /* An instance still has the first mount. */
+    const int held = open("node/mnt/shared/file", O_RDONLY);
+    struct stat before, after;
+    assert_int_equal(shared_disk_unmount(shared, NULL).code, STATUS_OK);
+    assert_int_equal(access("node/mnt/shared/" SHARED_MARKER, F_OK), -1);
+    assert_int_equal(shared_keep("c-1", 20), 20);
+    assert_int_equal(access("node/mnt/shared/" SHARED_MARKER, F_OK), 0);
+    assert_true(fstat(held, &before) == 0 && stat("node/mnt/shared/file", &after) == 0);
+    assert_int_equal(before.st_dev, after.st_dev);
+    assert_int_equal(close(held), 0);
+    assert_int_equal(fill("node/mnt/shared/file"), 19);
+
+    /* No bound lets the volumes fill the disk. */
+    (void)shared_keep("c-1", 1000);
+    assert_in_range(fill("node/mnt/shared/file"), 30, 39);
+    assert_in_range(free_mib(disk.mount), 4, 12);
+}
+
+static void a_directory_that_others_can_write_is_never_mounted(void **state)
+{
+    (void)state;
+    if (!may_mount) {
+        skip();
+    }
+    shared_request();
+    assert_int_equal(chmod(shared, 0777), 0);
+    assert_int_equal(shared_keep("c-1", 0), 0);
+    assert_int_equal(access("node/mnt/shared/" SHARED_DISK, F_OK), -1);
+}
+
+static void a_shortage_names_what_is_used_up(void **state)
+{
+    (void)state;
+    const struct cell_directory roomy = {.total_bytes = 4000 * MIB,
+                                         .bound_bytes = 1000 * MIB,
+                                         .used_bytes = 940 * MIB,
+                                         .free_bytes = 60 * MIB,
+                                         .files = 1000,
+                                         .free_files = 50};
+    struct cell_directory d = roomy;
+    assert_int_equal(directory_space_shortage(&d, 0), SHORTAGE_NONE);
+    d.free_files = 49;
+    assert_int_equal(directory_space_shortage(&d, 0), SHORTAGE_FILES);
+    d.free_bytes = 49 * MIB;
+    assert_int_equal(directory_space_shortage(&d, 0), SHORTAGE_BOUND);
+    d.used_bytes = 500 * MIB;
+    assert_int_equal(directory_space_shortage(&d, 0), SHORTAGE_DISK);
+    d = roomy;
+    d.bound_bytes = 0;
+    d.free_bytes = 300 * MIB;
+    assert_int_equal(directory_space_shortage(&d, 0), SHORTAGE_NONE);
+    assert_int_equal(directory_space_shortage(&d, 301 * MIB), SHORTAGE_DISK);
 }
 
 /* Each level has no permissions, and the name "0", which removal also gives to what it moves. */
@@ -114,6 +246,13 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_small_scratch_disk_has_an_inode_for_each_block, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_sparse_cache_takes_what_it_holds_and_spares_the_disk,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(shared_volumes_keep_their_files_and_their_bound, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_directory_that_others_can_write_is_never_mounted, setup,
+                                        teardown),
+        cmocka_unit_test(a_shortage_names_what_is_used_up),
         cmocka_unit_test_setup_teardown(a_rootless_agent_removes_deep_and_locked_trees, setup,
                                         teardown),
     };

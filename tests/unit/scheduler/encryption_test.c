@@ -194,7 +194,11 @@ static void the_setting_moves_a_running_instance(void **state)
 static void the_version_waits_for_a_directory_of_phi_to_be_declared(void **state)
 {
     struct world *w = *state;
-    struct directory_report d = {"data", &(struct text){"*"}, 1, true, "", false};
+    struct directory_report d = {.name = "data",
+                                 .namespaces = &(struct text){"*"},
+                                 .namespaces_count = 1,
+                                 .write = true,
+                                 .problem = ""};
     struct volume_inventory offers = {.why = "", .directories = &d, .directories_count = 1};
     const struct node_register node = {.encryption = "ephemeral",
                                        .encryption_why = "",
@@ -228,7 +232,11 @@ static void the_version_waits_for_a_directory_of_phi_to_be_declared(void **state
 static void the_setting_stops_an_instance_that_writes_phi_to_a_plain_directory(void **state)
 {
     struct world *w = *state;
-    struct directory_report d = {"data", &(struct text){"*"}, 1, true, "", false};
+    struct directory_report d = {.name = "data",
+                                 .namespaces = &(struct text){"*"},
+                                 .namespaces_count = 1,
+                                 .write = true,
+                                 .problem = ""};
     struct volume_inventory offers = {.why = "", .directories = &d, .directories_count = 1};
     version_set(w, ACCESS_VERSION_PRINCIPALS);
     key_add(w);

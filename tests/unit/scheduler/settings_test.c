@@ -148,7 +148,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                        "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "
                        "pools.replace_before, retention.payloads, sandboxes.domain, "
                        "schedulers.%s, seal.required, "
-                       "tenant.NAME.%s, volumes.shared, vuln.*, "
+                       "tenant.NAME.%s, volumes.*, vuln.*, "
                        "work.hold",
                        keys[i], keys[i][0] == 's' ? "dead_after|expected|stop_timeout" : "*",
                        keys[i][0] == 't' ? "isolation|queued|rate|running|weight" : "*");
