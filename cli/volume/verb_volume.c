@@ -154,7 +154,10 @@ static struct status list(struct volume_command *v)
     json_auto_t *entries = NULL;
     struct records uses;
     TRY(cli_records_ask(v->client, "shared_volumes", "", &v->arena, &uses, &v->msg));
-    TRY(volume_tool_list(&v->tool, "", &entries, &v->msg));
+    const struct status listed = volume_tool_list(&v->tool, "", &entries, &v->msg);
+    if (listed.code != STATUS_NOT_FOUND || v->tool.answered) {
+        TRY(listed);
+    }
     struct records r = {
         .rows = mem_must(arena_zalloc(&v->arena, json_array_size(entries) + 1, sizeof *r.rows))};
     for (size_t i = 0; i < json_array_size(entries); i++) {

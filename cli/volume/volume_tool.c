@@ -23,6 +23,9 @@
 enum {
     TIME_BYTES = 8, /* of an ID */
     FIRST_CALL_MS = 30 * 1000,
+    BLOCKED_MS = 30 * 1000, /* A node that has just started may not have reported its mount. */
+    POLL_MS_MIN = 10,
+    POLL_MS_MAX = 500,
     CALL_MS = 5 * 60 * 1000,
     TRIES_MAX = 5,
     PAUSE_MS = 1000,
@@ -77,7 +80,7 @@ static struct status files_write(const struct volume_tool *t, const char *folder
         "name: " NAME_PREFIX "%s\nruntime: python\nhandler: main.py:handle\ntimeout: 5m\n"
         "env: {KEY_DIGEST: '%s', " VOLUME_COMMAND ": %s, " VOLUME_DELETED ": '%s'}\n"
         "resources: {cpu: 500m, memory: 256Mi}\n"
-        "scaling: {max: 1, idle: 30s}\n"
+        "scaling: {min: 1, max: 1}\n"
         "volumes: {/volumes%s%s: {shared: '%s', write: %s}}\n%s%.63s%s",
         t->id, hex, a->command, a->deleted != NULL ? a->deleted : "", a->volume != NULL ? "/" : "",
         a->volume != NULL ? a->volume : "", a->volume != NULL ? a->volume : SHARED_ALL,
@@ -241,10 +244,61 @@ static struct status start_explain(struct volume_tool *t, struct status s, struc
                : status_fail(msg, STATUS_FAILED, "no node can serve shared volumes: %s", why);
 }
 
-/* The instance of a command that creates no volume fails to start without it. */
+static void wait_tell(struct volume_tool *t, const char *why)
+{
+    if (!t->told && why[0] != '\0') {
+        t->told = true;
+        (void)fputs("skep: waiting for a node that can serve shared volumes: ", stderr);
+        output_text(stderr, why);
+        (void)fputc('\n', stderr);
+    }
+}
+
+/* Waits while the function's instance has no node, as when a pool's machine boots, and gives up
+ * only if an operator must act first. scaling.min asks for the instance meanwhile. A failed
+ * start ends the wait, and the call that follows reports it. */
+static struct status instance_await(struct volume_tool *t, struct errmsg *msg)
+{
+    uint64_t hopeful_ms = clock_now_ms(clock_real());
+    for (uint32_t pause_ms = POLL_MS_MIN; interrupted == 0;) {
+        struct records r = {.rows_count = 0};
+        struct errmsg ignored;
+        TRY(lease_keep(t, msg));
+        if (!status_is_ok(cli_records_ask(t->client, "function", t->function.text, &t->arena, &r,
+                                          &ignored)) ||
+            r.rows_count == 0 || !record_is(r.rows, "failed_starts", "")) {
+            return status_ok();
+        }
+        const bool waits = record_is(r.rows, "start", "waiting");
+        if (!waits && !record_is(r.rows, "start", "starting")) {
+            return status_ok();
+        }
+        if (waits) {
+            wait_tell(t, record_value(r.rows, "start_why"));
+        }
+        const uint64_t now_ms = clock_now_ms(clock_real());
+        if (!record_is(r.rows, "start_needs_operator", "true")) {
+            hopeful_ms = now_ms;
+        } else if (now_ms - hopeful_ms >= BLOCKED_MS) {
+            return start_explain(t, status_fail(msg, STATUS_FAILED, "no node is ready"), msg);
+        }
+        client_pause(t->client, pause_ms);
+        pause_ms = pause_ms < POLL_MS_MAX ? pause_ms + pause_ms / 4 : POLL_MS_MAX;
+    }
+    return status_fail(msg, STATUS_CANCELED, "interrupted");
+}
+
+/* The instance of a command that creates no volume fails to start without it. On a full filesystem,
+ * so does that of a namespace that has no directory yet, and therefore no volumes. */
 static bool volume_is_missing(const struct volume_tool *t, const char *why)
 {
     char text[128];
+    const char *command = t->access.command;
+    const bool creates = strcmp(command, "put") == 0 || strcmp(command, "check") == 0;
+    const char *step = strstr(why, "step volume");
+    if (!creates && step != NULL && strstr(step, strerror(ENOSPC)) != NULL) {
+        return true;
+    }
     if (t->access.volume == NULL) {
         return false;
     }
@@ -261,6 +315,9 @@ static struct status call(struct volume_tool *t, struct bytes payload, struct by
         .call = {.function = t->function.text, .payload = payload, .timeout_ms = timeout_ms}};
     struct status s = status_of(STATUS_UNKNOWN);
     struct message answer;
+    if (!t->answered) {
+        TRY(instance_await(t, msg));
+    }
     TRY(lease_keep(t, msg));
     for (unsigned tries = 0;
          tries < TRIES_MAX && (s.code == STATUS_UNKNOWN || s.code == STATUS_CRASHED); tries++) {

@@ -61,6 +61,10 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     char obstacle[REASON_BYTES_MAX];
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
+    const struct obstacles *o = &f->obstacles;
+    if (state == TRIAL_WAITING && f->pending_us != 0) {
+        put_bool(t, "start_needs_operator", o->never || (o->unmounted && o->boot_ms == 0));
+    }
     char stall[2 * REASON_BYTES_MAX];
     const char *stalled = trial_stall(c, f, gate_reads_words(c, name), stall, sizeof stall);
     const char *trial = trial_start_text(f);

@@ -171,13 +171,15 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
     s.possible = s.possible || pools.fits;
     effort_spend(&c->effort, nodes);
     uint64_t pause_us = nodes > EFFORT_STEPS_FREE ? (uint64_t)nodes * AGAIN_US_A_NODE : 0;
-    f->obstacles = (struct obstacles){.known = true,
-                                      .never = !s.possible && (nodes > 0 || pools.some),
-                                      .gpus = !s.gpus_free && function_next_spec(f)->gpu_count > 0,
-                                      .booting = pools.booting,
-                                      .boot_ms = pools.wait_ms,
-                                      .changes = c->fleet_changes,
-                                      .next_us = now.mono_us + pause_us};
+    f->obstacles =
+        (struct obstacles){.known = true,
+                           .never = !s.possible && (nodes > 0 || pools.some),
+                           .unmounted = nodes > 0 && s.first[FLEET_CHECK_DIRECTORY_DOWN] == nodes,
+                           .gpus = !s.gpus_free && function_next_spec(f)->gpu_count > 0,
+                           .booting = pools.booting,
+                           .boot_ms = pools.wait_ms,
+                           .changes = c->fleet_changes,
+                           .next_us = now.mono_us + pause_us};
     f->pending_for_good = s.reserved + s.first[FLEET_CHECK_READY] + s.first[FLEET_CHECK_CPU] +
                                   s.first[FLEET_CHECK_MEMORY] + s.first[FLEET_CHECK_GPU] +
                                   s.first[FLEET_CHECK_GPU_DIRTY] +

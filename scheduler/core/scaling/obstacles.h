@@ -10,6 +10,7 @@
 struct obstacles {
     bool known;
     bool never;       /* no node or pool's machine would take it, even if empty, ready and in use */
+    bool unmounted;   /* a directory that it needs is unavailable on every node */
     bool quota;       /* the obstacle is the quota of its namespace, not the nodes */
     bool gpus;        /* it lacks GPUs, in its quota or on every node that could take it later */
     bool booting;     /* a pool is booting a machine that would take it */

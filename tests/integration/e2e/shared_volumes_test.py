@@ -5,6 +5,7 @@ import os
 import pathlib
 import runpy
 import signal
+import subprocess
 
 from cluster import DENIED, FAILED, USAGE, ClusterCase, wait_for
 from volumes_test import RUN
@@ -197,6 +198,42 @@ class Volumes(SharedCase):
         self.cluster.skep("setting", "set", "namespace.apart.nodes", "n1,n2")
         self.fails(FAILED, "volume", "check", says="reservations leave the namespace default no ready node")
 
+    def alerts(self, kind):
+        return [row["text"] for row in self.cluster.rows("alerts", check=False) if row["kind"] == kind]
+
+    def bound_set(self, mib):
+        self.cluster.skep("setting", "set", "volumes.size", f"{mib}Mi")
+        wait_for(lambda: all(self.cluster.rows("node", "show", node)[0].get("shared_volumes_bytes") == mib << 20 for node in ("n1", "n2")), "the bound")
+
+    def test_full_volumes_are_named_listed_and_deleted(self):
+        for space in "greedy", "new":
+            self.cluster.skep("namespace", "create", space)
+        self.mounts("greedy/f", "{shared: weights}")
+        self.addCleanup(self.cluster.skep, "setting", "set", "volumes.size", "")
+        self.bound_set(64)
+        self.assertEqual(self.alerts("volumes_unbounded"), [])
+        self.assertEqual(self.do("greedy/f", "put('/v/kept', 'yes'); fill('/v/large', 100)"), "ENOSPC")
+        self.assertEqual(self.do("greedy/f", "for n in range(10000): os.mkdir(f'/v/{n}')"), "ENOSPC")
+        self.assertRegex(wait_for(lambda: self.alerts("volumes_full"), "the alert", deadline=60)[0], "raise the setting volumes.size.*greedy/weights$")
+        self.assertEqual([row["name"] for row in self.cluster.rows("volume", "list", "--in", "greedy")], ["weights"])
+        self.assertEqual(self.cluster.rows("volume", "list", "--in", "new"), [])
+        self.cluster.skep("volume", "delete", "greedy/weights", "/large", "--yes")
+
+        subprocess.run(["umount", "--lazy", self.root], check=True)
+        self.bound_set(200)
+        self.assertEqual(self.do("greedy/f", "fill('/v/large', 100); r = get('/v/kept')"), "yes")
+        self.assertEqual([path.read_text() for path in self.root.glob("greedy.*/weights/kept")], ["yes"])
+        wait_for(lambda: not self.alerts("volumes_full"), "the alert ends")
+
+    def test_a_command_waits_for_a_node_and_says_so(self):
+        for node in "n1", "n2":
+            self.cluster.skep("node", "cordon", node)
+            self.addCleanup(self.cluster.skep, "node", "uncordon", node)
+        with self.cluster.start_skep("volume", "list", stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as command:
+            self.assertRegex(command.stderr.readline(), b"waiting for a node that can serve shared volumes: .*cordon")
+            self.cluster.skep("node", "uncordon", "n1")
+            self.assertEqual(command.wait(60), 0)
+
     def test_a_root_without_the_marker_is_not_used(self):
         self.assertEqual({row["result"] for row in self.cluster.rows("volume", "check")}, {"ok"})
         self.mounts("waits")
@@ -217,6 +254,7 @@ class Volumes(SharedCase):
         (bare / ".skep").write_text(said.split("echo ")[1].split()[0])
         self.cluster.skep("result", invocation, "--wait")
         self.assertEqual(len(list(bare.glob("default.*/data/f"))), 1)
+        self.assertIn(str(bare), wait_for(lambda: self.alerts("volumes_unbounded"), "the alert about a directory on the agents' disk")[0])
 
 
 class Leases(SharedCase):
