@@ -2,7 +2,9 @@
 
 #include "cli/common/cli.h"
 #include "cli/common/leader_link.h"
+#include "cli/dev/dev_process.h"
 #include "cli/dev/dev_users.h"
+#include "common/clock.h"
 #include "common/file.h"
 #include "proto/volumes.h"
 
@@ -42,6 +44,19 @@ struct status dev_volumes_stage(const struct dev *d, struct errmsg *msg)
     return s;
 }
 
+/* The mount would hide files that the user puts into the directory before it. If the marker does
+ * not come, an alert says why. */
+static void marker_await(const char *root)
+{
+    enum { MOUNT_MS = 10 * 1000 };
+    char path[PATH_MAX + sizeof "/" SHARED_MARKER];
+    (void)snprintf(path, sizeof path, "%s/" SHARED_MARKER, root);
+    const uint64_t until_ms = clock_now_ms(clock_real()) + MOUNT_MS;
+    while (access(path, F_OK) != 0 && errno == ENOENT && clock_now_ms(clock_real()) < until_ms) {
+        dev_process_pause();
+    }
+}
+
 static struct status share(const struct dev *d, struct client *c, struct arena *a,
                            struct errmsg *msg)
 {
@@ -70,7 +85,11 @@ static struct status share(const struct dev *d, struct client *c, struct arena *
         .type = MESSAGE_ADMIN,
         .admin = {
             .action = "setting.set", .name = SHARED_SETTING, .args = &value, .args_count = 1}};
-    return client_tell(c, &m, CLIENT_REQUEST_MS, msg);
+    TRY(client_tell(c, &m, CLIENT_REQUEST_MS, msg));
+    if (d->agents > 0) {
+        marker_await(root);
+    }
+    return status_ok();
 }
 
 void dev_volumes_share(const struct dev *d)
