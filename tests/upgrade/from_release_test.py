@@ -47,6 +47,8 @@ class FromThePreviousRelease(unittest.TestCase):
         self.clients = OldClients(self.cluster, self.contents.tokens)
         self.colleagues = []  # who have logged in
         self.admit(Colleague(self.cluster, "kim"))
+        ann = Colleague(self.cluster, "ann")
+        self.admit(ann)
         latecomer = Colleague(self.cluster, "lee")
         self.back_up()
         with Traffic(self.requests()) as self.traffic:
@@ -57,6 +59,8 @@ class FromThePreviousRelease(unittest.TestCase):
             self.finalize()
             self.admit(latecomer)
             self.replace_agent("n2", NEW)
+            self.suspend_and_resume(ann)
+            self.make_a_user(ann)
             self.check("all daemons are new")
         self.assertEqual(self.traffic.failures, [])
         print(f"answered: {dict(self.traffic.answered)}\n"
@@ -112,11 +116,31 @@ class FromThePreviousRelease(unittest.TestCase):
         self.cluster.transfer(successor)
         self.check("another leader, from a Raft snapshot of the new version")
 
+    def suspend_and_resume(self, colleague):
+        self.new_skep("user", "suspend", colleague.name)
+        colleague.wait_until_refused()
+        self.new_skep("user", "resume", colleague.name)
+        colleague.wait_until_allowed()
+        colleague.check_works()
+
+    def make_a_user(self, colleague):
+        """A login of the previous release is an API token, which cannot have a second role."""
+        self.assertEqual(colleague.user(), f"token.{colleague.name}")
+        (sent,) = json.loads(self.new_skep("invite", colleague.name, "--replace", "-o", "json"))
+        colleague.wait_until_refused()
+        colleague.log_in(sent["invitation"])
+        self.assertEqual(colleague.user(), colleague.name)
+        colleague.wait_until_allowed()
+        colleague.check_works()
+        colleague.wait_until_refused("lab/cat")
+        self.new_skep("access", "grant", colleague.name, "invoker", "--in", "lab")
+        colleague.wait_until_allowed("lab/cat")
+
     def remove_colleagues(self):
         for colleague in self.colleagues:
             colleague.check_works()
             self.new_skep("user", "remove", colleague.name, "--yes")
-            colleague.check_is_refused()
+            colleague.wait_until_refused()
 
     def restore_in_a_new_cluster(self):
         self.start_cluster(1, NEW)
@@ -166,7 +190,8 @@ class FromThePreviousRelease(unittest.TestCase):
         cluster.start()
 
     def admit(self, colleague):
-        colleague.log_in_and_save_a_sandbox()
+        colleague.log_in(colleague.invitation)
+        colleague.save_a_sandbox_and_spawn()
         self.colleagues.append(colleague)
 
     def back_up(self):
@@ -221,6 +246,7 @@ class FromThePreviousRelease(unittest.TestCase):
     def new_skep(self, *args):
         done = run([f"{NEW}/skep", *args], env=self.cluster.environ, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, DONE, f"{args}: {(done.stdout + done.stderr).decode()}")
+        return done.stdout
 
     def version(self):
         return self.cluster.status()[0]["cluster_version"]
