@@ -6,9 +6,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 all() {
     if git rev-parse --git-dir >/dev/null 2>&1; then
-        git ls-files --cached --others --exclude-standard
+        git -c core.quotePath=false ls-files --cached --others --exclude-standard
     else
-        find . -path ./build -prune -o -name __pycache__ -prune -o -type f -printf '%P\n'
+        find . -path ./build -prune -o -path ./.git -prune -o -name __pycache__ -prune -o -type f -printf '%P\n'
     fi | while IFS= read -r path; do
         if [ -f "$path" ]; then
             printf '%s\n' "$path"

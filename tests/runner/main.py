@@ -17,7 +17,6 @@ from session import Session
 from tiers import Tier
 
 DESCRIPTION = "Installs the packages that the tests need, builds, and runs tests. Without options: the tier quick, in less than ten minutes."
-FIXED_SEED = 1
 PRODUCT_TARGETS = [f"{name}/all" for name in ("agent", "cli", "common", "proto", "scheduler", "simulations")]
 
 
@@ -58,7 +57,7 @@ def choose_seed(options: argparse.Namespace, source: tree.Tree) -> str:
         return given
     if options.full is not None or options.preset:
         return str(record.random_seed(source, options.again))
-    return str(FIXED_SEED)
+    return record.FIXED_SEED
 
 
 def suggest_suites(all_tiers: Mapping[str, Tier]) -> str:

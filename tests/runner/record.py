@@ -17,6 +17,7 @@ from tree import Tree
 
 DIRECTORY = pathlib.Path("build/passes")
 FILES_MAX = 100
+FIXED_SEED = "1"
 
 
 @dataclasses.dataclass
@@ -26,11 +27,12 @@ class Outcome:
     skips: list[str] = dataclasses.field(default_factory=list)  # as TEST:CASE
     flaky: bool = False  # it had failed before, with the same tree and seed
     committed_tree: str = ""  # of a command, since some commands test a clone of HEAD
+    unchecked: bool = False  # ctest has not ended, so nothing has looked for the test's leftovers
 
     def is_valid(self) -> bool:
-        types = [type(value) for value in vars(self).values()]
-        if types != [bool, int, list, bool, str]:
-            return False
+        for field, default in vars(Outcome(passed=False)).items():
+            if not isinstance(getattr(self, field), type(default)):
+                return False
         return all(isinstance(skip, str) for skip in self.skips)
 
 
@@ -109,20 +111,29 @@ class Record:
             return None
         return outcome
 
+    def failures(self) -> list[str]:
+        return [name for name, outcome in self._outcomes.items() if not outcome.passed]
+
     def add(self, outcomes: Mapping[str, Outcome]) -> None:
         """After an edit of the tree, an outcome belongs to no known tree, and is dropped."""
         if self.tree.edited_file():
             return
         for name, outcome in outcomes.items():
-            if earlier := self._outcomes.get(name):
+            earlier = self._outcomes.get(name)
+            if earlier and earlier.committed_tree == outcome.committed_tree:
                 outcome.flaky = earlier.flaky or not earlier.passed
             self._outcomes[name] = outcome
         self._save()
 
     def withdraw(self, names: Iterable[str]) -> None:
-        """Removes the passes of these names."""
+        """Removes the passes of these names, but not the failure before a flaky pass."""
         for name in names:
-            if self.find_pass(name):
+            outcome = self.find_pass(name)
+            if outcome is None:
+                continue
+            if outcome.flaky:
+                outcome.passed = False
+            else:
                 del self._outcomes[name]
         self._save()
 

@@ -50,6 +50,7 @@ def new_session(retries=False, only=None):
     """A session whose record stays empty."""
     empty = mock.create_autospec(record.Record, instance=True, seconds={}, tree=mock.Mock())
     empty.find_pass.return_value = None
+    empty.failures.return_value = []
     return session.Session(TIERS, empty, retries=retries, only=only)
 
 
@@ -149,7 +150,9 @@ class Retries(unittest.TestCase):
 class EmptyTiers(unittest.TestCase):
     def passes(self, only):
         with mock.patch("presets.tests_of", return_value=TESTS[:-1]), contextlib.redirect_stdout(io.StringIO()):
-            return new_session(only=only).run_tier(TIERS["vm"])
+            run = new_session(only=only)
+            run.run_tier(TIERS["vm"])
+        return not run.failed
 
     def test_a_tier_whose_tests_are_missing_fails(self):
         self.assertFalse(self.passes(only=None))
@@ -328,6 +331,7 @@ class Continuing(Project):
         self.interrupt_in_c("tests/run.sh", lambda pid: os.killpg(pid, signal.SIGINT))
         self.assertEqual(self.ran(), ["c"])
         self.assert_ends(0, "4 passed, 0 failed, 0 skipped", "4 of 4 passed on this tree")
+        self.assertIn("kept 2 of the passed tests from the check for leftovers", self.output)
         self.assertEqual(self.ran(), [])
         self.assert_ends(0, "An earlier run gave 4 of the passes. To run everything again, add --again.", "4 passed, 0 failed, 0 skipped",
                          "4 of 4 passed on this tree")
@@ -359,6 +363,21 @@ class Continuing(Project):
         self.ran()
         self.commit()
         self.assertEqual(self.ran(), ["style"])
+        self.assertNotIn("leftovers", self.output)
+
+    def test_a_command_that_a_commit_repairs_is_not_flaky(self):
+        self.write("engine/main.c", "changed")
+        self.write("build/style", "git diff --quiet HEAD")
+        self.ran()
+        self.assertEqual(self.status, 1)
+        self.commit()
+        self.assertEqual((self.ran(), self.status), (["style"], 0))
+        self.assertNotIn("FLAKY", self.output)
+
+    def test_a_file_whose_name_is_not_ascii_belongs_to_the_tree(self):
+        self.ran()
+        self.write("engine/größe.c", "")
+        self.assertCountEqual(self.ran(), self.ALL)
 
     def test_an_edit_during_the_run_ends_the_recording_even_if_it_is_undone(self):
         self.write("build/a", "cp -p manual.md build/saved; echo other >manual.md; cp -p build/saved manual.md")
@@ -382,6 +401,16 @@ class Continuing(Project):
         self.ran()
         self.assertEqual(self.status, 1)
         self.assertEqual(self.ran(), ["a", "b", "c"])
+
+    def test_leftovers_and_the_failures_before_them_are_not_forgotten(self):
+        self.write("build/b", "exit 1")
+        self.ran()
+        self.write("build/b", "touch $TMPDIR/forgotten")
+        self.ran()
+        self.assertNotIn("FLAKY", self.output)
+        self.write("build/b", "")
+        self.assertEqual(self.ran(), ["b"])
+        self.assertIn(f"FLAKY: b (release)\nFLAKY: {presets.LEFT_BEHIND} (release)\n", self.output)
 
     def test_a_pass_with_a_skip_holds_only_while_the_skip_is_allowed(self):
         self.write("build/b", "echo SKIP gpu")

@@ -15,7 +15,7 @@ import presets
 import skips
 import tiers
 import tree
-from record import Outcome, Record
+from record import FIXED_SEED, Outcome, Record
 from tiers import Test, Tier
 
 SLOWEST_SHOWN = 10
@@ -82,7 +82,8 @@ class Session:
             return False
         has_other_commit = not preset and outcome.committed_tree != tree.committed_tree()
         # The machine may have got what a skipped case needs.
-        may_skip = all(skips.is_allowed(skip, skips.read_allowed("tests/skips.txt")) for skip in outcome.skips)
+        allowed = skips.read_allowed("tests/skips.txt")
+        may_skip = all(skips.is_allowed(skip, allowed) for skip in outcome.skips)
         if has_other_commit or not may_skip:
             self.record.withdraw([name])
             return False
@@ -97,13 +98,13 @@ class Session:
         self.record.add({name: Outcome(good, seconds=math.ceil(self.times[-1][1]), committed_tree=committed_tree)})
         self.passed += good
 
-    def record_results(self, preset: str, results: presets.Results) -> None:
+    def record_results(self, preset: str, results: presets.Results, unchecked: bool) -> None:
         outcomes = {full_name(preset, name): Outcome(passed=False) for name in results.failed}
         doubtful = []
         for name, seconds in results.passed.items():
             if results.is_clean_pass(name):
                 skipped = [skip for skip in results.skipped if skip.startswith(f"{name}:")]
-                outcomes[full_name(preset, name)] = Outcome(True, seconds, skipped)
+                outcomes[full_name(preset, name)] = Outcome(True, seconds, skipped, unchecked=unchecked)
             else:
                 doubtful.append(full_name(preset, name))
         if doubtful:
@@ -113,8 +114,9 @@ class Session:
     def run_ctest(self, preset: str, tests: Sequence[Test]) -> presets.Results:
         known = self.record.seconds
         seconds = {test.name: known[name] for test in tests if (name := full_name(preset, test.name)) in known}
-        results = presets.run_tests(preset, tests, seconds, functools.partial(self.record_results, preset))
-        self.record_results(preset, results)
+        on_verdict = functools.partial(self.record_results, preset, unchecked=True)
+        results = presets.run_tests(preset, tests, seconds, on_verdict)
+        self.record_results(preset, results, unchecked=False)
         return results
 
     def test(self, preset: str, tests: Sequence[Test]) -> bool:
@@ -174,19 +176,30 @@ class Session:
         if tests:
             self.step(f"{tier.name}: test {preset}", run)
 
-    def run_tier(self, tier: Tier) -> bool:
-        """A step that fails does not stop the others. Returns whether all of them passed."""
-        failed_before = len(self.failed)
+    def run_tier(self, tier: Tier) -> None:
+        """A step that fails does not stop the others."""
         for preset in tiers.PRESETS:
             if preset in tier.patterns or (preset == "release" and tier.commands):
                 self.run_preset(tier, preset)
-        return len(self.failed) == failed_before
+
+    def recorded_passes(self) -> dict[str, Outcome]:
+        """Of the tests and commands of this run."""
+        outcomes = {name: self.record.find_pass(name) for name in self.required}
+        return {name: outcome for name, outcome in outcomes.items() if outcome}
+
+    def flaky_names(self) -> list[str]:
+        """Includes the leftovers of an earlier run that this run did not see."""
+        names = set(self.flaky)
+        names.update(name for name, outcome in self.recorded_passes().items() if outcome.flaky)
+        for name in self.record.failures():
+            if name.startswith(presets.LEFT_BEHIND) and name not in self.failed:
+                names.add(name)
+        return sorted(names)
 
     def state_of_the_tree(self) -> str:
         if path := self.record.tree.edited_file():
             return f"{path} changed during the run, so these results do not hold for this tree"
-        passes = [name for name in self.required if self.record.find_pass(name)]
-        return f"{len(passes)} of {len(self.required)} passed on this tree"
+        return f"{len(self.recorded_passes())} of {len(self.required)} passed on this tree"
 
     def finish(self) -> int:
         """Prints the summary, and returns the exit status."""
@@ -200,12 +213,14 @@ class Session:
         for name, took in [*self.times, ("total", sum(took for _, took in self.times))]:
             print(f"{took:6.0f}  {name}")
         print()
-        flaky = {name for name in self.required if (outcome := self.record.find_pass(name)) and outcome.flaky}
-        for word, names in (("SKIPPED", self.skipped), ("FLAKY", sorted(flaky.union(self.flaky))), ("FAILED", self.failed)):
+        for word, names in (("SKIPPED", self.skipped), ("FLAKY", self.flaky_names()), ("FAILED", self.failed)):
             for name in names:
                 print(f"{word}: {name}")
-        if self.failed and "SKEP_NEW_SEED" in os.environ:
-            print(f"To repeat the random inputs, set SKEP_NEW_SEED={os.environ['SKEP_NEW_SEED']}")
+        seed = os.environ.get("SKEP_NEW_SEED", FIXED_SEED)
+        if self.failed and seed != FIXED_SEED:
+            print(f"To repeat the random inputs, set SKEP_NEW_SEED={seed}")
+        if unchecked := sum(outcome.unchecked for outcome in self.recorded_passes().values()):
+            print(f"An interruption kept {unchecked} of the passed tests from the check for leftovers.")
         if self.passed_earlier:
             print(f"An earlier run gave {self.passed_earlier} of the passes. To run everything again, add --again.")
         print(f"{self.passed} passed, {len(self.failed)} failed, {len(self.skipped)} skipped")

@@ -41,7 +41,7 @@ class Tree:
         self.digest = digest.hexdigest()
 
     def edited_file(self) -> str | None:
-        """A file that was written, added or removed since the digest, even if that was undone."""
+        """A file that is new since the digest, or was written or removed, even if only briefly."""
         if self._edited is None:
             self._edited = self._written_file() or self._added_file()
         return self._edited
