@@ -126,18 +126,33 @@ static uint64_t less(uint64_t from, uint64_t amount)
     return from - smaller(from, amount);
 }
 
+/* After an unmount, the directory is on the host's filesystem, which must never get the limit. */
+static bool is_still_mounted(int root, int file)
+{
+    if (loop_fs_is_in(root, file)) {
+        return true;
+    }
+    errno = ESTALE;
+    return false;
+}
+
 bool loop_fs_limit(int root, int file, struct loop_fs_limits limits)
 {
     struct stat st;
     struct statvfs disk, fs;
-    if (fstat(file, &st) != 0 || fstatvfs(file, &disk) != 0 || fstatvfs(root, &fs) != 0) {
+    if (!is_still_mounted(root, file) || fstat(file, &st) != 0 || fstatvfs(file, &disk) != 0 ||
+        fstatvfs(root, &fs) != 0) {
         return false;
     }
-    /* This sum does not change while cached writes reach the file. */
-    const uint64_t reachable = (uint64_t)st.st_blocks * 512 + disk.f_bavail * disk.f_frsize;
-    uint64_t bytes = smaller(limits.bytes_max, less(reachable, limits.disk_free_bytes));
     /* Inodes are outside the blocks that the filesystem counts, but take space in the file. */
-    bytes = less(bytes, (fs.f_files - fs.f_ffree) * LOOP_FS_INODE_BYTES);
+    const uint64_t inode_bytes = (fs.f_files - fs.f_ffree) * LOOP_FS_INODE_BYTES;
+    const uint64_t used_bytes = (fs.f_blocks - fs.f_bfree) * fs.f_frsize + inode_bytes;
+    /* Cached writes are not in the file yet. The file's other blocks, such as the journal and those
+     * of deleted files, are no space for new data. */
+    const uint64_t stored_bytes = smaller((uint64_t)st.st_blocks * 512, used_bytes);
+    const uint64_t reachable = stored_bytes + disk.f_bavail * disk.f_frsize;
+    uint64_t bytes = smaller(limits.bytes_max, less(reachable, limits.disk_free_bytes));
+    bytes = less(bytes, inode_bytes);
     const uint64_t own_reserve = smaller(fs.f_blocks / RESERVE_FRACTION, RESERVE_BLOCKS_MAX);
     const uint64_t usable = smaller(bytes / LOOP_FS_BLOCK_BYTES, fs.f_blocks - own_reserve);
     return reserve_set(root, fs.f_blocks - usable);

@@ -6,6 +6,7 @@
 #include "common/file.h"
 #include "proto/volumes.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <linux/magic.h>
 #include <linux/major.h>
@@ -73,9 +74,26 @@ static bool is_trusted(int directory)
            (st.st_mode & (S_IWGRP | S_IWOTH)) == 0 && shared_disk_is_local(directory);
 }
 
+/* True after an error too, so that no file is replaced by mistake. */
 static bool has_file(int directory, const char *name)
 {
-    return faccessat(directory, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+    return faccessat(directory, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0 || errno != ENOENT;
+}
+
+/* Whether a mount on the directory would hide anything but Skep's own files. */
+static bool has_data(int directory)
+{
+    DIR *dir = fdopendir(directory_open(directory, "."));
+    if (dir == NULL) {
+        return true;
+    }
+    bool found = false;
+    for (const struct dirent *e; !found && (e = readdir(dir)) != NULL;) {
+        found = strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
+                strncmp(e->d_name, SHARED_MARKER, strlen(SHARED_MARKER)) != 0;
+    }
+    (void)closedir(dir);
+    return found;
 }
 
 static int file_open(int directory)
@@ -105,11 +123,10 @@ static int base_open(const char *root)
     return fd_steal(&base);
 }
 
-/* Returns the file of the filesystem that is mounted on root, or -1 if another one is. */
-static int mounted_file_open(const char *root, int base)
+/* Returns the file in `base` if the directory `top` is in that file's filesystem, or else -1. */
+static int mounted_file_open(int top, int base)
 {
     AUTO_CLOSE int file = file_open(base);
-    AUTO_CLOSE int top = directory_open(AT_FDCWD, root);
     return loop_fs_is_in(top, file) ? fd_steal(&file) : -1;
 }
 
@@ -130,9 +147,9 @@ static uint64_t disk_bytes_of(int fd)
 }
 
 /* Instances may still use an earlier mount. A second loop device would destroy the filesystem. */
-static struct status file_mount(const char *root, int file, bool is_new, struct errmsg *msg)
+static struct status file_mount(int directory, int file, bool is_new, struct errmsg *msg)
 {
-    char device[LOOP_DEVICE_PATH_BYTES];
+    char device[LOOP_DEVICE_PATH_BYTES], target[32];
     AUTO_CLOSE int loop = is_new ? -1 : loop_device_find(file, device);
     /* A loop device keeps the descriptor, and so this lock, even where we cannot see the device. */
     if (loop < 0 && flock(file, LOCK_EX | LOCK_NB) == 0) {
@@ -141,7 +158,9 @@ static struct status file_mount(const char *root, int file, bool is_new, struct 
     if (loop < 0) {
         return file_error(msg, "attach a loop device to", SHARED_DISK);
     }
-    if (mount(device, root, "ext4", MS_NOSUID | MS_NODEV,
+    /* A user may own a parent of the directory, and could put a link into its path. */
+    (void)snprintf(target, sizeof target, "/proc/self/fd/%d", directory);
+    if (mount(device, target, "ext4", MS_NOSUID | MS_NODEV,
               "discard,errors=remount-ro,noinit_itable") != 0) {
         return file_error(msg, "mount", SHARED_DISK);
     }
@@ -165,7 +184,7 @@ static int file_create(int directory)
 static bool file_create_and_mount(const char *root, int directory)
 {
     AUTO_CLOSE int file = file_create(directory);
-    if (file >= 0 && status_is_ok(file_mount(root, file, true, NULL))) {
+    if (file >= 0 && status_is_ok(file_mount(directory, file, true, NULL))) {
         AUTO_CLOSE int top = directory_open(AT_FDCWD, root);
         if (loop_fs_limit(top, file, (struct loop_fs_limits){UINT64_MAX, 0})) {
             return true;
@@ -184,19 +203,55 @@ static bool has_id(int directory, const char *name, const char *cluster)
     return cluster[0] != '\0' && strcmp(text, cluster) == 0;
 }
 
+static bool asks_for_file(int directory, const char *cluster)
+{
+    return has_id(directory, SHARED_DISK_REQUEST, cluster) && !has_file(directory, SHARED_MARKER) &&
+           !has_file(directory, SHARED_DISK);
+}
+
+/* The directory itself then holds the volumes, without a bound. */
+static void request_decline(int directory)
+{
+    (void)renameat(directory, SHARED_DISK_REQUEST, directory, SHARED_MARKER);
+}
+
+static void request_decline_if_unfit(const char *root, const char *cluster)
+{
+    AUTO_CLOSE int directory = directory_open(AT_FDCWD, root);
+    const bool is_fit = geteuid() == 0 && is_trusted(directory) && !path_is_mounted(root);
+    if (!is_fit && asks_for_file(directory, cluster)) {
+        request_decline(directory);
+    }
+}
+
+/* With a marker beside the file, functions may have written to the directory itself, as under an
+ * agent of an earlier release. */
+static struct status file_mount_again(int directory, struct errmsg *msg)
+{
+    if (has_file(directory, SHARED_MARKER) && has_data(directory)) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "a mount of its " SHARED_DISK " would hide its other files; move those "
+                           "away");
+    }
+    AUTO_CLOSE int file = file_open(directory);
+    if (file < 0) {
+        return file_error(msg, "open", SHARED_DISK);
+    }
+    return file_mount(directory, file, false, msg);
+}
+
 /* Mounts the filesystem if root has one or asks for one. The caller holds the directory's lock. */
 static struct status mount_make(const char *root, int directory, const char *cluster,
                                 struct errmsg *msg)
 {
     if (has_file(directory, SHARED_DISK)) {
-        AUTO_CLOSE int file = file_open(directory);
-        return file < 0 ? file_error(msg, "open", SHARED_DISK) : file_mount(root, file, false, msg);
+        return file_mount_again(directory, msg);
     }
-    if (has_file(directory, SHARED_MARKER) || !has_id(directory, SHARED_DISK_REQUEST, cluster)) {
+    if (!asks_for_file(directory, cluster)) {
         return status_ok();
     }
-    if (!file_create_and_mount(root, directory)) {
-        (void)renameat(directory, SHARED_DISK_REQUEST, directory, SHARED_MARKER);
+    if (has_data(directory) || !file_create_and_mount(root, directory)) {
+        request_decline(directory);
     }
     return status_ok();
 }
@@ -204,16 +259,14 @@ static struct status mount_make(const char *root, int directory, const char *clu
 /* ---- The mounted filesystem ---- */
 
 /* A request is used once: afterwards, an operator decides what the marker says. */
-static struct status marker_write(const char *root, int base, const char *cluster,
-                                  struct errmsg *msg)
+static struct status marker_write(int top, int base, const char *cluster, struct errmsg *msg)
 {
-    char path[PATH_MAX];
+    char path[64];
     if (!has_id(base, SHARED_DISK_REQUEST, cluster)) {
         return status_ok();
     }
-    (void)snprintf(path, sizeof path, "%s/lost+found", root);
-    (void)rmdir(path);
-    (void)snprintf(path, sizeof path, "%s/" SHARED_MARKER, root);
+    (void)unlinkat(top, "lost+found", AT_REMOVEDIR);
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d/" SHARED_MARKER, top);
     if (!status_is_ok(file_replace(path, 0644, bytes_of(cluster, strlen(cluster)), NULL))) {
         return file_error(msg, "write", SHARED_MARKER);
     }
@@ -243,10 +296,9 @@ static uint64_t size_fit(int top, int file, uint64_t bound_bytes)
     return fs_bytes;
 }
 
-static struct status bound_apply(const char *root, int file, const struct shared_disk_order *order,
+static struct status bound_apply(int top, int file, const struct shared_disk_order *order,
                                  uint64_t *bound_bytes, struct errmsg *msg)
 {
-    AUTO_CLOSE int top = directory_open(AT_FDCWD, root);
     uint64_t bytes = order->bytes;
     if (bytes == 0) {
         bytes = disk_bytes_of(file) / DEFAULT_FRACTION >> 20 << 20;
@@ -265,24 +317,34 @@ struct status shared_disk_keep(const char *root, const struct shared_disk_order 
 {
     *bound_bytes = 0;
     AUTO_CLOSE int base = base_open(root);
-    if (base < 0 || flock(base, LOCK_EX) != 0) {
+    if (base < 0) {
+        request_decline_if_unfit(root, order->cluster);
         return status_ok();
+    }
+    if (flock(base, LOCK_EX) != 0) {
+        return file_error(msg, "lock", root);
     }
     if (!path_is_mounted(root)) {
         TRY(mount_make(root, base, order->cluster, msg));
     }
-    AUTO_CLOSE int file = mounted_file_open(root, base);
+    /* After an unmount, this descriptor is still in the filesystem, and the path is not. */
+    AUTO_CLOSE int top = directory_open(AT_FDCWD, root);
+    AUTO_CLOSE int file = mounted_file_open(top, base);
     if (file < 0) {
         return status_ok();
     }
-    TRY(marker_write(root, base, order->cluster, msg));
-    return bound_apply(root, file, order, bound_bytes, msg);
+    TRY(marker_write(top, base, order->cluster, msg));
+    return bound_apply(top, file, order, bound_bytes, msg);
 }
 
 struct status shared_disk_unmount(const char *root, struct errmsg *msg)
 {
     AUTO_CLOSE int base = base_open(root);
-    AUTO_CLOSE int file = mounted_file_open(root, base);
+    if (base < 0) {
+        return status_ok();
+    }
+    AUTO_CLOSE int top = directory_open(AT_FDCWD, root);
+    AUTO_CLOSE int file = mounted_file_open(top, base);
     if (file >= 0 && umount2(root, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
         return file_error(msg, "unmount", root);
     }

@@ -26,8 +26,8 @@ struct shared_disk_order {
 };
 
 /* Creates, mounts and limits the filesystem, as far as that is needed. *bound_bytes is 0 if ROOT
- * has no such filesystem. Where none can be created, ROOT gets the marker itself. A failure means
- * that the filesystem exists and cannot be used. */
+ * has no such filesystem. Where none can be created, or ROOT has files already, ROOT gets the
+ * marker itself. A failure means that the filesystem exists and cannot be used. */
 NODISCARD struct status shared_disk_keep(const char *root, const struct shared_disk_order *order,
                                          uint64_t *bound_bytes, struct errmsg *msg);
 /* Does nothing unless that filesystem is mounted on ROOT. Its file stays. */

@@ -125,6 +125,32 @@ static void a_sparse_cache_takes_what_it_holds_and_spares_the_disk(void **state)
     assert_in_range(free_mib(disk.mount), 14, 17);
 }
 
+static void a_limit_reaches_neither_the_disk_below_nor_its_last_space(void **state)
+{
+    (void)state;
+    struct volume_fs sparse = cache;
+    if (!may_mount) {
+        skip();
+    }
+    sparse.sparse = true;
+    sparse.journal = true;
+    sparse.bytes = 256 * MIB;
+    assert_int_equal(volume_fs_make(&disk, NULL).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&sparse, NULL).code, STATUS_OK);
+    const uint64_t before_mib = free_mib(disk.mount);
+    assert_int_equal(volume_fs_unmount(&sparse, NULL).code, STATUS_OK);
+    volume_fs_limit(&sparse, 32 * MIB);
+    assert_in_range(free_mib(disk.mount), before_mib - 1, before_mib + 1);
+
+    /* The file gets blocks that hold no data, as deleted files leave them without discard. */
+    const int file = open("node/mnt/cache/" VOLUME_DISK, O_RDWR);
+    assert_int_equal(fallocate(file, 0, 240 * MIB, 12 * MIB), 0);
+    assert_int_equal(close(file), 0);
+    assert_int_equal(volume_fs_mount(&sparse, NULL).code, STATUS_OK);
+    volume_fs_limit(&sparse, 16 * MIB);
+    assert_in_range(free_mib(sparse.mount), 1, free_mib(disk.mount) - 15);
+}
+
 static uint64_t shared_keep(const char *cluster, uint64_t mib)
 {
     const struct shared_disk_order order = {cluster, mib * MIB, 8 * MIB};
@@ -180,6 +206,39 @@ static void a_directory_that_others_can_write_is_never_mounted(void **state)
     assert_int_equal(chmod(shared, 0777), 0);
     assert_int_equal(shared_keep("c-1", 0), 0);
     assert_int_equal(access("node/mnt/shared/" SHARED_DISK, F_OK), -1);
+    assert_int_equal(access("node/mnt/shared/" SHARED_MARKER, F_OK), 0);
+}
+
+static void files_that_precede_the_filesystem_stay_in_use(void **state)
+{
+    (void)state;
+    if (!may_mount) {
+        skip();
+    }
+    shared_request();
+    assert_int_equal(mkdir("node/mnt/shared/default.0", 0700), 0);
+    assert_int_equal(shared_keep("c-1", 0), 0);
+    assert_int_equal(access("node/mnt/shared/default.0", F_OK), 0);
+    assert_int_equal(access("node/mnt/shared/" SHARED_MARKER, F_OK), 0);
+}
+
+static void volumes_beside_the_file_are_not_hidden(void **state)
+{
+    (void)state;
+    const struct shared_disk_order order = {.cluster = "c-1"};
+    uint64_t bound_bytes;
+    if (!may_mount) {
+        skip();
+    }
+    shared_request();
+    assert_int_equal(shared_keep("c-1", 20), 20);
+    assert_int_equal(shared_disk_unmount(shared, NULL).code, STATUS_OK);
+    assert_true(file_write_path(AT_FDCWD, "node/mnt/shared/" SHARED_MARKER, O_CREAT, 0644,
+                                bytes_of("c-1\n", 4)));
+    assert_int_equal(mkdir("node/mnt/shared/default.0", 0700), 0);
+    assert_int_equal(shared_disk_keep(shared, &order, &bound_bytes, NULL).code, STATUS_CONFLICT);
+    assert_int_equal(rmdir("node/mnt/shared/default.0"), 0);
+    assert_int_equal(shared_keep("c-1", 20), 20);
 }
 
 static void a_shortage_names_what_is_used_up(void **state)
@@ -252,6 +311,11 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_directory_that_others_can_write_is_never_mounted, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_limit_reaches_neither_the_disk_below_nor_its_last_space,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(files_that_precede_the_filesystem_stay_in_use, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(volumes_beside_the_file_are_not_hidden, setup, teardown),
         cmocka_unit_test(a_shortage_names_what_is_used_up),
         cmocka_unit_test_setup_teardown(a_rootless_agent_removes_deep_and_locked_trees, setup,
                                         teardown),
