@@ -1,6 +1,6 @@
 /* Finds the largest shared volume, by walking all of them.
  *
- * Thread: the only one of its process, whose working directory it changes. */
+ * Thread: any, blocking. */
 #ifndef AGENT_CELL_VOLUME_SIZES_H
 #define AGENT_CELL_VOLUME_SIZES_H
 

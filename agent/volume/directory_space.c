@@ -102,20 +102,22 @@ static void survey_collect(struct volume_survey *s, uint64_t now_ms)
 void volume_survey_step(struct volume_survey *s, const char *program, const char *root,
                         uint64_t now_ms)
 {
-    if (s->pid == 0 && now_ms >= s->due_ms) {
+    if (s->is_killed) {
+        volume_survey_close(s);
+    } else if (s->pid == 0 && now_ms >= s->due_ms) {
         survey_begin(s, program, root, now_ms);
     } else if (s->pid != 0 && waitpid(s->pid, NULL, WNOHANG) != 0) {
         survey_collect(s, now_ms);
     }
 }
 
-/* The process reads only a local filesystem, so it ends at once. */
+/* A process that waits for a busy disk ends late, and the loop must not wait for that. */
 void volume_survey_close(struct volume_survey *s)
 {
-    if (s->pid != 0) {
+    if (s->pid != 0 && !s->is_killed) {
         (void)kill(s->pid, SIGKILL);
-        (void)child_wait(s->pid);
         cleanup_close(&s->report_fd);
     }
-    *s = (struct volume_survey){.pid = 0};
+    const bool remains = s->pid != 0 && waitpid(s->pid, NULL, WNOHANG) == 0;
+    *s = (struct volume_survey){.pid = remains ? s->pid : 0, .is_killed = remains};
 }

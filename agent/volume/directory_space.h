@@ -28,6 +28,7 @@ struct volume_survey {
     int report_fd;
     uint64_t begun_ms, due_ms;
     bool is_known;
+    bool is_killed; /* the process is still to be reaped */
     struct cell_volume_sizes sizes;
 };
 
@@ -35,7 +36,7 @@ struct volume_survey {
  * skep-cell. */
 void volume_survey_step(struct volume_survey *s, const char *program, const char *root,
                         uint64_t now_ms);
-/* Ends the process, and forgets the result. */
+/* Kills the process, and forgets the result. A later call of either function reaps the process. */
 void volume_survey_close(struct volume_survey *s);
 
 #endif
