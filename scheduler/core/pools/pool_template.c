@@ -107,8 +107,16 @@ static struct machine_size size_of(const struct node *n, struct arena *a, struct
     v->directories =
         mem_must(arena_zalloc(a, n->volumes.directories_count, sizeof *v->directories));
     for (; v->directories_count < n->volumes.directories_count; v->directories_count++) {
-        v->directories[v->directories_count] = n->volumes.directories[v->directories_count];
-        v->directories[v->directories_count].problem = "";
+        /* The other fields change with use, and may name a volume of a private namespace. */
+        const struct directory_report *d = &n->volumes.directories[v->directories_count];
+        v->directories[v->directories_count] =
+            (struct directory_report){.name = d->name,
+                                      .namespaces = d->namespaces,
+                                      .namespaces_count = d->namespaces_count,
+                                      .write = d->write,
+                                      .encrypted = d->encrypted,
+                                      .problem = "",
+                                      .largest = ""};
     }
     const struct message m = {.type = MESSAGE_NODE_REGISTER, .node_register = r};
     (void)mem_must(status_is_ok(message_encode(&m, encoded)) ? encoded : NULL);

@@ -4,6 +4,8 @@
 #include "common/function/image_ref.h"
 #include "scheduler/state/settings.h"
 
+#include <string.h>
+
 enum { DRAWS = 150, INSTANCES = 3, MIB = 1 << 20 };
 
 static uint64_t seed;
@@ -197,13 +199,19 @@ static void resume_tries_a_corrected_machine_image(void **state)
 {
     static struct text all = {"*"};
     static struct directory_report data = {
-        .name = "data", .namespaces = &all, .namespaces_count = 1};
+        .name = "data", .namespaces = &all, .namespaces_count = 1, .largest = "clinic.1/scans"};
     static struct volume_inventory volumes = {.directories = &data, .directories_count = 1};
     size_options_bring_one_machine_for_what_they_cannot_say(state);
     provider.offer.volumes = &volumes;
     expect_steady("cpu", 0);
     admin("pool.resume", "cpu", NULL, 0);
     expect_steady("cpu", 5);
+
+    /* The template keeps nothing of a directory's use. */
+    const struct bytes kept =
+        catalog_pool_find(&provider.world->core->catalog, "cpu")->learned->registration;
+    assert_non_null(memmem(kept.data, kept.size, "data", strlen("data")));
+    assert_null(memmem(kept.data, kept.size, "scans", strlen("scans")));
 }
 
 static void a_change_of_max_does_not_doubt_the_size(void **state)
