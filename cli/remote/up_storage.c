@@ -20,9 +20,12 @@ static const char BACKUPS_SCRIPT[] =
               "! systemctl is-active -q skep-scheduler || systemctl bind skep-scheduler \"$1\" ||\n"
               "    { echo \"restart skep-scheduler, so that it can write to $1\" >&2; exit 1; }\n";
 
-/* The arguments are the cluster's ID, and "create" if the directory may be new. A directory that is
- * empty, or whose bounded filesystem is not mounted, gets the request for that filesystem, and the
- * agent writes the marker. A directory with files, or an operator's mount, gets the marker. */
+enum { BOUNDED_VOLUMES_VERSION = 21 }; /* of the cluster; earlier agents ignore the request */
+
+/* The arguments are the cluster's ID, "create" if the directory may be new, and the file for an
+ * empty directory. That is the request for a bounded filesystem, whose marker the agent writes. A
+ * directory whose bounded filesystem is not mounted gets the request too. A directory with files,
+ * or an operator's mount, gets the marker. */
 static const char VOLUMES_SCRIPT[] = HOST_LOCK
     "set -e\n"
     "[ \"$2\" = create ] || [ -d " LOCAL_VOLUMES " ] || exit 0\n"
@@ -34,7 +37,7 @@ static const char VOLUMES_SCRIPT[] = HOST_LOCK
     "    file=" SHARED_DISK_REQUEST "\n"
     "elif [ -z \"$(ls -A -I " SHARED_DISK_REQUEST ")\" ] && [ ! -L " LOCAL_VOLUMES " ] &&\n"
     "    ! mountpoint -q . && [ \"$(stat -c %u:%a .)\" = 0:755 ]; then\n"
-    "    file=" SHARED_DISK_REQUEST "\n"
+    "    file=$3\n"
     "fi\n"
     "echo \"$1\" >$file\n"
     "echo new\n";
@@ -62,8 +65,10 @@ struct marking {
 static enum step_result step_volumes(void *data, struct rolling_item *item)
 {
     const struct marking *m = data;
-    const char *args[] = {record_value(m->up->known.members->rows, "cluster_id"),
-                          m->is_set ? "keep" : "create", NULL};
+    const struct record *cluster = m->up->known.members->rows;
+    const bool can_bound = record_number(cluster, "cluster_version") >= BOUNDED_VOLUMES_VERSION;
+    const char *args[] = {record_value(cluster, "cluster_id"), m->is_set ? "keep" : "create",
+                          can_bound ? SHARED_DISK_REQUEST : SHARED_MARKER, NULL};
     const enum step_result result =
         remote_host_run(remote_host_of(item), VOLUMES_SCRIPT, args, bytes_of(NULL, 0));
     if (result != STEP_DONE || m->is_set || strcmp(ssh_output(&item->child), "new\n") != 0) {

@@ -277,7 +277,8 @@ static struct status instance_await(struct volume_tool *t, struct errmsg *msg)
             wait_tell(t, record_value(r.rows, "start_why"));
         }
         const uint64_t now_ms = clock_now_ms(clock_real());
-        if (!record_is(r.rows, "start_needs_operator", "true")) {
+        /* A leader of an earlier release lacks this field, and the wait must still end. */
+        if (!waits || record_is(r.rows, "start_needs_operator", "false")) {
             hopeful_ms = now_ms;
         } else if (now_ms - hopeful_ms >= BLOCKED_MS) {
             return start_explain(t, status_fail(msg, STATUS_FAILED, "no node is ready"), msg);
