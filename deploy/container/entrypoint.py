@@ -151,7 +151,10 @@ def volumes_set_up() -> None:
     if any(file.exists() for file in (SHARED / ".skep", bounded / ".skep", bounded / ".skep-disk")):
         return
     root, file = SHARED, ".skep"
-    if SHARED.stat().st_dev == STATE.stat().st_dev and set(os.listdir(SHARED)) <= {bounded.name}:
+    # A directory that another user can write may be exported, and other nodes would not see the container's mount.
+    top = SHARED.stat()
+    belongs_to_root = top.st_uid == 0 and not top.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
+    if belongs_to_root and top.st_dev == STATE.stat().st_dev and set(os.listdir(SHARED)) <= {bounded.name}:
         root, file = bounded, ".skep-bounded"
         root.mkdir(0o755, exist_ok=True)
     skep("setting", "set", "volumes.shared", str(root))

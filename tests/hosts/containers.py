@@ -139,6 +139,7 @@ class Containers(lifecycle.Lifecycle):
         [self.url] = re.findall(rf"https://{BOX}:85\d\d/?", self.skep("deploy", "--remote", "app", timeout=LONG_COMMAND_S))
         self.calls = 0
         self.expect_app()
+        check.assertIn("shared_volumes_bytes", json.loads(self.admin("node show n1 -o json"))[0])
         check.assertLessEqual({row["kind"] for row in json.loads(self.admin("alerts -o json"))}, {"backup_overdue"})
 
     def a_dockerfile_is_built(self):
