@@ -114,9 +114,13 @@ static void a_directory_is_required_for_the_namespace_and_the_access(void **stat
 {
     (void)state;
     static struct text namespaces[] = {{"team"}};
-    static struct directory_report up = {"data", namespaces, 1, false, "", false};
-    static struct directory_report down = {"data", namespaces,           1,
-                                           true,   "it does not answer", false};
+    static struct directory_report up = {
+        .name = "data", .namespaces = namespaces, .namespaces_count = 1, .problem = ""};
+    static struct directory_report down = {.name = "data",
+                                           .namespaces = namespaces,
+                                           .namespaces_count = 1,
+                                           .write = true,
+                                           .problem = "it does not answer"};
     static struct volume_inventory offers = {.directories = &up, .directories_count = 1};
     static struct volume_inventory hangs = {.directories = &down, .directories_count = 1};
     static struct volume_use reads = {.directory = "data"};
@@ -137,8 +141,14 @@ static void phi_writes_only_to_a_directory_that_is_declared_encrypted(void **sta
 {
     (void)state;
     static struct text all[] = {{"*"}};
-    static struct directory_report directories[] = {{"plain", all, 1, true, "", false},
-                                                    {"safe", all, 1, true, "", true}};
+    static struct directory_report directories[] = {
+        {.name = "plain", .namespaces = all, .namespaces_count = 1, .write = true, .problem = ""},
+        {.name = "safe",
+         .namespaces = all,
+         .namespaces_count = 1,
+         .write = true,
+         .problem = "",
+         .encrypted = true}};
     static struct volume_inventory offers = {.directories = directories, .directories_count = 2};
     static struct volume_use uses[] = {{.directory = "plain", .write = true},
                                        {.directory = "plain"},
