@@ -63,7 +63,7 @@ class GpuCase(ClusterCase):
             self.cluster.restart(node)
 
         self.addCleanup(again, before)
-        again(before.replace("labels: {", f"labels: {{{labels}, " if labels else "labels: {") + lines)
+        again(f"{before}labels: {{{labels}}}\n{lines}" if labels else before + lines)
 
     def show(self, node):
         (row,) = self.cluster.rows("node", "show", node)
