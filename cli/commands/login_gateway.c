@@ -350,7 +350,7 @@ int login_invited(struct cli *cli, const char *word)
 
 /* ---- The logout ---- */
 
-/* An API token cannot revoke itself, but the file has its only copy. */
+/* A login cannot revoke itself, but the file has its only copy. */
 static int logout_invited(const struct cli *cli, struct web_file *saved)
 {
     struct errmsg msg = {.text = ""};

@@ -37,8 +37,9 @@ struct status dev_volumes_stage(const struct dev *d, struct errmsg *msg)
     struct records r = {0};
     TRY(dev_root_connect(d, &c, msg));
     struct status s = cli_records_ask(c, "cluster", "", &a, &r, msg);
-    s = status_is_ok(s) ? marker_write(d, DEV_STAGE "/" DEV_VOLUMES, SHARED_DISK_REQUEST, &r, msg)
-                        : s;
+    if (status_is_ok(s)) {
+        s = marker_write(d, DEV_STAGE "/" DEV_VOLUMES, SHARED_DISK_REQUEST, &r, msg);
+    }
     arena_close(&a);
     client_close(c);
     return s;

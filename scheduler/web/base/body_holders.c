@@ -9,7 +9,8 @@ uint64_t body_holder_of_token(const char *token)
     return hash_fnv1a(HASH_FNV1A, token, strlen(token));
 }
 
-/* An API token's `roles` is one ROLE@SCOPE. A person counts by the first role. */
+/* An API token's `roles` is one ROLE@SCOPE. A person counts by the first role. Any owner can invite
+ * users, so those without a role have a share of their own. */
 static const char *scope_of(const struct records *whoami)
 {
     for (size_t i = 0; whoami->rows_count > 0 && i < whoami->rows->fields_count; i++) {
@@ -18,7 +19,7 @@ static const char *scope_of(const struct records *whoami)
             return strchr(field->value, '@') + 1;
         }
     }
-    return "";
+    return "users without a role";
 }
 
 struct status body_charge(struct http_request *r, const struct records *whoami, const char *named,

@@ -6,8 +6,11 @@ Single sign-on is in sso_test.py, and the logins of release 0.2.0 are in the sui
 import json
 import os
 import pathlib
+import sys
 
-from cluster import DENIED, DONE, USAGE, ClusterCase, wait_for
+from cluster import DENIED, DONE, USAGE, ClusterCase, run, wait_for
+
+LIBRARY = str(pathlib.Path(__file__).resolve().parents[3] / "clients/python")
 
 CALLER = """
 import skep
@@ -143,6 +146,9 @@ class Departures(ClusterCase):
 
         self.assertEqual(self.calls(kim, "lab/echo"), DENIED)
         self.cluster.skep("access", "grant", "kim", "invoker", "--in", "lab")
+        program = "from skep.app import cluster; print(cluster.namespace())"
+        asked = run([sys.executable, "-c", program], env={**kim, "PYTHONPATH": LIBRARY})
+        self.assertEqual(asked.stdout, b"shop\n", asked.stderr)
         said = self.cluster.skep("user", "remove", "lead", "--yes").stdout
         self.assertRegex(said, rb"review 2 users .*\(kim, ann\)")
         self.cluster.transfer(self.cluster.followers()[0])
