@@ -58,6 +58,9 @@ static bool grant_ask(struct cli *cli, struct client *c, const struct grant *g, 
     struct message answer;
     bool granted = cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, code);
     *id = granted && answer.type == MESSAGE_REPLY ? answer.reply.index : 0;
+    if (granted && answer.type == MESSAGE_REPLY && answer.reply.message[0] != '\0') {
+        (void)fprintf(stderr, "skep: %s\n", answer.reply.message);
+    }
     arena_close(&a);
     return granted;
 }

@@ -145,7 +145,8 @@ class Departures(ClusterCase):
         unused = self.invitation("bob", env=lead)
 
         self.assertEqual(self.calls(kim, "lab/echo"), DENIED)
-        self.cluster.skep("access", "grant", "kim", "invoker", "--in", "lab")
+        granted = self.cluster.skep("access", "grant", "kim", "invoker", "--in", "lab")
+        self.assertIn(b"kim was invited by lead", granted.stderr)
         program = "from skep.app import cluster; print(cluster.namespace())"
         asked = run([sys.executable, "-c", program], env={**kim, "PYTHONPATH": LIBRARY})
         self.assertEqual(asked.stdout, b"shop\n", asked.stderr)
