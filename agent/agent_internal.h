@@ -64,6 +64,7 @@ struct agent {
     struct code_store *code;
     struct egress *egress;
     struct image_store *images;
+    struct prefetcher *prefetcher;
     struct volume_store *volumes;
     struct instance_table *instances;
     struct saver *saver;
@@ -168,7 +169,7 @@ struct instance_table_events dispatch_instances(struct agent *a);
 /* As `turn` of struct instance_table_config; data: the agent. */
 void dispatch_turn(void *data, struct id128 instance, enum instance_turn turn);
 /* As `fetch` of the same. */
-void dispatch_fetch(void *data, struct id128 instance, uint64_t done_bytes, uint64_t bytes);
+void dispatch_fetch(void *data, struct id128 instance, const struct fetch_progress *progress);
 /* As `secrets_held` of the same. */
 void dispatch_secrets_held(void *data, const struct secrets_held *held);
 struct instance_table_adoption dispatch_adoption(struct agent *a);

@@ -403,10 +403,11 @@ void dispatch_turn(void *data, struct id128 instance, enum instance_turn turn)
     dispatch_arm(a);
 }
 
-void dispatch_fetch(void *data, struct id128 instance, uint64_t done_bytes, uint64_t bytes)
+void dispatch_fetch(void *data, struct id128 instance, const struct fetch_progress *progress)
 {
     struct agent *a = data;
-    agent_core_instance_fetch(a->core, agent_now_us(), instance, done_bytes, bytes);
+    agent_core_instance_fetch(a->core, agent_now_us(), instance, progress->done_bytes,
+                              progress->bytes, progress->source);
     dispatch_arm(a);
 }
 

@@ -602,7 +602,8 @@ struct fetch_progress code_store_progress(const struct code_store *c, const stru
     }
     uint32_t open = r->asked + r->storing;
     uint64_t done = r->state == REVISION_FETCHING && r->next > open ? r->next - open : 0;
-    return (struct fetch_progress){done * CHUNK_BYTES, (uint64_t)r->chunks_count * CHUNK_BYTES};
+    return (struct fetch_progress){.done_bytes = done * CHUNK_BYTES,
+                                   .bytes = (uint64_t)r->chunks_count * CHUNK_BYTES};
 }
 
 void code_store_forget(struct code_store *c, const struct digest *revision,

@@ -464,7 +464,7 @@ struct fetch_progress image_store_progress(const struct image_store *s, const st
     const uint64_t fetched = i->file == FILE_CHECKED ? i->bytes : done;
     const uint64_t copied = i->state == IMAGE_MOUNTING ? i->copy.bytes : 0;
     const uint64_t both = (fetched + (copied < i->bytes ? copied : i->bytes)) / 2;
-    return (struct fetch_progress){s->unpacks ? both : fetched, i->bytes};
+    return (struct fetch_progress){.done_bytes = s->unpacks ? both : fetched, .bytes = i->bytes};
 }
 
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait)

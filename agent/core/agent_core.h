@@ -224,9 +224,9 @@ void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id12
 /* The start of an instance waits for so many bytes of code and image, or (bytes 0) they have
  * arrived: startup_timeout counts from then. A start whose fetch makes no progress for
  * FETCH_STALL_MS_MAX is given back to the leader with UNAVAILABLE. Instances that are not starting
- * are ignored. */
+ * are ignored. source: as fetch_source of instance_report. */
 void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id128 instance,
-                               uint64_t done_bytes, uint64_t bytes);
+                               uint64_t done_bytes, uint64_t bytes, const char *source);
 /* A command runs in a held instance, which therefore is not idle. */
 void agent_core_instance_busy(struct agent_core *c, uint64_t now_us, struct id128 instance);
 /* Passes a result of common/runner/probe_result.h on to the leader. */

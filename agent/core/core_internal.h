@@ -75,6 +75,7 @@ struct core_instance {
     uint64_t stop_grace_ms;              /* as in its spec; 0: not known, or the usual */
     enum instance_turn turn;             /* while it starts */
     uint64_t fetch_bytes, fetched_bytes; /* as in instance_report */
+    struct name fetch_source;
     uint64_t startup_us;
     struct instance_start *start; /* how it was made; NULL: not known */
     struct text *gpus;            /* the devices that it holds; the texts lie behind */

@@ -35,6 +35,7 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .gpu_share_millis = i->gpu_share_millis,
         .fetch_bytes = i->fetch_bytes,
         .fetched_bytes = i->fetched_bytes,
+        .fetch_source = i->fetch_source.text,
         .turn = i->state == INSTANCE_STARTING ? i->turn : TURN_RUNS,
         .key = i->key,
         .hold = i->hold,
@@ -469,7 +470,7 @@ void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id12
 }
 
 void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id128 instance,
-                               uint64_t done_bytes, uint64_t bytes)
+                               uint64_t done_bytes, uint64_t bytes, const char *source)
 {
     struct core_instance *i = core_instance_find(c, instance);
     if (i == NULL || i->state != INSTANCE_STARTING || (bytes == 0 && i->fetch_bytes == 0)) {
@@ -484,6 +485,7 @@ void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id1
         core_due(c, i->due_us);
     }
     i->fetch_bytes = bytes;
+    (void)snprintf(i->fetch_source.text, sizeof i->fetch_source.text, "%s", source);
     instance_event(c, i, STATUS_OK); /* Each report restarts the leader's clock for the start. */
 }
 

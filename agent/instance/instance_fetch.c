@@ -8,7 +8,7 @@ static void tell(const struct instance *i, struct fetch_progress progress)
 {
     const struct instance_table_config *config = &i->table->config;
     if (config->fetch != NULL) {
-        config->fetch(config->turn_data, i->id, progress.done_bytes, progress.bytes);
+        config->fetch(config->turn_data, i->id, &progress);
     }
 }
 

@@ -112,7 +112,7 @@ struct instance_table_config {
     void (*turn)(void *data, struct id128 instance, enum instance_turn turn);
     /* Called with turn_data about once a second while a start waits for its code or image, and with
      * bytes 0 when both have arrived, as events are. May be NULL. */
-    void (*fetch)(void *data, struct id128 instance, uint64_t done_bytes, uint64_t bytes);
+    void (*fetch)(void *data, struct id128 instance, const struct fetch_progress *progress);
     void *turn_data;
     /* Called with the answer to instance_table_update_secrets, as events are. May be NULL. */
     void (*secrets_held)(void *data, const struct secrets_held *held);

@@ -135,20 +135,19 @@ bool instance_has_streams(const struct instance *i)
     return false;
 }
 
-void instance_fetch_note(struct instance *i, const struct instance_report *r)
+void instance_fetch_note(struct instance *i, struct core_time now, const struct instance_report *r)
 {
-    i->fetch_bytes = r->fetch_bytes;
-    i->fetched_bytes = r->fetched_bytes < r->fetch_bytes ? r->fetched_bytes : r->fetch_bytes;
+    fetch_meter_note(&i->fetch, now, r->fetched_bytes, r->fetch_bytes, r->fetch_source);
 }
 
 bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size)
 {
-    if (i->state != INSTANCE_STARTING || i->fetch_bytes == 0) {
+    if (i->state != INSTANCE_STARTING || i->fetch.bytes == 0) {
         return false;
     }
-    (void)snprintf(out, out_size,
-                   "%s is fetching the code and image: %" PRIu64 " of %" PRIu64 " MiB",
-                   i->node->name, i->fetched_bytes >> 20, ((i->fetch_bytes - 1) >> 20) + 1);
+    char progress[REASON_BYTES_MAX];
+    fetch_meter_describe(&i->fetch, progress, sizeof progress);
+    (void)snprintf(out, out_size, "%s is fetching the code and image: %s", i->node->name, progress);
     return true;
 }
 

@@ -4,6 +4,7 @@
 
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/model/cpu_load.h"
+#include "scheduler/core/model/fetch_meter.h"
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/fair_share.h"
@@ -96,12 +97,12 @@ struct instance {
     uint32_t kept_for;      /* enum auto_idle_reason */
     uint64_t kept_until_us; /* 0: not decided */
 
-    uint64_t failed_us;     /* when a release last counted a failure of it */
-    uint64_t withheld_us;   /* when the agent last refused a call for lack of room */
-    uint64_t start_seen_us; /* when the agent last said that it fetches, waits or starts */
-    uint64_t place_us;      /* of its start: not the agent's part */
-    uint64_t ready_us;      /* when it became ready; 0: not under this leader */
-    uint64_t fetch_bytes, fetched_bytes; /* as in instance_report */
+    uint64_t failed_us;       /* when a release last counted a failure of it */
+    uint64_t withheld_us;     /* when the agent last refused a call for lack of room */
+    uint64_t start_seen_us;   /* when the agent last said that it fetches, waits or starts */
+    uint64_t place_us;        /* of its start: not the agent's part */
+    uint64_t ready_us;        /* when it became ready; 0: not under this leader */
+    struct fetch_meter fetch; /* of the code and images that its start waits for */
     struct foreign *foreigners;
     struct builder_owner *owner; /* access/builder_rights.h; NULL: none has called */
     struct fleet_hold *hold;
@@ -175,7 +176,7 @@ void instance_foreign_add(struct instance *i, const struct attempt_report *r);
 bool instance_foreign_take(struct instance *i, struct id128 invocation, uint32_t attempt);
 void instance_foreign_clear(struct instance *i);
 /* Keeps the progress of the fetch that the instance's start waits for. */
-void instance_fetch_note(struct instance *i, const struct instance_report *r);
+void instance_fetch_note(struct instance *i, struct core_time now, const struct instance_report *r);
 /* Describes that progress. False: the instance waits for no fetch. */
 bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size);
 /* The function of an instance that runs, or is one of the last that ended; "" of any other. */

@@ -81,7 +81,8 @@ struct node {
     char writable_root_why[NODE_CELLS_WHY_BYTES];
     /* images that instances have run in since its agent began */
     struct digest images[NODE_IMAGES_MAX];
-    uint32_t images_count; /* of them all; only the last ones are kept */
+    uint32_t images_count;             /* of them all; only the last ones are kept */
+    struct prefetch_order *prefetches; /* scaling/prefetch.h */
     struct arena gpu_arena;
     struct gpu_inventory gpu; /* the last one; what it points to is in gpu_arena */
     bool gpu_said;            /* the agent has reported GPUs; false while the node is lost */

@@ -30,6 +30,7 @@ struct pool_figures {
     uint32_t lacking, spare, refused;          /* as in struct plan_pool */
     char cause[NAME_BYTES_MAX + 1], held_by[NAME_BYTES_MAX + 1];
     enum plan_stay held_for;
+    struct name grew_for; /* the last `cause` that was not empty */
 };
 
 /* In every round, before the pools act. */

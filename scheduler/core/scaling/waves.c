@@ -26,7 +26,7 @@ static bool is_full(const struct node *n, const struct function_state *f)
     for (const struct instance *i = n->wave; i != NULL && halves < halves_max; i = i->wave.next) {
         if (i->function == f) {
             halves += UINT64_C(2) * i->wave.cost;
-        } else if (i->fetch_bytes == 0) {
+        } else if (i->fetch.bytes == 0) {
             halves += i->wave.cost;
         }
     }

@@ -360,11 +360,11 @@ static void the_time_for_a_start_counts_from_the_end_of_its_fetch(void **state)
     receive_start(r, 1, 5, 1, 100, 100);
     recording_clear(r);
     for (uint64_t done = 0; done < 3; done++) {
-        agent_core_instance_fetch(r->core, r->now_us, instance_n(1), done, 3);
+        agent_core_instance_fetch(r->core, r->now_us, instance_n(1), done, 3, "");
         tick_at(r, r->now_us + FETCH_STALL_MS_MAX * UINT64_C(1000) - 1);
         recording_expect(r, "send 1 event i1 STARTING OK \n");
     }
-    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 0, 0);
+    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 0, 0, "");
     uint64_t due_us = r->now_us + 2 * SECOND_US;
     tick_at(r, due_us - 1);
     recording_expect(r, "send 1 event i1 STARTING OK \n");
@@ -378,9 +378,9 @@ static void a_start_whose_fetch_stalls_is_given_back(void **state)
     struct recording *r = *state;
     receive_start(r, 1, 5, 1, 100, 100);
     uint64_t due_us = r->now_us + FETCH_STALL_MS_MAX * UINT64_C(1000);
-    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 1, 3);
+    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 1, 3, "");
     tick_at(r, due_us - 1);
-    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 1, 3);
+    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 1, 3, "");
     tick_at(r, due_us);
     recording_clear(r);
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_OK, "stopped");

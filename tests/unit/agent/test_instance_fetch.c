@@ -17,11 +17,11 @@ static struct status on_ask(void *data, const struct digest *digest, uint64_t ti
     return status_ok();
 }
 
-static void on_fetch(void *data, struct id128 instance, uint64_t done_bytes, uint64_t bytes)
+static void on_fetch(void *data, struct id128 instance, const struct fetch_progress *progress)
 {
     (void)instance;
-    assert_int_equal(done_bytes, 0);
-    ((struct fixture *)data)->fetch_bytes = bytes;
+    assert_int_equal(progress->done_bytes, 0);
+    ((struct fixture *)data)->fetch_bytes = progress->bytes;
 }
 
 static void on_ended(void *data, struct id128 instance, enum status_code code, const char *message)

@@ -57,6 +57,7 @@ static void message_is(enum message_type type, const char *hex)
         for (size_t i = 0; i < m.node_register.instances_count; i++) {
             m.node_register.instances[i].fetch_bytes = 0; /* Nor does a zero. */
             m.node_register.instances[i].fetched_bytes = 0;
+            m.node_register.instances[i].fetch_source = "";
             m.node_register.instances[i].turn = 0;
             m.node_register.instances[i].key = 0;
             m.node_register.instances[i].hold = 0;
