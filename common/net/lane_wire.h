@@ -25,6 +25,7 @@ enum lane_kind {
     LANE_GET_IMAGE,      /* from an agent: `size` bytes at `offset` of the image `owner` */
     LANE_GET_SNAPSHOT,   /* from an agent: chunk number `offset` of the snapshot `owner` */
     LANE_PUT,            /* to a scheduler: a chunk of the upload `owner` */
+    LANE_GET_MANIFEST,   /* from an agent: up to `size` bytes at `offset` of `owner`'s manifest */
     LANE_KINDS_END_
 };
 
