@@ -12,7 +12,6 @@ static void tell(const struct instance *i, struct fetch_progress progress)
     }
 }
 
-/* A part that has arrived counts in full, so that the progress never goes back. */
 static struct fetch_progress progress_of(struct instance *i)
 {
     const struct instance_table_config *config = &i->table->config;
@@ -20,8 +19,7 @@ static struct fetch_progress progress_of(struct instance *i)
         i->code_fetch = code_store_progress(config->code, &i->meta.revision);
     }
     struct fetch_progress all = instance_images_progress(i);
-    all.done_bytes += i->code_waiting ? i->code_fetch.done_bytes : i->code_fetch.bytes;
-    all.bytes += i->code_fetch.bytes;
+    fetch_progress_add(&all, &i->code_fetch, !i->code_waiting);
     return all;
 }
 

@@ -266,8 +266,7 @@ struct fetch_progress instance_images_progress(struct instance *i)
         if (image->waiting) {
             image->fetch = image_store_progress(i->table->config.images, digest_in(i, slot));
         }
-        all.done_bytes += image->waiting ? image->fetch.done_bytes : image->fetch.bytes;
-        all.bytes += image->fetch.bytes;
+        fetch_progress_add(&all, &image->fetch, !image->waiting);
     }
     return all;
 }
