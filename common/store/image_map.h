@@ -2,13 +2,12 @@
  * record names the lists. There are two forms:
  *
  *     fixed-size        chunks of 256 KiB; a list entry is a digest. At most IMAGE_FIXED_BYTES_MAX
- *     content-defined   chunks of 32 to 256 KiB that end where the content says so, so that
- *     versions
- *                       of an image share them; an entry is a digest and a 32-bit little-endian
- *                       size
+ *     content-defined   chunks of 32 to 256 KiB that end where the content says so, so that the
+ *                       versions of an image share them; an entry is a digest and a 32-bit
+ *                       little-endian size
  *
- * Since cluster version 9 the schedulers store content-defined chunks. An image that is small
- * enough also has the fixed-size lists, which older agents fetch by.
+ * Since cluster version 9 the schedulers store content-defined chunks, which only agents of that
+ * version can fetch. Before version 21, the record of a small image also needs fixed-size lists.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_STORE_IMAGE_MAP_H

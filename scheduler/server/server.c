@@ -208,7 +208,6 @@ static void server_free(struct server *s)
     chunk_pull_close(s);
     save_jobs_close(s);
     open_uploads_close(s);
-    fixed_chunks_close(&s->fixed_chunks);
     chunk_store_close(s->chunks);
     chunk_queue_close(s);
     chunk_encryption_close(s);

@@ -35,7 +35,7 @@ uint32_t node_images_version(const struct core *c, const struct function_spec *s
     }
     struct catalog_image *images[SPEC_IMAGES_MAX];
     for (size_t k = images_of_spec(&c->catalog.images, spec, images); k > 0; k--) {
-        if (images[k - 1]->spec.bytes > IMAGE_FIXED_BYTES_MAX) {
+        if (images[k - 1]->spec.content_chunks > 0) {
             return IMAGE_CONTENT_VERSION;
         }
     }

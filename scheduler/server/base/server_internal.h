@@ -16,6 +16,7 @@
 #include "common/seal/payload_name.h"
 #include "common/share.h"
 #include "common/store/chunks.h"
+#include "common/store/image_map.h"
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "scheduler/core/base/pending_shares.h"
@@ -26,7 +27,6 @@
 #include "scheduler/server/base/log_reserve.h"
 #include "scheduler/server/deploy/chunk_collector.h"
 #include "scheduler/server/deploy/chunk_tasks.h"
-#include "scheduler/server/deploy/fixed_chunks.h"
 #include "scheduler/server/deploy/proof_queue.h"
 #include "scheduler/server/server.h"
 #include "scheduler/state/catalog.h"
@@ -257,7 +257,6 @@ struct server {
     uint64_t opened_us, renewed_check_us;
     struct chunk_pull *pull;
     struct proof_queue proofs;
-    struct fixed_chunks fixed_chunks; /* belongs to the thread of chunk_reads */
     struct chunk_tasks chunk_reads, chunk_lookups;
     struct chunk_lookup *user_lookups;
     struct open_upload *open_uploads;

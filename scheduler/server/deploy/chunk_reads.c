@@ -1,16 +1,14 @@
 #include "scheduler/server/deploy/chunk_reads.h"
 
 #include "common/log.h"
-#include "scheduler/server/deploy/image_chunks.h"
+#include "common/mem.h"
+#include "scheduler/server/base/server_internal.h"
 
 struct chunk_read {
     struct chunk_task task;
     struct server *server;
     uint64_t peer, request;
     struct digest digest;
-    bool fixed_size;   /* the agent is too old for content-defined chunks */
-    bool needs_images; /* to find such a chunk */
-    struct image_copies images;
     struct buffer data;
     struct status status;
     struct errmsg msg;
@@ -19,15 +17,7 @@ struct chunk_read {
 static void on_thread(void *data)
 {
     struct chunk_read *r = data;
-    struct server *s = r->server;
-    if (r->fixed_size && !chunk_store_has(s->chunks, &r->digest)) {
-        r->status = fixed_chunks_get(&s->fixed_chunks, s->chunks, &r->images, &r->digest, &r->data);
-        r->needs_images = !status_is_ok(r->status) && r->images.items == NULL;
-        if (status_is_ok(r->status) || r->needs_images) {
-            return;
-        }
-    }
-    r->status = chunk_store_get(s->chunks, &r->digest, &r->data, &r->msg);
+    r->status = chunk_store_get(r->server->chunks, &r->digest, &r->data, &r->msg);
 }
 
 static void answer(const struct chunk_read *r, struct session *to)
@@ -46,12 +36,6 @@ static void on_done(void *data)
     struct chunk_read *r = data;
     struct server *s = r->server;
     struct session *to = session_find(s, r->peer);
-    if (to != NULL && r->needs_images &&
-        status_is_ok(image_copies_make(&r->images, core_catalog(s->core)))) {
-        r->needs_images = false;
-        chunk_tasks_add(&s->chunk_reads, &r->task);
-        return;
-    }
     if (r->status.code == STATUS_CORRUPT) {
         LOG_ERROR("a stored chunk was corrupt and is fetched again", LOG_STR("why", r->msg.text));
     }
@@ -59,7 +43,6 @@ static void on_done(void *data)
         to->chunk_reads--;
         answer(r, to);
     }
-    arena_close(&r->images.arena);
     buffer_close(&r->data);
     mem_free(r);
 }
@@ -70,8 +53,6 @@ void chunk_reads_answer(struct server *s, struct session *from, const struct mes
                                      .peer = from->handle,
                                      .request = m->request,
                                      .digest = m->chunk_get.digest,
-                                     .fixed_size = from->who.role == ROLE_AGENT &&
-                                                   from->speaks.max < IMAGE_CONTENT_VERSION,
                                      .status = status_of(STATUS_UNAVAILABLE)};
     struct chunk_read *r =
         from->chunk_reads < CHUNK_READS_MAX ? mem_dup(&asked, sizeof asked) : NULL;

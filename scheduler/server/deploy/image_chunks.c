@@ -52,13 +52,6 @@ static struct status failure_report(struct chunk_store *chunks, struct status s,
     return s;
 }
 
-struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,
-                             struct image_map *out, struct errmsg *msg)
-{
-    struct digest last = {{0}};
-    return failure_report(chunks, image_map_read(chunks, lists, out, &last, msg), &last, msg);
-}
-
 struct status image_list_digests(const struct image_spec *spec, struct digests *out)
 {
     const struct bytes forms[] = {spec->lists, spec->content_lists};
@@ -113,20 +106,5 @@ struct status digests_merge(struct digests *all, struct digests *more)
     }
     digests_close(all);
     *all = both;
-    return status_ok();
-}
-
-struct status image_copies_make(struct image_copies *out, const struct catalog *c)
-{
-    *out = (struct image_copies){.arena = {.bytes_max = SIZE_MAX / 2}};
-    out->items = arena_zalloc(&out->arena, HASH_COUNT(c->images.images) + 1, sizeof *out->items);
-    TRY(status_of(out->items == NULL ? STATUS_NOMEM : STATUS_OK));
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
-        const struct image_spec lists = {.bytes = i->spec.bytes,
-                                         .lists = i->spec.lists,
-                                         .content_lists = i->spec.content_lists,
-                                         .content_chunks = i->spec.content_chunks};
-        TRY(image_spec_copy(&out->arena, &lists, &out->items[out->count++]));
-    }
     return status_ok();
 }

@@ -8,19 +8,9 @@
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/state/image_forms.h"
 
-/* The sizes and lists of images, for work that outlasts a change of the catalog. */
-struct image_copies {
-    struct arena arena;
-    struct image_spec *items;
-    size_t count, next;
-};
-
-/* Reads one form of an image from its lists. NOT_FOUND or CORRUPT for a list that the store does
- * not have; INVALID for lists that do not fit the image's size; NOMEM. */
-NODISCARD struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,
-                                       struct image_map *out, struct errmsg *msg);
-/* The same on any thread. A damaged list stays in the store; *last is the last list that was read,
- * also after a failure. */
+/* Reads one form of an image from its lists, on any thread. NOT_FOUND or CORRUPT for a list that
+ * the store does not have; INVALID for lists that do not fit the image's size; NOMEM. A damaged list
+ * stays in the store; *last is the last list that was read, also after a failure. */
 NODISCARD struct status image_map_read(const struct chunk_store *chunks, struct image_lists lists,
                                        struct image_map *out, struct digest *last,
                                        struct errmsg *msg);
@@ -28,11 +18,10 @@ NODISCARD struct status image_map_read(const struct chunk_store *chunks, struct 
 NODISCARD struct status image_list_digests(const struct image_spec *spec, struct digests *out);
 /* Adds the chunks of a map. NOMEM. */
 NODISCARD struct status image_map_digests(const struct image_map *m, struct digests *out);
-/* Adds the list chunks, and the chunks that the image is stored in. As image_map_load. */
+/* Adds the list chunks, and the chunks that the image is stored in. The errors are those of
+ * image_map_read, but a damaged list is removed. */
 NODISCARD struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
                                       struct digests *out, struct errmsg *msg);
-/* Copies the images. NOMEM. The caller closes out's arena, also after a failure. */
-NODISCARD struct status image_copies_make(struct image_copies *out, const struct catalog *c);
 /* Merges `more`, in any order, into the sorted list `all`, without duplicates: versions of an image
  * share most chunks, so only then does the store's size bound the list. Unchanged after NOMEM. */
 NODISCARD struct status digests_merge(struct digests *all, struct digests *more);

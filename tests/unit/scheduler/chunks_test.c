@@ -54,7 +54,6 @@ static int teardown(void **state)
     open_uploads_close(&f->server);
     chunk_pull_close(&f->server);
     assert_int_equal(uv_loop_close(&f->loop), 0);
-    fixed_chunks_close(&f->server.fixed_chunks);
     chunk_store_close(f->server.chunks);
     folder_close(&f->folder);
     (void)world_teardown(&world);
@@ -354,29 +353,6 @@ static void a_proof_tells_a_damaged_chunk_from_a_false_digest(void **state)
     mem_free(b);
 }
 
-static void older_agents_get_fixed_size_chunks(void **state)
-{
-    struct fixture *f = *state;
-    struct server *s = &f->server;
-    struct both_forms *b = both_forms_new(f);
-    struct buffer out = {0};
-    image_put(f, &b->spec);
-    struct image_copies copies, *images = &copies;
-    assert_int_equal(image_copies_make(images, core_catalog(s->core)).code, STATUS_OK);
-    for (size_t i = 0; i < 2; i++) {
-        assert_int_equal(
-            fixed_chunks_get(&s->fixed_chunks, s->chunks, images, &b->fixed[i].digest, &out).code,
-            STATUS_OK);
-        assert_int_equal(out.size, i == 0 ? IMAGE_CHUNK_BYTES : IMAGE_BYTES - IMAGE_CHUNK_BYTES);
-        assert_memory_equal(out.data, b->data + i * IMAGE_CHUNK_BYTES, out.size);
-    }
-    assert_int_equal(fixed_chunks_get(&s->fixed_chunks, s->chunks, images, &f->chunk, &out).code,
-                     STATUS_NOT_FOUND);
-    arena_close(&copies.arena);
-    buffer_close(&out);
-    mem_free(b);
-}
-
 /* Images of over 40,000 chunks each, which differ in the last. */
 static void large_images_are_listed_before_any_chunk_goes(void **state)
 {
@@ -545,7 +521,6 @@ int main(void)
         CHUNKS(only_the_last_chunk_of_an_image_may_be_short),
         CHUNKS(both_forms_of_an_image_must_be_the_same_file),
         CHUNKS(a_proof_tells_a_damaged_chunk_from_a_false_digest),
-        CHUNKS(older_agents_get_fixed_size_chunks),
         CHUNKS(large_images_are_listed_before_any_chunk_goes),
         CHUNKS(only_voters_count_towards_the_majority_with_the_code),
         CHUNKS(chunks_go_once_for_each_gc),
