@@ -34,6 +34,7 @@ struct project {
     const char *folder;                  /* the function's directory, absolute */
     bool locked;                         /* --locked: no lock file may change */
     bool stacks;                         /* the cluster takes several layers of a kind */
+    bool names_by_lists;                 /* the cluster takes layers that their lists name */
     bool conda_gpu;                      /* A function with a GPU uses this conda environment. */
     /* The Python that will run the function, as far as an earlier build or the image tells. */
     const char *python_version; /* "3.11"; NULL: not known */

@@ -133,7 +133,7 @@ static struct status entry_make(struct build *b, const struct package_entry *e, 
     const char *name;
     AUTO_CLOSE int parent = beneath_parent(tree, e->path, true, &name);
     if (parent >= 0 && S_ISREG(e->mode)) {
-        return large_file_copy(&b->project->deployment->code->files, e, parent, name, b->msg);
+        return layer_cache_borrow(b, e, parent, name);
     }
     return parent >= 0 && (e->target != NULL ? symlinkat(e->target, parent, name)
                                              : mkdirat(parent, name, 0755)) == 0

@@ -1,5 +1,6 @@
 #include "cli/packages/layer_cache.h"
 
+#include "cli/common/large_files.h"
 #include "cli/image/beneath.h"
 #include "cli/image/image_saved.h"
 #include "cli/image/work_folder.h"
@@ -135,6 +136,12 @@ struct status layer_cache_begin(struct build *b)
 void layer_cache_end(void)
 {
     (void)work_folder_remove();
+}
+
+struct status layer_cache_borrow(struct build *b, const struct package_entry *e, int parent,
+                                 const char *name)
+{
+    return large_file_copy(&b->project->deployment->code->files, e, parent, name, b->msg);
 }
 
 /* A layer's digest is part of the revision, which must not change with Skep's version. The modes in

@@ -22,8 +22,18 @@ char *layer_cache_parts(struct build *b, const struct deployment_layer *layer);
 
 /* Sets b->work and b->tree, and removes old entries. layer_cache_end removes b->work. */
 NODISCARD struct status layer_cache_begin(struct build *b);
-/* Packs b->tree into the entry of the layer's key, and removes the tree. replace: even if a whole
- * entry with the same parts exists. */
+/* Gives a tree of ecosystem_files a regular file of the function's directory, under the same path:
+ * `parent` is its directory in the tree. With project.names_by_lists, the tree only gets an empty
+ * placeholder, and the content is read from the user's file. The errors of large_file_copy. */
+NODISCARD struct status layer_cache_borrow(struct build *b, const struct package_entry *e,
+                                           int parent, const char *name);
+/* Makes the entry of the layer's key from b->tree, which is gone afterwards. replace: even if a
+ * whole entry with the same parts exists.
+ *
+ * With project.names_by_lists, the tree of an ecosystem with part_make holds weights. It is not
+ * packed but moved into the entry, takes no more disk space, and is hashed on all CPUs. A project
+ * that is made for this call needs names_by_lists and deployment of the function's project. To free
+ * an entry's space, remove all of layer->folder. */
 NODISCARD struct status layer_cache_put(struct build *b, const struct deployment_layer *layer,
                                         const char *parts, bool replace);
 void layer_cache_end(void);

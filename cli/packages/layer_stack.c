@@ -181,7 +181,9 @@ static struct status part_pack(void *data, size_t index, struct errmsg *msg)
     if (!k->build->parts[index].missing) {
         return status_ok();
     }
-    struct project project = {.folder = "/"};
+    struct project project = {.folder = "/",
+                              .deployment = k->deployment,
+                              .names_by_lists = k->build->project->names_by_lists};
     struct build b = {
         .project = &project, .ecosystem = k->build->ecosystem, .msg = msg, .work = k->build->work};
     b.tree = parts_tree(&b, index);
