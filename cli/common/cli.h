@@ -44,7 +44,7 @@ struct options {
     int web, restore, force, quick, prune, no_hosts, no_build_tools;
     char *scheduler_hosts, *agent_hosts, *web_hosts, *advertise, *ssh, *packages, *parallel, *away;
     char *restore_from, *backups, *backup, *label;
-    int no_backup, no_test, no_trial, no_drain, no_restart;
+    int no_backup, no_test, no_trial, no_drain, no_restart, no_images;
     char *in, *lasting, *overlap, *grant, *url;
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;

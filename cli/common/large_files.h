@@ -7,7 +7,7 @@
 #include "common/function/package_list.h"
 #include "common/ids.h"
 
-#define LARGE_FILE_REFUSAL "is larger than a layer can be (32 GiB); use a volume"
+#define LARGE_FILE_REFUSAL "is larger than a layer can be (256 GiB); use a volume"
 
 enum { LARGE_FILE_BYTES = 8 << 20 }; /* clients/python/skep/_cli/archive.py has the same number. */
 

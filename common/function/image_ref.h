@@ -10,8 +10,12 @@
 
 #include <stdint.h>
 
-/* Of the erofs file, and of a file that has fixed-size chunks (common/store/image_map.h). */
-#define IMAGE_BYTES_MAX (UINT64_C(32) << 30)
+/* Of the erofs file. The number of its chunks is bounded too (common/store/image_map.h), so only a
+ * file in chunks of the largest size reaches this. */
+#define IMAGE_BYTES_MAX (UINT64_C(256) << 30)
+/* The same before IMAGE_LARGE_VERSION. A file of this size never has too many chunks. */
+#define IMAGE_SMALL_BYTES_MAX (UINT64_C(32) << 30)
+/* Of a file that has fixed-size chunks. */
 #define IMAGE_FIXED_BYTES_MAX (UINT64_C(4) << 30)
 
 enum {
@@ -25,6 +29,7 @@ enum {
     IMAGE_TEXT_BYTES_MAX = 4096,
     IMAGE_STACK_MAX = 128,     /* an image, and those that it lies on */
     IMAGE_STACKS_VERSION = 20, /* of the cluster and the agent */
+    IMAGE_LARGE_VERSION = 21,  /* the same */
 };
 
 /* In skep.yaml: the node's own root. */

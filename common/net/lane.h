@@ -1,9 +1,10 @@
-/* A lane is a connection that carries only chunks (lane_wire.h), with a blocking thread at each end,
- * so that bulk bytes pass no event loop. It uses a hub's port, certificate and mutual TLS 1.3, and
- * asks for a lane by its TLS server name.
+/* A lane is a connection that carries only chunks (lane_wire.h), with a blocking thread at each
+ * end, so that bulk bytes pass no event loop. It uses a hub's port, certificate and mutual TLS 1.3,
+ * and asks for a lane by its TLS server name.
  *
  *     client: lane_dial -> (lane_request_write+ -> lane_answer_read+)* -> lane_close
- *     server: admits, on the loop -> serve, on a new thread: (lane_request_read -> lane_answer_write)*
+ *     server: admits, on the loop -> serve, on a new thread: (lane_request_read ->
+ *     lane_answer_write)*
  *
  * The hub's loop reviews all its lanes, dialled and accepted, every LANE_REVIEW_MS. It ends a lane
  * whose peer the hub's `allow` no longer accepts, and applies the network fault of an exercise. A
@@ -62,8 +63,8 @@ void lane_close(struct lane *l);
  * requests unanswered. */
 NODISCARD struct status lane_request_write(struct lane *l, const struct lane_request *request,
                                            struct bytes chunk, struct errmsg *msg);
-/* Reads the next answer. If answer->code is OK, the chunk replaces what `chunk` holds. Otherwise msg
- * has the peer's text, and the lane stays usable. */
+/* Reads the next answer. If answer->code is OK, the chunk replaces what `chunk` holds. Otherwise
+ * msg has the peer's text, and the lane stays usable. */
 NODISCARD struct status lane_answer_read(struct lane *l, struct lane_answer *answer,
                                          struct buffer *chunk, struct errmsg *msg);
 
@@ -74,7 +75,8 @@ struct lane_service {
     /* On the loop: whether this peer may have a lane. Asked after `allow`, and at each review. */
     bool (*admits)(void *data, const struct identity *peer);
     /* On the lane's own thread, which has a lower priority than the loop. Returns when a read or a
-     * write fails, or to end the lane. Whatever it uses must stay valid until the hub has closed. */
+     * write fails, or to end the lane. Whatever it uses must stay valid until the hub has
+     * closed. */
     void (*serve)(void *data, struct lane *l);
 };
 

@@ -48,6 +48,12 @@ struct status image_lists_check(const struct image_lists *l, struct errmsg *msg)
                            "content_chunks: %" PRIu32 " do not fit %" PRIu64 " bytes",
                            l->content_chunks, l->bytes);
     }
+    if (l->content_chunks > IMAGE_CONTENT_CHUNKS_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "an image of %" PRIu64 " GiB has %" PRIu32
+                           " chunks, and the limit is %d; divide its files between several layers",
+                           l->bytes >> 30, l->content_chunks, IMAGE_CONTENT_CHUNKS_MAX);
+    }
     if (l->digests.size != (size_t)lists_for(image_lists_chunks(l), by_content) * DIGEST_BYTES) {
         return status_fail(msg, STATUS_INVALID, "%slists: %zu bytes do not fit %" PRIu64 " bytes",
                            by_content ? "content_" : "", l->digests.size, l->bytes);

@@ -499,7 +499,7 @@ static struct status apply_key_put(struct catalog *c, const struct command *cmd,
 static struct status apply_image_put(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg)
 {
-    TRY(images_put(c, cmd->command_image_put.spec, msg));
+    TRY(images_put(c, &cmd->command_image_put, msg));
     c->chunks_index = c->index;
     return status_ok();
 }

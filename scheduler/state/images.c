@@ -555,9 +555,10 @@ static struct status parent_check(const struct image_table *t, const struct imag
                              parent->pin);
 }
 
-struct status images_put_check(const struct catalog *c, const struct image_spec *spec,
+struct status images_put_check(const struct catalog *c, const struct command_image_put *put,
                                struct errmsg *msg)
 {
+    const struct image_spec *spec = put->spec;
     char ref[CATALOG_IMAGE_REF_BYTES];
     TRY(image_spec_check(spec, msg));
     if (catalog_cluster_version(c) < IMAGE_RUN_VERSION) {
@@ -579,10 +580,11 @@ struct status images_put_check(const struct catalog *c, const struct image_spec 
     return image_quota_check(c, spec, msg);
 }
 
-struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg)
+struct status images_put(struct catalog *c, const struct command_image_put *put, struct errmsg *msg)
 {
+    const struct image_spec *spec = put->spec;
     char ref[CATALOG_IMAGE_REF_BYTES];
-    TRY(images_put_check(c, spec, msg));
+    TRY(images_put_check(c, put, msg));
     image_spec_ref(spec, ref);
     if (images_find(&c->images, ref) == NULL) {
         image_quota_evict(c, spec);

@@ -112,11 +112,12 @@ NODISCARD struct status images_saved_name_parse(const char *text, struct name *s
 void images_remove_orphans(struct catalog *c);
 void images_remove(struct catalog *c, struct catalog_image *i);
 /* The refusals of images_put. */
-NODISCARD struct status images_put_check(const struct catalog *c, const struct image_spec *spec,
-                                         struct errmsg *msg);
+NODISCARD struct status images_put_check(const struct catalog *c,
+                                         const struct command_image_put *put, struct errmsg *msg);
 
 /* Apply the commands. */
-struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg);
+struct status images_put(struct catalog *c, const struct command_image_put *put,
+                         struct errmsg *msg);
 struct status images_delete(struct catalog *c, const struct command_image_delete *m,
                             struct errmsg *msg);
 struct status images_collect(struct catalog *c, const struct command_image_gc *gc);

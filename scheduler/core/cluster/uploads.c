@@ -357,7 +357,8 @@ bool uploads_make_space(struct core *c, struct core_time now, const char *space,
 struct status uploads_save_check(const struct core *c, const struct image_spec *spec,
                                  struct errmsg *msg)
 {
-    TRY(images_put_check(&c->catalog, spec, msg));
+    struct image_spec copy = *spec;
+    TRY(images_put_check(&c->catalog, &(struct command_image_put){.spec = &copy}, msg));
     return c->uploads == NULL
                ? status_ok()
                : image_quota_store_check(&c->catalog, spec, c->uploads->store_bytes_max, msg);

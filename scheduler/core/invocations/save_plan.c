@@ -168,7 +168,7 @@ struct status save_plan_make(const struct core *c, uint64_t peer, const struct h
     TRY(image_plan(c, m, spec, out));
     (void)snprintf(out->function.text, sizeof out->function.text, "%s", m->function);
     const uint64_t quota = image_quota_use(&c->catalog, out->image.space).bound;
-    out->order.bytes_max = quota < IMAGE_BYTES_MAX ? quota : IMAGE_BYTES_MAX;
+    out->order.bytes_max = quota < IMAGE_SMALL_BYTES_MAX ? quota : IMAGE_SMALL_BYTES_MAX;
     out->order.user = out->image.run->user;
     out->order.with_app = spec->builder == BUILDER_NONE;
     const struct bytes id[] = {bytes_of(m->id, strlen(m->id) + 1),

@@ -9,8 +9,8 @@
 #include "scheduler/state/image_forms.h"
 
 /* Reads one form of an image from its lists, on any thread. NOT_FOUND or CORRUPT for a list that
- * the store does not have; INVALID for lists that do not fit the image's size; NOMEM. A damaged list
- * stays in the store; *last is the last list that was read, also after a failure. */
+ * the store does not have; INVALID for lists that do not fit the image's size; NOMEM. A damaged
+ * list stays in the store; *last is the last list that was read, also after a failure. */
 NODISCARD struct status image_map_read(const struct chunk_store *chunks, struct image_lists lists,
                                        struct image_map *out, struct digest *last,
                                        struct errmsg *msg);

@@ -228,7 +228,7 @@ class BadInput(ClusterCase):
     def test_a_file_too_large_for_a_layer(self):
         folder = self.folder()
         with open(os.path.join(folder, "hole"), "wb") as f:
-            f.truncate((32 << 30) + 1)
+            f.truncate((256 << 30) + 1)
         self.one_line(self.fails(FAILED, "deploy", folder, says="hole: is larger than a layer can be"))
 
     # -- Calls --

@@ -84,7 +84,7 @@ class Packages(BuilderCase):
         self.assertEqual(sorted(os.listdir(folder)), ["main.py", "out", "skep.yaml"])
         (folder / "out").unlink()
         with open(folder / "large", "wb") as large:
-            large.truncate((32 << 30) + 1)
+            large.truncate((256 << 30) + 1)
         self.refused(USAGE, folder, says="large: is larger than a layer can be")
         os.truncate(folder / "large", 4 << 20)
         for number in range(64):

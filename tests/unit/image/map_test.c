@@ -128,7 +128,7 @@ static void sizes_in_a_list_must_be_in_range_and_add_up(void **state)
     }
 }
 
-static void an_image_has_at_most_32_gib(void **state)
+static void an_image_has_at_most_a_million_chunks(void **state)
 {
     static const uint8_t digests[IMAGE_CONTENT_LISTS_MAX * DIGEST_BYTES];
     struct image_lists l = {IMAGE_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX,
@@ -136,7 +136,8 @@ static void an_image_has_at_most_32_gib(void **state)
     (void)state;
     assert_int_equal(image_lists_check(&l, NULL).code, STATUS_OK);
     l.content_chunks++;
-    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_INVALID);
+    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_LIMIT);
+    l.content_chunks--;
     l.bytes++;
     assert_int_equal(image_lists_check(&l, NULL).code, STATUS_LIMIT);
     l = (struct image_lists){MAX + 1, 1, bytes_of(digests, DIGEST_BYTES)};
@@ -176,7 +177,7 @@ int main(void)
         cmocka_unit_test(both_forms_cover_the_file_and_survive_their_lists),
         cmocka_unit_test(data_that_moves_by_blocks_keeps_its_chunks),
         cmocka_unit_test(sizes_in_a_list_must_be_in_range_and_add_up),
-        cmocka_unit_test(an_image_has_at_most_32_gib),
+        cmocka_unit_test(an_image_has_at_most_a_million_chunks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -396,9 +396,10 @@ static void a_version_takes_its_run_settings_once(void **state)
     assert_int_equal(put(f, "a", 1).code, STATUS_OK);
     spec.run = &run;
     spec.run_count = 1;
-    assert_int_equal(images_put(&f->catalog, &spec, &f->msg).code, STATUS_INVALID);
+    const struct command_image_put command = {.spec = &spec};
+    assert_int_equal(images_put(&f->catalog, &command, &f->msg).code, STATUS_INVALID);
     for (run.uid = 65535; run.uid > 65533; run.uid--) {
-        assert_int_equal(images_put(&f->catalog, &spec, &f->msg).code, STATUS_OK);
+        assert_int_equal(images_put(&f->catalog, &command, &f->msg).code, STATUS_OK);
         assert_int_equal(resolve(f, "a")->spec.run->uid, 65535);
     }
 }
@@ -410,10 +411,11 @@ static void a_layer_takes_run_settings_only_with_a_build_key(void **state)
     struct image_spec spec = image(f, LAYER_NAME_PREFIX "image", 1);
     spec.space = "default";
     spec.run = &run;
+    const struct command_image_put command = {.spec = &spec};
     for (int step = 0; step < 3; step++) {
         spec.run_count = step > 0;
         spec.build_keys = bytes_of(f->lists, step == 2 ? DIGEST_BYTES : 0);
-        assert_int_equal(images_put(&f->catalog, &spec, &f->msg).code, STATUS_OK);
+        assert_int_equal(images_put(&f->catalog, &command, &f->msg).code, STATUS_OK);
         assert_int_equal(f->catalog.images.images->spec.run_count, step == 2);
     }
     assert_int_equal(images_layer_check(&f->catalog.images, &spec, &f->msg).code, STATUS_OK);

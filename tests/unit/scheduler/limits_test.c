@@ -154,7 +154,8 @@ static void limits_of_version_8_stay(void **state)
     assert_int_equal(SSO_VALID_MS_MAX, 24 * 3600 * 1000);
     assert_int_equal(IMAGE_QUOTA_SMALL_BYTES_DEFAULT, UINT64_C(32) << 30);
     assert_int_equal(IMAGE_QUOTA_BYTES_DEFAULT, UINT64_C(64) << 30);
-    assert_int_equal(IMAGE_BYTES_MAX, UINT64_C(32) << 30);
+    assert_int_equal(IMAGE_SMALL_BYTES_MAX, UINT64_C(32) << 30);
+    assert_int_equal(IMAGE_BYTES_MAX, UINT64_C(256) << 30);
     assert_int_equal(OWNED_IMAGES_MAX, 2000);
     assert_int_equal(OWNED_IMAGE_TEXT_BYTES_MAX, 32 << 10);
     assert_int_equal(LAYER_GRACE_MS, 10 * 60 * 1000);

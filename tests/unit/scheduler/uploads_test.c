@@ -285,7 +285,7 @@ static enum status_code largest_image_begin(const char *space)
                               .space = space,
                               .workdir = "",
                               .digest = {{1}},
-                              .bytes = IMAGE_BYTES_MAX,
+                              .bytes = IMAGE_SMALL_BYTES_MAX,
                               .content_lists = bytes_of(lists, sizeof lists),
                               .content_chunks = IMAGE_CONTENT_CHUNKS_MAX};
     f.code = STATUS_UNKNOWN;
@@ -369,7 +369,7 @@ static void the_lists_of_an_image_are_read_off_the_loop(void **state)
 {
     version(*state, IMAGE_CONTENT_VERSION);
     const struct digest list = list_of_one(chunk_n("shop", 0).digest, true);
-    image_begin(&list, IMAGE_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX);
+    image_begin(&list, IMAGE_SMALL_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX);
     image_begin(&list, BYTES + 1, 1);
     assert_int_equal(largest_image_begin("shop"), STATUS_LIMIT);
     threads_finish();

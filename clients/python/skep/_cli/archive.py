@@ -19,7 +19,7 @@ from . import ignore, manifest
 
 BYTES_MAX = 256 << 20
 LARGE_BYTES = 8 << 20  # cli/common/large_files.h has the same number.
-LARGE_BYTES_MAX = 32 << 30
+LARGE_BYTES_MAX = 256 << 30
 ENTRIES_MAX = 50000
 DEPTH_MAX = 64
 HAS_MODES = os.name != "nt"

@@ -1,0 +1,27 @@
+/* Asks the leader, before a download, whether a namespace can store so many more bytes of images
+ * and layers.
+ *
+ * Thread: the client's. */
+#ifndef CLI_DEPLOY_SPACE_CHECK_H
+#define CLI_DEPLOY_SPACE_CHECK_H
+
+#include "cli/client/client.h"
+
+struct space_need {
+    const char *function; /* that the layers are for, as in its spec; NULL for an imported image */
+    const char *space;    /* of an imported image; NULL or empty: the image is shared */
+    /* The total of the layers that the namespace lacks. If the size is not known, a lower bound. */
+    uint64_t bytes;
+    const char *what; /* for the message, such as "model example/large" */
+};
+
+/* LIMIT if the bytes cannot be stored, even without the layers of the function's old revisions. The
+ * message has the sizes, the limit, and how to raise that limit. Any other outcome, such as a
+ * leader that does not know the question, or a NULL client, is OK. Changes nothing in the cluster.
+ *
+ * Call it once, after looking up the layers that the namespace has. While the layers are uploaded,
+ * old revisions lose their layers only if the rest of this total then fits. */
+NODISCARD struct status space_check(struct client *client, struct space_need need,
+                                    struct errmsg *msg);
+
+#endif
