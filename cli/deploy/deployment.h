@@ -96,6 +96,8 @@ struct deployment {
     struct deployment_code *code; /* of the selected function */
     struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
     size_t layers_count;
+    /* Not yet among the layers, while its parts are uploaded: cli/packages/weight_upload.h */
+    const struct deployment_layer *unfinished;
     struct exec_words variables;   /* of --build-env, as NAME=VALUE */
     struct builder_hold installer; /* in a builder: cli/packages/installer.h */
     struct step_outcome *steps;    /* of all functions, in order: cli/deploy/step_outcomes.h */

@@ -58,6 +58,7 @@ struct build_part {
     const char *name;     /* PART in the layer's key */
     const char *identity; /* determines the files; a layer with this identity is reused */
     const char *recipe;   /* for ecosystem.part_make; NULL: the files are split from the tree */
+    uint64_t bytes;       /* of the recipe's files; 0: not known */
     bool missing;         /* no layer has this identity yet */
 };
 

@@ -230,6 +230,9 @@ static struct status command_follow(struct builder_hold *h, const struct builder
         m->signals = (uint64_t)interrupted;
         TRY(sandbox_ask(&h->sandbox, h->client, x, msg));
         TRY(output_take(k, x, msg));
+        if (k->on_wait != NULL) {
+            k->on_wait(k->data);
+        }
         m->op = "io";
         m->arg = m->env = (struct exec_words){0};
         meter_add(r->in - m->in);

@@ -49,6 +49,8 @@ struct builder_command {
     const char *folder; /* of those files */
     int output;         /* gets its standard output; its standard error goes to ours */
     void (*on_errors)(struct bytes text); /* sees its standard error too; may be NULL */
+    void (*on_wait)(const void *data);    /* between requests; may be NULL */
+    const void *data;
 };
 
 /* Runs the command to its end, and gives its exit code. NOT_FOUND: the instance has ended. */
