@@ -49,6 +49,14 @@ struct payload_names;
  * IO, DENIED, NOMEM. */
 NODISCARD struct status chunk_store_open(struct chunk_store **out, const char *folder,
                                          uint64_t bytes_max, struct errmsg *msg);
+/* The same for a store that may be large. It counts only the first few thousand chunks. Until
+ * chunk_store_count has counted the others, the store's bytes and census are too low. */
+NODISCARD struct status chunk_store_open_uncounted(struct chunk_store **out, const char *folder,
+                                                   uint64_t bytes_max, struct errmsg *msg);
+/* On one thread at a time. CANCELED, IO; a further call goes on from there. */
+NODISCARD struct status chunk_store_count(struct chunk_store *s, const atomic_bool *canceled,
+                                          struct errmsg *msg);
+bool chunk_store_is_counted(const struct chunk_store *s);
 void chunk_store_close(struct chunk_store *s); /* frees s; NULL is fine */
 /* From now on every write leaves disk_floor_bytes free. Call it before other threads use the
  * store. */
@@ -70,6 +78,9 @@ struct chunk_write {
     struct errmsg msg;
 };
 void chunk_store_put_all(struct chunk_store *s, struct chunk_write *writes, size_t count);
+/* Another thread's chunk is visible shortly before it is durable. Waits until all chunks that were
+ * visible before the call are durable. */
+void chunk_store_settle(struct chunk_store *s);
 bool chunk_store_has(const struct chunk_store *s, const struct digest *digest);
 /* The same, and the chunk counts as asked for at this time: see chunk_collection. */
 bool chunk_store_renew(struct chunk_store *s, const struct digest *digest);

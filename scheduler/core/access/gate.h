@@ -64,6 +64,8 @@ bool gate_may_redrive(const struct core *c, const struct peer *p, const struct j
 /* DENIED if the peer could not begin a call of the function now. */
 NODISCARD struct status gate_check_stream(const struct core *c, const struct peer *p,
                                           const char *function, struct errmsg *msg);
+/* Whether the user could still put a chunk now. */
+bool gate_may_upload(struct core *c, struct core_time now, uint64_t peer);
 /* DENIED if the peer could not call a hold of the function now. The instance may be zero. */
 NODISCARD struct status gate_check_hold(const struct core *c, const struct peer *p,
                                         const struct job *hold, struct id128 instance,

@@ -173,6 +173,9 @@ struct deploy_job {
         size_t have;       /* that outbound scheduler has so many chunks, from the first on */
         uint64_t ask;      /* the request number of the question about the next ones; 0: none */
         uint64_t ask_us;   /* when it was asked */
+        uint64_t asked_on; /* the session */
+        size_t asked;      /* about so many chunks */
+        size_t batch;      /* the size of the next question; 0: DEPLOY_BATCH */
         uint64_t since_ms; /* its clock when it began to renew the chunks; 0: no response yet */
         unsigned refusals; /* in a row, for lack of space */
         bool reading;      /* a thread reads the chunks that it lacks */
@@ -260,6 +263,9 @@ struct server {
     struct chunk_tasks chunk_reads, chunk_lookups;
     struct chunk_lookup *user_lookups;
     struct open_upload *open_uploads;
+    struct upload_tickets *upload_tickets;
+    struct chunk_copier *chunk_copier;
+    struct chunk_counter *chunk_counter;
     struct chunk_space chunk_space;
     struct chunk_collector collector;
     char leader_address[CONFIG_ADDRESS_BYTES_MAX + 1];
