@@ -6,6 +6,11 @@ skep_library(skep_net
     fair_queue.c
     frame.c
     hub.c
+    lane.c
+    lane_accept.c
+    lane_dial.c
+    lane_wire.c
+    lanes.c
     link.c
     link_fault.c
     listener.c

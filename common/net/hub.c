@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/net/lane_internal.h"
 #include "common/silence.h"
 
 #include <netinet/in.h>
@@ -184,6 +185,7 @@ static void hub_mail(struct link_hub *hub)
             break;
         case LETTER_RECEIVED:
         case LETTER_SENT:
+        case LETTER_SERVED:
             link_letter_take((struct link_letter *)(void *)letter);
             break;
         }
@@ -195,6 +197,7 @@ _Static_assert(offsetof(struct link_letter, base) == 0, "a link is found by its 
 
 static void hub_free(struct link_hub *hub)
 {
+    lanes_release(hub->lanes);
     SSL_CTX_free(hub->tls);
     mem_free(hub->plain);
     mem_free(hub);
@@ -284,10 +287,19 @@ static void hub_settle(struct link_hub *hub)
     }
 }
 
+void hub_lanes_review(struct link_hub *hub)
+{
+    hub->lanes_review_ms = lanes_review(hub) ? hub_now(hub) + LANE_REVIEW_MS : NEVER_MS;
+    hub_timer_by(hub, hub->lanes_review_ms);
+}
+
 static void on_wake(uv_async_t *handle)
 {
     struct link_hub *hub = handle->data;
     hub_mail(hub);
+    if (hub->lanes->has_new) {
+        hub_lanes_review(hub);
+    }
     if (hub->closing) {
         lobby_handshakes(hub);
         hub_settle(hub);
@@ -344,7 +356,10 @@ static void on_timer(uv_timer_t *handle)
             deadline_put(&hub->deadlines, look, next, now_ms);
         }
     }
-    int64_t due = deadlines_next(&hub->deadlines);
+    if (now_ms >= hub->lanes_review_ms) {
+        hub_lanes_review(hub);
+    }
+    int64_t due = earlier(deadlines_next(&hub->deadlines), hub->lanes_review_ms);
     for (struct dialer *d = hub->dialers; d != NULL && !hub->closing; d = d->next) {
         int64_t next = dialer_tick(d, now_ms);
         due = next < due ? next : due;
@@ -425,6 +440,7 @@ static void hub_handles_open(struct link_hub *hub)
     CHECK(uv_check_start(&hub->after_poll, on_after_poll) == 0);
     mailbox_init(&hub->mailbox, &hub->wake);
     hub->timer_due_ms = NEVER_MS;
+    hub->lanes_review_ms = NEVER_MS;
     deadlines_init(&hub->deadlines);
 }
 
@@ -443,8 +459,10 @@ struct status link_hub_open(struct link_hub **out, uv_loop_t *loop, const struct
     hub->loop = loop;
     hub->limits = limits_filled(limits);
     hub->events = *events;
+    hub->lanes = lanes_new();
+    const bool has_memory = hub->plain != NULL && hub->lanes != NULL;
     struct status s =
-        hub->plain == NULL ? status_fail(msg, STATUS_NOMEM, "link") : link_hub_renew(hub, own, msg);
+        has_memory ? link_hub_renew(hub, own, msg) : status_fail(msg, STATUS_NOMEM, "link");
     if (status_is_ok(s) && RAND_bytes((unsigned char *)&hub->random, sizeof hub->random) != 1) {
         s = status_fail(msg, STATUS_IO, "cannot get random numbers");
     }
@@ -471,6 +489,7 @@ void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data)
     hub->close_cb = cb;
     hub->close_data = data;
     link_hub_unlisten(hub);
+    lanes_shut(hub);
     for (struct dialer *d = hub->dialers; d != NULL; d = d->next) {
         dialer_stop(d);
     }
@@ -521,5 +540,6 @@ struct status link_hub_renew(struct link_hub *hub, const struct tls_identity *ow
     SSL_CTX_free(hub->tls); /* Connections keep what they use. */
     hub->tls = tls;
     hub->own = id;
+    lanes_follow(hub);
     return status_ok();
 }

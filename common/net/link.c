@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/net/lane_internal.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -33,10 +34,11 @@ static void link_move(struct link *l, enum link_state to)
 {
     static const uint8_t legal[] = {
         [LINK_HALF_OPEN] =
-            1 << LINK_LINGERING | 1 << LINK_OPEN | 1 << LINK_LEAVING | 1 << LINK_CLOSING,
+            1 << LINK_LINGERING | 1 << LINK_OPEN | 1 << LINK_LEAVING | 1 << LINK_LANE | 1 << LINK_CLOSING,
         [LINK_LINGERING] = 1 << LINK_CLOSING,
         [LINK_OPEN] = 1 << LINK_LEAVING | 1 << LINK_CLOSING,
         [LINK_LEAVING] = 1 << LINK_CLOSING,
+        [LINK_LANE] = 1 << LINK_CLOSING,
         [LINK_CLOSING] = 0,
     };
     CHECK((legal[l->state] & 1 << to) != 0);
@@ -177,6 +179,7 @@ static struct status link_prepare(struct link *l)
     nng_aio_set_timeout(l->quick_aio, NNG_DURATION_INFINITE);
     l->recv_letter = (struct link_letter){.base.kind = LETTER_RECEIVED, .link = l};
     l->send_letter = (struct link_letter){.base.kind = LETTER_SENT, .link = l};
+    l->lane_letter = (struct link_letter){.base.kind = LETTER_SERVED, .link = l};
     l->recv_capacity = RECV_BYTES_MIN;
     l->recv_data = mem_alloc(l->recv_capacity);
     return status_of(l->recv_data == NULL ? STATUS_NOMEM : STATUS_OK);
@@ -355,13 +358,30 @@ static void link_refused(struct link *l, enum refusal kind, const char *reason)
     hub_work(l->hub, l);
 }
 
+/* False: the peer gets no lane, and text says why. */
+static bool lane_begin(struct link *l, char text[LINK_REASON_BYTES])
+{
+    struct errmsg msg = {.text = ""};
+    if (!status_is_ok(lane_accept(l, &msg))) {
+        (void)snprintf(text, LINK_REASON_BYTES, "%.*s", LINK_REASON_BYTES - 1, msg.text);
+        return false;
+    }
+    l->lane_busy = true;
+    link_move(l, LINK_LANE);
+    return true;
+}
+
 /* Both sides begin with a frame: a heartbeat, or why there is no room. */
 static void link_secured(struct link *l)
 {
     char text[LINK_REASON_BYTES] = "";
     l->secured = true;
     l->peer = l->tls.check.peer;
-    bool room = l->dialled || lobby_member(l, text);
+    const bool asks_for_lane = lane_is_asked(l);
+    if (asks_for_lane && lane_begin(l, text)) {
+        return;
+    }
+    bool room = !asks_for_lane && (l->dialled || lobby_member(l, text));
     const struct bytes part = bytes_of(text, strlen(text));
     if (!status_is_ok(append_frame(l, room ? FRAME_HEARTBEAT : FRAME_BYE, &part, 1, part.size))) {
         link_end(l, status_of(STATUS_NOMEM), "out of memory");
@@ -567,6 +587,9 @@ static void recv_take(struct link *l)
         bytes_of(l->recv_data + l->recv_taken, l->recv_filled - l->recv_taken);
     l->recv_taken = l->recv_filled;
     link_received(l, wire);
+    if (l->state == LINK_LANE) {
+        return;
+    }
     if (l->recv_error != 0) {
         link_failed(l, l->recv_error);
     } else if (l->state != LINK_CLOSING && !l->recv_busy) {
@@ -607,6 +630,9 @@ static void recv_ended(struct link *l)
 {
     int rv = nng_aio_result(l->recv_aio);
     l->recv_busy = false;
+    if (l->state == LINK_LANE) {
+        return;
+    }
     if (rv != 0 && l->place.later != NULL && l->tls.ssl != NULL) {
         l->recv_error = rv; /* What waits may say why. */
     } else if (rv != 0) {
@@ -658,6 +684,10 @@ void link_letter_take(struct link_letter *letter)
     struct link *l = letter->link;
     if (letter->base.kind == LETTER_RECEIVED) {
         recv_ended(l);
+    } else if (letter->base.kind == LETTER_SERVED) {
+        CHECK(pthread_join(l->lane_thread, NULL) == 0);
+        l->lane_busy = false;
+        link_end(l, status_ok(), "the lane has ended");
     } else {
         CHECK(letter->base.kind == LETTER_SENT);
         send_ended(l);
@@ -783,7 +813,7 @@ void link_settle(struct link *l)
     link_report(l);
     link_flush(l);
     if (l->state == LINK_CLOSING && !l->send_busy && !l->quick_busy && !l->recv_busy &&
-        !l->watch.open && !l->in_work && !l->in_stalled && !hold_is_parked(l)) {
+        !l->lane_busy && !l->watch.open && !l->in_work && !l->in_stalled && !hold_is_parked(l)) {
         link_free(l);
     }
 }
@@ -810,7 +840,7 @@ static int64_t half_open_tick(struct link *l, int64_t now_ms)
 static int64_t state_tick(struct link *l, int64_t now_ms)
 {
     const struct link_limits *limits = &l->hub->limits;
-    if (l->state == LINK_CLOSING) {
+    if (l->state == LINK_CLOSING || l->state == LINK_LANE) {
         return NEVER_MS;
     }
     if (link_half_open(l)) {

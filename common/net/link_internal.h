@@ -31,6 +31,7 @@
 #include "common/clock.h"
 #include "common/net/deadlines.h"
 #include "common/net/frame.h"
+#include "common/net/lane.h"
 #include "common/net/link.h"
 #include "common/net/mailbox.h"
 #include "common/net/refusals.h"
@@ -75,11 +76,20 @@ enum letter_kind {
     LETTER_DIALLED,
     LETTER_RECEIVED,
     LETTER_SENT,
+    LETTER_SERVED, /* a lane's thread has ended */
 };
 
 /* HALF_OPEN -> OPEN -> LEAVING -> CLOSING; HALF_OPEN -> LEAVING: there is no room for this member;
- * LINGERING: refused in the handshake, the alert is on its way; any but CLOSING -> CLOSING. */
-enum link_state { LINK_HALF_OPEN, LINK_LINGERING, LINK_OPEN, LINK_LEAVING, LINK_CLOSING };
+ * LINGERING: refused in the handshake, the alert is on its way; HALF_OPEN -> LANE: a thread has
+ * taken the connection (lane_internal.h); any but CLOSING -> CLOSING. */
+enum link_state {
+    LINK_HALF_OPEN,
+    LINK_LINGERING,
+    LINK_OPEN,
+    LINK_LEAVING,
+    LINK_LANE,
+    LINK_CLOSING
+};
 
 struct dialer;
 struct link_fault;
@@ -153,6 +163,10 @@ struct link {
     void *sent_data;
     size_t backlog_bytes; /* 0: nobody has asked */
     int64_t backlog_ms;   /* when it was computed */
+
+    bool lane_busy; /* lane_thread runs */
+    pthread_t lane_thread;
+    struct link_letter lane_letter;
 };
 
 struct slot {
@@ -253,6 +267,10 @@ struct link_hub {
     struct id128 recall_run; /* of the latest link_fault_recall */
     int64_t recall_ms;       /* 0: there was none */
 
+    struct lanes *lanes;
+    struct lane_service lane_service; /* zeros: the hub serves no lanes */
+    int64_t lanes_review_ms;          /* when the next review is due */
+
     bool closing, ending;
     void (*close_cb)(void *data);
     void *close_data;
@@ -269,6 +287,8 @@ void hub_timer_by(struct link_hub *hub, int64_t when_ms);
 void hub_look_by(struct link *l, int64_t when_ms);
 /* The coming poll does not sleep. */
 void hub_hurry(struct link_hub *hub);
+/* Reviews the lanes now, and goes on doing so while there are any. */
+void hub_lanes_review(struct link_hub *hub);
 uint64_t hub_random(struct link_hub *hub);
 /* Queues the link for hub_settle. */
 void hub_work(struct link_hub *hub, struct link *l);

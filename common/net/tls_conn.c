@@ -112,6 +112,17 @@ struct status tls_conn_open(struct tls_conn *c, SSL_CTX *context, bool server,
     return status_ok();
 }
 
+void tls_conn_move(struct tls_conn *to, struct tls_conn *from)
+{
+    CHECK(from->state == TLS_STATE_SECURED);
+    *to = *from;
+    *from = (struct tls_conn){.state = TLS_STATE_OVER, .end = TLS_WANTS};
+    to->in = bytes_of(NULL, 0);
+    BIO_set_data(SSL_get_rbio(to->ssl), to);
+    tls_check_bind(&to->check, to->ssl);
+    SSL_set_msg_callback_arg(to->ssl, to);
+}
+
 void tls_conn_close(struct tls_conn *c)
 {
     SSL_free(c->ssl);

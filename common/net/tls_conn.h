@@ -45,6 +45,9 @@ struct tls_conn {
  * NOMEM. */
 NODISCARD struct status tls_conn_open(struct tls_conn *c, SSL_CTX *context, bool server,
                                       const struct tls_check *check);
+/* Continues a secured connection at another place, without the bytes that were fed and not read.
+ * `from` is over afterwards. */
+void tls_conn_move(struct tls_conn *to, struct tls_conn *from);
 /* Safe on zeroed memory. */
 void tls_conn_close(struct tls_conn *c);
 

@@ -18,16 +18,21 @@ int getpeername(int fd, struct sockaddr *restrict addr, socklen_t *restrict len)
     return (int)syscall(SYS_getpeername, fd, addr, len);
 }
 
+int watch_stream_fd(nng_stream *stream)
+{
+    nng_sockaddr address;
+    asked_fd = -1;
+    return nng_stream_get_addr(stream, NNG_OPT_REMADDR, &address) == 0 ? asked_fd : -1;
+}
+
 bool watch_open(struct watch *w, uv_loop_t *loop, nng_stream *stream, void *data)
 {
     CHECK(!w->open);
-    nng_sockaddr address;
-    asked_fd = -1;
-    if (nng_stream_get_addr(stream, NNG_OPT_REMADDR, &address) != 0 || asked_fd < 0 ||
-        uv_poll_init(loop, &w->poll, asked_fd) != 0) {
+    const int fd = watch_stream_fd(stream);
+    if (fd < 0 || uv_poll_init(loop, &w->poll, fd) != 0) {
         return false;
     }
-    w->fd = asked_fd;
+    w->fd = fd;
     w->poll.data = data;
     w->open = true;
     return true;

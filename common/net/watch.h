@@ -37,4 +37,7 @@ uint64_t watch_send_rate(const struct watch *w);
 /* The kernel takes no more data while so many bytes wait that it has not begun to send. */
 void watch_limit_unsent(const struct watch *w, int bytes);
 
+/* The stream's socket, which the stream keeps; -1: unknown. */
+int watch_stream_fd(nng_stream *stream);
+
 #endif

@@ -51,6 +51,7 @@ skep_library(scheduler_server
     deploy/builder_functions.c
     deploy/chunk_collector.c
     deploy/chunk_encryption.c
+    deploy/chunk_lanes.c
     deploy/chunk_pull.c
     deploy/chunk_queries.c
     deploy/chunk_queue.c

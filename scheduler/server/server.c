@@ -16,6 +16,7 @@
 #include "scheduler/server/base/own_faults.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
+#include "scheduler/server/deploy/chunk_lanes.h"
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queue.h"
 #include "scheduler/server/deploy/open_uploads.h"
@@ -152,6 +153,7 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     struct link_events events = *sessions_events();
     events.data = s;
     TRY(link_hub_open(&s->hub, s->loop, &own, &limits, &events, msg));
+    chunk_lanes_open(s);
     return payload_adapter_open(s, msg); /* Last: it cannot be taken apart outside the loop. */
 }
 

@@ -5,6 +5,7 @@ target_link_libraries(net_fixture
 
 skep_test(link_test SOURCES link_test.c LINK net_fixture)
 skep_test(link_fault_test SOURCES fault_test.c LINK net_fixture)
+skep_test(link_lane_test SOURCES lane_test.c LINK net_fixture)
 skep_test(link_frame_test SOURCES frame_test.c LINK skep_net)
 skep_test(link_fair_queue_test SOURCES fair_queue_test.c LINK skep_net)
 skep_test(link_parts_test SOURCES parts_test.c LINK skep_net)
