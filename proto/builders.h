@@ -72,11 +72,14 @@ static inline unsigned builder_step_named(const char *function)
     return step;
 }
 
-/* The disk of a step, if that of the last step has bytes_max: 1, 4, 16 and 32 GiB on large nodes.
- */
+/* The disk of a step, if that of the last step has bytes_max: 1, 4, 16 and 32 GiB. On larger nodes
+ * the third step has 32 GiB, so that a build of that size does not wait for a far larger disk. */
 static inline uint64_t builder_step_bytes(unsigned step, uint64_t bytes_max)
 {
     uint64_t bytes = UINT64_C(1) << 30;
+    if (step == BUILDER_STEPS - 2 && bytes_max > 32 * bytes) {
+        return 32 * bytes;
+    }
     while (bytes > UINT64_C(64) << 20 && bytes > bytes_max / 8) {
         bytes /= 2;
     }

@@ -33,8 +33,8 @@ bool link_half_open(const struct link *l)
 static void link_move(struct link *l, enum link_state to)
 {
     static const uint8_t legal[] = {
-        [LINK_HALF_OPEN] =
-            1 << LINK_LINGERING | 1 << LINK_OPEN | 1 << LINK_LEAVING | 1 << LINK_LANE | 1 << LINK_CLOSING,
+        [LINK_HALF_OPEN] = 1 << LINK_LINGERING | 1 << LINK_OPEN | 1 << LINK_LEAVING |
+                           1 << LINK_LANE | 1 << LINK_CLOSING,
         [LINK_LINGERING] = 1 << LINK_CLOSING,
         [LINK_OPEN] = 1 << LINK_LEAVING | 1 << LINK_CLOSING,
         [LINK_LEAVING] = 1 << LINK_CLOSING,

@@ -71,17 +71,20 @@ struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time
             best = n;
         }
     }
+    struct name space;
+    qname_namespace(builder->name, &space);
+    /* Without steps, every build would reserve the largest disk. */
+    const bool has_steps = can_grow(c, &space, builder);
+    const uint64_t disk_bytes_max = has_steps ? 1024 * GIB : 32 * GIB;
     /* Without a node, these are for the node that a pool will add. */
     struct builder_sizes s = {1000, 2 * GIB, 8 * GIB, true, core_settled(c, now), false, 4 * GIB};
     if (best != NULL) {
         s.cpu_millis = (uint32_t)halved_to_fit(1000, 125, best->cpu_millis / 2);
         s.memory_bytes = halved_to_fit(4 * GIB, 256 * MIB, best->memory_bytes / 4);
-        s.disk_bytes = halved_to_fit(32 * GIB, 64 * MIB, best->volumes.disk_bytes / 4);
+        s.disk_bytes = halved_to_fit(disk_bytes_max, 64 * MIB, best->volumes.disk_bytes / 4);
         s.egress = best->egress;
         s.memory_limit_bytes = best->memory_bytes < 8 * GIB ? best->memory_bytes / 2 : 4 * GIB;
     }
-    struct name space;
-    qname_namespace(builder->name, &space);
     const struct quota q = quota_read(&c->catalog, space.text);
     s.cpu_millis = (uint32_t)halved_to_fit(s.cpu_millis, 125, (uint64_t)q.limits[QUOTA_CPU] / 2);
     s.memory_bytes = halved_to_fit(s.memory_bytes, 256 * MIB, (uint64_t)q.limits[QUOTA_MEMORY] / 4);
@@ -91,8 +94,7 @@ struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time
     s.cpu_millis = (uint32_t)setting_or(c, BUILDER_SETTINGS "cpu", UNIT_CPU, s.cpu_millis);
     s.memory_bytes = setting_or(c, BUILDER_SETTINGS "memory", UNIT_BYTES, s.memory_bytes);
     s.disk_bytes = setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, s.disk_bytes);
-    s.grows =
-        setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, 0) == 0 && can_grow(c, &space, builder);
+    s.grows = setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, 0) == 0 && has_steps;
     return s;
 }
 

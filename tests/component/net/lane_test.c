@@ -46,7 +46,8 @@ static struct status request_serve(struct rig *r, struct lane *l, struct buffer 
         return status_ok();
     }
     if (request.offset == REFUSED_OFFSET) {
-        return lane_answer_write(l, STATUS_NOT_FOUND, LANE_WAIT_OWN, bytes_of("no\033such", 7), NULL);
+        return lane_answer_write(l, STATUS_NOT_FOUND, LANE_WAIT_OWN, bytes_of("no\033such", 7),
+                                 NULL);
     }
     if (request.kind != LANE_PUT) {
         chunk->size = 0;

@@ -28,7 +28,8 @@ static void a_name_gives_the_kind_and_the_step(void **state)
 static void the_steps_end_at_the_largest_disk(void **state)
 {
     (void)state;
-    static const uint64_t mib[][BUILDER_STEPS] = {{1024, 4096, 16384, 32768},
+    static const uint64_t mib[][BUILDER_STEPS] = {{1024, 4096, 32768, 262144},
+                                                  {1024, 4096, 16384, 32768},
                                                   {1024, 4096, 8192, 8192},
                                                   {64, 256, 256, 256},
                                                   {64, 64, 64, 64}};
