@@ -21,6 +21,7 @@
 #include "scheduler/core/cluster/retention_watch.h"
 #include "scheduler/core/model/alerts.h"
 #include "scheduler/core/model/encryption.h"
+#include "scheduler/core/model/image_chains.h"
 #include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/core/model/usage.h"
@@ -138,6 +139,7 @@ struct core {
     struct fleet *fleet;
     enum fleet_policy policy;
     uint64_t fleet_changes;   /* of nodes, and of what is held on them */
+    struct image_chains image_chains;
     uint64_t owner_search_us; /* paces the searches of node_disks.c */
     struct instance *instances;
     struct instance *idle; /* of SHELF_IDLE */

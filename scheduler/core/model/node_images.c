@@ -92,14 +92,20 @@ void node_images_forget(struct core *c, struct node *n)
         fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_IMAGE, &n->images[i], false);
     }
     n->images_count = 0;
+    n->chains.count = 0;
 }
 
-size_t node_image_source(const struct core *c, const struct node *n, const char *pin, uint64_t turn,
+size_t node_image_source(struct core *c, struct node *n, const char *pin, uint64_t turn,
                          struct pair *out)
 {
     struct digest image;
     if (!digest_of_pin(pin, &image) || has(n, &image)) {
         return 0;
+    }
+    const struct node *before = image_chains_join(c, n, &image);
+    if (before != NULL) {
+        *out = (struct pair){.key = before->name, .value = before->address};
+        return 1;
     }
     return nodes_with(c, FLEET_STOCK_IMAGE, &image, turn, out, 1);
 }

@@ -5,6 +5,7 @@
 #include "common/build_version.h"
 #include "common/wall.h"
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/model/image_chains.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/scaling/claims.h"
 #include "scheduler/core/scaling/drain.h"
@@ -83,6 +84,7 @@ struct node {
     struct digest images[NODE_IMAGES_MAX];
     uint32_t images_count;             /* of them all; only the last ones are kept */
     struct prefetch_order *prefetches; /* scaling/prefetch.h */
+    struct node_chains chains;
     struct arena gpu_arena;
     struct gpu_inventory gpu; /* the last one; what it points to is in gpu_arena */
     bool gpu_said;            /* the agent has reported GPUs; false while the node is lost */
