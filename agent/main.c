@@ -21,6 +21,7 @@
 #include "agent/isolation/bait.h"
 #include "agent/isolation/walls_check.h"
 #include "agent/volume/volume_store.h"
+#include "common/allocator.h"
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -570,6 +571,7 @@ int main(int argc, const char **argv)
 {
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    allocator_keep_buffers(4 * PAYLOAD_BYTES_MAX);
     struct options o = {0};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "the agent's configuration file", "FILE"},

@@ -1,11 +1,13 @@
 /* skep-scheduler: reads its configuration, opens the server and runs the loop until SIGTERM or
  * SIGINT. Its exit code is 0 after an orderly stop, 1 after a failure to start or a fatal error, 2
  * for wrong usage. */
+#include "common/allocator.h"
 #include "common/build_version.h"
 #include "common/config/config.h"
 #include "common/descriptors.h"
 #include "common/log.h"
 #include "common/service_ready.h"
+#include "proto/message.h"
 #include "scheduler/join_scheduler.h"
 #include "scheduler/recover_scheduler.h"
 #include "scheduler/server/server.h"
@@ -192,6 +194,7 @@ int main(int argc, const char **argv)
 {
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    allocator_keep_buffers(4 * PAYLOAD_BYTES_MAX);
     struct options o = {.config = NULL};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "configuration of the scheduler", "FILE"},

@@ -1,5 +1,6 @@
 /* skep-web: the HTTPS API and the dashboard. Its exit code is 0 after an orderly stop, 1 after a
  * failure, 2 for wrong usage. */
+#include "common/allocator.h"
 #include "common/build_version.h"
 #include "common/descriptors.h"
 #include "common/folders.h"
@@ -13,7 +14,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <malloc.h>
 #include <openssl/crypto.h>
 #include <popt.h>
 #include <signal.h>
@@ -233,10 +233,7 @@ int main(int argc, const char **argv)
     /* Tokens and payloads are in memory: no core dumps, no ptrace by others of the same user. */
     (void)prctl(PR_SET_DUMPABLE, 0);
     (void)signal(SIGPIPE, SIG_IGN);
-    /* Otherwise glibc returns the buffers of a large call, and the next call faults them in
-     * again. */
-    (void)mallopt(M_MMAP_THRESHOLD, PAYLOAD_BYTES_MAX);
-    (void)mallopt(M_TRIM_THRESHOLD, 2 * PAYLOAD_BYTES_MAX);
+    allocator_keep_buffers(PAYLOAD_BYTES_MAX);
     struct options o = {.config = NULL};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "the configuration file", "FILE"},
