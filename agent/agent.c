@@ -339,7 +339,8 @@ static void free_code(struct agent *a)
 
 static struct status open_images(struct agent *a, struct errmsg *msg)
 {
-    const struct image_env images = {&a->chunks, chunk_sources_scheduler, chunk_sources_agent};
+    const struct image_env images = {&a->chunks, chunk_sources_scheduler, chunk_sources_senders};
+    a->chunks.asks_agents = a->config->listen != NULL;
     TRY(image_store_open(&a->images, a->loop, a->config->data, a->config->image_bytes_max, &images,
                          msg));
     image_store_use_budget(a->images, a->budget);
@@ -738,9 +739,7 @@ static struct status exchange_renewed(void *data, const struct tls_identity *own
 {
     const struct agent *a = data;
     TRY(snapshot_exchange_renew(a->exchange, own, msg));
-    TRY(a->gateways != NULL ? gateway_links_renew(a->gateways, own, msg) : status_ok());
-    return a->chunks.fetcher != NULL ? image_fetcher_renew(a->chunks.fetcher, own, msg)
-                                     : status_ok();
+    return a->gateways != NULL ? gateway_links_renew(a->gateways, own, msg) : status_ok();
 }
 
 static struct status open_renewal(struct agent *a, struct errmsg *msg)
@@ -804,32 +803,6 @@ static void tick_exchange(struct agent *a)
     }
 }
 
-static void exchange_image(void *data, uint64_t ticket, struct status s, struct bytes chunk,
-                           const char *message)
-{
-    const struct agent *a = data;
-    image_store_chunk(a->images, ticket, s, chunk, message);
-}
-
-static struct status open_fetcher(struct agent *a, struct errmsg *msg)
-{
-    if (a->config->listen == NULL) {
-        return status_ok();
-    }
-    const struct tls_identity own = certificate_tls(&a->certificate);
-    const struct image_fetcher_env images = {a, exchange_revoked, exchange_image};
-    return image_fetcher_open(&a->chunks.fetcher, a->loop, &own, &images, msg);
-}
-
-CLOSE_WHERE_PRESENT(fetcher, chunks.fetcher, image_fetcher_close)
-
-static void tick_fetcher(struct agent *a)
-{
-    if (a->chunks.fetcher != NULL) {
-        image_fetcher_tick(a->chunks.fetcher);
-    }
-}
-
 /* Parts open in this order and close in the opposite one, all in one turn of the loop: connections
  * first, so that nobody asks anything of the other parts any more. */
 static const struct part {
@@ -870,7 +843,6 @@ static const struct part {
     {"uplink", open_uplink, close_uplink, NULL, tick_uplink},
     {"renewal", open_renewal, NULL, NULL, tick_renewal},
     {"exchange", open_exchange, close_exchange, NULL, tick_exchange},
-    {"image fetcher", open_fetcher, close_fetcher, NULL, tick_fetcher},
     {"faults", own_faults_open, own_faults_close, NULL, NULL},
 };
 enum { PARTS = sizeof parts / sizeof parts[0] };

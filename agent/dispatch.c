@@ -229,9 +229,6 @@ static void revoked_agents_close(struct agent *a)
     if (a->gateways != NULL) {
         gateway_links_revoke(a->gateways);
     }
-    if (a->chunks.fetcher != NULL) {
-        image_fetcher_revoke(a->chunks.fetcher);
-    }
 }
 
 static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)

@@ -14,9 +14,13 @@ skep_library(agent_artifact
     image_draft.c
     image_fetch.c
     image_file.c
+    image_part.c
+    image_pull.c
+    image_relay.c
     image_sharing.c
     image_store.c
     image_store_budget.c
     image_store_scrub.c
+    source_pace.c
     vault.c
-  LINK agent_disk agent_loop_device skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)
+  LINK agent_disk agent_loop_device skep_config skep_function_files skep_net skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)

@@ -100,10 +100,8 @@ bool image_file_part_has(const char *folder, const struct digest *image,
            status_is_ok(chunk_check(chunk, bytes_of(scratch->data, scratch->size)));
 }
 
-struct status image_file_read(const char *folder, const struct digest *image, uint64_t offset,
-                              size_t size, struct buffer *out)
+static struct status chunk_read(int fd, uint64_t offset, size_t size, struct buffer *out)
 {
-    AUTO_CLOSE int fd = file_open(folder, image, "erofs", O_RDONLY);
     struct stat st;
     if (fd < 0 || fstat(fd, &st) != 0) {
         return status_of(errno == ENOENT ? STATUS_NOT_FOUND : STATUS_IO);
@@ -113,6 +111,20 @@ struct status image_file_read(const char *folder, const struct digest *image, ui
     }
     const uint64_t left = (uint64_t)st.st_size - offset;
     return file_range_read(fd, offset, left < size ? (size_t)left : size, out, "", NULL);
+}
+
+struct status image_file_read(const char *folder, const struct digest *image, uint64_t offset,
+                              size_t size, struct buffer *out)
+{
+    AUTO_CLOSE int fd = file_open(folder, image, "erofs", O_RDONLY);
+    return chunk_read(fd, offset, size, out);
+}
+
+struct status image_file_part_read(const char *folder, const struct digest *image, uint64_t offset,
+                                   size_t size, struct buffer *out)
+{
+    AUTO_CLOSE int fd = file_open(folder, image, "part", O_RDONLY);
+    return chunk_read(fd, offset, size, out);
 }
 
 struct status image_file_put(const char *folder, const struct digest *image,
@@ -155,21 +167,20 @@ static struct status part_lose(const char *part, int error, struct errmsg *msg)
     return fail(part, "write", error, msg);
 }
 
-/* Waiting for the range before keeps the unwritten data small: the last fsync is short, and a disk
+/* Waiting for the flush before keeps the unwritten data small: the last fsync is short, and a disk
  * that fills up is noticed early. */
-struct status image_file_hash_part(const char *folder, const struct digest *image, uint64_t from,
-                                   uint64_t to, struct digester *d, struct errmsg *msg)
+struct status image_file_flush(const char *folder, const struct digest *image, struct errmsg *msg)
 {
-    AUTO_CLOSE int fd = file_open(folder, image, "part", O_RDONLY);
-    TRY(range_hash(fd, from, to, d, msg));
-    if (from > 0 && sync_file_range(fd, 0, (off_t)from, SYNC_FILE_RANGE_WAIT_BEFORE) != 0 &&
-        (errno == EIO || errno == ENOSPC)) {
-        const int error = errno;
-        char part[IMAGE_FILE_PATH_BYTES];
-        image_file_path(folder, image, "part", part);
-        return part_lose(part, error, msg);
+    char part[IMAGE_FILE_PATH_BYTES];
+    image_file_path(folder, image, "part", part);
+    AUTO_CLOSE int fd = open(part, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        return fail(part, "open", errno, msg);
     }
-    (void)sync_file_range(fd, (off_t)from, (off_t)(to - from), SYNC_FILE_RANGE_WRITE);
+    const unsigned how = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE;
+    if (sync_file_range(fd, 0, 0, how) != 0 && (errno == EIO || errno == ENOSPC)) {
+        return part_lose(part, errno, msg);
+    }
     return status_ok();
 }
 
@@ -184,8 +195,7 @@ struct status image_file_hash(const char *folder, const struct digest *image, ui
     return status_ok();
 }
 
-struct status image_file_finish(const char *folder, const struct digest *image,
-                                const struct digest *actual, struct errmsg *msg)
+struct status image_file_finish(const char *folder, const struct digest *image, struct errmsg *msg)
 {
     char part[IMAGE_FILE_PATH_BYTES];
     char whole[IMAGE_FILE_PATH_BYTES];
@@ -194,12 +204,6 @@ struct status image_file_finish(const char *folder, const struct digest *image,
     AUTO_CLOSE int fd = open(part, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 || fsync(fd) != 0) {
         return part_lose(part, errno, msg);
-    }
-    if (digest_compare(actual, image) != 0) {
-        (void)unlink(part);
-        return status_fail(msg, STATUS_CORRUPT,
-                           "the image's digest is wrong although its chunks are intact: it was not "
-                           "created by skep image import");
     }
     if (rename(part, whole) != 0 || !file_sync_name(AT_FDCWD, whole)) {
         return fail(whole, "name", errno, msg);

@@ -42,24 +42,26 @@ bool image_file_part_has(const char *folder, const struct digest *image,
 NODISCARD struct status image_file_put(const char *folder, const struct digest *image,
                                        const struct image_chunk *chunk, struct bytes data,
                                        struct errmsg *msg);
-/* Adds a range of the part file to the digester, and has the disk write that range. IO, NOMEM. */
-NODISCARD struct status image_file_hash_part(const char *folder, const struct digest *image,
-                                             uint64_t from, uint64_t to, struct digester *d,
-                                             struct errmsg *msg);
-/* The same of the complete file, whose ranges after the first do not stay in the page cache.
- * Also NOT_FOUND. */
+/* Waits for the disk to write what the last flush gave it, and gives it the rest. IO, LIMIT (the
+ * part file is removed). */
+NODISCARD struct status image_file_flush(const char *folder, const struct digest *image,
+                                         struct errmsg *msg);
+/* Adds a range of the complete file to the digester. Ranges after the first do not stay in the page
+ * cache. NOT_FOUND, IO, NOMEM. */
 NODISCARD struct status image_file_hash(const char *folder, const struct digest *image,
                                         uint64_t from, uint64_t to, struct digester *d,
                                         struct errmsg *msg);
-/* Gives the part file its name if `actual`, its digest, is the image's; the file is on disk then.
- * CORRUPT (the part is removed), IO. */
+/* Syncs the part file, and gives it its name. IO, LIMIT. */
 NODISCARD struct status image_file_finish(const char *folder, const struct digest *image,
-                                          const struct digest *actual, struct errmsg *msg);
+                                          struct errmsg *msg);
 
 /* Replaces what out holds by up to size bytes of the complete file; fewer at its end. NOT_FOUND
  * (the file, or the offset), INVALID (more than a chunk), IO, NOMEM. */
 NODISCARD struct status image_file_read(const char *folder, const struct digest *image,
                                         uint64_t offset, size_t size, struct buffer *out);
+/* The same of the part file. */
+NODISCARD struct status image_file_part_read(const char *folder, const struct digest *image,
+                                             uint64_t offset, size_t size, struct buffer *out);
 
 /* Whether this process can mount images at all: UNSUPPORTED with the reason, which image_file_mount
  * would give too. Loads the kernel's erofs where that is a module. */

@@ -1,5 +1,6 @@
 #include "agent/artifact/image_store.h"
 
+#include "agent/artifact/image_pull.h"
 #include "agent/artifact/image_store_internal.h"
 #include "common/check.h"
 #include "common/log.h"
@@ -69,6 +70,7 @@ static void images_free(struct image_store *s)
 static void free_all(struct image_store *s)
 {
     images_free(s);
+    image_relay_close(&s->relay);
     mem_free(s);
 }
 
@@ -172,6 +174,24 @@ static void back_to_kept(struct image *i, struct status why, const char *message
 
 static void on_fetched(void *data, struct status s, const char *message);
 
+/* A fetch may use half of the processors. Beside many other fetches it gets one lane, because a
+ * sender limits the lanes of each node. */
+static uint32_t fetch_lanes_max(const struct image_store *s)
+{
+    uint32_t fetches = 0;
+    for (const struct image *i = s->images; i != NULL; i = i->hh.next) {
+        fetches += i->fetch != NULL;
+    }
+    if (fetches >= IMAGE_STORE_FETCHES_MAX) {
+        return 1;
+    }
+    const uint32_t half = uv_available_parallelism() / 2;
+    if (half < IMAGE_PULL_LANES_MIN) {
+        return IMAGE_PULL_LANES_MIN;
+    }
+    return half < IMAGE_PULL_LANES_MAX ? half : IMAGE_PULL_LANES_MAX;
+}
+
 static struct status fetch_start(struct image *i, struct errmsg *msg)
 {
     struct image_store *s = i->store;
@@ -183,10 +203,12 @@ static struct status fetch_start(struct image *i, struct errmsg *msg)
     i->number = ++s->number_last;
     const struct image_fetch_config config = {.loop = s->loop,
                                               .env = s->env,
+                                              .relay = &s->relay,
                                               .folder = s->folder,
                                               .disk = s->folder == s->vault_folder ? s->data_folder
                                                                                    : NULL,
                                               .number = i->number,
+                                              .lanes_max = fetch_lanes_max(s),
                                               .data = i,
                                               .done = on_fetched};
     TRY(image_fetch_start(&i->fetch, &config, &wanted, msg));
@@ -207,14 +229,12 @@ static uint32_t fetches_of(const struct image_store *s, const void *start)
     return count;
 }
 
-/* The limit is per start, so that each start makes progress. Another agent answers only one window
- * of questions, and the rest would go to the schedulers. */
+/* The limit is per start, so that each start makes progress. */
 static bool fetch_must_wait(const struct image *i)
 {
-    const uint32_t fetches_max = i->source[0] != '\0' ? 1 : IMAGE_STORE_FETCHES_MAX;
     bool busy = i->waits != NULL;
     for (const struct image_wait *w = i->waits; busy && w != NULL; w = w->next) {
-        busy = fetches_of(i->store, w->start) >= fetches_max;
+        busy = fetches_of(i->store, w->start) >= IMAGE_STORE_FETCHES_MAX;
     }
     return busy || disk_budget_must_wait(i->store->budget, STORED_IMAGE);
 }
@@ -411,6 +431,11 @@ const char *image_store_folder(const struct image_store *s)
     return s->folder;
 }
 
+struct image_relay *image_store_relay(struct image_store *s)
+{
+    return &s->relay;
+}
+
 struct status image_store_get(struct image_store *s, const struct image_wanted *w,
                               struct image_wait *wait, bool *here, struct errmsg *msg)
 {
@@ -459,12 +484,16 @@ struct fetch_progress image_store_progress(const struct image_store *s, const st
     if (i == NULL) {
         return (struct fetch_progress){0};
     }
-    const uint64_t done = i->fetch != NULL ? image_fetch_done_bytes(i->fetch) : 0;
+    struct fetch_progress progress = {.bytes = i->bytes};
+    if (i->fetch != NULL) {
+        progress = image_fetch_progress(i->fetch);
+    }
     /* Progress must not go back, and a complete file may yet fail to mount. */
-    const uint64_t fetched = i->file == FILE_CHECKED ? i->bytes : done;
+    const uint64_t fetched = i->file == FILE_CHECKED ? i->bytes : progress.done_bytes;
     const uint64_t copied = i->state == IMAGE_MOUNTING ? i->copy.bytes : 0;
     const uint64_t both = (fetched + (copied < i->bytes ? copied : i->bytes)) / 2;
-    return (struct fetch_progress){.done_bytes = s->unpacks ? both : fetched, .bytes = i->bytes};
+    progress.done_bytes = s->unpacks ? both : fetched;
+    return progress;
 }
 
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait)
@@ -586,6 +615,7 @@ void image_store_move(struct image_store *s, const char *directory)
     if (s->folder == s->data_folder) {
         (void)snprintf(s->vault_folder, sizeof s->vault_folder, "%s/images", directory);
         s->folder = s->vault_folder;
+        image_relay_move(&s->relay, s->folder);
     }
     if (!status_is_ok(folder_scan(s, &msg))) {
         LOG_WARN("cannot read the image cache", LOG_STR("why", msg.text));
@@ -605,6 +635,7 @@ struct status image_store_open(struct image_store **out, uv_loop_t *loop, const 
     *s = (struct image_store){.loop = loop, .env = *env, .bytes_max = bytes_max};
     (void)snprintf(s->data_folder, sizeof s->data_folder, "%s/images", data);
     s->folder = s->data_folder;
+    image_relay_init(&s->relay, s->folder);
     struct errmsg why = {.text = ""};
     s->unpacks = !status_is_ok(image_file_able(&why));
     if (s->unpacks) {

@@ -28,7 +28,7 @@
 #include <uv.h>
 
 enum {
-    IMAGE_STORE_WINDOW = 32,              /* chunks asked for or written at a time, of one image */
+    IMAGE_STORE_WINDOW = 32,              /* requests of one fetch on links, at a time */
     IMAGE_STORE_TRIES_MAX = 16,           /* failed questions in a row, of one fetch */
     IMAGE_STORE_YIELD_MS_MAX = 60 * 1000, /* for which a scrub leaves the disk to starts */
     IMAGE_STORE_SMALL_BYTES = 64 << 20,   /* A check before the mount delays a start little. */
@@ -39,6 +39,8 @@ enum {
     IMAGE_STORE_PATH_BYTES = 4096,
 };
 
+struct image_relay;
+struct image_senders;
 struct image_store;
 
 struct image_env {
@@ -46,9 +48,9 @@ struct image_env {
     /* Asks a scheduler for one chunk; image_store_chunk answers it, later. turn selects the
      * scheduler: 0 a follower, 1 the leader, and then each in turn. UNAVAILABLE without any. */
     struct status (*ask)(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn);
-    /* The same of another agent: source has its name and address. UNAVAILABLE: not now. */
-    struct status (*ask_agent)(void *data, const struct pair *source,
-                               const struct image_get *question, uint64_t ticket);
+    /* Adds the lanes and the schedulers to `senders`, and may clear its source. NULL: there are no
+     * lanes. */
+    void (*senders)(void *data, struct image_senders *senders);
 };
 
 /* A start that waits for an image. Stays in place until `done` is called, or until
@@ -64,7 +66,7 @@ struct image_wait {
 struct image_wanted {
     struct digest digest;
     struct image_lists lists;
-    const struct pair *source; /* an agent that has the image; NULL: none is known */
+    const struct pair *source; /* an agent that has or fetches the image; NULL: none is known */
     const char *function;      /* is charged for the space */
     bool stays_mounted;        /* while it is idle, with its page cache */
 };
@@ -93,6 +95,8 @@ void image_store_root(const struct image_store *s, const struct digest *image,
 /* Whether other agents can have the image from here, by image_file_read in image_store_folder. */
 bool image_store_has(const struct image_store *s, const struct digest *image);
 const char *image_store_folder(const struct image_store *s);
+/* Serves the store's images on lanes. Close those lanes before the store. */
+struct image_relay *image_store_relay(struct image_store *s);
 
 /* Fetches and mounts the image if needed, and holds it until image_store_put. *here: the image is
  * there, and `done` is not called. INVALID, LIMIT (no room for it beside images in use), NOMEM. */

@@ -73,6 +73,7 @@ struct image_store {
     /* One of the next two. Other threads may still read the first after the move. */
     const char *folder;
     char data_folder[IMAGE_STORE_PATH_BYTES], vault_folder[IMAGE_STORE_PATH_BYTES];
+    struct image_relay relay;
     uint64_t bytes_max;
     struct disk_budget *budget;
     struct image *images;

@@ -3,7 +3,7 @@ skep_library(agent_exchange
   SOURCES
     agent_link.c
     chunk_sources.c
-    image_fetcher.c
+    peer_lanes.c
     snapshot_exchange.c
     snapshot_fetcher.c
   LINK agent_artifact agent_core agent_link agent_snapshot agent_snapshot_store skep_config skep_net skep_pki skep_proto skep_store

@@ -1,6 +1,9 @@
 #include "agent/exchange/chunk_sources.h"
 
+#include "agent/artifact/image_pull.h"
 #include "common/mem.h"
+
+#include <stdio.h>
 
 /* A chunk that a scheduler has been asked for. */
 struct asked {
@@ -56,10 +59,32 @@ struct status chunk_sources_scheduler(void *data, const struct digest *digest, u
     return s;
 }
 
-struct status chunk_sources_agent(void *data, const struct pair *source,
-                                  const struct image_get *question, uint64_t ticket)
+static void scheduler_add(const struct uplink *uplink, uint64_t peer, struct image_senders *senders)
+{
+    const bool has_lanes = uplink_reads(uplink, peer) >= LANES_VERSION;
+    if (!has_lanes || senders->schedulers_count == IMAGE_PULL_SCHEDULERS_MAX) {
+        return;
+    }
+    const struct link *link = uplink_link(uplink, peer);
+    struct image_sender *sender = &senders->schedulers[senders->schedulers_count++];
+    sender->name = link_peer(link)->name;
+    (void)snprintf(sender->address, sizeof sender->address, "%s", link_address(link));
+}
+
+void chunk_sources_senders(void *data, struct image_senders *senders)
 {
     const struct chunk_sources *from = data;
-    return from->fetcher != NULL ? image_fetcher_ask(from->fetcher, source, question, ticket)
-                                 : status_of(STATUS_UNAVAILABLE);
+    if (!from->asks_agents) {
+        senders->source = (struct image_sender){.address = ""};
+    }
+    if (from->uplink == NULL) {
+        return;
+    }
+    senders->lanes = uplink_lanes(from->uplink);
+    const uint64_t leader = agent_core_leader(from->core);
+    for (size_t i = 0; uplink_follower(from->uplink, leader, i) != 0; i++) {
+        scheduler_add(from->uplink, uplink_follower(from->uplink, leader, i), senders);
+    }
+    senders->followers_count = senders->schedulers_count;
+    scheduler_add(from->uplink, leader, senders);
 }

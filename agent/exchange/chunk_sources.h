@@ -8,23 +8,22 @@
 #include "agent/artifact/code_store.h"
 #include "agent/artifact/image_store.h"
 #include "agent/core/agent_core.h"
-#include "agent/exchange/image_fetcher.h"
 #include "agent/link/uplink.h"
 
 /* The caller owns the struct; everything in it is borrowed while the stores are open. The uplink
- * and the fetcher may close before the stores. */
+ * may close before the stores. */
 struct chunk_sources {
     struct agent_core *core;
     struct uplink *uplink; /* NULL: no scheduler is asked */
     struct code_store *code;
     struct image_store *images;
-    struct image_fetcher *fetcher; /* NULL: other agents are not asked */
+    bool asks_agents;
 };
 
 /* The `ask` of code_store_env and of image_env. uplink_server explains `turn`. */
 struct status chunk_sources_scheduler(void *data, const struct digest *digest, uint64_t ticket,
                                       uint32_t turn);
-struct status chunk_sources_agent(void *data, const struct pair *source,
-                                  const struct image_get *question, uint64_t ticket);
+/* The `senders` of image_env. */
+void chunk_sources_senders(void *data, struct image_senders *senders);
 
 #endif

@@ -3,6 +3,7 @@
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/image_store.h"
 #include "agent/exchange/agent_link.h"
+#include "agent/exchange/peer_lanes.h"
 #include "agent/exchange/snapshot_fetcher.h"
 #include "agent/snapshot/store/fetch.h"
 #include "agent/snapshot/store/records.h"
@@ -50,6 +51,7 @@ struct snapshot_exchange {
     const struct image_store *images;
     struct snapshot_exchange_env env;
     struct link_hub *hub;
+    struct peer_lanes lanes;
     struct snapshot_fetcher *fetcher;
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct partner *partners;
@@ -523,6 +525,8 @@ struct status snapshot_exchange_open(struct snapshot_exchange **out,
         return s;
     }
     x->open = 1;
+    x->lanes.images = image_store_relay(config->images);
+    peer_lanes_serve(&x->lanes, x->hub);
     s = snapshot_fetcher_open(&x->fetcher, config->loop, config->snapshots, &env);
     if (status_is_ok(s)) {
         x->open++;

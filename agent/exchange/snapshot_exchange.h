@@ -41,7 +41,7 @@ struct snapshot_exchange_env {
 struct snapshot_exchange_config {
     uv_loop_t *loop;
     struct snapshots *snapshots; /* NULL: there are none */
-    const struct image_store *images;
+    struct image_store *images;
     const struct tls_identity *own; /* copied */
     const char *listen;             /* HOST:PORT; port 0 picks one */
     const char *advertise;          /* how other agents reach that; NULL: the same */

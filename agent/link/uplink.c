@@ -5,6 +5,7 @@
 #include "common/check.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/net/lane.h"
 #include "common/net/own_address.h"
 #include "common/net/revocations.h"
 #include "proto/codec.h"
@@ -360,7 +361,9 @@ static void on_dial_failed(void *data, const char *address, struct status why, c
 static bool on_allow(void *data, const struct identity *peer)
 {
     struct uplink *u = data;
-    return peer->role == ROLE_SCHEDULER && !uplink_revoked(u, peer);
+    /* Links are dialled only to schedulers, and lanes also to agents. */
+    const bool is_machine = peer->role == ROLE_SCHEDULER || peer->role == ROLE_AGENT;
+    return is_machine && !uplink_revoked(u, peer);
 }
 
 /* ---- Who the schedulers are ---- */
@@ -543,6 +546,22 @@ static uint64_t peer_number(const struct uplink *u, uint64_t without, size_t num
         }
     }
     return 0;
+}
+
+uint64_t uplink_follower(const struct uplink *u, uint64_t leader, size_t number)
+{
+    return peer_number(u, leader, number);
+}
+
+const struct link *uplink_link(const struct uplink *u, uint64_t peer)
+{
+    const struct peer *p = peer_of(u, peer);
+    return p == NULL ? NULL : p->link;
+}
+
+struct lanes *uplink_lanes(struct uplink *u)
+{
+    return link_hub_lanes(u->hub);
 }
 
 uint64_t uplink_server(const struct uplink *u, uint64_t leader, uint32_t piece, uint32_t turn)

@@ -24,6 +24,7 @@ enum {
     UPLINK_REVOKED_MAX = 100000,
 };
 
+struct lanes;
 struct uplink;
 
 struct uplink_events {
@@ -91,6 +92,12 @@ void uplink_tick(struct uplink *u);
  * piece, since the leader has the cluster to run; turn 1: the leader; after that one after the
  * other. From turn 1 on also used for renewing a certificate. 0 when no scheduler is connected. */
 uint64_t uplink_server(const struct uplink *u, uint64_t leader, uint32_t piece, uint32_t turn);
+/* Counts through the connected schedulers other than the leader; 0 after the last. */
+uint64_t uplink_follower(const struct uplink *u, uint64_t leader, size_t number);
+/* NULL when the peer is gone. */
+const struct link *uplink_link(const struct uplink *u, uint64_t peer);
+/* A reference for dialling lanes to schedulers and agents, as link_hub_lanes gives it. */
+struct lanes *uplink_lanes(struct uplink *u);
 size_t uplink_peers_count(const struct uplink *u);
 struct link_stats uplink_stats(const struct uplink *u);
 NODISCARD struct status uplink_renew(struct uplink *u, const struct tls_identity *own,

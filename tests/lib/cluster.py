@@ -437,6 +437,7 @@ class Cluster:
         os.makedirs(folder)
         files = {"skep.yaml": "".join(f"{k}: {v}\n" for k, v in {"name": name, **settings}.items()), **files}
         for path, text in files.items():
+            os.makedirs(os.path.dirname(os.path.join(folder, path)), exist_ok=True)
             with open(os.path.join(folder, path), "wb") as f:
                 f.write(text if isinstance(text, bytes) else text.encode())
         return self.skep("deploy", folder, *([] if trial else ["--no-trial"]), check=check)

@@ -138,7 +138,7 @@ struct core {
     struct function_ports ports;
     struct fleet *fleet;
     enum fleet_policy policy;
-    uint64_t fleet_changes;   /* of nodes, and of what is held on them */
+    uint64_t fleet_changes; /* of nodes, and of what is held on them */
     struct image_chains image_chains;
     uint64_t owner_search_us; /* paces the searches of node_disks.c */
     struct instance *instances;

@@ -47,8 +47,8 @@ static struct image_spec file_of(const struct catalog_image *image)
                                .run_count = s->run_count};
 }
 
-static void below_add(struct core *c, const struct instance *i,
-                      const struct catalog_image *top, struct arena *a, struct start *s)
+static void below_add(struct core *c, const struct instance *i, const struct catalog_image *top,
+                      struct arena *a, struct start *s)
 {
     struct catalog_image *stack[IMAGE_STACK_MAX];
     const size_t count = images_stack(&c->catalog.images, top, stack);

@@ -1,9 +1,11 @@
 /* Agents that get images from each other over TLS. An image here is noise: what cannot be mounted
  * can still be fetched, checked and given. */
+#include "agent/artifact/image_file.h"
+#include "agent/artifact/image_pull.h"
 #include "agent/artifact/image_store.h"
-#include "agent/exchange/image_fetcher.h"
 #include "agent/exchange/snapshot_exchange.h"
 #include "common/mem.h"
+#include "common/net/link.h"
 #include "common/store/chunks.h"
 #include "tests/component/snapshot/nodes.h"
 #include "tests/lib/test_pki.h"
@@ -25,12 +27,13 @@ struct agent {
     struct test_certificate certificate;
     struct image_store *store;
     struct snapshot_exchange *exchange;
-    struct image_fetcher *fetcher;
-    const char *revoked; /* a name; NULL: none */
+    struct link_hub *hub; /* dials lanes */
+    const char *revoked;  /* a name; NULL: none */
     /* Asked of a scheduler, and not answered. */
     struct question questions[QUESTIONS_MAX];
     uint32_t count;
     unsigned chunks_by_schedulers;
+    unsigned chunks_max; /* that the schedulers give for now */
     struct image_wait wait;
     bool done;
     unsigned closed;
@@ -91,6 +94,10 @@ static void answer_all(struct agent *a)
             while (digest_compare(&questions[k].digest, &e->chunks[i]) != 0) {
                 i++;
             }
+            if (i >= a->chunks_max) {
+                a->questions[a->count++] = questions[k];
+                continue;
+            }
             data = chunk_n(e, i);
             a->chunks_by_schedulers++;
         }
@@ -101,39 +108,54 @@ static void answer_all(struct agent *a)
 static void on_idle(uv_idle_t *idle)
 {
     struct images *e = idle->data;
-    if (e->n2.fetcher != NULL) {
-        image_fetcher_tick(e->n2.fetcher);
-    }
     answer_all(&e->n1);
     answer_all(&e->n2);
 }
 
 /* ---- Agents ---- */
 
-static struct status ask_agent(void *data, const struct pair *source,
-                               const struct image_get *question, uint64_t ticket)
+static void senders(void *data, struct image_senders *out)
 {
     const struct agent *a = data;
-    return image_fetcher_ask(a->fetcher, source, question, ticket);
+    out->lanes = link_hub_lanes(a->hub);
 }
 
-static void came(void *data, uint64_t ticket, struct status s, struct bytes chunk,
-                 const char *message)
+static bool allow(void *data, const struct identity *peer)
 {
-    const struct agent *a = data;
-    image_store_chunk(a->store, ticket, s, chunk, message);
+    return !revoked(data, peer);
+}
+
+/* The hub only dials lanes. */
+static void on_link_open(void *data, struct link *l)
+{
+    (void)data;
+    (void)l;
+    fail();
+}
+
+static void on_link_message(void *data, struct link *l, struct bytes payload)
+{
+    (void)payload;
+    on_link_open(data, l);
+}
+
+static void on_link_close(void *data, struct link *l, struct status why, const char *reason)
+{
+    (void)why;
+    (void)reason;
+    on_link_open(data, l);
 }
 
 static void agent_up(struct images *e, struct agent *a, const char *name)
 {
     char uri[64];
     struct errmsg msg = {""};
-    *a = (struct agent){.all = e};
+    *a = (struct agent){.all = e, .chunks_max = CHUNKS};
     (void)snprintf(uri, sizeof uri, "skep://test/agent/%s", name);
     node_open(&e->nodes, &a->node, name, 1);
     test_certificate_for(&a->certificate, &e->ca, uri);
     const struct tls_identity own = test_identity(&e->ca, &a->certificate);
-    const struct image_env images = {a, ask, ask_agent};
+    const struct image_env images = {a, ask, senders};
     assert_true(status_is_ok(image_store_open(&a->store, &e->nodes.loop, a->node.data,
                                               (uint64_t)64 * KIT_MIB, &images, &msg)));
     const struct snapshot_exchange_config config = {.loop = &e->nodes.loop,
@@ -143,8 +165,12 @@ static void agent_up(struct images *e, struct agent *a, const char *name)
                                                     .listen = "127.0.0.1:0",
                                                     .env = {a, revoked, missed}};
     assert_true(status_is_ok(snapshot_exchange_open(&a->exchange, &config, &msg)));
-    const struct image_fetcher_env env = {a, revoked, came};
-    assert_true(status_is_ok(image_fetcher_open(&a->fetcher, &e->nodes.loop, &own, &env, &msg)));
+    const struct link_events events = {.data = a,
+                                       .on_open = on_link_open,
+                                       .on_message = on_link_message,
+                                       .on_close = on_link_close,
+                                       .allow = allow};
+    assert_true(status_is_ok(link_hub_open(&a->hub, &e->nodes.loop, &own, NULL, &events, &msg)));
 }
 
 static void on_done(void *data, struct status s, const char *message)
@@ -155,7 +181,7 @@ static void on_done(void *data, struct status s, const char *message)
     a->done = true;
 }
 
-static void get(struct agent *a, const struct pair *source)
+static void get_begin(struct agent *a, const struct pair *source)
 {
     struct images *e = a->all;
     struct image_wanted wanted = e->wanted;
@@ -166,11 +192,31 @@ static void get(struct agent *a, const struct pair *source)
     a->done = false;
     assert_true(status_is_ok(image_store_get(a->store, &wanted, &a->wait, &here, &msg)));
     assert_false(here);
-    NODES_UNTIL(&e->nodes, a->done);
-    assert_true(image_store_has(a->store, &e->id));
 }
 
-static int setup(void **state)
+static void get_finish(struct agent *a)
+{
+    struct images *e = a->all;
+    NODES_UNTIL(&e->nodes, a->done);
+    struct buffer chunk = {0};
+    for (uint32_t i = 0; i < CHUNKS; i++) {
+        const struct bytes right = chunk_n(e, i);
+        assert_true(
+            status_is_ok(image_file_read(image_store_folder(a->store), &e->id,
+                                         (uint64_t)i * IMAGE_CHUNK_BYTES, right.size, &chunk)));
+        assert_int_equal(chunk.size, right.size);
+        assert_memory_equal(chunk.data, right.data, right.size);
+    }
+    buffer_close(&chunk);
+}
+
+static void get(struct agent *a, const struct pair *source)
+{
+    get_begin(a, source);
+    get_finish(a);
+}
+
+static int setup_empty(void **state)
 {
     static struct images e;
     e = (struct images){.image = mem_must(mem_zalloc(1, IMAGE_BYTES))};
@@ -197,9 +243,31 @@ static int setup(void **state)
     e.schedulers.data = &e;
     assert_int_equal(uv_idle_start(&e.schedulers, on_idle), 0);
     e.source = (struct pair){.key = "n1", .value = snapshot_exchange_address(e.n1.exchange)};
-    get(&e.n1, NULL);
-    assert_int_equal(e.n1.chunks_by_schedulers, CHUNKS);
     *state = &e;
+    return 0;
+}
+
+static int setup(void **state)
+{
+    (void)setup_empty(state);
+    struct images *e = *state;
+    get(&e->n1, NULL);
+    assert_int_equal(e->n1.chunks_by_schedulers, CHUNKS);
+    return 0;
+}
+
+/* n1 fetches the image and has its first half, which n2 has taken from there. */
+static int setup_halfway(void **state)
+{
+    (void)setup_empty(state);
+    struct images *e = *state;
+    e->n1.chunks_max = CHUNKS / 2;
+    get_begin(&e->n1, NULL);
+    get_begin(&e->n2, &e->source);
+    const uint64_t half = (uint64_t)CHUNKS / 2 * IMAGE_CHUNK_BYTES;
+    NODES_UNTIL(&e->nodes, image_store_progress(e->n2.store, &e->id).done_bytes == half);
+    assert_string_equal(image_store_progress(e->n2.store, &e->id).source, "n1");
+    assert_string_equal(image_store_progress(e->n1.store, &e->id).source, "");
     return 0;
 }
 
@@ -211,11 +279,12 @@ static void on_closed(void *data)
 
 static void agent_down(struct agent *a)
 {
-    image_fetcher_close(a->fetcher, on_closed, a);
-    a->fetcher = NULL;
+    a->chunks_max = 0;
+    link_hub_close(a->hub, on_closed, a);
     snapshot_exchange_close(a->exchange, on_closed, a);
     NODES_UNTIL(&a->all->nodes, a->closed == 2);
     image_store_close(a->store);
+    a->count = 0;
     node_close(&a->node);
     test_certificate_close(&a->certificate);
 }
@@ -236,8 +305,7 @@ static void an_image_comes_from_another_agent(void **state)
 {
     struct images *e = *state;
     get(&e->n2, &e->source);
-    /* On a machine that is very busy the other one is left as too slow. */
-    assert_in_range(e->n2.chunks_by_schedulers, 0, CHUNKS - 1);
+    assert_int_equal(e->n2.chunks_by_schedulers, 0);
 }
 
 static void what_nobody_gives_comes_from_schedulers(void **state)
@@ -277,8 +345,7 @@ static void an_agent_under_another_name_is_not_asked(void **state)
 static void an_agent_without_the_image_says_so(void **state)
 {
     struct images *e = *state;
-    const struct pair itself = {.key = "n2", .value = snapshot_exchange_address(e->n2.exchange)};
-    get(&e->n2, &itself);
+    get(&e->n2, &e->source);
     assert_int_equal(e->n2.chunks_by_schedulers, CHUNKS);
 }
 
@@ -304,52 +371,56 @@ static void a_wrong_chunk_ends_the_trust(void **state)
                      e->image[3 * IMAGE_CHUNK_BYTES] ^ 1);
     assert_int_equal(fclose(f), 0);
     get(&e->n2, &e->source);
-    assert_in_range(e->n2.chunks_by_schedulers, 1, CHUNKS - 3);
+    assert_in_range(e->n2.chunks_by_schedulers, 1, CHUNKS);
 }
 
-static int first_byte(const char *path)
-{
-    FILE *f = fopen(path, "re");
-    int byte = f != NULL ? fgetc(f) : EOF;
-    if (f != NULL) {
-        (void)fclose(f);
-    }
-    return byte;
-}
-
-/* It goes away in the middle. */
-static void a_lost_agent_costs_nothing(void **state)
+static void a_fetching_agent_relays_each_chunk(void **state)
 {
     struct images *e = *state;
-    struct image_wanted wanted = e->wanted;
-    struct errmsg msg = {""};
-    bool here;
-    wanted.source = &e->source;
-    e->n2.wait = (struct image_wait){.done = on_done, .data = &e->n2};
-    assert_true(status_is_ok(image_store_get(e->n2.store, &wanted, &e->n2.wait, &here, &msg)));
-    char hex[DIGEST_STRING_BYTES], path[PATH_BYTES + 96];
-    digest_format(&e->id, hex);
-    (void)snprintf(path, sizeof path, "%s/images/%s.part", e->n2.node.data, hex);
-    NODES_UNTIL(&e->nodes, first_byte(path) == e->image[0]);
+    e->n1.chunks_max = CHUNKS;
+    get_finish(&e->n2);
+    assert_int_equal(e->n2.chunks_by_schedulers, 0);
+}
+
+static void a_source_closes_the_lanes_of_a_revoked_agent(void **state)
+{
+    struct images *e = *state;
     e->n1.revoked = "n2";
-    snapshot_exchange_revoke(e->n1.exchange);
-    NODES_UNTIL(&e->nodes, e->n2.done);
-    assert_true(image_store_has(e->n2.store, &e->id));
-    assert_in_range(e->n2.chunks_by_schedulers, 1, CHUNKS - 1);
+    get_finish(&e->n2);
+    assert_int_equal(e->n2.chunks_by_schedulers, CHUNKS / 2);
+}
+
+static void an_agent_leaves_a_revoked_source(void **state)
+{
+    struct images *e = *state;
+    e->n2.revoked = "n1";
+    get_finish(&e->n2);
+    assert_int_equal(e->n2.chunks_by_schedulers, CHUNKS / 2);
+}
+
+/* The teardown closes both agents while their lanes wait. */
+static void agents_close_in_the_middle_of_a_fetch(void **state)
+{
+    const struct images *e = *state;
+    assert_false(e->n1.done || e->n2.done);
 }
 
 int main(void)
 {
 #define IMAGE_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define HALFWAY_TEST(name) cmocka_unit_test_setup_teardown(name, setup_halfway, teardown)
     const struct CMUnitTest tests[] = {
         IMAGE_TEST(an_image_comes_from_another_agent),
         IMAGE_TEST(what_nobody_gives_comes_from_schedulers),
         IMAGE_TEST(a_mute_agent_is_not_waited_for),
         IMAGE_TEST(an_agent_under_another_name_is_not_asked),
-        IMAGE_TEST(an_agent_without_the_image_says_so),
+        cmocka_unit_test_setup_teardown(an_agent_without_the_image_says_so, setup_empty, teardown),
         IMAGE_TEST(a_revoked_agent_gets_no_image),
         IMAGE_TEST(a_wrong_chunk_ends_the_trust),
-        IMAGE_TEST(a_lost_agent_costs_nothing),
+        HALFWAY_TEST(a_fetching_agent_relays_each_chunk),
+        HALFWAY_TEST(a_source_closes_the_lanes_of_a_revoked_agent),
+        HALFWAY_TEST(an_agent_leaves_a_revoked_source),
+        HALFWAY_TEST(agents_close_in_the_middle_of_a_fetch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,6 @@
-/* Chunks of an image as other agents and schedulers give them, in any order, whole or not, and more
- * often than they were asked for. Steps: u8 kind | u8 which question. Whoever waits for the image
- * is told once; no answer makes it complete. The image's own digest is wrong, so that the end is
- * never a mount. */
+/* Chunks of an image as schedulers give them on links, in any order, whole or not, and more often
+ * than they were asked for. Steps: u8 kind | u8 which request. Each waiter is told once. The image
+ * is complete only once each chunk has come intact, and it is noise that cannot be mounted. */
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/image_store.h"
 #include "common/check.h"
@@ -38,7 +37,8 @@ struct world {
     } asked[ASKED_MAX]; /* the last ones, answered or not */
     unsigned asked_count;
     struct image_wait waits[WAITS];
-    bool waiting[WAITS], agent;
+    bool waiting[WAITS];
+    bool has_come[CHUNKS + 1]; /* intact */
 };
 
 static const struct digest image = {{'f', 'u', 'z', 'z'}};
@@ -72,20 +72,6 @@ static struct status env_ask(void *data, const struct digest *digest, uint64_t t
         CHECK(++chunk <= LIST);
     }
     asked_add(w, ticket, chunk);
-    return status_ok();
-}
-
-static struct status env_ask_agent(void *data, const struct pair *source,
-                                   const struct image_get *question, uint64_t ticket)
-{
-    struct world *w = data;
-    const uint32_t index = question->chunk;
-    CHECK(strcmp(source->key, "n2") == 0 && digest_compare(&question->image, &image) == 0);
-    CHECK(index < CHUNKS && question->offset == (uint64_t)index * IMAGE_CHUNK_BYTES);
-    if (!w->agent) {
-        return status_of(STATUS_UNAVAILABLE);
-    }
-    asked_add(w, ticket, index);
     return status_ok();
 }
 
@@ -127,6 +113,7 @@ static void step_answer(struct world *w, enum step kind, uint8_t n)
     uint32_t chunk = w->asked[n % count].chunk;
     struct bytes bytes = content_of(w, kind == STEP_OTHER ? (chunk + 1) % (LIST + 1) : chunk);
     bytes.size = kind == STEP_CUT ? bytes.size - 1 : bytes.size;
+    w->has_come[chunk] = w->has_come[chunk] || kind == STEP_RIGHT;
     struct status s = status_of(kind == STEP_FAILED ? STATUS_NOT_FOUND : STATUS_OK);
     image_store_chunk(w->store, w->asked[n % count].ticket, s,
                       status_is_ok(s) ? bytes : bytes_of(NULL, 0), status_is_ok(s) ? "" : "no");
@@ -143,14 +130,16 @@ static void step(struct world *w, enum step kind, uint8_t n)
         w->waiting[n % WAITS] = false;
     }
     (void)uv_run(&w->loop, UV_RUN_DEFAULT); /* until the pool has nothing to do */
-    CHECK(!image_store_has(w->store, &image));
+    for (uint32_t chunk = 0; chunk <= LIST; chunk++) {
+        CHECK(w->has_come[chunk] || !image_store_has(w->store, &image));
+    }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct world w = {.asked_count = 0};
     struct reader in = reader_of(bytes_of(data, size));
-    const struct image_env env = {.data = &w, .ask = env_ask, .ask_agent = env_ask_agent};
+    const struct image_env env = {.data = &w, .ask = env_ask};
     char folder[FUZZ_FOLDER_BYTES];
     struct errmsg msg = {""};
     log_open("fuzz", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
@@ -161,7 +150,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     CHECK(uv_loop_init(&w.loop) == 0);
     CHECK(status_is_ok(image_store_open(&w.store, &w.loop, folder, 2 * BYTES, &env, &msg)));
-    w.agent = reader_u8(&in) % 2 == 0;
     step_get(&w, 0);
     for (unsigned i = 0; i < STEPS_MAX && in.rest.size >= 2; i++) {
         enum step kind = reader_u8(&in) % STEP_COUNT_;

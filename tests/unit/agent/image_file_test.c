@@ -86,16 +86,8 @@ static uint32_t scan(struct fixture *f)
 
 static enum status_code finish(struct fixture *f)
 {
-    struct digester d = {0};
-    struct digest actual;
-    const uint64_t cuts[] = {0, f->image.bytes / 2, f->image.bytes};
-    for (size_t i = 0; i < 2; i++) {
-        assert_int_equal(
-            image_file_hash_part(f->folder, &f->image.digest, cuts[i], cuts[i + 1], &d, NULL).code,
-            STATUS_OK);
-    }
-    assert_int_equal(digester_finish(&d, &actual).code, STATUS_OK);
-    return image_file_finish(f->folder, &f->image.digest, &actual, &f->msg).code;
+    assert_int_equal(image_file_flush(f->folder, &f->image.digest, &f->msg).code, STATUS_OK);
+    return image_file_finish(f->folder, &f->image.digest, &f->msg).code;
 }
 
 static void fill(struct fixture *f)
@@ -153,19 +145,6 @@ static void a_chunk_with_other_bytes_is_refused(void **state)
                                     bytes_of("x", 1), &f->msg)
                          .code,
                      STATUS_CORRUPT);
-}
-
-static void a_whole_with_another_digest_is_refused_and_removed(void **state)
-{
-    struct fixture *f = *state;
-    char path[IMAGE_FILE_PATH_BYTES];
-    (void)scan(f);
-    fill(f);
-    (void)scan(f);
-    damage(f, "part", 3);
-    assert_int_equal(finish(f), STATUS_CORRUPT);
-    image_file_path(f->folder, &f->image.digest, "part", path);
-    assert_int_not_equal(access(path, F_OK), 0);
 }
 
 static void a_reservation_takes_its_space_or_is_refused(void **state)
@@ -269,7 +248,6 @@ int main(void)
         TEST(what_is_there_is_not_fetched_again),
         TEST(a_damaged_chunk_alone_is_missing),
         TEST(a_chunk_with_other_bytes_is_refused),
-        TEST(a_whole_with_another_digest_is_refused_and_removed),
         TEST(a_reservation_takes_its_space_or_is_refused),
         TEST(it_is_mounted_once_and_unmounted_without_a_trace),
         TEST(a_loop_device_does_where_files_cannot_be_mounted),

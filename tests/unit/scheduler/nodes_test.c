@@ -10,6 +10,7 @@
 #include "proto/stored_kind.h"
 #include "tests/unit/scheduler/world.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static void set_mode(struct world *w, const char *action)
@@ -769,6 +770,41 @@ static void register_at(struct world *w, unsigned n, const char *address, uint64
     agent_register(w, n, &(struct node_register){.address = address, .boot = boot});
 }
 
+/* Node n joins, and gets one of the instances that wait. */
+static void relay_up(struct world *w, unsigned n, uint32_t version)
+{
+    enum { AGENT_PEERS = 100 };
+    char address[32];
+    (void)snprintf(address, sizeof address, "10.0.0.%u:7401", n);
+    agent_open(w, n);
+    core_agent_speaks(w->core, AGENT_PEERS + n, version);
+    forget_lines(w);
+    agent_register(w, n, &(struct node_register){.address = address});
+    world_tick(w, 100);
+}
+
+static void nodes_that_start_together_form_a_chain(void **state)
+{
+    struct world *w = *state;
+    set_mode(w, "node.cordon");
+    w->spec.cpu_millis = WORLD_CPU;
+    w->spec.scale_min = w->spec.scale_max = 6;
+    deploy_with_image(w);
+    relay_up(w, 2, 21);
+    assert_non_null(strstr(w->text, "a2 start i1 p\n"));
+    relay_up(w, 3, 21);
+    assert_non_null(strstr(w->text, "a3 start i2 p image from n2=10.0.0.2:7401\n"));
+    relay_up(w, 4, 20); /* An older agent cannot relay. */
+    assert_non_null(strstr(w->text, "a4 start i3 p\n"));
+    relay_up(w, 5, 21);
+    assert_non_null(strstr(w->text, "a5 start i4 p image from n3=10.0.0.3:7401\n"));
+    agent_close(w, 5);
+    relay_up(w, 6, 21);
+    world_tick(w, 2000);
+    assert_non_null(strstr(w->text, "a6 start i5 p\n"));
+    forget_lines(w);
+}
+
 /* Who has run an instance in it has the image, until its agent starts anew. */
 static void a_start_elsewhere_is_told_who_has_the_image(void **state)
 {
@@ -962,6 +998,7 @@ int main(void)
         LED(a_node_gains_images_and_egress_by_a_heartbeat),
         LED(a_stack_of_layers_waits_for_an_agent_that_knows_stacks),
         LED(a_start_elsewhere_is_told_who_has_the_image),
+        LED(nodes_that_start_together_form_a_chain),
         cmocka_unit_test_setup_teardown(a_new_leader_waits_while_reports_go_on_coming,
                                         world_setup_led, world_teardown),
         cmocka_unit_test_setup_teardown(nodes_that_fall_silent_together_are_lost_together,

@@ -1,0 +1,36 @@
+#include "agent/exchange/peer_lanes.h"
+
+#include "agent/artifact/image_relay.h"
+#include "common/net/lane.h"
+
+static bool admits(void *data, const struct identity *peer)
+{
+    (void)data;
+    return peer->role == ROLE_AGENT;
+}
+
+static struct status request_serve(struct peer_lanes *p, struct lane *l, struct buffer *scratch)
+{
+    struct lane_request request;
+    TRY(lane_request_read(l, &request, scratch, NULL));
+    if (request.kind == LANE_GET_IMAGE) {
+        return image_relay_answer(p->images, l, &request, scratch);
+    }
+    return status_of(STATUS_INVALID);
+}
+
+static void serve(void *data, struct lane *l)
+{
+    struct buffer scratch = {0};
+    struct status s = status_ok();
+    while (status_is_ok(s)) {
+        s = request_serve(data, l, &scratch);
+    }
+    buffer_close(&scratch);
+}
+
+void peer_lanes_serve(struct peer_lanes *p, struct link_hub *hub)
+{
+    const struct lane_service service = {.data = p, .admits = admits, .serve = serve};
+    link_hub_serve_lanes(hub, &service);
+}
