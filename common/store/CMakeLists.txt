@@ -4,6 +4,7 @@ skep_library(skep_digest SOURCES digest.c hmac.c image_map.c LINK skep_function 
 skep_library(skep_store
   SOURCES
     chunk_conversion.c
+    chunk_count.c
     chunk_files.c
     chunk_store.c
     chunk_writes.c

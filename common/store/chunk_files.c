@@ -129,9 +129,21 @@ static void count_change(_Atomic uint64_t *count, uint64_t by, bool up)
     *count = up ? now + by : now - (by < now ? by : now);
 }
 
+static unsigned folder_of(const struct chunk_file *f)
+{
+    uint8_t name[PAYLOAD_NAME_BYTES] = {0};
+    name_parse_hex(f->name, name);
+    return name[0];
+}
+
 void chunk_file_count(struct chunk_store *s, const struct chunk_file *f, const struct stat *st,
                       bool comes)
 {
+    const unsigned folder = folder_of(f);
+    if (folder < s->uncounted) {
+        s->next_changed = s->next_changed || folder + 1 == s->uncounted;
+        return;
+    }
     count_change(&s->bytes, chunk_file_bytes(f, st), comes);
     count_change(&s->files[f->sealed], 1, comes);
 }

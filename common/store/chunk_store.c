@@ -13,17 +13,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-static struct status count_one(struct chunk_store *s, const struct chunk_file *f, void *arg,
-                               struct errmsg *msg)
-{
-    struct stat st;
-    (void)arg;
-    (void)msg;
-    if (chunk_file_stat(s, f, &st)) {
-        chunk_file_count(s, f, &st, true);
-    }
-    return status_ok();
-}
+enum { COUNTED_AT_OPEN = 4096 }; /* chunks, by chunk_store_open_uncounted */
 
 /* Removes what interrupted puts left. */
 static struct status store_clean(struct chunk_store *s, struct errmsg *msg)
@@ -41,8 +31,9 @@ static struct status store_clean(struct chunk_store *s, struct errmsg *msg)
     return status_ok();
 }
 
-struct status chunk_store_open(struct chunk_store **out, const char *folder, uint64_t bytes_max,
-                               struct errmsg *msg)
+/* Counts directories until it has seen so many chunks. */
+static struct status store_open(struct chunk_store **out, const char *folder, uint64_t bytes_max,
+                                uint64_t chunks, struct errmsg *msg)
 {
     struct chunk_store *s = mem_zalloc(1, sizeof *s);
     char *path = mem_strdup(folder);
@@ -51,8 +42,10 @@ struct status chunk_store_open(struct chunk_store **out, const char *folder, uin
         mem_free(path);
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", folder);
     }
-    *s = (struct chunk_store){.folder = -1, .path = path, .bytes_max = bytes_max};
+    *s = (struct chunk_store){
+        .folder = -1, .path = path, .bytes_max = bytes_max, .uncounted = CHUNK_FOLDERS};
     CHECK(pthread_mutex_init(&s->lock, NULL) == 0);
+    CHECK(pthread_cond_init(&s->published, NULL) == 0);
     struct status st = status_ok();
     if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
         st = chunk_store_fail(s, "create the directory", errno, msg);
@@ -60,8 +53,8 @@ struct status chunk_store_open(struct chunk_store **out, const char *folder, uin
         s->folder = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         st = s->folder >= 0 ? store_clean(s, msg) : chunk_store_fail(s, "open", errno, msg);
     }
-    for (unsigned i = 0; i < CHUNK_FOLDERS && status_is_ok(st); i++) {
-        st = chunk_files_each(s, i, count_one, NULL, msg);
+    while (status_is_ok(st) && s->uncounted > 0 && s->files[0] + s->files[1] < chunks) {
+        st = chunk_count_next(s, msg);
     }
     if (!status_is_ok(st)) {
         chunk_store_close(s);
@@ -71,12 +64,25 @@ struct status chunk_store_open(struct chunk_store **out, const char *folder, uin
     return status_ok();
 }
 
+struct status chunk_store_open(struct chunk_store **out, const char *folder, uint64_t bytes_max,
+                               struct errmsg *msg)
+{
+    return store_open(out, folder, bytes_max, UINT64_MAX, msg);
+}
+
+struct status chunk_store_open_uncounted(struct chunk_store **out, const char *folder,
+                                         uint64_t bytes_max, struct errmsg *msg)
+{
+    return store_open(out, folder, bytes_max, COUNTED_AT_OPEN, msg);
+}
+
 void chunk_store_close(struct chunk_store *s)
 {
     if (s != NULL) {
         if (s->folder >= 0) {
             (void)close(s->folder);
         }
+        (void)pthread_cond_destroy(&s->published);
         (void)pthread_mutex_destroy(&s->lock);
         mem_free(s->path);
         mem_free(s);
@@ -110,11 +116,6 @@ void chunk_store_encrypt(struct chunk_store *s)
 {
     CHECK(s->names != NULL);
     s->encrypts = true;
-}
-
-uint64_t chunk_store_bytes(const struct chunk_store *s)
-{
-    return s->bytes;
 }
 
 uint64_t chunk_store_misses(const struct chunk_store *s)

@@ -39,15 +39,23 @@ struct chunk_store {
     atomic_bool encrypts;
     /* Held while a file gets or loses its name, or is renewed, and the counts follow. */
     pthread_mutex_t lock;
-    _Atomic uint64_t bytes;    /* of the chunks themselves, so a conversion changes nothing */
-    _Atomic uint64_t reserved; /* for chunks that are being written */
-    _Atomic uint64_t files[2]; /* unencrypted, encrypted */
-    _Atomic uint64_t puts;     /* names temporary files */
+    _Atomic unsigned uncounted; /* The counts leave out the directories below this number. */
+    bool next_changed;          /* The highest of those directories has changed. */
+    _Atomic uint64_t bytes;     /* of the chunks themselves, so a conversion changes nothing */
+    _Atomic uint64_t reserved;  /* for chunks that are being written */
+    _Atomic uint64_t files[2];  /* unencrypted, encrypted */
+    _Atomic uint64_t puts;      /* names temporary files */
     _Atomic uint64_t misses;
     _Atomic uint32_t counted_key; /* the data key that old_key was counted against; 0: none */
     _Atomic uint64_t old_key;
-    struct chunk_key_rule converted; /* all chunks obey it, unless counted_key is 0 */
+    struct chunk_key_rule converted;        /* all chunks obey it, unless counted_key is 0 */
+    struct chunk_publication *publications; /* whose names are not yet durable, the oldest first */
+    uint64_t publication_last;
+    pthread_cond_t published;
 };
+
+/* chunk_count.c: counts one more directory. IO. */
+NODISCARD struct status chunk_count_next(struct chunk_store *s, struct errmsg *msg);
 
 /* chunk_files.c */
 struct status chunk_store_fail(const struct chunk_store *s, const char *what, int error,
@@ -67,7 +75,7 @@ bool chunk_file_is_older(const struct stat *st, uint64_t before_ms);
 bool chunk_file_touch(const struct chunk_store *s, const struct chunk_file *f);
 /* The size of the chunk in a file. */
 uint64_t chunk_file_bytes(const struct chunk_file *f, const struct stat *st);
-/* Adds a file to the store's counts, or subtracts it. */
+/* Adds a file to the store's counts, or subtracts it. The caller holds the lock. */
 void chunk_file_count(struct chunk_store *s, const struct chunk_file *f, const struct stat *st,
                       bool comes);
 /* Removes a file, if it is there. */

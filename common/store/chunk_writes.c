@@ -14,6 +14,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <utlist.h>
+
+/* A batch between its first rename and the last sync of a directory. */
+struct chunk_publication {
+    uint64_t number;
+    struct chunk_publication *prev, *next;
+};
 
 /* A chunk on its way. */
 struct draft {
@@ -24,6 +31,7 @@ struct draft {
     uint32_t key_id;
     uint64_t reserved;
     bool published, replaced;
+    bool found; /* The store had the chunk. */
 };
 
 static void draft_close(struct chunk_store *s, struct draft *d)
@@ -105,7 +113,8 @@ static struct status draft_write(struct chunk_store *s, struct draft *d, bool re
     d->plain = files[0];
     if (!rewrites) {
         TRY(content_check(d));
-        if (chunk_store_renew(s, &w->digest)) {
+        d->found = chunk_store_renew(s, &w->digest);
+        if (d->found) {
             return status_ok();
         }
         TRY(reserve(s, d));
@@ -190,6 +199,32 @@ static int fan_sync(const struct chunk_store *s, const struct draft *d)
     return file_sync_name(s->folder, d->file.name) ? 0 : errno;
 }
 
+static void publication_begin(struct chunk_store *s, struct chunk_publication *p)
+{
+    CHECK(pthread_mutex_lock(&s->lock) == 0);
+    p->number = ++s->publication_last;
+    DL_APPEND(s->publications, p);
+    CHECK(pthread_mutex_unlock(&s->lock) == 0);
+}
+
+static void publication_end(struct chunk_store *s, struct chunk_publication *p)
+{
+    CHECK(pthread_mutex_lock(&s->lock) == 0);
+    DL_DELETE(s->publications, p);
+    CHECK(pthread_cond_broadcast(&s->published) == 0);
+    CHECK(pthread_mutex_unlock(&s->lock) == 0);
+}
+
+void chunk_store_settle(struct chunk_store *s)
+{
+    CHECK(pthread_mutex_lock(&s->lock) == 0);
+    const uint64_t last = s->publication_last;
+    while (s->publications != NULL && s->publications->number <= last) {
+        CHECK(pthread_cond_wait(&s->published, &s->lock) == 0);
+    }
+    CHECK(pthread_mutex_unlock(&s->lock) == 0);
+}
+
 static void batch_write(struct chunk_store *s, struct chunk_write *writes, size_t count,
                         bool rewrites)
 {
@@ -209,7 +244,9 @@ static void batch_write(struct chunk_store *s, struct chunk_write *writes, size_
             draft_fail(s, d, errno);
         }
     }
-    bool made = false;
+    struct chunk_publication publication;
+    publication_begin(s, &publication);
+    bool made = false, found = false;
     for (struct draft *d = drafts; d < end; d++) {
         if (d->fd >= 0) {
             draft_publish(s, d, rewrites, &made);
@@ -222,11 +259,16 @@ static void batch_write(struct chunk_store *s, struct chunk_write *writes, size_
             draft_fail(s, d, error);
         }
     }
+    publication_end(s, &publication);
     for (struct draft *d = drafts; d < end; d++) {
+        found = found || d->found;
         if (d->fd >= 0 && rewrites) {
             d->write->status = chunk_file_remove(s, &d->plain, &d->write->msg);
         }
         draft_close(s, d);
+    }
+    if (found) {
+        chunk_store_settle(s);
     }
 }
 

@@ -50,7 +50,7 @@ struct payload_names;
 NODISCARD struct status chunk_store_open(struct chunk_store **out, const char *folder,
                                          uint64_t bytes_max, struct errmsg *msg);
 /* The same for a store that may be large. It counts only the first few thousand chunks. Until
- * chunk_store_count has counted the others, the store's bytes and census are too low. */
+ * chunk_store_count has counted the rest, the census is low and the bytes are a high estimate. */
 NODISCARD struct status chunk_store_open_uncounted(struct chunk_store **out, const char *folder,
                                                    uint64_t bytes_max, struct errmsg *msg);
 /* On one thread at a time. CANCELED, IO; a further call goes on from there. */

@@ -50,6 +50,7 @@ skep_library(scheduler_server
     base/sessions.c
     deploy/builder_functions.c
     deploy/chunk_collector.c
+    deploy/chunk_counter.c
     deploy/chunk_encryption.c
     deploy/chunk_lanes.c
     deploy/chunk_pull.c

@@ -44,7 +44,8 @@ static void disks_measure(struct server *s)
         r->alert_bytes = disk_alert_bytes(r->total_bytes, r->floor_bytes);
         (void)snprintf(s->storage.directory, sizeof s->storage.directory, "%s", path);
     }
-    r->chunks_at_limit = chunk_store_bytes(s->chunks) + CHUNK_BYTES > s->config->chunk_bytes_max;
+    r->chunks_at_limit = chunk_store_is_counted(s->chunks) &&
+                         chunk_store_bytes(s->chunks) + CHUNK_BYTES > s->config->chunk_bytes_max;
 }
 
 /* A report ends with its connection, since the member may come back with an empty disk. */

@@ -15,6 +15,7 @@
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/own_faults.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/chunk_counter.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
 #include "scheduler/server/deploy/chunk_lanes.h"
 #include "scheduler/server/deploy/chunk_pull.h"
@@ -83,6 +84,7 @@ static void on_maintenance(uv_timer_t *timer)
     relays_tick(s);
     drills_tick(s, now);
     forwards_prune(s);
+    chunk_counter_tick(s);
     chunk_encryption_tick(s);
     chunk_queue_tick(s);
     logins_tick(s, now);
@@ -135,7 +137,7 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     char folder[CONFIG_PATH_BYTES_MAX + 16];
     (void)snprintf(folder, sizeof folder, "%s/chunks", s->config->data);
     TRY(seals_open(s, msg));
-    TRY(chunk_store_open(&s->chunks, folder, s->config->chunk_bytes_max, msg));
+    TRY(chunk_store_open_uncounted(&s->chunks, folder, s->config->chunk_bytes_max, msg));
     chunk_store_use_floor(s->chunks, s->config->free_bytes_min);
     s->chunk_reads.loop = s->chunk_lookups.loop = s->loop;
     TRY(chunk_encryption_open(s, msg));
@@ -347,9 +349,14 @@ static void stop_pull(struct server *s)
     chunk_pull_stop(s, stop_proofs);
 }
 
+static void stop_counter(struct server *s)
+{
+    chunk_counter_stop(s, stop_pull);
+}
+
 static void stop_stats(struct server *s)
 {
-    stats_file_stop(s, stop_pull);
+    stats_file_stop(s, stop_counter);
 }
 
 static void stop_surveys(struct server *s)

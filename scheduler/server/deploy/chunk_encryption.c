@@ -89,7 +89,7 @@ static void on_done(void *data)
 static void convert(struct chunk_encryption *e)
 {
     struct server *s = e->server;
-    if (e->converting || server_now(s).mono_us < e->next_us) {
+    if (e->converting || server_now(s).mono_us < e->next_us || !chunk_store_is_counted(s->chunks)) {
         return;
     }
     e->rule = chunk_encryption_rule(&core_catalog(s->core)->keys, core_cluster_version(s->core));

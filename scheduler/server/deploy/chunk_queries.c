@@ -32,6 +32,9 @@ static void find_missing(void *data)
             l->digests[missing++] = d;
         }
     }
+    if (!l->of_user) {
+        chunk_store_settle(chunks);
+    }
     l->renewed = l->renews && missing < l->count;
     l->count = missing;
     l->finished = true;

@@ -92,6 +92,7 @@ static struct status admit(struct server *s, struct open_upload *u, const struct
                            struct errmsg *msg)
 {
     const uint64_t now_us = server_now(s).mono_us;
+    const bool is_estimate = !chunk_store_is_counted(s->chunks);
     u->space = uploads_namespace(s->core, server_now(s), upload);
     const struct status taken = space_take(s, u, upload, msg);
     if (taken.code != STATUS_LIMIT) {
@@ -99,6 +100,12 @@ static struct status admit(struct server *s, struct open_upload *u, const struct
     }
     if (!core_is_leader(s->core)) {
         return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    }
+    if (is_estimate) {
+        return status_fail(msg, STATUS_UNAVAILABLE,
+                           "scheduler %s is nearly full, and is still counting its stored chunks "
+                           "after a start; try again",
+                           s->config->id.text);
     }
     if (u->wait_until_us == 0) {
         u->wait_until_us = now_us + COLLECTION_WAIT_US;

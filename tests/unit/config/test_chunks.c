@@ -286,6 +286,40 @@ static void a_reopened_store_knows_its_chunks_and_cleans_up(void **state)
     assert_true(file_is(&s->folder, "chunks/README"));
 }
 
+enum { FILES_IN_FOLDER = 20, FILE_BYTES = 4 };
+
+static void a_large_store_is_counted_after_it_opens(void **state)
+{
+    struct store_state *s = opened(state);
+    const uint64_t files = CHUNK_FOLDERS * FILES_IN_FOLDER;
+    chunk_store_close(s->store);
+    s->store = NULL;
+    for (unsigned n = 0; n < files; n++) {
+        char name[96];
+        (void)snprintf(name, sizeof name, "chunks/%02x", n / FILES_IN_FOLDER);
+        if (n % FILES_IN_FOLDER == 0) {
+            folder_put(&s->folder, name);
+        }
+        (void)snprintf(name, sizeof name, "chunks/%02x/%062x", n / FILES_IN_FOLDER, n);
+        text_put(&s->folder, name, "four");
+    }
+    assert_true(status_is_ok(chunk_store_open_uncounted(&s->store, s->path, 1 << 20, NULL)));
+    assert_false(chunk_store_is_counted(s->store));
+    assert_in_range(chunk_store_census(s->store).chunks, 1, files - 1);
+    assert_in_range(chunk_store_bytes(s->store), files * FILE_BYTES, files * FILE_BYTES * 9 / 8);
+
+    /* The digests begin with 2c and 4e: the count has passed only the second directory. */
+    assert_int_equal(put_text(s->store, "hello").v[0], 0x2c);
+    assert_int_equal(put_text(s->store, "spam").v[0], 0x4e);
+    atomic_bool canceled = true;
+    assert_int_equal(chunk_store_count(s->store, &canceled, NULL).code, STATUS_CANCELED);
+    canceled = false;
+    assert_int_equal(chunk_store_count(s->store, &canceled, NULL).code, STATUS_OK);
+    assert_true(chunk_store_is_counted(s->store));
+    assert_int_equal(chunk_store_census(s->store).chunks, files + 2);
+    assert_int_equal(chunk_store_bytes(s->store), files * FILE_BYTES + strlen("hellospam"));
+}
+
 static bool keep_one(void *data, const struct digest *digest)
 {
     return digest_compare(data, digest) == 0;
@@ -357,6 +391,7 @@ int main(void)
         STORE_TEST(a_huge_file_in_a_chunks_place_is_corrupt),
         STORE_TEST(the_store_has_a_limit),
         STORE_TEST(a_reopened_store_knows_its_chunks_and_cleans_up),
+        STORE_TEST(a_large_store_is_counted_after_it_opens),
         STORE_TEST(collecting_removes_what_nobody_wants),
         cmocka_unit_test(a_store_needs_its_folder),
         STORE_TEST(out_of_memory_is_reported),
