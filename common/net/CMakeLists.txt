@@ -9,6 +9,7 @@ skep_library(skep_net
     lane.c
     lane_accept.c
     lane_dial.c
+    lane_puts.c
     lane_wire.c
     lanes.c
     link.c

@@ -50,6 +50,7 @@ skep_library(scheduler_server
     base/sessions.c
     deploy/builder_functions.c
     deploy/chunk_collector.c
+    deploy/chunk_copier.c
     deploy/chunk_counter.c
     deploy/chunk_encryption.c
     deploy/chunk_lanes.c
@@ -68,7 +69,10 @@ skep_library(scheduler_server
     deploy/image_proof.c
     deploy/open_uploads.c
     deploy/proof_queue.c
+    deploy/pull_queries.c
     deploy/save_jobs.c
+    deploy/upload_lanes.c
+    deploy/upload_tickets.c
     members/ca_key.c
     members/domain_check.c
     members/gateway_hosts.c

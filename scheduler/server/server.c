@@ -15,13 +15,16 @@
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/own_faults.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/chunk_copier.h"
 #include "scheduler/server/deploy/chunk_counter.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
 #include "scheduler/server/deploy/chunk_lanes.h"
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queue.h"
+#include "scheduler/server/deploy/deploy_copies.h"
 #include "scheduler/server/deploy/open_uploads.h"
 #include "scheduler/server/deploy/save_jobs.h"
+#include "scheduler/server/deploy/upload_tickets.h"
 #include "scheduler/server/drills.h"
 #include "scheduler/server/member_removals.h"
 #include "scheduler/server/member_reports.h"
@@ -87,6 +90,8 @@ static void on_maintenance(uv_timer_t *timer)
     chunk_counter_tick(s);
     chunk_encryption_tick(s);
     chunk_queue_tick(s);
+    chunk_copier_tick(s);
+    deploy_copies_announce(s);
     logins_tick(s, now);
     webhooks_tick(s);
     member_reports_tick(s);
@@ -142,6 +147,8 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     s->chunk_reads.loop = s->chunk_lookups.loop = s->loop;
     TRY(chunk_encryption_open(s, msg));
     TRY(chunk_queue_open(s, msg));
+    TRY(chunk_copier_open(s, msg));
+    TRY(upload_tickets_open(&s->upload_tickets, msg));
     TRY(chunk_pull_open(s, msg));
     TRY(backups_open(s, msg));
     TRY(audit_files_open(s, msg));
@@ -212,6 +219,8 @@ static void server_free(struct server *s)
     chunk_pull_close(s);
     save_jobs_close(s);
     open_uploads_close(s);
+    upload_tickets_close(s->upload_tickets);
+    chunk_copier_close(s);
     chunk_store_close(s->chunks);
     chunk_queue_close(s);
     chunk_encryption_close(s);
@@ -349,9 +358,14 @@ static void stop_pull(struct server *s)
     chunk_pull_stop(s, stop_proofs);
 }
 
+static void stop_copier(struct server *s)
+{
+    chunk_copier_stop(s, stop_pull);
+}
+
 static void stop_counter(struct server *s)
 {
-    chunk_counter_stop(s, stop_pull);
+    chunk_counter_stop(s, stop_copier);
 }
 
 static void stop_stats(struct server *s)

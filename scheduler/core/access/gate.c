@@ -728,6 +728,20 @@ struct status gate_check_hold(const struct core *c, const struct peer *p, const 
     return status_ok();
 }
 
+bool gate_may_upload(struct core *c, struct core_time now, uint64_t peer)
+{
+    const struct peer *p = peer_find(c, peer);
+    struct errmsg ignored;
+    if (p == NULL) {
+        return false;
+    }
+    c->gate.now = now;
+    const struct asker k = asker_of(c, p);
+    const uint32_t rights = access_row_of(&(struct message){.type = MESSAGE_CHUNK_PUT})->rights;
+    return status_is_ok(credential_lasts(c, p, &k, &ignored)) &&
+           (!k.held || asker_has_somewhere(&k, rights));
+}
+
 struct status gate_check_stream(const struct core *c, const struct peer *p, const char *function,
                                 struct errmsg *msg)
 {

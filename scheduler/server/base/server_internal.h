@@ -194,6 +194,7 @@ struct chunk_space {
     uint64_t bytes, limit_bytes;
     uint64_t reserved_bytes;  /* by uploads; always current */
     uint64_t available_bytes; /* for further uploads */
+    uint64_t message_bytes;   /* of all chunks that have arrived in messages; always current */
     bool disk_is_smaller;     /* the disk bounds available_bytes, and limits.chunks does not */
 };
 

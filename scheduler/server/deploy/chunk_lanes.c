@@ -3,11 +3,13 @@
 #include "common/net/lane.h"
 #include "scheduler/server/base/roles.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/upload_lanes.h"
 
 static bool admits(void *data, const struct identity *peer)
 {
-    (void)data;
-    return roles_may_send(peer->role, MESSAGE_CHUNK_GET);
+    struct server *s = data;
+    return roles_may_send(peer->role, MESSAGE_CHUNK_GET) ||
+           upload_tickets_held_by(s->upload_tickets, peer);
 }
 
 /* The peer verifies the chunk. If the chunk is damaged, the peer asks again over its link, and that
@@ -27,7 +29,11 @@ static struct status request_serve(struct server *s, struct lane *l, struct buff
 {
     struct lane_request request;
     TRY(lane_request_read(l, &request, chunk, NULL));
-    if (request.kind != LANE_GET_STORED) {
+    if (request.kind == LANE_PUT) {
+        return upload_lanes_serve(s->upload_tickets, s->chunks, l, &request,
+                                  bytes_of(chunk->data, chunk->size));
+    }
+    if (request.kind != LANE_GET_STORED || !roles_may_send(lane_peer(l)->role, MESSAGE_CHUNK_GET)) {
         return status_of(STATUS_INVALID);
     }
     return stored_answer(s, l, &request, chunk);

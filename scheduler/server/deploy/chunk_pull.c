@@ -2,6 +2,7 @@
 
 #include "common/log.h"
 #include "scheduler/server/base/offload.h"
+#include "scheduler/server/deploy/chunk_copier.h"
 #include "scheduler/server/deploy/chunk_queue.h"
 #include "scheduler/server/deploy/chunk_scan.h"
 
@@ -18,8 +19,8 @@ enum {
 #define LOST_SCAN_US (5 * SECOND_US)
 #define FULL_SCAN_US (3600 * SECOND_US)
 
-/*     IDLE -> SCANNING -> FETCHING -> IDLE */
-enum stage { STAGE_IDLE, STAGE_SCANNING, STAGE_FETCHING };
+/*     IDLE -> SCANNING -> COPYING -> FETCHING -> IDLE */
+enum stage { STAGE_IDLE, STAGE_SCANNING, STAGE_COPYING, STAGE_FETCHING };
 
 /* What is known of a missing chunk in this pass. */
 enum fate { FATE_UNKNOWN, FATE_FETCHED, FATE_LOST };
@@ -42,6 +43,9 @@ struct pass {
     bool lists_only; /* There is no space for other chunks. */
     bool obsolete;   /* the state was replaced meanwhile */
     uint8_t *fates;  /* an enum fate for each missing chunk */
+    bool *copied;    /* for each missing chunk */
+    struct chunk_copy copy;
+    unsigned sources_tried;
     size_t next;
     struct ask asks[ASKS_MAX];
 };
@@ -67,7 +71,9 @@ static void pass_end(struct chunk_pull *p)
 {
     chunk_scan_close(&p->pass.scan);
     mem_free(p->pass.fates);
+    mem_free(p->pass.copied);
     p->pass.fates = NULL;
+    p->pass.copied = NULL;
     p->stage = STAGE_IDLE;
 }
 
@@ -135,7 +141,9 @@ void chunk_pull_continue(struct server *s)
     for (struct ask *a = pass->asks; a < pass->asks + ASKS_MAX; a++) {
         for (; a->request == 0 && writer_free && pass->next < count && steps < STEPS_MAX; steps++) {
             *a = (struct ask){.chunk = pass->next++};
-            if (!pass->lists_only || is_list(p, &pass->scan.missing.items[a->chunk])) {
+            if (pass->copied != NULL && pass->copied[a->chunk]) {
+                pass->fates[a->chunk] = FATE_FETCHED;
+            } else if (!pass->lists_only || is_list(p, &pass->scan.missing.items[a->chunk])) {
                 ask_next(s, a);
             }
         }
@@ -180,6 +188,59 @@ static void asks_expire(struct server *s, uint64_t now_us)
             ask_next(s, a);
         }
     }
+}
+
+/* ---- Copying ---- */
+
+/* Goes over the members twice, and takes the leader only in the second round. NULL: the end. */
+static const struct outbound *source_next(struct server *s)
+{
+    struct pass *pass = &s->pull->pass;
+    const uint64_t leader = replica_status(s->replica).leader_id;
+    while (pass->sources_tried < 2 * OUTBOUND_MAX) {
+        const unsigned step = pass->sources_tried++;
+        const struct outbound *o = &s->outbound[step % OUTBOUND_MAX];
+        if ((o->member_id == leader) == (step >= OUTBOUND_MAX) && chunk_copier_reaches(s, o)) {
+            return o;
+        }
+    }
+    return NULL;
+}
+
+static void on_copied(void *data);
+
+/* Copies from the next member, or goes on to the next stage. */
+static void copy_next(struct server *s)
+{
+    struct chunk_pull *p = s->pull;
+    struct pass *pass = &p->pass;
+    const bool has_space = p->has_space && pass->copy.refusal.text[0] == '\0';
+    const bool worthwhile = p->missing_count > p->lost_count + p->fetched_count + ASKS_MAX;
+    const struct outbound *source = NULL;
+    if (pass->copied != NULL && has_space && worthwhile) {
+        source = source_next(s);
+    }
+    if (source == NULL) {
+        p->stage = STAGE_FETCHING;
+        chunk_pull_continue(s);
+        return;
+    }
+    p->stage = STAGE_COPYING;
+    pass->copy = (struct chunk_copy){.kind = CHUNK_COPY_CATCH_UP,
+                                     .source = source,
+                                     .digests = pass->scan.missing.items,
+                                     .count = pass->scan.missing.count,
+                                     .held = pass->copied,
+                                     .done = on_copied,
+                                     .data = s};
+    chunk_copier_add(s, &pass->copy);
+}
+
+static void on_copied(void *data)
+{
+    struct server *s = data;
+    s->pull->fetched_count += s->pull->pass.copy.held_count;
+    copy_next(s);
 }
 
 /* ---- Scanning ---- */
@@ -250,8 +311,8 @@ static void on_scanned(void *data)
     }
     damaged_remove(s, &pass->scan.damaged);
     scan_take(p);
-    p->stage = STAGE_FETCHING;
-    chunk_pull_continue(s);
+    pass->copied = mem_zalloc(missing + 1, sizeof *pass->copied);
+    copy_next(s);
 }
 
 static void scan_start(struct server *s, uint64_t applied_index, bool full)
@@ -323,8 +384,9 @@ void chunk_pull_report(const struct server *s, struct member_report *r)
 {
     const struct chunk_pull *p = s->pull;
     /* Fetched chunks may fail to be stored, so the count reaches zero only by a scan. */
+    const uint64_t copied = p->stage == STAGE_COPYING ? p->pass.copy.held_count : 0;
     const uint64_t least = p->lost_count + (p->missing_count > p->lost_count),
-                   left = p->missing_count - p->fetched_count;
+                   left = p->missing_count - p->fetched_count - copied;
     r->chunks_missing = left > least ? left : least;
     r->chunks_lost = p->lost_count;
     if (!is_complete(s) && p->complete_index < r->complete_index) {

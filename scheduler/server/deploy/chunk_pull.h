@@ -1,10 +1,11 @@
 /* Fetches the chunks that the state names and this scheduler lacks from other schedulers, and tells
  * up to which log index the store is complete.
  *
- * A pass scans the store on a thread (chunk_scan.h), and then asks the other members in turn for
- * each missing chunk. A chunk that all of them lack is lost. Only a scan that finds nothing missing
- * but lost chunks makes the store complete. After a deploy, a pass covers only what is new. It
- * covers everything at the start, after a failed read, while chunks are lost, and once an hour.
+ * A pass scans the store on a thread (chunk_scan.h). If many chunks are missing, it copies them
+ * over lanes (chunk_copier.h). It then asks the other members in turn, by messages, for each chunk
+ * that is still missing. A chunk that all of them lack is lost. Only a scan that finds nothing
+ * missing but lost chunks makes the store complete. After a deploy, a pass covers only what is new.
+ * It covers everything at the start, after a failed read, while chunks are lost, and once an hour.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_DEPLOY_CHUNK_PULL_H

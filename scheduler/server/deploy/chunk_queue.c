@@ -6,6 +6,7 @@
 #include "scheduler/server/deploy/chunk_encryption.h"
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queries.h"
+#include "scheduler/server/deploy/pull_queries.h"
 
 #include <string.h>
 
@@ -14,7 +15,7 @@ enum { WARN_EVERY_US = 1000000 };
 struct item {
     struct item *prev, *next;
     uint64_t peer, request;
-    bool is_query, essential;
+    bool is_query, pulls, essential;
     struct digest digest;
     size_t size;
     uint8_t data[]; /* the chunk, or the digests of a query */
@@ -116,6 +117,20 @@ static void on_done(void *data)
     chunk_pull_continue(q->server);
 }
 
+static void query_answer(struct server *s, const struct item *item, const char *refusal)
+{
+    struct session *from = session_find(s, item->peer);
+    const struct chunk_query query = {.digests = bytes_of(item->data, item->size)};
+    if (from == NULL) {
+        return;
+    }
+    if (item->pulls && refusal[0] == '\0' &&
+        pull_queries_take(s, from, item->request, query.digests)) {
+        return;
+    }
+    chunk_queries_answer(s, from, item->request, &query, refusal);
+}
+
 void chunk_queue_tick(struct server *s)
 {
     struct chunk_queue *q = s->chunk_queue;
@@ -123,11 +138,7 @@ void chunk_queue_tick(struct server *s)
         return;
     }
     while (q->items != NULL && q->items->is_query) {
-        struct session *from = session_find(s, q->items->peer);
-        if (from != NULL) {
-            const struct chunk_query query = {.digests = bytes_of(q->items->data, q->items->size)};
-            chunk_queries_answer(s, from, q->items->request, &query, q->refusal.text);
-        }
+        query_answer(s, q->items, q->refusal.text);
         q->refusal.text[0] = '\0';
         pop(q);
     }
@@ -154,6 +165,7 @@ void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const st
     const struct item head = {
         .peer = peer, .request = request, .essential = essential, .digest = *digest};
     struct chunk_write w = {.digest = *digest};
+    s->chunk_space.message_bytes += data.size;
     w.status = push(s->chunk_queue, &head, data, &w.msg);
     if (status_is_ok(w.status)) {
         chunk_queue_tick(s);
@@ -163,10 +175,12 @@ void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const st
 }
 
 void chunk_queue_query(struct server *s, struct session *from, uint64_t request,
-                       struct bytes digests)
+                       const struct chunk_query *query)
 {
-    const struct item head = {.peer = from->handle, .request = request, .is_query = true};
-    if (status_is_ok(push(s->chunk_queue, &head, digests, NULL))) { /* Or the leader asks again. */
+    const struct item head = {
+        .peer = from->handle, .request = request, .is_query = true, .pulls = query->pulls};
+    /* After a failure, the leader asks again. */
+    if (status_is_ok(push(s->chunk_queue, &head, query->digests, NULL))) {
         chunk_queue_tick(s);
     }
 }

@@ -31,7 +31,7 @@ void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const st
                      struct bytes data, bool essential);
 /* Answers a scheduler's query once the chunks that are queued now are written. */
 void chunk_queue_query(struct server *s, struct session *from, uint64_t request,
-                       struct bytes digests);
+                       const struct chunk_query *query);
 uint64_t chunk_queue_bytes(const struct server *s);
 
 #endif

@@ -3,22 +3,43 @@
 #include "common/check.h"
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/chunk_copier.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queries.h"
 #include "scheduler/server/deploy/chunk_queue.h"
 #include "scheduler/server/deploy/chunk_reads.h"
 #include "scheduler/server/deploy/open_uploads.h"
+#include "scheduler/server/deploy/pull_queries.h"
 #include "scheduler/state/values/function_spec.h"
 
 static void answer_user(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
     const struct status admitted = open_uploads_query(s, from, &m->chunk_query, &msg);
-    if (status_is_ok(admitted)) {
-        chunk_queries_answer(s, from, m->request, &m->chunk_query, "");
-    } else {
+    if (!status_is_ok(admitted)) {
         session_reply(s, from, m->request, admitted.code, msg.text);
+        return;
+    }
+    struct message answer = {.type = MESSAGE_CHUNK_MISSING, .request = m->request};
+    if (m->chunk_query.digests.size == 0 && chunk_encryption_decide(s) &&
+        open_uploads_ticket(s, from, m->chunk_query.upload, &answer.chunk_missing.ticket)) {
+        session_send(s, from, &answer);
+    } else {
+        chunk_queries_answer(s, from, m->request, &m->chunk_query, "");
+    }
+}
+
+static void answer_scheduler(struct server *s, struct session *from, const struct message *m)
+{
+    const struct chunk_query *query = &m->chunk_query;
+    chunk_collector_hear(s, query);
+    if (query->collect_index != 0) {
+        chunk_copier_abandon(s, CHUNK_COPY_AHEAD); /* Their upload may have failed. */
+    } else if (query->pulls && m->request == 0) {
+        (void)pull_queries_take(s, from, 0, query->digests);
+    } else {
+        chunk_queue_query(s, from, m->request, query); /* It asks behind the chunks it sent. */
     }
 }
 
@@ -34,10 +55,7 @@ static void answer_query(struct server *s, struct session *from, const struct me
     } else if (m->chunk_query.sensitive && !status_is_ok(encryption_admit_code(s->core, &msg))) {
         session_reply(s, from, m->request, STATUS_DENIED, msg.text); /* before any code is stored */
     } else if (from->who.role == ROLE_SCHEDULER) {
-        chunk_collector_hear(s, &m->chunk_query);
-        if (m->chunk_query.collect_index == 0) { /* It asks behind the chunks it sent. */
-            chunk_queue_query(s, from, m->request, digests);
-        }
+        answer_scheduler(s, from, m);
     } else {
         answer_user(s, from, m);
     }

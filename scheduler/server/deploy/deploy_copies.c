@@ -1,8 +1,11 @@
 #include "scheduler/server/deploy/deploy_copies.h"
 
 #include "common/mem.h"
+#include "common/net/lane.h"
 #include "proto/upload_refusal.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/server/deploy/upload_tickets.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -10,23 +13,69 @@
 /* A scheduler counts as full after so many refusals in a row. It collects between them. */
 enum { REFUSALS_MAX = 3 };
 
+enum {
+    PULL_BATCH_MAX = SPEC_CHUNKS_MAX,
+    /* A quicker answer doubles the batch, and a slower one halves it. */
+    PULL_QUICK_US = 1000000,
+    PULL_ASK_US = 10 * 1000000, /* as DEPLOY_ASK_MS */
+};
+
+static struct session *session_at(const struct server *s, size_t at)
+{
+    struct session *to = s->outbound[at].used ? s->outbound[at].sessions[1] : NULL;
+    return to != NULL && to->hello ? to : NULL;
+}
+
+static bool serves_lanes(const struct session *to)
+{
+    return to != NULL && !to->foreign && to->speaks.max >= LANES_VERSION;
+}
+
+static bool is_pulled_by(const struct deploy_job *job, const struct session *to)
+{
+    return job->digests.count > DEPLOY_BATCH && serves_lanes(to);
+}
+
+void deploy_copies_announce(struct server *s)
+{
+    struct digests arrived = upload_tickets_take_arrivals(s->upload_tickets);
+    for (size_t first = 0; first < arrived.count && core_is_leader(s->core);
+         first += PULL_BATCH_MAX) {
+        const size_t left = arrived.count - first;
+        const size_t count = left < PULL_BATCH_MAX ? left : PULL_BATCH_MAX;
+        const struct message m = {
+            .type = MESSAGE_CHUNK_QUERY,
+            .chunk_query = {.digests = bytes_of(&arrived.items[first], count * DIGEST_BYTES),
+                            .pulls = true}};
+        for (size_t at = 0; at < OUTBOUND_MAX; at++) {
+            if (serves_lanes(session_at(s, at))) {
+                session_send(s, session_at(s, at), &m);
+            }
+        }
+    }
+    digests_close(&arrived);
+}
+
 /* Asks another scheduler which of the next few chunks it lacks. */
 static void ask_peer(struct server *s, struct deploy_job *job, size_t at)
 {
     struct deploy_peer *p = &job->peers[at];
-    struct session *to = s->outbound[at].used ? s->outbound[at].sessions[1] : NULL;
+    struct session *to = session_at(s, at);
     size_t left = job->digests.count - p->have;
-    if (to == NULL || !to->hello || left == 0 || job->submitted || p->reading) {
+    if (to == NULL || left == 0 || job->submitted || p->reading) {
         return;
     }
     p->ask = ++s->request_last;
     p->ask_us = server_now(s).mono_us;
-    size_t count = left < DEPLOY_BATCH ? left : DEPLOY_BATCH;
+    p->asked_on = to->handle;
+    const size_t batch = p->batch > DEPLOY_BATCH ? p->batch : DEPLOY_BATCH;
+    p->asked = left < batch ? left : batch;
     const struct message ask = {
         .type = MESSAGE_CHUNK_QUERY,
         .request = p->ask,
-        .chunk_query = {.digests = bytes_of(&job->digests.items[p->have], count * DIGEST_BYTES),
-                        .term = replica_status(s->replica).term}};
+        .chunk_query = {.digests = bytes_of(&job->digests.items[p->have], p->asked * DIGEST_BYTES),
+                        .term = replica_status(s->replica).term,
+                        .pulls = is_pulled_by(job, to)}};
     session_send(s, to, &ask);
 }
 
@@ -130,6 +179,18 @@ static void refusal_take(struct server *s, struct deploy_job *job, size_t at, co
     }
 }
 
+static size_t batch_after(const struct deploy_peer *p, const struct chunk_missing *answer,
+                          uint64_t now_us)
+{
+    if (!answer->pulled || answer->digests.size > 0) {
+        return 0;
+    }
+    if (now_us - p->ask_us > PULL_QUICK_US) {
+        return p->asked / 2;
+    }
+    return p->asked < PULL_BATCH_MAX / 2 ? 2 * p->asked : PULL_BATCH_MAX;
+}
+
 /* What the outbound scheduler lacks has come back: an empty list means that it has everything it
  * was asked about. What is sent is asked about again, behind it. */
 void deploys_receive_missing(struct server *s, struct session *from, const struct message *m)
@@ -151,6 +212,7 @@ void deploys_receive_missing(struct server *s, struct session *from, const struc
         /* An older scheduler reports no time, and may be upgraded during the job. */
         p->since_ms = m->chunk_missing.time_ms > 0 ? m->chunk_missing.time_ms : 1;
     }
+    p->batch = batch_after(p, &m->chunk_missing, server_now(s).mono_us);
     if (missing.size > 0 && m->chunk_missing.refusal[0] != '\0') {
         refusal_take(s, job, at,
                      m->chunk_missing.refusal); /* deploy_copies_ask tries again later. */
@@ -159,8 +221,7 @@ void deploys_receive_missing(struct server *s, struct session *from, const struc
     p->ask = 0;
     if (missing.size == 0) {
         p->refusals = 0;
-        size_t left = job->digests.count - p->have;
-        p->have += left < DEPLOY_BATCH ? left : DEPLOY_BATCH;
+        p->have += p->asked;
         job->deadline_us = server_now(s).mono_us + (uint64_t)DEPLOY_TIMEOUT_MS * 1000;
     } else {
         shipment_start(job, from, at, missing);
@@ -171,12 +232,21 @@ void deploys_receive_missing(struct server *s, struct session *from, const struc
     }
 }
 
+/* A follower that pulls answers only once it has the chunks. */
+static bool awaits_answer(const struct server *s, const struct deploy_job *job, size_t at)
+{
+    const struct deploy_peer *p = &job->peers[at];
+    const struct session *to = session_at(s, at);
+    const bool pulls = is_pulled_by(job, to) && to->handle == p->asked_on && p->refusals == 0;
+    const uint64_t wait_us = pulls ? PULL_ASK_US : DEPLOY_ASK_MS * 1000;
+    return p->ask != 0 && server_now(s).mono_us - p->ask_us <= wait_us;
+}
+
 void deploy_copies_ask(struct server *s, struct deploy_job *job)
 {
-    uint64_t now_us = server_now(s).mono_us;
     for (size_t i = 0; i < OUTBOUND_MAX; i++) {
-        const struct deploy_peer *p = &job->peers[i];
-        if (p->ask == 0 || now_us - p->ask_us > (uint64_t)DEPLOY_ASK_MS * 1000) {
+        if (!awaits_answer(s, job, i)) {
+            job->peers[i].batch = 0;
             ask_peer(s, job, i);
         }
     }

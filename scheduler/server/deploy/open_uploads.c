@@ -1,8 +1,10 @@
 #include "scheduler/server/deploy/open_uploads.h"
 
 #include "common/check.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/server/deploy/chunk_queue.h"
+#include "scheduler/server/deploy/upload_tickets.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -21,12 +23,64 @@ struct open_upload {
     uint64_t deadline_us;
     uint64_t reserved_bytes; /* not sent yet */
     uint64_t reserved_us;
-    uint64_t wait_until_us; /* for a collection; 0: it has lacked no space */
-    bool ending;            /* unless its client returns before the deadline */
-    bool refused;           /* a chunk of its latest session did not fit */
-    bool uncommitted;       /* it has put chunks that nothing refers to */
+    struct upload_ticket *ticket; /* for reserved_bytes; may be NULL */
+    uint64_t wait_until_us;       /* for a collection; 0: it has lacked no space */
+    bool ending;                  /* unless its client returns before the deadline */
+    bool refused;                 /* a chunk of its latest session did not fit */
+    bool uncommitted;             /* it has put chunks that nothing refers to */
     struct open_upload *prev, *next;
 };
+
+static void reserved_set(struct server *s, struct open_upload *u, uint64_t bytes)
+{
+    s->chunk_space.reserved_bytes = s->chunk_space.reserved_bytes - u->reserved_bytes + bytes;
+    u->reserved_bytes = bytes;
+}
+
+/* ---- Tickets ---- */
+
+/* Does for the bytes that lanes have taken what open_uploads_put does for a reserved chunk. */
+static void charged_take(struct server *s, struct open_upload *u, uint64_t bytes)
+{
+    if (bytes == 0) {
+        return;
+    }
+    const struct core_time now = server_now(s);
+    CHECK(bytes <= u->reserved_bytes);
+    reserved_set(s, u, u->reserved_bytes - bytes);
+    uploads_charge(s->core, now, u->space.text, 0);
+    u->uncommitted = true;
+    u->deadline_us = now.mono_us + (uint64_t)OPEN_UPLOAD_IDLE_MS * 1000;
+}
+
+static void ticket_end(struct server *s, struct open_upload *u)
+{
+    if (u->ticket != NULL) {
+        charged_take(s, u, upload_ticket_revoke(s->upload_tickets, u->ticket));
+        u->ticket = NULL;
+    }
+}
+
+static void tickets_settle(struct server *s)
+{
+    for (struct open_upload *u = s->open_uploads; u != NULL; u = u->next) {
+        if (u->ticket != NULL) {
+            charged_take(s, u, upload_ticket_settle(u->ticket));
+        }
+    }
+}
+
+/* A gateway has no lanes. A builder's lanes are its agent's. */
+static bool may_use_lanes(struct server *s, const struct session *from)
+{
+    if (from == NULL || from->who.role != ROLE_USER || !core_is_leader(s->core)) {
+        return false;
+    }
+    if (from->carrier != NULL && (id_is_zero(from->builder) || !builder_sessions_keep(s, from))) {
+        return false;
+    }
+    return gate_may_upload(s->core, server_now(s), from->handle);
+}
 
 /* ---- Space ---- */
 
@@ -38,6 +92,7 @@ static uint64_t less(uint64_t from, uint64_t bytes)
 void chunks_report(struct server *s)
 {
     struct chunk_space *space = &s->chunk_space;
+    tickets_settle(s);
     const uint64_t disk = chunk_store_disk_available(s->chunks);
     const uint64_t usable = disk - disk / OVERHEAD_PART;
     const uint64_t pending = chunk_queue_bytes(s) + space->reserved_bytes;
@@ -118,14 +173,9 @@ static struct status admit(struct server *s, struct open_upload *u, const struct
                                                                : taken;
 }
 
-static void reserved_set(struct server *s, struct open_upload *u, uint64_t bytes)
-{
-    s->chunk_space.reserved_bytes = s->chunk_space.reserved_bytes - u->reserved_bytes + bytes;
-    u->reserved_bytes = bytes;
-}
-
 static void reserved_release(struct server *s, struct open_upload *u)
 {
+    ticket_end(s, u);
     uploads_refund(s->core, u->space.text, u->reserved_bytes);
     reserved_set(s, u, 0);
 }
@@ -182,6 +232,9 @@ static struct status upload_get(struct server *s, const struct session *from, ui
     }
     CHECK(u != NULL);
     const uint64_t idle_ms = id != 0 ? (uint64_t)OPEN_UPLOAD_IDLE_MS : (uint64_t)UPLOADS_GRACE_MS;
+    if (u->peer != from->handle) {
+        ticket_end(s, u);
+    }
     u->id = id;
     u->refused = u->refused && u->peer == from->handle;
     u->peer = from->handle;
@@ -245,6 +298,7 @@ struct status open_uploads_put(struct server *s, const struct session *from,
     struct upload upload = {from->handle, put->function, put->data.size};
     struct open_upload *u = NULL;
     TRY(upload_get(s, from, put->upload, put->function, &u, msg));
+    ticket_end(s, u);
     *stores = true;
     u->uncommitted = true;
     uploads_charge(s->core, now, u->space.text, 0);
@@ -265,10 +319,28 @@ struct status open_uploads_put(struct server *s, const struct session *from,
     return admitted;
 }
 
+bool open_uploads_ticket(struct server *s, const struct session *from, uint64_t id,
+                         struct digest *out)
+{
+    struct open_upload *u = upload_find(s, from, id);
+    if (u == NULL || u->reserved_bytes == 0 || !may_use_lanes(s, from)) {
+        return false;
+    }
+    if (u->ticket == NULL) {
+        u->ticket = upload_ticket_issue(s->upload_tickets, link_peer(from->link), &u->space,
+                                        u->reserved_bytes);
+    }
+    if (u->ticket != NULL) {
+        *out = *upload_ticket_number(u->ticket);
+    }
+    return u->ticket != NULL;
+}
+
 void open_uploads_job_ended(struct server *s, const struct deploy_job *job, bool committed)
 {
     struct open_upload *only = NULL;
     size_t count = 0;
+    tickets_settle(s);
     for (struct open_upload *u = s->open_uploads; u != NULL; u = u->next) {
         if (u->peer == job->client && u->id == 0) {
             upload_end_soon(u, server_now(s).mono_us);
@@ -287,6 +359,7 @@ void open_uploads_end(struct server *s, uint64_t peer, uint64_t id, bool committ
     const struct session *from = id != 0 ? session_find(s, peer) : NULL;
     struct open_upload *u = from != NULL ? upload_find(s, from, id) : NULL;
     if (u != NULL) {
+        ticket_end(s, u);
         u->uncommitted = u->uncommitted && !committed;
         upload_end(s, u);
     }
@@ -319,6 +392,9 @@ void open_uploads_tick(struct server *s, uint64_t now_us)
 {
     struct open_upload *u, *next;
     DL_FOREACH_SAFE(s->open_uploads, u, next) {
+        if (u->ticket != NULL && !may_use_lanes(s, session_find(s, u->peer))) {
+            ticket_end(s, u);
+        }
         const bool disconnected = session_find(s, u->peer) == NULL;
         if (u->refused || (disconnected && !may_be_restore(s, u))) {
             upload_end_soon(u, now_us);
@@ -338,6 +414,9 @@ void open_uploads_close(struct server *s)
 {
     while (s->open_uploads != NULL) {
         struct open_upload *u = s->open_uploads;
+        if (u->ticket != NULL) {
+            (void)upload_ticket_revoke(s->upload_tickets, u->ticket);
+        }
         DL_DELETE(s->open_uploads, u);
         mem_free(u);
     }

@@ -2,6 +2,9 @@
  *
  *     queries -> a reservation for what the store lacks -> puts -> deploy or image_put -> the end
  *
+ * The puts may come on lanes, with a ticket for the reservation (upload_tickets.h). The ticket ends
+ * with the reservation, the session, the user's right or the leadership, and with a put by message.
+ *
  * While an upload is open, chunk_collector.h spares the chunks that were used since it began. An
  * upload also ends when its client disconnects or is silent. Older clients and restores neither
  * number their uploads nor reserve: each user has one such upload, which is admitted chunk by
@@ -29,6 +32,9 @@ NODISCARD struct status open_uploads_query(struct server *s, const struct sessio
 NODISCARD struct status open_uploads_put(struct server *s, const struct session *from,
                                          const struct chunk_put *put, bool *stores,
                                          struct errmsg *msg);
+/* Gives the ticket for the rest of the upload's reservation. False: there is none. */
+bool open_uploads_ticket(struct server *s, const struct session *from, uint64_t id,
+                         struct digest *out);
 /* Notes the end of a deploy or an image_put that had all its chunks. */
 void open_uploads_job_ended(struct server *s, const struct deploy_job *job, bool committed);
 /* Ends the upload of that session, if it is open. */

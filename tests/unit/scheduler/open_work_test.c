@@ -4,6 +4,7 @@
 
 #include "proto/builders.h"
 #include "proto/routed.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/invocations/open_work.h"
 
 #define SERIAL FAMILY "0000000000000001"
@@ -516,6 +517,25 @@ static void all_work_ends_with_its_right_and_gets_no_later_secret(void **state)
     running[0] = '\0';
 }
 
+/* A namespace that turns private leaves the right to upload for other namespaces. */
+static void the_lanes_of_an_upload_end_with_its_right(void **unused)
+{
+    (void)unused;
+    for (const struct way *y = ways; y < ways + COUNT(ways); y++) {
+        void *state;
+        struct world *w = world_for(&state, &works[STREAM], VERSION_LATEST);
+        (void)snprintf(running, sizeof running, "%s; upload", y->name);
+        y->give(w, y->change == expire ? SHORT_MS : LONG_MS);
+        require(w, gate_may_upload(w->core, w->now, OWNER), "lanes");
+        y->change(w);
+        run(w, SHORT_MS + 2000);
+        const bool lasts = y->reason == NULL || y->change == make_private || y->give == opening;
+        require(w, gate_may_upload(w->core, w->now, OWNER) == lasts, lasts ? "lanes" : "no lanes");
+        (void)world_teardown(&state);
+    }
+    running[0] = '\0';
+}
+
 /* ---- Single rules ---- */
 
 static struct world *with_token(void **state, unsigned kind)
@@ -763,6 +783,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_work_ends_with_its_right_and_gets_no_later_secret),
+        cmocka_unit_test(the_lanes_of_an_upload_end_with_its_right),
         TEST(a_new_token_of_the_same_name_never_reaches_the_sandbox),
         TEST(a_new_token_with_the_same_hash_is_another_owner),
         TEST(a_waiting_hold_gets_no_instance_after_its_right),
