@@ -1,5 +1,5 @@
 /* Passes the messages of builders (proto/builders.h) between their instances and the leader. The
- * agent does not read them and keeps no record of them: the epoch of RUNNER_ASK_MESSAGE tells the
+ * core does not read them and keeps no record of them: the epoch of RUNNER_ASK_MESSAGE tells the
  * builder which requests are lost. */
 #include "agent/core/core_internal.h"
 

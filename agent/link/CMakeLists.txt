@@ -5,4 +5,5 @@ skep_library(agent_link
     message_out.c
     renewal.c
     uplink.c
+    uplink_chunks.c
   LINK skep_join skep_config skep_net skep_pki skep_proto PkgConfig::libuv)

@@ -1,6 +1,7 @@
 #include "agent/link/uplink.h"
 
 #include "agent/link/message_out.h"
+#include "agent/link/uplink_chunks.h"
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/log.h"
@@ -64,6 +65,7 @@ struct uplink {
     size_t requests_count;
     uint64_t number_last;
     struct fair_queue_pool waiting;
+    struct uplink_chunks chunks;
     struct arena arena;    /* of the message being handled */
     struct buffer scratch; /* of the message being sent */
     bool closing;
@@ -84,7 +86,13 @@ static struct peer *peer_of(const struct uplink *u, uint64_t handle)
 bool uplink_send_for(struct uplink *u, uint64_t peer, const char *function, const struct message *m)
 {
     struct peer *p = peer_of(u, peer);
-    return p != NULL && p->open && message_out_send(&p->queue, function, m, &u->scratch);
+    if (p == NULL || !p->open) {
+        return false;
+    }
+    if (!u->closing && uplink_chunks_take(&u->chunks, peer, link_address(p->link), m)) {
+        return true;
+    }
+    return message_out_send(&p->queue, function, m, &u->scratch);
 }
 
 bool uplink_send(struct uplink *u, uint64_t peer, const struct message *m)
@@ -324,6 +332,14 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     arena_reset(&u->arena);
 }
 
+static void on_chunk_reply(void *data, uint64_t peer, const struct message *m)
+{
+    struct uplink *u = data;
+    if (peer_of(u, peer) != NULL) {
+        u->events.message(u->events.data, peer, m);
+    }
+}
+
 static void on_close(void *data, struct link *l, struct status why, const char *reason)
 {
     struct uplink *u = data;
@@ -346,6 +362,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     LOG_INFO("scheduler connection closed", LOG_STR("scheduler", link_peer(l)->name.text),
              LOG_STR("status", status_name(why.code)), LOG_STR("why", reason));
     requests_fail(u, handle);
+    lane_puts_abandon(u->chunks.puts, handle);
     if (open) {
         u->events.peer_close(u->events.data, handle, link_peer(l)->name.text);
     }
@@ -628,6 +645,8 @@ struct status uplink_open(struct uplink **out, uv_loop_t *loop, const struct tls
         mem_free(u);
         return s;
     }
+    u->chunks =
+        (struct uplink_chunks){.loop = loop, .hub = u->hub, .reply = on_chunk_reply, .data = u};
     *out = u;
     return status_ok();
 }
@@ -655,5 +674,6 @@ void uplink_close(struct uplink *u, void (*closed)(void *data), void *data)
     while (u->requests != NULL) {
         request_end(u, u->requests, status_of(STATUS_CANCELED), NULL);
     }
+    uplink_chunks_close(&u->chunks);
     link_hub_close(u->hub, on_hub_closed, u);
 }

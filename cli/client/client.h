@@ -142,6 +142,8 @@ struct client_load {
     uint64_t until_us; /* uv_hrtime() / 1000: no request is made after this; UINT64_MAX: never */
     enum client_fill (*fill)(void *data, uint32_t place, struct message *m);
     void (*done)(void *data, uint32_t place, const struct message *answer, uint64_t took_us);
+    /* May change a request that is about to be repeated. May be NULL. */
+    void (*again)(void *data, struct message *m);
 };
 NODISCARD struct status client_load_run(struct client *c, const struct client_load *load,
                                         struct errmsg *msg);

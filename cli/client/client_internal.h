@@ -66,7 +66,8 @@ struct client {
     const struct client_transport *transport;
     struct gateway *gateway; /* of client_gateway.c */
     struct buffer encode;    /* of client_builder.c */
-    struct message_hub hub;  /* of client_link.c, as are the next five lines */
+    struct message_hub hub;  /* of client_link.c, as are the next six lines */
+    struct lane_puts *lane_puts;
     struct client_listener listener;
     struct identity own;
     bool login; /* the certificate is from skep login */

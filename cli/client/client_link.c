@@ -1,8 +1,10 @@
 /* The client's transport to the schedulers' own port, with a certificate. It dials one scheduler,
- * and the next when that fails or takes DIAL_NEXT_MS. A slot is ready after the hellos. */
+ * and the next when that fails or takes DIAL_NEXT_MS. A slot is ready after the hellos. A chunk_put
+ * with a ticket goes on a lane instead of the link. */
 #include "cli/client/client_internal.h"
 
 #include "common/mem.h"
+#include "common/net/lane_puts.h"
 #include "common/net/tls.h"
 #include "common/pki/pki.h"
 #include "proto/farewell.h"
@@ -118,8 +120,40 @@ static struct status own_blame(const struct client *c, struct status s, struct e
 
 /* ---- The transport ---- */
 
+/* After UNAVAILABLE, the client sends the chunk again without its ticket. */
+static void on_lane_put(void *data, const struct lane_put_tag *tag, bool stored)
+{
+    struct client *c = data;
+    const struct message reply = {.type = MESSAGE_REPLY,
+                                  .request = tag->request,
+                                  .reply = {.code = stored ? STATUS_OK : STATUS_UNAVAILABLE,
+                                            .message = stored ? "" : LANE_PUT_FAILED_TEXT,
+                                            .leader = ""}};
+    client_receive(c, &c->servers[tag->peer], &reply);
+}
+
+static bool lane_takes(struct client *c, const struct server_slot *to, const struct message *m)
+{
+    if (m->type != MESSAGE_CHUNK_PUT || digest_is_zero(&m->chunk_put.ticket)) {
+        return false;
+    }
+    if (c->lane_puts == NULL) {
+        c->lane_puts = mem_must(lane_puts_open(&c->loop, c->hub.links, on_lane_put, c));
+    }
+    const struct lane_put put = {
+        .address = to->address,
+        .ticket = m->chunk_put.ticket,
+        .digest = m->chunk_put.digest,
+        .chunk = m->chunk_put.data,
+        .tag = {.peer = (uint64_t)(to - c->servers), .request = m->request}};
+    return lane_puts_add(c->lane_puts, &put);
+}
+
 static struct status direct_send(struct client *c, struct server_slot *to, const struct message *m)
 {
+    if (lane_takes(c, to, m)) {
+        return status_ok();
+    }
     return message_hub_send(&c->hub, (size_t)(to - c->servers), m);
 }
 
@@ -165,6 +199,7 @@ static const char *direct_cluster(const struct client *c)
 
 static void direct_close(struct client *c)
 {
+    lane_puts_close(c->lane_puts);
     message_hub_close(&c->hub);
     mem_free(c->ca);
     mem_free(c->cert);
@@ -211,6 +246,7 @@ static void on_down(void *data, size_t peer, enum hub_down how, struct status wh
     struct server_slot *s = &c->servers[peer];
     s->ready = false;
     s->failed = true;
+    lane_puts_abandon(c->lane_puts, peer);
     failed_note(c, why.code, how == HUB_INCOMPATIBLE ? NULL : s->address, reason);
     dial_next(c);
     if (how != HUB_DIAL_FAILED && c->listener.data != NULL) {

@@ -107,6 +107,9 @@ void client_load_fill(struct client *c)
 
 static void ask_later(struct client *c, struct ask *a, uint32_t after_ms)
 {
+    if (c->load->again != NULL) {
+        c->load->again(c->load->data, &a->message);
+    }
     c->unsent += a->to != NULL;
     a->to = NULL;
     a->retry_at_us = client_now_us() + (uint64_t)after_ms * 1000;

@@ -1,4 +1,5 @@
-/* Uploads chunks with several in flight, so that the scheduler writes them in batches.
+/* Uploads chunks with several in flight, so that the scheduler writes them in batches. Many chunks
+ * get a ticket from the leader, with which the client or a builder's agent sends them on lanes.
  *
  * Thread: the client's. */
 #ifndef CLI_DEPLOY_CHUNK_UPLOAD_H
@@ -6,8 +7,6 @@
 
 #include "cli/client/client.h"
 #include "common/buffer.h"
-
-enum { CHUNK_UPLOAD_WINDOW = 16 };
 
 struct chunk_upload {
     struct bytes digests; /* of the chunks to send, concatenated */
@@ -18,6 +17,8 @@ struct chunk_upload {
     struct status (*read)(void *data, const struct digest *digest, struct buffer *out,
                           struct errmsg *msg);
     void (*stored)(void *data, size_t count, size_t all); /* after each chunk; may be NULL */
+    /* Makes the reservation again, which a new leader lacks. False as below. May be NULL. */
+    bool (*reserve)(void *data, int *code);
 };
 
 /* False: the first failure was printed, with *code set. */

@@ -117,6 +117,8 @@ static bool sent_are_damaged(const struct transfer *im, uint32_t first)
     return damaged;
 }
 
+static bool reserve(void *data, int *code);
+
 /* Sends what the leader lacks of those chunks. */
 static bool put_some(struct transfer *im, uint32_t first, int *code)
 {
@@ -124,7 +126,8 @@ static bool put_some(struct transfer *im, uint32_t first, int *code)
     struct chunk_upload missing = {.function = im->reservation.function,
                                    .upload = im->reservation.upload,
                                    .data = im,
-                                   .read = chunk_read};
+                                   .read = chunk_read,
+                                   .reserve = reserve};
     im->next = first;
     const bool ok = query_some(im, first, &a, &missing.digests, code) &&
                     chunk_upload_run(im->to->client, &missing, code);
@@ -149,8 +152,9 @@ static uint64_t missing_bytes(const struct image_map *m, const struct digests *m
 }
 
 /* Reserves space for the chunks that the leader lacks, and for the lists. */
-static bool reserve(struct transfer *im, int *code)
+static bool reserve(void *data, int *code)
 {
+    struct transfer *im = data;
     const struct image_map *m = im->stored;
     struct digests missing = {.count = 0};
     bool ok = true;
