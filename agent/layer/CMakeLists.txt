@@ -2,8 +2,7 @@
 skep_library(agent_layer
   SOURCES
     host_ids.c
-    layer_image.c
     layer_mount.c
     layer_pack.c
     layer_view.c
-  LINK agent_loop_device skep_common)
+  LINK agent_loop_device skep_layer_image skep_common)

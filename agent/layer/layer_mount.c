@@ -1,9 +1,9 @@
 #include "agent/layer/layer_mount.h"
 
 #include "agent/artifact/loop_device.h"
-#include "agent/layer/layer_image.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/formats/layer_image.h"
 
 #include <dirent.h>
 #include <linux/loop.h>

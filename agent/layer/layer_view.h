@@ -7,7 +7,7 @@
 #ifndef AGENT_LAYER_LAYER_VIEW_H
 #define AGENT_LAYER_LAYER_VIEW_H
 
-#include "agent/layer/layer_image.h"
+#include "common/formats/layer_image.h"
 
 #include <sys/stat.h>
 

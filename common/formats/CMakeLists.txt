@@ -7,3 +7,5 @@ skep_library(skep_formats
     yamldoc.c
     yamlkeys.c
   LINK skep_common PkgConfig::libyaml)
+# Apart, since skep-cell needs only this part.
+skep_library(skep_layer_image SOURCES layer_image.c LINK skep_common)

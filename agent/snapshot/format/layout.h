@@ -77,7 +77,7 @@ enum snapshot_expected {
 /* The same for a directory whose content the revision determines: a layer's, or an image's "/". */
 #define SNAPSHOT_IMMUTABLE_PREFIX "immutable:"
 /* Stands before the identity (checkpoint/credentials.h) of an instance with a writable root. Its
- * memory begins with the root's changes, as a layer (agent/layer/layer_image.h). */
+ * memory begins with the root's changes, as a layer (common/formats/layer_image.h). */
 #define SNAPSHOT_WRITABLE_PREFIX "writable:"
 
 enum snapshot_section_kind {

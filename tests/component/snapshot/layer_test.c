@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "agent/layer/layer_image.h"
 #include "agent/layer/layer_mount.h"
 #include "agent/layer/layer_pack.h"
 #include "common/cleanup.h"
+#include "common/formats/layer_image.h"
 #include "common/mem.h"
 
 #include <fcntl.h>

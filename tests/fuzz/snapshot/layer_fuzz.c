@@ -1,10 +1,10 @@
 /* The listing of a layer from another node: it is refused, or its image passes the verification.
  * The input is a byte with the number of entries, the entries, and the text. It is also tried as a
  * whole file. */
-#include "agent/layer/layer_image.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/formats/layer_image.h"
 #include "tests/lib/fuzz_seeds.h"
 
 #include <string.h>

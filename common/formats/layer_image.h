@@ -1,5 +1,5 @@
-/* The file of a layer that holds the changes of a writable root. It is an erofs image that also
- * contains its own listing:
+/* The file of a layer that holds weights, or the changes of a writable root. It is an erofs image
+ * that also contains its own listing:
  *
  *     header and superblock | zeros | contents of files | listing | inodes and directories | zeros
  *
@@ -8,8 +8,8 @@
  * function's bytes away from the places where udev looks for RAID signatures on a loop device.
  *
  * Thread: any, blocking; no shared state. */
-#ifndef AGENT_LAYER_LAYER_IMAGE_H
-#define AGENT_LAYER_LAYER_IMAGE_H
+#ifndef COMMON_FORMATS_LAYER_IMAGE_H
+#define COMMON_FORMATS_LAYER_IMAGE_H
 
 #include "common/buffer.h"
 
@@ -59,5 +59,10 @@ NODISCARD struct status layer_image_write(int fd, const struct layer_listing *li
 /* Checks that the file begins with an image that layer_image_write could have written, and returns
  * the size of that image. CORRUPT, IO, NOMEM. */
 NODISCARD struct status layer_image_verify(int fd, uint64_t *bytes, struct errmsg *msg);
+/* The same, and it fills an empty listing. The caller closes its buffers, also after a failure. */
+NODISCARD struct status layer_image_read(int fd, struct layer_listing *listing, uint64_t *bytes,
+                                         struct errmsg *msg);
+/* Whether the file begins with the header of such an image. */
+bool layer_image_is(int fd);
 
 #endif

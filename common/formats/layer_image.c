@@ -1,4 +1,4 @@
-#include "agent/layer/layer_image.h"
+#include "common/formats/layer_image.h"
 
 #include "common/file.h"
 #include "common/formats/erofs_layout.h"
@@ -406,11 +406,24 @@ static struct status image_compare(int fd, const struct layer_listing *l, uint64
     return status_ok();
 }
 
+struct status layer_image_read(int fd, struct layer_listing *listing, uint64_t *bytes,
+                               struct errmsg *msg)
+{
+    TRY(listing_read(fd, listing, msg));
+    return image_compare(fd, listing, bytes, msg);
+}
+
+bool layer_image_is(int fd)
+{
+    char magic[sizeof MAGIC - 1];
+    return file_read_at(fd, magic, sizeof magic, 0) == sizeof magic &&
+           memcmp(magic, MAGIC, sizeof magic) == 0;
+}
+
 struct status layer_image_verify(int fd, uint64_t *bytes, struct errmsg *msg)
 {
     struct layer_listing l = {0};
-    struct status s = listing_read(fd, &l, msg);
-    s = status_is_ok(s) ? image_compare(fd, &l, bytes, msg) : s;
+    const struct status s = layer_image_read(fd, &l, bytes, msg);
     buffer_close(&l.entries);
     buffer_close(&l.text);
     return s;
