@@ -1,5 +1,5 @@
 # Apart, for the pure folders: it touches no disk.
-skep_library(skep_digest SOURCES digest.c hmac.c image_map.c LINK skep_function skep_common PkgConfig::openssl)
+skep_library(skep_digest SOURCES digest.c hmac.c image_map.c image_name.c LINK skep_function skep_common PkgConfig::openssl)
 # Bytes on a disk that are named by their digest.
 skep_library(skep_store
   SOURCES

@@ -80,8 +80,7 @@ static struct status forms_check(const struct image_spec *s, struct errmsg *msg)
 {
     const struct image_lists stored = image_spec_stored(s), fixed = image_spec_fixed(s);
     TRY(image_lists_check(&stored, msg));
-    const bool is_layer = image_is_owned(s) && layer_name_is(s->name);
-    if (image_spec_has_both_forms(s) || (image_spec_omits_fixed(s) && !is_layer)) {
+    if (image_spec_has_both_forms(s)) {
         return image_lists_check(&fixed, msg);
     }
     return (s->content_chunks > 0 ? s->lists : s->content_lists).size == 0
@@ -555,6 +554,13 @@ static struct status parent_check(const struct image_table *t, const struct imag
                              parent->pin);
 }
 
+bool images_need_fixed_lists(const struct catalog *c, const struct image_spec *spec)
+{
+    const bool is_layer = image_is_owned(spec) && layer_name_is(spec->name);
+    const uint32_t optional_since = is_layer ? LAYER_STACKS_VERSION : IMAGE_NAME_VERSION;
+    return image_spec_omits_fixed(spec) && catalog_cluster_version(c) < optional_since;
+}
+
 struct status images_put_check(const struct catalog *c, const struct command_image_put *put,
                                struct errmsg *msg)
 {
@@ -564,7 +570,7 @@ struct status images_put_check(const struct catalog *c, const struct command_ima
     if (catalog_cluster_version(c) < IMAGE_RUN_VERSION) {
         TRY(check_texts("env", spec->env, spec->env_count, IMAGE_ENV_MAX, msg));
     }
-    if (image_spec_omits_fixed(spec) && catalog_cluster_version(c) < LAYER_STACKS_VERSION) {
+    if (images_need_fixed_lists(c, spec)) {
         const struct image_lists fixed = image_spec_fixed(spec);
         TRY(image_lists_check(&fixed, msg));
     }

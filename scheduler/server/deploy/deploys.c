@@ -410,13 +410,6 @@ static const struct catalog_image *version_find(const struct server *s,
     return images_find(&core_catalog(s->core)->images, ref);
 }
 
-/* The stored chunks of such a version are collected afterwards, while functions may use it. */
-static bool replaces_chunks(const struct server *s, const struct image_spec *spec)
-{
-    const struct catalog_image *known = version_find(s, spec);
-    return known != NULL && known->spec.content_chunks == 0 && spec->content_chunks > 0;
-}
-
 /* During a long upload, the client puts the finished layers of a stack again, to keep them. */
 static bool is_renewal(const struct server *s, const struct image_spec *spec)
 {
@@ -434,6 +427,24 @@ static bool is_built(const struct server *s, const struct image_spec *spec)
     return known != NULL && known->spec.built;
 }
 
+/* After UNSUPPORTED, the client tries an older form. */
+static struct status form_check(const struct server *s, const struct image_spec *spec,
+                                struct errmsg *msg)
+{
+    const uint32_t version = core_cluster_version(s->core);
+    if (spec->content_chunks > 0 && version < IMAGE_CONTENT_VERSION) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "content-defined chunks need cluster version %d", IMAGE_CONTENT_VERSION);
+    }
+    if (version < IMAGE_NAME_VERSION && (images_need_fixed_lists(core_catalog(s->core), spec) ||
+                                         image_spec_is_named_by_lists(spec))) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "this form of image needs cluster version %d; see skep cluster finalize",
+                           IMAGE_NAME_VERSION);
+    }
+    return status_ok();
+}
+
 /* Also a known version is verified: it may be deleted before this command is applied. */
 static struct status image_fill(struct server *s, const struct session *from,
                                 struct deploy_job *job, const struct image_put *put,
@@ -449,10 +460,7 @@ static struct status image_fill(struct server *s, const struct session *from,
         TRY(is_built(s, &spec) ? status_ok()
                                : status_fail(msg, STATUS_DENIED, IMAGE_NOT_BUILT_TEXT));
     }
-    if (put->spec->content_chunks > 0 && core_cluster_version(s->core) < IMAGE_CONTENT_VERSION) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "content-defined chunks need cluster version %d", IMAGE_CONTENT_VERSION);
-    }
+    TRY(form_check(s, put->spec, msg));
     TRY(images_layer_check(&core_catalog(s->core)->images, put->spec, msg));
     TRY(image_quota_check(core_catalog(s->core), &spec, msg));
     TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
@@ -463,9 +471,7 @@ static struct status image_fill(struct server *s, const struct session *from,
         job->image.build_keys = bytes_of(NULL, 0);
     }
     TRY(image_proof_new(&job->image, &job->check.proof));
-    if (replaces_chunks(s, &job->image)) {
-        image_proof_hash_all(job->check.proof);
-    } else if (is_renewal(s, &job->image)) {
+    if (is_renewal(s, &job->image)) {
         image_proof_hash_none(job->check.proof);
     }
     return status_ok();
@@ -560,6 +566,7 @@ static struct status save_fill(struct server *s, struct deploy_job *job,
     (void)snprintf(job->by, sizeof job->by, "%s", commit->by);
     TRY(job_admit(s, &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = *put}, job, msg));
     TRY(uploads_save_check(s->core, put->spec, msg));
+    TRY(form_check(s, put->spec, msg));
     TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
     TRY(image_spec_copy(&job->arena, put->spec, &job->image));
     TRY(image_proof_new(&job->image, &job->check.proof));

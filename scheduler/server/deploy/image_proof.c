@@ -3,11 +3,14 @@
 #include "common/mem.h"
 #include "scheduler/server/deploy/image_chunks.h"
 
+#include <inttypes.h>
+
 enum { STEP_LOOKUPS = 4096, STEP_READS = 128 };
 
 struct image_proof {
     const struct image_spec *spec;
     bool hashes;
+    bool named_by_lists;
     bool suspects; /* the image has not matched, so each chunk is verified too */
     uint64_t count_before_ms;
     uint64_t *renewed_bytes; /* may be NULL */
@@ -29,14 +32,10 @@ struct status image_proof_new(const struct image_spec *spec, struct image_proof 
         return status_of(STATUS_NOMEM);
     }
     p->spec = spec;
-    p->hashes = image_is_owned(spec);
+    p->named_by_lists = image_spec_is_named_by_lists(spec);
+    p->hashes = !p->named_by_lists;
     *out = p;
     return status_ok();
-}
-
-void image_proof_hash_all(struct image_proof *p)
-{
-    p->hashes = true;
 }
 
 void image_proof_hash_none(struct image_proof *p)
@@ -146,6 +145,23 @@ static struct status chunk_hash(struct image_proof *p, const struct chunk_store 
     return status_ok();
 }
 
+/* A chunk of another size is read, since the disk may have cut it short. */
+static struct status size_check(struct image_proof *p, const struct chunk_store *chunks,
+                                struct errmsg *msg)
+{
+    const struct image_chunk *c = &p->stored.chunks[p->found];
+    if (chunk_store_bytes_before(chunks, &c->digest, UINT64_MAX) == c->size) {
+        return status_ok();
+    }
+    TRY(chunk_store_read(chunks, &c->digest, &p->chunk, msg));
+    if (p->chunk.size != c->size) {
+        return status_fail(msg, STATUS_INVALID,
+                           "image %s: its list gives %" PRIu64 " bytes for a chunk of %zu",
+                           p->spec->name, c->size, p->chunk.size);
+    }
+    return status_ok();
+}
+
 struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks,
                                struct errmsg *msg)
 {
@@ -157,6 +173,9 @@ struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks
             return status_ok();
         }
         TRY(renew(p, chunks, image_proof_chunk(p)));
+        if (p->named_by_lists) {
+            TRY(size_check(p, chunks, msg));
+        }
     }
     struct status s = status_ok();
     for (unsigned n = 0; n < STEP_READS && p->hashed < p->stored.count && status_is_ok(s); n++) {

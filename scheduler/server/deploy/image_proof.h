@@ -1,6 +1,9 @@
-/* Verifies that the store has all chunks of an image and, for an image of a namespace, that they
- * are the file that its digest and size name. Nodes keep images by digest, so a namespace that
- * could claim a digest would get another namespace's files.
+/* Verifies that the store has all chunks of an image, and that they are the file that its digest
+ * and size name. Nodes keep images by digest and check only chunks, so a namespace that could claim
+ * a digest would get another namespace's files, or give it its own.
+ *
+ * The chunks are read only if the digest is that of the file. A digest of the lists
+ * (common/store/image_name.h) leaves only their sizes to check, which the quota relies on.
  *
  * Thread: the loop's, but a step may run on any thread. */
 #ifndef SCHEDULER_SERVER_DEPLOY_IMAGE_PROOF_H
@@ -14,8 +17,6 @@ struct image_proof;
 
 /* Reads nothing. The spec must outlive the proof. NOMEM. */
 NODISCARD struct status image_proof_new(const struct image_spec *spec, struct image_proof **out);
-/* Before the first step: also a shared image must be the file that its digest names. */
-void image_proof_hash_all(struct image_proof *p);
 /* Before the first step: an earlier proof has shown that these lists give that file. */
 void image_proof_hash_none(struct image_proof *p);
 /* The proof renews the image's chunks. Before the first step: it adds the sizes of those that were

@@ -12,6 +12,8 @@
 #include "tests/unit/scheduler/five_members.h"
 #include "tests/unit/scheduler/world.h"
 
+#include <openssl/evp.h>
+
 struct fixture {
     struct world *world;
     struct folder folder;
@@ -353,6 +355,92 @@ static void a_proof_tells_a_damaged_chunk_from_a_false_digest(void **state)
     mem_free(b);
 }
 
+static void name_by_lists(struct fixture *f, struct both_forms *b)
+{
+    const struct image_map map = {IMAGE_BYTES, true, b->content, PARTS};
+    b->content_list = list_stored(f, map);
+    b->spec.lists = bytes_of(NULL, 0);
+    assert_int_equal(image_name_of_map(&map, &b->spec.digest).code, STATUS_OK);
+}
+
+static void chunk_replace(struct fixture *f, const struct digest *chunk, struct bytes data)
+{
+    struct chunk_file files[2];
+    (void)chunk_files_of(f->server.chunks, chunk, files);
+    assert_int_equal(unlinkat(f->server.chunks->folder, files[0].name, 0), 0);
+    assert_true(file_write_path(f->server.chunks->folder, files[0].name, O_CREAT, 0600, data));
+}
+
+static void a_digest_of_lists_is_proved_without_reading_chunks(void **state)
+{
+    struct fixture *f = *state;
+    struct both_forms *b = both_forms_new(f);
+    name_by_lists(f, b);
+    chunk_replace(f, &b->content[1].digest, bytes_of(b->data, PART_BYTES));
+    assert_int_equal(proof_of(f, &b->spec), STATUS_OK);
+    chunk_replace(f, &b->content[1].digest, bytes_of(b->data, PART_BYTES - 1));
+    assert_int_equal(proof_of(f, &b->spec), STATUS_CORRUPT);
+    mem_free(b);
+}
+
+static void a_digest_of_lists_fits_no_other_lists_or_sizes(void **state)
+{
+    struct fixture *f = *state;
+    struct both_forms *b = both_forms_new(f);
+    name_by_lists(f, b);
+    b->spec.lists = bytes_of(&b->fixed_list, DIGEST_BYTES);
+    assert_int_equal(proof_of(f, &b->spec), STATUS_INVALID);
+    name_by_lists(f, b);
+    b->content[0] = b->content[1];
+    b->content_list = list_stored(f, (struct image_map){IMAGE_BYTES, true, b->content, PARTS});
+    assert_int_equal(proof_of(f, &b->spec), STATUS_INVALID);
+    name_by_lists(f, b);
+    assert_int_equal(proof_of(f, &b->spec), STATUS_OK);
+    b->content[0].size++;
+    b->content[1].size--;
+    name_by_lists(f, b);
+    assert_int_equal(proof_of(f, &b->spec), STATUS_INVALID);
+    mem_free(b);
+}
+
+static void the_text_that_names_a_layer_is_no_image_with_its_digest(void **state)
+{
+    struct fixture *f = *state;
+    struct both_forms *b = both_forms_new(f);
+    struct buffer text = {0};
+    struct digest name;
+    name_by_lists(f, b);
+    assert_int_equal(buffer_append(&text, "skep layer 1\n", 13).code, STATUS_OK);
+    assert_int_equal(buffer_put_u64(&text, IMAGE_BYTES).code, STATUS_OK);
+    assert_int_equal(buffer_put_u32(&text, PARTS).code, STATUS_OK);
+    assert_int_equal(buffer_append(&text, &b->content_list, DIGEST_BYTES).code, STATUS_OK);
+    assert_int_equal(EVP_Digest(text.data, text.size, name.v, NULL, EVP_sha512_256(), NULL), 1);
+    assert_memory_equal(&name, &b->spec.digest, sizeof name);
+    struct image_chunk only = {stored(f, bytes_of(text.data, text.size)), 0, text.size};
+    b->content_list = list_stored(f, (struct image_map){text.size, true, &only, 1});
+    b->spec.bytes = text.size;
+    b->spec.content_chunks = 1;
+    assert_int_equal(proof_of(f, &b->spec), STATUS_INVALID);
+    b->spec.digest = only.digest;
+    assert_int_equal(proof_of(f, &b->spec), STATUS_OK);
+    buffer_close(&text);
+    mem_free(b);
+}
+
+/* Nodes would keep its chunks under the digest of a namespace's layer. */
+static void a_shared_image_cannot_claim_a_digest(void **state)
+{
+    struct fixture *f = *state;
+    struct both_forms *b = both_forms_new(f);
+    struct image_proof *p;
+    b->spec.digest.v[0]++;
+    assert_int_equal(image_proof_new(&b->spec, &p).code, STATUS_OK);
+    assert_int_equal(image_proof_step(p, f->server.chunks, NULL).code, STATUS_OK);
+    assert_int_equal(image_proof_step(p, f->server.chunks, NULL).code, STATUS_INVALID);
+    image_proof_free(p);
+    mem_free(b);
+}
+
 /* Images of over 40,000 chunks each, which differ in the last. */
 static void large_images_are_listed_before_any_chunk_goes(void **state)
 {
@@ -519,6 +607,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CHUNKS(an_image_must_have_the_digest_and_size_that_it_claims),
         CHUNKS(only_the_last_chunk_of_an_image_may_be_short),
+        CHUNKS(a_digest_of_lists_is_proved_without_reading_chunks),
+        CHUNKS(a_digest_of_lists_fits_no_other_lists_or_sizes),
+        CHUNKS(the_text_that_names_a_layer_is_no_image_with_its_digest),
+        CHUNKS(a_shared_image_cannot_claim_a_digest),
         CHUNKS(both_forms_of_an_image_must_be_the_same_file),
         CHUNKS(a_proof_tells_a_damaged_chunk_from_a_false_digest),
         CHUNKS(large_images_are_listed_before_any_chunk_goes),

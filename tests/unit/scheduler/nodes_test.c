@@ -7,6 +7,8 @@
 
 #include "common/function/image_ref.h"
 #include "common/silence.h"
+#include "common/store/digest.h"
+#include "common/store/image_name.h"
 #include "proto/stored_kind.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -729,27 +731,20 @@ static void an_image_with_a_gpu_waits_for_a_cdi_file(void **state)
     forget_lines(w);
 }
 
-static void an_image_over_4_gib_needs_an_agent_of_version_9(void **state)
+/* Of two agents, only that of this version starts a function with the image. */
+static void image_needs_agent(struct world *w, struct image_spec *image, uint32_t version)
 {
     enum { AGENT_PEERS = 100 };
-    struct world *w = *state;
-    static const uint8_t lists[3 * DIGEST_BYTES];
     char ref[IMAGE_REF_BYTES];
-    struct image_spec image = {.name = "root",
-                               .digest = {{1}},
-                               .bytes = IMAGE_FIXED_BYTES_MAX + 1,
-                               .content_lists = bytes_of(lists, sizeof lists),
-                               .content_chunks = 20000,
-                               .workdir = ""};
-    const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &image}};
+    const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = image}};
     assert_int_equal(world_apply(w, &put).code, STATUS_OK);
-    image_ref_format(image.name, &image.digest, ref);
+    image_ref_format(image->name, &image->digest, ref);
     w->spec.image = ref;
     world_deploy(w, "p", 2);
     set_mode(w, "node.cordon");
     for (unsigned n = 2; n <= 3; n++) {
         agent_open(w, n);
-        core_agent_speaks(w->core, AGENT_PEERS + n, 6 + n);
+        core_agent_speaks(w->core, AGENT_PEERS + n, version + n - 3);
         forget_lines(w);
         agent_register_empty(w, n);
         if (n == 2) {
@@ -759,6 +754,41 @@ static void an_image_over_4_gib_needs_an_agent_of_version_9(void **state)
     }
     assert_non_null(strstr(w->text, "a3 start i1 p\n"));
     forget_lines(w);
+}
+
+static void content_defined_chunks_need_an_agent_of_version_9(void **state)
+{
+    static const uint8_t list[DIGEST_BYTES];
+    struct image_spec image = {.name = "root",
+                               .digest = {{1}},
+                               .bytes = 1,
+                               .lists = bytes_of(list, sizeof list),
+                               .content_lists = bytes_of(list, sizeof list),
+                               .content_chunks = 1,
+                               .workdir = ""};
+    image_needs_agent(*state, &image, 9);
+}
+
+static void a_digest_of_lists_needs_an_agent_of_version_21(void **state)
+{
+    struct image_chunk only = {.size = 1};
+    const struct image_map map = {1, true, &only, 1};
+    struct buffer list = {0};
+    struct digest list_digest = {{0}};
+    struct image_spec image = {.name = "root",
+                               .bytes = 1,
+                               .content_lists = bytes_of(&list_digest, sizeof list_digest),
+                               .content_chunks = 1,
+                               .workdir = ""};
+    assert_int_equal(image_map_list(&map, 0, &list).code, STATUS_OK);
+    assert_int_equal(digest_of(&(struct bytes){list.data, list.size}, 1, &list_digest).code,
+                     STATUS_OK);
+    buffer_close(&list);
+    assert_int_equal(image_name_of_map(&map, &image.digest).code, STATUS_OK);
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version.version = IMAGE_NAME_VERSION};
+    assert_int_equal(world_apply(*state, &raise).code, STATUS_OK);
+    image_needs_agent(*state, &image, 21);
 }
 
 /* Node n, at an address where others can have what it has; nothing runs there. */
@@ -992,7 +1022,8 @@ int main(void)
         LED(a_removed_node_is_lost_at_once_and_forgotten_when_it_goes),
         LED(labels_decide_where_a_function_may_run),
         LED(an_image_with_a_gpu_waits_for_a_cdi_file),
-        LED(an_image_over_4_gib_needs_an_agent_of_version_9),
+        LED(content_defined_chunks_need_an_agent_of_version_9),
+        LED(a_digest_of_lists_needs_an_agent_of_version_21),
         LED(functions_with_an_image_go_where_it_can_be_mounted),
         LED(a_node_gets_work_once_it_has_started_a_cell),
         LED(a_node_gains_images_and_egress_by_a_heartbeat),

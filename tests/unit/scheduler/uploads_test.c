@@ -1,5 +1,6 @@
 /* What a namespace's uploads and deploys may take of a scheduler. The server here has no links,
  * so no deploy finds its majority until a test gives it one. */
+#include "common/store/image_name.h"
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queue.h"
 #include "scheduler/server/deploy/chunk_sweep.h"
@@ -377,6 +378,41 @@ static void the_lists_of_an_image_are_read_off_the_loop(void **state)
     said("the image's chunk lists do not fit its size");
 }
 
+static enum status_code newer_form_put(const char *name, bool named_by_lists)
+{
+    struct image_chunk only = {.digest = chunk_n("shop", 0).digest, .size = BYTES};
+    const struct digest list = list_of_one(only.digest, true);
+    struct image_spec spec = {.name = name,
+                              .space = "shop",
+                              .workdir = "",
+                              .digest = only.digest,
+                              .bytes = BYTES,
+                              .content_lists = bytes_of(&list, sizeof list),
+                              .content_chunks = 1};
+    if (named_by_lists) {
+        const struct image_map map = {BYTES, true, &only, 1};
+        assert_int_equal(image_name_of_map(&map, &spec.digest).code, STATUS_OK);
+    }
+    image_put_receive(
+        &f.server, &f.user,
+        &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec, .function = ""}});
+    threads_finish();
+    return f.code;
+}
+
+/* CONFLICT means that the leader waits for the chunk. */
+static void newer_forms_of_images_wait_for_version_21(void **state)
+{
+    version(*state, IMAGE_NAME_VERSION - 1);
+    assert_int_equal(newer_form_put("a", false), STATUS_UNSUPPORTED);
+    assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", false), STATUS_CONFLICT);
+    assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", true), STATUS_UNSUPPORTED);
+    said("needs cluster version 21");
+    version(*state, IMAGE_NAME_VERSION);
+    assert_int_equal(newer_form_put("a", false), STATUS_CONFLICT);
+    assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", true), STATUS_CONFLICT);
+}
+
 static void a_damaged_list_is_removed(void **state)
 {
     char hex[DIGEST_STRING_BYTES], name[128], path[PATH_BYTES];
@@ -537,6 +573,7 @@ int main(void)
         TEST(no_client_puts_a_step_or_a_saved_sandbox),
         TEST(the_lists_of_an_image_are_read_off_the_loop),
         TEST(a_damaged_list_is_removed),
+        TEST(newer_forms_of_images_wait_for_version_21),
         TEST(a_collection_under_way_spares_an_image_once_it_is_listed),
         TEST(only_the_same_file_replaces_the_chunks_of_a_shared_image),
         TEST(a_deploy_does_not_reach_a_later_namespace_of_the_same_name),
