@@ -11,6 +11,7 @@ skep_library(agent_artifact
     disk_probe.c
     ephemeral_fs.c
     erofs_unpack.c
+    image_check.c
     image_draft.c
     image_fetch.c
     image_file.c
@@ -23,4 +24,4 @@ skep_library(agent_artifact
     image_store_scrub.c
     source_pace.c
     vault.c
-  LINK agent_disk agent_loop_device skep_config skep_function_files skep_net skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)
+  LINK agent_disk agent_loop_device skep_config skep_function_files skep_layer_image skep_net skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)

@@ -144,21 +144,6 @@ struct status image_file_put(const char *folder, const struct digest *image,
     return file_write_at(fd, data, chunk->offset) ? status_ok() : fail(part, "write", errno, msg);
 }
 
-static struct status range_hash(int fd, uint64_t from, uint64_t to, struct digester *d,
-                                struct errmsg *msg)
-{
-    struct buffer piece = {0};
-    struct status s = status_of(fd >= 0 ? STATUS_OK : status_from_errno(errno));
-    for (uint64_t at = from; at < to && status_is_ok(s); at += piece.size) {
-        s = file_range_read(fd, at,
-                            to - at < IMAGE_CHUNK_BYTES ? (size_t)(to - at) : IMAGE_CHUNK_BYTES,
-                            &piece, "", NULL);
-        s = status_is_ok(s) ? digester_add(d, bytes_of(piece.data, piece.size)) : s;
-    }
-    buffer_close(&piece);
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "read the file: %s", status_text(s.code));
-}
-
 /* After a failed write the page cache holds what the disk lacks, and the next fetch would take the
  * file for good. */
 static struct status part_lose(const char *part, int error, struct errmsg *msg)
@@ -180,17 +165,6 @@ struct status image_file_flush(const char *folder, const struct digest *image, s
     const unsigned how = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE;
     if (sync_file_range(fd, 0, 0, how) != 0 && (errno == EIO || errno == ENOSPC)) {
         return part_lose(part, errno, msg);
-    }
-    return status_ok();
-}
-
-struct status image_file_hash(const char *folder, const struct digest *image, uint64_t from,
-                              uint64_t to, struct digester *d, struct errmsg *msg)
-{
-    AUTO_CLOSE int fd = file_open(folder, image, "erofs", O_RDONLY);
-    TRY(range_hash(fd, from, to, d, msg));
-    if (from > 0) {
-        (void)posix_fadvise(fd, (off_t)from, (off_t)(to - from), POSIX_FADV_DONTNEED);
     }
     return status_ok();
 }

@@ -46,11 +46,6 @@ NODISCARD struct status image_file_put(const char *folder, const struct digest *
  * part file is removed). */
 NODISCARD struct status image_file_flush(const char *folder, const struct digest *image,
                                          struct errmsg *msg);
-/* Adds a range of the complete file to the digester. Ranges after the first do not stay in the page
- * cache. NOT_FOUND, IO, NOMEM. */
-NODISCARD struct status image_file_hash(const char *folder, const struct digest *image,
-                                        uint64_t from, uint64_t to, struct digester *d,
-                                        struct errmsg *msg);
 /* Syncs the part file, and gives it its name. IO, LIMIT. */
 NODISCARD struct status image_file_finish(const char *folder, const struct digest *image,
                                           struct errmsg *msg);

@@ -47,7 +47,7 @@ static void image_free(struct image *i)
     CHECK(i->fetch == NULL && i != i->store->scrubbed);
     CHECK(i->waits == NULL);
     buffer_close(&i->lists);
-    digester_close(&i->scrub);
+    image_check_close(&i->scrub);
     HASH_DEL(i->store->images, i);
     mem_free(i);
 }
@@ -76,28 +76,12 @@ static void free_all(struct image_store *s)
 
 /* ---- On the thread pool ---- */
 
-/* Hashes the file from `from` to the work's end, and compares once all its bytes are hashed. */
-static struct status range_check(struct work *w, struct digester *d, uint64_t from, uint64_t bytes)
-{
-    const struct image *i = w->image;
-    struct digest actual;
-    TRY(image_file_hash(i->store->folder, &i->id, from, w->until, d, &w->msg));
-    if (w->until < bytes) {
-        return status_ok();
-    }
-    TRY(digester_finish(d, &actual));
-    return digest_compare(&actual, &i->id) == 0
-               ? status_ok()
-               : status_fail(&w->msg, STATUS_CORRUPT, "the file has the wrong digest");
-}
-
 static struct status mount_checked(struct work *w)
 {
     struct image *i = w->image;
-    struct digester d = {0};
-    const struct status s = w->until == 0 ? status_ok() : range_check(w, &d, 0, w->until);
-    digester_close(&d);
-    TRY(s);
+    if (w->until > 0) {
+        TRY(image_check_all(i->store->folder, &i->id, w->until, &w->msg));
+    }
     const struct status mounted = image_file_mount(i->store->folder, &i->id, &w->msg);
     return mounted.code != STATUS_UNSUPPORTED
                ? mounted
@@ -121,7 +105,7 @@ static void on_work(uv_work_t *work)
         image_file_evict(i->store->folder, &i->id);
         break;
     case WORK_SCRUB:
-        w->status = range_check(w, &i->scrub, i->scrubbed_bytes, i->scrub_bytes);
+        w->status = image_check_step(&i->scrub, i->store->folder, &i->id, w->until, &w->msg);
         break;
     }
 }

@@ -2,6 +2,7 @@
 #ifndef AGENT_ARTIFACT_IMAGE_STORE_INTERNAL_H
 #define AGENT_ARTIFACT_IMAGE_STORE_INTERNAL_H
 
+#include "agent/artifact/image_check.h"
 #include "agent/artifact/image_fetch.h"
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/image_store.h"
@@ -53,8 +54,8 @@ struct image {
     struct image_fetch *fetch;
     uint64_t number; /* of the fetch */
     bool again;      /* the file was here, and could not be mounted */
-    uint64_t scrub_since_ms, scrub_bytes, scrubbed_bytes;
-    struct digester scrub;
+    uint64_t scrub_since_ms, scrub_bytes;
+    struct image_check scrub;
     UT_hash_handle hh;
 };
 
@@ -62,7 +63,7 @@ struct work {
     uv_work_t work;
     enum work_kind kind;
     struct image *image;
-    uint64_t until; /* SCRUB: the end of its slice. MOUNT: the size to check first; 0: none */
+    uint64_t until; /* SCRUB: the file's size. MOUNT: the size to check first; 0: none */
     struct status status;
     struct errmsg msg;
 };

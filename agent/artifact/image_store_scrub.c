@@ -2,8 +2,6 @@
 #include "agent/artifact/image_store_internal.h"
 #include "common/log.h"
 
-enum { SCRUB_SLICE_BYTES = 16 << 20 };
-
 void image_store_scrub_want(struct image *i)
 {
     if (i->file == FILE_FOUND &&
@@ -21,9 +19,7 @@ static void scrub_next(struct image_store *s)
             (s->starting && uv_now(s->loop) - i->scrub_since_ms < IMAGE_STORE_YIELD_MS_MAX)) {
             continue;
         }
-        const uint64_t until = i->scrubbed_bytes + SCRUB_SLICE_BYTES;
-        if (status_is_ok(image_store_work_start(i, WORK_SCRUB,
-                                                until < i->scrub_bytes ? until : i->scrub_bytes))) {
+        if (status_is_ok(image_store_work_start(i, WORK_SCRUB, i->scrub_bytes))) {
             s->scrubbed = i;
         }
     }
@@ -55,14 +51,15 @@ void image_store_slice_ended(struct image *i, const struct work *w)
     } else if (code == STATUS_NOT_FOUND) {
         i->file = FILE_INCOMPLETE; /* A mount keeps the file that was removed. */
     } else if (code != STATUS_OK) {
-        digester_close(&i->scrub);
-        i->scrubbed_bytes = 0;
+        image_check_close(&i->scrub);
         return; /* The next tick begins again. */
-    } else if (w->until == i->scrub_bytes) {
+    } else if (i->scrub.pass == IMAGE_CHECK_PASSED) {
         LOG_INFO("image scrubbed", LOG_STR("digest", hex));
         i->file = FILE_CHECKED;
     }
-    i->scrubbed_bytes = w->until;
+    if (i->file != FILE_SCRUBBING) {
+        image_check_close(&i->scrub);
+    }
     scrub_next(i->store);
 }
 
