@@ -2,10 +2,12 @@
 
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/reservation.h"
+#include "cli/image/image_cutting.h"
 #include "cli/image/meter.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 #include "common/store/digest.h"
+#include "common/store/image_name.h"
 #include "proto/upload_refusal.h"
 
 #include <inttypes.h>
@@ -27,6 +29,7 @@ struct transfer {
     const struct image_built *image;
     struct reservation reservation;
     const struct image_map *stored; /* the form that the cluster gets */
+    struct image_map fixed;         /* empty unless an older cluster needs it */
     struct digest fixed_lists[IMAGE_LISTS_MAX], content_lists[IMAGE_CONTENT_LISTS_MAX];
     bool *sent;      /* for each chunk of `stored` */
     uint64_t shown;  /* the bytes of the image that the progress includes */
@@ -166,7 +169,7 @@ static bool reserve(void *data, int *code)
         arena_close(&a);
     }
     digests_sort_unique(&missing);
-    const uint64_t lists = (uint64_t)im->image->fixed.count * DIGEST_BYTES +
+    const uint64_t lists = (uint64_t)im->fixed.count * DIGEST_BYTES +
                            (m->by_content ? (uint64_t)m->count * IMAGE_CONTENT_ENTRY_BYTES : 0);
     ok = ok && reservation_set(&im->reservation, missing_bytes(m, &missing) + lists, code);
     digests_close(&missing);
@@ -216,7 +219,7 @@ static bool upload(struct transfer *im, int *code)
     }
     progress_to(im, im->image->bytes);
     meter_activity("the schedulers verify and replicate");
-    return ok && lists_put(im, &im->image->fixed, im->fixed_lists, code) &&
+    return ok && lists_put(im, &im->fixed, im->fixed_lists, code) &&
            (!im->stored->by_content || lists_put(im, im->stored, im->content_lists, code));
 }
 
@@ -242,22 +245,33 @@ static struct status record_try(struct transfer *im, const struct message *m, st
 }
 
 /* Sends the record ahead of the chunks, so that a lack of permission, quota or cluster version
- * shows before a long upload, in the form that the cluster can store. A leader of an earlier build
- * would overlook the content-defined lists. */
+ * shows before a long upload. It tries the forms from the newest on, since only the leader knows
+ * which of them the cluster can store. A leader of an earlier build would overlook the
+ * content-defined lists. */
 static struct status form_choose(struct transfer *im, const struct message *m, struct errmsg *msg)
 {
     struct image_spec *spec = m->image_put.spec;
-    spec->lists = lists_digest(&im->image->fixed, im->fixed_lists);
-    if (client_leader_reads(im->to->client) >= IMAGE_CONTENT_VERSION) {
-        im->stored = &im->image->content;
-        spec->content_lists = lists_digest(im->stored, im->content_lists);
-        spec->content_chunks = im->stored->count;
+    const uint32_t reads = client_leader_reads(im->to->client);
+    im->stored = &im->image->content;
+    spec->content_lists = lists_digest(im->stored, im->content_lists);
+    spec->content_chunks = im->stored->count;
+    if (reads >= IMAGE_NAME_VERSION || im->image->content_only) {
         const struct status s = record_try(im, m, msg);
         if (s.code != STATUS_UNSUPPORTED || im->image->content_only) {
             return s;
         }
     }
-    im->stored = &im->image->fixed;
+    if (im->image->bytes <= IMAGE_FIXED_BYTES_MAX) {
+        TRY(image_cutting_fixed(im->image, &im->fixed, msg));
+        spec->lists = lists_digest(&im->fixed, im->fixed_lists);
+    }
+    if (reads >= IMAGE_CONTENT_VERSION) {
+        const struct status s = record_try(im, m, msg);
+        if (s.code != STATUS_UNSUPPORTED) {
+            return s;
+        }
+    }
+    im->stored = &im->fixed;
     spec->content_lists = bytes_of(NULL, 0);
     spec->content_chunks = 0;
     return im->image->bytes <= IMAGE_FIXED_BYTES_MAX
@@ -269,8 +283,9 @@ static struct status form_choose(struct transfer *im, const struct message *m, s
 }
 
 /* The upload of a layer ends with its deploy. */
-static void transfer_end(const struct transfer *im)
+static void transfer_end(struct transfer *im)
 {
+    image_map_close(&im->fixed);
     mem_free(im->sent);
     if (im->to->function == NULL) {
         reservation_end(&im->reservation);

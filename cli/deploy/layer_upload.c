@@ -68,16 +68,19 @@ static void parts_list(const struct deployment_layer *base, struct image_built *
     }
 }
 
-static struct status layer_open(const struct deployment_layer *layer, struct image_built *image,
-                                struct errmsg *msg)
+static struct status layer_open(const struct deployment *d, const struct deployment_layer *layer,
+                                struct image_built *image, struct errmsg *msg)
 {
-    *image = (struct image_built){
-        .fd = -1, .digest = layer->digest, .content_only = deployment_layer_is_stacked(layer)};
+    *image = (struct image_built){.fd = -1,
+                                  .digest = layer->digest,
+                                  .originals = &d->code->files,
+                                  .content_only = deployment_layer_is_stacked(layer)};
     if (layer->stored) {
         return status_fail(msg, STATUS_CONFLICT,
                            "the layer %s was removed during the deploy; deploy again", layer->name);
     }
     TRY(image_saved_open(layer->folder, image, msg));
+    image->content_only = image->content_only || image->named_by_lists;
     parts_list(layer, image);
     return status_ok();
 }
@@ -92,7 +95,7 @@ static bool layer_send(struct layer_upload *u, const struct deployment_layer *la
     struct image_built image;
     struct name space;
     qname_namespace(d->spec.name, &space);
-    struct status s = layer_open(layer, &image, &msg);
+    struct status s = layer_open(d, layer, &image, &msg);
     struct image_upload to = {.cli = d->cli,
                               .client = d->client,
                               .image = &image,

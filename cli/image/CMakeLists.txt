@@ -5,6 +5,7 @@ skep_library(skep_image
     bytecode.c
     image.c
     image_cutting.c
+    image_loose.c
     image_saved.c
     layout.c
     meter.c
@@ -15,4 +16,4 @@ skep_library(skep_image
     run_derive.c
     unpack.c
     work_folder.c
-  LINK skep_rootfs skep_vuln_files skep_store skep_function_files skep_formats skep_proto skep_message skep_common PkgConfig::jansson PkgConfig::openssl)
+  LINK skep_rootfs skep_vuln_files skep_store skep_function_files skep_formats skep_layer_image skep_proto skep_message skep_common PkgConfig::jansson PkgConfig::openssl)

@@ -3,6 +3,7 @@
 #include "cli/image/beneath.h"
 #include "cli/image/bytecode.h"
 #include "cli/image/image_cutting.h"
+#include "cli/image/image_loose.h"
 #include "cli/image/image_saved.h"
 #include "cli/image/layout.h"
 #include "cli/image/meter.h"
@@ -32,10 +33,8 @@
 #include <unistd.h>
 
 static const char erofs_uuid[] = "5ce9a7e1-0f5e-4b1d-9c61-736b65700001";
-/* 1980-01-02, everywhere on earth 1980 or later: zip archives know no earlier year, and programs
- * refuse to put older files into one. */
-static const char files_date[] = "-T315619200";
-enum { FILES_DATE_S = 315619200, PATH_BYTES = 4096 };
+static const char files_date[] = "-T315619200"; /* IMAGE_FILES_DATE_S */
+enum { PATH_BYTES = 4096 };
 
 struct build {
     struct image_built out;
@@ -250,10 +249,6 @@ static struct status file_take(struct image_built *b, const char *path, struct e
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
     b->bytes = (uint64_t)st.st_size;
-    if (b->bytes > IMAGE_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "the image has %llu bytes, and the limit is %llu GiB",
-                           (unsigned long long)b->bytes, (unsigned long long)IMAGE_BYTES_MAX >> 30);
-    }
     return image_cutting_run(b, msg);
 }
 
@@ -297,7 +292,7 @@ static struct status build_run(struct build *b, struct errmsg *msg)
     (void)beneath_remove(AT_FDCWD, b->outer);
     b->out.has_run = b->use == IMAGE_IMPORTED;
     TRY(b->out.has_run ? run_derive(&b->unpack, &b->out.config, &b->out.arena, msg) : status_ok());
-    TRY(bytecode_redate(root, FILES_DATE_S, msg));
+    TRY(bytecode_redate(root, IMAGE_FILES_DATE_S, msg));
     TRY(package_search_image(root, &b->out.inventory));
     return pack(b, msg);
 }
@@ -318,7 +313,7 @@ struct status image_build_in(const struct image_recipe *recipe, struct image_bui
     (void)snprintf(b->outer, sizeof b->outer, "%s/layout", recipe->folder);
     (void)snprintf(b->file, sizeof b->file, "%s/" IMAGE_SAVED_FILE, recipe->folder);
     memcpy(b->layout, b->outer, sizeof b->outer);
-    b->out.content_only = recipe->content_only;
+    b->out.named_by_lists = recipe->named_by_lists;
     b->out.fd = -1;
     b->out.config.workdir = "";
     /* libarchive reads names by the thread's locale; they are bytes to us, mostly UTF-8. */
@@ -392,7 +387,7 @@ void image_built_close(struct image_built *b)
         (void)close(b->fd);
     }
     image_map_close(&b->content);
-    image_map_close(&b->fixed);
+    image_loose_free(b->loose);
     buffer_close(&b->inventory);
     arena_close(&b->arena);
     *b = (struct image_built){.fd = -1};
@@ -401,5 +396,8 @@ void image_built_close(struct image_built *b)
 struct status image_built_chunk(const struct image_built *b, const struct image_chunk *c,
                                 struct buffer *out, struct errmsg *msg)
 {
+    if (b->loose != NULL) {
+        return image_loose_read(b, c, out, msg);
+    }
     return file_range_read(b->fd, c->offset, (size_t)c->size, out, "the image", msg);
 }

@@ -18,25 +18,30 @@
 
 #include <stdint.h>
 
+/* 1980-01-02, everywhere on earth 1980 or later: zip archives know no earlier year, and programs
+ * refuse to put older files into one. */
+enum { IMAGE_FILES_DATE_S = 315619200 };
+
+struct image_loose;
+struct package_list;
+
 struct image_built {
     int fd; /* of the erofs file */
     uint64_t bytes;
     struct digest digest;
     struct image_map content;
-    struct image_map fixed;   /* without chunks unless image_built_has_fixed */
-    bool content_only;        /* no agent that needs the fixed-size form will get the image */
-    struct oci_config config; /* in arena; empty for a folder */
-    bool has_run;             /* the files have their owners, and config.run is complete */
-    uint64_t narrowed;        /* as in struct owners */
+    bool named_by_lists; /* the kind of its digest: common/store/image_name.h */
+    /* the cluster needs no fixed-size lists of it, whatever its version */
+    bool content_only;
+    struct image_loose *loose;            /* NULL: the file has all contents. See image_loose.h. */
+    const struct package_list *originals; /* borrowed, for `loose`; may be NULL */
+    struct oci_config config;             /* in arena; empty for a folder */
+    bool has_run;      /* the files have their owners, and config.run is complete */
+    uint64_t narrowed; /* as in struct owners */
     struct arena arena;
     struct buffer inventory;   /* common/vuln/package_inventory.h */
     uint64_t entries, skipped; /* skipped: device nodes, pipes, sockets */
 };
-
-static inline bool image_built_has_fixed(const struct image_built *b)
-{
-    return !b->content_only && b->bytes <= IMAGE_FIXED_BYTES_MAX;
-}
 
 /* In a layer, the last, partial block of a file is among the inodes, where it takes less space. In
  * the other images it has a block of its own, and stays the same when other files change, so that
@@ -54,7 +59,8 @@ struct image_recipe {
     enum image_use use;
     const char *folder; /* exists; gets the temporary files, and keeps IMAGE_SAVED_FILE */
     bool plain_modes;   /* as in struct image_unpack */
-    bool content_only;
+    bool named_by_lists;
+    const struct package_list *originals; /* for image_loose_build */
 };
 
 /* The same in a directory of the caller's, who removes it after a failure. */
@@ -64,7 +70,8 @@ NODISCARD struct status image_build_in(const struct image_recipe *recipe, struct
 void image_built_warn(const struct image_built *b);
 void image_built_close(struct image_built *b);
 
-/* Replaces what out holds by a chunk of one of its maps. IO, NOMEM. */
+/* Replaces what out holds by a chunk. Any thread may call it. IO, NOMEM; CONFLICT if a file of the
+ * user's has changed. */
 NODISCARD struct status image_built_chunk(const struct image_built *b, const struct image_chunk *c,
                                           struct buffer *out, struct errmsg *msg);
 

@@ -5,14 +5,27 @@
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "common/store/image_name.h"
 
-#include <string.h>
+#include <inttypes.h>
 
-enum { WINDOW_BYTES = 16 * IMAGE_CHUNK_BYTES };
+enum { WINDOW_BYTES = 16 * IMAGE_CHUNK_BYTES, TASK_CHUNKS = 64 };
+
+static size_t threads_for(const struct image_built *b)
+{
+    return b->bytes > WINDOW_BYTES ? parallel_cpus() : 1;
+}
+
+static struct status out_of_memory(struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_NOMEM, "out of memory");
+}
+
+/* ---- Where the content says so ---- */
 
 static size_t passes(const struct image_built *b)
 {
-    return image_built_has_fixed(b) ? 3 : 2;
+    return b->named_by_lists ? 1 : 2;
 }
 
 static uint64_t end_of(const struct image_map *m)
@@ -27,9 +40,7 @@ static struct status chunks_add(struct image_map *m, uint64_t offset, struct byt
     for (uint64_t at;
          (at = end_of(m)) < end && (end - at >= IMAGE_CHUNK_BYTES || end == m->bytes);) {
         struct bytes data = bytes_of(window.data + (at - offset), (size_t)(end - at));
-        data.size = m->by_content                   ? image_content_cut(data)
-                    : data.size < IMAGE_CHUNK_BYTES ? data.size
-                                                    : IMAGE_CHUNK_BYTES;
+        data.size = image_content_cut(data);
         struct image_chunk *c = &m->chunks[m->count++];
         *c = (struct image_chunk){.offset = at, .size = data.size};
         TRY(digest_of(&data, 1, &c->digest));
@@ -58,7 +69,7 @@ static struct status windows_read(struct image_built *b, struct image_map *m,
 static struct status pass_run(void *data, size_t index, struct errmsg *msg)
 {
     struct image_built *b = data;
-    struct image_map *const maps[] = {&b->content, NULL, &b->fixed};
+    struct image_map *const maps[] = {&b->content, NULL};
     struct digester whole = {0};
     struct buffer window = {0};
     const struct status s = windows_read(b, maps[index], &whole, &window, msg);
@@ -67,20 +78,100 @@ static struct status pass_run(void *data, size_t index, struct errmsg *msg)
     return s;
 }
 
+static struct status content_cut(struct image_built *b, struct errmsg *msg)
+{
+    const size_t count_max = (size_t)(b->bytes / IMAGE_CONTENT_BYTES_MIN) + 1;
+    b->content.chunks = mem_zalloc(count_max, sizeof *b->content.chunks);
+    if (b->content.chunks == NULL) {
+        return out_of_memory(msg);
+    }
+    return parallel_run(passes(b), threads_for(b), pass_run, b, msg);
+}
+
+/* ---- Into chunks of the largest size ---- */
+
+struct even_cut {
+    const struct image_built *image;
+    struct image_map *map;
+    bool shows_progress;
+};
+
+static struct status chunk_hash(const struct even_cut *cut, size_t index, struct buffer *data,
+                                struct errmsg *msg)
+{
+    struct image_chunk *c = &cut->map->chunks[index];
+    c->offset = (uint64_t)index * IMAGE_CHUNK_BYTES;
+    const uint64_t left = cut->image->bytes - c->offset;
+    c->size = left < IMAGE_CHUNK_BYTES ? left : IMAGE_CHUNK_BYTES;
+    TRY(image_built_chunk(cut->image, c, data, msg));
+    if (cut->shows_progress) {
+        meter_add(c->size);
+    }
+    return digest_of(&(struct bytes){data->data, data->size}, 1, &c->digest);
+}
+
+static struct status task_run(void *data, size_t task, struct errmsg *msg)
+{
+    const struct even_cut *cut = data;
+    const size_t first = task * TASK_CHUNKS;
+    struct buffer chunk = {0};
+    struct status s = status_ok();
+    for (size_t i = first; i < first + TASK_CHUNKS && i < cut->map->count && status_is_ok(s); i++) {
+        s = chunk_hash(cut, i, &chunk, msg);
+    }
+    buffer_close(&chunk);
+    return s;
+}
+
+static struct status evenly_cut(struct even_cut cut, struct errmsg *msg)
+{
+    const uint32_t count = image_chunks_count(cut.image->bytes);
+    cut.map->chunks = mem_zalloc((size_t)count + 1, sizeof *cut.map->chunks);
+    if (cut.map->chunks == NULL) {
+        return out_of_memory(msg);
+    }
+    cut.map->count = count;
+    return parallel_run(count / TASK_CHUNKS + 1, threads_for(cut.image), task_run, &cut, msg);
+}
+
+struct status image_cutting_fixed(const struct image_built *b, struct image_map *out,
+                                  struct errmsg *msg)
+{
+    *out = (struct image_map){.bytes = b->bytes};
+    return evenly_cut((struct even_cut){.image = b, .map = out}, msg);
+}
+
+/* ---- The image ---- */
+
+static struct status chunks_find(struct image_built *b, struct errmsg *msg)
+{
+    b->content = (struct image_map){.bytes = b->bytes, .by_content = true};
+    if (b->loose == NULL) {
+        return content_cut(b, msg);
+    }
+    /* A large file begins at a multiple of the chunk size, so its chunks are the same in each
+     * layer. */
+    return evenly_cut((struct even_cut){.image = b, .map = &b->content, .shows_progress = true},
+                      msg);
+}
+
 struct status image_cutting_run(struct image_built *b, struct errmsg *msg)
 {
-    const bool small = image_built_has_fixed(b);
-    const size_t entry = sizeof(struct image_chunk);
-    const size_t threads = b->bytes > WINDOW_BYTES ? parallel_cpus() : 1;
-    b->content = (struct image_map){
-        .bytes = b->bytes,
-        .by_content = true,
-        .chunks = mem_zalloc((size_t)(b->bytes / IMAGE_CONTENT_BYTES_MIN) + 1, entry)};
-    b->fixed = (struct image_map){
-        .bytes = b->bytes,
-        .chunks = small ? mem_zalloc((size_t)image_chunks_count(b->bytes) + 1, entry) : NULL};
-    const struct status s = b->content.chunks == NULL || (small && b->fixed.chunks == NULL)
-                                ? status_of(STATUS_NOMEM)
-                                : parallel_run(passes(b), threads, pass_run, b, msg);
-    return s.code == STATUS_NOMEM ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
+    if (b->bytes > IMAGE_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "the image has %" PRIu64 " bytes, and the limit is %" PRIu64 " GiB",
+                           b->bytes, IMAGE_BYTES_MAX >> 30);
+    }
+    const struct status found = chunks_find(b, msg);
+    TRY(found.code == STATUS_NOMEM ? out_of_memory(msg) : found);
+    if (b->content.count > IMAGE_CONTENT_CHUNKS_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "the image has %" PRIu32 " chunks, and the limit is %d; divide its "
+                           "files between several layers",
+                           b->content.count, IMAGE_CONTENT_CHUNKS_MAX);
+    }
+    if (b->named_by_lists && !status_is_ok(image_name_of_map(&b->content, &b->digest))) {
+        return out_of_memory(msg);
+    }
+    return status_ok();
 }

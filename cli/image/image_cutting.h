@@ -1,13 +1,16 @@
-/* Computes the digest of an image file, and its chunks in both forms.
+/* Computes the digest of an image and its chunks.
  *
- * Thread: any, blocking; a large file gets a thread for each of the three. */
+ * Thread: any, blocking; a large image gets more threads. */
 #ifndef CLI_IMAGE_IMAGE_CUTTING_H
 #define CLI_IMAGE_IMAGE_CUTTING_H
 
 #include "cli/image/image.h"
 
-/* Fills digest, content and fixed from fd and bytes. IO, NOMEM; the caller closes the maps, also
- * after a failure. */
+/* Fills digest and content from fd, bytes, loose and named_by_lists. Adds to the progress. LIMIT,
+ * and the errors of image_built_chunk; the caller closes the map, also after a failure. */
 NODISCARD struct status image_cutting_run(struct image_built *b, struct errmsg *msg);
+/* Computes the fixed-size form, for a cluster before version 21. The same errors. */
+NODISCARD struct status image_cutting_fixed(const struct image_built *b, struct image_map *out,
+                                            struct errmsg *msg);
 
 #endif

@@ -1,6 +1,7 @@
 #include "cli/image/image_saved.h"
 
 #include "cli/image/image_cutting.h"
+#include "cli/image/image_loose.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/store/digest.h"
@@ -11,6 +12,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+
+#define LISTS_FILE "content-lists"
+#define NAMED_BY_LISTS_FILE "named-by-lists" /* empty */
 
 enum { LISTS_BYTES_MAX = IMAGE_CONTENT_LISTS_MAX * IMAGE_CHUNK_BYTES };
 
@@ -37,12 +41,7 @@ static bool file_load(const char *folder, const char *name, size_t max, struct b
     return fd >= 0 && file_read_all(fd, max, out);
 }
 
-/* ---- A file with the list chunks of one form, and a checksum ---- */
-
-static const char *lists_name(bool by_content)
-{
-    return by_content ? "content-lists" : "fixed-lists";
-}
+/* ---- A file with the list chunks, and a checksum ---- */
 
 static struct status checksum(const struct image_built *image, struct bytes lists,
                               struct digest *out)
@@ -51,8 +50,9 @@ static struct status checksum(const struct image_built *image, struct bytes list
 }
 
 static struct status lists_save(const char *folder, const struct image_built *image,
-                                const struct image_map *m, struct errmsg *msg)
+                                struct errmsg *msg)
 {
+    const struct image_map *m = &image->content;
     struct buffer all = {0}, list = {0};
     struct digest sum;
     struct status s = status_ok();
@@ -63,22 +63,21 @@ static struct status lists_save(const char *folder, const struct image_built *im
     s = status_is_ok(s) ? checksum(image, bytes_of(all.data, all.size), &sum) : s;
     s = status_is_ok(s) ? buffer_append(&all, &sum, sizeof sum) : s;
     if (status_is_ok(s)) {
-        s = file_save(folder, lists_name(m->by_content), bytes_of(all.data, all.size), msg);
+        s = file_save(folder, LISTS_FILE, bytes_of(all.data, all.size), msg);
     }
     buffer_close(&all);
     buffer_close(&list);
     return s;
 }
 
-static struct status lists_take(struct image_built *image, bool by_content, struct bytes lists)
+static struct status lists_take(struct image_built *image, struct bytes lists)
 {
     static const struct digest unused[IMAGE_CONTENT_LISTS_MAX];
-    struct image_map *m = by_content ? &image->content : &image->fixed;
-    const size_t entry = by_content ? IMAGE_CONTENT_ENTRY_BYTES : DIGEST_BYTES;
+    struct image_map *m = &image->content;
+    const size_t entry = IMAGE_CONTENT_ENTRY_BYTES;
     const size_t full = IMAGE_CHUNK_BYTES / entry * entry, count = (lists.size + full - 1) / full;
     const struct image_lists form = {.bytes = image->bytes,
-                                     .content_chunks =
-                                         by_content ? (uint32_t)(lists.size / entry) : 0,
+                                     .content_chunks = (uint32_t)(lists.size / entry),
                                      .digests = bytes_of(unused, count * DIGEST_BYTES)};
     TRY(image_map_open(m, &form));
     for (uint32_t i = 0; i < count; i++) {
@@ -88,16 +87,15 @@ static struct status lists_take(struct image_built *image, bool by_content, stru
     return image_map_finish(m);
 }
 
-static bool lists_load(const char *folder, struct image_built *image, bool by_content)
+static bool lists_load(const char *folder, struct image_built *image)
 {
     struct buffer all = {0};
     struct digest sum;
-    bool good =
-        file_load(folder, lists_name(by_content), LISTS_BYTES_MAX, &all) && all.size > sizeof sum;
+    bool good = file_load(folder, LISTS_FILE, LISTS_BYTES_MAX, &all) && all.size > sizeof sum;
     const struct bytes lists = bytes_of(all.data, good ? all.size - sizeof sum : 0);
     good = good && status_is_ok(checksum(image, lists, &sum)) &&
            memcmp(&sum, lists.data + lists.size, sizeof sum) == 0 &&
-           status_is_ok(lists_take(image, by_content, lists));
+           status_is_ok(lists_take(image, lists));
     buffer_close(&all);
     return good;
 }
@@ -142,8 +140,10 @@ static struct status run_load(const char *folder, struct image_built *image, str
 struct status image_saved_write(const char *folder, const struct image_built *image,
                                 struct errmsg *msg)
 {
-    TRY(lists_save(folder, image, &image->content, msg));
-    TRY(image->fixed.count > 0 ? lists_save(folder, image, &image->fixed, msg) : status_ok());
+    TRY(lists_save(folder, image, msg));
+    if (image->named_by_lists) {
+        TRY(file_save(folder, NAMED_BY_LISTS_FILE, bytes_of("", 0), msg));
+    }
     TRY(file_save(folder, "inventory", bytes_of(image->inventory.data, image->inventory.size),
                   msg));
     TRY(image->has_run ? run_save(folder, image->config.run, msg) : status_ok());
@@ -174,16 +174,17 @@ struct status image_saved_open(const char *folder, struct image_built *image, st
         return file_error(msg, "read the image in", folder);
     }
     image->bytes = (uint64_t)st.st_size;
+    AUTO_CLOSE int mark = file_open(folder, NAMED_BY_LISTS_FILE);
+    image->named_by_lists = mark >= 0;
+    TRY(image_loose_open(folder, image, msg));
     /* Without the file, the image is listed as having no inventory. */
     (void)file_load(folder, "inventory", PACKAGE_INVENTORY_BYTES_MAX, &image->inventory);
     TRY(image_saved_config(folder, &image->arena, &image->config, msg));
     TRY(run_load(folder, image, msg));
-    if (lists_load(folder, image, true) &&
-        (!image_built_has_fixed(image) || lists_load(folder, image, false))) {
+    if (lists_load(folder, image)) {
         return status_ok();
     }
     image_map_close(&image->content);
-    image_map_close(&image->fixed);
     TRY(image_cutting_run(image, msg));
     return digest_compare(&image->digest, &expected) == 0
                ? status_ok()

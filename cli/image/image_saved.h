@@ -12,7 +12,7 @@
 NODISCARD struct status image_saved_write(const char *folder, const struct image_built *image,
                                           struct errmsg *msg);
 /* Hashes the file only if its lists are missing or damaged; CORRUPT if it then has another digest.
- * The caller sets image->digest and image->content_only, and closes the image in any case. */
+ * The caller sets image->digest and image->originals, and closes the image in any case. */
 NODISCARD struct status image_saved_open(const char *folder, struct image_built *image,
                                          struct errmsg *msg);
 /* *out stays unchanged if the image has no configuration. */

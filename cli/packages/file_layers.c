@@ -14,7 +14,7 @@
 #include "common/manifest/packages.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
-#include "common/store/image_map.h"
+#include "common/store/image_name.h"
 
 #include <fcntl.h>
 #include <stdlib.h>
@@ -185,12 +185,16 @@ static struct status machine_check(struct build *b, uint64_t bytes)
 {
     char own[PATH_MAX];
     struct statvfs disk;
-    TRY(build_need_tool(b, host_mkfs_erofs(own), "Debian has it in erofs-utils"));
+    const bool packs = deployment_cluster_is_older(b->project->deployment, IMAGE_NAME_VERSION);
+    if (packs) {
+        TRY(build_need_tool(b, host_mkfs_erofs(own), "Debian has it in erofs-utils"));
+    }
     if (builder_own() != BUILDER_NONE) {
         return status_ok();
     }
     TRY(layer_cache_begin(b));
-    const bool full = statvfs(b->work, &disk) == 0 && disk.f_bavail * disk.f_frsize < 3 * bytes;
+    const bool full =
+        packs && statvfs(b->work, &disk) == 0 && disk.f_bavail * disk.f_frsize < 3 * bytes;
     layer_cache_end();
     return full ? status_fail(b->msg, STATUS_LIMIT, "the disk of your cache is nearly full")
                 : status_ok();

@@ -1,11 +1,14 @@
 #include "cli/packages/layer_cache.h"
 
+#include "cli/common/builder_files.h"
 #include "cli/common/large_files.h"
 #include "cli/image/beneath.h"
+#include "cli/image/image_loose.h"
 #include "cli/image/image_saved.h"
 #include "cli/image/work_folder.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/vuln/package_files.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -48,16 +51,24 @@ struct status layer_cache_key(struct build *b, bool has_parts, struct digest *ou
     return digest_of(parts, sizeof parts / sizeof parts[0], out);
 }
 
-/* An install may be the first to notice that a build is unstable. The suffix keeps a later deploy
- * from finding its layer. */
-static struct status entry_of(struct build *b, const struct deployment_layer *layer,
+/* An image from a registry keeps the digest that `skep image import` would give it. */
+static bool names_by_lists(const struct build *b)
+{
+    return b->project->names_by_lists && !b->ecosystem->is_image;
+}
+
+/* An install may be the first to notice that a build is unstable. The suffix -local keeps a later
+ * deploy from finding its layer. The suffix -lists hides a layer from older clients, and from
+ * deploys to older clusters. */
+static struct status entry_of(struct build *b, const struct deployment_layer *layer, bool by_lists,
                               const char **path)
 {
     char *root, hex[DIGEST_STRING_BYTES];
     TRY(root_find(b, &root));
     digest_format(&layer->key, hex);
-    *path = build_text(b, "%s/%s-%.32s%s", root, b->ecosystem->name, hex,
-                       b->unstable && layer->part == NULL ? "-local" : "");
+    *path =
+        build_text(b, "%s/%s-%.32s%s%s", root, b->ecosystem->name, hex,
+                   b->unstable && layer->part == NULL ? "-local" : "", by_lists ? "-lists" : "");
     return status_ok();
 }
 
@@ -70,11 +81,11 @@ static char *entry_text(struct build *b, const char *entry, const char *name)
                : build_text(b, "%s", "");
 }
 
-bool layer_cache_find(struct build *b, struct deployment_layer *layer)
+static bool entry_find(struct build *b, struct deployment_layer *layer, bool by_lists)
 {
     const char *entry = "";
     struct stat image;
-    if (!status_is_ok(entry_of(b, layer, &entry)) ||
+    if (!status_is_ok(entry_of(b, layer, by_lists, &entry)) ||
         stat(build_text(b, "%s/" IMAGE_SAVED_FILE, entry), &image) != 0 ||
         !status_is_ok(digest_parse(entry_text(b, entry, "digest"), &layer->digest, NULL))) {
         return false;
@@ -83,6 +94,11 @@ bool layer_cache_find(struct build *b, struct deployment_layer *layer)
     layer->folder = entry;
     layer->bytes = (uint64_t)image.st_size;
     return true;
+}
+
+bool layer_cache_find(struct build *b, struct deployment_layer *layer)
+{
+    return (names_by_lists(b) && entry_find(b, layer, true)) || entry_find(b, layer, false);
 }
 
 void layer_cache_notes(struct build *b, const struct deployment_layer *layer)
@@ -141,25 +157,42 @@ void layer_cache_end(void)
 struct status layer_cache_borrow(struct build *b, const struct package_entry *e, int parent,
                                  const char *name)
 {
-    return large_file_copy(&b->project->deployment->code->files, e, parent, name, b->msg);
+    /* A builder links its own copy. The layer's inventory is made from the tree. */
+    const bool stays = names_by_lists(b) && builder_own() == BUILDER_NONE && e->content == NULL &&
+                       package_file_of(e->path) == PACKAGE_FILE_NONE;
+    if (!stays) {
+        return large_file_copy(&b->project->deployment->code->files, e, parent, name, b->msg);
+    }
+    AUTO_CLOSE int placeholder =
+        openat(parent, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (placeholder < 0 || fchmod(placeholder, (e->mode & 0111) != 0 ? 0755 : 0644) != 0) {
+        return build_file_fail(b, e->path);
+    }
+    return status_ok();
 }
 
 /* A layer's digest is part of the revision, which must not change with Skep's version. The modes in
  * uv's cache and of the user's files depend on the umask. */
-static struct status image_make(struct build *b, const struct deployment_layer *layer,
-                                const char *folder)
+static struct status image_make(struct build *b, const char *folder)
 {
     const struct ecosystem *e = b->ecosystem;
-    const struct image_recipe recipe = {.source = b->tree,
-                                        .use = e->is_image ? IMAGE_IMPORTED : IMAGE_OF_LAYER,
-                                        .folder = folder,
-                                        .plain_modes =
-                                            e == &ecosystem_python || e->part_make != NULL,
-                                        .content_only = deployment_layer_is_stacked(layer)};
+    const bool holds_weights = e->part_make != NULL;
+    struct image_recipe recipe = {.source = b->tree,
+                                  .use = e->is_image ? IMAGE_IMPORTED : IMAGE_OF_LAYER,
+                                  .folder = folder,
+                                  .plain_modes = e == &ecosystem_python || holds_weights,
+                                  .named_by_lists = names_by_lists(b)};
+    if (e == &ecosystem_files && recipe.named_by_lists) {
+        recipe.originals = &b->project->deployment->code->files;
+    }
     struct image_built image;
     char hex[DIGEST_STRING_BYTES];
     TRY(mkdir(folder, 0700) == 0 ? status_ok() : build_file_fail(b, folder));
-    TRY(image_build_in(&recipe, &image, b->msg));
+    if (holds_weights && recipe.named_by_lists) {
+        TRY(image_loose_build(&recipe, &image, b->msg));
+    } else {
+        TRY(image_build_in(&recipe, &image, b->msg));
+    }
     const struct status saved = image_saved_write(folder, &image, b->msg);
     digest_format(&image.digest, hex);
     image_built_warn(&image);
@@ -173,8 +206,8 @@ struct status layer_cache_put(struct build *b, const struct deployment_layer *la
 {
     struct deployment_layer other = *layer;
     const char *entry = "", *fresh = build_text(b, "%s.entry", b->tree);
-    TRY(entry_of(b, layer, &entry));
-    TRY(image_make(b, layer, fresh));
+    TRY(entry_of(b, layer, names_by_lists(b), &entry));
+    TRY(image_make(b, fresh));
     TRY(build_write(b, build_text(b, "%s/parts", fresh), parts));
     TRY(build_write(b, build_text(b, "%s/notes", fresh), b->notes != NULL ? b->notes : ""));
     TRY(b->inferior ? build_write(b, build_text(b, "%s/inferior", fresh), "") : status_ok());
@@ -184,7 +217,7 @@ struct status layer_cache_put(struct build *b, const struct deployment_layer *la
     }
     (void)beneath_remove(AT_FDCWD, b->tree);
     /* A whole entry stays, since another command may be using it. */
-    if (replace || !layer_cache_find(b, &other) ||
+    if (replace || !entry_find(b, &other, names_by_lists(b)) ||
         strcmp(layer_cache_parts(b, &other), parts) != 0) {
         (void)rename(entry, build_text(b, "%s.replaced", b->tree));
     }

@@ -165,5 +165,6 @@ class ProjectCase(ClusterCase):
         return f"http://127.0.0.1:{server.server_port}"
 
     def layer_bytes(self):
-        """Layers are not compressed."""
-        return b"".join(path.read_bytes() for path in pathlib.Path(self.cache, "skep", "layers").glob("*/image"))
+        """Layers are not compressed, and those of weights keep their files beside the image."""
+        layers = pathlib.Path(self.cache, "skep", "layers")
+        return b"".join(path.read_bytes() for path in [*layers.glob("*/image"), *layers.glob("*/files/**/*")] if path.is_file())

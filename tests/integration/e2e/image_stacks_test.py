@@ -73,13 +73,17 @@ class Stacks(DashboardCase):
 
 
 class Backups(unittest.TestCase):
-    def test_a_backup_brings_back_steps_and_saves(self) -> None:
+    def test_a_backup_brings_back_steps_saves_and_weights(self) -> None:
         first, second = (Cluster(schedulers=1, agents=1, gvisor=False) for _ in range(2))
         self.addCleanup(first.remove)
         self.addCleanup(second.remove)
         first.start()
         project = deploy_box(first, second.folder)
         first.skep("exec", "shop/box", "--save-as", "kept", "--", "sh", "-c", "echo saved >>/stamp")
+        model = "name: model\ncommand: [cat, tuned/weights]\npackages: {models: [./tuned]}\n"
+        write_files(f"{second.folder}/model", {"skep.yaml": model, "tuned/weights": "heavy"})
+        first.environ["XDG_CACHE_HOME"] = f"{first.folder}/cache"
+        first.skep("deploy", f"{second.folder}/model", "--no-trial")
         first.skep("backup", "create", f"{second.folder}/backup")
         options = keys(first, second.folder)
         first.stop()
@@ -88,4 +92,5 @@ class Backups(unittest.TestCase):
         second.skep("backup", "restore", f"{second.folder}/backup", "--yes", "--no-hold", *options)
         self.assertEqual(second.skep("exec", "shop/box", "--saved", "kept", "--", "cat", "/stamp").stdout, b"built\nsaved\n")
         self.assertEqual({step["cached"] for step in second.rows("deploy", project)[0]["steps"]}, {True})
+        self.assertEqual(second.call("model"), b"heavy")
         second.stop()

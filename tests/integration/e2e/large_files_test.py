@@ -5,10 +5,11 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 from unittest import mock
 
 from builders import BuilderCase
-from cluster import FAILED
+from cluster import FAILED, wait_for
 from projects import write_wheel
 
 LARGE = 8 << 20
@@ -75,6 +76,25 @@ class LargeFiles(BuilderCase):
         self.assertEqual(self.digest("with", "m/tuned/weights"), weights)
         self.assertEqual(self.value("without", "os.listdir('m')"), ["tuned.txt"])
 
+    def test_weights_are_not_packed_and_a_node_repairs_them(self) -> None:
+        cluster, folder = self.cluster, self.project("loose", "{models: [./tuned]}")
+        weights = write_large(folder / "tuned/weights")
+        cache = pathlib.Path(cluster.folder, "own cache")
+        with mock.patch.dict(cluster.environ, PATH="/nowhere", XDG_CACHE_HOME=str(cache)):
+            self.deploy(folder)
+        self.assertLess(sum(path.stat().st_blocks for path in cache.rglob("*")) * 512, LARGE // 8)
+        self.assertEqual(self.digest("loose", "tuned/weights"), weights)
+
+        cluster.kill("n1", signal.SIGKILL)
+        start = (folder / "tuned/weights").read_bytes()[:64]
+        (layer,) = (path for path in pathlib.Path(cluster.vault("n1"), "images").glob("*.erofs") if start in path.read_bytes())
+        with layer.open("r+b") as file:
+            file.seek(file.read().index(start))
+            file.write(b"broken")
+        cluster.restart("n1")
+        wait_for(lambda: "an image is damaged on the disk" in cluster.log("n1"), "the scrub finds the damage")
+        self.assertEqual(self.digest("loose", "tuned/weights"), weights)
+
     def test_a_builder_gets_a_large_wheel_and_a_large_program(self) -> None:
         folder = self.project("wheel", "{python: [./big-1.0-py3-none-any.whl]}", imports="import big")
         write_wheel(folder, "big", "1.0", files={"big/data": bytes(LARGE)})
@@ -105,7 +125,6 @@ class LargeFiles(BuilderCase):
             self.assertIn("sent with the code: the namespace's quota", deploy(folder, "--in", "closed", *args)[1])
             self.assertGreater(self.code_bytes(folder, "--in", "closed"), LARGE)
         self.assertEqual(self.digest("closed/stays", "weights"), weights)
-        for variable, says in ("PATH", "mkfs.erofs is not installed"), ("XDG_CACHE_HOME", "Not a directory"):
-            with mock.patch.dict(self.cluster.environ, {variable: str(folder / "weights")}):
-                self.assertIn(says, self.deploy(folder)[1])
-                self.assertGreater(self.code_bytes(folder), LARGE)
+        with mock.patch.dict(self.cluster.environ, XDG_CACHE_HOME=str(folder / "weights")):
+            self.assertIn("Not a directory", self.deploy(folder)[1])
+            self.assertGreater(self.code_bytes(folder), LARGE)

@@ -452,6 +452,29 @@ class FromVersionTwenty(Files):
         self.assertEqual(accepted.returncode, DONE, accepted.stderr)
         self.end(process)
 
+    def test_layers_are_named_by_their_lists_from_version_21_on(self) -> None:
+        def deploy(*args: str) -> set[str]:
+            self.skep("deploy", "model", "--at-once", *args)
+            return {row["digest"] for row in self.rows("image", "list") if "packages.files" in row["name"]}
+
+        os.makedirs(os.path.join(self.folder, "model", "tuned"))
+        self.environ["XDG_CACHE_HOME"] = os.path.join(self.folder, "cache")
+        self.write("model/tuned/weights", random.Random(1).randbytes(1 << 20).hex())
+        self.write("model/skep.yaml", "name: model\ncommand: [cat]\npackages: {models: [./tuned]}\n")
+        process = self.serve(BIN)
+        self.write("model/table", "0" * (8 << 20))
+        without_tool = run([os.path.join(BIN, "skep"), "deploy", "model", "--at-once"], env={**self.environ, "PATH": "/nowhere"}, cwd=self.folder)
+        self.assertIn(b"sent with the code: mkfs.erofs is not installed", without_tool.stderr)
+        packed = deploy()
+        self.skep("image", "import", "plain", "model")
+        imported = self.rows("image", "show", "plain")[0]["digest"]
+        self.skep("cluster", "finalize")
+        self.assertEqual(deploy(), packed)
+        self.assertLess(packed, deploy("--rebuild"))
+        self.skep("image", "import", "again", "model")
+        self.assertEqual(self.rows("image", "show", "again")[0]["digest"], imported)
+        self.end(process)
+
 
 class FromVersionNineteen(Files):
     VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionNineteen)

@@ -70,8 +70,10 @@ static void both_forms_cover_the_file_and_survive_their_lists(void **state)
     for (size_t k = 0; k < sizeof sizes / sizeof sizes[0]; k++) {
         struct image_built b = cut(data, sizes[k]);
         digest_expect(data, sizes[k], &b.digest);
+        struct image_map fixed;
+        assert_int_equal(image_cutting_fixed(&b, &fixed, NULL).code, STATUS_OK);
         for (unsigned form = 0; form < 2; form++) {
-            const struct image_map *m = form == 0 ? &b.content : &b.fixed;
+            const struct image_map *m = form == 0 ? &b.content : &fixed;
             struct image_map again;
             assert_int_equal(read_again(m, &again), STATUS_OK);
             assert_memory_equal(again.chunks, m->chunks, m->count * sizeof *m->chunks);
@@ -83,6 +85,7 @@ static void both_forms_cover_the_file_and_survive_their_lists(void **state)
             }
             image_map_close(&again);
         }
+        image_map_close(&fixed);
         image_built_close(&b);
     }
     mem_free(data);
@@ -158,10 +161,9 @@ static void a_saved_image_is_hashed_only_if_its_lists_are_damaged(void **state)
     assert_int_equal(image_saved_open(folder, &read, NULL).code, STATUS_OK);
     assert_memory_equal(read.content.chunks, b.content.chunks,
                         b.content.count * sizeof *b.content.chunks);
-    assert_memory_equal(read.fixed.chunks, b.fixed.chunks, b.fixed.count * sizeof *b.fixed.chunks);
     image_built_close(&read);
 
-    assert_true(file_write_path(dir, "fixed-lists", 0, 0, bytes_of("damage", 6)));
+    assert_true(file_write_path(dir, "content-lists", 0, 0, bytes_of("damage", 6)));
     read.digest = b.digest;
     assert_int_equal(image_saved_open(folder, &read, NULL).code, STATUS_CORRUPT);
     image_built_close(&read);
