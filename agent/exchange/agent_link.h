@@ -1,4 +1,4 @@
-/* The messages that every connection between two agents begins with, whichever side dialled.
+/* The messages that every link between two agents begins with.
  *
  * Thread: the loop's. */
 #ifndef AGENT_EXCHANGE_AGENT_LINK_H

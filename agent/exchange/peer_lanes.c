@@ -1,6 +1,7 @@
 #include "agent/exchange/peer_lanes.h"
 
 #include "agent/artifact/image_relay.h"
+#include "agent/exchange/snapshot_serve.h"
 #include "common/net/lane.h"
 
 static bool admits(void *data, const struct identity *peer)
@@ -15,6 +16,9 @@ static struct status request_serve(struct peer_lanes *p, struct lane *l, struct 
     TRY(lane_request_read(l, &request, scratch, NULL));
     if (request.kind == LANE_GET_IMAGE) {
         return image_relay_answer(p->images, l, &request, scratch);
+    }
+    if (request.kind == LANE_GET_MANIFEST || request.kind == LANE_GET_SNAPSHOT) {
+        return snapshot_serve(p->snapshots, l, &request, scratch);
     }
     return status_of(STATUS_INVALID);
 }

@@ -7,10 +7,12 @@
 
 struct image_relay;
 struct link_hub;
+struct snapshots;
 
 /* What the lanes' threads use. It must stay valid until the hub has closed. */
 struct peer_lanes {
     struct image_relay *images;
+    const struct snapshots *snapshots; /* NULL: there are none */
 };
 
 /* Call it before the hub listens. */

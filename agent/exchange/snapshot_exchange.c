@@ -6,7 +6,6 @@
 #include "agent/exchange/peer_lanes.h"
 #include "agent/exchange/snapshot_fetcher.h"
 #include "agent/snapshot/store/fetch.h"
-#include "agent/snapshot/store/records.h"
 #include "common/arena.h"
 #include "common/check.h"
 #include "common/log.h"
@@ -20,7 +19,7 @@
 
 #include <utlist.h>
 
-/* Another agent: one that we take from, or one that takes from us. */
+/* An agent that is too old for lanes, and has dialled us. */
 struct partner {
     struct snapshot_exchange *exchange;
     struct link *link; /* NULL: gone, and something on the thread pool is still for it */
@@ -41,7 +40,7 @@ struct giving {
     struct image_get image_question;
     const char *images;
     struct buffer bytes;
-    uint32_t sizes[SNAPSHOT_FETCHER_CHUNKS];
+    uint32_t sizes[SNAPSHOT_EXCHANGE_CHUNKS_MAX];
     struct status status;
 };
 
@@ -55,11 +54,6 @@ struct snapshot_exchange {
     struct snapshot_fetcher *fetcher;
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct partner *partners;
-    /* The one that we take from. */
-    char dialled[CONFIG_ADDRESS_BYTES_MAX + 1]; /* "": none */
-    uint64_t dial;                              /* its link's tag */
-    struct partner *source;
-    uint64_t request;     /* the last question */
     struct arena arena;   /* of the message being handled */
     struct buffer encode; /* of the message being sent */
     bool closing;
@@ -104,11 +98,33 @@ static void partner_free(struct partner *p)
 
 /* ---- Giving ---- */
 
+static struct status chunks_read(struct giving *g, struct errmsg *msg)
+{
+    const struct snapshot_get *q = &g->question;
+    for (uint32_t i = 0; i < q->count; i++) {
+        const size_t before = g->bytes.size;
+        TRY(snapshot_store_chunk(g->store, &q->name, (uint64_t)q->first + i, &g->bytes, msg));
+        g->sizes[i] = (uint32_t)(g->bytes.size - before);
+    }
+    return status_ok();
+}
+
+/* Reads the whole manifest, because each answer states its size. */
+static struct status manifest_read(struct giving *g, struct errmsg *msg)
+{
+    size_t before;
+    do {
+        before = g->bytes.size;
+        TRY(snapshot_store_manifest(g->store, &g->question.name, before,
+                                    SNAPSHOT_MANIFEST_PIECE_BYTES, &g->bytes, msg));
+    } while (g->bytes.size - before == SNAPSHOT_MANIFEST_PIECE_BYTES);
+    return g->question.first < g->bytes.size ? status_ok() : status_of(STATUS_NOT_FOUND);
+}
+
 /* On the thread pool. What fails is told by its kind alone: paths are not for others. */
 static void on_give(uv_work_t *work)
 {
     struct giving *g = work->data;
-    const struct snapshot_get *q = &g->question;
     struct errmsg msg = {""};
     if (g->image) {
         const struct image_get *k = &g->image_question;
@@ -117,15 +133,7 @@ static void on_give(uv_work_t *work)
                                     k->size > 0 ? k->size : IMAGE_CHUNK_BYTES, &g->bytes);
         return;
     }
-    if (q->count > 0) {
-        g->status = snapshot_store_chunks(g->store, &q->name, q->first, q->count, &g->bytes,
-                                          g->sizes, &msg);
-        return;
-    }
-    g->status = snapshot_store_manifest(g->store, &q->name, &g->bytes, &msg);
-    if (status_is_ok(g->status) && q->first >= g->bytes.size) {
-        g->status = status_of(STATUS_NOT_FOUND);
-    }
+    g->status = g->question.count > 0 ? chunks_read(g, &msg) : manifest_read(g, &msg);
 }
 
 static bool image_send(const struct giving *g)
@@ -141,7 +149,7 @@ static bool image_send(const struct giving *g)
 
 static bool snapshot_send(const struct giving *g)
 {
-    struct snapshot_piece pieces[SNAPSHOT_FETCHER_CHUNKS];
+    struct snapshot_piece pieces[SNAPSHOT_EXCHANGE_CHUNKS_MAX];
     struct message m = {.type = MESSAGE_SNAPSHOT_DATA, .request = g->request};
     m.snapshot_data.code = (uint32_t)g->status.code;
     m.snapshot_data.message = status_text(g->status.code);
@@ -226,8 +234,7 @@ static unsigned partners_count(const struct snapshot_exchange *x, const struct i
     const struct partner *p;
     unsigned count = 0;
     DL_FOREACH(x->partners, p) {
-        count += p->link != NULL && !link_dialled(p->link) &&
-                 strcmp(link_peer(p->link)->name.text, peer->name.text) == 0;
+        count += p->link != NULL && strcmp(link_peer(p->link)->name.text, peer->name.text) == 0;
     }
     return count;
 }
@@ -242,7 +249,7 @@ static void on_open(void *data, struct link *l)
         link_close(l, true, "only agents may fetch snapshots and images");
         return;
     }
-    if (!link_dialled(l) && partners_count(x, link_peer(l)) == SNAPSHOT_EXCHANGE_LINKS_MAX) {
+    if (partners_count(x, link_peer(l)) == SNAPSHOT_EXCHANGE_LINKS_MAX) {
         link_close(l, true, "an agent may have at most two connections");
         return;
     }
@@ -259,12 +266,6 @@ static void on_open(void *data, struct link *l)
     }
 }
 
-static bool is_source(const struct partner *p)
-{
-    const struct snapshot_exchange *x = p->exchange;
-    return link_dialled(p->link) && x->dialled[0] != '\0' && link_tag(p->link) == x->dial;
-}
-
 static void hello_take(struct partner *p, const struct hello *h)
 {
     struct errmsg msg = {""};
@@ -272,12 +273,7 @@ static void hello_take(struct partner *p, const struct hello *h)
         partner_refuse(p, msg.text);
         return;
     }
-    bool first = !p->hello;
     p->hello = true;
-    if (first && is_source(p)) {
-        p->exchange->source = p;
-        snapshot_fetcher_connected(p->exchange->fetcher);
-    }
 }
 
 /* Chunks of a snapshot come many at a time, those of an image one by one. */
@@ -286,23 +282,17 @@ static bool may_ask(const struct partner *p, const struct message *m)
     const uint64_t unread_max = (uint64_t)2 * IMAGE_STORE_WINDOW * IMAGE_CHUNK_BYTES;
     return m->type == MESSAGE_IMAGE_GET
                ? p->busy < IMAGE_STORE_WINDOW && link_queued_bytes(p->link) <= unread_max
-               : p->busy == 0 && m->snapshot_get.count <= SNAPSHOT_FETCHER_CHUNKS;
+               : p->busy == 0 && m->snapshot_get.count <= SNAPSHOT_EXCHANGE_CHUNKS_MAX;
 }
 
 /* The whole of what agents may say to one another. */
 static void message_take(struct partner *p, const struct message *m)
 {
-    struct snapshot_exchange *x = p->exchange;
     if (m->type == MESSAGE_HELLO) {
         hello_take(p, &m->hello);
     } else if (!p->hello) {
         partner_refuse(p, "the first message must be hello");
-    } else if (m->type == MESSAGE_SNAPSHOT_DATA && link_dialled(p->link)) {
-        if (is_source(p) && m->request == x->request) {
-            snapshot_fetcher_answer(x->fetcher, &m->snapshot_data);
-        }
-    } else if ((m->type != MESSAGE_SNAPSHOT_GET && m->type != MESSAGE_IMAGE_GET) ||
-               link_dialled(p->link)) {
+    } else if (m->type != MESSAGE_SNAPSHOT_GET && m->type != MESSAGE_IMAGE_GET) {
         char text[ERRMSG_BYTES_MAX];
         (void)snprintf(text, sizeof text, "an agent may not send %s to another agent",
                        message_type_name(m->type));
@@ -310,7 +300,7 @@ static void message_take(struct partner *p, const struct message *m)
     } else if (!may_ask(p, m)) {
         partner_refuse(p, "too many concurrent requests");
     } else {
-        p->seen_ms = uv_now(x->loop);
+        p->seen_ms = uv_now(p->exchange->loop);
         give(p, m);
     }
 }
@@ -334,29 +324,13 @@ static void on_message(void *data, struct link *l, struct bytes payload)
 
 static void on_close(void *data, struct link *l, struct status why, const char *reason)
 {
-    struct snapshot_exchange *x = data;
     struct partner *p = link_data(l);
+    (void)data;
     (void)why;
-    if (p == NULL) {
-        return;
-    }
-    bool source = is_source(p);
-    if (x->source == p) {
-        x->source = NULL;
-    }
-    p->link = NULL;
-    partner_free(p);
-    if (source && !x->closing) {
-        snapshot_fetcher_lost(x->fetcher, reason);
-    }
-}
-
-static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
-{
-    struct snapshot_exchange *x = data;
-    (void)why;
-    if (!x->closing && strcmp(address, x->dialled) == 0) {
-        snapshot_fetcher_lost(x->fetcher, reason);
+    (void)reason;
+    if (p != NULL) {
+        p->link = NULL;
+        partner_free(p);
     }
 }
 
@@ -364,51 +338,6 @@ static bool on_allow(void *data, const struct identity *peer)
 {
     const struct snapshot_exchange *x = data;
     return !x->closing && !x->env.revoked(x->env.data, peer);
-}
-
-/* ---- What the fetcher asks ---- */
-
-static struct status fetcher_dial(void *data, const char *node, const char *address,
-                                  struct errmsg *msg)
-{
-    struct snapshot_exchange *x = data;
-    struct identity expect = {.role = ROLE_AGENT};
-    CHECK(x->dialled[0] == '\0');
-    TRY(name_parse("node", node, strlen(node), &expect.name, msg));
-    if (strlen(address) >= sizeof x->dialled) {
-        return status_fail(msg, STATUS_INVALID, "its address is too long");
-    }
-    TRY(link_hub_dial(x->hub, address, &expect, x->dial + 1, msg));
-    x->dial++;
-    (void)snprintf(x->dialled, sizeof x->dialled, "%s", address);
-    return status_ok();
-}
-
-static void fetcher_hang_up(void *data)
-{
-    struct snapshot_exchange *x = data;
-    char address[sizeof x->dialled];
-    if (x->dialled[0] == '\0') {
-        return;
-    }
-    memcpy(address, x->dialled, sizeof address);
-    x->dialled[0] = '\0';
-    x->source = NULL;
-    link_hub_undial(x->hub, address, x->dial);
-}
-
-static bool fetcher_ask(void *data, const struct snapshot_get *question)
-{
-    struct snapshot_exchange *x = data;
-    const struct message m = {
-        .type = MESSAGE_SNAPSHOT_GET, .request = ++x->request, .snapshot_get = *question};
-    return x->source != NULL && send_to(x->source, &m);
-}
-
-static void fetcher_missed(void *data, const struct start *s)
-{
-    struct snapshot_exchange *x = data;
-    x->env.missed(x->env.data, s);
 }
 
 /* ---- For the agent ---- */
@@ -460,7 +389,7 @@ void snapshot_exchange_tick(struct snapshot_exchange *x)
 {
     struct partner *p;
     DL_FOREACH(x != NULL ? x->partners : NULL, p) {
-        if (p->link != NULL && !link_dialled(p->link) && p->busy == 0 &&
+        if (p->link != NULL && p->busy == 0 &&
             uv_now(x->loop) - p->seen_ms > SNAPSHOT_EXCHANGE_IDLE_MS) {
             link_close(p->link, true, "the peer sent no request");
         }
@@ -514,11 +443,9 @@ struct status snapshot_exchange_open(struct snapshot_exchange **out,
                                        .on_open = on_open,
                                        .on_message = on_message,
                                        .on_close = on_close,
-                                       .on_dial_failed = on_dial_failed,
                                        .allow = on_allow};
     const struct link_limits limits = {.connections_max = SNAPSHOT_EXCHANGE_AGENTS_MAX};
-    const struct snapshot_fetcher_env env = {x, fetcher_dial, fetcher_hang_up, fetcher_ask,
-                                             fetcher_missed};
+    const struct snapshot_fetcher_env env = {config->env.data, config->env.missed};
     struct status s = link_hub_open(&x->hub, config->loop, config->own, &limits, &events, msg);
     if (!status_is_ok(s)) {
         mem_free(x);
@@ -526,8 +453,9 @@ struct status snapshot_exchange_open(struct snapshot_exchange **out,
     }
     x->open = 1;
     x->lanes.images = image_store_relay(config->images);
+    x->lanes.snapshots = config->snapshots;
     peer_lanes_serve(&x->lanes, x->hub);
-    s = snapshot_fetcher_open(&x->fetcher, config->loop, config->snapshots, &env);
+    s = snapshot_fetcher_open(&x->fetcher, config->loop, config->snapshots, x->hub, &env);
     if (status_is_ok(s)) {
         x->open++;
         s = listen_on(x, config->listen, config->advertise, msg);

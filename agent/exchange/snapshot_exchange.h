@@ -1,10 +1,8 @@
-/* Memory snapshots and images from agent to agent. Taking them is snapshot_fetcher.h's and
- * image_fetcher.h's; here are the connections for snapshots, and the answers to other agents:
+/* The port on which other agents fetch memory snapshots and images. They use lanes (peer_lanes.h),
+ * and so does this agent's snapshot_fetcher. An agent that is too old for lanes uses a link:
  *
- *     an agent connects -> hellos -> it asks for pieces of a snapshot, one question at a time
- *         -> read on the thread pool, as sealed as they lie on the disk -> sent
- *     or for chunks of an image that is complete here, a few at a time -> read on the thread pool
- *     -> sent
+ *     it connects -> hellos -> it asks for pieces of a snapshot, one question at a time, or for a
+ *         few chunks of an image that is complete here -> read on the thread pool -> sent
  *
  * Both ends have certificates of role agent, of this cluster, that are not revoked. Nobody may ask
  * for anything else: whoever tries is logged and disconnected.
@@ -20,9 +18,10 @@
 #include <uv.h>
 
 enum {
-    SNAPSHOT_EXCHANGE_AGENTS_MAX = 32,       /* connections of other agents */
+    SNAPSHOT_EXCHANGE_AGENTS_MAX = 32,       /* links of other agents */
     SNAPSHOT_EXCHANGE_LINKS_MAX = 2,         /* of each: for a snapshot, and for an image */
     SNAPSHOT_EXCHANGE_IDLE_MS = 30 * 1000,   /* until a connection without questions is closed */
+    SNAPSHOT_EXCHANGE_CHUNKS_MAX = 16,       /* of a snapshot, in one answer */
     SNAPSHOT_MANIFEST_PIECE_BYTES = 4 << 20, /* at most in one answer */
 };
 

@@ -189,8 +189,8 @@ NODISCARD struct status snapshots_put(struct snapshots *t, const struct start *s
 
 /* ---- Getting them from other nodes ---- */
 
-/* Returns the store on the disk, for use on the thread pool until snapshots_close; NULL: not opened
- * yet. */
+/* Returns the store on the disk; NULL: not opened yet. Any thread may call this, and use the store
+ * until snapshots_close. */
 struct snapshot_store *snapshots_store(const struct snapshots *t);
 /* Computes the name under which every node has a snapshot that fits this start here. INVALID,
  * NOMEM. */

@@ -57,7 +57,7 @@ struct entry {
 
 struct snapshots {
     struct snapshots_config config;
-    struct snapshot_store *store;             /* NULL: none on this node, or not yet */
+    struct snapshot_store *_Atomic store;     /* NULL: none on this node, or not yet */
     char sealed_by[SNAPSHOT_SECRET_ID_BYTES]; /* the newest secret's id; "": none yet */
     struct snapshot_key node_key;
     bool known;         /* the node has been looked at: before, nothing is offered or made */

@@ -85,7 +85,9 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
                                                    .older = secrets + 1,
                                                    .older_count = count - 1,
                                                    .renew = true};
-    TRY(snapshot_store_open(&t->store, &options, msg));
+    struct snapshot_store *store;
+    TRY(snapshot_store_open(&store, &options, msg));
+    t->store = store;
     if (msg->text[0] != '\0') {
         LOG_WARN("existing snapshots cannot be used", LOG_STR("why", msg->text));
     }

@@ -2,20 +2,45 @@
 
 #include "agent/snapshot/store/draft.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
-#include <string.h>
+#include <errno.h>
+#include <fcntl.h>
 
 /* ---- Giving ---- */
 
+static struct status manifest_give(const struct reading *r, uint64_t offset, size_t size,
+                                   struct buffer *out, struct errmsg *msg)
+{
+    const struct snapshot_store *s = r->store;
+    char file[STORE_NAME_BYTES];
+    if (offset >= SNAPSHOT_MANIFEST_BYTES_MAX || size == 0) {
+        return status_ok();
+    }
+    if (!status_is_ok(buffer_reserve(out, size))) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    store_file_name(&r->snapshot->id, MANIFEST_SUFFIX, file);
+    AUTO_CLOSE int fd = openat(s->folder, file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0) {
+        return store_file_fail(s, file, errno, msg);
+    }
+    const ssize_t got = file_read_at(fd, out->data + out->size, size, offset);
+    if (got < 0) {
+        return store_file_fail(s, file, errno, msg);
+    }
+    out->size += (size_t)got;
+    return status_ok();
+}
+
 struct status snapshot_store_manifest(struct snapshot_store *s, const struct digest *name,
-                                      struct buffer *out, struct errmsg *msg)
+                                      uint64_t offset, size_t size, struct buffer *out,
+                                      struct errmsg *msg)
 {
     struct reading r;
-    char file[STORE_NAME_BYTES];
-    TRY(reading_begin(s, name, &r, msg));
-    store_file_name(&r.snapshot->id, MANIFEST_SUFFIX, file);
-    struct status st = store_read(s, file, SNAPSHOT_MANIFEST_BYTES_MAX, out, msg);
+    TRY(reading_hold(s, name, &r, msg));
+    const struct status st = manifest_give(&r, offset, size, out, msg);
     reading_end(&r, false);
     return st;
 }
@@ -36,31 +61,24 @@ static struct status chunk_give(const struct reading *r, const struct chunk *k, 
     return status_ok();
 }
 
-struct status snapshot_store_chunks(struct snapshot_store *s, const struct digest *name,
-                                    uint32_t first, uint32_t count, struct buffer *out,
-                                    uint32_t *sizes, struct errmsg *msg)
+struct status snapshot_store_chunk(struct snapshot_store *s, const struct digest *name,
+                                   uint64_t number, struct buffer *out, struct errmsg *msg)
 {
     struct reading r;
-    size_t before = out->size;
     TRY(reading_hold(s, name, &r, msg));
     const struct snapshot *p = r.snapshot;
-    struct status st = status_ok();
     if (p->chunks == NULL) { /* Its manifest is damaged, and reading it says how. */
         reading_end(&r, false);
         TRY(reading_begin(s, name, &r, msg));
         p = r.snapshot;
     }
-    if (p->chunks == NULL || first >= p->chunks_count || count > p->chunks_count - first) {
+    if (p->chunks == NULL || number >= p->chunks_count) {
         reading_end(&r, false);
-        return status_fail(msg, STATUS_NOT_FOUND, "the snapshot has no chunk %u",
-                           first + count - 1);
+        return status_fail(msg, STATUS_NOT_FOUND, "the snapshot has no chunk %llu",
+                           (unsigned long long)number);
     }
-    for (uint32_t i = 0; i < count && status_is_ok(st); i++) {
-        st = chunk_give(&r, p->chunks[first + i], out, msg);
-        sizes[i] = p->chunks[first + i]->size;
-    }
+    const struct status st = chunk_give(&r, p->chunks[number], out, msg);
     reading_end(&r, false);
-    out->size = status_is_ok(st) ? out->size : before;
     return st;
 }
 
@@ -68,9 +86,11 @@ struct status snapshot_store_chunks(struct snapshot_store *s, const struct diges
 
 struct snapshot_fetch {
     struct draft draft;
-    uint32_t next; /* rows before it are here */
+};
+
+struct chunk_checker {
     struct chunk_sealer *sealer;
-    uint8_t *content;
+    uint8_t content[SNAPSHOT_CHUNK_BYTES];
 };
 
 /* The rows of the other agent's manifest; where its chunks lay means nothing here. What is here
@@ -104,10 +124,7 @@ struct status snapshot_fetch_open(struct snapshot_fetch **out, struct snapshot_s
     struct snapshot_fetch *f = mem_zalloc(1, sizeof *f);
     st = f != NULL ? draft_open(&f->draft, s, msg) : status_of(STATUS_NOMEM);
     if (status_is_ok(st)) {
-        f->sealer = chunk_sealer_new();
-        f->content = mem_alloc(SNAPSHOT_CHUNK_BYTES);
-        st = f->sealer != NULL && f->content != NULL ? rows_take(&f->draft, &m)
-                                                     : status_of(STATUS_NOMEM);
+        st = rows_take(&f->draft, &m);
     }
     snapshot_manifest_close(&m);
     if (!status_is_ok(st)) {
@@ -122,11 +139,6 @@ void snapshot_fetch_close(struct snapshot_fetch *f)
 {
     if (f != NULL) {
         draft_close(&f->draft);
-        chunk_sealer_free(f->sealer);
-        if (f->content != NULL) {
-            mem_wipe(f->content, SNAPSHOT_CHUNK_BYTES);
-        }
-        mem_free(f->content);
         mem_free(f);
     }
 }
@@ -136,7 +148,7 @@ const struct snapshot_info *snapshot_fetch_info(const struct snapshot_fetch *f)
     return &f->draft.manifest.info;
 }
 
-uint32_t snapshot_fetch_after(struct snapshot_fetch *f, uint32_t max, uint32_t *first)
+uint32_t snapshot_fetch_missing(struct snapshot_fetch *f, uint32_t max, uint32_t *first)
 {
     size_t all = f->draft.manifest.chunks_count;
     while (*first < all && draft_has(&f->draft, *first)) {
@@ -149,37 +161,64 @@ uint32_t snapshot_fetch_after(struct snapshot_fetch *f, uint32_t max, uint32_t *
     return count;
 }
 
-uint32_t snapshot_fetch_next(struct snapshot_fetch *f, uint32_t max, uint32_t *first)
+struct chunk_checker *chunk_checker_new(void)
 {
-    const uint32_t count = snapshot_fetch_after(f, max, &f->next);
-    *first = f->next;
-    return count;
+    struct chunk_checker *c = mem_alloc(sizeof *c);
+    if (c == NULL) {
+        return NULL;
+    }
+    c->sealer = chunk_sealer_new();
+    if (c->sealer == NULL) {
+        mem_free(c);
+        return NULL;
+    }
+    return c;
 }
 
-struct status snapshot_fetch_put(struct snapshot_fetch *f, uint32_t number, struct bytes sealed,
-                                 struct errmsg *msg)
+void chunk_checker_free(struct chunk_checker *c)
 {
-    struct draft *d = &f->draft;
-    if (number >= d->manifest.chunks_count) {
+    if (c != NULL) {
+        chunk_sealer_free(c->sealer);
+        mem_wipe(c->content, sizeof c->content);
+        mem_free(c);
+    }
+}
+
+struct status snapshot_fetch_check(const struct snapshot_fetch *f, struct chunk_checker *checker,
+                                   uint32_t number, struct bytes sealed, struct checked_chunk *out,
+                                   struct errmsg *msg)
+{
+    const struct snapshot_manifest *m = &f->draft.manifest;
+    if (number >= m->chunks_count) {
         return status_fail(msg, STATUS_INVALID, "the snapshot has no chunk %u", number);
     }
-    const struct stored_chunk *c = &d->manifest.chunks[number];
-    size_t size = snapshot_place_bytes(&d->manifest.info, c->place);
-    struct status st = chunk_open(f->sealer, &c->name, sealed, f->content, size);
-    st = status_is_ok(st)
-             ? chunk_name_check(&d->manifest.secret->keys, &c->name, bytes_of(f->content, size))
-             : st;
+    const struct stored_chunk *c = &m->chunks[number];
+    const size_t size = snapshot_place_bytes(&m->info, c->place);
+    struct status st = chunk_open(checker->sealer, &c->name, sealed, checker->content, size);
+    if (status_is_ok(st)) {
+        st = chunk_name_check(&m->secret->keys, &c->name, bytes_of(checker->content, size));
+    }
     if (!status_is_ok(st)) {
         return status_fail(msg, st.code, "chunk %u: %s", number, status_text(st.code));
     }
-    return draft_has(d, number) ? status_ok() : draft_write(d, number, sealed, msg);
+    *out = (struct checked_chunk){.number = number, .sealed = sealed};
+    return status_ok();
+}
+
+struct status snapshot_fetch_put(struct snapshot_fetch *f, const struct checked_chunk *chunk,
+                                 struct errmsg *msg)
+{
+    if (draft_has(&f->draft, chunk->number)) {
+        return status_ok();
+    }
+    return draft_write(&f->draft, chunk->number, chunk->sealed, msg);
 }
 
 struct status snapshot_fetch_commit(struct snapshot_fetch *f, struct errmsg *msg)
 {
-    uint32_t missing;
-    if (snapshot_fetch_next(f, 1, &missing) > 0) {
-        return status_fail(msg, STATUS_INVALID, "chunk %u is missing", missing);
+    uint32_t first = 0;
+    if (snapshot_fetch_missing(f, 1, &first) > 0) {
+        return status_fail(msg, STATUS_INVALID, "chunk %u is missing", first);
     }
     return draft_commit(&f->draft, msg);
 }

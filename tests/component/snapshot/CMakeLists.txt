@@ -34,7 +34,9 @@ skep_test(snapshot_budget_test SOURCES budget_test.c LINK snapshot_nodes)
 skep_test(snapshot_hooks_test SOURCES hooks_test.c LINK snapshot_nodes)
 skep_test(snapshot_upgrade_test SOURCES upgrade_test.c LINK snapshot_nodes)
 skep_test(snapshot_first_look_test SOURCES first_look_test.c LINK snapshot_nodes)
-skep_test(snapshot_fetcher_test SOURCES fetcher_test.c LINK snapshot_nodes)
+skep_test(snapshot_fetcher_test
+  SOURCES fetcher_test.c ${CMAKE_SOURCE_DIR}/tests/lib/test_pki.c
+  LINK snapshot_nodes skep_net)
 skep_test(snapshot_exchange_test
   SOURCES exchange_test.c ${CMAKE_SOURCE_DIR}/tests/lib/test_pki.c
   LINK snapshot_nodes skep_net skep_proto)

@@ -1,7 +1,9 @@
 /* Agents that get snapshots from each other over TLS, and who else may not. */
+#include "agent/artifact/image_store.h"
 #include "agent/exchange/snapshot_exchange.h"
-#include "agent/exchange/snapshot_fetcher.h"
+#include "agent/snapshot/store/fetch.h"
 #include "common/net/link.h"
+#include "common/net/link_fault.h"
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "tests/component/snapshot/nodes.h"
@@ -9,12 +11,13 @@
 
 #include <glob.h>
 
-enum { MEMORY_MIB = 24 };
+enum { MEMORY_MIB = 24, SLOW_MS = 250 };
 
 struct agent {
     struct exchanging *all;
     struct node node;
     struct test_certificate certificate;
+    struct image_store *images;
     struct snapshot_exchange *exchange;
     const char *revoked; /* a name; NULL: none */
     unsigned missed;
@@ -42,17 +45,21 @@ static void missed(void *data, const struct start *s)
     a->missed++;
 }
 
-static void agent_up(struct exchanging *e, struct agent *a, const char *name)
+static void agent_up(struct exchanging *e, struct agent *a, const char *role, const char *name)
 {
     char uri[64];
     struct errmsg msg = {""};
     a->all = e;
-    (void)snprintf(uri, sizeof uri, "skep://test/agent/%s", name);
+    (void)snprintf(uri, sizeof uri, "skep://test/%s/%s", role, name);
     node_open(&e->nodes, &a->node, name, 1);
+    const struct image_env no_images = {0};
+    assert_true(status_is_ok(
+        image_store_open(&a->images, &e->nodes.loop, a->node.data, KIT_MIB, &no_images, &msg)));
     test_certificate_for(&a->certificate, &e->ca, uri);
     const struct tls_identity own = test_identity(&e->ca, &a->certificate);
     const struct snapshot_exchange_config config = {.loop = &e->nodes.loop,
                                                     .snapshots = a->node.snapshots,
+                                                    .images = a->images,
                                                     .own = &own,
                                                     .listen = "127.0.0.1:0",
                                                     .env = {a, revoked, missed}};
@@ -70,8 +77,8 @@ static int setup_as(void **state, const char *isolation, bool runsc)
     e.nodes.spec.isolation = isolation;
     e.nodes.runsc = runsc;
     test_ca_open(&e.ca, "the CA of a test");
-    agent_up(&e, &e.n1, "n1");
-    agent_up(&e, &e.n2, "n2");
+    agent_up(&e, &e.n1, "agent", "n1");
+    agent_up(&e, &e.n2, "agent", "n2");
     snapshots_gvisor(e.n1.node.snapshots, "gVisor ptrace, runsc 1");
     snapshots_gvisor(e.n2.node.snapshots, "gVisor ptrace, runsc 1");
     kit_noise(e.memory_fd, 0, MEMORY_MIB * KIT_MIB, 5);
@@ -109,10 +116,18 @@ static void on_closed(void *data)
     *closed = true;
 }
 
+static void exchange_close(struct agent *a)
+{
+    if (!a->closed) {
+        snapshot_exchange_close(a->exchange, on_closed, &a->closed);
+        NODES_UNTIL(&a->all->nodes, a->closed);
+    }
+}
+
 static void agent_down(struct agent *a)
 {
-    snapshot_exchange_close(a->exchange, on_closed, &a->closed);
-    NODES_UNTIL(&a->all->nodes, a->closed);
+    exchange_close(a);
+    image_store_close(a->images);
     node_close(&a->node);
     test_certificate_close(&a->certificate);
 }
@@ -171,6 +186,36 @@ static void a_revoked_agent_gets_nothing(void **state)
     assert_int_equal(e->n2.missed, 1);
 }
 
+static void only_agents_get_a_lane(void **state)
+{
+    static const char *const roles[] = {"user", "scheduler"};
+    struct exchanging *e = *state;
+    for (size_t i = 0; i < sizeof roles / sizeof roles[0]; i++) {
+        struct agent other = {0};
+        agent_up(e, &other, roles[i], roles[i]);
+        snapshot_exchange_consider(other.exchange, &e->nodes.start);
+        NODES_UNTIL(&e->nodes,
+                    !snapshot_exchange_expects(other.exchange, &e->nodes.start.revision));
+        node_expect(&other.node, -1,
+                    "it could not be fetched: agent n1 offers no lane: it is too old or too busy");
+        agent_down(&other);
+    }
+}
+
+static void a_snapshot_in_quarantine_is_refused(void **state)
+{
+    struct exchanging *e = *state;
+    struct digest name;
+    struct errmsg msg = {""};
+    const struct snapshots *source = e->n1.node.snapshots;
+    assert_true(status_is_ok(snapshots_name(source, &e->nodes.start, &name, &msg)));
+    assert_true(
+        status_is_ok(snapshot_store_quarantine(snapshots_store(source), &name, "private", &msg)));
+    snapshot_exchange_consider(e->n2.exchange, &e->nodes.start);
+    NODES_UNTIL(&e->nodes, !n2_expects(e));
+    node_expect(&e->n2.node, -1, "it could not be fetched: denied");
+}
+
 static bool has_chunks(const struct agent *a)
 {
     char pattern[PATH_BYTES + 32];
@@ -181,19 +226,57 @@ static bool has_chunks(const struct agent *a)
     return has;
 }
 
-/* The connection ends, and nothing is left of what had come. */
-static void a_revocation_in_the_middle_counts(void **state)
+static bool is_n1(void *data, const struct identity *peer)
 {
-    struct exchanging *e = *state;
+    (void)data;
+    return strcmp(peer->name.text, "n1") == 0;
+}
+
+/* Returns once n2 has its first chunks. A slow network holds back the rest until link_fault_end. */
+static void slow_fetch_begin(struct exchanging *e)
+{
+    static struct link_fault fault;
+    fault = (struct link_fault){.delay_ms = SLOW_MS, .affects = is_n1};
+    link_fault_start(&fault);
     snapshot_exchange_consider(e->n2.exchange, &e->nodes.start);
     NODES_UNTIL(&e->nodes, has_chunks(&e->n2));
     assert_true(n2_expects(e));
-    e->n1.revoked = "n2";
-    snapshot_exchange_revoke(e->n1.exchange);
+}
+
+/* The lanes end, and nothing is left of what had come. */
+static void slow_fetch_fails(struct exchanging *e)
+{
     NODES_UNTIL(&e->nodes, !n2_expects(e));
+    link_fault_end();
     assert_int_equal(e->n2.missed, 1);
     assert_false(has_chunks(&e->n2));
     assert_true(snapshots_wanted(e->n2.node.snapshots, &e->nodes.start.revision));
+}
+
+static void a_revocation_in_the_middle_counts(void **state)
+{
+    struct exchanging *e = *state;
+    slow_fetch_begin(e);
+    e->n1.revoked = "n2";
+    snapshot_exchange_revoke(e->n1.exchange);
+    slow_fetch_fails(e);
+}
+
+static void a_source_that_is_revoked_in_the_middle_is_left(void **state)
+{
+    struct exchanging *e = *state;
+    slow_fetch_begin(e);
+    e->n2.revoked = "n1";
+    snapshot_exchange_revoke(e->n2.exchange);
+    slow_fetch_fails(e);
+}
+
+static void a_source_shuts_down_in_the_middle(void **state)
+{
+    struct exchanging *e = *state;
+    slow_fetch_begin(e);
+    exchange_close(&e->n1);
+    slow_fetch_fails(e);
 }
 
 /* ---- Somebody who is no agent, or asks for something else ---- */
@@ -203,6 +286,9 @@ struct stranger {
     struct message say; /* once hello was heard */
     unsigned times;
     unsigned opens, answers, hellos, closes, failures;
+    struct buffer pieces[SNAPSHOT_EXCHANGE_CHUNKS_MAX]; /* of an answer about a snapshot */
+    size_t pieces_count;
+    uint32_t total;
     bool closed;
 };
 
@@ -233,10 +319,18 @@ static void stranger_message(void *data, struct link *l, struct bytes payload)
     struct stranger *s = data;
     struct arena a = {0};
     struct message m;
-    (void)l;
     assert_true(status_is_ok(message_decode(payload, &a, &m, NULL)));
     s->answers++;
     s->hellos += m.type == MESSAGE_HELLO;
+    if (m.type == MESSAGE_SNAPSHOT_DATA) {
+        s->total = m.snapshot_data.total;
+        s->pieces_count = m.snapshot_data.pieces_count;
+        for (size_t i = 0; i < s->pieces_count; i++) {
+            const struct bytes piece = m.snapshot_data.pieces[i].data;
+            assert_true(status_is_ok(buffer_append(&s->pieces[i], piece.data, piece.size)));
+        }
+        link_close(l, true, "it has its answer");
+    }
     arena_close(&a);
 }
 
@@ -258,7 +352,7 @@ static void stranger_failed(void *data, const char *address, struct status why, 
     s->failures++;
 }
 
-/* Connects to n1 with that name, says m so often, and is thrown out or not let in. */
+/* Connects to n1 with that name, and says m so often. Returns when the connection has ended. */
 static struct stranger stranger_tries(struct exchanging *e, const char *uri,
                                       const struct message *m, unsigned times)
 {
@@ -304,7 +398,7 @@ static void agents_may_ask_for_nothing_else(void **state)
         {.type = MESSAGE_START, .request = 1},
         {.type = MESSAGE_AGENT_SECRETS},
         {.type = MESSAGE_SNAPSHOT_DATA, .request = 1},
-        {.type = MESSAGE_SNAPSHOT_GET, .snapshot_get = {.count = SNAPSHOT_FETCHER_CHUNKS + 1}},
+        {.type = MESSAGE_SNAPSHOT_GET, .snapshot_get = {.count = SNAPSHOT_EXCHANGE_CHUNKS_MAX + 1}},
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         struct stranger s = stranger_try(*state, "skep://test/agent/n9", &wrong[i]);
@@ -312,6 +406,57 @@ static void agents_may_ask_for_nothing_else(void **state)
         assert_int_equal(s.closes, 1);
         assert_int_equal(s.answers, s.hellos);
     }
+}
+
+/* Asks as an agent without lanes does. Call pieces_close on the result. */
+static struct stranger old_agent_asks(struct exchanging *e, uint32_t first, uint32_t count)
+{
+    struct errmsg msg = {""};
+    struct message m = {.type = MESSAGE_SNAPSHOT_GET,
+                        .request = 1,
+                        .snapshot_get = {.first = first, .count = count}};
+    assert_true(status_is_ok(
+        snapshots_name(e->n1.node.snapshots, &e->nodes.start, &m.snapshot_get.name, &msg)));
+    return stranger_try(e, "skep://test/agent/n9", &m);
+}
+
+static void pieces_close(struct stranger *s)
+{
+    for (size_t i = 0; i < s->pieces_count; i++) {
+        buffer_close(&s->pieces[i]);
+    }
+}
+
+static void an_agent_without_lanes_gets_the_snapshot_on_a_link(void **state)
+{
+    struct exchanging *e = *state;
+    struct errmsg msg = {""};
+    struct snapshot_fetch *f;
+    struct stranger s = old_agent_asks(e, 0, 0);
+    assert_int_equal(s.pieces_count, 1);
+    assert_int_equal(s.total, s.pieces[0].size);
+    assert_true(status_is_ok(snapshot_fetch_open(&f, snapshots_store(e->n2.node.snapshots),
+                                                 bytes_of(s.pieces[0].data, s.total), &msg)));
+    pieces_close(&s);
+    struct chunk_checker *checker = chunk_checker_new();
+    uint32_t first = 0;
+    uint32_t count;
+    while ((count = snapshot_fetch_missing(f, SNAPSHOT_EXCHANGE_CHUNKS_MAX, &first)) > 0) {
+        s = old_agent_asks(e, first, count);
+        assert_int_equal(s.pieces_count, count);
+        for (uint32_t i = 0; i < count; i++) {
+            struct checked_chunk chunk;
+            const struct bytes sealed = bytes_of(s.pieces[i].data, s.pieces[i].size);
+            assert_true(
+                status_is_ok(snapshot_fetch_check(f, checker, first + i, sealed, &chunk, &msg)));
+            assert_true(status_is_ok(snapshot_fetch_put(f, &chunk, &msg)));
+        }
+        pieces_close(&s);
+    }
+    assert_true(status_is_ok(snapshot_fetch_commit(f, &msg)));
+    assert_int_equal(old_agent_asks(e, first - 1, 2).pieces_count, 0);
+    chunk_checker_free(checker);
+    snapshot_fetch_close(f);
 }
 
 enum { POOL_WORKS = 32 /* as many as the pool has threads, or more */ };
@@ -364,9 +509,14 @@ int main(void)
         EXCHANGE_TEST_OF(setup_wrong, a_state_for_another_kind_of_sandbox_is_not_used),
         EXCHANGE_TEST_OF(setup_wrong_gvisor, a_state_for_another_kind_of_sandbox_is_not_used),
         EXCHANGE_TEST(a_revoked_agent_gets_nothing),
+        EXCHANGE_TEST(only_agents_get_a_lane),
+        EXCHANGE_TEST(a_snapshot_in_quarantine_is_refused),
         EXCHANGE_TEST(a_revocation_in_the_middle_counts),
+        EXCHANGE_TEST(a_source_that_is_revoked_in_the_middle_is_left),
+        EXCHANGE_TEST(a_source_shuts_down_in_the_middle),
         EXCHANGE_TEST(only_agents_are_let_in),
         EXCHANGE_TEST(agents_may_ask_for_nothing_else),
+        EXCHANGE_TEST(an_agent_without_lanes_gets_the_snapshot_on_a_link),
         EXCHANGE_TEST(an_agent_comes_back_before_its_answer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

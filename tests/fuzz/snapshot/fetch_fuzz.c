@@ -25,6 +25,7 @@ struct world {
     struct snapshot_store *store;
     struct store_secret secret;
     struct chunk_sealer *sealer;
+    struct chunk_checker *checker;
     uint8_t *content; /* of each chunk, as far as it reaches: all the same but for the first byte */
     struct snapshot_manifest manifest;
     struct snapshot_fetch *fetch;
@@ -92,7 +93,11 @@ static void chunk_send(struct world *w, enum step kind, uint8_t number)
     struct bytes bytes = bytes_of(sealed.data, sealed.size);
     bytes.size = kind == STEP_CUT ? bytes.size * number / (UINT8_MAX + 1) : bytes.size;
     bytes = kind == STEP_PLAIN ? bytes_of(w->content, number) : bytes;
-    struct status s = snapshot_fetch_put(w->fetch, number, bytes, &msg);
+    struct checked_chunk checked;
+    struct status s = snapshot_fetch_check(w->fetch, w->checker, number, bytes, &checked, &msg);
+    if (status_is_ok(s)) {
+        s = snapshot_fetch_put(w->fetch, &checked, &msg);
+    }
     CHECK(status_is_ok(s) || msg.text[0] != '\0');
     CHECK(status_is_ok(s) == (kind == STEP_RIGHT && number < count) ||
           (kind == STEP_OTHER && count == 1));
@@ -105,28 +110,28 @@ static void use(const struct world *w)
     const struct digest *name = &w->manifest.info.name;
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     struct buffer out = {0};
-    uint32_t sizes[CHUNKS_MAX];
     struct errmsg msg = {""};
     CHECK(status_is_ok(snapshot_store_verify(w->store, name, NULL, &msg)));
     CHECK(status_is_ok(snapshot_store_get(w->store, name, NULL, &c, &msg)));
     CHECK(c.state.size == w->manifest.info.state_bytes);
     snapshot_content_close(&c);
-    CHECK(status_is_ok(snapshot_store_manifest(w->store, name, &out, &msg)));
-    CHECK(w->manifest.chunks_count == 0 ||
-          status_is_ok(snapshot_store_chunks(w->store, name, 0, (uint32_t)w->manifest.chunks_count,
-                                             &out, sizes, &msg)));
+    CHECK(
+        status_is_ok(snapshot_store_manifest(w->store, name, 0, SNAPSHOT_CHUNK_BYTES, &out, &msg)));
+    for (size_t i = 0; i < w->manifest.chunks_count; i++) {
+        CHECK(status_is_ok(snapshot_store_chunk(w->store, name, i, &out, &msg)));
+    }
     buffer_close(&out);
 }
 
 static void step(struct world *w, enum step kind, uint8_t number, bool *arrived)
 {
     struct errmsg msg = {""};
-    uint32_t first;
+    uint32_t first = 0;
     if (kind == STEP_NEXT) {
-        uint32_t count = snapshot_fetch_next(w->fetch, number, &first);
+        uint32_t count = snapshot_fetch_missing(w->fetch, number, &first);
         CHECK(count <= number && first + count <= w->manifest.chunks_count);
     } else if (kind == STEP_COMMIT) {
-        bool whole = snapshot_fetch_next(w->fetch, 1, &first) == 0;
+        bool whole = snapshot_fetch_missing(w->fetch, 1, &first) == 0;
         struct status s = snapshot_fetch_commit(w->fetch, &msg);
         CHECK(status_is_ok(s) == whole && (whole || msg.text[0] != '\0'));
         *arrived = whole;
@@ -150,6 +155,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memcpy(key.v, secret.bytes, sizeof key.v);
     CHECK(status_is_ok(snapshot_keys_derive(&key, &w.secret.keys)));
     w.sealer = mem_must(chunk_sealer_new());
+    w.checker = mem_must(chunk_checker_new());
     w.content = mem_must(mem_zalloc(1, SNAPSHOT_CHUNK_BYTES));
     manifest_read(&w, &in);
     bool arrived = false;
@@ -167,6 +173,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     snapshot_manifest_close(&w.manifest);
     chunk_sealer_free(w.sealer);
+    chunk_checker_free(w.checker);
     mem_free(w.content);
     snapshot_store_close(w.store);
     CHECK(status_is_ok(package_remove(around, &msg)));

@@ -308,7 +308,29 @@ static void pair_open(struct pair *p, struct kit *from)
     assert_true(status_is_ok(kit_open(&p->to, (uint64_t)64 * KIT_MIB, false, &msg)));
 }
 
-enum { RUN_MAX = 4 };
+enum { RUN_MAX = 4, MANIFEST_PIECE_BYTES = 100 };
+
+static void manifest_get(struct snapshot_store *s, const struct digest *name, struct buffer *out)
+{
+    struct errmsg msg = {""};
+    size_t before;
+    do {
+        before = out->size;
+        assert_true(status_is_ok(
+            snapshot_store_manifest(s, name, before, MANIFEST_PIECE_BYTES, out, &msg)));
+    } while (out->size == before + MANIFEST_PIECE_BYTES);
+}
+
+static struct status chunk_take(struct snapshot_fetch *f, uint32_t number, struct bytes sealed,
+                                struct errmsg *msg)
+{
+    struct chunk_checker *checker = mem_must(chunk_checker_new());
+    struct checked_chunk checked;
+    const struct status s = snapshot_fetch_check(f, checker, number, sealed, &checked, msg);
+    chunk_checker_free(checker);
+    TRY(s);
+    return snapshot_fetch_put(f, &checked, msg);
+}
 
 /* Fetches what is missing; answers how many chunks that was. */
 static size_t fetch_all(struct pair *p, const struct digest *name)
@@ -316,21 +338,18 @@ static size_t fetch_all(struct pair *p, const struct digest *name)
     struct snapshot_fetch *f = NULL;
     struct buffer bytes = {0};
     struct errmsg msg = {""};
-    uint32_t number;
+    uint32_t number = 0;
     size_t count = 0;
-    assert_true(status_is_ok(snapshot_store_manifest(p->from->store, name, &bytes, &msg)));
+    manifest_get(p->from->store, name, &bytes);
     assert_true(
         status_is_ok(snapshot_fetch_open(&f, p->to.store, bytes_of(bytes.data, bytes.size), &msg)));
     assert_int_equal(digest_compare(&snapshot_fetch_info(f)->name, name), 0);
-    for (uint32_t run; (run = snapshot_fetch_next(f, RUN_MAX, &number)) > 0; count += run) {
-        uint32_t sizes[RUN_MAX];
+    for (uint32_t run; (run = snapshot_fetch_missing(f, RUN_MAX, &number)) > 0; count += run) {
         assert_int_equal(snapshot_fetch_commit(f, &msg).code, STATUS_INVALID);
-        bytes.size = 0;
-        assert_true(status_is_ok(
-            snapshot_store_chunks(p->from->store, name, number, run, &bytes, sizes, &msg)));
-        for (uint32_t i = 0, at = 0; i < run; at += sizes[i++]) {
-            struct bytes sealed = bytes_of(bytes.data + at, sizes[i]);
-            assert_true(status_is_ok(snapshot_fetch_put(f, number + i, sealed, &msg)));
+        for (uint32_t i = number; i < number + run; i++) {
+            bytes.size = 0;
+            assert_true(status_is_ok(snapshot_store_chunk(p->from->store, name, i, &bytes, &msg)));
+            assert_true(status_is_ok(chunk_take(f, i, bytes_of(bytes.data, bytes.size), &msg)));
         }
     }
     assert_true(status_is_ok(snapshot_fetch_commit(f, &msg)));
@@ -374,7 +393,7 @@ static void a_fetched_snapshot_keeps_its_secret(void **state)
     assert_true(status_is_ok(snapshot_store_delete(p.to.store, &a, &msg)));
     p.to.older.id[0] = '\0';
     kit_reopen(&p.to, (uint64_t)64 * KIT_MIB);
-    assert_true(status_is_ok(snapshot_store_manifest(p.from->store, &a, &manifest, &msg)));
+    manifest_get(p.from->store, &a, &manifest);
     struct bytes whole = bytes_of(manifest.data, manifest.size);
     assert_int_equal(snapshot_fetch_open(&f, p.to.store, whole, &msg).code, STATUS_DENIED);
     buffer_close(&manifest);
@@ -388,24 +407,23 @@ static void what_arrives_is_checked(void **state)
     struct snapshot_fetch *f = NULL;
     struct buffer manifest = {0}, chunk = {0};
     struct errmsg msg = {""};
-    uint32_t size;
     pair_open(&p, *state);
     struct digest a = kit_put_all(p.from, "a", noise(1, 1));
-    assert_true(status_is_ok(snapshot_store_manifest(p.from->store, &a, &manifest, &msg)));
+    manifest_get(p.from->store, &a, &manifest);
     struct bytes whole = bytes_of(manifest.data, manifest.size);
     assert_int_equal(snapshot_fetch_open(&f, p.from->store, whole, &msg).code, STATUS_EXISTS);
     manifest.data[manifest.size / 2] ^= 1;
     assert_int_equal(snapshot_fetch_open(&f, p.to.store, whole, &msg).code, STATUS_CORRUPT);
     manifest.data[manifest.size / 2] ^= 1;
     assert_true(status_is_ok(snapshot_fetch_open(&f, p.to.store, whole, &msg)));
-    assert_true(status_is_ok(snapshot_store_chunks(p.from->store, &a, 1, 1, &chunk, &size, &msg)));
+    assert_true(status_is_ok(snapshot_store_chunk(p.from->store, &a, 1, &chunk, &msg)));
     struct bytes sealed = bytes_of(chunk.data, chunk.size);
-    assert_int_equal(snapshot_fetch_put(f, 2, sealed, &msg).code, STATUS_CORRUPT);
+    assert_int_equal(chunk_take(f, 2, sealed, &msg).code, STATUS_CORRUPT);
     assert_string_equal(msg.text, "chunk 2: corrupt data");
-    assert_int_equal(snapshot_fetch_put(f, 5, sealed, &msg).code, STATUS_INVALID);
-    assert_true(status_is_ok(snapshot_fetch_put(f, 1, sealed, &msg)));
-    assert_true(status_is_ok(snapshot_fetch_put(f, 1, sealed, &msg))); /* Twice is fine. */
-    assert_int_equal(snapshot_store_chunks(p.from->store, &a, 4, 2, &chunk, &size, &msg).code,
+    assert_int_equal(chunk_take(f, 5, sealed, &msg).code, STATUS_INVALID);
+    assert_true(status_is_ok(chunk_take(f, 1, sealed, &msg)));
+    assert_true(status_is_ok(chunk_take(f, 1, sealed, &msg))); /* Twice is fine. */
+    assert_int_equal(snapshot_store_chunk(p.from->store, &a, 5, &chunk, &msg).code,
                      STATUS_NOT_FOUND);
     snapshot_fetch_close(f);
     assert_int_equal(stored(&p.to), 0);
