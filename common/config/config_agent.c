@@ -251,7 +251,7 @@ static const struct config_key agent_keys[] = {
     {KEY("limits.chunks", chunk_bytes_max), DISK_SIZE(CONFIG_CHUNK_BYTES_MIN),
      .default_number = CONFIG_AGENT_CHUNK_BYTES_DEFAULT, .help = "Disk quota for code"},
     {KEY("limits.images", image_bytes_max), DISK_SIZE(CONFIG_CHUNK_BYTES_MIN),
-     .default_number = CONFIG_AGENT_IMAGE_BYTES_DEFAULT, .help = "Disk quota for images"},
+     .default_help = CONFIG_DISK_LIMIT_HELP, .help = "Disk quota for images"},
     {KEY("limits.snapshots", snapshot_bytes_max), DISK_SIZE(0),
      .default_number = CONFIG_SNAPSHOT_BYTES_DEFAULT, .help = "Disk quota for memory snapshots"},
     {KEY("limits.snapshot_memory", snapshot_memory_max), NUMBER(BYTES, 0, CONFIG_MEMORY_BYTES_MAX),
@@ -301,6 +301,9 @@ static struct status agent_finish(const struct yamldoc *d, void *record, struct 
     }
     TRY(config_directories_finish(d, c, msg));
     TRY(cells_finish(d, c, msg));
+    if (c->image_bytes_max == 0) {
+        c->image_bytes_max = config_disk_limit(c->data, "images", CONFIG_AGENT_IMAGE_BYTES_DEFAULT);
+    }
     if (yamlkeys_value(d->root, "network.resolver") == NULL) {
         c->network.host_resolver = HOST_RESOLVER_INTERNET;
     }

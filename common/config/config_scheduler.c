@@ -77,7 +77,7 @@ static const struct config_key scheduler_keys[] = {
      .default_number = CONFIG_QUEUE_BYTES_DEFAULT, .help = "Send buffer per connection"},
     {KEY("limits.chunks", chunk_bytes_max),
      NUMBER(BYTES, CONFIG_CHUNK_BYTES_MIN, CONFIG_CHUNK_BYTES_MAX),
-     .default_number = CONFIG_SCHEDULER_CHUNK_BYTES_DEFAULT,
+     .default_help = CONFIG_DISK_LIMIT_HELP,
      .help = "Disk quota for code and images"},
     {KEY("limits.payloads", payload_bytes_max),
      NUMBER(BYTES, CONFIG_PAYLOAD_BYTES_MIN, CONFIG_CHUNK_BYTES_MAX),
@@ -190,6 +190,10 @@ static struct status scheduler_finish(const struct yamldoc *d, void *record, str
     }
     TRY(config_text_default(&c->advertise, c->listen));
     c->bootstrap = c->bootstrap && is_peer(c);
+    if (c->chunk_bytes_max == 0) {
+        c->chunk_bytes_max =
+            config_disk_limit(c->data, "chunks", CONFIG_SCHEDULER_CHUNK_BYTES_DEFAULT);
+    }
     if (c->heartbeat_ms * CONFIG_HEARTBEATS_MIN > c->election_timeout_ms) {
         return yamldoc_fail(
             d, "raft.heartbeat", STATUS_INVALID, msg,

@@ -102,6 +102,9 @@ NODISCARD struct status config_address_check(const char *text, struct errmsg *ms
 NODISCARD struct status config_listen_check(const char *text, struct errmsg *msg);
 NODISCARD struct status config_fault_parse(const struct yamlnode *n, void *set, struct errmsg *msg);
 extern const char *const config_log_levels[], *const config_log_formats[];
+/* The default limit of the store in data/store, which need not exist yet. */
+uint64_t config_disk_limit(const char *data, const char *store, uint64_t bytes_min);
+#define CONFIG_DISK_LIMIT_HELP "80% of the disk, at least 64Gi"
 
 struct config_table {
     const struct config_key *keys;

@@ -3,7 +3,10 @@
 
 #include "common/fault_kind.h"
 
+#include <limits.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 
 struct status path_check(const char *text, struct errmsg *msg)
 {
@@ -47,4 +50,25 @@ void config_warn_without_value(const struct yamldoc *d, const char *const *paths
                      LOG_UINT("line", n->line), LOG_STR("key", *paths));
         }
     }
+}
+
+uint64_t config_disk_limit(const char *data, const char *store, uint64_t bytes_min)
+{
+    char path[PATH_MAX];
+    struct statvfs st;
+    (void)snprintf(path, sizeof path, "%s/%s/", data, store);
+    while (statvfs(path, &st) != 0) {
+        path[strlen(path) - 1] = '\0';
+        char *slash = strrchr(path, '/');
+        if (slash == NULL) {
+            return bytes_min;
+        }
+        slash[1] = '\0';
+    }
+    const uint64_t whole_gib = ((uint64_t)st.f_blocks * st.f_frsize / 5 * 4) >> 30;
+    const uint64_t bytes = whole_gib << 30;
+    if (bytes > CONFIG_CHUNK_BYTES_MAX) {
+        return CONFIG_CHUNK_BYTES_MAX;
+    }
+    return bytes > bytes_min ? bytes : bytes_min;
 }

@@ -4,6 +4,18 @@
 #include "common/mem.h"
 #include "tests/unit/config/folder.h"
 
+#include <sys/statvfs.h>
+
+static uint64_t disk_gib;
+
+/* Only /disk exists. */
+int __wrap_statvfs(const char *path, struct statvfs *out);
+int __wrap_statvfs(const char *path, struct statvfs *out)
+{
+    *out = (struct statvfs){.f_frsize = 1 << 30, .f_blocks = disk_gib};
+    return strcmp(path, "/disk/") == 0 ? 0 : -1;
+}
+
 static const char scheduler[] =
     "cluster: prod\nid: s1\nlisten: 0.0.0.0:7400\nadvertise: 10.0.0.1:7400\ndata: /var/lib/s\n"
     "ca: /etc/ca.pem\ncert: /etc/cert.pem\nkey: /etc/key.pem\nca_key: /etc/ca.key\n"
@@ -103,6 +115,25 @@ static void a_short_scheduler_file_gets_defaults(void **state)
     assert_int_equal(c->log.level, LOG_LEVEL_INFO);
     assert_int_equal(c->log.format, LOG_FORMAT_KV);
     scheduler_config_close(c);
+}
+
+/* The data directory does not exist yet. It will be on a disk of disk_gib. */
+static void limits_follow_the_disk_between_the_old_default_and_the_maximum(void **state)
+{
+    static const uint64_t cases[][2] = {{10, 64}, {1000, 800}, {1 << 20, 64 << 10}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        disk_gib = cases[i][0];
+        struct scheduler_config *s = scheduler_of(
+            "cluster: c\nid: s9\nlisten: 127.0.0.1:7400\ndata: /disk/new/s\nca: /a\ncert: /b\n"
+            "key: /k\npeers: [{id: s1, address: \"127.0.0.1:1\"}]\n");
+        struct agent_config *a = agent_of("cluster: c\nname: n\nschedulers: [\"127.0.0.1:1\"]\n"
+                                          "data: /disk/a\nca: /a\ncert: /b\nkey: /k\n");
+        assert_int_equal(s->chunk_bytes_max, cases[i][1] << 30);
+        assert_int_equal(a->image_bytes_max, cases[i][1] << 30);
+        scheduler_config_close(s);
+        agent_config_close(a);
+    }
 }
 
 static void a_seal_has_a_cluster_key_of_a_known_form(void **state)
@@ -718,6 +749,7 @@ int main(void)
         cmocka_unit_test(every_boolean_key_takes_every_spelling),
         cmocka_unit_test(every_scheduler_key_is_read),
         cmocka_unit_test(a_short_scheduler_file_gets_defaults),
+        cmocka_unit_test(limits_follow_the_disk_between_the_old_default_and_the_maximum),
         cmocka_unit_test(a_seal_has_a_cluster_key_of_a_known_form),
         cmocka_unit_test(every_agent_key_is_read),
         cmocka_unit_test(an_agent_without_capacity_has_the_machines),
