@@ -46,7 +46,7 @@ const struct option_field option_fields[] = {
     TEXT("scale", 0, scale), TEXT("share", 0, share), TEXT("zone", 0, zone),
     COMMANDS_OF("check", check), TEXTS("except", except),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
-    FLAG("no-trial", 0, no_trial),
+    FLAG("no-trial", 0, no_trial), FLAG("no-images", 0, no_images),
     TEXT("lease", 0, lease), FLAG("lease-detached", 0, lease_detached),
     FLAG("locked", 0, locked), FLAG("rebuild", 0, rebuild), FLAG("remote", 0, remote),
     COMMANDS_OF("build-env", build_env),

@@ -282,7 +282,7 @@ bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, in
         return false;
     }
     if (f->incomplete.size > 0 && f->damaged_count == 0) {
-        (void)fprintf(stderr, "skep: warning: the backup lacks lost data of %s\n",
+        (void)fprintf(stderr, "skep: warning: the backup lacks lost or omitted data of %s\n",
                       backup_file_incomplete(f));
     }
     return true;

@@ -17,7 +17,7 @@ struct backup_feed {
     char name[TARGET_NAME_BYTES];
     struct config_backup config;
     struct target *target; /* NULL: a scheduler sends the backup. */
-    bool stale;
+    bool stale, without_images;
     struct client *client;
     /* The scheduler's current stream. */
     char request[TARGET_PATH_BYTES];
@@ -42,6 +42,7 @@ struct backup_feed *backup_feed_of_scheduler(struct cli *cli, struct client *c, 
     struct backup_feed *f = mem_must(mem_zalloc(1, sizeof *f));
     backup_feed_select(f, name);
     f->stale = cli->options.stale != 0;
+    f->without_images = cli->options.no_images != 0;
     f->client = c;
     return f;
 }
@@ -142,9 +143,11 @@ static struct status piece_pull(struct backup_feed *f, struct backup_sink sink, 
 {
     struct arena a = {0};
     struct message answer;
-    const struct message ask = {
-        .type = MESSAGE_BACKUP_GET,
-        .backup_get = {.stale = f->stale, .offset = f->offset, .name = f->request}};
+    const struct message ask = {.type = MESSAGE_BACKUP_GET,
+                                .backup_get = {.stale = f->stale,
+                                               .offset = f->offset,
+                                               .name = f->request,
+                                               .without_images = f->without_images}};
     struct status s = client_ask(f->client, &ask, MAKE_MS, &a, &answer, msg);
     s = status_is_ok(s) ? piece_take(f, &answer, sink, msg) : s;
     arena_close(&a);

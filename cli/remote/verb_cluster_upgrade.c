@@ -3,11 +3,43 @@
 #include "cli/client/health.h"
 #include "cli/remote/upgrade_hosts.h"
 #include "cli/remote/upgrade_steps.h"
+#include "common/readable.h"
 
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+
+enum { BACKUP_WITHOUT_IMAGES_VERSION = 21 };
+#define BACKUP_IMAGE_BYTES_MAX (UINT64_C(1) << 30)
+
+/* An upgrade does not rewrite the chunks of images, and this machine may have no space for them. */
+static bool backup_omits_images(struct upgrade *u)
+{
+    struct records images;
+    uint64_t bytes = 0;
+    if (u->options->backup != NULL ||
+        !status_is_ok(cluster_view_ask(u->view, "images", "", &images, NULL))) {
+        return false;
+    }
+    for (size_t i = 0; i < images.rows_count; i++) {
+        bytes += strtoull(record_value(&images.rows[i], "bytes"), NULL, 10);
+    }
+    if (bytes <= BACKUP_IMAGE_BYTES_MAX) {
+        return false;
+    }
+    char size[READABLE_BYTES];
+    readable_bytes(bytes, size);
+    if (client_leader_reads(u->view->link.client) < BACKUP_WITHOUT_IMAGES_VERSION) {
+        rolling_say(
+            "backup",
+            "the former build cannot omit its %s of images; --backup FILE writes them elsewhere",
+            size);
+        return false;
+    }
+    rolling_say("backup", "omitting %s of images; --backup FILE includes them", size);
+    return true;
+}
 
 static struct status backup_make(struct upgrade *u, struct errmsg *msg)
 {
@@ -19,9 +51,11 @@ static struct status backup_make(struct upgrade *u, struct errmsg *msg)
                    client_cluster(u->view->link.client), when);
     const char *path = u->options->backup != NULL ? u->options->backup : file;
     struct child c = {.pid = 0};
+    const char *complete[] = {"backup", "create", "--", path, NULL};
+    const char *small[] = {"backup", "create", "--no-images", "--", path, NULL};
+    const char **words = backup_omits_images(u) ? small : complete;
     rolling_say("backup", "writing %s", path);
-    struct status s = cluster_view_command(
-        u->view->cli, &c, (const char *[]){"backup", "create", "--", path, NULL}, -1, msg);
+    struct status s = cluster_view_command(u->view->cli, &c, words, -1, msg);
     child_close(&c);
     return status_is_ok(s) ? s
                            : status_prefix(msg, s,

@@ -198,6 +198,9 @@ static struct status image_list(struct walk *w, const struct image_spec *image, 
 
 static struct status owner_write(struct walk *w, const struct chunk_owner *o)
 {
+    if (o->image != NULL && w->c->without_images) {
+        return w->c->incomplete(w->c->data, o->name, w->msg);
+    }
     bool complete = true;
     w->named.count = 0;
     for (size_t i = 0; i < o->code.size / DIGEST_BYTES; i++) {

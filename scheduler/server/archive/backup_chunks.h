@@ -16,6 +16,7 @@ struct backup_chunks {
     const struct chunk_store *store;
     const struct chunk_owner *owners;
     const atomic_bool *canceled;
+    bool without_images; /* Each image counts as incomplete. */
     /* The chunks go into the objects of `run`, or without a run into `file`. */
     struct object_run *run;
     struct backup_writer *file;

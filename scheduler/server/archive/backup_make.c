@@ -203,6 +203,7 @@ static struct status write_chunks(struct making *m, struct object_run *run,
     struct backup_chunks c = {.store = m->chunks,
                               .owners = m->scan.owners,
                               .canceled = &m->canceled,
+                              .without_images = m->order.without_images,
                               .run = run,
                               .file = file,
                               .seal = seal_of(m),
@@ -410,7 +411,11 @@ static void warning_write(struct making *m)
         at += strlen(name) + 1;
     }
     m->msg.text[0] = '\0';
-    if (count > 0) {
+    if (count > 0 && m->order.without_images) {
+        (void)snprintf(m->msg.text, sizeof m->msg.text,
+                       "the backup omits the data of images and layers; after a restore, deploy or "
+                       "import them again");
+    } else if (count > 0) {
         (void)snprintf(m->msg.text, sizeof m->msg.text, "the backup lacks lost data of %s%s", names,
                        shown < count ? " and more: see skep backup verify" : "");
         LOG_WARN("a backup lacks chunks that no scheduler has", LOG_UINT("incomplete", count),

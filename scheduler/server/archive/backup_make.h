@@ -22,6 +22,7 @@
 /* The pointers are borrowed until `done` is called. */
 struct making_order {
     bool idle;                    /* without invocations, and so without their inputs and outputs */
+    bool without_images;          /* keeps their records, but not their data */
     struct backup_stream *stream; /* Gets one complete file. NULL: the backup goes to `target`. */
     const struct config_backup *target;
     const char *name;          /* in the target */

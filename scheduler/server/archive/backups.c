@@ -27,6 +27,7 @@ struct backup_read {
     struct making *making;
     struct fetching *fetching;
     bool asked; /* `request` has no answer yet. */
+    bool without_images;
     uint64_t offset, used_us;
     struct status status; /* in READ_ENDED, with msg */
     struct errmsg msg;
@@ -175,6 +176,7 @@ static void read_begin(struct backup_read *r, uint64_t now_us)
     struct backups *b = r->b;
     struct errmsg msg = {.text = ""};
     const struct making_order order = {.stream = &r->stream,
+                                       .without_images = r->without_images,
                                        .actor = {.time_ms = server_now(b->server).unix_ms}};
     struct status s = making_start(b->server, &order, on_made, r, &r->making, &msg);
     if (status_is_ok(s)) {
@@ -237,6 +239,7 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
     r->session = from->handle;
     r->request = m->request;
     r->asked = true;
+    r->without_images = m->backup_get.without_images;
     r->used_us = server_now(s).mono_us;
     backup_stream_init(&r->stream, send_piece, r);
     DL_APPEND(b->reads, r);

@@ -132,6 +132,20 @@ class Remote(ClusterCase):
         self.assertEqual((hosts.events(), cluster.rows("function", "list")), ([], []))
         self.assertNotIn("skep-test-call", cluster.rows("node", "show", "n1")[0]["labels"])
 
+    def test_the_backup_before_an_upgrade_omits_large_images(self):
+        upgrade, root = self.old_hosts(), os.path.join(self.folder, "root")
+        os.mkdir(root)
+        write(os.path.join(root, "weights"), "w" * (128 << 20))
+        for number in range(8):
+            self.cluster.skep("image", "import", f"model{number}", root)
+            self.addCleanup(self.cluster.skep, "image", "delete", f"model{number}", "--yes")
+        for host in SCHEDULERS:
+            self.hosts.put(host, "fail-install")
+        self.fails(FAILED, *upgrade, says="(?s)omitting 1Gi of images.*on fire", **self.options)
+        (backup,) = [name for name in os.listdir(self.folder) if name.endswith(".skepbackup")]
+        found = self.cluster.rows("backup", "verify", backup, "--cluster-key", self.file_of("cluster_key"), **self.options)[0]
+        self.assertIn("image model0@", found["incomplete"])
+
     def test_a_repeated_upgrade_does_not_pass_a_node_that_has_failed(self):
         cluster, hosts, upgrade = self.cluster, self.hosts, [*self.old_hosts(), "--no-backup", "--timeout", "3s"]
         cluster.skep("cluster", "status", "--wait")

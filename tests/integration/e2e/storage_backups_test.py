@@ -280,6 +280,17 @@ class Lost(BackupCase):
         self.assertRegex(self.rehearse("latest", check=False), f"(?s)^exit {FAILED}: .*the data of image model")
 
 
+class WithoutImages(BackupCase):
+    def test_such_a_backup_restores_everything_else(self) -> None:
+        self.image_import("model", os.urandom(4 * MIB))
+        saved = self.home / "saved"
+        self.assertIn(b"omits the data of images", self.cluster.skep("backup", "create", "--no-images", saved).stderr)
+        self.assertLess(saved.stat().st_size, MIB)
+        for found in (self.verify(saved), self.restored(saved)):
+            self.assertRegex(found["incomplete"], r"^image model@sha256:\w+$")
+            self.assertEqual((found["revisions"], found["chunks"]), (1, 1))
+
+
 class Forged(BackupCase):
     def test_verify_notices_an_object_with_other_chunks(self) -> None:
         self.image_import("model", os.urandom(MIB))
