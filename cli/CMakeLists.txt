@@ -157,6 +157,7 @@ skep_library(skep_cli
     deploy/release_plan.c
     deploy/release_wait.c
     deploy/source_stamp.c
+    deploy/space_check.c
     deploy/start_report.c
     deploy/start_wait.c
     deploy/step_outcomes.c

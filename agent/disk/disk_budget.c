@@ -472,6 +472,17 @@ static int64_t above_alert(const struct disk *d)
            (int64_t)(disk_alert_bytes(d->total_bytes, d->floor_bytes) - d->floor_bytes);
 }
 
+static uint64_t image_capacity(const struct census *c)
+{
+    const struct disk *d = &c->disks[STORED_IMAGE];
+    const uint64_t cap = c->listings[STORED_IMAGE].bytes_max;
+    if (d->total_bytes <= d->floor_bytes) {
+        return cap; /* The disk could not be measured. */
+    }
+    const uint64_t usable = d->total_bytes - d->floor_bytes;
+    return usable < cap ? usable : cap;
+}
+
 /* Every start needs code, so the node is full when the disk of its code is full. */
 static struct disk_report report_of(const struct disk_budget *b, const struct census *c)
 {
@@ -494,7 +505,8 @@ static struct disk_report report_of(const struct disk_budget *b, const struct ce
                                 .code_bytes = bytes[STORED_CODE],
                                 .image_bytes = bytes[STORED_IMAGE],
                                 .snapshot_bytes = bytes[STORED_SNAPSHOT],
-                                .volume_bytes = bytes[STORED_VOLUME]};
+                                .volume_bytes = bytes[STORED_VOLUME],
+                                .image_capacity_bytes = image_capacity(c)};
 }
 
 /* A scheduler on the same disk raises its alert, and refuses code, above the node's floor. So data

@@ -136,6 +136,11 @@ static struct status chunks_cut(struct save_pack *p, struct buffer *window, stru
         TRY(digester_add(whole, data));
         at += data.size;
     }
+    if (m->count > IMAGE_CONTENT_CHUNKS_MAX) {
+        return status_fail(&p->msg, STATUS_LIMIT,
+                           "the layer is too large: it has more than %d chunks",
+                           IMAGE_CONTENT_CHUNKS_MAX);
+    }
     for (uint32_t i = 0; i < image_map_lists(m); i++) {
         TRY(image_map_list(m, i, window));
         TRY(digest_of(&(struct bytes){window->data, window->size}, 1, &p->lists[i]));

@@ -10,6 +10,7 @@
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/deploy/reservation.h"
+#include "cli/deploy/space_check.h"
 #include "common/clock.h"
 #include "common/formats/yamldoc.h"
 #include "common/function/image_ref.h"
@@ -387,6 +388,7 @@ bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
 void deployment_close(struct deployment *d)
 {
     client_close(d->client);
+    space_forget();
     for (size_t i = 0; i < CODE_KINDS; i++) {
         code_close(&d->codes[i]);
     }
@@ -411,6 +413,11 @@ const struct record *deployment_image_find(const struct deployment *d, const cha
     r = r.rows_count == 0 && strchr(name, '/') == NULL
             ? cli_rows(d->client, "image", name, CLIENT_REQUEST_MS, a)
             : r;
+    struct digest digest;
+    if (r.rows_count > 0 && strchr(name, '@') != NULL &&
+        status_is_ok(digest_parse(record_value(r.rows, "digest"), &digest, NULL))) {
+        space_keep(&digest);
+    }
     return r.rows_count > 0 ? &r.rows[0] : NULL;
 }
 

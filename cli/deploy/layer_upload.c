@@ -2,6 +2,7 @@
 
 #include "cli/common/builder_files.h"
 #include "cli/deploy/image_upload.h"
+#include "cli/deploy/space_check.h"
 #include "cli/image/image_saved.h"
 #include "cli/image/meter.h"
 #include "common/clock.h"
@@ -96,6 +97,9 @@ static bool layer_send(struct layer_upload *u, const struct deployment_layer *la
     struct name space;
     qname_namespace(d->spec.name, &space);
     struct status s = layer_open(d, layer, &image, &msg);
+    if (status_is_ok(s)) {
+        s = space_make(d->client, d->spec.name, &image.digest, image.bytes, &msg);
+    }
     struct image_upload to = {.cli = d->cli,
                               .client = d->client,
                               .image = &image,
@@ -169,8 +173,30 @@ static bool stack_send(struct layer_upload *u, const struct deployment_layer *ba
     return ok;
 }
 
+static uint64_t missing_bytes(const struct deployment *d, const struct deployment_layer *layer)
+{
+    struct arena a = {0};
+    const bool is_missing = deployment_image_find(d, layer->pin, &a) == NULL && !layer->stored;
+    arena_close(&a);
+    return is_missing ? layer->bytes : 0;
+}
+
+/* The lookups also keep the layers that the namespace has from being dropped. */
+static void missing_announce(const struct deployment *d)
+{
+    uint64_t bytes = 0;
+    for (const struct deployment_layer *l = d->layers; l < d->layers + d->layers_count; l++) {
+        bytes += missing_bytes(d, l);
+        for (size_t i = 0; i < l->parts_count; i++) {
+            bytes += missing_bytes(d, &l->parts[i]);
+        }
+    }
+    space_expect(d->spec.name, bytes);
+}
+
 bool layer_upload_all(struct deployment *d, bool again, int *code)
 {
+    missing_announce(d);
     struct layer_upload u = {.deployment = d, .renewed_ms = clock_now_ms(clock_real())};
     bool ok = true;
     for (struct deployment_layer *l = d->layers; l < d->layers + d->layers_count && ok; l++) {

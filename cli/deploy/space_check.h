@@ -1,5 +1,5 @@
 /* Asks the leader, before a download, whether a namespace can store so many more bytes of images
- * and layers.
+ * and layers. Before an upload, frees a full quota: scheduler/core/cluster/image_space.h.
  *
  * Thread: the client's. */
 #ifndef CLI_DEPLOY_SPACE_CHECK_H
@@ -23,5 +23,16 @@ struct space_need {
  * old revisions lose their layers only if the rest of this total then fits. */
 NODISCARD struct status space_check(struct client *client, struct space_need need,
                                     struct errmsg *msg);
+
+/* Notes a stored image that the deploy uses, and therefore must not drop. */
+void space_keep(const struct digest *image);
+/* Replaces the announced totals by the exact size of the layers that the function still lacks. */
+void space_expect(const char *function, uint64_t bytes);
+/* Call it before a layer is put. If the quota is full, drops the layers of the function's oldest
+ * revisions and says so on standard error. LIMIT as above, and then nothing is dropped. */
+NODISCARD struct status space_make(struct client *client, const char *function,
+                                   const struct digest *layer, uint64_t bytes, struct errmsg *msg);
+/* Ends the deploy. */
+void space_forget(void);
 
 #endif

@@ -203,7 +203,7 @@
             "An image named NAMESPACE/NAME belongs to that namespace; "
             "all namespaces share the others."},
 {"image", "list", "", LISTS | IMAGES, "List images", "--sort -size",
- LIST("images", "no images", "name", "digest", "size=bytes", "used_by",
+ LIST("images", "no images", "name", "digest", "size=bytes", "used_by", "?use",
       "?last_used=unused_since_ms")},
 {"image", "show", "NAME[@sha256:DIGEST]", SHOWS | IMAGES, "Show an image", "tools", SHOW("image")},
 {"image", "delete", "NAME[@sha256:DIGEST]", PROMPTS | IMAGES,

@@ -26,7 +26,7 @@ static const char *own_quota(const struct catalog *c, const char *space)
     return catalog_setting_find(c, key, NULL);
 }
 
-static uint64_t quota_bytes(const struct catalog *c, const char *space)
+static uint64_t quota_bytes(const struct catalog *c, const char *space, uint64_t default_bytes)
 {
     const bool closed =
         is_closed_by_default(c, space) && catalog_cluster_version(c) < BUILDER_VERSION;
@@ -37,15 +37,19 @@ static uint64_t quota_bytes(const struct catalog *c, const char *space)
     if (status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, NULL))) {
         return bytes;
     }
+    if (default_bytes != 0) {
+        return default_bytes;
+    }
     return catalog_cluster_version(c) >= IMAGE_CONTENT_VERSION ? IMAGE_QUOTA_BYTES_DEFAULT
                                                                : IMAGE_QUOTA_SMALL_BYTES_DEFAULT;
 }
 
-struct stored_use image_quota_use(const struct catalog *c, const char *space)
+struct stored_use image_quota_use(const struct catalog *c, const char *space,
+                                  uint64_t default_bytes)
 {
     struct stored_use use = {.name = "image_bytes",
                              .noun = "bytes of images and layers",
-                             .bound = quota_bytes(c, space)};
+                             .bound = quota_bytes(c, space, default_bytes)};
     for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
         use.used += strcmp(i->spec.space, space) == 0 ? i->spec.bytes : 0;
     }
@@ -90,9 +94,11 @@ static void plan_evict(struct put_plan *p, struct catalog_image **list, const ch
     }
 }
 
-static struct put_plan put_plan(const struct catalog *c, const struct image_spec *spec)
+static struct put_plan put_plan(const struct catalog *c, const struct image_spec *spec,
+                                uint64_t default_bytes)
 {
-    struct put_plan p = {.bytes = image_quota_use(c, spec->space), .count = {.own = 1, .total = 1}};
+    struct put_plan p = {.bytes = image_quota_use(c, spec->space, default_bytes),
+                         .count = {.own = 1, .total = 1}};
     p.bytes.used += spec->bytes;
     for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
         p.count.own += strcmp(i->spec.space, spec->space) == 0;
@@ -108,9 +114,10 @@ static struct put_plan put_plan(const struct catalog *c, const struct image_spec
     return p;
 }
 
-void image_quota_evict(struct catalog *c, const struct image_spec *spec)
+void image_quota_evict(struct catalog *c, const struct image_spec *spec, uint64_t default_bytes)
 {
-    struct catalog_image *i = image_is_owned(spec) ? put_plan(c, spec).evicted : NULL;
+    struct catalog_image *i =
+        image_is_owned(spec) ? put_plan(c, spec, default_bytes).evicted : NULL;
     for (struct catalog_image *next; i != NULL; i = next) {
         next = i->evict_next;
         images_remove(c, i);
@@ -181,8 +188,21 @@ static struct status saved_check(const struct catalog *c, const struct image_spe
                      spec->space, count.own - 1);
 }
 
+struct status image_quota_size_check(const struct catalog *c, const struct image_spec *spec,
+                                     struct errmsg *msg)
+{
+    if (spec->bytes <= IMAGE_SMALL_BYTES_MAX || catalog_cluster_version(c) >= IMAGE_LARGE_VERSION) {
+        return status_ok();
+    }
+    return status_fail(
+        msg, STATUS_LIMIT,
+        "the image has %" PRIu64
+        " bytes, and more than 32 GiB needs cluster version %d; see skep cluster finalize",
+        spec->bytes, IMAGE_LARGE_VERSION);
+}
+
 struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
-                                struct errmsg *msg)
+                                uint64_t default_bytes, struct errmsg *msg)
 {
     char ref[CATALOG_IMAGE_REF_BYTES];
     if (!image_is_owned(spec)) {
@@ -203,7 +223,7 @@ struct status image_quota_check(const struct catalog *c, const struct image_spec
     if (images_find(&c->images, ref) != NULL) {
         return status_ok();
     }
-    const struct put_plan plan = put_plan(c, spec);
+    const struct put_plan plan = put_plan(c, spec, default_bytes);
     const struct stored_use use = plan.bytes;
     if (is_closed_by_default(c, spec->space) && catalog_cluster_version(c) >= BUILDER_VERSION &&
         own_quota(c, spec->space) == NULL && !spec->built) {

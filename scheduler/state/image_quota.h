@@ -6,8 +6,9 @@
 
 #include "scheduler/state/namespace_limits.h"
 
-/* Without the settings namespace.NAME.images and namespaces.images: the largest image and its
- * successor. The second is the same before cluster version 9. */
+/* Without the settings namespace.NAME.images and namespaces.images, the quota is `default_bytes` of
+ * the functions below (scheduler/core/cluster/image_space.h). If that is 0, it is the first of
+ * these, or the second before cluster version 9. */
 #define IMAGE_QUOTA_BYTES_DEFAULT (UINT64_C(64) << 30)
 #define IMAGE_QUOTA_SMALL_BYTES_DEFAULT (UINT64_C(32) << 30)
 
@@ -20,18 +21,22 @@ enum {
 };
 
 /* The bytes of the namespace's images and layers, and its quota. */
-struct stored_use image_quota_use(const struct catalog *c, const char *space);
+struct stored_use image_quota_use(const struct catalog *c, const char *space,
+                                  uint64_t default_bytes);
+/* LIMIT for an image that schedulers before IMAGE_LARGE_VERSION would refuse, in such a cluster. */
+NODISCARD struct status image_quota_size_check(const struct catalog *c,
+                                               const struct image_spec *spec, struct errmsg *msg);
 /* Whether the image's namespace exists and may hold it. NOT_FOUND, LIMIT. A shared image, and a
  * version that the namespace has already, always fit. Evictable layers count as free. */
 NODISCARD struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
-                                          struct errmsg *msg);
+                                          uint64_t default_bytes, struct errmsg *msg);
 /* Whether a saved sandbox fits its share of a chunk store of that capacity, which may be below the
  * quota. Only the leader checks this. LIMIT. Other images always fit. */
 NODISCARD struct status image_quota_store_check(const struct catalog *c,
                                                 const struct image_spec *spec, uint64_t store_bytes,
                                                 struct errmsg *msg);
 /* Evicts the layers whose space a new version needs, which image_quota_check has accepted. */
-void image_quota_evict(struct catalog *c, const struct image_spec *spec);
+void image_quota_evict(struct catalog *c, const struct image_spec *spec, uint64_t default_bytes);
 
 /* Whether the setting images.builder is `required`. */
 bool images_must_be_built(const struct catalog *c);

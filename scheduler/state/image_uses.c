@@ -92,7 +92,8 @@ static void build_mark(const struct catalog *c, const struct job *step)
 }
 
 /* A builder of steps outlasts its builds, so only its holds use images. */
-static void function_mark(const struct catalog *c, const struct catalog_function *f)
+static void function_mark(const struct catalog *c, const struct catalog_function *f,
+                          struct revision_filter ignored)
 {
     if (catalog_current(f)->spec.builder == BUILDER_STEP) {
         const struct job *oldest = first_hold(c, f->name, HOLD_EXEC);
@@ -102,6 +103,9 @@ static void function_mark(const struct catalog *c, const struct catalog_function
         build_mark(c, oldest);
     }
     for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        if (ignored.has != NULL && ignored.has(ignored.data, f, r)) {
+            continue;
+        }
         struct catalog_image *used[SPEC_IMAGES_MAX];
         for (size_t k = images_of_spec(&c->images, &r->spec, used); k > 0; k--) {
             mark(c, used[k - 1], IMAGE_NEEDED_NOW);
@@ -109,7 +113,8 @@ static void function_mark(const struct catalog *c, const struct catalog_function
     }
 }
 
-void image_uses_mark(const struct catalog *c, const struct image_spec *incoming)
+static void all_mark(const struct catalog *c, const struct image_spec *incoming,
+                     struct revision_filter ignored)
 {
     const struct catalog_image *replaced =
         incoming == NULL ? NULL : images_find_saved(&c->images, incoming);
@@ -119,7 +124,7 @@ void image_uses_mark(const struct catalog *c, const struct image_spec *incoming)
     }
     mark(c, incoming == NULL ? NULL : images_parent(&c->images, incoming), IMAGE_NEEDED_NOW);
     for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        function_mark(c, f);
+        function_mark(c, f, ignored);
     }
     (void)holds_visit(c, (struct hold_search){chosen_mark, NULL});
     for (i = c->images.images; i != NULL; i = i->hh.next) {
@@ -129,6 +134,21 @@ void image_uses_mark(const struct catalog *c, const struct image_spec *incoming)
             mark(c, i, IMAGE_NEEDED_NOW);
         }
     }
+}
+
+void image_uses_mark(const struct catalog *c, const struct image_spec *incoming)
+{
+    all_mark(c, incoming, (struct revision_filter){0});
+}
+
+void image_uses_mark_without(const struct catalog *c, struct revision_filter ignored)
+{
+    all_mark(c, NULL, ignored);
+}
+
+void image_uses_mark_needed(const struct catalog *c, struct catalog_image *image)
+{
+    mark(c, image, IMAGE_NEEDED_NOW);
 }
 
 /* ---- Evicting ---- */
@@ -153,13 +173,18 @@ void image_uses_mark_recent_steps(const struct catalog *c)
     }
 }
 
+bool image_uses_is_evictable(const struct catalog_image *image, uint64_t now_ms)
+{
+    return catalog_image_is_layer(image) && image->needed_ms < grace_start_ms(now_ms);
+}
+
 struct catalog_image *image_uses_evictable(const struct catalog *c,
                                            const struct image_spec *incoming, uint64_t now_ms)
 {
     struct catalog_image *list = NULL;
     image_uses_mark(c, incoming);
     for (struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
-        if (catalog_image_is_layer(i) && i->needed_ms < grace_start_ms(now_ms)) {
+        if (image_uses_is_evictable(i, now_ms)) {
             LL_PREPEND2(list, i, evict_next);
         }
     }

@@ -16,8 +16,20 @@
 #define IMAGE_NEEDED_NEVER UINT64_C(0)
 #define IMAGE_NEEDED_NOW UINT64_MAX
 
+struct revision_filter {
+    bool (*has)(const void *data, const struct catalog_function *f,
+                const struct catalog_revision *r);
+    const void *data;
+};
+
 /* Sets needed_ms of all images. `incoming` may be NULL; otherwise it counts as already put. */
 void image_uses_mark(const struct catalog *c, const struct image_spec *incoming);
+/* The same, as if the revisions of the filter were gone. */
+void image_uses_mark_without(const struct catalog *c, struct revision_filter ignored);
+/* After that, also marks the image, and those that it lies on. */
+void image_uses_mark_needed(const struct catalog *c, struct catalog_image *image);
+/* After that, whether the image is a layer that may go at that Unix time. */
+bool image_uses_is_evictable(const struct catalog_image *image, uint64_t now_ms);
 /* After that, also marks the steps in their grace period: between two steps, a build has no
  * hold. */
 void image_uses_mark_recent_steps(const struct catalog *c);

@@ -567,6 +567,7 @@ struct status images_put_check(const struct catalog *c, const struct command_ima
     const struct image_spec *spec = put->spec;
     char ref[CATALOG_IMAGE_REF_BYTES];
     TRY(image_spec_check(spec, msg));
+    TRY(image_quota_size_check(c, spec, msg));
     if (catalog_cluster_version(c) < IMAGE_RUN_VERSION) {
         TRY(check_texts("env", spec->env, spec->env_count, IMAGE_ENV_MAX, msg));
     }
@@ -583,7 +584,7 @@ struct status images_put_check(const struct catalog *c, const struct command_ima
                       spec->below_count))) {
         return status_fail(msg, STATUS_EXISTS, "%s exists with another owner or other layers", ref);
     }
-    return image_quota_check(c, spec, msg);
+    return image_quota_check(c, spec, put->default_quota_bytes, msg);
 }
 
 struct status images_put(struct catalog *c, const struct command_image_put *put, struct errmsg *msg)
@@ -593,7 +594,7 @@ struct status images_put(struct catalog *c, const struct command_image_put *put,
     TRY(images_put_check(c, put, msg));
     image_spec_ref(spec, ref);
     if (images_find(&c->images, ref) == NULL) {
-        image_quota_evict(c, spec);
+        image_quota_evict(c, spec, put->default_quota_bytes);
     } else if (image_is_saved(spec)) {
         return status_ok(); /* A repeated request must not undo a later save. */
     }

@@ -116,6 +116,7 @@
     A("domains", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_domains))                               \
     A("images", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_images))                                 \
     A("image", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_image))                                   \
+    A("image_space", UPLOAD, NAMED, NONE, QUERY(ask_image_space))                                  \
     A("saved", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_saved))                                   \
     A("pythons", SOME, SOMEWHERE, NONE, QUERY(ask_pythons))                                        \
     A("offers", SOME, SOMEWHERE, NONE, QUERY(ask_offers))                                          \
@@ -194,6 +195,7 @@
     A("domain.add", SETTING_CHANGE, DOMAIN, APPLIED, CHECKED(domain_check_add, make_domain_add))   \
     A("domain.remove", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_domain_remove))              \
     A("image.delete", IMAGE_CHANGE, IMAGE, APPLIED, COMMAND(make_image_delete))                    \
+    A("image.drop", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_image_drop))                     \
     A("image.gc", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_gc))                          \
     A("saved.delete", INVOCATION_SPAWN, SOMEWHERE, APPLIED, COMMAND(make_saved_delete))            \
     A("node.cordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_cordon))                     \

@@ -80,9 +80,9 @@ static bool is_build_hold(const struct core *c, struct id128 invocation, const s
 static bool query_is_needed(const char *what)
 {
     static const char *const needed[] = {
-        "cluster", "function", "function_fit", "function_settings", "functions",
-        "history", "image",    "namespace",    "pythons",           "releases",
-        "secrets", "whoami",   "why"};
+        "cluster", "function",    "function_fit", "function_settings", "functions", "history",
+        "image",   "image_space", "namespace",    "pythons",           "releases",  "secrets",
+        "whoami",  "why"};
     size_t i = 0;
     while (i < sizeof needed / sizeof needed[0] && strcmp(needed[i], what) != 0) {
         i++;
@@ -101,6 +101,9 @@ static bool action_is_needed(const struct core *c, const struct admin *a, const 
         const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
         return is_in(a->name, space) &&
                (f == NULL || nested_has_application(&catalog_current(f)->spec));
+    }
+    if (strcmp(a->action, "image.drop") == 0) {
+        return is_in(a->name, space);
     }
     return strcmp(a->action, BUILDER_ACTION) == 0 && is_installer(a->name, space);
 }

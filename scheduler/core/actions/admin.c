@@ -9,6 +9,7 @@
 #include "scheduler/core/actions/bulk.h"
 #include "scheduler/core/actions/reservation_changes.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
@@ -51,6 +52,16 @@ static struct status rollback_allow(const struct action *a, struct rollback_item
     /* The abort of a release brings nothing back: the old revision is still current. */
     if (catalog_canary(r.function) != NULL && r.to == catalog_current(r.function)) {
         return status_ok();
+    }
+    struct errmsg lacking = {.text = ""};
+    if (!status_is_ok(images_are_there(&a->core->catalog.images, &r.to->spec, &lacking))) {
+        char revision[DIGEST_STRING_BYTES];
+        digest_format(&r.to->id, revision);
+        return status_fail(
+            a->msg, STATUS_NOT_FOUND,
+            "revision %.12s of %s can no longer run: %.200s. It was deleted, or dropped because "
+            "the namespace's quota was full; deploy that version again",
+            revision, r.function->name, lacking.text);
     }
     const char *slash = strchr(by, '/'); /* ROLE/NAME */
     TRY(isolation_allow(&a->core->catalog, &r.to->spec, slash != NULL ? slash + 1 : "", a->msg));
@@ -137,6 +148,15 @@ struct status make_image_delete(const struct action *a, struct command *out)
     out->type = COMMAND_IMAGE_DELETE;
     out->command_image_delete.name = a->admin->name;
     return in_use_image_check(a->core, a->now, a->admin->name, a->msg);
+}
+
+/* name: a function. image: a layer that the query image_space has listed for that function. */
+struct status make_image_drop(const struct action *a, struct command *out)
+{
+    const char *image = arg_find(a->admin, "image");
+    out->type = COMMAND_IMAGE_DELETE;
+    out->command_image_delete.name = image;
+    return image_space_drop_check(a->core, a->now, a->admin->name, image, a->msg);
 }
 
 struct status make_image_gc(const struct action *a, struct command *out)

@@ -4,10 +4,10 @@
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/memory_room.h"
+#include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/scaling/namespace_capacity.h"
-#include "scheduler/state/image_quota.h"
 #include "scheduler/state/jobs/jobs_uploads.h"
 
 #include <inttypes.h>
@@ -116,7 +116,7 @@ struct status ask_namespace_usage(const struct core *c, const struct query *q, s
     }
     const struct stored_use code = uploads_use(c, t->now, space);
     usage_row(t, code.name, code.used, code.bound);
-    const struct stored_use images = image_quota_use(&c->catalog, space);
+    const struct stored_use images = image_space_use(c, space);
     usage_row(t, images.name, images.used, images.bound);
     metrics_row(c, t, space);
     quota_rows(c, t, space);

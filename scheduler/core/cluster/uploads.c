@@ -1,6 +1,7 @@
 #include "scheduler/core/cluster/uploads.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/image_space.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/image_uses.h"
 #include "scheduler/state/sso.h"
@@ -49,6 +50,15 @@ void uploads_store(struct core *c, uint64_t bytes, uint64_t bytes_max)
     }
     c->uploads->store_bytes = bytes;
     c->uploads->store_bytes_max = bytes_max;
+}
+
+uint64_t uploads_available(const struct core *c)
+{
+    const struct uploads *all = c->uploads;
+    if (all == NULL || all->store_bytes > all->store_bytes_max) {
+        return 0;
+    }
+    return all->store_bytes_max - all->store_bytes;
 }
 
 static struct uploader *uploader_find(const struct core *c, const char *space)
@@ -130,7 +140,7 @@ static uint64_t deployed_bytes(const struct core *c, const char *space)
     }
     HASH_CLEAR(hh, n.seen);
     arena_close(&n.arena);
-    return n.bytes + image_quota_use(&c->catalog, space).used;
+    return n.bytes + image_quota_use(&c->catalog, space, 0).used;
 }
 
 static uint64_t recent_bytes(const struct uploader *u, struct core_time now)
@@ -358,7 +368,9 @@ struct status uploads_save_check(const struct core *c, const struct image_spec *
                                  struct errmsg *msg)
 {
     struct image_spec copy = *spec;
-    TRY(images_put_check(&c->catalog, &(struct command_image_put){.spec = &copy}, msg));
+    const struct command_image_put put = {
+        .spec = &copy, .default_quota_bytes = image_space_default_quota(c, spec->space)};
+    TRY(images_put_check(&c->catalog, &put, msg));
     return c->uploads == NULL
                ? status_ok()
                : image_quota_store_check(&c->catalog, spec, c->uploads->store_bytes_max, msg);

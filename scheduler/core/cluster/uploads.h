@@ -31,6 +31,8 @@ static inline uint64_t uploads_period_ms(struct core_time now)
 
 /* Reports the bytes that are stored or reserved in the chunk store, and its capacity. */
 void uploads_store(struct core *c, uint64_t bytes, uint64_t bytes_max);
+/* The free bytes of that report. */
+uint64_t uploads_available(const struct core *c);
 /* Judges and counts a user's chunks that the store lacks. LIMIT names the namespace and its bound;
  * NOT_LEADER. */
 NODISCARD struct status uploads_admit(struct core *c, struct core_time now,

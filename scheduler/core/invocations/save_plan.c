@@ -7,6 +7,7 @@
 #include "proto/saves.h"
 #include "scheduler/core/access/hold_rights.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/core/model/functions.h"
@@ -167,8 +168,11 @@ struct status save_plan_make(const struct core *c, uint64_t peer, const struct h
     TRY(spec_is_sensitive(spec) ? encryption_admit_code(c, msg) : status_ok());
     TRY(image_plan(c, m, spec, out));
     (void)snprintf(out->function.text, sizeof out->function.text, "%s", m->function);
-    const uint64_t quota = image_quota_use(&c->catalog, out->image.space).bound;
-    out->order.bytes_max = quota < IMAGE_SMALL_BYTES_MAX ? quota : IMAGE_SMALL_BYTES_MAX;
+    const uint64_t quota = image_space_use(c, out->image.space).bound;
+    const bool may_be_large =
+        core_cluster_version(c) >= IMAGE_LARGE_VERSION && i->node->reads >= IMAGE_LARGE_VERSION;
+    const uint64_t limit = may_be_large ? IMAGE_BYTES_MAX : IMAGE_SMALL_BYTES_MAX;
+    out->order.bytes_max = quota < limit ? quota : limit;
     out->order.user = out->image.run->user;
     out->order.with_app = spec->builder == BUILDER_NONE;
     const struct bytes id[] = {bytes_of(m->id, strlen(m->id) + 1),

@@ -27,6 +27,9 @@ bool node_image_of(const struct function_spec *spec, struct digest *out)
 
 static uint32_t image_version(const struct image_spec *image)
 {
+    if (image->bytes > IMAGE_SMALL_BYTES_MAX) {
+        return IMAGE_LARGE_VERSION;
+    }
     if (image_spec_is_named_by_lists(image)) {
         return IMAGE_NAME_VERSION;
     }

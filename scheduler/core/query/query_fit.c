@@ -7,6 +7,7 @@
 #include "common/manifest/step_needs.h"
 #include "proto/codec.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/reserved_nodes.h"
@@ -222,9 +223,25 @@ static bool builder_can_pack(const struct core *c, const char *function, uint64_
     return n != NULL && disk / 3 >= bytes;
 }
 
+/* Counts the layers of the function's old revisions as free. */
+static bool layer_fits_quota(const struct core *c, struct core_time now, const char *function,
+                             struct image_spec layer)
+{
+    const uint64_t default_quota = image_space_default_quota(c, layer.space);
+    if (image_quota_check(&c->catalog, &layer, default_quota, NULL).code != STATUS_LIMIT) {
+        return true;
+    }
+    const struct space_request request = {
+        .function = function, .space = layer.space, .bytes = layer.bytes};
+    struct space_plan plan;
+    layer.bytes = 0; /* The quota also refuses layers for other reasons than their size. */
+    return image_quota_check(&c->catalog, &layer, default_quota, NULL).code != STATUS_LIMIT &&
+           status_is_ok(image_space_plan(c, now, &request, &plan, NULL));
+}
+
 /* Why the function cannot get new layers of that size; empty if it can. */
-static const char *layers_obstacle(const struct core *c, const char *function, uint64_t bytes,
-                                   bool by_builder)
+static const char *layers_obstacle(const struct core *c, struct core_time now, const char *function,
+                                   uint64_t bytes, bool by_builder)
 {
     struct name space;
     qname_namespace(function, &space);
@@ -239,7 +256,7 @@ static const char *layers_obstacle(const struct core *c, const char *function, u
     if (images_must_be_built(&c->catalog) && !by_builder) {
         return IMAGE_NOT_BUILT_TEXT;
     }
-    if (image_quota_check(&c->catalog, &layer, NULL).code == STATUS_LIMIT) {
+    if (!layer_fits_quota(c, now, function, layer)) {
         return "the namespace's quota for images does not allow their layers";
     }
     return by_builder && !builder_can_pack(c, function, bytes)
@@ -264,7 +281,7 @@ struct status ask_function_fit(const struct core *c, const struct query *q, stru
     read_only_root_put(c, &k.state, t);
     if (spec->package_bytes > 0) {
         put(t, "layers_obstacle", VALUE_TEXT,
-            layers_obstacle(c, q->name, spec->package_bytes, by_builder));
+            layers_obstacle(c, t->now, q->name, spec->package_bytes, by_builder));
     }
     const struct egress_ceiling ceiling = egress_ceiling_of(&c->catalog, q->name, NULL);
     put(t, "egress_default", VALUE_TEXT, egress_ceiling_default(&ceiling));

@@ -77,6 +77,15 @@ static bool is_seen(const struct core *c, const struct catalog_image *i, const c
     return user != NULL && gate_sees(c, user) && gate_reads_code(c, &function);
 }
 
+/* "old": only a rollback needs the image. */
+static const char *use_name(const struct image_users *u)
+{
+    if (u->by.how == IN_USE_NO && u->first != NULL) {
+        return "old";
+    }
+    return in_use_name(u->by.how);
+}
+
 static void image_row(const struct core *c, struct table *t, const struct image_users *u)
 {
     const struct catalog_image *i = u->image;
@@ -97,6 +106,7 @@ static void image_row(const struct core *c, struct table *t, const struct image_
     put_number(t, "created_ms", i->time_ms);
     put_number(t, "index", i->index);
     put(t, "built_in_cluster", VALUE_TEXT, i->spec.built ? "yes" : "no");
+    put(t, "use", VALUE_TEXT, use_name(u));
     put_bool(t, "in_use", u->by.how != IN_USE_NO);
     put(t, "kind", VALUE_TEXT,
         catalog_image_is_step(i)    ? "step"

@@ -1,5 +1,7 @@
 /* The query `settings`: those that are set, or the value that holds for a key or for every key. */
+#include "common/units.h"
 #include "proto/builders.h"
+#include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/settings.h"
 
@@ -40,6 +42,19 @@ static void general_key(const char *key, char out[KEY_BYTES])
     }
 }
 
+/* False unless the key is a quota for images whose default follows the disks. */
+static bool default_quota_format(const struct core *c, const char *key, char out[UNIT_STRING_BYTES])
+{
+    struct name space = {.text = "*"}; /* no existing namespace */
+    if (strcmp(key, NAMESPACES_SETTINGS "images") != 0 &&
+        !setting_of_namespace(key, "images", &space)) {
+        return false;
+    }
+    const uint64_t bytes = image_space_default_quota(c, space.text);
+    unit_format(UNIT_BYTES, bytes, out);
+    return bytes != 0;
+}
+
 static struct status effective_row(const struct core *c, const char *key, struct table *t,
                                    struct errmsg *msg)
 {
@@ -52,6 +67,10 @@ static struct status effective_row(const struct core *c, const char *key, struct
     TRY(setting_default(key, &value, msg));
     general_key(key, general);
     TRY(setting_default(general, &value, msg));
+    char quota[UNIT_STRING_BYTES];
+    if (default_quota_format(c, key, quota)) {
+        value = quota;
+    }
     const char *inherited = catalog_setting_find(&c->catalog, general, "");
     setting_row(t, key, inherited[0] != '\0' ? inherited : value,
                 inherited[0] != '\0' ? general : "default");

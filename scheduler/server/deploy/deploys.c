@@ -17,6 +17,7 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/core/model/upgrade.h"
@@ -127,6 +128,8 @@ void deploys_submit(struct server *s, struct deploy_job *job)
         cmd.type = COMMAND_IMAGE_PUT;
         cmd.command_image_put.spec = &job->image;
         cmd.command_image_put.inventory = job->inventory;
+        cmd.command_image_put.default_quota_bytes =
+            image_space_default_quota(s->core, job->image.space);
     } else {
         cmd.type = COMMAND_DEPLOY;
         cmd.command_deploy = deploy_command(job);
@@ -462,7 +465,9 @@ static struct status image_fill(struct server *s, const struct session *from,
     }
     TRY(form_check(s, put->spec, msg));
     TRY(images_layer_check(&core_catalog(s->core)->images, put->spec, msg));
-    TRY(image_quota_check(core_catalog(s->core), &spec, msg));
+    TRY(image_quota_size_check(core_catalog(s->core), &spec, msg));
+    TRY(image_quota_check(core_catalog(s->core), &spec,
+                          image_space_default_quota(s->core, spec.space), msg));
     TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
     TRY(image_spec_copy(&job->arena, &spec, &job->image));
     /* Others' deploys run what a key names, and the leader cannot verify a key. */

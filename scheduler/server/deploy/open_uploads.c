@@ -101,6 +101,7 @@ void chunks_report(struct server *s)
     space->disk_is_smaller = usable < less(space->limit_bytes, space->bytes);
     const uint64_t capacity = space->disk_is_smaller ? space->bytes + usable : space->limit_bytes;
     space->available_bytes = less(capacity, space->bytes + pending);
+    s->storage.report.chunks_capacity_bytes = capacity;
     uploads_store(s->core, space->bytes + pending, capacity);
 }
 

@@ -51,6 +51,7 @@ static const struct pair arguments[] = {
     {.key = "domain.add", .value = "namespace certificate key"},
     {.key = "domain.remove", .value = ""},
     {.key = "image.delete", .value = ""},
+    {.key = "image.drop", .value = "image"},
     {.key = "image.gc", .value = ""},
     {.key = "saved.delete", .value = "owner"},
     {.key = "node.cordon", .value = "reason"},

@@ -81,7 +81,7 @@ class Layers(ProjectCase):
         dana, erin = ("--context", "dana"), ("--context", "erin")
         folder = self.project("shop/f", "{python: [base==1.0]}", imports="import base")
         self.cluster.skep("setting", "set", "namespace.shop.images", "1Ki")
-        self.fails(FAILED, "deploy", folder, *dana, says=r"namespace shop would have \d+ bytes of images and layers, and its quota is 1Ki")
+        self.fails(FAILED, "deploy", folder, *dana, says="must be stored, but the quota of namespace shop is 1Ki")
         self.cluster.skep("setting", "set", "namespace.shop.images", "1Gi")
         self.deploy(folder, *dana)
         self.assertEqual(self.value("shop/f", "base.VERSION"), "1.0")

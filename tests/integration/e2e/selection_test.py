@@ -128,8 +128,9 @@ class Selection(ClusterCase):
         self.assertEqual(cluster.skep("setting", "set", "namespace.shop.gpus", "0").stderr, b"")
         cluster.skep("setting", "set", "namespaces.running", "70")
         cluster.skep("setting", "set", "tenant.default.weight", "2")
-        self.assertEqual([value(key) for key in ("namespace.shop.gpus", "namespace.shop.running", "namespace.shop.images", "tenant.a.b.weight")],
-                         [("0", "set"), ("70", "namespaces.running"), ("64Gi", "default"), ("2", "tenant.default.weight")])
+        self.assertEqual([value(key) for key in ("namespace.shop.gpus", "namespace.shop.running", "tenant.a.b.weight")],
+                         [("0", "set"), ("70", "namespaces.running"), ("2", "tenant.default.weight")])
+        self.assertRegex(" ".join(value("namespace.shop.images")), r"^\d+[GT]i default$")  # It follows the disk.
         self.assertEqual(cluster.skep("setting", "get", "audit.keep").stdout, b"9600h\n")
         self.fails(USAGE, "setting", "get", "audit.kep", says="no setting is named")
         defaults = {row["key"]: row["value"] for row in cluster.rows("setting", "list", "--all") if row["source"] == "default"}

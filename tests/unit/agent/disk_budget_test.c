@@ -19,6 +19,7 @@ static struct fake {
     struct disk_use uses[ITEMS];
     const char *directory;
     unsigned free_mib;
+    uint64_t cap_bytes;
 } fake;
 
 int __wrap_statvfs(const char *path, struct statvfs *out);
@@ -33,6 +34,7 @@ static void list(void *data, struct disk_listing *out)
 {
     (void)data;
     out->directory = fake.directory;
+    out->bytes_max = fake.cap_bytes;
     for (size_t k = 0; k < ITEMS; k++) {
         disk_listing_add(out, fake.items[k]);
     }
@@ -47,7 +49,7 @@ static void evict(void *data, const struct disk_item *item)
 static int setup(void **state)
 {
     (void)state;
-    fake = (struct fake){.directory = "/", .free_mib = FLOOR_MIB};
+    fake = (struct fake){.directory = "/", .free_mib = FLOOR_MIB, .cap_bytes = UINT64_MAX};
     for (size_t k = 0; k < ITEMS; k++) {
         fake.items[k] = (struct disk_item){.kind = STORED_IMAGE,
                                            .id = {{(uint8_t)k}},
@@ -103,6 +105,14 @@ static void writers_wait_for_late_space_without_a_second_eviction(void **state)
     fake.free_mib += 40;
     assert_int_equal(uv_run(&fake.loop, UV_RUN_DEFAULT), 0);
     assert_false(disk_budget_must_wait(fake.budget, STORED_CODE));
+}
+
+static void the_capacity_for_images_is_the_smaller_of_disk_and_cap(void **state)
+{
+    (void)state;
+    assert_int_equal(report_at(FLOOR_MIB).image_capacity_bytes / MIB, TOTAL_MIB - FLOOR_MIB);
+    fake.cap_bytes = UINT64_C(100) * MIB;
+    assert_int_equal(report_at(FLOOR_MIB).image_capacity_bytes, fake.cap_bytes);
 }
 
 static void a_start_evicts_its_own_image_last(void **state)
@@ -190,6 +200,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(writers_wait_for_late_space_without_a_second_eviction,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(the_capacity_for_images_is_the_smaller_of_disk_and_cap,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_start_evicts_its_own_image_last, setup, teardown),
         cmocka_unit_test_setup_teardown(

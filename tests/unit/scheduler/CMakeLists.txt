@@ -100,6 +100,7 @@ skep_test(scheduler_secret_updates_test SOURCES secret_updates_test.c LINK sched
 skep_test(scheduler_deploy_leases_test SOURCES deploy_leases_test.c LINK scheduler_world)
 skep_test(scheduler_in_use_test SOURCES in_use_test.c LINK scheduler_world)
 skep_test(scheduler_image_stacks_test SOURCES image_stacks_test.c LINK scheduler_world)
+skep_test(scheduler_image_space_test SOURCES image_space_test.c LINK scheduler_world)
 skep_test(scheduler_volume_alerts_test SOURCES volume_alerts_test.c LINK scheduler_world)
 skep_test(scheduler_node_labels_test SOURCES node_labels_test.c LINK scheduler_world)
 skep_test(scheduler_pool_joins_test SOURCES pool_joins_test.c LINK scheduler_world skep_net)

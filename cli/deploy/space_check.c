@@ -1,0 +1,208 @@
+#include "cli/deploy/space_check.h"
+
+#include "cli/common/builder_files.h"
+#include "cli/common/cli.h"
+#include "common/readable.h"
+#include "proto/record.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { SPACE_QUERY_VERSION = 21, KEPT_MAX = 1024 };
+
+/* A process runs one deploy at a time. */
+static struct {
+    struct name function;
+    uint64_t missing_bytes; /* that this function has announced, and not yet stored */
+    struct digest kept[KEPT_MAX];
+    size_t kept_count;
+} deploy;
+
+static bool is_kept(const struct digest *image)
+{
+    for (size_t i = 0; i < deploy.kept_count; i++) {
+        if (digest_compare(&deploy.kept[i], image) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void space_keep(const struct digest *image)
+{
+    if (deploy.kept_count < KEPT_MAX && !is_kept(image)) {
+        deploy.kept[deploy.kept_count++] = *image;
+    }
+}
+
+void space_expect(const char *function, uint64_t bytes)
+{
+    (void)snprintf(deploy.function.text, sizeof deploy.function.text, "%s", function);
+    deploy.missing_bytes = bytes;
+}
+
+void space_forget(void)
+{
+    space_expect("", 0);
+    deploy.kept_count = 0;
+}
+
+static uint64_t missing_bytes(const char *function)
+{
+    return strcmp(deploy.function.text, function) == 0 ? deploy.missing_bytes : 0;
+}
+
+/* ---- Asking ---- */
+
+/* False: the leader has not answered the question. */
+static bool rows_ask(struct client *client, struct query q, struct arena *a, struct records *out)
+{
+    struct message answer;
+    struct errmsg ignored = {.text = ""};
+    const struct message m = {.type = MESSAGE_QUERY, .query = q};
+    if (!status_is_ok(client_request(client, &m, CLIENT_REQUEST_MS, a, &answer, &ignored)) ||
+        answer.type != MESSAGE_RECORDS) {
+        return false;
+    }
+    *out = answer.records;
+    return true;
+}
+
+static bool plan_ask(struct client *client, struct query q, struct arena *a, struct records *out)
+{
+    const uint32_t reads = client_leader_reads(client);
+    q.what = "image_space";
+    q.kept = bytes_of(deploy.kept, deploy.kept_count * DIGEST_BYTES);
+    return (reads == 0 || reads >= SPACE_QUERY_VERSION) && rows_ask(client, q, a, out);
+}
+
+static struct status plan_check(const struct records *plan, struct errmsg *msg)
+{
+    const char *refusal = plan->rows_count > 0 ? record_value(plan->rows, "refusal") : "";
+    if (refusal[0] != '\0') {
+        return status_fail(msg, STATUS_LIMIT, "%s", refusal);
+    }
+    return status_ok();
+}
+
+/* An older leader tells the quota, but not how much of it a put would free. A builder may not ask
+ * for it. */
+static struct status whole_quota_check(struct client *client, const char *space, uint64_t bytes,
+                                       struct arena *a, struct errmsg *msg)
+{
+    struct records usage;
+    if (space[0] == '\0' || builder_own() != BUILDER_NONE ||
+        !rows_ask(client, (struct query){.what = "namespace_usage", .name = space}, a, &usage)) {
+        return status_ok();
+    }
+    for (const struct record *r = usage.rows; r < usage.rows + usage.rows_count; r++) {
+        const uint64_t limit = strtoull(record_value(r, "limit"), NULL, 10);
+        if (record_is(r, "resource", "image_bytes") && bytes > limit) {
+            char needed[READABLE_BYTES], quota[READABLE_BYTES];
+            readable_bytes(bytes, needed);
+            readable_bytes(limit, quota);
+            return status_fail(msg, STATUS_LIMIT,
+                               "%s must be stored, but the quota of namespace %s is %s; ask an "
+                               "operator to raise the quota: skep setting set namespace.%s.images "
+                               "%" PRIu64 "Gi",
+                               needed, space, quota, space, (bytes >> 29) + 1);
+        }
+    }
+    return status_ok();
+}
+
+struct status space_check(struct client *client, struct space_need need, struct errmsg *msg)
+{
+    const uint64_t bytes_max = UINT64_C(1) << 60; /* A hub or a registry can claim any size. */
+    if (client == NULL || need.bytes == 0) {
+        return status_ok();
+    }
+    struct name space;
+    struct query q = {.name = "", .space = space.text};
+    q.bytes = need.bytes < bytes_max ? need.bytes : bytes_max;
+    if (need.function != NULL) {
+        qname_namespace(need.function, &space);
+        q.name = need.function;
+        q.bytes += missing_bytes(need.function);
+        space_expect(need.function, q.bytes);
+    } else {
+        (void)snprintf(space.text, sizeof space.text, "%s", need.space != NULL ? need.space : "");
+    }
+    struct arena a = {0};
+    struct records plan;
+    const struct status s = plan_ask(client, q, &a, &plan)
+                                ? plan_check(&plan, msg)
+                                : whole_quota_check(client, space.text, q.bytes, &a, msg);
+    arena_close(&a);
+    return status_prefix(msg, s, "%s", need.what);
+}
+
+/* ---- Dropping ---- */
+
+static struct status layer_drop(struct client *client, const char *function, const char *image,
+                                struct errmsg *msg)
+{
+    struct arena a = {0};
+    struct message answer;
+    struct pair arg = {.key = "image", .value = image};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = "image.drop", .name = function, .args = &arg, .args_count = 1}};
+    const struct status s = client_request(client, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    arena_close(&a);
+    return status_prefix(msg, s, "drop an old layer to stay within the quota");
+}
+
+static void drop_tell(const char *function, const char *revision, uint64_t bytes)
+{
+    char size[READABLE_BYTES];
+    readable_bytes(bytes, size);
+    (void)fprintf(stderr,
+                  "%s: the namespace's quota is full: dropped the layers of revision %.12s (%s), "
+                  "which is no longer available for a rollback\n",
+                  function, revision, size);
+}
+
+static struct status plan_run(struct client *client, const char *function,
+                              const struct records *plan, struct errmsg *msg)
+{
+    TRY(plan_check(plan, msg));
+    const struct record *end = plan->rows + plan->rows_count;
+    uint64_t bytes = 0;
+    for (const struct record *r = plan->rows; r < end; r++) {
+        const char *revision = record_value(r, "revision");
+        const struct status s = layer_drop(client, function, record_value(r, "image"), msg);
+        if (status_is_ok(s)) {
+            bytes += strtoull(record_value(r, "bytes"), NULL, 10);
+        }
+        const bool is_last = r + 1 == end || !record_is(r + 1, "revision", revision);
+        if (bytes > 0 && (is_last || !status_is_ok(s))) {
+            drop_tell(function, revision, bytes);
+            bytes = 0;
+        }
+        TRY(s);
+    }
+    return status_ok();
+}
+
+struct status space_make(struct client *client, const char *function, const struct digest *layer,
+                         uint64_t bytes, struct errmsg *msg)
+{
+    if (is_kept(layer) || bytes == 0) {
+        return status_ok();
+    }
+    const uint64_t total = missing_bytes(function) > bytes ? missing_bytes(function) : bytes;
+    const struct query q = {.name = function, .bytes = total, .next_bytes = bytes};
+    struct arena a = {0};
+    struct records plan;
+    struct status s = status_ok();
+    if (plan_ask(client, q, &a, &plan)) {
+        s = plan_run(client, function, &plan, msg);
+    }
+    arena_close(&a);
+    TRY(s);
+    space_keep(layer);
+    space_expect(function, total - bytes);
+    return status_ok();
+}
