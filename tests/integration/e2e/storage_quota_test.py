@@ -15,30 +15,30 @@ class FullQuota(BuilderCase):
         (folder / "weights/model.bin").write_bytes(bytes([version]) + os.urandom(mib * MIB))
 
     def uses(self) -> list[str]:
-        return sorted(row["use"] for row in self.cluster.rows("image", "list") if row["bytes"] > MIB)
+        return sorted(row["use"] for row in self.cluster.rows("image", "list") if row["bytes"] > 8 * MIB)
 
     def serves(self, version: int) -> None:
         wait_for(lambda: set(self.uses()) <= {"current", "old"}, "the rollout ends")
         self.assertEqual(self.value("tuned", "open('weights/model.bin', 'rb').read(1)[0]"), version)
 
     def test_old_revisions_make_way_only_for_a_deploy_that_then_fits(self) -> None:
-        self.cluster.skep("setting", "set", "namespace.default.images", "10Mi")
+        self.cluster.skep("setting", "set", "namespace.default.images", "40Mi")
         folder = self.project("tuned", "{models: [./weights]}")
         revisions = []
         for version in 1, 2:
-            self.train(folder, 4, version)
+            self.train(folder, 14, version)
             revision, said = self.deploy(folder)
             revisions.append(revision)
             self.assertNotIn("dropped", said)
             self.serves(version)
         self.assertRegex(self.cluster.skep("image", "list").stdout.decode(), r"tuned +old")
 
-        self.train(folder, 7, 0)
-        self.fails(FAILED, "deploy", folder, says=r"quota of namespace default is 10Mi.*skep setting set namespace.default.images")
+        self.train(folder, 30, 0)
+        self.fails(FAILED, "deploy", folder, says=r"quota of namespace default is 40Mi.*skep setting set namespace.default.images")
         self.assertEqual(self.uses(), ["current", "old"])
 
         for version, deploy in (3, self.deploy), (4, self.remote):
-            self.train(folder, 4, version)
+            self.train(folder, 14, version)
             revision, said = deploy(folder)
             revisions.append(revision)
             self.assertIn(f"dropped the layers of revision {revisions[-3][:12]}", said)
