@@ -117,7 +117,8 @@ static int setup(void **state)
     (void)snprintf(o->address, sizeof o->address, "%s", f.net.address);
     folder_open(&f.folder);
     store_open(COUNT);
-    return chunk_copier_open(&f.server, NULL).code;
+    assert_true(status_is_ok(chunk_copier_open(&f.server, NULL)));
+    return 0;
 }
 
 static void on_stopped(struct server *s)

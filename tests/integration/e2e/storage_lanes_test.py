@@ -1,7 +1,8 @@
-"""Uploads and their replication travel on lanes, also after a change of the leader."""
+"""Uploads and their replication travel on lanes, also after a change of the leader. A large store is counted in the background."""
 
 import os
 import pathlib
+import re
 import signal
 import subprocess
 
@@ -43,6 +44,22 @@ class Replicas(ClusterCase):
         for name in leader, *followers:
             self.assertLess(cluster.metric(IN_MESSAGES, name), 40 * MIB, name)
         self.assertGreater(sum(cluster.metric(IN_MESSAGES, name) for name in followers), 0)
+
+
+class LargeStore(ClusterCase):
+    AGENTS, ENCRYPTED = 0, False
+
+    def test_a_scheduler_counts_its_chunks_after_the_start(self) -> None:
+        cluster = self.cluster
+        cluster.kill("s1", signal.SIGTERM)
+        for number in range(8192):
+            folder = pathlib.Path(cluster.data, "s1", "data", "chunks", f"{number % 256:02x}")
+            folder.mkdir(exist_ok=True)
+            (folder / f"{number:062x}").write_bytes(b"four")
+        cluster.restart("s1")
+        wait_for(lambda: re.search(r"stored chunks counted.* bytes=32768\b", cluster.log("s1")), "the complete count")
+        cluster.elected()
+        cluster.deploy_files("job", {}, command="[/bin/cat]")
 
 
 class Builders(BuilderCase):
