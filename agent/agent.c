@@ -353,6 +353,23 @@ static void free_images(struct agent *a)
     image_store_close(a->images);
 }
 
+static void prefetch_changed(void *data)
+{
+    heartbeat_soon(data);
+}
+
+static struct status open_prefetcher(struct agent *a, struct errmsg *msg)
+{
+    (void)msg;
+    const struct prefetcher_config config = {a->code, a->images, a->budget, a, prefetch_changed};
+    return prefetcher_open(&a->prefetcher, &config);
+}
+
+static void free_prefetcher(struct agent *a)
+{
+    prefetcher_close(a->prefetcher);
+}
+
 static struct status open_volumes(struct agent *a, struct errmsg *msg)
 {
     (void)msg;
@@ -827,6 +844,7 @@ static const struct part {
     {"snapshots", open_snapshots, NULL, free_snapshots, NULL},
     {"code", open_code, NULL, free_code, NULL},
     {"images", open_images, NULL, free_images, NULL},
+    {"prefetcher", open_prefetcher, NULL, free_prefetcher, NULL},
     {"volumes", open_volumes, close_volumes, free_volumes, tick_volumes},
     {"instances", open_instances, close_instances, NULL, tick_instances},
     {"encryption", encryption_open, close_plaintext, free_vault, encryption_tick},

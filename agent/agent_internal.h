@@ -9,6 +9,7 @@
 #include "agent/agent_metrics.h"
 #include "agent/artifact/code_store.h"
 #include "agent/artifact/image_store.h"
+#include "agent/artifact/prefetcher.h"
 #include "agent/artifact/vault.h"
 #include "agent/check/self_check.h"
 #include "agent/core/agent_core.h"

@@ -645,6 +645,17 @@ static void start_take(struct agent *a, uint64_t peer, const struct message *m)
     core_take(a, peer, m);
 }
 
+static void prefetch_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (!is_leaders(a, peer, m) || a->stopping) {
+        return;
+    }
+    if (m->prefetch.images_count > 0) {
+        disk_budget_share(a->budget, m->prefetch.disk_shared);
+    }
+    prefetcher_take(a->prefetcher, agent_now_us() / 1000, &m->prefetch, repair_fault(a));
+}
+
 static void gateway_list_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     if (a->gateways != NULL && is_leaders(a, peer, m)) {
@@ -695,6 +706,7 @@ static const struct route {
     {MESSAGE_LEAD, lead_take},
     {MESSAGE_REVOCATION, revocation_take},
     {MESSAGE_START, start_take},
+    {MESSAGE_PREFETCH, prefetch_take},
     {MESSAGE_SAVE_ORDER, save_order_take},
     {MESSAGE_REPLY, reply_take},
 };

@@ -51,6 +51,7 @@ struct status encryption_move(struct agent *a, struct errmsg *msg)
     TRY(code_store_move(a->code, directory, msg));
     image_store_move(a->images, directory);
     instance_table_leave_behind(a->instances);
+    prefetcher_leave_behind(a->prefetcher);
     a->encryption.moved = true;
     LOG_INFO("code and images are on an encrypted filesystem", LOG_STR("path", directory));
     return status_ok();

@@ -38,6 +38,9 @@ static void beat(struct agent *a)
     bool volumes_changed;
     struct volume_inventory *volumes = volume_store_inventory(a->volumes, &volumes_changed);
     const struct agent_core_stats stats = agent_core_stats(a->core);
+    size_t prefetches_count;
+    struct prefetch_report *prefetches =
+        prefetcher_reports(a->prefetcher, now / 1000, &prefetches_count);
     const struct heartbeat h = {
         .cpu_used_millis = a->sample.cpu_used_millis,
         .memory_used_bytes = a->sample.memory_used_bytes,
@@ -59,6 +62,8 @@ static void beat(struct agent *a)
         .snapshots_count = snapshots != NULL ? 1 : 0,
         .volumes = volumes,
         .volumes_count = volumes_changed ? 1 : 0,
+        .prefetches = prefetches,
+        .prefetches_count = prefetches_count,
         .gateways = a->gateways != NULL ? gateway_links_names(a->gateways) : "",
         .egress_why = egress_firewall(a->egress),
         .results_kept = (uint32_t)(1 + stats.results_kept + stats.results_held),

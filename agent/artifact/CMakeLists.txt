@@ -22,6 +22,7 @@ skep_library(agent_artifact
     image_store.c
     image_store_budget.c
     image_store_scrub.c
+    prefetcher.c
     source_pace.c
     vault.c
   LINK agent_disk agent_loop_device skep_config skep_function_files skep_layer_image skep_net skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)

@@ -27,6 +27,9 @@ skep_test(test_runner_channel SOURCES test_runner_channel.c LINK agent_edge skep
 skep_test(test_standbys
   SOURCES test_standbys.c ${CMAKE_SOURCE_DIR}/agent/warm/standbys.c
   LINK agent_core skep_proto PkgConfig::libuv)
+skep_test(agent_prefetcher_test
+  SOURCES prefetcher_test.c ${CMAKE_SOURCE_DIR}/agent/artifact/prefetcher.c
+  LINK agent_disk skep_store PkgConfig::libuv)
 skep_test(snapshot_cache_test SOURCES snapshot_cache_test.c LINK agent_core)
 skep_test(test_machine SOURCES test_machine.c LINK agent_machine)
 skep_test(vault_test SOURCES vault_test.c LINK agent_artifact LABELS sandbox)
