@@ -14,6 +14,8 @@ enum {
     ASK_EVERY_MS = 50,
     ASK_EVERY_MS_MAX = 500,
     TELL_AGAIN_MS = 30000, /* Some CI systems end a job that prints nothing. */
+    FETCH_TELL_FIRST_MS = 2000,
+    FETCH_TELL_AGAIN_MS = 10000,
     REVISION_SHOWN = 12,
     LOG_LINES = 40,
     LOG_BYTES_MAX = 8 << 10,
@@ -29,6 +31,7 @@ struct waited {
     const struct deployment *trial; /* that has requested a trial instance, or NULL */
     unsigned trial_requests;
     uint64_t end_ms, told_ms;
+    bool fetch_told;
 };
 
 static uint64_t now_ms(void)
@@ -145,6 +148,18 @@ static void starting_note(struct waited *w, const struct record *f)
     }
 }
 
+/* The wait goes on for as long as a fetch does. The leader ends a fetch that has stalled. */
+static void fetch_note(struct waited *w, const struct record *f)
+{
+    w->end_ms = now_ms() + START_WAIT_MS;
+    const uint64_t pause_ms = w->fetch_told ? FETCH_TELL_AGAIN_MS : FETCH_TELL_FIRST_MS;
+    if (now_ms() - w->told_ms >= pause_ms) {
+        w->fetch_told = true;
+        w->told_ms = now_ms();
+        start_wait_tell(w->function, "%s", record_value(f, "start_why"));
+    }
+}
+
 /* Whether the leader has changed, and the new one has yet to learn of the trial. */
 static bool trial_is_unknown(const struct waited *w, const struct record *f)
 {
@@ -187,7 +202,9 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
                         record_value(f, "start_why"));
     } else if (strcmp(start, "starting") == 0 || strcmp(rollout, "running") == 0) {
         w->started = strcmp(start, "ready") == 0;
-        if (strcmp(start, "starting") == 0) {
+        if (!record_is(f, "fetch_node", "")) {
+            fetch_note(w, f);
+        } else if (strcmp(start, "starting") == 0) {
             starting_note(w, f);
         }
         return false;

@@ -44,6 +44,15 @@ function startsCard(instances = []) {
       h("small", [`median of ${format.plural(m.count, "instance")}`, m.origin_why].filter(Boolean).join(" · ")))));
 }
 
+function fetchCard(f) {
+  const source = f.fetch_source ? parts.nodeLink(f.fetch_source) : "the schedulers";
+  const pace = f.fetch_bytes_per_second > 0 && ` at ${format.bytes(f.fetch_bytes_per_second)}/s, ${format.span(f.fetch_left_ms)} left`;
+  return parts.card("Fetching the code and image", null,
+    meter([f.fetched_bytes / f.fetch_bytes, "info"]),
+    h("p", parts.nodeLink(f.fetch_node), ` has ${format.bytes(f.fetched_bytes)} of ${format.bytes(f.fetch_bytes)} from `, source, pace, ".",
+      f.fetch_ahead && " An old instance keeps serving until the fetch ends."));
+}
+
 // most: show only so many, and link to the rest.
 function revisionsCard(f, most) {
   const answer = revisionsOf(f.name);
@@ -69,6 +78,7 @@ function summary(f) {
     `${format.count(f.durable_queued)} durable · ${format.count(f.dead)} dead`);
   return [
     f.canary_revision && lastRelease(f),
+    f.fetch_bytes > 0 && fetchCard(f),
     steps && parts.tiles(series.callsTile(steps), series.durationTile(steps, f.used),
       ["Instances", format.count(f.instances), `of at most ${f.effective_max ?? f.scale_max}`,
         `${format.plural(series.total(steps, "cold_starts"), "start")} in ${series.range().text}`],

@@ -454,6 +454,15 @@ class DashboardWork(DashboardCase):
         self.browser.shows(f"{ROWS}:only-child", "models", "lab/writer writable", "lab/reader read-only")
         self.check_pages({"#/volumes": ["models"]})
 
+    def test_a_function_shows_the_fetch_that_it_waits_for(self) -> None:
+        fetch = {"fetch_node": "n1", "fetch_source": "n2", "fetch_ahead": True, "fetch_bytes": 8 << 30, "fetched_bytes": 2 << 30,
+                 "fetch_bytes_per_second": 512 << 20, "fetch_left_ms": 12000}
+        self.sign_in("viewer", "cluster", "#/nodes")
+        self.stub(f"""async (path, real) => !path.endsWith("functions/task") ? real()
+            : Response.json({{...await (await real()).json(), ...{json.dumps(fetch)}}})""")
+        self.go("#/functions/lab/task")
+        self.browser.shows("[aria-label^=Fetching]", "n1 has 2 GiB of 8 GiB from n2 at 512 MiB/s, 12 s left", "An old instance keeps serving")
+
     def test_a_log_that_breaks_off_says_why(self) -> None:
         self.addCleanup(self.browser.ask, "POST", "/refresh")
         end = "event: end\ndata: " + json.dumps({"code": "UNAVAILABLE", "message": "its node is lost"}) + "\n\n"
