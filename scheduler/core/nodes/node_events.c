@@ -25,6 +25,8 @@
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/label_updates.h"
+#include "scheduler/core/scaling/prefetch.h"
+#include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/stats/meter.h"
 
 #include <stdio.h>
@@ -185,6 +187,7 @@ void nodes_begin(struct core *c, struct core_time now)
         n->silent = n->lost = n->redials = false;
         n->drain = (struct drain){.on = false};
         isolation_forget(n);
+        prefetch_forget(n);
         node_snapshots_forget(c, n);
         node_follow_catalog(c, n);
     }
@@ -286,6 +289,9 @@ void rounds_node_gained(struct core *c, struct core_time now)
     }
     uint64_t attempts = c->stats.attempts_durable;
     for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
+        if (!f->handover.finished) {
+            rollout_update(c, now, f); /* An old instance that serves again is no free capacity. */
+        }
         dispatch_in_pass(c, now, f, attempts);
     }
     allocation_round(c, now);
@@ -424,6 +430,8 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.stored = NULL;
     n->beat.leased_attempts = NULL;
     n->beat.leased_attempts_count = 0;
+    n->beat.prefetches = NULL;
+    n->beat.prefetches_count = 0;
     n->beat.disk_count = n->beat.stored_count = 0;
     n->beat.gvisor = "";
     n->beat.refusal = n->beat.no_cells = n->beat.gateways = n->beat.egress_why = "";
@@ -453,6 +461,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
         node_volumes_keep(c, n, &m->heartbeat.volumes[0]);
     }
     usage_levels_heartbeat(c, now, n, &m->heartbeat);
+    prefetch_heartbeat(c, now, n, &m->heartbeat);
     (void)snprintf(n->gateways, sizeof n->gateways, "%s",
                    m->heartbeat.gateways == NULL ? "" : m->heartbeat.gateways);
     (void)snprintf(n->egress_why, sizeof n->egress_why, "%s",
@@ -475,6 +484,7 @@ static void node_lose(struct core *c, struct node *n)
     node_gpus_forget(c, n);
     usage_levels_node_lost(c, n);
     node_snapshots_forget(c, n);
+    prefetch_forget(n);
     state_changed(c, n);
     node_look_at(c, n, 0);
 }
@@ -521,6 +531,7 @@ static void node_free(struct core *c, struct node *n)
     wheel_remove(&n->look);
     claims_forget_node(c, n);
     strays_clear(n);
+    prefetch_forget(n);
     meter_free(c, &n->meter);
     node_images_forget(c, n);
     node_snapshots_forget(c, n);

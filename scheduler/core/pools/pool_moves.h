@@ -31,6 +31,8 @@ void machine_send(struct pool_look *k, const struct catalog_machine *m, enum mac
 void machine_life_look(struct pool_look *k);
 /* pool_resize.c: adds, takes back, drains and replaces machines of a managed pool. */
 void pool_resize(struct pool_look *k);
+/* pool_spares.c: has the machines without an instance fetch the images that they may need. */
+void pool_spares_look(struct pool_look *k);
 /* Whether the machine is leaving, and the pool could take it back. */
 bool machine_may_return(const struct pool_look *k, const struct catalog_machine *m);
 

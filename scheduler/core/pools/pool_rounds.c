@@ -57,6 +57,7 @@ static void look(struct pool_look *k)
             pool_resize(k);
         }
         template_record(k);
+        pool_spares_look(k);
     } else if (p->machines == NULL && !first_list_comes(k)) {
         pool_propose(k, &(struct command){.type = COMMAND_POOL_CHANGE,
                                           .command_pool_change = {p->name, POOL_END}});

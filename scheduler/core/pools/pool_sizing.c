@@ -167,7 +167,11 @@ static void result_take(struct pool_sizing *z, struct core_time now, const struc
                                        .reserved = load->reserved,
                                        .lacking = packed->lacking,
                                        .spare = packed->spare,
-                                       .refused = packed->refused};
+                                       .refused = packed->refused,
+                                       .grew_for = z->figures.grew_for};
+    if (packed->cause != NULL) {
+        name_set(z->figures.grew_for.text, packed->cause);
+    }
     name_set(z->figures.cause, packed->cause);
     name_set(z->figures.held_by, packed->held_by);
     z->figures.held_for = packed->held_for;

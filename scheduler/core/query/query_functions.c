@@ -7,8 +7,11 @@
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/cluster/deploy_leases.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/prefetch.h"
 #include "scheduler/core/scaling/trials.h"
 
 #include <string.h>
@@ -47,6 +50,30 @@ static void function_row(const struct core *c, struct table *t, const struct cat
     put_health(c, t, soft);
 }
 
+/* The fetch that the function's next instance waits for. */
+static void put_fetch(struct table *t, const struct function_state *f)
+{
+    const struct instance *i = trial_fetching(t->now, f);
+    if (i == NULL) {
+        return;
+    }
+    const bool is_prefetch = i->state != INSTANCE_STARTING;
+    const struct fetch_meter *m = &i->fetch;
+    if (is_prefetch) {
+        m = &prefetch_running(t->now, i->node, f)->meter;
+    }
+    put(t, "fetch_node", VALUE_TEXT, i->node->name);
+    put_bool(t, "fetch_ahead", is_prefetch);
+    put(t, "fetch_source", VALUE_TEXT, m->source.text);
+    put_number(t, "fetch_bytes", m->bytes);
+    put_number(t, "fetched_bytes", m->done_bytes);
+    const uint64_t left_us = fetch_meter_left_us(m);
+    if (left_us > 0) {
+        put_number(t, "fetch_bytes_per_second", (uint64_t)m->bytes_per_second);
+        put_number(t, "fetch_left_ms", left_us / 1000);
+    }
+}
+
 /* What became of the start of the current revision, and which one serves meanwhile. */
 static void put_start(const struct core *c, struct table *t, const char *name)
 {
@@ -61,6 +88,7 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     char obstacle[REASON_BYTES_MAX];
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
+    put_fetch(t, f);
     const struct obstacles *o = &f->obstacles;
     if (state == TRIAL_WAITING && f->pending_us != 0) {
         put_bool(t, "start_needs_operator", o->never || (o->unmounted && o->boot_ms == 0));

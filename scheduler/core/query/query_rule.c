@@ -101,6 +101,14 @@ static void say_verdict(struct answer *a, const struct claimant *k, const struct
         rule == KEEP_LONG_WORK ? (int64_t)i->timeout_us - k->waited_us : v->verdict.grace_us;
     a->rule = known ? verdicts[rule].rule : EVICTION;
     say_holder(a, k, v);
+    if (v->prefetches) {
+        line_say(&a->cause,
+                 "keeps an old instance serving until %s has fetched the new revision, and then "
+                 "replaces it in place",
+                 i->node->name);
+        a->remedy = "";
+        return;
+    }
     line_say(&a->cause, "%s", known ? verdicts[rule].text : "keeps its instance");
     if (left_us > 0 && left_us != PREEMPTION_NEVER) {
         line_say(&a->cause, " for another %" PRId64 " s", seconds_up(left_us));

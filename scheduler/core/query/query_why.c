@@ -23,6 +23,7 @@
 #include "scheduler/core/scaling/drain.h"
 #include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/prefetch.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/egress_ceiling.h"
@@ -324,6 +325,11 @@ static void why_starts(const struct core *c, const struct function_state *f, con
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         if (instance_fetch_explain(i, text, sizeof text) || leaving_explain(c, t->now, i, text) ||
             instance_health_explain(t->now, i, text)) {
+            row_now(t, name, text);
+        }
+    }
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (prefetch_explain(t->now, n, f, text, sizeof text)) {
             row_now(t, name, text);
         }
     }

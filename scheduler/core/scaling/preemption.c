@@ -10,6 +10,7 @@
 #include "scheduler/core/scaling/hold_shares.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/preemption_search.h"
+#include "scheduler/core/scaling/prefetch.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/scale.h"
 #include "scheduler/core/scaling/start_failures.h"
@@ -241,6 +242,18 @@ static struct preemption_plan *plan_to_await(const struct function_state *f,
     return &plans[0];
 }
 
+static bool search_awaits_prefetch(const struct preemption_search *s)
+{
+    for (const struct preemption_plan *p = s->plans; p < s->plans + s->count; p++) {
+        for (size_t k = 0; k < p->count; k++) {
+            if (p->victims[k].prefetches) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 static void search_await(struct core *c, struct core_time now, struct function_state *f,
                          struct preemption_search *s)
 {
@@ -253,6 +266,9 @@ static void search_await(struct core *c, struct core_time now, struct function_s
         }
     }
     plan_await(c, now, f, best);
+    if (search_awaits_prefetch(s)) {
+        prefetch_for_rollout(c, now, f);
+    }
 }
 
 /* ---- Searching ---- */

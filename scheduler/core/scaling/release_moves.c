@@ -4,6 +4,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/model/submit.h"
+#include "scheduler/core/scaling/prefetch.h"
 #include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_results.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -329,7 +330,8 @@ void release_moves_tick(struct core *c, struct core_time now, struct function_st
     if (run->lacking_us != 0 && (no_nodes || run->restored)) {
         run->lacking_us = now.mono_us;
     }
-    if (f->canary->ready > 0 || no_nodes || !core_settled(c, now)) {
+    if (f->canary->ready > 0 || no_nodes || !core_settled(c, now) ||
+        prefetch_awaited(now, f) != NULL) {
         run->ready_us = now.mono_us;
     }
     if (f == f->release_group->members) {
@@ -343,8 +345,12 @@ static void wait_explain(struct core_time now, const struct function_state *f,
                          enum release_verdict verdict, char *out, size_t size)
 {
     const char *which = f->canary != NULL && !release_is_staged(f) ? "canary" : "new";
-    if (verdict == RELEASE_WAIT_INSTANCE && f->canary != NULL &&
-        f->release->lacking_why[0] != '\0') {
+    char fetch[REASON_BYTES_MAX];
+    if (verdict == RELEASE_WAIT_INSTANCE && trial_fetch_explain(now, f, fetch, sizeof fetch)) {
+        (void)snprintf(out, size, "an instance of the %s revision (%.*s)", which, (int)size - 40,
+                       fetch);
+    } else if (verdict == RELEASE_WAIT_INSTANCE && f->canary != NULL &&
+               f->release->lacking_why[0] != '\0') {
         (void)snprintf(out, size, "capacity for the %s revision (%.*s)", which, (int)size - 40,
                        f->release->lacking_why);
     } else if (verdict == RELEASE_WAIT_INSTANCE) {

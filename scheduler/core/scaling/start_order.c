@@ -1,6 +1,7 @@
 #include "scheduler/core/scaling/start_order.h"
 
 #include "common/manifest/web.h"
+#include "proto/prefetch.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/hold_options.h"
@@ -169,4 +170,44 @@ void start_order_send(struct core *c, struct instance *i, struct text *gpus)
     }
     c->env.send(c->env.data, i->node->peer, &m);
     arena_close(&a);
+}
+
+void start_order_prefetch(struct core *c, struct node *n, const struct catalog_revision *r,
+                          uint64_t turn)
+{
+    const struct function_spec *spec = &r->spec;
+    struct image_spec files[SPEC_IMAGES_MAX];
+    struct pair sources[SPEC_IMAGES_MAX] = {0};
+    size_t count = 0;
+    const struct catalog_image *root =
+        images_find_pinned(&c->catalog.images, spec->name, spec->image);
+    if (root != NULL) {
+        struct catalog_image *stack[IMAGE_STACK_MAX];
+        for (const size_t depth = images_stack(&c->catalog.images, root, stack); count < depth;
+             count++) {
+            files[count] = file_of(stack[count]);
+            (void)node_image_source(c, n, spec->image, turn, &sources[count]);
+        }
+    }
+    for (size_t k = 0; k < spec->layers_count && k < LAYERS_MAX; k++) {
+        const struct catalog_image *layer =
+            images_find_pinned(&c->catalog.images, spec->name, spec->layers[k].value);
+        if (layer != NULL) {
+            files[count] = file_of(layer);
+            (void)node_image_source(c, n, node_layer_pin(spec, k), turn, &sources[count]);
+            count++;
+        }
+    }
+    const struct message m = {.type = MESSAGE_PREFETCH,
+                              .term = c->term,
+                              .prefetch = {.revision = r->id,
+                                           .function = spec->name,
+                                           .hold_ms = PREFETCH_HOLD_MS_MAX,
+                                           .images = files,
+                                           .images_count = count,
+                                           .sources = sources,
+                                           .sources_count = count,
+                                           .chunks = spec->chunks,
+                                           .disk_shared = namespaces_are_shared(c)}};
+    c->env.send(c->env.data, n->peer, &m);
 }

@@ -22,6 +22,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/prefetch.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/start_failures.h"
 #include "scheduler/state/isolation_policy.h"
@@ -331,16 +332,35 @@ bool trial_withheld(const struct core *c, const struct function_state *f,
     return true;
 }
 
+const struct instance *trial_fetching(struct core_time now, const struct function_state *f)
+{
+    if (f->pending_us != 0) {
+        return prefetch_awaited(now, f);
+    }
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (i->state == INSTANCE_STARTING && i->fetch.bytes > 0 && instance_is_live(i)) {
+            return i;
+        }
+    }
+    return NULL;
+}
+
+bool trial_fetch_explain(struct core_time now, const struct function_state *f, char *out,
+                         size_t out_size)
+{
+    const struct instance *i = trial_fetching(now, f);
+    return i != NULL && (instance_fetch_explain(i, out, out_size) ||
+                         prefetch_explain(now, i->node, f, out, out_size));
+}
+
 void trial_obstacle(const struct core *c, const struct function_state *f, char *out,
                     size_t out_size)
 {
     const struct trial *t = &f->trial;
     bool failed = f->side->ready == 0 && t->failed_count > 0 && f->current != NULL &&
                   digest_compare(&t->failed, &f->current->id) == 0;
-    for (const struct instance *i = f->instances; i != NULL && f->side->starting > 0; i = i->next) {
-        if (f->pending_us == 0 && instance_fetch_explain(i, out, out_size)) {
-            return;
-        }
+    if (trial_fetch_explain(c->gate.now, f, out, out_size)) {
+        return;
     }
     if (f->pending_us != 0) {
         (void)snprintf(out, out_size, "%s", f->pending_why);

@@ -48,6 +48,12 @@ enum trial_state { TRIAL_IDLE, TRIAL_STARTING, TRIAL_WAITING, TRIAL_READY, TRIAL
 /* Why no instance has started lately; empty: nothing has kept one from it. */
 void trial_obstacle(const struct core *c, const struct function_state *f, char *out,
                     size_t out_size);
+/* An instance whose start waits for a fetch, or an old one that serves during a prefetch; NULL:
+ * the function's next instance waits for neither. */
+const struct instance *trial_fetching(struct core_time now, const struct function_state *f);
+/* Describes that fetch. False: there is none. */
+bool trial_fetch_explain(struct core_time now, const struct function_state *f, char *out,
+                         size_t out_size);
 /* Returns "start_failed" or "no_fit", with the reason in `out`, if the function has no instance and
  * will get none without a change. Otherwise both are empty. reads_words: as gate_reads_words. */
 const char *trial_stall(const struct core *c, const struct function_state *f, bool reads_words,

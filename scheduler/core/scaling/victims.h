@@ -25,6 +25,7 @@ struct victim {
     struct preemption_verdict verdict;
     bool outranked;    /* it ranks after the claimant's next instance */
     bool ends_streams; /* the claimant may end its streams, after their grace period */
+    bool prefetches;   /* it serves until its node has the claimant's images: prefetch.h */
     bool paused;       /* for this claimant */
     int64_t ready_us;  /* until it can be evicted; 0: now; PREEMPTION_NEVER */
     int64_t lost_us;   /* the run time of its attempts, which an eviction now would lose */

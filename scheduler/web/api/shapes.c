@@ -34,11 +34,12 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
                 "trial? trial_why? failed_instance? scale_overrides? url? restart? "
                 "start_notice? snapshot_state? snapshot_why? "
-                "stalled? stalled_why? "
+                "stalled? stalled_why? fetch_node? fetch_source? "
                 "restart_why? canary_revision? canary_share? deployed_with? " CALLS_FAIL_TEXTS,
-        BOOLS = "calls_fail? start_needs_operator?",
+        BOOLS = "calls_fail? start_needs_operator? fetch_ahead?",
         NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer? "
-                  "restarted_ms? load_us?",
+                  "restarted_ms? load_us? fetch_bytes? fetched_bytes? fetch_bytes_per_second? "
+                  "fetch_left_ms?",
         .manifest_keys = true},
     [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed served",
         TEXTS = "revision state? by? rollback_by?", NUMBERS = "index time_ms rollback_ms?",

@@ -25,6 +25,7 @@ skep_test(scheduler_access_random_test SOURCES access_random_test.c LINK schedul
 skep_test(scheduler_instance_sizes_test SOURCES instance_sizes_test.c LINK scheduler_world)
 skep_test(scheduler_writable_root_test SOURCES writable_root_test.c LINK scheduler_world)
 skep_test(scheduler_deploy_settings_test SOURCES deploy_settings_test.c LINK scheduler_world)
+skep_test(scheduler_prefetch_test SOURCES prefetch_test.c LINK scheduler_world)
 skep_test(scheduler_pools_test SOURCES pools_test.c LINK scheduler_world)
 skep_test(scheduler_revisions_test SOURCES revisions_test.c LINK scheduler_world)
 skep_test(scheduler_restarts_test SOURCES restarts_test.c LINK scheduler_world)

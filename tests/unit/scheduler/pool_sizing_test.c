@@ -11,6 +11,7 @@
 #include "scheduler/core/pools/pool_census.h"
 #include "scheduler/core/pools/pool_sizing.h"
 #include "scheduler/core/scaling/idle_cpu.h"
+#include "scheduler/core/scaling/prefetch.h"
 #include "scheduler/core/scaling/trial_starts.h"
 
 /* ---- How many ---- */
@@ -335,14 +336,11 @@ static void a_call_waits_for_the_boot_without_an_alert(void **state)
     assert_int_equal(core_stats(provider.world->core).calls_ok, 1);
 }
 
-static void machines_without_a_cdi_file_are_tried_once_for_an_image(void **state)
+/* The functions that are added from now on have an image. */
+static void image_use(void)
 {
-    (void)state;
     static const uint8_t list[DIGEST_BYTES];
     static char ref[IMAGE_REF_BYTES];
-    static struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_OK};
-    static struct gpu_inventory all = {
-        .state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1, .no_cdi = true};
     struct image_spec image = {.name = "root",
                                .digest = {{1}},
                                .bytes = IMAGE_CHUNK_BYTES,
@@ -352,6 +350,56 @@ static void machines_without_a_cdi_file_are_tried_once_for_an_image(void **state
     assert_int_equal(world_apply(provider.world, &put).code, STATUS_OK);
     image_ref_format(image.name, &image.digest, ref);
     provider.world->spec.image = ref;
+}
+
+/* Counts the machines without an instance that were told to fetch the function's images. */
+static unsigned spares_prepared_for(const char *function)
+{
+    unsigned count = 0;
+    for (const struct node *n = provider.world->core->nodes; n != NULL; n = n->hh.next) {
+        const struct prefetch_order *o = n->instances == NULL ? n->prefetches : NULL;
+        for (; o != NULL; o = o->next) {
+            count += o->is_for_spare && strcmp(o->function.text, function) == 0;
+        }
+    }
+    return count;
+}
+
+static void a_spare_machine_fetches_the_function_that_the_pool_grew_for(void **state)
+{
+    (void)state;
+    provider.reads = PREFETCH_VERSION;
+    image_use();
+    pool_create("cpu", "10");
+    add((struct load){.name = "model", .cpu = 750, .min = 1});
+    expect_steady("cpu", 1);
+    add((struct load){.name = "later", .cpu = 100, .min = 1});
+    pool_set("cpu", "min", "2");
+    expect_steady("cpu", 2);
+    assert_int_equal(spares_prepared_for("model"), 1);
+    assert_int_equal(spares_prepared_for("later"), 0);
+}
+
+static void a_pool_that_grew_for_no_function_prepares_for_its_last_start(void **state)
+{
+    (void)state;
+    provider.reads = PREFETCH_VERSION;
+    image_use();
+    pool_create("cpu", "10");
+    pool_set("cpu", "min", "2");
+    expect_steady("cpu", 2);
+    add((struct load){.name = "model", .cpu = 750, .min = 1});
+    run(SETTLED_MS);
+    assert_int_equal(spares_prepared_for("model"), 1);
+}
+
+static void machines_without_a_cdi_file_are_tried_once_for_an_image(void **state)
+{
+    (void)state;
+    static struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_OK};
+    static struct gpu_inventory all = {
+        .state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1, .no_cdi = true};
+    image_use();
     provider.world->spec.gpu_count = 1;
     provider.offer.gpu = &all;
     pool_create("gpu", "10");
@@ -570,6 +618,8 @@ int main(void)
         WITH_NODE(labels_choose_the_pool),
         TEST(a_pool_of_unknown_size_begins_with_one_machine),
         TEST(a_call_waits_for_the_boot_without_an_alert),
+        TEST(a_spare_machine_fetches_the_function_that_the_pool_grew_for),
+        TEST(a_pool_that_grew_for_no_function_prepares_for_its_last_start),
         TEST(machines_without_a_cdi_file_are_tried_once_for_an_image),
         TEST(gpus_that_fail_on_each_machine_do_not_fill_the_pool),
         TEST(cells_that_fail_on_each_machine_do_not_fill_the_pool),

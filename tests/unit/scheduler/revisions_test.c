@@ -417,7 +417,9 @@ static void a_fetch_shows_its_progress_and_outlasts_the_leaders_timeout(void **s
         r.fetched_bytes += 1 << 20;
         core_receive(w->core, w->now, 101, &m);
     }
-    ask(w, "why", "n1 is fetching the code and image: 40 of 100 MiB");
+    ask(w, "why",
+        "n1 is fetching the code and image: 40 of 100 MiB from the schedulers at 1.0 MiB/s, 60 s "
+        "left");
     ask(w, "function", "start=starting start_why=n1 is fetching");
 }
 

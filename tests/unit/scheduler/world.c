@@ -165,6 +165,18 @@ static void note_start(struct world *w, const struct start *s)
     note(w, "\n");
 }
 
+static void note_prefetch(struct world *w, const struct prefetch *p)
+{
+    note(w, "prefetch %s r%u ", p->function, p->revision.v[0]);
+    if (p->images_count > 0) {
+        const char *source = p->sources[0].key;
+        note(w, "images=%zu%s%s\n", p->images_count, source != NULL ? " from " : "",
+             source != NULL ? source : "");
+    } else {
+        note(w, "%s\n", p->hold_ms > 0 ? "renew" : "release");
+    }
+}
+
 static void note_lead(struct world *w, const struct message *m)
 {
     note(w, "lead term=%llu", (unsigned long long)m->term);
@@ -194,6 +206,15 @@ static void note_owners(struct world *w, const struct stored_owners *owners)
     for (size_t k = 0; k < owners->items_count; k++) {
         note(w, "%u=%s;", owners->items[k].id.v[0], owners->items[k].function);
     }
+}
+
+static void note_isolation_check(struct world *w, const struct isolation_check *check)
+{
+    note(w, "isolation_check %llu %s", (unsigned long long)check->round, check->isolation);
+    for (size_t k = 0; k < check->addresses_count; k++) {
+        note(w, " %s", check->addresses[k].text);
+    }
+    note(w, "\n");
 }
 
 static void on_send(void *data, uint64_t peer, const struct message *m)
@@ -252,6 +273,9 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     case MESSAGE_START:
         note_start(w, &m->start);
         break;
+    case MESSAGE_PREFETCH:
+        note_prefetch(w, &m->prefetch);
+        break;
     case MESSAGE_SECRETS_UPDATE:
         note(w, "secrets_update i%u", number_of(&w->instances, m->secrets_update.instance));
         note_secrets(w, m->secrets_update.secrets, m->secrets_update.secrets_count);
@@ -269,12 +293,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
              m->cancel.attempt, number_of(&w->instances, m->cancel.instance), m->cancel.reason);
         break;
     case MESSAGE_ISOLATION_CHECK:
-        note(w, "isolation_check %llu %s", (unsigned long long)m->isolation_check.round,
-             m->isolation_check.isolation);
-        for (size_t k = 0; k < m->isolation_check.addresses_count; k++) {
-            note(w, " %s", m->isolation_check.addresses[k].text);
-        }
-        note(w, "\n");
+        note_isolation_check(w, &m->isolation_check);
         break;
     case MESSAGE_STORED_OWNERS:
         note_owners(w, &m->stored_owners);

@@ -1,0 +1,324 @@
+#include "scheduler/core/scaling/prefetch.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_images.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/start_order.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    REPEAT_US = 2000000, /* of an order that the agent does not report */
+    RENEW_US = PREFETCH_HOLD_MS_MAX * 1000 / 6,
+    STALL_US = 60000000,     /* as for the fetch of a start */
+    HELD_US_MAX = 900000000, /* after the end of the fetch */
+    WAIT_US_MIN = 1000000,
+};
+
+static struct prefetch_order *order_find(const struct node *n, const char *function)
+{
+    struct prefetch_order *o = n->prefetches;
+    while (o != NULL && strcmp(o->function.text, function) != 0) {
+        o = o->next;
+    }
+    return o;
+}
+
+/* The node's order for the revision of the function's next instance; NULL: none. */
+static const struct prefetch_order *order_of_next(const struct node *n,
+                                                  const struct function_state *f)
+{
+    const struct prefetch_order *o = order_find(n, f->name);
+    if (o == NULL || digest_compare(&o->revision, &f->next->id) != 0) {
+        return NULL;
+    }
+    return o;
+}
+
+static void order_free(struct node *n, struct prefetch_order *o)
+{
+    DL_DELETE(n->prefetches, o);
+    mem_free(o);
+}
+
+static bool is_advancing(struct core_time now, const struct prefetch_order *o)
+{
+    return o->state == PREFETCH_FETCHING && (now.mono_us - o->ordered_us < STALL_US ||
+                                             now.mono_us < o->meter.advanced_us + STALL_US);
+}
+
+/* ---- Ordering ---- */
+
+/* A revision without an image has only code, which its start fetches in a moment. */
+static bool node_can_prefetch(const struct node *n, const struct function_state *f)
+{
+    struct digest image;
+    return n->reads >= PREFETCH_VERSION && node_ready(n) &&
+           node_image_of(function_next_spec(f), &image) &&
+           fleet_failing_empty(f->group, n->placed) == 0;
+}
+
+/* Whether the instance serves another revision than that of the function's next instance. */
+static bool is_worth_keeping(const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    const bool is_older = i->side != f->next && i->side != f->canary;
+    const bool serves =
+        i->state == INSTANCE_READY && !i->ending && (instance_is_live(i) || rollout_serves(i));
+    return f->hold == HOLD_NONE && f->current != NULL && is_older && serves &&
+           i->leaving.ordered != LEAVE_UNHEALTHY;
+}
+
+static void order_send(struct core *c, struct core_time now, struct node *n,
+                       struct prefetch_order *o, const struct catalog_revision *r)
+{
+    o->sent_us = now.mono_us;
+    start_order_prefetch(c, n, r, now.mono_us);
+}
+
+static void order_add(struct core *c, struct core_time now, struct node *n,
+                      const struct function_state *f, bool is_for_spare)
+{
+    struct prefetch_order *o = order_find(n, f->name);
+    if (o != NULL) {
+        order_free(n, o); /* The agent replaces it too. */
+    }
+    o = mem_must(mem_alloc(sizeof *o));
+    *o = (struct prefetch_order){.revision = f->next->id,
+                                 .state = PREFETCH_FETCHING,
+                                 .is_for_spare = is_for_spare,
+                                 .is_held = true,
+                                 .ordered_us = now.mono_us};
+    memcpy(o->function.text, f->name, sizeof o->function.text);
+    DL_APPEND(n->prefetches, o);
+    order_send(c, now, n, o, f->next->revision);
+}
+
+void prefetch_for_rollout(struct core *c, struct core_time now, struct function_state *f)
+{
+    effort_spend(&c->effort, f->instances_count);
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        struct node *n = i->node;
+        if (is_worth_keeping(i) && order_of_next(n, f) == NULL && node_can_prefetch(n, f)) {
+            order_add(c, now, n, f, false);
+            decisions_of(c, now, ABOUT(.function = f->name),
+                         "%s fetches the new revision before an old instance stops there", n->name);
+        }
+    }
+}
+
+void prefetch_for_spare(struct core *c, struct core_time now, struct node *n,
+                        const struct function_state *f)
+{
+    CHECK(n->instances == NULL);
+    /* During a release, f->group may describe either revision. */
+    if (f->current == NULL || f->canary != NULL || order_of_next(n, f) != NULL ||
+        !node_can_prefetch(n, f)) {
+        return;
+    }
+    order_add(c, now, n, f, true);
+    decisions_of(c, now, ABOUT(.function = f->name),
+                 "%s, a spare machine of a pool, fetches the current revision", n->name);
+}
+
+int64_t prefetch_wait_us(struct core_time now, const struct instance *i)
+{
+    if (!is_worth_keeping(i)) {
+        return 0;
+    }
+    const struct prefetch_order *o = order_of_next(i->node, i->function);
+    if (o == NULL) {
+        return node_can_prefetch(i->node, i->function) ? WAIT_US_MIN : 0;
+    }
+    if (!is_advancing(now, o)) {
+        return 0;
+    }
+    const int64_t left_us = (int64_t)fetch_meter_left_us(&o->meter);
+    return left_us > WAIT_US_MIN ? left_us : WAIT_US_MIN;
+}
+
+/* ---- Reports ---- */
+
+/* The order's revision; NULL unless it is the current one or the canary. */
+static const struct catalog_revision *live_revision(const struct function_state *f,
+                                                    const struct prefetch_order *o)
+{
+    const struct revision_state *side = f != NULL ? revision_state_find(f, &o->revision) : NULL;
+    return side != NULL ? side->revision : NULL;
+}
+
+/* A rollout finishes with its last eviction, before the instance that needs the images starts. */
+static bool rollout_has_ended(const struct function_state *f)
+{
+    return f->canary == NULL && f->handover.finished && f->side->ready > 0;
+}
+
+static const struct prefetch_report *report_find(const struct heartbeat *h,
+                                                 const struct prefetch_order *o)
+{
+    for (size_t k = 0; k < h->prefetches_count; k++) {
+        const struct prefetch_report *r = &h->prefetches[k];
+        if (digest_compare(&r->revision, &o->revision) == 0 &&
+            strcmp(r->function, o->function.text) == 0) {
+            return r;
+        }
+    }
+    return NULL;
+}
+
+/* why NULL: the node has the images. */
+static void order_end(struct core *c, struct core_time now, struct node *n,
+                      struct prefetch_order *o, const char *why)
+{
+    struct function_state *f = function_state_find(c, o->function.text);
+    o->ended_us = now.mono_us;
+    if (why == NULL) {
+        o->state = PREFETCH_DONE;
+        node_image_add(c, n, &live_revision(f, o)->spec);
+        decisions_of(c, now, ABOUT(.function = f->name), "%s has fetched the revision", n->name);
+    } else {
+        o->state = PREFETCH_FAILED;
+        decisions_of(c, now, ABOUT(.function = f->name),
+                     "%s cannot fetch the revision before an instance starts: %.*s", n->name,
+                     PREFETCH_WHY_BYTES, why);
+    }
+    f->claim.search_us = 0;
+    rounds_hasten(c);
+}
+
+/* r NULL: the agent has not got the order, or has restarted since. */
+static void progress_take(struct core *c, struct core_time now, struct node *n,
+                          struct prefetch_order *o, const struct prefetch_report *r)
+{
+    const uint32_t state = r != NULL ? r->state : 0;
+    if (state == PREFETCH_FETCHING && r->fetch_bytes > 0) {
+        fetch_meter_note(&o->meter, now, r->fetched_bytes, r->fetch_bytes, r->fetch_source);
+    }
+    if (state == PREFETCH_DONE) {
+        order_end(c, now, n, o, NULL);
+    } else if (state == PREFETCH_FAILED) {
+        order_end(c, now, n, o, r->message);
+    } else if (!is_advancing(now, o)) {
+        order_end(c, now, n, o, "the fetch has stalled");
+    }
+}
+
+/* A spare machine leaves its disk to whichever function comes first. */
+static bool needs_hold(struct core_time now, const struct prefetch_order *o)
+{
+    if (o->state == PREFETCH_DONE) {
+        return !o->is_for_spare && now.mono_us - o->ended_us < HELD_US_MAX;
+    }
+    return o->state == PREFETCH_FETCHING;
+}
+
+static void hold_send(struct core *c, struct core_time now, const struct node *n,
+                      struct prefetch_order *o, uint32_t hold_ms)
+{
+    const struct message m = {
+        .type = MESSAGE_PREFETCH,
+        .term = c->term,
+        .prefetch = {.revision = o->revision, .function = o->function.text, .hold_ms = hold_ms}};
+    o->sent_us = now.mono_us;
+    o->is_held = hold_ms > 0;
+    c->env.send(c->env.data, n->peer, &m);
+}
+
+static void order_follow(struct core *c, struct core_time now, struct node *n,
+                         struct prefetch_order *o, const struct prefetch_report *report)
+{
+    const struct function_state *f = function_state_find(c, o->function.text);
+    const struct catalog_revision *r = live_revision(f, o);
+    if (r == NULL || (!o->is_for_spare && rollout_has_ended(f))) {
+        if (o->is_held) {
+            hold_send(c, now, n, o, 0);
+        }
+        order_free(n, o);
+        return;
+    }
+    if (o->state == PREFETCH_FETCHING) {
+        progress_take(c, now, n, o, report);
+    }
+    if (!o->is_held) {
+        return;
+    }
+    const uint64_t quiet_us = now.mono_us - o->sent_us;
+    if (!needs_hold(now, o)) {
+        hold_send(c, now, n, o, 0);
+    } else if (report == NULL && quiet_us >= REPEAT_US) {
+        order_send(c, now, n, o, r);
+    } else if (quiet_us >= RENEW_US) {
+        hold_send(c, now, n, o, PREFETCH_HOLD_MS_MAX);
+    }
+}
+
+void prefetch_heartbeat(struct core *c, struct core_time now, struct node *n,
+                        const struct heartbeat *h)
+{
+    if (n->reads < PREFETCH_VERSION) { /* An upgrade may have been rolled back. */
+        prefetch_forget(n);
+    }
+    struct prefetch_order *o, *next;
+    DL_FOREACH_SAFE(n->prefetches, o, next) {
+        order_follow(c, now, n, o, report_find(h, o));
+    }
+}
+
+void prefetch_forget(struct node *n)
+{
+    while (n->prefetches != NULL) {
+        order_free(n, n->prefetches);
+    }
+}
+
+/* ---- Answers ---- */
+
+const struct prefetch_order *prefetch_running(struct core_time now, const struct node *n,
+                                              const struct function_state *f)
+{
+    const struct prefetch_order *o = order_find(n, f->name);
+    if (o == NULL || !is_advancing(now, o) || live_revision(f, o) == NULL) {
+        return NULL;
+    }
+    return o;
+}
+
+const struct instance *prefetch_awaited(struct core_time now, const struct function_state *f)
+{
+    if (f->pending_us == 0 || f->hold != HOLD_NONE || (f->handover.finished && f->canary == NULL)) {
+        return NULL;
+    }
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        const bool is_older = i->side != f->next && i->state == INSTANCE_READY;
+        if (is_older && prefetch_running(now, i->node, f) != NULL) {
+            return i;
+        }
+    }
+    return NULL;
+}
+
+bool prefetch_explain(struct core_time now, const struct node *n, const struct function_state *f,
+                      char *out, size_t out_size)
+{
+    const struct prefetch_order *o = prefetch_running(now, n, f);
+    if (o == NULL) {
+        return false;
+    }
+    char progress[REASON_BYTES_MAX] = "no progress has been reported yet";
+    if (o->meter.bytes > 0) {
+        fetch_meter_describe(&o->meter, progress, sizeof progress);
+    }
+    if (o->is_for_spare) {
+        (void)snprintf(out, out_size, "the spare machine %s is fetching the code and image: %s",
+                       n->name, progress);
+    } else {
+        (void)snprintf(out, out_size,
+                       "an old instance keeps serving while %s fetches the new revision: %s",
+                       n->name, progress);
+    }
+    return true;
+}
