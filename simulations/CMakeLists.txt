@@ -57,6 +57,7 @@ skep_library(simulation
     pool_cloud.c
     pools.c
     population.c
+    prefetches.c
     racers.c
     reads.c
     replacements.c

@@ -83,6 +83,7 @@ static void beat(struct agent *a)
     /* The leader gives a device away again only once it has been told of it anew. */
     bool gpus_changed = a->gpu_changes != agent_core_gpu_changes(a->core);
     a->gpu_changes = agent_core_gpu_changes(a->core);
+    struct prefetch_report prefetches[AGENT_PREFETCHES_MAX];
     const struct heartbeat h = {.cpu_used_millis = instances_cpu(a) / 2,
                                 .memory_used_bytes = a->memory_used / 2,
                                 .memory_total_bytes = a->memory_bytes,
@@ -90,6 +91,8 @@ static void beat(struct agent *a)
                                 .instances_count = count,
                                 .gpu = &a->inventory,
                                 .gpu_count = gpus_changed ? 1 : 0,
+                                .prefetches = prefetches,
+                                .prefetches_count = prefetches_report(a, prefetches),
                                 .results_kept = results_kept(a)};
     agent_core_heartbeat(a->core, now_of(a), &h);
     arm(a);
@@ -348,7 +351,10 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     if (m.type == MESSAGE_START && obeys && a->world->contention == NULL &&
         (world_has(a->world, FEATURE_FLEET) || a->world->ledger != NULL)) {
         residents_check_start(a, &m.start);
+    } else if (m.type == MESSAGE_PREFETCH && obeys) {
+        prefetches_take(a, &m.prefetch);
     } else if (m.type == MESSAGE_STOP) {
+        prefetches_check_stop(a, &m.stop);
         if (a->world->ledger != NULL) {
             ledger_stops(a->world, instance_run_find(a, m.stop.instance), m.stop.reason);
         }
@@ -563,6 +569,7 @@ static void down(struct agent *a, bool silently)
 {
     world_disturb(a->world);
     network_down(a->world->network, a->endpoint, silently);
+    prefetches_interrupt(a);
     agent_core_free(a->core);
     a->core = NULL;
 }

@@ -8,6 +8,7 @@
 #include "agent/core/agent_core.h"
 #include "simulations/clients.h"
 #include "simulations/network.h"
+#include "simulations/prefetches.h"
 
 #define LARGE_DIRECTORY "models"
 
@@ -97,6 +98,7 @@ struct agent {
     char uuids[AGENT_GPUS_MAX][16];
     struct instance_run *instances;
     struct run *ended_runs; /* of no use any more, but events may name them */
+    struct prefetch_run prefetches[AGENT_PREFETCHES_MAX];
     /* Of the message that is being received. */
     const struct scheduler *sender;
     uint64_t sender_term;

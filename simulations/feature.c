@@ -49,6 +49,9 @@ static const struct row {
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
+    [FEATURE_IMAGES] = {"images",
+                        "each revision has an image, which nodes fetch before an eviction", LOSSY,
+                        20, .needs = F(SERVICES) | F(CHANGES)},
     [FEATURE_FREEZES] = {"freezes", "most or all daemons stand still together, and no hold is lost",
                          FAULT, 10, .needs = F(HOLDS),
                          .excludes = ALL & ~(F(FREEZES) | F(HOLDS) | F(FIVE_SCHEDULERS)),
@@ -250,6 +253,7 @@ static const struct {
      STORE_LOAD | LINK_FAULTS | NEW_LEADERS | F(SCHEDULER_PAUSES) | F(DISK_FAILURES) | F(AUDIT)},
     {"fleet", COMMON_FAULTS | CRASHES | AGENT_FAULTS | F(FLEET) | F(MANY_CALLS)},
     {"servers", F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES)},
+    {"prefetches", F(IMAGES) | F(GPUS) | NEW_LEADERS | F(AGENT_CRASHES)},
     {"trees", F(NESTED) | F(QUOTAS) | F(BAD_CALLEE) | F(CHANGES)},
     {"applications", F(MANIFESTS) | NEW_LEADERS},
     {"contention", F(CONTENTION)},

@@ -16,6 +16,7 @@
 /* Of two drawn features that exclude each other, the earlier one stays. A new feature at the top
  * changes no random stream of the others. */
 enum feature {
+    FEATURE_IMAGES,
     FEATURE_FREEZES,
     FEATURE_HOLDS,
     FEATURE_WRITERS,

@@ -6,6 +6,7 @@
 #include "simulations/checks.h"
 #include "simulations/console.h"
 #include "simulations/owners.h"
+#include "simulations/prefetches.h"
 #include "simulations/replacements.h"
 #include "simulations/versions.h"
 #include "simulations/writers.h"
@@ -190,6 +191,12 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
     struct arena a = {0};
     struct function_spec spec;
     function_spec(s->function, s->version, &a, &spec);
+    const struct digest revision = function_revision(s->function, s->version);
+    if (!prefetches_spec_fill(leader, &revision, &a, &spec)) {
+        arena_close(&a);
+        step_again(o);
+        return;
+    }
     writers_spec_fill(o->world, &spec);
     owners_spec_fill(o->world, &spec);
     /* Where every call must succeed, the queue holds what arrives while a function that has its
@@ -202,7 +209,7 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
     struct command cmd = {
         .type = COMMAND_DEPLOY, .by = "user/operator", .command_deploy = s->deploy};
     cmd.command_deploy.spec = &spec;
-    cmd.command_deploy.revision = function_revision(s->function, s->version);
+    cmd.command_deploy.revision = revision;
     struct ask *ask = mem_must(mem_zalloc(1, sizeof *ask));
     *ask = (struct ask){o, o->try_number};
     core_submit(leader->core, scheduler_time(leader), &cmd, on_proposed, ask);
