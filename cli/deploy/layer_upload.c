@@ -98,7 +98,7 @@ static bool layer_send(struct layer_upload *u, const struct deployment_layer *la
     qname_namespace(d->spec.name, &space);
     struct status s = layer_open(d, layer, &image, &msg);
     if (status_is_ok(s)) {
-        s = space_make(d->client, d->spec.name, &image.digest, image.bytes, &msg);
+        s = space_make(d, &image.digest, image.bytes, &msg);
     }
     struct image_upload to = {.cli = d->cli,
                               .client = d->client,

@@ -2,6 +2,7 @@
 
 #include "cli/common/builder_files.h"
 #include "cli/common/cli.h"
+#include "cli/deploy/deploy_settings.h"
 #include "common/readable.h"
 #include "proto/record.h"
 
@@ -167,7 +168,6 @@ static void drop_tell(const char *function, const char *revision, uint64_t bytes
 static struct status plan_run(struct client *client, const char *function,
                               const struct records *plan, struct errmsg *msg)
 {
-    TRY(plan_check(plan, msg));
     const struct record *end = plan->rows + plan->rows_count;
     uint64_t bytes = 0;
     for (const struct record *r = plan->rows; r < end; r++) {
@@ -186,9 +186,26 @@ static struct status plan_run(struct client *client, const char *function,
     return status_ok();
 }
 
-struct status space_make(struct client *client, const char *function, const struct digest *layer,
-                         uint64_t bytes, struct errmsg *msg)
+/* The cluster may take only layers that it has built. The put then reports that. */
+static bool takes_layers(const struct deployment *d)
 {
+    if (builder_own() != BUILDER_NONE) {
+        return true;
+    }
+    struct arena a = {0};
+    struct errmsg ignored = {.text = ""};
+    const struct record *row;
+    const struct function_spec smallest = {.package_bytes = 1};
+    const bool takes = status_is_ok(deploy_settings_ask(d, smallest, &a, &row, &ignored)) &&
+                       record_value(row, "layers_obstacle")[0] == '\0';
+    arena_close(&a);
+    return takes;
+}
+
+struct status space_make(const struct deployment *d, const struct digest *layer, uint64_t bytes,
+                         struct errmsg *msg)
+{
+    const char *function = d->spec.name;
     if (is_kept(layer) || bytes == 0) {
         return status_ok();
     }
@@ -197,8 +214,11 @@ struct status space_make(struct client *client, const char *function, const stru
     struct arena a = {0};
     struct records plan;
     struct status s = status_ok();
-    if (plan_ask(client, q, &a, &plan)) {
-        s = plan_run(client, function, &plan, msg);
+    if (plan_ask(d->client, q, &a, &plan) && plan.rows_count > 0) {
+        s = plan_check(&plan, msg);
+        if (status_is_ok(s) && takes_layers(d)) {
+            s = plan_run(d->client, function, &plan, msg);
+        }
     }
     arena_close(&a);
     TRY(s);

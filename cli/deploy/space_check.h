@@ -7,6 +7,8 @@
 
 #include "cli/client/client.h"
 
+struct deployment;
+
 struct space_need {
     const char *function; /* that the layers are for, as in its spec; NULL for an imported image */
     const char *space;    /* of an imported image; NULL or empty: the image is shared */
@@ -30,8 +32,8 @@ void space_keep(const struct digest *image);
 void space_expect(const char *function, uint64_t bytes);
 /* Call it before a layer is put. If the quota is full, drops the layers of the function's oldest
  * revisions and says so on standard error. LIMIT as above, and then nothing is dropped. */
-NODISCARD struct status space_make(struct client *client, const char *function,
-                                   const struct digest *layer, uint64_t bytes, struct errmsg *msg);
+NODISCARD struct status space_make(const struct deployment *d, const struct digest *layer,
+                                   uint64_t bytes, struct errmsg *msg);
 /* Ends the deploy. */
 void space_forget(void);
 

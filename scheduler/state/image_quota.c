@@ -26,6 +26,12 @@ static const char *own_quota(const struct catalog *c, const char *space)
     return catalog_setting_find(c, key, NULL);
 }
 
+bool image_quota_needs_builder(const struct catalog *c, const char *space)
+{
+    return is_closed_by_default(c, space) && catalog_cluster_version(c) >= BUILDER_VERSION &&
+           own_quota(c, space) == NULL;
+}
+
 static uint64_t quota_bytes(const struct catalog *c, const char *space, uint64_t default_bytes)
 {
     const bool closed =
@@ -225,8 +231,7 @@ struct status image_quota_check(const struct catalog *c, const struct image_spec
     }
     const struct put_plan plan = put_plan(c, spec, default_bytes);
     const struct stored_use use = plan.bytes;
-    if (is_closed_by_default(c, spec->space) && catalog_cluster_version(c) >= BUILDER_VERSION &&
-        own_quota(c, spec->space) == NULL && !spec->built) {
+    if (image_quota_needs_builder(c, spec->space) && !spec->built) {
         return status_fail(
             msg, STATUS_LIMIT,
             "namespace %s requires gVisor, so it takes only images and package "

@@ -23,6 +23,8 @@ enum {
 /* The bytes of the namespace's images and layers, and its quota. */
 struct stored_use image_quota_use(const struct catalog *c, const char *space,
                                   uint64_t default_bytes);
+/* Whether the namespace takes only images and layers that the cluster has built. */
+bool image_quota_needs_builder(const struct catalog *c, const char *space);
 /* LIMIT for an image that schedulers before IMAGE_LARGE_VERSION would refuse, in such a cluster. */
 NODISCARD struct status image_quota_size_check(const struct catalog *c,
                                                const struct image_spec *spec, struct errmsg *msg);

@@ -231,12 +231,15 @@ static bool layer_fits_quota(const struct core *c, struct core_time now, const c
     if (image_quota_check(&c->catalog, &layer, default_quota, NULL).code != STATUS_LIMIT) {
         return true;
     }
+    const struct stored_use use = image_quota_use(&c->catalog, layer.space, default_quota);
+    const bool is_full = use.used + layer.bytes > use.bound;
+    if (!is_full || (image_quota_needs_builder(&c->catalog, layer.space) && !layer.built)) {
+        return false;
+    }
     const struct space_request request = {
         .function = function, .space = layer.space, .bytes = layer.bytes};
     struct space_plan plan;
-    layer.bytes = 0; /* The quota also refuses layers for other reasons than their size. */
-    return image_quota_check(&c->catalog, &layer, default_quota, NULL).code != STATUS_LIMIT &&
-           status_is_ok(image_space_plan(c, now, &request, &plan, NULL));
+    return status_is_ok(image_space_plan(c, now, &request, &plan, NULL));
 }
 
 /* Why the function cannot get new layers of that size; empty if it can. */

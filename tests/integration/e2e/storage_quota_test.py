@@ -4,7 +4,7 @@ import os
 import pathlib
 
 from builders import BuilderCase
-from cluster import FAILED, wait_for
+from cluster import DENIED, FAILED, wait_for
 
 MIB = 1 << 20
 
@@ -27,7 +27,7 @@ class FullQuota(BuilderCase):
         revisions = []
         for version in 1, 2:
             self.train(folder, 14, version)
-            revision, said = self.deploy(folder)
+            revision, said = self.remote(folder)
             revisions.append(revision)
             self.assertNotIn("dropped", said)
             self.serves(version)
@@ -35,6 +35,12 @@ class FullQuota(BuilderCase):
 
         self.train(folder, 30, 0)
         self.fails(FAILED, "deploy", folder, says=r"quota of namespace default is 40Mi.*skep setting set namespace.default.images")
+        self.assertEqual(self.uses(), ["current", "old"])
+
+        self.train(folder, 14, 0)
+        self.cluster.skep("setting", "set", "images.builder", "required")
+        self.fails(DENIED, "deploy", folder, says="images.builder")
+        self.cluster.skep("setting", "set", "images.builder", "")
         self.assertEqual(self.uses(), ["current", "old"])
 
         for version, deploy in (3, self.deploy), (4, self.remote):
