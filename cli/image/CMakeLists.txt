@@ -14,6 +14,7 @@ skep_library(skep_image
     packed.c
     parallel.c
     run_derive.c
+    tree_drain.c
     unpack.c
     work_folder.c
   LINK skep_rootfs skep_vuln_files skep_store skep_function_files skep_formats skep_layer_image skep_proto skep_message skep_common PkgConfig::jansson PkgConfig::openssl)

@@ -8,6 +8,7 @@
 #include "cli/image/layout.h"
 #include "cli/image/meter.h"
 #include "cli/image/run_derive.h"
+#include "cli/image/tree_drain.h"
 #include "cli/image/unpack.h"
 #include "cli/image/work_folder.h"
 #include "common/child_spawn.h"
@@ -40,7 +41,7 @@ struct build {
     struct image_built out;
     const char *source;
     enum image_use use;
-    bool plain_modes;
+    bool plain_modes, removes_layers;
     char root[PATH_BYTES + 8], layout[PATH_BYTES + 8 + NAME_MAX], file[PATH_BYTES + 8];
     char outer[PATH_BYTES + 8]; /* an unpacked archive: `layout`, or the folder above it */
     int layout_fd;              /* the layout's folder */
@@ -76,6 +77,9 @@ static struct status form_take(struct build *b, enum layout_form form, struct er
         const char *path = image.layers[i].path;
         text_quote(path, strlen(path), quoted);
         TRY(status_prefix(msg, layer_take(b, &image.layers[i], msg), "layer %zu (%s)", i, quoted));
+        if (b->removes_layers) {
+            layout_layer_remove(b->layout_fd, &image, i);
+        }
     }
     b->out.config = image.config;
     return status_ok();
@@ -264,7 +268,10 @@ static struct status pack(struct build *b, struct errmsg *msg)
     }
     args[count++] = b->file;
     args[count] = b->root;
-    TRY(process_run(args, msg));
+    struct tree_drain *drain = tree_drain_start(b->root, b->unpack.owners);
+    const struct status packed = process_run(args, msg);
+    TRY(tree_drain_finish(drain, msg));
+    TRY(packed);
     if (b->use != IMAGE_OF_LAYER) {
         AUTO_CLOSE int fd = open(b->file, O_RDWR | O_CLOEXEC);
         TRY(fd < 0 ? file_error(msg, "open", b->file)
@@ -308,6 +315,7 @@ struct status image_build_in(const struct image_recipe *recipe, struct image_bui
     *b = (struct build){.source = recipe->source,
                         .use = recipe->use,
                         .plain_modes = recipe->plain_modes,
+                        .removes_layers = recipe->removes_layers,
                         .layout_fd = -1};
     (void)snprintf(b->root, sizeof b->root, "%s/root", recipe->folder);
     (void)snprintf(b->outer, sizeof b->outer, "%s/layout", recipe->folder);

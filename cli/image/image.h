@@ -57,8 +57,9 @@ NODISCARD struct status image_build(const char *source, enum image_use use, stru
 struct image_recipe {
     const char *source; /* a layer's directory is linked, not copied, and its modes may change */
     enum image_use use;
-    const char *folder; /* exists; gets the temporary files, and keeps IMAGE_SAVED_FILE */
-    bool plain_modes;   /* as in struct image_unpack */
+    const char *folder;  /* exists; gets the temporary files, and keeps IMAGE_SAVED_FILE */
+    bool plain_modes;    /* as in struct image_unpack */
+    bool removes_layers; /* the source is a pulled image: each layer's file is deleted once read */
     bool named_by_lists;
     const struct package_list *originals; /* for image_loose_build */
 };

@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { READ_BYTES = 64 << 10, INDEX_DEPTH_MAX = 3 };
+enum { READ_BYTES = 64 << 10 };
 
 struct finder {
     int folder;
@@ -143,6 +143,24 @@ struct status layout_layer_open(int folder, const struct layout_layer *layer, in
     return status_ok();
 }
 
+void layout_layer_remove(int folder, const struct layout_image *image, size_t index)
+{
+    const char *path = image->layers[index].path, *name;
+    for (size_t i = index + 1; i < image->layers_count; i++) {
+        if (strcmp(image->layers[i].path, path) == 0) {
+            return;
+        }
+    }
+    char clean[IMAGE_PATH_BYTES_MAX + 1];
+    if (!beneath_path_clean(path, clean, IMAGE_DEPTH_MAX)) {
+        return;
+    }
+    AUTO_CLOSE int parent = beneath_parent(folder, clean, false, &name);
+    if (parent >= 0) {
+        (void)unlinkat(parent, name, 0);
+    }
+}
+
 /* ---- The image ---- */
 
 /* The configuration is what was read last. */
@@ -190,10 +208,10 @@ static struct status index_take(struct finder *f, unsigned depth, struct layout_
 static struct status target_take(struct finder *f, const struct oci_target *t, unsigned depth,
                                  struct layout_image *out, struct errmsg *msg)
 {
-    if (++f->read > OCI_MANIFESTS_MAX || depth > INDEX_DEPTH_MAX) {
+    if (++f->read > OCI_MANIFESTS_MAX || depth > OCI_INDEX_DEPTH_MAX) {
         return status_fail(msg, STATUS_LIMIT,
                            "indexes are nested more than %d deep, or have over %d manifests",
-                           INDEX_DEPTH_MAX, OCI_MANIFESTS_MAX);
+                           OCI_INDEX_DEPTH_MAX, OCI_MANIFESTS_MAX);
     }
     TRY(blob_read(f, &t->blob, msg));
     return t->is_index ? index_take(f, depth, out, msg) : manifest_take(f, out, msg);

@@ -43,6 +43,9 @@ NODISCARD struct status layout_find(int folder, enum layout_form form, struct ar
 NODISCARD struct status layout_layer_open(int folder, const struct layout_layer *layer, int *out,
                                           struct errmsg *msg);
 
+/* Deletes the file of a layer that has been unpacked, unless a later layer has the same path. */
+void layout_layer_remove(int folder, const struct layout_image *image, size_t index);
+
 /* The digest and the size of a whole file, wherever its position stands. IO, NOMEM. */
 NODISCARD struct status layout_digest(int fd, struct digest *out, uint64_t *bytes,
                                       struct errmsg *msg);

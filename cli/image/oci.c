@@ -280,7 +280,13 @@ static struct status manifest_take(const json_t *root, struct arena *a, struct o
                                i, quoted);
         }
         TRY(blob_take("manifest: layer", layer, &m.layers[i], msg));
+        m.layers_bytes += m.layers[i].bytes;
+        if (m.layers_bytes > INT64_MAX) {
+            return status_fail(msg, STATUS_LIMIT, "manifest: layer %zu is too large", i);
+        }
     }
+    const char *own_type = text_of(root, "mediaType");
+    m.is_docker = own_type != NULL && ends_with(own_type, ".manifest.v2+json");
     *out = m;
     return status_ok();
 }

@@ -19,6 +19,7 @@ enum {
     OCI_JSON_BYTES_MAX = 4 << 20,
     OCI_LAYERS_MAX = 256,
     OCI_MANIFESTS_MAX = 256, /* of an index */
+    OCI_INDEX_DEPTH_MAX = 3, /* indexes in indexes */
     OCI_PATH_BYTES_MAX = 512,
 };
 
@@ -46,6 +47,8 @@ struct oci_manifest {
     struct oci_blob config;
     struct oci_blob *layers; /* lowest first; in the arena */
     size_t layers_count;
+    uint64_t layers_bytes; /* their total, as they are stored; at most INT64_MAX */
+    bool is_docker;        /* Docker's schema 2, and not OCI's */
 };
 
 /* docker's manifest.json: paths inside the archive, in the arena. */

@@ -34,6 +34,12 @@ static struct owners_entry *entry_find(const struct owners *o, const struct stat
     return e;
 }
 
+const struct file_owner *owners_find(const struct owners *o, const struct stat *st)
+{
+    const struct owners_entry *e = entry_find(o, st);
+    return e != NULL ? &e->owner : NULL;
+}
+
 struct status owners_put(struct owners *o, int parent, const char *name, struct file_owner owner,
                          struct errmsg *msg)
 {

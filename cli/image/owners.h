@@ -24,6 +24,8 @@ struct owners {
 
 void owners_close(struct owners *o);
 
+/* NULL if the file is not in the table. Valid until the next owners_put. */
+const struct file_owner *owners_find(const struct owners *o, const struct stat *st);
 /* Call this for every new file, since it may reuse the inode of a deleted file. IO, NOMEM. */
 NODISCARD struct status owners_put(struct owners *o, int parent, const char *name,
                                    struct file_owner owner, struct errmsg *msg);

@@ -294,7 +294,7 @@ static struct status file_make(struct unpack_entry *x, struct errmsg *msg)
     if (size < 0 || (uint64_t)size > u->bytes_max - u->bytes) {
         return fail_path(msg, size < 0 ? STATUS_CORRUPT : STATUS_LIMIT, x->path,
                          size < 0 ? "has no size"
-                                  : "makes the image too large: the limit is 64 GiB unpacked");
+                                  : "makes the image too large: the limit is 512 GiB unpacked");
     }
     u->bytes += (uint64_t)size;
     bool there;

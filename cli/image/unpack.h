@@ -18,6 +18,7 @@
 #define CLI_IMAGE_UNPACK_H
 
 #include "cli/image/owners.h"
+#include "common/function/image_ref.h"
 #include "common/ids.h"
 #include "common/status.h"
 
@@ -30,7 +31,7 @@ enum {
     IMAGE_DEPTH_MAX = 100,
 };
 /* What all files of all layers hold together. */
-#define IMAGE_UNPACKED_BYTES_MAX (UINT64_C(64) << 30)
+#define IMAGE_UNPACKED_BYTES_MAX (2 * IMAGE_BYTES_MAX)
 
 struct image_unpack {
     int root; /* the folder; the owner's */

@@ -147,6 +147,10 @@ static void what_is_malformed_is_named(void **state)
         "layer.v1.tar+xz", 1) "}]}";
     assert_int_equal(oci_manifest_decode(text(foreign), &a, &m, &msg).code, STATUS_UNSUPPORTED);
     says(&msg, "layer 0");
+    const char *huge = "{\"config\": " BLOB("config.v1+json", 1) "}, \"layers\": [" BLOB(
+        "layer.v1.tar", 9223372036854775807) "}," BLOB("layer.v1.tar", 1) "}]}";
+    assert_int_equal(oci_manifest_decode(text(huge), &a, &m, &msg).code, STATUS_LIMIT);
+    says(&msg, "layer 1");
     arena_close(&a);
 }
 
@@ -177,6 +181,7 @@ static void layers_keep_their_order_and_have_a_limit(void **state)
     }
     assert_int_equal(m.layers_count, OCI_LAYERS_MAX);
     assert_int_equal(m.layers[OCI_LAYERS_MAX - 1].bytes, OCI_LAYERS_MAX - 1);
+    assert_int_equal(m.layers_bytes, OCI_LAYERS_MAX * (OCI_LAYERS_MAX - 1) / 2);
     buffer_close(&json);
     arena_close(&a);
 }

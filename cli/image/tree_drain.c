@@ -1,0 +1,169 @@
+#include "cli/image/tree_drain.h"
+
+#include "common/arena.h"
+#include "common/check.h"
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/formats/erofs.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sys/eventfd.h>
+#include <sys/inotify.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+enum { FILE_BYTES_MIN = 256 << 10, SPARE_PART = 8 };
+
+struct drained_file {
+    struct drained_file *next;
+    const char *path;
+    struct file_owner owner;
+    int watch;
+    bool deleted;
+};
+
+struct tree_drain {
+    struct arena arena;
+    struct owners *owners;
+    struct drained_file *files; /* the large files that have one name */
+    uint64_t packed_bytes;      /* an estimate for the whole tree */
+    int events, stop;
+    pthread_t thread;
+};
+
+static void drain_free(struct tree_drain *d)
+{
+    cleanup_close(&d->events);
+    cleanup_close(&d->stop);
+    arena_close(&d->arena);
+    mem_free(d);
+}
+
+static void file_add(struct tree_drain *d, const FTSENT *e)
+{
+    const struct file_owner *owner = owners_find(d->owners, e->fts_statp);
+    if (owner == NULL) {
+        return;
+    }
+    struct drained_file *f = mem_must(arena_alloc(&d->arena, sizeof *f));
+    *f = (struct drained_file){.next = d->files,
+                               .path = mem_must(arena_text(&d->arena, e->fts_path, e->fts_pathlen)),
+                               .owner = *owner};
+    d->files = f;
+}
+
+static void files_collect(struct tree_drain *d, const char *tree)
+{
+    char *const roots[] = {(char *)(uintptr_t)tree, NULL};
+    FTS *walk = mem_must(fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, NULL));
+    for (const FTSENT *e; (e = fts_read(walk)) != NULL;) {
+        if (e->fts_info != FTS_F) {
+            continue;
+        }
+        const struct stat *st = e->fts_statp;
+        d->packed_bytes += (uint64_t)st->st_size / st->st_nlink + EROFS_BLOCK_BYTES;
+        if (st->st_size >= FILE_BYTES_MIN && st->st_nlink == 1) {
+            file_add(d, e);
+        }
+    }
+    (void)fts_close(walk);
+}
+
+static bool disk_is_short(const char *tree, uint64_t bytes)
+{
+    struct statvfs disk;
+    return statvfs(tree, &disk) == 0 &&
+           (uint64_t)disk.f_bavail * disk.f_frsize < bytes + bytes / SPARE_PART;
+}
+
+static void file_delete(struct tree_drain *d, int watch)
+{
+    for (struct drained_file *f = d->files; f != NULL; f = f->next) {
+        if (f->watch == watch) {
+            f->deleted = unlink(f->path) == 0;
+            return;
+        }
+    }
+}
+
+/* The event of a watched file has no name, so all events have one size. */
+static void *drain_run(void *data)
+{
+    struct tree_drain *d = data;
+    struct pollfd waited[] = {{.fd = d->events, .events = POLLIN},
+                              {.fd = d->stop, .events = POLLIN}};
+    while (waited[1].revents == 0 && (poll(waited, 2, -1) >= 0 || errno == EINTR)) {
+        struct inotify_event event;
+        while (read(d->events, &event, sizeof event) == sizeof event) {
+            if ((event.mask & IN_CLOSE_NOWRITE) != 0) {
+                file_delete(d, event.wd);
+            }
+        }
+    }
+    return NULL;
+}
+
+/* A file beyond the user's limit of watches stays. */
+static bool watching_start(struct tree_drain *d)
+{
+    d->events = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
+    d->stop = eventfd(0, EFD_CLOEXEC);
+    if (d->events < 0 || d->stop < 0) {
+        return false;
+    }
+    for (struct drained_file *f = d->files; f != NULL; f = f->next) {
+        f->watch = inotify_add_watch(d->events, f->path, IN_CLOSE_NOWRITE | IN_ONESHOT);
+    }
+    return pthread_create(&d->thread, NULL, drain_run, d) == 0;
+}
+
+struct tree_drain *tree_drain_start(const char *tree, struct owners *owners)
+{
+    if (owners == NULL) {
+        return NULL;
+    }
+    struct tree_drain *d = mem_zalloc(1, sizeof *d);
+    if (d == NULL) {
+        return NULL;
+    }
+    *d = (struct tree_drain){
+        .arena = {.bytes_max = SIZE_MAX / 2}, .owners = owners, .events = -1, .stop = -1};
+    files_collect(d, tree);
+    if (!disk_is_short(tree, d->packed_bytes) || !watching_start(d)) {
+        drain_free(d);
+        return NULL;
+    }
+    return d;
+}
+
+static struct status deleted_replace(const struct tree_drain *d, struct errmsg *msg)
+{
+    for (const struct drained_file *f = d->files; f != NULL; f = f->next) {
+        if (!f->deleted) {
+            continue;
+        }
+        AUTO_CLOSE int fd = open(f->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        if (fd < 0) {
+            return file_error(msg, "create", "a temporary file");
+        }
+        TRY(owners_put(d->owners, AT_FDCWD, f->path, f->owner, msg));
+    }
+    return status_ok();
+}
+
+struct status tree_drain_finish(struct tree_drain *d, struct errmsg *msg)
+{
+    if (d == NULL) {
+        return status_ok();
+    }
+    CHECK(eventfd_write(d->stop, 1) == 0);
+    CHECK(pthread_join(d->thread, NULL) == 0);
+    const struct status s = deleted_replace(d, msg);
+    drain_free(d);
+    return s;
+}
