@@ -229,6 +229,7 @@ skep_library(skep_cli
     host/membership.c
     host/recovery_file.c
     packages/base_pull.c
+    packages/blob_cache.c
     packages/build.c
     packages/conda.c
     packages/conda_channels.c

@@ -78,29 +78,50 @@ static struct status name_take(const struct cli *cli, struct image_ref *ref, str
                : status_ok();
 }
 
+static int source_fail(struct status s, const struct errmsg *msg)
+{
+    const int code = cli_fail(s, msg->text);
+    return code == CLI_DENIED ? CLI_FAILED : code;
+}
+
+/* A download needs the cluster first, to check for space. */
+static int import_run(struct image_upload *im, struct image_built *image)
+{
+    const char *source = im->cli->args[1];
+    struct errmsg msg = {.text = ""};
+    int code = CLI_DONE;
+    struct status s;
+    if (registry_reference_is(source)) {
+        im->client = cli_connect(im->cli, &code);
+        if (im->client == NULL) {
+            return code;
+        }
+        s = registry_image_build(source, im->client, im->space, image, &msg);
+    } else {
+        s = image_build(source, IMAGE_IMPORTED, image, &msg);
+    }
+    if (!status_is_ok(s)) {
+        return source_fail(s, &msg);
+    }
+    if (im->client == NULL) {
+        im->client = cli_connect(im->cli, &code);
+    }
+    return im->client != NULL ? send_image(im) : code;
+}
+
 int verb_image_import(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
     struct image_ref ref;
-    struct image_built image;
-    int code = CLI_DONE;
-    struct status s = name_take(cli, &ref, &msg);
-    if (status_is_ok(s)) {
-        s = registry_reference_is(cli->args[1])
-                ? registry_image_build(cli->args[1], &image, &msg)
-                : image_build(cli->args[1], IMAGE_IMPORTED, &image, &msg);
-    }
+    const struct status s = name_take(cli, &ref, &msg);
     if (!status_is_ok(s)) {
-        code = cli_fail(s, msg.text);
-        return code == CLI_DENIED ? CLI_FAILED : code;
+        return source_fail(s, &msg);
     }
-    struct image_upload im = {.cli = cli,
-                              .client = cli_connect(cli, &code),
-                              .image = &image,
-                              .space = ref.space.text,
-                              .name = ref.name.text};
+    struct image_built image = {.fd = -1};
+    struct image_upload im = {
+        .cli = cli, .image = &image, .space = ref.space.text, .name = ref.name.text};
+    const int code = import_run(&im, &image);
     if (im.client != NULL) {
-        code = send_image(&im);
         client_close(im.client);
     }
     image_built_close(&image);

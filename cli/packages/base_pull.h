@@ -1,5 +1,5 @@
-/* Gets the base image of a build from a registry. Each reference without a digest has its own lock
- * file, such as image.python-3.12.lock.
+/* Gets the image of a function, or the base image of a build, from a registry. Each base without a
+ * digest has its own lock file, such as image.python-3.12.lock.
  *
  * Thread: one, blocking. */
 #ifndef CLI_PACKAGES_BASE_PULL_H
@@ -11,5 +11,12 @@
  * docker://. With --plan nothing is pulled, and the digest may stay zero. */
 NODISCARD struct status base_pull_run(struct deployment *d, const char *reference,
                                       struct deployment_layer *out, struct errmsg *msg);
+
+struct build;
+/* As layer_stack_build, but it reads the image's manifest first. It downloads nothing if the cache
+ * or the namespace has the image that a tag names, or if the image is too large (LIMIT). A builder
+ * whose disk is too small exits through builder_rerun. */
+NODISCARD struct status base_pull_build(struct deployment *d, struct build *b,
+                                        struct deployment_layer *layer);
 
 #endif

@@ -96,6 +96,10 @@ struct build {
     struct build_part *parts; /* build_part_add */
     size_t parts_count;
     struct words environment; /* of build_run's tools; empty: that of this process */
+
+    /* Of a container image (registry.h). */
+    bool survey_only;     /* install only calls registry_survey, and leaves the tree empty */
+    uint64_t image_bytes; /* set by registry_survey: the total of the compressed layers */
 };
 
 struct ecosystem {

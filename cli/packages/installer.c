@@ -115,6 +115,7 @@ static const char *order_make(const struct deployment *d, struct build *b, enum 
     const bool whole =
         json_object_set_new(order, "image",
                             json_string(set == SET_IMAGE ? b->named.items[0] : "")) == 0 &&
+        json_object_set_new(order, "survey_only", json_boolean(b->survey_only)) == 0 &&
         json_object_set_new(order, "stacks", json_boolean(p->stacks)) == 0 &&
         json_object_set_new(order, "parts", installer_parts_encode(b)) == 0;
     return whole ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
@@ -169,6 +170,7 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     }
     b->lock = build_text(b, "%s", lock);
     b->notes = notes != NULL ? build_text(b, "%s", notes) : NULL;
+    b->image_bytes = (uint64_t)json_integer_value(json_object_get(result, "image_bytes"));
     b->inferior = json_is_true(json_object_get(result, "inferior"));
     b->unstable = b->unstable || json_is_true(json_object_get(result, "unstable"));
     return installer_parts_decode(b, json_object_get(result, "parts"));

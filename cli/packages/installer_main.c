@@ -77,6 +77,7 @@ static struct status order_take(struct installer *n)
         n->build.named = (struct words){0};
         words_add(&n->build, &n->build.named, order_text(n, "image"));
     }
+    n->build.survey_only = json_is_true(json_object_get(n->order, "survey_only"));
     n->build.lock_name = order_text(n, "lock_name");
     return status_ok();
 }
@@ -162,6 +163,7 @@ static struct status install(struct installer *n)
     }
     return builder_result_set("notes", json_string(b->notes != NULL ? b->notes : "")) &&
                    builder_result_set("inferior", json_boolean(b->inferior)) &&
+                   builder_result_set("image_bytes", json_integer((json_int_t)b->image_bytes)) &&
                    builder_result_set("unstable", json_boolean(b->unstable)) &&
                    builder_result_set("parts", installer_parts_encode(b)) &&
                    builder_result_set("lock", json_string(b->lock))

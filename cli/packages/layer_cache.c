@@ -130,17 +130,26 @@ static void prune(const char *root)
     }
 }
 
-struct status layer_cache_begin(struct build *b)
+struct status layer_cache_open(struct build *b, const char **out)
 {
     char *root;
     TRY(root_find(b, &root));
-    char *work = build_text(b, "%s/" WORK_PREFIX "XXXXXX", root);
-    for (char *slash = strchr(work + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (char *slash = strchr(root + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
-        (void)mkdir(work, 0700);
+        (void)mkdir(root, 0700);
         *slash = '/';
     }
+    (void)mkdir(root, 0700);
     prune(root);
+    *out = root;
+    return status_ok();
+}
+
+struct status layer_cache_begin(struct build *b)
+{
+    const char *root = "";
+    TRY(layer_cache_open(b, &root));
+    char *work = build_text(b, "%s/" WORK_PREFIX "XXXXXX", root);
     if (!work_folder_make(work)) {
         return build_file_fail(b, root);
     }
@@ -180,6 +189,7 @@ static struct status image_make(struct build *b, const char *folder)
     struct image_recipe recipe = {.source = b->tree,
                                   .use = e->is_image ? IMAGE_IMPORTED : IMAGE_OF_LAYER,
                                   .folder = folder,
+                                  .removes_layers = e == &ecosystem_registry,
                                   .plain_modes = e == &ecosystem_python || holds_weights,
                                   .named_by_lists = names_by_lists(b)};
     if (e == &ecosystem_files && recipe.named_by_lists) {

@@ -20,7 +20,9 @@ bool layer_cache_find(struct build *b, struct deployment_layer *layer);
 void layer_cache_notes(struct build *b, const struct deployment_layer *layer);
 char *layer_cache_parts(struct build *b, const struct deployment_layer *layer);
 
-/* Sets b->work and b->tree, and removes old entries. layer_cache_end removes b->work. */
+/* Creates the cache's directory if it is missing, removes old entries, and gives its path. */
+NODISCARD struct status layer_cache_open(struct build *b, const char **out);
+/* Opens the cache, and sets b->work and b->tree. layer_cache_end removes b->work. */
 NODISCARD struct status layer_cache_begin(struct build *b);
 /* Gives a tree of ecosystem_files a regular file of the function's directory, under the same path:
  * `parent` is its directory in the tree. With project.names_by_lists, the tree only gets an empty

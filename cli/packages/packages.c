@@ -3,6 +3,7 @@
 #include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/image/image_saved.h"
+#include "cli/packages/base_pull.h"
 #include "cli/packages/ecosystems.h"
 #include "cli/packages/file_layers.h"
 #include "cli/packages/layer_stack.h"
@@ -211,7 +212,7 @@ static struct status set_get(struct deployment *d, struct sets *all, enum packag
             TRY(layer_stack_build(d, conda, SET_CONDA, &local));
             layer_announce(conda, &local);
         }
-        TRY(layer_stack_build(d, b, set, layer));
+        TRY(set == SET_IMAGE ? base_pull_build(d, b, layer) : layer_stack_build(d, b, set, layer));
     }
     (void)fputs(b->notes != NULL ? b->notes : "", stderr);
     layer_announce(b, layer);

@@ -208,6 +208,32 @@ class Disks(BuilderCase):
         self.remote(self.project_in("files", "{}", {"table": "x" * (24 << 20)}))
         self.assertEqual(self.runs("files"), ["skep.build-m"])
 
+    def test_an_image_is_downloaded_once_to_a_disk_that_fits(self):
+        layout = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
+        noise = [tar_of({f"noise{number}": (os.urandom(25 << 20), 0o644)}) for number in range(4)]
+        write_layout(layout, [tar_of(root_files({"/etc/only": "here"})), *noise])
+        self.mirrors.add_image("team/wide", "v1", layout)
+        manifests = self.mirrors.folder / "v2/team/wide/manifests"
+        huge = json.loads((manifests / "v1").read_text())
+        huge["layers"][0]["size"] = 1 << 30
+        (manifests / "huge").write_text(json.dumps(huge))
+        self.cluster.skep("namespace", "create", "images")
+        tools = "--build-env=PATH=/usr/bin:/scratch/source", "--build-env=SSL_CERT_FILE=/scratch/source/cert.pem"
+
+        def app(tag):
+            folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
+            write_files(folder, {"skep.yaml": f"name: images/f\nimage: docker://{PUBLIC}/team/wide:{tag}\ncommand: [/bin/cat, /etc/only]\n"})
+            for tool in SKOPEO, self.mirrors.ca:
+                shutil.copy(tool, folder)
+            return folder
+
+        self.mirrors.requests.clear()
+        self.refused(FAILED, app("huge"), *tools, says="needs at least 2.2Gi of disk, and a builder gets at most 512Mi")
+        for _ in range(2):
+            self.remote(app("v1"), *tools)
+        self.assertEqual(self.cluster.call("images/f"), b"here")
+        self.assertEqual(len([path for path in self.mirrors.requests if "/blobs/" in path]), 6, "the configuration and five layers")
+
 
 class Operators(BuilderCase):
     SCHEDULERS, ELECTION_TIMEOUT = 3, None
