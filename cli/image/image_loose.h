@@ -1,6 +1,6 @@
-/* A layer of weights, whose files are not copied into it. IMAGE_SAVED_FILE has only the
- * filesystem's metadata (common/formats/layer_image.h), and holes where the contents belong. The
- * contents are in the directory IMAGE_LOOSE_TREE beside it.
+/* A layer of weights or of a huge wheel, whose files are not copied into it. IMAGE_SAVED_FILE has
+ * only the filesystem's metadata (common/formats/layer_image.h), and holes where the contents
+ * belong. The contents are in the directory IMAGE_LOOSE_TREE beside it.
  *
  * An empty file of that tree is a placeholder if `originals` lists a file with the same path. The
  * content is then read from that file of the user, which is never written or linked.

@@ -6,6 +6,7 @@
 #include "cli/image/image_loose.h"
 #include "cli/image/image_saved.h"
 #include "cli/image/work_folder.h"
+#include "cli/packages/file_tree.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/vuln/package_files.h"
@@ -22,7 +23,7 @@
 #define FORMAT "2"
 #define WORK_PREFIX "work."
 
-enum { DAY_S = 24 * 3600 };
+enum { DAY_S = 24 * 3600, HUGE_WHEEL_BYTES_MIN = 128 << 20 };
 
 static struct status root_find(struct build *b, char **out)
 {
@@ -180,9 +181,18 @@ struct status layer_cache_borrow(struct build *b, const struct package_entry *e,
     return status_ok();
 }
 
+/* mkfs.erofs copies 4 KiB at a time, which costs four times as much as hashing. A smaller wheel is
+ * still packed, since its versions then share the chunks of their small files. */
+static bool is_huge_wheel(const struct build *b, const struct deployment_layer *layer)
+{
+    return b->ecosystem == &ecosystem_python && layer->part != NULL &&
+           file_tree_bytes(b->tree) >= HUGE_WHEEL_BYTES_MIN;
+}
+
 /* A layer's digest is part of the revision, which must not change with Skep's version. The modes in
  * uv's cache and of the user's files depend on the umask. */
-static struct status image_make(struct build *b, const char *folder)
+static struct status image_make(struct build *b, const struct deployment_layer *layer,
+                                const char *folder)
 {
     const struct ecosystem *e = b->ecosystem;
     const bool holds_weights = e->part_make != NULL;
@@ -198,7 +208,7 @@ static struct status image_make(struct build *b, const char *folder)
     struct image_built image;
     char hex[DIGEST_STRING_BYTES];
     TRY(mkdir(folder, 0700) == 0 ? status_ok() : build_file_fail(b, folder));
-    if (holds_weights && recipe.named_by_lists) {
+    if (recipe.named_by_lists && (holds_weights || is_huge_wheel(b, layer))) {
         TRY(image_loose_build(&recipe, &image, b->msg));
     } else {
         TRY(image_build_in(&recipe, &image, b->msg));
@@ -217,7 +227,7 @@ struct status layer_cache_put(struct build *b, const struct deployment_layer *la
     struct deployment_layer other = *layer;
     const char *entry = "", *fresh = build_text(b, "%s.entry", b->tree);
     TRY(entry_of(b, layer, names_by_lists(b), &entry));
-    TRY(image_make(b, fresh));
+    TRY(image_make(b, layer, fresh));
     TRY(build_write(b, build_text(b, "%s/parts", fresh), parts));
     TRY(build_write(b, build_text(b, "%s/notes", fresh), b->notes != NULL ? b->notes : ""));
     TRY(b->inferior ? build_write(b, build_text(b, "%s/inferior", fresh), "") : status_ok());

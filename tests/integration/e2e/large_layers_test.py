@@ -1,5 +1,6 @@
 """Large packages get layers of their own, which later deploys reuse."""
 
+import hashlib
 import os
 import random
 import signal
@@ -49,6 +50,16 @@ class LargeLayers(BuilderCase):
         self.assertEqual(self.value("far", "[wide.VERSION, base.VERSION, compiled]"), ["1.0", "1.0", []])
         self.assertIn("packing 2 layers", self.deploy(self.needing("near", "wide", "top"))[1], "an installer's word serves only its function")
         self.assertEqual(self.layer("near", "python.wide"), self.layer("far", "python.wide"))
+
+    def test_a_huge_wheel_is_not_copied_into_its_layer(self) -> None:
+        data = random.Random(2).randbytes(1 << 10) * (128 << 10)
+        self.mirrors.add_wheel("huge", "1.0", files={"huge/data": data})
+        self.forget_layers()
+        self.deploy(self.needing("huge", "huge"))
+        written = sum(path.stat().st_blocks * 512 for path in Path(self.cache).glob("skep/layers/*/image"))
+        self.assertLess(written, len(data) // 10)
+        digest = "__import__('hashlib').file_digest(open(huge.__path__[0] + '/data', 'rb'), 'sha256').hexdigest()"
+        self.assertEqual(self.value("huge", f"[huge.VERSION, output('huge'), {digest}, compiled]"), ["1.0", "1.0", hashlib.sha256(data).hexdigest(), []])
 
     def test_a_large_npm_package_gets_a_layer(self) -> None:
         folder = self.project("js", "{npm: package.json}", {"package.json": '{"dependencies": {"heavy": "file:heavy.tgz"}}'})
