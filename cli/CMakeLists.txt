@@ -245,6 +245,7 @@ skep_library(skep_cli
     packages/layer_stack.c
     packages/lock_file.c
     packages/lock_names.c
+    packages/model_lock.c
     packages/models.c
     packages/node_project.c
     packages/node_tree.c
@@ -257,6 +258,8 @@ skep_library(skep_cli
     packages/registry.c
     packages/requirements.c
     packages/uv.c
+    packages/weight_split.c
+    packages/weight_upload.c
     ${CMAKE_CURRENT_BINARY_DIR}/programs.c
     pool/pool_runner.c
     pool/provider.c

@@ -145,7 +145,9 @@ bool builder_reads_ignored(const char *name)
 static json_t *result(void)
 {
     static json_t *all;
-    all = all != NULL ? all : mem_must(json_pack("{s:{}, s:[]}", "files", "needs_files"));
+    all = all != NULL
+              ? all
+              : mem_must(json_pack("{s:{}, s:[], s:[]}", "files", "needs_files", "drops_files"));
     return all;
 }
 
@@ -180,6 +182,11 @@ void builder_result_need_file(const char *path)
                             (uint64_t)json_integer_value(json_object_get(file, "bytes")));
     }
     (void)json_array_append_new(json_object_get(result(), "needs_files"), json_string(path));
+}
+
+void builder_result_drop_file(const char *path)
+{
+    (void)json_array_append_new(json_object_get(result(), "drops_files"), json_string(path));
 }
 
 __attribute__((noreturn)) static void rerun(const char *space, enum builder_kind kind,

@@ -19,8 +19,7 @@ enum { RENEW_MS = LAYER_GRACE_MS / 3, PART_VARIABLE_BYTES = 256 };
 struct layer_upload {
     const struct deployment *deployment;
     const struct deployment_layer *queue[SPEC_IMAGES_MAX];
-    const struct deployment_layer *found[SPEC_IMAGES_MAX]; /* in the cluster, and so not queued */
-    size_t count, done, found_count;
+    size_t count, done;
     uint64_t renewed_ms;
 };
 
@@ -125,6 +124,44 @@ static bool layer_send(struct layer_upload *u, const struct deployment_layer *la
     return sent;
 }
 
+static void layers_look_up(const struct deployment *d, const struct deployment_layer *layers,
+                           size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        char name[NAME_BYTES_MAX + 1], pin[IMAGE_REF_BYTES];
+        struct arena a = {0};
+        (void)snprintf(name, sizeof name, LAYER_NAME_PREFIX "%s", layers[i].kind);
+        image_ref_format(name, &layers[i].digest, pin);
+        if (!digest_is_zero(&layers[i].digest)) {
+            (void)deployment_image_find(d, pin, &a);
+        }
+        arena_close(&a);
+        layers_look_up(d, layers[i].parts, layers[i].parts_count);
+    }
+}
+
+void layer_upload_renew(const struct deployment *d)
+{
+    static uint64_t renewed_ms;
+    const uint64_t now_ms = clock_now_ms(clock_real());
+    if (renewed_ms == 0) {
+        renewed_ms = now_ms;
+    }
+    if (now_ms - renewed_ms < RENEW_MS) {
+        return;
+    }
+    renewed_ms = now_ms;
+    layers_look_up(d, d->layers, d->layers_count);
+    for (size_t i = 0; i < d->functions_count; i++) {
+        if (i != d->at) {
+            layers_look_up(d, d->functions[i].layers, d->functions[i].layers_count);
+        }
+    }
+    if (d->unfinished != NULL) {
+        layers_look_up(d, d->unfinished->parts, d->unfinished->parts_count);
+    }
+}
+
 /* No revision uses the finished layers yet, so the leader would collect them during a long upload.
  */
 static bool finished_renew(void *data, int *code)
@@ -132,12 +169,10 @@ static bool finished_renew(void *data, int *code)
     struct layer_upload *u = data;
     struct image_upload_counts ignored = {0};
     bool ok = true;
+    layer_upload_renew(u->deployment);
     if (clock_now_ms(clock_real()) - u->renewed_ms >= RENEW_MS) {
         for (size_t i = 0; i < u->done && ok; i++) {
             ok = layer_send(u, u->queue[i], NULL, &ignored, code);
-        }
-        for (size_t i = 0; i < u->found_count; i++) {
-            (void)layer_is_there(u->deployment, u->found[i]);
         }
         u->renewed_ms = clock_now_ms(clock_real());
     }
@@ -152,9 +187,7 @@ static bool stack_send(struct layer_upload *u, const struct deployment_layer *ba
     bool ok = true;
     for (size_t i = 0; i <= base->parts_count; i++) {
         const struct deployment_layer *layer = i < base->parts_count ? &base->parts[i] : base;
-        if (layer_is_there(u->deployment, layer)) {
-            u->found[u->found_count++] = layer;
-        } else {
+        if (!layer_is_there(u->deployment, layer)) {
             u->queue[u->count++] = layer;
             bytes += layer->bytes;
         }

@@ -11,5 +11,8 @@
 bool layer_upload_all(struct deployment *d, bool again, int *code);
 /* The same for a layer that is not among the function's, such as the base of a build. */
 bool layer_upload_one(const struct deployment *d, const struct deployment_layer *layer, int *code);
+/* Keeps the leader from evicting the deploy's layers, which no revision uses yet. Call it often
+ * during a long wait; it sends requests only every few minutes. */
+void layer_upload_renew(const struct deployment *d);
 
 #endif

@@ -68,6 +68,7 @@ struct remote {
     json_t *originals;         /* build_context.h */
     json_t *files, *variables; /* of the preamble; NULL: they are in the archive, or the words */
     struct name function;      /* empty: the deploy has ended */
+    int runs;                  /* since the last run that stored a layer of files */
 };
 
 __attribute__((format(printf, 2, 3))) static void word_add(struct remote *r, const char *format,
@@ -220,6 +221,11 @@ static void needs_take(struct remote *r, json_t *result)
 {
     size_t i;
     json_t *path;
+    json_array_foreach(json_object_get(result, "drops_files"), i, path) {
+        if (json_object_del(json_object_get(r->files, json_string_value(path)), "sent") == 0) {
+            r->runs = 0;
+        }
+    }
     json_array_foreach(json_object_get(result, "needs_files"), i, path) {
         json_t *file = json_object_get(r->files, json_string_value(path));
         if (file != NULL && json_object_get(file, "sent") == NULL) {
@@ -286,10 +292,10 @@ int remote_deploy_run(struct deployment *d)
         }
     }
     struct status s = builder_function(space.text, BUILDER_DEPLOY, &r.function, &msg);
-    for (int runs = 0; status_is_ok(s) && r.function.text[0] != '\0'; runs++) {
-        s = runs < RUNS_MAX ? run_once(&r, &code, &msg)
-                            : status_fail(&msg, STATUS_TIMEOUT,
-                                          "the cluster has had no capacity for the build");
+    for (; status_is_ok(s) && r.function.text[0] != '\0'; r.runs++) {
+        s = r.runs < RUNS_MAX ? run_once(&r, &code, &msg)
+                              : status_fail(&msg, STATUS_TIMEOUT,
+                                            "the cluster has had no capacity for the build");
     }
     package_close(&r.archive);
     buffer_close(&r.head);

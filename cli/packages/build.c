@@ -5,6 +5,7 @@
 #include "cli/common/child.h"
 #include "cli/common/programs.h"
 #include "cli/common/text_file.h"
+#include "cli/deploy/layer_upload.h"
 #include "cli/image/layout.h"
 #include "cli/image/meter.h"
 #include "cli/image/parallel.h"
@@ -19,12 +20,16 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/pidfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+enum { TOOL_POLL_MS = 10 * 1000 };
 
 /* ---- Texts ---- */
 
@@ -130,7 +135,8 @@ static bool has_part(const struct build *b, const char *name)
     return i < b->parts_count;
 }
 
-void build_part_add(struct build *b, const char *label, const char *identity, const char *recipe)
+struct build_part *build_part_add(struct build *b, const char *label, const char *identity,
+                                  const char *recipe)
 {
     char stem[BUILD_PART_LABEL_BYTES_MAX + 1] = "";
     size_t size = 0;
@@ -154,6 +160,7 @@ void build_part_add(struct build *b, const char *label, const char *identity, co
     parts[b->parts_count++] =
         (struct build_part){.name = name, .identity = identity, .recipe = recipe};
     b->parts = parts;
+    return &parts[b->parts_count - 1];
 }
 
 char *build_json_text(struct build *b, const json_t *value)
@@ -333,6 +340,16 @@ struct status build_need_tool(struct build *b, const char *program, const char *
                              advice, build_tool_hint());
 }
 
+/* A download can take longer than the leader keeps the layers that the deploy has uploaded. */
+static void layers_renew_until_exit(const struct deployment *d, pid_t pid)
+{
+    AUTO_CLOSE int process = pidfd_open(pid, 0);
+    struct pollfd exit = {.fd = process, .events = POLLIN};
+    while (process >= 0 && poll(&exit, 1, TOOL_POLL_MS) == 0) {
+        layer_upload_renew(d);
+    }
+}
+
 struct status build_run(struct build *b, const char *tool, const char *folder,
                         const struct words *command)
 {
@@ -347,6 +364,9 @@ struct status build_run(struct build *b, const char *tool, const char *folder,
     pid_t pid;
     TRY(child_spawn(argv.items[0], argv.items, &files, &pid, b->msg));
     work_folder_tool_add(pid);
+    if (b->project->deployment != NULL) {
+        layers_renew_until_exit(b->project->deployment, pid);
+    }
     const int outcome = work_folder_tool_wait(pid);
     if (outcome < 0) {
         return build_file_fail(b, tool);

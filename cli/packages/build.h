@@ -121,7 +121,8 @@ struct ecosystem {
     bool (*lock_serves)(struct build *b, const char *lock);
     struct status (*install)(struct build *b);
     /* Adds a part's files to an existing directory. It may run in another process than install,
-     * after `inputs` and with the same b->lock and b->work. NULL if install adds no parts. */
+     * after `inputs` and with the same b->lock and b->work. NULL if install adds no parts.
+     * Two recipes in a row are a recipe too. weight_upload.h calls it for one part at a time. */
     struct status (*part_make)(struct build *b, const char *recipe, const char *tree);
     /* Tells later builds of the lock. tree: in the cache. May be NULL. */
     void (*announce)(struct build *b, const char *tree);
@@ -145,8 +146,10 @@ struct words build_lines(struct build *b, const char *text);
 void build_input(struct build *b, const char *text);
 void build_variant(struct build *b, const char *text);
 void build_note(struct build *b, const char *text);
-/* The label may be any text. It gives the part a valid and unique name. */
-void build_part_add(struct build *b, const char *label, const char *identity, const char *recipe);
+/* The label may be any text. It gives the part a valid and unique name. The result is valid
+ * until the next part is added. */
+struct build_part *build_part_add(struct build *b, const char *label, const char *identity,
+                                  const char *recipe);
 /* With sorted keys. */
 char *build_json_text(struct build *b, const json_t *value);
 /* MAJOR.MINOR of a text that begins with a version; NULL for any other text. */

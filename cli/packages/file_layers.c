@@ -9,6 +9,10 @@
 #include "cli/packages/ecosystems.h"
 #include "cli/packages/layer_cache.h"
 #include "cli/packages/layer_stack.h"
+#include "cli/packages/parts.h"
+#include "cli/packages/weight_split.h"
+#include "cli/packages/weight_upload.h"
+#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/host_programs.h"
 #include "common/manifest/packages.h"
@@ -20,6 +24,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
+
+#define TOOL_FILE_BYTES_MAX (UINT64_C(4) << 30) /* A larger file can only be weights. */
 
 bool file_layers_are_used(const struct deployment *d)
 {
@@ -34,44 +40,71 @@ bool file_layers_are_used(const struct deployment *d)
 
 /* ---- The layers ---- */
 
-static struct status entries_digest(struct build *b, const char *top, struct digester *all)
+/* A recipe has a line with the index of each entry. NULL at its end. */
+static struct package_entry *recipe_next(const struct deployment *d, const char **recipe)
+{
+    char *end;
+    const size_t index = strtoul(*recipe, &end, 10);
+    if (end == *recipe) {
+        return NULL;
+    }
+    CHECK(index < d->code->files.count);
+    *recipe = end;
+    return &d->code->files.entries[index];
+}
+
+static bool is_in_top(const struct package_entry *e, const char *top)
+{
+    return code_split_is_within(e->path, top, strlen(top));
+}
+
+/* b->own has a text for each entry, which determines what a layer gets of it. */
+static const char **description_of(struct build *b, const struct package_entry *e)
+{
+    const char **all = b->own;
+    return &all[e - b->project->deployment->code->files.entries];
+}
+
+static struct status entry_describe(struct build *b, const struct package_entry *e)
 {
     const struct deployment *d = b->project->deployment;
-    uint64_t bytes = 0;
-    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
-        char hex[DIGEST_STRING_BYTES] = "";
-        if (!code_split_is_within(e->path, top, strlen(top))) {
-            continue;
-        }
-        if ((bytes += e->size) > IMAGE_BYTES_MAX) {
-            return package_fail(b->msg, STATUS_LIMIT, top, LARGE_FILE_REFUSAL);
-        }
-        if (S_ISREG(e->mode) && deployment_runs(d, e)) {
-            return package_fail(b->msg, STATUS_INVALID, e->path,
-                                "a handler cannot be in a directory of packages.models");
-        }
-        TRY(S_ISREG(e->mode) ? large_file_digest(&d->code->files, e, hex, b->msg) : status_ok());
-        const char *text = build_text(b, "%s\n%o %d %s", e->path, e->mode & S_IFMT,
-                                      (e->mode & 0111) != 0, e->target != NULL ? e->target : hex);
-        TRY(digester_add(all, bytes_of(text, strlen(text) + 1)));
+    char hex[DIGEST_STRING_BYTES] = "";
+    if (S_ISREG(e->mode) && deployment_runs(d, e)) {
+        return package_fail(b->msg, STATUS_INVALID, e->path,
+                            "a handler cannot be in a directory of packages.models");
     }
+    TRY(S_ISREG(e->mode) ? large_file_digest(&d->code->files, e, hex, b->msg) : status_ok());
+    *description_of(b, e) = build_text(b, "%s\n%o %d %s", e->path, e->mode & S_IFMT,
+                                       (e->mode & 0111) != 0, e->target != NULL ? e->target : hex);
     return status_ok();
 }
 
-/* b->wanted gets the path of each layer, and b->options its identity. */
-static struct status top_add(struct build *b, const char *top)
+static const char *identity_of(struct build *b, const struct words *descriptions)
 {
-    struct digester all = {0};
     struct digest digest;
     char hex[DIGEST_STRING_BYTES];
-    struct status s = entries_digest(b, top, &all);
-    s = status_is_ok(s) ? digester_finish(&all, &digest) : s;
-    digester_close(&all);
-    TRY(s);
+    AUTO_FREE struct bytes *all = mem_must(mem_zalloc(descriptions->count + 1, sizeof *all));
+    for (size_t i = 0; i < descriptions->count; i++) {
+        all[i] = bytes_of(descriptions->items[i], strlen(descriptions->items[i]) + 1);
+    }
+    (void)mem_must(status_is_ok(digest_of(all, descriptions->count, &digest)) ? b : NULL);
     digest_format(&digest, hex);
+    return build_text(b, "%s", hex);
+}
+
+/* b->wanted gets the path of each directory or large file. */
+static struct status top_add(struct build *b, const char *top)
+{
+    const struct deployment *d = b->project->deployment;
+    struct words descriptions = {0};
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        if (is_in_top(e, top)) {
+            TRY(entry_describe(b, e));
+            words_add(b, &descriptions, *description_of(b, e));
+        }
+    }
     words_add(b, &b->wanted, build_text(b, "%s", top));
-    words_add(b, &b->options, build_text(b, "%s", hex));
-    build_input(b, hex);
+    build_input(b, identity_of(b, &descriptions));
     return status_ok();
 }
 
@@ -87,6 +120,7 @@ static struct status files_inputs(struct build *b)
     AUTO_FREE struct package_entry *large =
         mem_must(mem_zalloc(d->code->files.count + 1, sizeof *large));
     size_t count = 0;
+    b->own = mem_must(arena_zalloc(&b->project->arena, d->code->files.count + 1, sizeof(char *)));
     for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
         if (S_ISDIR(e->mode) && code_split_is_model_of(&d->spec, e->path) &&
             !code_split_is_model_of(&d->spec, build_home(b, e->path))) {
@@ -102,11 +136,58 @@ static struct status files_inputs(struct build *b)
     return status_ok();
 }
 
+static struct weight_model top_measure(struct build *b, const char *top)
+{
+    const struct deployment *d = b->project->deployment;
+    struct weight_model m = {.count = 0};
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        m.count += is_in_top(e, top);
+    }
+    m.files = mem_must(arena_zalloc(&b->project->arena, m.count, sizeof *m.files));
+    struct weight_file *file = m.files;
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        if (is_in_top(e, top)) {
+            file++->bytes = e->size;
+        }
+    }
+    return m;
+}
+
+static void layer_add(struct build *b, const char *top, const struct weight_model *split,
+                      size_t layer)
+{
+    const struct deployment *d = b->project->deployment;
+    const struct weight_file *file = split->files;
+    struct words descriptions = {0}, indexes = {0};
+    uint64_t bytes = 0;
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        if (!is_in_top(e, top)) {
+            continue;
+        }
+        if (file->layer == layer) {
+            words_add(b, &descriptions, *description_of(b, e));
+            words_add(b, &indexes, build_text(b, "%td", e - d->code->files.entries));
+            bytes += e->size;
+        }
+        file++;
+    }
+    build_part_add(b, top, identity_of(b, &descriptions), words_join(b, &indexes))->bytes = bytes;
+}
+
 static void parts_add(struct build *b)
 {
+    struct weight_model *split =
+        mem_must(arena_zalloc(&b->project->arena, b->wanted.count + 1, sizeof *split));
     for (size_t i = 0; i < b->wanted.count; i++) {
-        build_part_add(b, b->wanted.items[i], b->options.items[i], b->wanted.items[i]);
+        split[i] = top_measure(b, b->wanted.items[i]);
     }
+    weight_split(split, b->wanted.count, parts_max(b), weight_layer_bytes());
+    for (size_t i = 0; i < b->wanted.count; i++) {
+        for (size_t layer = 0; layer < split[i].layers; layer++) {
+            layer_add(b, b->wanted.items[i], &split[i], layer);
+        }
+    }
+    weight_parts_merge(b, parts_max(b));
 }
 
 static struct status files_install(struct build *b)
@@ -115,17 +196,23 @@ static struct status files_install(struct build *b)
     return mkdir(b->tree, 0755) == 0 ? status_ok() : build_file_fail(b, b->tree);
 }
 
-/* Returns whether any file of the layer is withheld. */
-static bool top_need(const struct deployment *d, const char *top)
+static bool is_withheld(const struct deployment *d, const char *recipe)
 {
-    bool lacks = false;
-    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
-        if (code_split_is_within(e->path, top, strlen(top)) && code_split_is_withheld(d, e)) {
-            builder_result_need_file(e->path);
-            lacks = true;
+    for (struct package_entry *e; (e = recipe_next(d, &recipe)) != NULL;) {
+        if (code_split_is_withheld(d, e)) {
+            return true;
         }
     }
-    return lacks;
+    return false;
+}
+
+static void withheld_need(const struct deployment *d, const char *recipe)
+{
+    for (struct package_entry *e; (e = recipe_next(d, &recipe)) != NULL;) {
+        if (code_split_is_withheld(d, e)) {
+            builder_result_need_file(e->path);
+        }
+    }
 }
 
 static struct status entry_make(struct build *b, const struct package_entry *e, int tree)
@@ -141,15 +228,16 @@ static struct status entry_make(struct build *b, const struct package_entry *e, 
                : build_file_fail(b, e->path);
 }
 
-static struct status files_part_make(struct build *b, const char *top, const char *tree)
+static struct status files_part_make(struct build *b, const char *recipe, const char *tree)
 {
     const struct deployment *d = b->project->deployment;
-    if (top_need(d, top)) { /* Its layer was collected since the last run. */
+    if (is_withheld(d, recipe)) { /* Its layer was collected since this run began. */
+        withheld_need(d, recipe);
         builder_rerun(NULL, BUILDER_BUILD);
     }
     AUTO_CLOSE int root = open(tree, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
-        TRY(code_split_is_within(e->path, top, strlen(top)) ? entry_make(b, e, root) : status_ok());
+    for (struct package_entry *e; (e = recipe_next(d, &recipe)) != NULL;) {
+        TRY(entry_make(b, e, root));
     }
     return status_ok();
 }
@@ -235,26 +323,130 @@ static struct status large_files_place(struct deployment *d, struct project *p, 
     return deployment_pack(d, msg);
 }
 
-/* A package tool may read any file outside the models, such as a wheel or a credential helper. */
-static struct status needs_note(const struct deployment *d, struct project *p, struct errmsg *msg)
+/* ---- The files that a builder gets ---- */
+
+static bool any_function_installs(const struct deployment *d)
 {
-    const struct function_spec *f = &d->spec;
-    const bool installs =
-        f->packages_python_count + f->packages_conda_count + f->packages_npm_count > 0 ||
-        f->image_source_count > 0;
-    struct build b;
-    ecosystem_begin(&b, p, SET_FILES, msg);
-    const struct status s = ecosystem_read(&b);
-    parts_add(&b);
-    for (const struct build_part *part = b.parts; part != NULL && part < b.parts + b.parts_count;
-         part++) {
-        if ((installs && !code_split_is_model(d, part->recipe)) ||
-            !layer_stack_has_part(d, &b, part)) {
-            (void)top_need(d, part->recipe);
+    for (size_t i = 0; i < d->functions_count; i++) {
+        const struct function_spec *f = &d->manifest.specs[d->functions[i].place];
+        const size_t packages =
+            f->packages_python_count + f->packages_conda_count + f->packages_npm_count;
+        if (packages > 0 || f->image_source_count > 0) {
+            return true;
         }
     }
+    return false;
+}
+
+/* A package tool may read any file outside the models, such as a wheel or a credential helper. */
+static bool tool_may_read(const struct deployment *d, const struct package_entry *e)
+{
+    return code_split_is_large(d, e) && e->size < TOOL_FILE_BYTES_MAX && any_function_installs(d);
+}
+
+/* Asks for the files of the first missing parts: for one part, and for more up to bytes_max. */
+static void batch_need(const struct deployment *d, const struct build *b, uint64_t bytes_max)
+{
+    uint64_t bytes = 0;
+    for (const struct build_part *part = b->parts; part < b->parts + b->parts_count; part++) {
+        if (!part->missing || !is_withheld(d, part->recipe)) {
+            continue;
+        }
+        if (bytes > 0 && bytes + part->bytes > bytes_max) {
+            return;
+        }
+        bytes += part->bytes;
+        withheld_need(d, part->recipe);
+    }
+}
+
+static void stored_drop(const struct deployment *d, const char *recipe)
+{
+    for (struct package_entry *e; (e = recipe_next(d, &recipe)) != NULL;) {
+        if (large_file_is(e) && !tool_may_read(d, e)) {
+            builder_result_drop_file(e->path);
+        }
+    }
+}
+
+/* Uploads the parts whose files this run has, and asks for the next files instead of those. */
+static struct status batch_store(struct deployment *d, struct build *b,
+                                 struct deployment_layer *base)
+{
+    bool is_in_batch[LAYERS_MAX] = {false};
+    for (size_t i = 0; i < b->parts_count; i++) {
+        is_in_batch[i] = b->parts[i].missing && !is_withheld(d, b->parts[i].recipe);
+        b->parts[i].missing = is_in_batch[i];
+    }
+    TRY(layer_cache_begin(b));
+    const struct status s = weight_upload_run(d, b, SET_FILES, base);
+    layer_cache_end();
+    TRY(s);
+    uint64_t bytes_max = weight_layer_bytes();
+    layer_stack_parts_find(d, b, base);
+    for (size_t i = 0; i < b->parts_count; i++) {
+        if (is_in_batch[i] && b->parts[i].missing) {
+            bytes_max = UINT64_MAX; /* The deployer may not look up layers that nothing uses. */
+        } else if (is_in_batch[i]) {
+            stored_drop(d, b->parts[i].recipe);
+        }
+    }
+    batch_need(d, b, bytes_max);
+    return status_ok();
+}
+
+/* The client sends about one layer's files for each run, so that they fit the builder's disk. Only
+ * the last run builds the packages. */
+static struct status withheld_get(struct deployment *d, struct build *b)
+{
+    struct deployment_layer base = {.kind = b->ecosystem->name};
+    TRY(ecosystem_read(b));
+    TRY(layer_stack_find(d, b, &base));
+    if (!digest_is_zero(&base.digest)) {
+        return status_ok();
+    }
+    parts_add(b);
+    layer_stack_parts_find(d, b, &base);
+    bool lacks = false;
+    for (size_t i = 0; i < b->parts_count; i++) {
+        lacks = lacks || (b->parts[i].missing && is_withheld(d, b->parts[i].recipe));
+    }
+    if (!lacks) {
+        return status_ok();
+    }
+    TRY(weight_upload_check(d, b, &base));
+    if (builder_own() == BUILDER_DEPLOY) {
+        /* With --rebuild, no run would reuse the layers of an earlier run. */
+        batch_need(d, b, d->cli->options.rebuild != 0 ? UINT64_MAX : weight_layer_bytes());
+        return status_ok();
+    }
+    TRY(batch_store(d, b, &base));
+    builder_rerun(NULL, BUILDER_BUILD);
+}
+
+static struct status needs_note(struct deployment *d, struct project *p, struct errmsg *msg)
+{
+    bool withholds = false;
+    for (struct package_entry *e = d->code->files.entries; e != code_split_end(d); e++) {
+        if (!code_split_is_withheld(d, e)) {
+            continue;
+        }
+        withholds = true;
+        if (tool_may_read(d, e)) {
+            builder_result_need_file(e->path);
+        }
+    }
+    if (!withholds || !file_layers_are_used(d) || d->cli->options.plan != 0 ||
+        deployment_cluster_is_older(d, LAYER_STACKS_VERSION)) {
+        return status_ok();
+    }
+    p->stacks = true;
+    p->names_by_lists = !deployment_cluster_is_older(d, IMAGE_NAME_VERSION);
+    struct build b;
+    ecosystem_begin(&b, p, SET_FILES, msg);
+    const struct status s = withheld_get(d, &b);
     ecosystem_end(&b);
-    return s;
+    return status_prefix(msg, s, "packages.files");
 }
 
 static struct status functions_prepare(struct deployment *d, struct project *p, struct errmsg *msg)
@@ -264,7 +456,7 @@ static struct status functions_prepare(struct deployment *d, struct project *p, 
         for (size_t i = 0; i < d->spec.packages_models_count; i++) {
             TRY(folder_check(d, d->spec.packages_models[i].text, msg));
         }
-        TRY(builder_own() == BUILDER_DEPLOY ? needs_note(d, p, msg) : status_ok());
+        TRY(builder_own() != BUILDER_NONE ? needs_note(d, p, msg) : status_ok());
     }
     deployment_select(d, 0);
     return status_ok();

@@ -3,6 +3,7 @@
 #include "cli/common/builder_disk.h"
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
+#include "cli/deploy/layer_upload.h"
 #include "cli/image/meter.h"
 #include "cli/image/unpack.h"
 #include "cli/packages/parts.h"
@@ -68,8 +69,9 @@ json_t *installer_parts_encode(const struct build *b)
     json_t *list = json_array();
     for (size_t i = 0; i < b->parts_count; i++) {
         const struct build_part *p = &b->parts[i];
-        if (json_array_append_new(list, json_pack("[s, s, s?, b]", p->name, p->identity, p->recipe,
-                                                  p->missing)) != 0) {
+        if (json_array_append_new(list, json_pack("[s, s, s?, b, I]", p->name, p->identity,
+                                                  p->recipe, p->missing, (json_int_t)p->bytes)) !=
+            0) {
             json_decref(list);
             return NULL;
         }
@@ -97,6 +99,7 @@ struct status installer_parts_decode(struct build *b, json_t *object)
         }
         build_part_add(b, name, identity, text_take(b, json_array_get(part, 2)));
         b->parts[i].missing = json_is_true(json_array_get(part, 3));
+        b->parts[i].bytes = (uint64_t)json_integer_value(json_array_get(part, 4));
     }
     return status_ok();
 }
@@ -121,6 +124,11 @@ static const char *order_make(const struct deployment *d, struct build *b, enum 
     return whole ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
 }
 
+static void layers_renew(const void *deployment)
+{
+    layer_upload_renew(deployment);
+}
+
 static struct status command_run(struct deployment *d, struct build *b, const char *order,
                                  int output)
 {
@@ -140,7 +148,9 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
                                             .files = files,
                                             .folder = b->project->folder,
                                             .output = output,
-                                            .on_errors = builder_disk_read};
+                                            .on_errors = builder_disk_read,
+                                            .on_wait = layers_renew,
+                                            .data = d};
     json_auto_t *result = NULL;
     int code;
     if (archive < 0 || ftruncate(output, 0) != 0 || lseek(output, 0, SEEK_SET) != 0) {
@@ -207,6 +217,20 @@ static struct status loss_explain(struct build *b, struct status s)
                : s;
 }
 
+/* For an order that needs nothing of an earlier order. */
+static struct status fresh_command_run(struct deployment *d, struct build *b, const char *order,
+                                       int output)
+{
+    const struct status s = command_run(d, b, order, output);
+    if (s.code != STATUS_NOT_FOUND) {
+        return s;
+    }
+    /* The installer was idle while a large layer was packed or uploaded, or is lost. */
+    builder_hold_close(&d->installer);
+    TRY(hold_open(d, LATER_WAIT_MS, b->msg));
+    return command_run(d, b, order, output);
+}
+
 struct status installer_run(struct deployment *d, struct build *b, enum package_set set)
 {
     const char *order = order_make(d, b, set), *path = installer_archive(b, b->tree);
@@ -217,13 +241,7 @@ struct status installer_run(struct deployment *d, struct build *b, enum package_
     if (archive < 0) {
         return build_file_fail(b, path);
     }
-    struct status s = command_run(d, b, order, archive);
-    if (s.code == STATUS_NOT_FOUND) { /* It was idle while a large layer was packed, or is lost. */
-        builder_hold_close(&d->installer);
-        TRY(hold_open(d, LATER_WAIT_MS, b->msg));
-        s = command_run(d, b, order, archive);
-    }
-    return loss_explain(b, s);
+    return loss_explain(b, fresh_command_run(d, b, order, archive));
 }
 
 static struct status part_fetch(struct deployment *d, struct build *b, size_t index, int empty)
@@ -237,8 +255,11 @@ static struct status part_fetch(struct deployment *d, struct build *b, size_t in
     if (archive < 0) {
         return build_file_fail(b, path);
     }
-    const struct builder_command command = {
-        .arg = {words, sizeof words / sizeof words[0]}, .input = empty, .output = archive};
+    const struct builder_command command = {.arg = {words, sizeof words / sizeof words[0]},
+                                            .input = empty,
+                                            .output = archive,
+                                            .on_wait = layers_renew,
+                                            .data = d};
     int code;
     TRY(builder_hold_run(&d->installer, &command, &code, b->msg));
     return code == 0 ? status_ok() : status_fail(b->msg, STATUS_FAILED, "tar failed");
@@ -260,7 +281,8 @@ struct status installer_parts_fetch(struct deployment *d, struct build *b, enum 
     if (order == NULL || empty < 0) {
         return build_file_fail(b, b->work);
     }
-    struct status s = command_run(d, b, order, empty);
+    struct status s = b->ecosystem->part_make != NULL ? fresh_command_run(d, b, order, empty)
+                                                      : command_run(d, b, order, empty);
     build_progress(b, "copying from the installer", 0);
     for (; i < b->parts_count && status_is_ok(s); i++) {
         s = b->parts[i].missing ? part_fetch(d, b, i, empty) : s;

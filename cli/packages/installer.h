@@ -6,6 +6,8 @@
  *     parts_install -> the tree comes back as a tar archive, and the lock and the parts in the
  *     result file -> a second order names the missing parts -> each comes back as an archive
  *
+ * Models get a second order for each part.
+ *
  * Thread: one, blocking. */
 #ifndef CLI_PACKAGES_INSTALLER_H
 #define CLI_PACKAGES_INSTALLER_H

@@ -139,6 +139,16 @@ static struct status tree_send(struct build *b)
                                                           : package_remove(b->work, b->msg);
 }
 
+/* This installer may be new, or still have the part that the builder has fetched before. */
+static struct status recipes_prepare(struct build *b)
+{
+    (void)mkdir(b->work, 0700);
+    for (size_t i = 0; i < b->parts_count; i++) {
+        TRY(package_remove(parts_tree(b, i), b->msg));
+    }
+    return status_ok();
+}
+
 static struct status install(struct installer *n)
 {
     struct build *b = &n->build;
@@ -156,6 +166,7 @@ static struct status install(struct installer *n)
     TRY(installer_parts_decode(b, json_object_get(n->order, "parts")));
     if (b->parts_count > 0) {
         b->work = installer_work(b);
+        TRY(b->ecosystem->part_make != NULL ? recipes_prepare(b) : status_ok());
         TRY(parts_make(b));
     } else {
         TRY(tree_make(b, parts_install));

@@ -8,6 +8,7 @@
 #include "cli/packages/installer.h"
 #include "cli/packages/layer_cache.h"
 #include "cli/packages/parts.h"
+#include "cli/packages/weight_upload.h"
 #include "common/function/image_ref.h"
 #include "common/mem.h"
 #include "common/readable.h"
@@ -167,11 +168,14 @@ static bool part_find(const struct deployment *d, struct build *b, const struct 
            (layer_cache_find(b, out) || stored_find(d, b, BUILD_KEY_MARK, &out->key, out) != NULL);
 }
 
-bool layer_stack_has_part(const struct deployment *d, struct build *b,
-                          const struct build_part *part)
+void layer_stack_parts_find(const struct deployment *d, struct build *b,
+                            struct deployment_layer *base)
 {
-    struct deployment_layer found;
-    return part_find(d, b, part, &found);
+    parts_init(b, base);
+    base->parts_count = b->parts_count;
+    for (size_t i = 0; i < b->parts_count; i++) {
+        b->parts[i].missing = !part_find(d, b, &b->parts[i], &base->parts[i]);
+    }
 }
 
 /* An arena serves one thread, so each part gets a build of its own. */
@@ -273,10 +277,11 @@ static struct status all_make(struct layer_stack *k, enum package_set set)
 {
     struct build *b = k->build;
     TRY(k->remote ? installer_run(k->deployment, b, set) : parts_install(b));
-    parts_init(b, k->base);
-    k->base->parts_count = b->parts_count;
-    for (size_t i = 0; i < b->parts_count; i++) {
-        b->parts[i].missing = !part_find(k->deployment, b, &b->parts[i], &k->base->parts[i]);
+    layer_stack_parts_find(k->deployment, b, k->base);
+    if (b->ecosystem->part_make != NULL) {
+        TRY(weight_upload_check(k->deployment, b, k->base));
+        TRY(weight_upload_run(k->deployment, b, set, k->base));
+        return base_pack(k);
     }
     TRY(k->remote ? installer_parts_fetch(k->deployment, b, set) : parts_make(b));
     return all_pack(k);

@@ -15,10 +15,11 @@
  * stays zero unless all of its parts are found too. */
 NODISCARD struct status layer_stack_find(const struct deployment *d, struct build *b,
                                          struct deployment_layer *layer);
-/* Whether a build would reuse a layer for the part. */
-bool layer_stack_has_part(const struct deployment *d, struct build *b,
-                          const struct build_part *part);
-/* Installs the packages, and packs the base layer and the parts that are not found. */
+/* Gives base->parts a layer for each of b->parts, and marks those that are not found as missing. */
+void layer_stack_parts_find(const struct deployment *d, struct build *b,
+                            struct deployment_layer *base);
+/* Installs the packages, and packs the base layer and the parts that are not found. The parts of
+ * models and files are uploaded at once: weight_upload.h. */
 NODISCARD struct status layer_stack_build(struct deployment *d, struct build *b,
                                           enum package_set set, struct deployment_layer *layer);
 

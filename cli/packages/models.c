@@ -1,57 +1,29 @@
-/* Models of the Hugging Face Hub, each in a layer of its own. The lock has a section per entry:
+/* Models of the Hugging Face Hub, in the layout of its cache. model_lock.h describes the lock.
  *
- *     OWNER/NAME[@REVISION] [PATTERN...]
- *       commit HASH
- *       file PATH
+ * The layers of a split model have its large files as blobs/SHA256, and its first layer links them
+ * into snapshots/COMMIT. So a new commit keeps the layers whose weights have not changed.
  *
  * programs/hub_model.py chooses and downloads the files. A token reaches it only through the
  * environment, or through the files of the hub's client. */
 #include "cli/common/programs.h"
-#include "cli/packages/build.h"
+#include "cli/packages/model_lock.h"
+#include "cli/packages/parts.h"
 #include "cli/packages/uv.h"
+#include "cli/packages/weight_split.h"
 #include "common/manifest/packages.h"
+#include "common/mem.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #define CLIENT "huggingface_hub>=0.34,<3"
-#define COMMIT_MARK "\n  commit "
-#define FILE_MARK "\n  file "
-
-enum { COMMIT_DIGITS = 40 };
 
 static const char *text_before(struct build *b, const char *text, const char *ends)
 {
     return build_text(b, "%.*s", (int)strcspn(text, ends), text);
-}
-
-static const char *line_after(const char *line)
-{
-    line += strcspn(line, "\n");
-    return line + (*line == '\n');
-}
-
-/* The complete section whose first line is `head` up to one of `ends`; NULL: there is none. */
-static const char *section_find(struct build *b, const char *lock, const char *head,
-                                const char *ends)
-{
-    const char *at = lock != NULL ? lock : "";
-    while (*at != '\0' &&
-           (strcspn(at, ends) != strlen(head) || strncmp(at, head, strlen(head)) != 0)) {
-        at = line_after(at);
-    }
-    const char *commit = strchrnul(at, '\n');
-    if (strncmp(commit, COMMIT_MARK, strlen(COMMIT_MARK)) != 0 ||
-        strspn(commit + strlen(COMMIT_MARK), "0123456789abcdef") != COMMIT_DIGITS) {
-        return NULL;
-    }
-    const char *files = commit + strlen(COMMIT_MARK) + COMMIT_DIGITS, *end = files;
-    while (strncmp(end, FILE_MARK, strlen(FILE_MARK)) == 0) {
-        end = strchrnul(end + 1, '\n');
-    }
-    return end > files ? build_text(b, "%.*s\n", (int)(end - at), at) : NULL;
 }
 
 static int by_text(const void *a, const void *b)
@@ -90,7 +62,8 @@ static struct status models_inputs(struct build *b)
 static struct status models_lock_check(struct build *b)
 {
     for (size_t i = 0; i < b->wanted.count; i++) {
-        if (section_find(b, b->lock, b->wanted.items[i], "\n") == NULL) {
+        struct model_section section;
+        if (!model_lock_find(b, b->lock, b->wanted.items[i], "\n", &section)) {
             return status_fail(b->msg, STATUS_INVALID, "%s does not pin %s; delete the file",
                                b->lock_name, b->wanted.items[i]);
         }
@@ -98,8 +71,11 @@ static struct status models_lock_check(struct build *b)
     return status_ok();
 }
 
-/* tree: NULL for the step `resolve`. */
-static struct status client_run(struct build *b, const char *section, const char *tree)
+/* ---- The hub's client ---- */
+
+/* tree: NULL except for the step `fetch`. */
+static struct status client_run(struct build *b, const char *step, const char *section,
+                                const char *tree)
 {
     const char *client = build_text(b, "%s/client", b->work);
     struct words command = {0};
@@ -109,7 +85,7 @@ static struct status client_run(struct build *b, const char *section, const char
                                                   "install the hub's client"));
     TRY(build_write(b, build_text(b, "%s/section", b->work), section));
     WORDS_ADD(b, &command, uv_host_python(b), "-I", "-S", "-X", "utf8", "-c", program_hub_model,
-              client, tree != NULL ? "fetch" : "resolve", tree);
+              client, step, tree);
     const struct status s = build_run(b, "the hub's client", b->work, &command);
     const char *reason = build_text(b, "%s/error", b->work);
     if (status_is_ok(s) || access(reason, F_OK) != 0) {
@@ -120,31 +96,139 @@ static struct status client_run(struct build *b, const char *section, const char
 }
 
 /* A model keeps its commit when its patterns or other entries change. */
-static struct status section_resolve(struct build *b, const char *entry, const char **out)
+static struct status section_resolve(struct build *b, const char *entry, struct model_section *out)
 {
-    const char *old = section_find(b, b->outdated, text_before(b, entry, " "), " \n");
-    const char *commit = old != NULL ? text_before(b, line_after(old), "\n") : "";
-    char *section = NULL;
-    TRY(client_run(b, build_text(b, "%s\n%s", entry, commit), NULL));
-    TRY(build_read(b, build_text(b, "%s/section", b->work), &section));
-    *out = section;
+    struct model_section old;
+    const char *known = build_text(b, "%s\n", entry);
+    char *text = NULL;
+    if (model_lock_find(b, b->outdated, text_before(b, entry, " "), " \n", &old)) {
+        known = build_text(b, "%s  commit %s\n", known, old.commit);
+    }
+    TRY(client_run(b, "resolve", known, NULL));
+    TRY(build_read(b, build_text(b, "%s/section", b->work), &text));
+    if (!model_lock_find(b, text, entry, "\n", out)) {
+        return status_fail(b->msg, STATUS_FAILED, "%s: the hub's list of files is invalid", entry);
+    }
     return status_ok();
+}
+
+/* For a section without sizes. 0 if the hub does not answer, since the model's layer may exist. */
+static uint64_t section_measure(struct build *b, const struct model_section *section)
+{
+    char *text = NULL;
+    if (!status_is_ok(client_run(b, "measure", section->text, NULL))) {
+        (void)unlink(build_text(b, "%s/error", b->work));
+        return 0;
+    }
+    if (!status_is_ok(build_read(b, build_text(b, "%s/bytes", b->work), &text))) {
+        return 0;
+    }
+    return strtoull(text, NULL, 10);
+}
+
+static struct status models_part_make(struct build *b, const char *recipe, const char *tree)
+{
+    return client_run(b, "fetch", recipe, tree);
+}
+
+/* ---- The layers ---- */
+
+static void whole_add(struct build *b, const char *entry, const struct model_section *section)
+{
+    const char *recipe =
+        build_text(b, "%s%s", text_before(b, entry, " "), strchr(section->text, '\n'));
+    uint64_t bytes = section->has_sizes ? 0 : section_measure(b, section);
+    for (size_t i = 0; i < section->count; i++) {
+        bytes += section->files[i].bytes;
+    }
+    build_part_add(b, text_before(b, entry, "@ "), recipe, recipe)->bytes = bytes;
+}
+
+/* Adds a line of that kind, and the file's `content` line. */
+static void recipe_add(struct build *b, struct words *recipe, const char *kind,
+                       const struct model_file *file)
+{
+    words_add(b, recipe,
+              build_text(b, "  %s %s\n  content %" PRIu64 " %s %s", kind, file->path, file->bytes,
+                         file->sha256 != NULL ? file->sha256 : "-", file->path));
+}
+
+/* An ONNX loader may refuse external data behind a link that leaves the graph's directory. */
+static bool may_be_blob(const struct model_file *file)
+{
+    return file->sha256 != NULL && strstr(file->path, ".onnx") == NULL;
+}
+
+/* A layer with other files than blobs depends on the commit. */
+static void layer_add(struct build *b, const char *entry, const struct model_section *section,
+                      const struct weight_model *split, size_t layer)
+{
+    const char *name = text_before(b, entry, "@ ");
+    struct words recipe = {0}, blobs = {0};
+    bool has_only_blobs = layer > 0;
+    uint64_t bytes = 0;
+    words_add(b, &recipe,
+              build_text(b, "%s\n  commit %s", text_before(b, entry, " "), section->commit));
+    for (size_t i = 0; i < section->count; i++) {
+        const struct model_file *file = &section->files[i];
+        const bool is_blob = split->files[i].layer > 0 && may_be_blob(file);
+        if (split->files[i].layer != layer) {
+            if (is_blob && layer == 0) {
+                recipe_add(b, &recipe, "link", file);
+            }
+        } else if (!is_blob) {
+            recipe_add(b, &recipe, "file", file);
+            bytes += file->bytes;
+            has_only_blobs = false;
+        } else if (!words_have(&blobs, file->sha256)) {
+            recipe_add(b, &recipe, "blob", file);
+            bytes += file->bytes;
+            words_add(b, &blobs, file->sha256);
+        }
+    }
+    const char *text = words_join(b, &recipe), *identity = text;
+    if (has_only_blobs) {
+        identity = build_text(b, "blobs of %s\n%s", name, words_join(b, &blobs));
+    }
+    build_part_add(b, name, identity, text)->bytes = bytes;
+}
+
+static void parts_add(struct build *b, const struct model_section *sections)
+{
+    struct arena *arena = &b->project->arena;
+    struct weight_model *split = mem_must(arena_zalloc(arena, b->wanted.count + 1, sizeof *split));
+    for (size_t i = 0; i < b->wanted.count; i++) {
+        split[i].count = sections[i].count;
+        split[i].files = mem_must(arena_zalloc(arena, split[i].count, sizeof *split[i].files));
+        for (size_t k = 0; k < split[i].count; k++) {
+            split[i].files[k].bytes = sections[i].files[k].bytes;
+        }
+    }
+    weight_split(split, b->wanted.count, parts_max(b), weight_layer_bytes());
+    for (size_t i = 0; i < b->wanted.count; i++) {
+        if (split[i].layers == 1) {
+            whole_add(b, b->wanted.items[i], &sections[i]);
+            continue;
+        }
+        for (size_t layer = 0; layer < split[i].layers; layer++) {
+            layer_add(b, b->wanted.items[i], &sections[i], &split[i], layer);
+        }
+    }
+    weight_parts_merge(b, parts_max(b));
 }
 
 static struct status models_install(struct build *b)
 {
-    const char *lock = "";
+    struct model_section *sections =
+        mem_must(arena_zalloc(&b->project->arena, b->wanted.count + 1, sizeof *sections));
+    const char *known = b->lock != NULL ? b->lock : b->outdated, *lock = "";
     for (size_t i = 0; i < b->wanted.count; i++) {
-        const char *entry = b->wanted.items[i];
-        const char *section = section_find(b, b->lock != NULL ? b->lock : b->outdated, entry, "\n");
-        if (section == NULL) {
-            TRY(section_resolve(b, entry, &section));
+        if (!model_lock_find(b, known, b->wanted.items[i], "\n", &sections[i])) {
+            TRY(section_resolve(b, b->wanted.items[i], &sections[i]));
         }
-        lock = build_text(b, "%s%s", lock, section);
-        const char *files =
-            build_text(b, "%s\n%s", text_before(b, entry, " "), line_after(section));
-        build_part_add(b, text_before(b, entry, "@ "), files, files);
+        lock = build_text(b, "%s%s", lock, sections[i].text);
     }
+    parts_add(b, sections);
     b->lock = b->lock != NULL ? b->lock : lock;
     return mkdir(b->tree, 0755) == 0 ? status_ok() : build_file_fail(b, b->tree);
 }
@@ -154,4 +238,4 @@ const struct ecosystem ecosystem_models = {.name = "models",
                                            .inputs = models_inputs,
                                            .lock_check = models_lock_check,
                                            .install = models_install,
-                                           .part_make = client_run};
+                                           .part_make = models_part_make};

@@ -10,6 +10,7 @@
 #include "cli/packages/lock_file.h"
 #include "cli/packages/lock_names.h"
 #include "cli/packages/python.h"
+#include "cli/packages/weight_split.h"
 #include "common/function/image_ref.h"
 #include "common/manifest/build_keys.h"
 #include "common/manifest/packages.h"
@@ -312,7 +313,8 @@ static void variables_set(struct deployment *d)
     for (size_t i = 0; i < d->variables.count; i++) {
         const char *pair = d->variables.items[i];
         const char *name = mem_must(arena_text(&d->arena, pair, strcspn(pair, "=")));
-        if (builder_own() == BUILDER_NONE || strcmp(name, CUDA_VARIABLE) == 0) {
+        if (builder_own() == BUILDER_NONE || strcmp(name, CUDA_VARIABLE) == 0 ||
+            strcmp(name, WEIGHT_LAYER_VARIABLE) == 0) {
             (void)setenv(name, pair + strlen(name) + 1, 1);
         }
     }
@@ -372,7 +374,9 @@ bool packages_build(struct deployment *d, const struct packages_hooks *hooks, in
         rerun_if_disk_is_short(d, &msg);
         s = d->manifest.several ? status_prefix(&msg, s, "functions.%s", d->spec.name) : s;
         *code = cli_fail(s, msg.text);
-        *code = *code == CLI_DENIED && !spec_is_built(&d->spec) ? CLI_FAILED : *code;
+        if (*code == CLI_DENIED && !spec_is_built(&d->spec) && !deployment_is_denied(d, &msg)) {
+            *code = CLI_FAILED;
+        }
     }
     if (!status_is_ok(s) && d->installer.client != NULL) {
         (void)fputs("skep: a build in the cluster is limited by the settings builder.egress, "

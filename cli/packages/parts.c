@@ -7,6 +7,7 @@
 #include "cli/packages/ecosystems.h"
 #include "cli/packages/file_tree.h"
 #include "cli/packages/large_packages.h"
+#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/function/layer_kind.h"
@@ -139,13 +140,10 @@ static struct status rest_make(struct build *b)
 {
     b->parts_count = 0;
     TRY(ecosystem_install(b));
-    if (b->ecosystem->part_make == NULL) {
-        TRY(parts_max(b) > 0 ? tree_split(b) : status_ok());
-    } else {
-        while (b->parts_count > parts_max(b)) {
-            TRY(b->ecosystem->part_make(b, b->parts[--b->parts_count].recipe, b->tree));
-        }
+    if (b->ecosystem->part_make == NULL && parts_max(b) > 0) {
+        TRY(tree_split(b));
     }
+    CHECK(b->parts_count <= parts_max(b));
     return trees_compile(b, WORDS(b->tree));
 }
 

@@ -1,7 +1,8 @@
 """Chooses and downloads the files of a model with the Hugging Face Hub's client, for cli/packages/models.c.
 
     hub_model.py CLIENT resolve    completes the section of the lock file in the file `section`
-    hub_model.py CLIENT fetch DIR  adds that section's files to DIR, in the layout of the hub's cache
+    hub_model.py CLIENT measure    writes the size of that section's files into the file `bytes`
+    hub_model.py CLIENT fetch DIR  adds the files of the sections in `section` to DIR, in the layout of the hub's cache
 
 CLIENT is the directory in which the client is installed. After a failure, the file `error` has the reason.
 """
@@ -11,17 +12,21 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import fnmatch
+import hashlib
 import importlib
 import os
 import pathlib
 import re
-import shutil
 import sys
 from collections.abc import Callable, Iterable
 from posixpath import basename, dirname, splitext
+from typing import Any, NamedTuple
 
 PROGRESS_S = 5
 DOWNLOADS_MAX = 8
+PIECE_BYTES = 1 << 20
+GIT_FILE_BYTES_MAX = 10 << 20  # The hub keeps a larger file outside git, and knows its SHA-256 digest.
+NO_DIGEST = "-"
 # The first expression that matches a path gives its format. A file without a format is configuration, code or a tokenizer.
 FORMATS = {
     "training": r"(^|/)(optimizer|scheduler|scaler|rng_state[^/]*|training_args)\.(pt|pth|bin)$|tfevents",
@@ -148,15 +153,40 @@ def choose(files: list[str], patterns: list[str]) -> list[str]:
     return sorted(chosen.union(filter(is_needed, files)))
 
 
+class Content(NamedTuple):
+    size: int
+    sha256: str
+
+
+def content_of(path: pathlib.Path) -> Content:
+    digest = hashlib.sha256()
+    with path.open("rb") as file:
+        while piece := file.read(PIECE_BYTES):
+            digest.update(piece)
+    return Content(path.stat().st_size, digest.hexdigest())
+
+
+def digest_or_none(text: str | None) -> str:
+    return text if text and re.fullmatch(r"[0-9a-f]{64}", text) else NO_DIGEST
+
+
 class Model:
-    """A section of the lock file: the manifest's entry, and then lines with `commit` and `file`."""
+    """A section of the lock file (cli/packages/model_lock.h). That of a split model's layer also has lines with `blob` and `link`."""
 
     def __init__(self, section: str) -> None:
         self.entry, *lines = section.rstrip("\n").split("\n")
         source, *self.patterns = self.entry.split()
         self.name, _, self.revision = source.partition("@")
-        self.commit = lines[0][len("  commit "):] if lines else ""
-        self.files = [line[len("  file "):] for line in lines[1:]]
+        values: dict[str, list[str]] = {"commit": [], "file": [], "blob": [], "link": [], "content": []}
+        for line in lines:
+            kind, _, value = line.lstrip(" ").partition(" ")
+            values[kind].append(value)
+        self.commit = "".join(values["commit"])
+        self.files, self.blobs, self.links = values["file"], values["blob"], values["link"]
+        self.contents: dict[str, Content] = {}
+        for value in values["content"]:
+            size, sha256, path = value.split(" ", 2)
+            self.contents[path] = Content(int(size), sha256)
 
     def say(self, text: str) -> None:
         print(f"packages.models: {self.name}: {text}", file=sys.stderr, flush=True)
@@ -165,59 +195,108 @@ class Model:
         """The commit and the names come from a server or a file, and become paths."""
         if not re.fullmatch(r"[0-9a-f]{40}", self.commit):
             raise Refused(f"{self.commit!a} is not a commit")
-        if not self.files:
+        paths = self.files + self.blobs + self.links
+        if not paths:
             raise Refused("has no files")
-        for path in self.files:
+        for path in paths:
             if not path.isprintable() or {"", ".", ".."} & set(path.split("/")):
                 raise Refused(f"{path!a} is not the path of a file in a model")
 
+    def ask_hub(self) -> dict[str, Any]:
+        """Sets the commit, and returns what the hub says of each file."""
+        hub = importlib.import_module("huggingface_hub")
+        info = hub.model_info(self.name, revision=self.commit or self.revision or None, timeout=60, files_metadata=True)
+        self.commit = info.sha or ""
+        return {each.rfilename: each for each in info.siblings or ()}
+
+    def announced(self, path: str, listed: Any) -> Content:
+        """Some mirrors list only the names."""
+        if listed.size is not None:
+            return Content(listed.size, digest_or_none(listed.lfs.sha256 if listed.lfs else None))
+        hub = importlib.import_module("huggingface_hub")
+        head = hub.get_hf_file_metadata(hub.hf_hub_url(self.name, path, revision=self.commit))
+        if head.size is None:
+            raise Refused(f"the hub does not tell the size of {path}")
+        return Content(head.size, digest_or_none(head.etag) if head.size > GIT_FILE_BYTES_MAX else NO_DIGEST)
+
+    def locked(self, path: str, listed: Any) -> Content:
+        """The hub knows no SHA-256 digest of a small file, so that file is downloaded."""
+        content = self.announced(path, listed)
+        if content.sha256 != NO_DIGEST or content.size > GIT_FILE_BYTES_MAX:
+            return content
+        return content_of(self.download(path))
+
     def resolve(self) -> str:
-        huggingface_hub = importlib.import_module("huggingface_hub")
-        info = huggingface_hub.model_info(self.name, revision=self.commit or self.revision or None, timeout=60)
-        files = [each.rfilename for each in info.siblings or ()]
-        self.commit, self.files = info.sha or "", choose(files, self.patterns)
+        listing = self.ask_hub()
+        self.files = choose(list(listing), self.patterns)
         self.check()
-        others = {path for path in files if format_of(path) in PREFERRED and path.isprintable()} - set(self.files)
+        others = {path for path in listing if format_of(path) in PREFERRED and path.isprintable()} - set(self.files)
         self.say(f"commit {self.commit[:12]}, with {some(filter(format_of, self.files)) or some(self.files)}")
         if others and not self.patterns:
             self.say(f"left out {some(others)}; to choose other weights, write them after the model's name")
-        return f"{self.entry}\n  commit {self.commit}\n" + "".join(f"  file {path}\n" for path in self.files)
-
-    def size_announce(self) -> None:
-        """A builder chooses a larger disk by lines of this form (cli/common/builder_disk.c). It can do without them."""
-        with contextlib.suppress(Exception):
-            hub = importlib.import_module("huggingface_hub")
-            size = sum(hub.get_hf_file_metadata(hub.hf_hub_url(self.name, path, revision=self.commit)).size for path in filter(format_of, self.files))
-            print(f"Downloading {self.name} ({size / (1 << 20):.1f}MiB)", file=sys.stderr, flush=True)
-
-    def download(self, directory: pathlib.Path) -> None:
-        huggingface_hub = importlib.import_module("huggingface_hub")
         pool = concurrent.futures.ThreadPoolExecutor(DOWNLOADS_MAX)
-        waiting = {pool.submit(huggingface_hub.hf_hub_download, self.name, path, revision=self.commit, local_dir=directory) for path in self.files}
+        contents = pool.map(lambda path: self.locked(path, listing[path]), self.files)
+        lines = [self.entry, f"  commit {self.commit}"]
+        lines += [f"  file {path}" for path in self.files]
+        lines += [f"  content {content.size} {content.sha256} {path}" for path, content in zip(self.files, contents)]
+        return "\n".join(lines) + "\n"
+
+    def measure(self) -> int:
+        self.check()
+        listing = self.ask_hub()
+        return sum(self.announced(path, listing[path]).size for path in self.files)
+
+    def downloads(self) -> pathlib.Path:
+        return pathlib.Path("downloads", self.name, self.commit).absolute()
+
+    def download(self, path: str) -> pathlib.Path:
+        """The step `resolve` may have downloaded the file."""
+        target = self.downloads() / path
+        if not target.exists():
+            importlib.import_module("huggingface_hub").hf_hub_download(self.name, path, revision=self.commit, local_dir=self.downloads())
+        return target
+
+    def download_checked(self, path: str) -> None:
+        target = self.download(path)
+        locked = self.contents.get(path)
+        if locked is None:
+            return
+        if (size := target.stat().st_size) != locked.size:
+            raise Refused(f"the hub sent {size} bytes for {path}, and the lock file expects {locked.size}")
+        if locked.sha256 != NO_DIGEST and (sha256 := content_of(target).sha256) != locked.sha256:
+            raise Refused(f"the hub sent {path} with the SHA-256 digest {sha256}, and the lock file expects {locked.sha256}")
+
+    def download_all(self, paths: list[str]) -> None:
+        pool = concurrent.futures.ThreadPoolExecutor(DOWNLOADS_MAX)
+        waiting = {pool.submit(self.download_checked, path) for path in paths}
         while waiting:
             done, waiting = concurrent.futures.wait(waiting, PROGRESS_S, concurrent.futures.FIRST_EXCEPTION)
             for each in done:
                 each.result()
             size = 0
-            for path in directory.rglob("*"):
+            for path in self.downloads().rglob("*"):
                 with contextlib.suppress(FileNotFoundError):
                     size += path.stat().st_size
-            self.say(f"downloaded {size / (1 << 20):.1f} MiB, {len(self.files) - len(waiting)} of {len(self.files)} files")
+            self.say(f"downloaded {size / (1 << 20):.1f} MiB, {len(paths) - len(waiting)} of {len(paths)} files")
 
     def fetch(self, tree: str) -> None:
         """The client's own records stay out: they differ between its versions, and would mark a model without its other formats as incomplete."""
         self.check()
         home = pathlib.Path(tree, "--".join(["models", *self.name.split("/")]))
-        downloads = pathlib.Path("downloads").absolute()
-        if "BUILDER_DISK_BYTES_MAX" in os.environ:
-            self.size_announce()
-        self.download(downloads)
-        for path in self.files:
-            target = home / "snapshots" / self.commit / path
+        snapshot = home / "snapshots" / self.commit
+        targets = {path: snapshot / path for path in self.files}
+        targets.update({path: home / "blobs" / self.contents[path].sha256 for path in self.blobs})
+        self.download_all(list(targets))
+        for path, target in targets.items():
             target.parent.mkdir(parents=True, exist_ok=True)
-            (downloads / path).rename(target)
+            (self.downloads() / path).rename(target)
             target.chmod(0o644)
-        shutil.rmtree(downloads)
+        for path in self.links:
+            link = snapshot / path
+            link.parent.mkdir(parents=True, exist_ok=True)
+            link.symlink_to(os.path.relpath(home / "blobs" / self.contents[path].sha256, link.parent))
+        if not self.files and not self.links:
+            return  # A layer of blobs serves any commit.
         for revision in {"main", self.revision} - {"", self.commit}:
             (home / "refs" / revision).parent.mkdir(parents=True, exist_ok=True)
             (home / "refs" / revision).write_text(self.commit)
@@ -247,15 +326,17 @@ def main(client: str, step: str, tree: str = "") -> None:
     os.umask(0o022)
     os.environ.update(HF_HUB_DISABLE_TELEMETRY="1", HF_HUB_DISABLE_PROGRESS_BARS="1", HF_XET_CACHE=os.path.abspath("xet"))
     section = pathlib.Path("section")
-    model = Model(section.read_text())
-    try:
-        if step == "resolve":
-            section.write_text(model.resolve())
-        else:
-            model.fetch(tree)
-    except (Exception, KeyboardInterrupt) as error:
-        pathlib.Path("error").write_text(f"{model.name}: " + "".join(filter(str.isprintable, explain(error, model))))
-        os._exit(1)  # An ordinary exit would wait for the other downloads.
+    for model in map(Model, re.split(r"\n(?=\S)", section.read_text())):
+        try:
+            if step == "resolve":
+                section.write_text(model.resolve())
+            elif step == "measure":
+                pathlib.Path("bytes").write_text(str(model.measure()))
+            else:
+                model.fetch(tree)
+        except (Exception, KeyboardInterrupt) as error:
+            pathlib.Path("error").write_text(f"{model.name}: " + "".join(filter(str.isprintable, explain(error, model))))
+            os._exit(1)  # An ordinary exit would wait for the other downloads.
 
 
 if __name__ == "__main__":

@@ -32,6 +32,7 @@ skep_fuzz(cli_vuln_fuzz
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_vuln_fuzz)
 skep_fuzz(cli_cluster_file_fuzz SOURCES cluster_file_fuzz.c LINK skep_cli CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_cluster_file_fuzz)
 skep_fuzz(builder_preamble_fuzz SOURCES builder_preamble_fuzz.c LINK skep_cli CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/builder_preamble_fuzz)
+skep_fuzz(model_lock_fuzz SOURCES model_lock_fuzz.c LINK skep_cli CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/model_lock_fuzz)
 skep_fuzz(cli_redaction_fuzz
   SOURCES redaction_fuzz.c ${CMAKE_SOURCE_DIR}/cli/support/redaction.c
   LINK skep_common

@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 from unittest import mock
@@ -65,6 +66,25 @@ class LargeFiles(BuilderCase):
         self.assertEqual(self.value("huge", "sum(os.path.getsize(f'shard{n}') for n in range(10)) >> 20"), 260)
         edit(folder)
         self.assertNotIn("sending", self.remote(folder)[1])
+
+    def test_a_changed_shard_replaces_only_its_layer(self) -> None:
+        layers = f"--build-env=SKEPTEST_LAYER_BYTES={2 * LARGE}"
+        folder = self.project("split", "{models: [./m]}", {"m/config.json": "{}"})
+        digests = [write_large(folder / f"m/shard{number}") for number in range(6)]
+        self.assertIn("layer 4 of 4", self.deploy(folder, layers)[1])
+        digests[3] = write_large(folder / "m/shard3")
+        self.assertIn("layer 1 of 1: m-3", self.deploy(folder, layers)[1])
+        digests[4] = write_large(folder / "m/shard4")
+        self.assertEqual(re.findall(r"sending (\S+)", self.remote(folder, layers)[1]), ["m/shard4", "m/shard5"])
+        self.assertEqual([self.digest("split", f"m/shard{number}") for number in range(6)], digests)
+
+    def test_a_builder_takes_a_directory_that_is_larger_than_its_disk(self) -> None:
+        for name, deploy, args in ("python", self.remote, []), ("native", self.deploy, ["--remote"]):
+            folder = self.project(name, "{models: [./m]}", {f"m/shard{number}": f"{name} {number}" for number in range(7)})
+            for shard in (folder / "m").iterdir():
+                os.truncate(shard, 40 << 20)
+            deploy(folder, f"--build-env=SKEPTEST_LAYER_BYTES={40 << 20}", *args)
+            self.assertEqual(self.digest(name, "m/shard6"), hashlib.sha256((folder / "m/shard6").read_bytes()).hexdigest())
 
     def test_only_the_function_that_names_a_directory_gets_it(self) -> None:
         manifest = "runtime: python\nhandler: main.py:handle\nfunctions:\n  with: {packages: {models: [./m/tuned/]}}\n  without: {}\n"

@@ -3,6 +3,7 @@
 import functools
 import os
 import pathlib
+import re
 import sys
 import tempfile
 import unittest
@@ -11,7 +12,7 @@ from builders import BUILD_SECONDS, BuilderCase
 from cluster import FAILED, USAGE, run
 from host_python import NO_TELEMETRY
 from mirrors import PUBLIC
-from mock_hub import TOKEN, MockHub
+from mock_hub import TOKEN, MockHub, Weights
 from projects import ProjectCase, QuietFiles
 
 READS = """
@@ -19,7 +20,21 @@ import pathlib
 def files(name, revision="main"):
     home = pathlib.Path(os.environ["HF_HUB_CACHE"], "models--" + name.replace("/", "--"))
     return {path.name: path.read_text() for path in (home / "snapshots" / (home / "refs" / revision).read_text()).iterdir()}
+def digests(name):
+    home = pathlib.Path(os.environ["HF_HUB_CACHE"], "models--" + name.replace("/", "--"))
+    snapshot = home / "snapshots" / (home / "refs/main").read_text()
+    return {str(path.relative_to(snapshot)): output("sha256sum", path).split()[0] for path in snapshot.rglob("*.safetensors")}
 """
+MIB = 1 << 20
+SMALL_LAYERS = f"--build-env=SKEPTEST_LAYER_BYTES={2 * MIB}"
+
+
+def shards(count, size=MIB):
+    return {f"shards/{number}.safetensors": Weights(number, size) for number in range(count)}
+
+
+def digests(files):
+    return {path: file.sha256 for path, file in files.items()}
 
 
 def replace(path: pathlib.Path, old: str, new: str) -> None:
@@ -76,6 +91,12 @@ class Local(ProjectCase):
         self.assertEqual(self.hub.downloads.count("both/one/model.onnx"), 1)
         self.assertEqual([self.value(name, "os.path.exists('/opt/models/models--both--two')") for name in "ab"], [False, True])
 
+    def shards_downloaded(self):
+        """Since the last call."""
+        numbers = sorted(int(found) for found in re.findall(r"shards/(\d+)", str(self.hub.downloads)))
+        self.hub.downloads.clear()
+        return numbers
+
     def test_an_error_names_the_model_and_writes_no_lock(self) -> None:
         self.hub.commit("team/odd", {"../model.onnx": ""})
         for code, entry, says in [(FAILED, "team/none", "team/none: the hub has no such model"), (FAILED, "team/odd@v9", "has no revision v9"),
@@ -86,6 +107,58 @@ class Local(ProjectCase):
                 folder = self.project("bad", f"{{models: [{entry}]}}", {"own/weights": ""})
                 self.fails(code, "deploy", folder, self.mock, says=says)
                 self.assertNotIn("models.lock", os.listdir(folder))
+
+    def test_a_split_model_resumes_and_keeps_its_unchanged_layers(self) -> None:
+        weights = shards(6)
+        self.hub.commit("team/split", {"config.json": "{}", **weights})
+        folder = pathlib.Path(self.project("split", "{models: [team/split]}", imports=READS))
+        self.hub.downloads.clear()
+        cached = []
+        self.hub.on_download = lambda _: cached.append(len(list(pathlib.Path(self.cache, "skep/layers").glob("models-*"))))
+        self.forget_layers()
+        self.cluster.skep("deploy", folder, self.mock, SMALL_LAYERS, "--plan")
+        self.assertEqual(cached, [])
+        self.hub.instead["team/split/shards/4.safetensors"] = Weights("wrong", MIB)
+        self.fails(FAILED, "deploy", folder, self.mock, SMALL_LAYERS, says=f"4.safetensors with the SHA-256 digest .* expects {Weights(4, MIB).sha256}")
+        self.assertEqual(self.shards_downloaded()[:5], [0, 1, 2, 3, 4])
+        self.hub.instead["team/split/shards/4.safetensors"] = Weights(4, MIB - 1)
+        self.fails(FAILED, "deploy", folder, self.mock, SMALL_LAYERS, says=f"sent {MIB - 1} bytes for shards/4.safetensors")
+        self.hub.instead.clear()
+        self.assertIn("layer 1 of 1", self.deploy(folder, self.mock, SMALL_LAYERS)[1])
+        self.assertEqual(set(self.shards_downloaded()), {4, 5})
+        self.assertEqual(set(cached), {0})
+        self.assertEqual(self.value("split", "digests('team/split')"), digests(weights))
+        self.assertIn(f"  content {MIB} {Weights(0, MIB).sha256} shards/0.safetensors\n", (folder / "models.lock").read_text())
+
+        weights["shards/2.safetensors"] = Weights("tuned", MIB)
+        self.hub.commit("team/split", {"config.json": "[]", **weights})
+        (folder / "models.lock").unlink()
+        self.deploy(folder, self.mock, SMALL_LAYERS)
+        self.assertEqual(self.shards_downloaded(), [2, 3])
+        self.assertEqual(self.value("split", "digests('team/split')"), digests(weights))
+
+    def test_more_models_and_shards_than_layers(self) -> None:
+        weights = shards(30)
+        self.hub.commit("many/large", {**weights, "model.onnx_data": Weights("data", MIB)})
+        for number in range(9):
+            self.hub.commit(f"many/m{number}", {"model.onnx": str(number)})
+        folder = self.project("many", f"{{models: ['many/large *', {', '.join(f'many/m{number}' for number in range(9))}]}}", imports=READS)
+        self.assertIn("layer 12 of 12", self.deploy(folder, self.mock, SMALL_LAYERS)[1])
+        self.assertEqual(self.value("many", "digests('many/large'), ''.join(files(f'many/m{n}')['model.onnx'] for n in range(9))"),
+                         [digests(weights), "012345678"])
+        self.assertEqual(self.value("many", "[path.is_symlink() for path in pathlib.Path('/opt/models').rglob('*.onnx_data')]"), [False])
+
+    def test_a_lock_without_sizes_stays_and_gives_one_layer(self) -> None:
+        weights = shards(4)
+        self.hub.commit("mirrored/old", weights)
+        folder = pathlib.Path(self.project("old", "{models: [mirrored/old]}", imports=READS))
+        self.deploy(folder, self.mock, SMALL_LAYERS)
+        old = re.sub(r"  content .*\n", "", (folder / "models.lock").read_text())
+        (folder / "models.lock").write_text(old)
+        revision, said = self.deploy(folder, self.mock, SMALL_LAYERS, "--locked")
+        self.assertIn("layer 1 of 1: mirrored-old (4Mi)", said)
+        self.assertEqual((self.deploy(folder, self.mock)[0], (folder / "models.lock").read_text()), (revision, old))
+        self.assertEqual(self.value("old", "digests('mirrored/old')"), digests(weights))
 
 
 class Remote(BuilderCase):
@@ -100,23 +173,40 @@ class Remote(BuilderCase):
         for wheel in wheels.iterdir():
             cls.mirrors._put(f"simple/{wheel.name.split('-')[0].replace('_', '-').lower()}/{wheel.name}", wheel.read_bytes())
 
-    def test_a_token_serves_one_download_for_one_namespace(self) -> None:
-        hub, server, command_lines = MockHub(), self.mirrors.servers[0], []
-        cluster = self.cluster
+    def hub_serve(self) -> MockHub:
+        hub = MockHub()
 
         class Both(hub.handler(), QuietFiles):
             def do_GET(self) -> None:
-                if self.path.startswith("/simple/"):
-                    return QuietFiles.do_GET(self)
-                command_lines.append(run(["pgrep", "--count", "--full", f"[{TOKEN[0]}]{TOKEN[1:]}"]).stdout)
-                return super().do_GET()
+                return QuietFiles.do_GET(self) if self.path.startswith("/simple/") else super().do_GET()
 
             def do_HEAD(self) -> None:
                 return QuietFiles.do_HEAD(self) if self.path.startswith("/simple/") else super().do_HEAD()
 
-        server.RequestHandlerClass = functools.partial(Both, directory=self.mirrors.folder)
+        self.mirrors.servers[0].RequestHandlerClass = functools.partial(Both, directory=self.mirrors.folder)
+        self.cluster.skep("setting", "set", "builder.env.HF_ENDPOINT", f"http://{PUBLIC}")
+        return hub
+
+    def test_a_builder_resumes_a_model_that_is_larger_than_its_disk(self) -> None:
+        hub, weights = self.hub_serve(), shards(7, 40 * MIB)
+        layers = f"--build-env=SKEPTEST_LAYER_BYTES={40 * MIB}"
+        hub.commit("team/large", weights)
+        hub.instead["team/large/shards/2.safetensors"] = None
+        folder = self.project("large", "{models: [team/large]}", imports=READS)
+        self.refused(FAILED, folder, layers, says="team/large: cannot download")
+        hub.instead.clear()
+        self.remote(folder, layers)
+        self.assertEqual(sorted(hub.downloads), [f"team/large/{path}" for path in weights])
+        self.assertEqual(self.value("large", "digests('team/large')"), digests(weights))
+
+        hub.commit("team/wide", shards(1, 200 * MIB))
+        self.refused(FAILED, self.project("wide", "{models: [team/wide]}"), says="a layer needs 400.* builder.disk")
+        self.assertEqual(len(hub.downloads), len(weights))
+
+    def test_a_token_serves_one_download_for_one_namespace(self) -> None:
+        hub, cluster, command_lines = self.hub_serve(), self.cluster, []
+        hub.on_download = lambda _: command_lines.append(run(["pgrep", "--count", "--full", f"[{TOKEN[0]}]{TOKEN[1:]}"]).stdout)
         hub.commit("gated/model", {"model.safetensors": "licensed"})
-        cluster.skep("setting", "set", "builder.env.HF_ENDPOINT", f"http://{PUBLIC}")
         cluster.skep("namespace", "create", "other")
         self.mac.environ["HF_TOKEN"] = TOKEN
         cluster.environ.update(HF_TOKEN=TOKEN, HF_ENDPOINT=f"http://{PUBLIC}")

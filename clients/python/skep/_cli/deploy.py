@@ -143,7 +143,9 @@ def run(args: argparse.Namespace) -> int:
     source = archive.Archive(args.directory, with_modules, withholds)
     client = api.client()
     builder = api.plain_name(f"{manifest.namespace(args.directory, vars(args)['in'], args.function)}/skep.deploy")
-    for _ in range(_RUNS_MAX):
+    runs = 0  # since the last run that stored a layer of files
+    while runs < _RUNS_MAX:
+        runs += 1
         code, result = _run_once(client, builder, words, source.pieces(variables, needed))
         if code == _USAGE and (source.files or variables) and "reads_preamble" not in result:
             console.warn("skep: the builder is of an older release; trying its format")
@@ -159,6 +161,9 @@ def run(args: argparse.Namespace) -> int:
         if result.get("needs_modules") or result.get("needs_one_archive") or result.get("files"):
             with_modules, withholds = with_modules or "needs_modules" in result, withholds and "needs_one_archive" not in result
             source = archive.Archive(args.directory, with_modules, withholds)
+        if stored := needed.intersection(result.get("drops_files", ())):
+            needed -= stored
+            runs = 0
         for path in sorted(source.files.keys() & set(result.get("needs_files", ())) - needed):
             console.warn(f"sending {path} ({source.files[path]['bytes'] >> 20} MiB)")
             needed.add(path)

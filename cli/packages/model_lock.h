@@ -1,0 +1,36 @@
+/* Reads models.lock, which has a section for each model of the hub:
+ *
+ *     OWNER/NAME[@REVISION] [PATTERN...]
+ *       commit HASH
+ *       file PATH
+ *       content BYTES SHA256 PATH
+ *
+ * The `content` lines follow all `file` lines, in the same order. Release 0.2.0 does not write
+ * them, and skips them. SHA256 is "-" for a large file whose digest the hub does not tell.
+ *
+ * Thread: any; no I/O. Everything is in the project's arena. */
+#ifndef CLI_PACKAGES_MODEL_LOCK_H
+#define CLI_PACKAGES_MODEL_LOCK_H
+
+#include "cli/packages/build.h"
+
+struct model_file {
+    const char *path;
+    uint64_t bytes;     /* 0 without `content` lines */
+    const char *sha256; /* NULL: not known */
+};
+
+struct model_section {
+    const char *text; /* all lines */
+    const char *commit;
+    struct model_file *files;
+    size_t count;
+    bool has_sizes;
+};
+
+/* Finds the section whose first line is `head` up to one of the characters `ends`. The lock may be
+ * NULL. False: there is no such section, or it is damaged. */
+bool model_lock_find(struct build *b, const char *lock, const char *head, const char *ends,
+                     struct model_section *out);
+
+#endif

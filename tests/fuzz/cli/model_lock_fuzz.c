@@ -1,0 +1,24 @@
+/* A section that is read from any models.lock reads the same from its own text. */
+#include "cli/packages/model_lock.h"
+#include "common/check.h"
+
+#include <string.h>
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct project p = {.arena = {.bytes_max = SIZE_MAX / 2}};
+    struct build b = {.project = &p};
+    struct model_section first, second;
+    const char *lock = size > 0 ? arena_text(&p.arena, (const char *)data, size) : NULL;
+    if (model_lock_find(&b, lock, "a/b", " \n", &first)) {
+        CHECK(model_lock_find(&b, first.text, "a/b", " \n", &second));
+        CHECK(strcmp(first.text, second.text) == 0 && first.count == second.count);
+        for (size_t i = 0; i < first.count; i++) {
+            CHECK(first.files[i].sha256 == NULL || strlen(first.files[i].sha256) == 64);
+        }
+    }
+    arena_close(&p.arena);
+    return 0;
+}
