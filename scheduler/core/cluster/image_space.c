@@ -260,6 +260,27 @@ static struct status nodes_check(const struct core *c, const struct space_reques
         needed, capacity, share_note(r, largest));
 }
 
+/* Also names a quota that is too small, so that an operator learns of both limits at once. */
+static struct status disks_check(const struct core *c, const struct space_request *r,
+                                 struct errmsg *msg)
+{
+    struct status s = stores_check(c, r, msg);
+    if (status_is_ok(s)) {
+        s = nodes_check(c, r, msg);
+    }
+    if (status_is_ok(s) || r->space[0] == '\0') {
+        return s;
+    }
+    const uint64_t quota_bytes = image_space_use(c, r->space).bound;
+    if (r->bytes <= quota_bytes) {
+        return s;
+    }
+    char quota[READABLE_BYTES];
+    readable_bytes(quota_bytes, quota);
+    return status_prefix(msg, s, "neither the quota of namespace %s (%s) nor the disks suffice",
+                         r->space, quota);
+}
+
 /* staying: the bytes of the namespace that cannot give way. */
 static struct status quota_refuse(const struct space_request *r, uint64_t quota_bytes,
                                   uint64_t staying, struct errmsg *msg)
@@ -315,8 +336,7 @@ struct status image_space_plan(const struct core *c, struct core_time now,
     out->count = 0;
     /* Later on, the upload finds out which chunks the stores really lack. */
     if (is_early) {
-        TRY(stores_check(c, r, msg));
-        TRY(nodes_check(c, r, msg));
+        TRY(disks_check(c, r, msg));
     }
     if (r->space[0] == '\0') {
         return status_ok();

@@ -330,6 +330,9 @@ static void the_leader_and_a_quorum_must_be_large_enough(void **state)
     expect_part(before_download(9), "scheduler s2 can hold 8Gi in all");
     schedulers_hold(40, 8, 0);
     assert_string_equal(before_download(9), "");
+    ALICE_DOES(w, SETTING, setting, .key = "namespaces.images", .value = "1Gi");
+    expect_part(before_download(41),
+                "neither the quota of namespace a (1Gi) nor the disks suffice");
 }
 
 static void some_node_must_be_large_enough(void **state)
