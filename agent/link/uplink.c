@@ -674,6 +674,6 @@ void uplink_close(struct uplink *u, void (*closed)(void *data), void *data)
     while (u->requests != NULL) {
         request_end(u, u->requests, status_of(STATUS_CANCELED), NULL);
     }
-    uplink_chunks_close(&u->chunks);
     link_hub_close(u->hub, on_hub_closed, u);
+    uplink_chunks_close(&u->chunks);
 }

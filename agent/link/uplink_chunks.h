@@ -20,7 +20,7 @@ struct uplink_chunks {
 /* False: the message must go over the link. address is the peer's. */
 bool uplink_chunks_take(struct uplink_chunks *c, uint64_t peer, const char *address,
                         const struct message *m);
-/* No reply follows. */
+/* Call it right after link_hub_close, as lane_puts_close asks. No reply follows. */
 void uplink_chunks_close(struct uplink_chunks *c);
 
 #endif

@@ -39,7 +39,9 @@ typedef void (*lane_put_done)(void *data, const struct lane_put_tag *tag, bool s
 /* NULL: out of memory. */
 struct lane_puts *lane_puts_open(uv_loop_t *loop, struct link_hub *hub, lane_put_done done,
                                  void *data);
-/* Ends the threads, and calls `done` no more. The loop's next turn frees the rest. NULL is fine. */
+/* Ends the threads, and calls `done` no more. The loop's next turn frees the rest. NULL is fine.
+ * If the hub has an `allow` function, call link_hub_close first: a thread that dials would wait for
+ * the loop, while the loop waits here. */
 void lane_puts_close(struct lane_puts *p);
 
 /* Copies the put. False: it is not taken, because its ticket or a recent dial has failed, or too
