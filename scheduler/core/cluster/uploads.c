@@ -35,6 +35,7 @@ struct uploader {
 
 struct uploads {
     uint64_t store_bytes, store_bytes_max;
+    bool store_is_estimate;
     uint64_t collect_us; /* no collection is proposed before */
     uint64_t layers_us;  /* when to look for unused layers */
     bool evicting, has_hits;
@@ -50,6 +51,12 @@ void uploads_store(struct core *c, uint64_t bytes, uint64_t bytes_max)
     }
     c->uploads->store_bytes = bytes;
     c->uploads->store_bytes_max = bytes_max;
+}
+
+void uploads_store_estimated(struct core *c, bool is_estimate)
+{
+    CHECK(c->uploads != NULL);
+    c->uploads->store_is_estimate = is_estimate;
 }
 
 uint64_t uploads_available(const struct core *c)
@@ -423,7 +430,8 @@ void uploads_tick(struct core *c, struct core_time now)
     const struct catalog_image *list = c->catalog.images.images == NULL
                                            ? NULL
                                            : image_uses_evictable(&c->catalog, NULL, now.unix_ms);
-    const uint64_t over = excess(all->store_bytes, all->store_bytes_max / 100 * CACHE_PERCENT_MAX);
+    const uint64_t cache_max = all->store_bytes_max / 100 * CACHE_PERCENT_MAX;
+    const uint64_t over = all->store_is_estimate ? 0 : excess(all->store_bytes, cache_max);
     if (list == NULL) {
         return;
     }

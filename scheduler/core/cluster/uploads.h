@@ -31,6 +31,8 @@ static inline uint64_t uploads_period_ms(struct core_time now)
 
 /* Reports the bytes that are stored or reserved in the chunk store, and its capacity. */
 void uploads_store(struct core *c, uint64_t bytes, uint64_t bytes_max);
+/* Says whether those bytes are only a high estimate, which is no reason to evict layers. */
+void uploads_store_estimated(struct core *c, bool is_estimate);
 /* The free bytes of that report. */
 uint64_t uploads_available(const struct core *c);
 /* Judges and counts a user's chunks that the store lacks. LIMIT names the namespace and its bound;

@@ -96,6 +96,7 @@ void chunks_report(struct server *s)
     const uint64_t disk = chunk_store_disk_available(s->chunks);
     const uint64_t usable = disk - disk / OVERHEAD_PART;
     const uint64_t pending = chunk_queue_bytes(s) + space->reserved_bytes;
+    const bool is_estimate = !chunk_store_is_counted(s->chunks);
     space->bytes = chunk_store_bytes(s->chunks);
     space->limit_bytes = s->config->chunk_bytes_max;
     space->disk_is_smaller = usable < less(space->limit_bytes, space->bytes);
@@ -103,6 +104,7 @@ void chunks_report(struct server *s)
     space->available_bytes = less(capacity, space->bytes + pending);
     s->storage.report.chunks_capacity_bytes = capacity;
     uploads_store(s->core, space->bytes + pending, capacity);
+    uploads_store_estimated(s->core, is_estimate);
 }
 
 static struct status refuse(const struct server *s, uint64_t bytes, struct errmsg *msg)

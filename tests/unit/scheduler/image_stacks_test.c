@@ -368,6 +368,10 @@ static void a_full_store_evicts_steps_but_no_saved_sandbox(void **state)
     world_commit(w);
     assert_string_equal(stored(), "1245");
     uploads_store(w->core, 71 * KIB, 100 * KIB);
+    uploads_store_estimated(w->core, true);
+    grace_passes();
+    assert_string_equal(stored(), "1245");
+    uploads_store_estimated(w->core, false);
     grace_passes();
     assert_string_equal(stored(), "125");
     collect();
