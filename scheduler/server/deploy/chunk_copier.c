@@ -15,6 +15,7 @@ enum {
     RUN_CHUNKS = 64,
     BATCH_CHUNKS = 16, /* written together */
     SILENCE_MS = 8000,
+    QUICK_US = 4 * 1000000,  /* for a run */
     IDLE_US = 2 * 1000000,   /* until an unused lane is closed */
     PAUSE_US = 30 * 1000000, /* after a failed lane, in which messages carry the chunks */
 };
@@ -24,15 +25,15 @@ struct worker {
     struct server *server;
     struct offload offload;
     bool busy;
-    uint64_t idle_since_us;
-    uint64_t session; /* to the source; the lane ends with it */
+    uint64_t since_us; /* busy or idle */
+    uint64_t session;  /* to the source; the lane ends with it */
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct lane_target target;
     atomic_bool canceled;
     struct lane *lane;
     bool redials;            /* The lane leads to an earlier source. */
     struct chunk_copy *copy; /* NULL: the thread only closes the lane */
-    size_t first, count, held_count;
+    size_t first, count, held_count, fetched_count;
     struct status status; /* LIMIT: the store is full; otherwise of the lane */
     struct errmsg msg;
 };
@@ -40,6 +41,7 @@ struct worker {
 struct chunk_copier {
     struct lanes *lanes;
     struct worker workers[WORKERS];
+    size_t width;              /* So many workers, from the first on, begin runs. */
     struct chunk_copy *copies; /* in the order of their turns */
     uint64_t pause_until_us[OUTBOUND_MAX];
     void (*stopped)(struct server *s);
@@ -74,6 +76,7 @@ static struct status batch_store(struct worker *w, struct batch *b)
     for (size_t i = 0; i < b->count; i++) {
         if (status_is_ok(b->writes[i].status)) {
             held_set(w, b->places[i]);
+            w->fetched_count++;
         } else if (b->writes[i].status.code == STATUS_LIMIT) {
             s = b->writes[i].status;
             w->msg = b->writes[i].msg;
@@ -176,12 +179,25 @@ static void failure_take(struct worker *w, struct chunk_copy *copy)
     }
 }
 
+/* A deploy's query waits for the end of a run, and the deploy fails after DEPLOY_TIMEOUT_MS without
+ * an answer. On a slow network, many runs at once would each take longer than that. */
+static void width_adapt(struct chunk_copier *c, const struct worker *w, uint64_t took_us)
+{
+    if (took_us > QUICK_US && c->width > 1) {
+        c->width--;
+    } else if (took_us <= QUICK_US && w->fetched_count > RUN_CHUNKS / 2 && c->width < WORKERS) {
+        c->width++;
+    }
+}
+
 static void on_done(void *data)
 {
     struct worker *w = data;
+    const uint64_t now_us = server_now(w->server).mono_us, took_us = now_us - w->since_us;
     w->busy = false;
-    w->idle_since_us = server_now(w->server).mono_us;
+    w->since_us = now_us;
     if (w->copy != NULL) {
+        width_adapt(w->server->chunk_copier, w, took_us);
         w->copy->running--;
         w->copy->held_count += w->held_count;
         if (!status_is_ok(w->status)) {
@@ -195,7 +211,8 @@ static void worker_start(struct worker *w, struct chunk_copy *copy)
 {
     w->busy = true;
     w->copy = copy;
-    w->held_count = 0;
+    w->since_us = server_now(w->server).mono_us;
+    w->held_count = w->fetched_count = 0;
     w->status = status_fail(&w->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     w->offload = (struct offload){.work = on_thread, .done = on_done, .data = w};
     /* Only the first async handle of a loop needs a descriptor, and uv_loop_init makes it. */
@@ -260,7 +277,7 @@ static struct chunk_copy *copy_finished(const struct server *s)
 static void runs_start(struct server *s)
 {
     struct chunk_copier *c = s->chunk_copier;
-    for (struct worker *w = c->workers; w < c->workers + WORKERS; w++) {
+    for (struct worker *w = c->workers; w < c->workers + c->width; w++) {
         struct chunk_copy *copy = w->busy ? NULL : copy_next(s);
         if (copy != NULL) {
             run_start(w, copy);
@@ -278,7 +295,7 @@ static void advance(struct server *s)
     runs_start(s);
     bool busy = false;
     for (struct worker *w = c->workers; w < c->workers + WORKERS; w++) {
-        const bool expired = s->closing || server_now(s).mono_us >= w->idle_since_us + IDLE_US;
+        const bool expired = s->closing || server_now(s).mono_us >= w->since_us + IDLE_US;
         if (!w->busy && w->lane != NULL && expired) {
             worker_start(w, NULL);
         }
@@ -349,6 +366,7 @@ struct status chunk_copier_open(struct server *s, struct errmsg *msg)
     if (s->chunk_copier == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    s->chunk_copier->width = 1;
     for (size_t i = 0; i < WORKERS; i++) {
         s->chunk_copier->workers[i].server = s;
     }

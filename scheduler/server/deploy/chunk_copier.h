@@ -1,5 +1,6 @@
 /* Copies chunks from another scheduler over lanes. Each lane has a thread, which fetches, verifies,
- * encrypts and writes a run of chunks at a time. Copies take turns run by run.
+ * encrypts and writes a run of chunks at a time. Copies take turns run by run. Lanes are added
+ * while the runs are quick.
  *
  *     chunk_copier_add -> runs, on threads -> done, on the loop
  *

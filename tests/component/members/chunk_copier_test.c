@@ -17,7 +17,8 @@ static struct fixture {
     char chunks[COUNT][BYTES];
     struct digest digests[COUNT];
     size_t absent, damaged; /* the chunks that the leader treats so */
-    atomic_uint requests;
+    atomic_uint requests, lanes;
+    uint64_t request_us; /* The follower's clock advances so much with each request. */
     atomic_bool admits_nobody, is_silent;
     bool answered, stopped;
     struct digest missing[COUNT];
@@ -29,6 +30,13 @@ static struct fixture {
 bool test_decide(struct server *s) __asm__("__wrap_chunk_encryption_decide");
 void test_send(struct server *s, struct session *to,
                const struct message *m) __asm__("__wrap_session_send");
+struct core_time test_now(const struct server *s) __asm__("__wrap_server_now");
+
+struct core_time test_now(const struct server *s)
+{
+    (void)s;
+    return (struct core_time){.mono_us = f.requests * f.request_us};
+}
 
 bool test_decide(struct server *s)
 {
@@ -78,6 +86,7 @@ static void serve(void *data, struct lane *l)
 {
     (void)data;
     struct status s = status_ok();
+    f.lanes++;
     while (status_is_ok(s)) {
         s = request_serve(l);
     }
@@ -171,6 +180,22 @@ static void announced_chunks_are_not_copied_again(void **state)
     assert_int_equal(f.requests, COUNT);
 }
 
+static void quick_runs_add_lanes(void **state)
+{
+    (void)state;
+    ask();
+    assert_true(f.lanes > 1);
+}
+
+static void a_slow_network_gets_one_lane(void **state)
+{
+    (void)state;
+    f.request_us = 100 * 1000;
+    ask();
+    assert_int_equal(f.missing_count, 0);
+    assert_int_equal(f.lanes, 1);
+}
+
 static void absent_and_damaged_chunks_stay_missing(void **state)
 {
     (void)state;
@@ -241,6 +266,8 @@ int main(void)
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
     const struct CMUnitTest tests[] = {
         TEST(announced_chunks_are_not_copied_again),
+        TEST(quick_runs_add_lanes),
+        TEST(a_slow_network_gets_one_lane),
         TEST(absent_and_damaged_chunks_stay_missing),
         TEST(a_full_store_gives_its_reason),
         TEST(messages_take_over_after_a_refused_lane),
