@@ -268,17 +268,21 @@ struct status lane_answer_write(struct lane *l, enum status_code code, enum lane
     return lane_send(l, body, msg);
 }
 
-/* The text comes from the peer, so only printable characters are kept. */
+void lane_text_clean(char *text, size_t size)
+{
+    for (size_t i = 0; i < size; i++) {
+        if (text[i] < ' ' || text[i] > '~') {
+            text[i] = '?';
+        }
+    }
+}
+
 static struct status refusal_read(struct lane *l, const struct lane_answer *answer,
                                   struct errmsg *msg)
 {
     char text[ERRMSG_BYTES_MAX] = "";
     TRY(lane_read(l, (uint8_t *)text, answer->size, msg));
-    for (uint32_t i = 0; i < answer->size; i++) {
-        if (text[i] < ' ' || text[i] > '~') {
-            text[i] = '?';
-        }
-    }
+    lane_text_clean(text, answer->size);
     (void)status_fail(msg, answer->code, "%s", answer->size > 0 ? text : status_text(answer->code));
     return status_ok();
 }

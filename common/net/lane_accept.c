@@ -45,7 +45,8 @@ struct status lane_accept(struct link *from, struct errmsg *msg)
     struct link_hub *hub = from->hub;
     const struct lane_service *service = &hub->lane_service;
     if (service->admits == NULL || !service->admits(service->data, &from->peer)) {
-        return status_fail(msg, STATUS_DENIED, "this peer may not have a lane");
+        return status_fail(msg, STATUS_DENIED, "%s %s may not have a lane",
+                           role_name(from->peer.role), from->peer.name.text);
     }
     if (!lanes_have_capacity(hub->lanes, &from->peer)) {
         return status_fail(msg, STATUS_LIMIT, "too many lanes are open");

@@ -1,6 +1,7 @@
 #include "common/net/lane_internal.h"
 
 #include "common/check.h"
+#include "common/net/frame.h"
 #include "common/net/resolver.h"
 
 #include <errno.h>
@@ -42,17 +43,47 @@ static struct status socket_connect(struct lane *l, const struct addrinfo *to, s
     return status_ok();
 }
 
-/* A program without lanes treats the connection as a link, and begins with a frame. */
+/* Reads the rest of the frame that `reader` has begun. */
+static struct status reason_read(struct lane *l, struct frame_reader *reader,
+                                 char out[FRAME_BYE_BYTES_MAX + 1])
+{
+    struct frame frame;
+    bool is_whole = false;
+    uint8_t byte;
+    TRY(frame_reader_next(reader, &frame, &is_whole, NULL));
+    while (!is_whole) {
+        TRY(lane_read(l, &byte, 1, NULL));
+        frame_reader_feed(reader, bytes_of(&byte, 1));
+        TRY(frame_reader_next(reader, &frame, &is_whole, NULL));
+    }
+    if (frame.kind != FRAME_BYE || frame.payload.size == 0) {
+        (void)snprintf(out, FRAME_BYE_BYTES_MAX + 1, "it is too old");
+        return status_ok();
+    }
+    CHECK(frame.payload.size <= FRAME_BYE_BYTES_MAX);
+    memcpy(out, frame.payload.data, frame.payload.size);
+    out[frame.payload.size] = '\0';
+    lane_text_clean(out, frame.payload.size);
+    return status_ok();
+}
+
+/* A peer that serves no lane treats the connection as a link, and begins with a frame: a farewell
+ * with the reason, or a heartbeat if the peer does not know lanes. */
 static struct status greeting_read(struct lane *l, struct errmsg *msg)
 {
     uint8_t greeting[LANE_GREETING_BYTES];
     TRY(lane_read(l, greeting, sizeof greeting, msg));
-    if (memcmp(greeting, LANE_GREETING, sizeof greeting) != 0) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "%s %s offers no lane: it is too old or too busy",
-                           role_name(l->peer.role), l->peer.name.text);
+    if (memcmp(greeting, LANE_GREETING, sizeof greeting) == 0) {
+        return status_ok();
     }
-    return status_ok();
+    char reason[FRAME_BYE_BYTES_MAX + 1];
+    struct frame_reader reader;
+    frame_reader_init(&reader, FRAME_BYE_BYTES_MAX);
+    frame_reader_feed(&reader, bytes_of(greeting, sizeof greeting));
+    const bool has_reason = status_is_ok(reason_read(l, &reader, reason));
+    frame_reader_close(&reader);
+    return status_fail(msg, STATUS_UNSUPPORTED, "%s %s offers no lane: %s", role_name(l->peer.role),
+                       l->peer.name.text, has_reason ? reason : "it gives no reason");
 }
 
 static struct status lane_establish(struct lane *l, const struct addrinfo *to,

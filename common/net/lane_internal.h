@@ -67,6 +67,8 @@ NODISCARD struct status lane_handshake(struct lane *l, struct errmsg *msg);
 NODISCARD struct status lane_read(struct lane *l, uint8_t *out, size_t size, struct errmsg *msg);
 /* Sends the bytes, and all that was queued before. */
 NODISCARD struct status lane_send(struct lane *l, struct bytes plain, struct errmsg *msg);
+/* Replaces the unprintable characters of a peer's text. */
+void lane_text_clean(char *text, size_t size);
 
 /* ---- lanes.c ---- */
 

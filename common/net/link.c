@@ -358,17 +358,28 @@ static void link_refused(struct link *l, enum refusal kind, const char *reason)
     hub_work(l->hub, l);
 }
 
-/* False: the peer gets no lane, and text says why. */
-static bool lane_begin(struct link *l, char text[LINK_REASON_BYTES])
+/* Tells a secured peer why it is refused. */
+static void link_turn_away(struct link *l, enum refusal kind, const char *reason)
+{
+    const struct bytes text = bytes_of(reason, strnlen(reason, FRAME_BYE_BYTES_MAX));
+    if (!status_is_ok(append_frame(l, FRAME_BYE, &text, 1, text.size))) {
+        link_end(l, status_of(STATUS_NOMEM), "out of memory");
+        return;
+    }
+    hub_refuse(l->hub, kind, l->address, reason);
+    link_leave(l, refusal_status(kind), reason);
+}
+
+static void lane_begin(struct link *l)
 {
     struct errmsg msg = {.text = ""};
-    if (!status_is_ok(lane_accept(l, &msg))) {
-        (void)snprintf(text, LINK_REASON_BYTES, "%.*s", LINK_REASON_BYTES - 1, msg.text);
-        return false;
+    const struct status s = lane_accept(l, &msg);
+    if (!status_is_ok(s)) {
+        link_turn_away(l, s.code == STATUS_DENIED ? REFUSAL_IDENTITY : REFUSAL_LIMIT, msg.text);
+        return;
     }
     l->lane_busy = true;
     link_move(l, LINK_LANE);
-    return true;
 }
 
 /* Both sides begin with a frame: a heartbeat, or why there is no room. */
@@ -377,17 +388,12 @@ static void link_secured(struct link *l)
     char text[LINK_REASON_BYTES] = "";
     l->secured = true;
     l->peer = l->tls.check.peer;
-    const bool asks_for_lane = lane_is_asked(l);
-    if (asks_for_lane && lane_begin(l, text)) {
-        return;
-    }
-    bool room = !asks_for_lane && (l->dialled || lobby_member(l, text));
-    const struct bytes part = bytes_of(text, strlen(text));
-    if (!status_is_ok(append_frame(l, room ? FRAME_HEARTBEAT : FRAME_BYE, &part, 1, part.size))) {
+    if (lane_is_asked(l)) {
+        lane_begin(l);
+    } else if (!l->dialled && !lobby_member(l, text)) {
+        link_turn_away(l, REFUSAL_LIMIT, text);
+    } else if (!status_is_ok(append_frame(l, FRAME_HEARTBEAT, NULL, 0, 0))) {
         link_end(l, status_of(STATUS_NOMEM), "out of memory");
-    } else if (!room) {
-        hub_refuse(l->hub, REFUSAL_LIMIT, l->address, text);
-        link_leave(l, status_of(STATUS_LIMIT), text);
     }
 }
 

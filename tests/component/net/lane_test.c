@@ -256,6 +256,9 @@ static void a_peer_that_is_not_admitted_gets_no_lane(void **state)
     struct rig *r = *state;
     r->admits_nobody = true;
     assert_int_equal(step(r, dial), STATUS_UNSUPPORTED);
+    assert_non_null(strstr(r->msg.text, "may not have a lane"));
+    assert_int_equal(link_hub_stats(r->f.server.hub).refused_identity, 1);
+    assert_int_equal(link_hub_stats(r->f.server.hub).refused_limit, 0);
     assert_int_equal(r->serving, 0);
 }
 
@@ -347,6 +350,8 @@ static void a_peer_has_a_bounded_number_of_lanes(void **state)
     }
     r->lane = NULL;
     assert_int_equal(step(r, dial), STATUS_UNSUPPORTED);
+    assert_string_equal(r->msg.text, "scheduler s1 offers no lane: too many lanes are open");
+    assert_int_equal(link_hub_stats(r->f.server.hub).refused_limit, 1);
     for (size_t i = 0; i < LANES_OF_PEER_MAX; i++) {
         lane_close(open[i]);
     }

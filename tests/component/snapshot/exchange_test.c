@@ -196,8 +196,12 @@ static void only_agents_get_a_lane(void **state)
         snapshot_exchange_consider(other.exchange, &e->nodes.start);
         NODES_UNTIL(&e->nodes,
                     !snapshot_exchange_expects(other.exchange, &e->nodes.start.revision));
-        node_expect(&other.node, -1,
-                    "it could not be fetched: agent n1 offers no lane: it is too old or too busy");
+        char why[128];
+        (void)snprintf(
+            why, sizeof why,
+            "it could not be fetched: agent n1 offers no lane: %s %s may not have a lane", roles[i],
+            roles[i]);
+        node_expect(&other.node, -1, why);
         agent_down(&other);
     }
 }
