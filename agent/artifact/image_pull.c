@@ -233,7 +233,8 @@ static void run_from_source(struct worker *w)
     route_close(&w->source);
 }
 
-/* The worker stays with a scheduler until that one lacks a chunk or fails. */
+/* The worker stays with a scheduler until that one lacks a chunk or fails. A busy scheduler refuses
+ * further lanes, so a failure only keeps the workers from dialling it again. */
 static void run_from_schedulers(struct worker *w)
 {
     struct image_pull *p = w->pull;
@@ -242,8 +243,9 @@ static void run_from_schedulers(struct worker *w)
         struct errmsg msg = {.text = ""};
         struct status refusal;
         atomic_bool *has_left = &p->has_left_scheduler[w->scheduler_index];
+        const bool may_ask = w->scheduler.lane != NULL || !*has_left;
         const bool has_failed =
-            !*has_left && !status_is_ok(run_fetch(w, &w->scheduler, &refusal, &msg));
+            may_ask && !status_is_ok(run_fetch(w, &w->scheduler, &refusal, &msg));
         if (has_failed && !atomic_exchange(has_left, true) && !p->is_stopped) {
             LOG_WARN("cannot fetch an image on a scheduler's lanes",
                      LOG_STR("scheduler", w->scheduler.target.expect.name.text),
@@ -256,6 +258,24 @@ static void run_from_schedulers(struct worker *w)
         w->scheduler_index = (w->scheduler_index + 1) % count;
         w->scheduler = scheduler_route(p, w->scheduler_index);
     }
+}
+
+/* A worker that can dial no scheduler would take all further runs from the workers that have a
+ * lane. The last worker stays, to copy what the node has already. */
+static bool worker_retires(struct image_pull *p)
+{
+    bool can_dial = false;
+    for (uint32_t i = 0; i < p->senders.schedulers_count; i++) {
+        can_dial = can_dial || !p->has_left_scheduler[i];
+    }
+    if (can_dial || p->senders.schedulers_count == 0) {
+        return false;
+    }
+    lock(p);
+    const bool retires = p->unretired > 1;
+    p->unretired -= retires;
+    unlock(p);
+    return retires;
 }
 
 static bool run_take(struct worker *w)
@@ -283,6 +303,9 @@ static void *worker_run(void *data)
         }
         if (!run_is_complete(w)) {
             run_from_schedulers(w);
+        }
+        if (!run_is_complete(w) && worker_retires(p)) {
+            break;
         }
     }
     route_close(&w->source);
@@ -442,7 +465,7 @@ static uint32_t workers_start(struct image_pull *p, struct worker workers[IMAGE_
             break;
         }
     }
-    p->running = count;
+    p->running = p->unretired = count;
     unlock(p);
     return count;
 }

@@ -50,7 +50,7 @@ struct image_pull {
 
     pthread_mutex_t lock; /* of the rest */
     pthread_cond_t ended;
-    uint32_t running;
+    uint32_t running, unretired; /* workers */
     struct status failure;
     struct errmsg why;
 };

@@ -11,6 +11,7 @@
 #include "tests/lib/test_pki.h"
 
 #include <arpa/inet.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -405,6 +406,107 @@ static void agents_close_in_the_middle_of_a_fetch(void **state)
     assert_false(e->n1.done || e->n2.done);
 }
 
+/* ---- A scheduler that serves only its first lane ---- */
+
+enum { BUSY_RUNS = 8, BUSY_CHUNKS = BUSY_RUNS * IMAGE_PULL_RUN_CHUNKS, BUSY_CHUNK_BYTES = 4096 };
+
+struct busy {
+    const uint8_t *image;
+    struct image_part part;
+    struct image_pull pull;
+    struct status pulled;
+    atomic_uint lanes;
+    atomic_bool is_done;
+};
+
+static bool busy_admits(void *data, const struct identity *peer)
+{
+    (void)data;
+    return peer->role == ROLE_AGENT;
+}
+
+static struct status busy_answer(const struct busy *b, struct lane *l)
+{
+    struct lane_request request;
+    struct buffer unused = {0};
+    TRY(lane_request_read(l, &request, &unused, NULL));
+    return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE,
+                             bytes_of(b->image + request.offset, request.size), NULL);
+}
+
+/* The first lane begins once the pull knows that the second lane has failed. */
+static void busy_serve(void *data, struct lane *l)
+{
+    struct busy *b = data;
+    if (b->lanes++ > 0) {
+        return;
+    }
+    while (!b->pull.has_left_scheduler[0]) {
+        (void)poll(NULL, 0, 1);
+    }
+    struct status s = status_ok();
+    while (status_is_ok(s)) {
+        s = busy_answer(b, l);
+    }
+}
+
+static void busy_pull(void *data)
+{
+    struct busy *b = data;
+    struct errmsg msg = {""};
+    b->pulled = image_pull_run(&b->pull, &msg);
+    b->is_done = true;
+}
+
+static void busy_part_prepare(struct busy *b, const struct images *e)
+{
+    struct image_chunk *chunks = mem_must(mem_zalloc(BUSY_CHUNKS, sizeof *chunks));
+    for (uint64_t i = 0; i < BUSY_CHUNKS; i++) {
+        chunks[i] = (struct image_chunk){.offset = i * BUSY_CHUNK_BYTES, .size = BUSY_CHUNK_BYTES};
+        const struct bytes data = bytes_of(b->image + chunks[i].offset, BUSY_CHUNK_BYTES);
+        assert_true(status_is_ok(digest_of(&data, 1, &chunks[i].digest)));
+    }
+    image_part_init(&b->part, image_store_folder(e->n2.store), NULL, &e->id);
+    b->part.map =
+        (struct image_map){(uint64_t)BUSY_CHUNKS * BUSY_CHUNK_BYTES, true, chunks, BUSY_CHUNKS};
+    assert_true(status_is_ok(image_part_prepare(&b->part, NULL)));
+}
+
+static void a_failed_lane_leaves_the_further_runs_to_an_open_lane(void **state)
+{
+    struct images *e = *state;
+    struct busy b = {.image = e->image};
+    struct agent s1 = {0};
+    test_certificate_for(&s1.certificate, &e->ca, "skep://test/scheduler/s1");
+    const struct tls_identity own = test_identity(&e->ca, &s1.certificate);
+    const struct link_events events = {
+        .on_open = on_link_open, .on_message = on_link_message, .on_close = on_link_close};
+    uint16_t port = 0;
+    assert_true(status_is_ok(link_hub_open(&s1.hub, &e->nodes.loop, &own, NULL, &events, NULL)));
+    link_hub_serve_lanes(s1.hub, &(struct lane_service){&b, busy_admits, busy_serve});
+    assert_true(status_is_ok(link_hub_listen(s1.hub, "127.0.0.1:0", &port, NULL)));
+    struct image_senders from = {.lanes = link_hub_lanes(e->n2.hub),
+                                 .schedulers = {{.name = {"s1"}}},
+                                 .schedulers_count = 1};
+    (void)snprintf(from.schedulers[0].address, sizeof from.schedulers[0].address, "127.0.0.1:%u",
+                   port);
+    busy_part_prepare(&b, e);
+    image_pull_init(&b.pull, &b.part, &from, 2);
+
+    uv_thread_t thread;
+    assert_int_equal(uv_thread_create(&thread, busy_pull, &b), 0);
+    NODES_UNTIL(&e->nodes, b.is_done);
+    assert_int_equal(uv_thread_join(&thread), 0);
+    assert_int_equal(b.pulled.code, STATUS_OK);
+    assert_int_equal(b.part.bytes, (BUSY_CHUNKS - IMAGE_PULL_RUN_CHUNKS) * BUSY_CHUNK_BYTES);
+
+    link_hub_close(s1.hub, on_closed, &s1);
+    NODES_UNTIL(&e->nodes, s1.closed == 1);
+    image_pull_close(&b.pull);
+    image_part_close(&b.part);
+    test_certificate_close(&s1.certificate);
+}
+
 int main(void)
 {
 #define IMAGE_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -421,6 +523,8 @@ int main(void)
         HALFWAY_TEST(a_source_closes_the_lanes_of_a_revoked_agent),
         HALFWAY_TEST(an_agent_leaves_a_revoked_source),
         HALFWAY_TEST(agents_close_in_the_middle_of_a_fetch),
+        cmocka_unit_test_setup_teardown(a_failed_lane_leaves_the_further_runs_to_an_open_lane,
+                                        setup_empty, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
