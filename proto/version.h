@@ -54,7 +54,8 @@
  * a function's binding names its revisions, routed calls, the logs of dead letters, logs in the
  * journal. 17: the keys of layers, install scripts, images in registries, shared volumes, the
  * leases of attempts. 18: holds, resources.terminal. 19: deploys and builds in the cluster.
- * 20: limits above requests, stacks of layers, models as packages. 21: invited users. */
+ * 20: limits above requests, stacks of layers, models as packages. 21: invited users, lanes,
+ * layers that their lists name, images over 32 GiB, prefetches, quotas that follow the disks. */
 enum { VERSION_LATEST = 21 };
 
 struct version_range {
