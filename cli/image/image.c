@@ -270,7 +270,7 @@ static struct status pack(struct build *b, struct errmsg *msg)
     args[count] = b->root;
     struct tree_drain *drain = tree_drain_start(b->root, b->unpack.owners);
     const struct status packed = process_run(args, msg);
-    TRY(tree_drain_finish(drain, msg));
+    TRY(tree_drain_finish(drain, status_is_ok(packed) ? b->file : NULL, msg));
     TRY(packed);
     if (b->use != IMAGE_OF_LAYER) {
         AUTO_CLOSE int fd = open(b->file, O_RDWR | O_CLOEXEC);

@@ -32,6 +32,7 @@ struct tree_drain {
     struct owners *owners;
     struct drained_file *files; /* the large files that have one name */
     uint64_t packed_bytes;      /* an estimate for the whole tree */
+    size_t large_names;         /* the names of all large files */
     int events, stop;
     pthread_t thread;
 };
@@ -67,6 +68,7 @@ static void files_collect(struct tree_drain *d, const char *tree)
         }
         const struct stat *st = e->fts_statp;
         d->packed_bytes += (uint64_t)st->st_size / st->st_nlink + EROFS_BLOCK_BYTES;
+        d->large_names += st->st_size >= FILE_BYTES_MIN;
         if (st->st_size >= FILE_BYTES_MIN && st->st_nlink == 1) {
             file_add(d, e);
         }
@@ -156,14 +158,55 @@ static struct status deleted_replace(const struct tree_drain *d, struct errmsg *
     return status_ok();
 }
 
-struct status tree_drain_finish(struct tree_drain *d, struct errmsg *msg)
+struct census {
+    struct erofs image;
+    size_t large_names;
+};
+
+/* The unpacker has bounded the depth. */
+static struct status entry_count(void *data, const char *name, const struct erofs_inode *n)
+{
+    struct census *c = data;
+    (void)name;
+    c->large_names += S_ISREG(n->mode) && n->bytes >= FILE_BYTES_MIN;
+    return S_ISDIR(n->mode) ? erofs_list(&c->image, n, entry_count, c) : status_ok();
+}
+
+/* mkfs.erofs cannot notice a file that was deleted before it listed the directory. */
+static struct status image_check(const struct tree_drain *d, const char *image, struct errmsg *msg)
+{
+    struct census c = {.large_names = 0};
+    struct erofs_inode root = {0};
+    AUTO_CLOSE int fd = open(image, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return file_error(msg, "open", image);
+    }
+    TRY(erofs_open(&c.image, fd, &root, msg));
+    TRY(erofs_list(&c.image, &root, entry_count, &c));
+    if (c.large_names != d->large_names) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "another program, such as a virus scanner, read the unpacked image "
+                           "while it was packed; try again, or free as much disk space as the "
+                           "image's size");
+    }
+    return status_ok();
+}
+
+static struct status packed_finish(const struct tree_drain *d, const char *image,
+                                   struct errmsg *msg)
+{
+    TRY(image_check(d, image, msg));
+    return deleted_replace(d, msg);
+}
+
+struct status tree_drain_finish(struct tree_drain *d, const char *image, struct errmsg *msg)
 {
     if (d == NULL) {
         return status_ok();
     }
     CHECK(eventfd_write(d->stop, 1) == 0);
     CHECK(pthread_join(d->thread, NULL) == 0);
-    const struct status s = deleted_replace(d, msg);
+    const struct status s = image != NULL ? packed_finish(d, image, msg) : status_ok();
     drain_free(d);
     return s;
 }
