@@ -209,6 +209,21 @@ static void equal_files_share_their_chunks_wherever_they_lie(void **state)
     image_built_close(&other);
 }
 
+/* Each file is just large enough to be aligned, and ends just after a chunk. */
+static void the_padding_of_many_files_is_bounded(void **state)
+{
+    enum { FILES = 16, FILE_BYTES = (1 << 20) + 1 };
+    struct fixture *f = *state;
+    folder_put(&f->folder, "tree");
+    for (int i = 0; i < FILES; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "tree/%d", i);
+        file_put(&f->folder, name, f->weights, FILE_BYTES, 0644);
+    }
+    assert_int_equal(build(f, "entry", &f->layer), STATUS_OK);
+    assert_in_range(f->layer.bytes, FILES * FILE_BYTES, FILES * FILE_BYTES / 4 * 5 + (768 << 10));
+}
+
 static void a_users_file_is_read_in_place(void **state)
 {
     struct fixture *f = *state;
@@ -360,6 +375,7 @@ int main(void)
         TEST(a_layer_has_its_files_without_a_copy),
         TEST(the_digest_of_a_layer_is_stable),
         TEST(equal_files_share_their_chunks_wherever_they_lie),
+        TEST(the_padding_of_many_files_is_bounded),
         TEST(a_users_file_is_read_in_place),
         TEST(a_file_that_changes_is_named),
         TEST(a_damaged_entry_of_the_cache_is_noticed),
