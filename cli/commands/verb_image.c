@@ -96,7 +96,7 @@ static int import_run(struct image_upload *im, struct image_built *image)
         if (im->client == NULL) {
             return code;
         }
-        s = registry_image_build(source, im->client, im->space, image, &msg);
+        s = registry_image_build(source, im->client, im->space, im->name, image, &msg);
     } else {
         s = image_build(source, IMAGE_IMPORTED, image, &msg);
     }

@@ -54,6 +54,11 @@ static uint64_t missing_bytes(const char *function)
     return strcmp(deploy.function.text, function) == 0 ? deploy.missing_bytes : 0;
 }
 
+void space_announce(const char *function, uint64_t bytes)
+{
+    space_expect(function, missing_bytes(function) + bytes);
+}
+
 /* ---- Asking ---- */
 
 /* False: the leader has not answered the question. */
@@ -113,30 +118,68 @@ static struct status whole_quota_check(struct client *client, const char *space,
     return status_ok();
 }
 
-struct status space_check(struct client *client, struct space_need need, struct errmsg *msg)
+/* A hub or a registry can claim any size. */
+static uint64_t bounded(uint64_t bytes)
 {
-    const uint64_t bytes_max = UINT64_C(1) << 60; /* A hub or a registry can claim any size. */
-    if (client == NULL || need.bytes == 0) {
-        return status_ok();
-    }
+    const uint64_t bytes_max = UINT64_C(1) << 60;
+    return bytes < bytes_max ? bytes : bytes_max;
+}
+
+static struct status bytes_check(struct client *client, const struct space_need *need,
+                                 uint64_t bytes, struct errmsg *msg)
+{
     struct name space;
-    struct query q = {.name = "", .space = space.text};
-    q.bytes = need.bytes < bytes_max ? need.bytes : bytes_max;
-    if (need.function != NULL) {
-        qname_namespace(need.function, &space);
-        q.name = need.function;
-        q.bytes += missing_bytes(need.function);
-        space_expect(need.function, q.bytes);
+    struct query q = {
+        .name = "", .space = space.text, .object = need->image, .bytes = bounded(bytes)};
+    if (need->function != NULL) {
+        qname_namespace(need->function, &space);
+        q.name = need->function;
+        q.bytes += need->image == NULL ? missing_bytes(need->function) : 0;
     } else {
-        (void)snprintf(space.text, sizeof space.text, "%s", need.space != NULL ? need.space : "");
+        (void)snprintf(space.text, sizeof space.text, "%s", need->space != NULL ? need->space : "");
     }
     struct arena a = {0};
     struct records plan;
-    const struct status s = plan_ask(client, q, &a, &plan)
-                                ? plan_check(&plan, msg)
-                                : whole_quota_check(client, space.text, q.bytes, &a, msg);
+    struct status s = status_ok();
+    if (plan_ask(client, q, &a, &plan)) {
+        s = plan_check(&plan, msg);
+    } else if (need->image == NULL) {
+        s = whole_quota_check(client, space.text, q.bytes, &a, msg);
+    }
     arena_close(&a);
-    return status_prefix(msg, s, "%s", need.what);
+    return status_prefix(msg, s, "%s", need->what);
+}
+
+static struct status image_check(struct client *client, const struct space_need *need,
+                                 struct errmsg *msg)
+{
+    struct errmsg likely = {.text = ""}, certain = {.text = ""};
+    if (status_is_ok(bytes_check(client, need, need->likely_bytes, &likely))) {
+        return status_ok();
+    }
+    if (need->bytes > 0 && !status_is_ok(bytes_check(client, need, need->bytes, &certain))) {
+        return status_fail(msg, STATUS_LIMIT, "%s", likely.text);
+    }
+    (void)fprintf(stderr,
+                  "warning: the image will not fit, unless its layers replace or delete large "
+                  "files: %s\n",
+                  likely.text);
+    return status_ok();
+}
+
+struct status space_check(struct client *client, struct space_need need, struct errmsg *msg)
+{
+    if (client != NULL && need.image != NULL) {
+        return image_check(client, &need, msg);
+    }
+    if (client == NULL || need.bytes == 0) {
+        return status_ok();
+    }
+    TRY(bytes_check(client, &need, need.bytes, msg));
+    if (need.function != NULL) {
+        space_announce(need.function, bounded(need.bytes));
+    }
+    return status_ok();
 }
 
 /* ---- Dropping ---- */

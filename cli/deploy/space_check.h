@@ -15,6 +15,10 @@ struct space_need {
     /* The total of the layers that the namespace lacks. If the size is not known, a lower bound. */
     uint64_t bytes;
     const char *what; /* for the message, such as "model example/large" */
+    /* For an image of a registry, whose digest and size are known only after the download: the name
+     * that it gets, without the namespace, and its probable size. */
+    const char *image;
+    uint64_t likely_bytes;
 };
 
 /* LIMIT if the bytes cannot be stored, even without the layers of the function's old revisions. The
@@ -22,12 +26,17 @@ struct space_need {
  * leader that does not know the question, or a NULL client, is OK. Changes nothing in the cluster.
  *
  * Call it once, after looking up the layers that the namespace has. While the layers are uploaded,
- * old revisions lose their layers only if the rest of this total then fits. */
+ * old revisions lose their layers only if the rest of this total then fits.
+ *
+ * An image is not added to that total. It is accepted if a stored version may be the same image,
+ * and draws a warning if only its probable size does not fit. */
 NODISCARD struct status space_check(struct client *client, struct space_need need,
                                     struct errmsg *msg);
 
 /* Notes a stored image that the deploy uses, and therefore must not drop. */
 void space_keep(const struct digest *image);
+/* Adds a layer that the namespace lacks to the function's announced total. */
+void space_announce(const char *function, uint64_t bytes);
 /* Replaces the announced totals by the exact size of the layers that the function still lacks. */
 void space_expect(const char *function, uint64_t bytes);
 /* Call it before a layer is put. If the quota is full, drops the layers of the function's oldest

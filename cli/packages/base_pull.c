@@ -57,6 +57,18 @@ static struct status builder_disk_fit(struct deployment *d, struct build *b)
     return registry_disk_check(b, cache, BUILDER_DISK_TIMES_MIN * bytes);
 }
 
+/* The check before a model's download must count the image, which is uploaded later. */
+static void size_announce(const struct deployment *d, const struct deployment_layer *layer)
+{
+    char pin[IMAGE_REF_BYTES];
+    struct arena a = {0};
+    image_ref_format(PACKAGES_REGISTRY_IMAGE, &layer->digest, pin);
+    if (deployment_image_find(d, pin, &a) == NULL) {
+        space_announce(d->spec.name, layer->bytes);
+    }
+    arena_close(&a);
+}
+
 struct status base_pull_build(struct deployment *d, struct build *b, struct deployment_layer *layer)
 {
     const bool in_builder = builder_own() != BUILDER_NONE;
@@ -72,13 +84,18 @@ struct status base_pull_build(struct deployment *d, struct build *b, struct depl
     if (!digest_is_zero(&layer->digest)) {
         return status_ok();
     }
-    const struct space_need need = {
-        .function = d->spec.name, .bytes = b->image_bytes, .what = b->named.items[0]};
+    const struct space_need need = {.function = d->spec.name,
+                                    .bytes = b->image_bytes_min,
+                                    .what = b->named.items[0],
+                                    .image = PACKAGES_REGISTRY_IMAGE,
+                                    .likely_bytes = b->image_bytes};
     TRY(space_check(d->client, need, b->msg));
     if (in_builder) {
         TRY(builder_disk_fit(d, b));
     }
-    return layer_stack_build(d, b, SET_IMAGE, layer);
+    TRY(layer_stack_build(d, b, SET_IMAGE, layer));
+    size_announce(d, layer);
+    return status_ok();
 }
 
 /* ---- The base of a build ---- */

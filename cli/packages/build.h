@@ -98,8 +98,9 @@ struct build {
     struct words environment; /* of build_run's tools; empty: that of this process */
 
     /* Of a container image (registry.h). */
-    bool survey_only;     /* install only calls registry_survey, and leaves the tree empty */
-    uint64_t image_bytes; /* set by registry_survey: the total of the compressed layers */
+    bool survey_only;         /* install only calls registry_survey, and leaves the tree empty */
+    uint64_t image_bytes;     /* set by registry_survey: the total of the compressed layers */
+    uint64_t image_bytes_min; /* and the size of the last layer, whose files no layer deletes */
 };
 
 struct ecosystem {

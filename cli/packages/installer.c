@@ -181,6 +181,7 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     b->lock = build_text(b, "%s", lock);
     b->notes = notes != NULL ? build_text(b, "%s", notes) : NULL;
     b->image_bytes = (uint64_t)json_integer_value(json_object_get(result, "image_bytes"));
+    b->image_bytes_min = (uint64_t)json_integer_value(json_object_get(result, "image_bytes_min"));
     b->inferior = json_is_true(json_object_get(result, "inferior"));
     b->unstable = b->unstable || json_is_true(json_object_get(result, "unstable"));
     return installer_parts_decode(b, json_object_get(result, "parts"));

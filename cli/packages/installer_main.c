@@ -175,6 +175,8 @@ static struct status install(struct installer *n)
     return builder_result_set("notes", json_string(b->notes != NULL ? b->notes : "")) &&
                    builder_result_set("inferior", json_boolean(b->inferior)) &&
                    builder_result_set("image_bytes", json_integer((json_int_t)b->image_bytes)) &&
+                   builder_result_set("image_bytes_min",
+                                      json_integer((json_int_t)b->image_bytes_min)) &&
                    builder_result_set("unstable", json_boolean(b->unstable)) &&
                    builder_result_set("parts", installer_parts_encode(b)) &&
                    builder_result_set("lock", json_string(b->lock))

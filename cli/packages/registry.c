@@ -49,9 +49,10 @@ static struct status manifest_fetch(struct build *b, const char *reference, stru
 {
     struct child c = {0};
     TRY(build_need_tool(b, "skopeo", ADVICE));
-    const struct status s =
-        child_run(&c, WORDS("skopeo", "inspect", "--raw", reference, tls_option(b, reference, "")),
-                  -1, b->msg);
+    const struct status s = child_run(&c,
+                                      WORDS("skopeo", "inspect", "--raw", "--retry-times=2",
+                                            reference, tls_option(b, reference, "")),
+                                      -1, b->msg);
     if (status_is_ok(s)) {
         const char *copy =
             mem_must(arena_text(&b->project->arena, (const char *)c.text.data, c.text.size));
@@ -116,6 +117,9 @@ struct status registry_survey(struct build *b)
     TRY(oci_manifest_decode(json, arena, manifest, b->msg));
     b->own = manifest;
     b->image_bytes = manifest->layers_bytes;
+    if (manifest->layers_count > 0) {
+        b->image_bytes_min = manifest->layers[manifest->layers_count - 1].bytes;
+    }
     return status_ok();
 }
 
@@ -246,11 +250,14 @@ static struct status import_pull(struct build *b, struct image_built *out)
 }
 
 static struct status import_run(struct build *b, struct client *client, const char *space,
-                                struct image_built *out)
+                                const char *name, struct image_built *out)
 {
     TRY(registry_survey(b));
-    const struct space_need need = {
-        .space = space, .bytes = b->image_bytes, .what = b->named.items[0]};
+    const struct space_need need = {.space = space,
+                                    .bytes = b->image_bytes_min,
+                                    .what = b->named.items[0],
+                                    .image = name,
+                                    .likely_bytes = b->image_bytes};
     TRY(space_check(client, need, b->msg));
     const char *tmp = getenv("TMPDIR");
     char *work = build_text(b, "%s/skep-image.XXXXXX", tmp != NULL && tmp[0] == '/' ? tmp : "/tmp");
@@ -265,13 +272,13 @@ static struct status import_run(struct build *b, struct client *client, const ch
 }
 
 struct status registry_image_build(const char *reference, struct client *client, const char *space,
-                                   struct image_built *out, struct errmsg *msg)
+                                   const char *name, struct image_built *out, struct errmsg *msg)
 {
     TRY(status_prefix(msg, registry_reference_check(reference, msg), "the source"));
     struct project p = {.arena = {.bytes_max = SIZE_MAX / 2}, .folder = "."};
     struct build b = {.project = &p, .msg = msg};
     words_add(&b, &b.named, reference);
-    const struct status s = import_run(&b, client, space, out);
+    const struct status s = import_run(&b, client, space, name, out);
     arena_close(&p.arena);
     return s;
 }

@@ -3,6 +3,7 @@
 #include "scheduler/core/query/query_internal.h"
 
 #include <stdio.h>
+#include <string.h>
 
 enum { KEPT_MAX = 1024 };
 
@@ -25,8 +26,21 @@ static struct status space_find(const struct core *c, const struct query *q, str
     return status_ok();
 }
 
-/* name: the function. Without it, `space` is the namespace of an imported image, or empty. The
- * answer is one row with a refusal, or a row for each layer to drop. */
+/* A version that is put again takes no more space. */
+static bool may_be_stored(const struct core *c, const char *space, const char *name, uint64_t bytes)
+{
+    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
+        if (strcmp(i->spec.space, space) == 0 && strcmp(i->spec.name, name) == 0 &&
+            i->spec.bytes >= bytes) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* name: the function. Without it, `space` is the namespace of an imported image, or empty.
+ * object: the name of an image whose digest is not yet known, and that has at least `bytes`.
+ * The answer is one row with a refusal, or a row for each layer to drop. */
 struct status ask_image_space(const struct core *c, const struct query *q, struct table *t,
                               struct errmsg *msg)
 {
@@ -38,6 +52,9 @@ struct status ask_image_space(const struct core *c, const struct query *q, struc
     }
     struct name space;
     TRY(space_find(c, q, &space, msg));
+    if (query_has(q->object) && may_be_stored(c, space.text, q->object, q->bytes)) {
+        return status_ok();
+    }
     const struct space_request request = {.function = query_has(q->name) ? q->name : "",
                                           .space = space.text,
                                           .bytes = q->bytes,

@@ -128,6 +128,22 @@ class Registry(ProjectCase):
         self.fails(FAILED, "image", "import", "small/large", f"{self.repository}:large", says="namespace.small.images")
         self.assertEqual(self.downloaded(), before)
 
+    def test_the_early_check_accepts_what_fits(self):
+        self.push_layers("same", [noise("same", 1, 3)])
+        self.cluster.skep("namespace", "create", "tight")
+        self.cluster.skep("setting", "set", "namespace.tight.images", "7Mi")
+        self.cluster.skep("image", "import", "tight/same", f"{self.repository}:same")
+        self.deploy(self.app("tight/first", "same"))
+        self.cluster.skep("image", "import", "tight/same", f"{self.repository}:same")
+        self.deploy(self.app("tight/second", "same"), "--rebuild")
+        before = self.downloaded()
+        self.fails(FAILED, "image", "import", "tight/other", f"{self.repository}:same", says="same: .* must be stored")
+        self.assertEqual(self.downloaded(), before)
+
+        self.push_layers("shrunk", [noise("gone", 1, 3), tar_of({".wh.gone": (b"", 0o644), "left": (b"left", 0o644)})])
+        done = self.cluster.skep("image", "import", "tight/shrunk", f"{self.repository}:shrunk")
+        self.assertRegex(done.stderr.decode(), "warning: the image will not fit, unless .* namespace.tight.images")
+
     def test_packing_needs_less_than_twice_the_size(self):
         self.push_layers("wide", [noise(f"layer{number}", 16, 1) for number in range(8)])
         arguments = "image", "import", "wide", f"{self.repository}:wide", "-o", "json"
