@@ -42,6 +42,7 @@ struct project {
     const char *conda_lock;
     struct words conda_pip; /* the pip section of the conda environment */
     struct words installed; /* more directories whose node_modules the npm layer replaces */
+    int upload_code;        /* the exit code of a failed upload of weights */
 };
 
 /* A lock file of the project's own tool, which only that tool can install. */

@@ -374,7 +374,10 @@ bool packages_build(struct deployment *d, const struct packages_hooks *hooks, in
         rerun_if_disk_is_short(d, &msg);
         s = d->manifest.several ? status_prefix(&msg, s, "functions.%s", d->spec.name) : s;
         *code = cli_fail(s, msg.text);
-        if (*code == CLI_DENIED && !spec_is_built(&d->spec) && !deployment_is_denied(d, &msg)) {
+        if (p.upload_code != CLI_DONE) {
+            *code = p.upload_code;
+        } else if (*code == CLI_DENIED && !spec_is_built(&d->spec) &&
+                   !deployment_is_denied(d, &msg)) {
             *code = CLI_FAILED;
         }
     }

@@ -198,6 +198,7 @@ static struct status layer_store(const struct deployment *d, struct build *b,
         layer->folder = NULL;
     }
     if (!uploaded) {
+        b->project->upload_code = code;
         return status_fail(b->msg, STATUS_FAILED, "the upload of the layer %s failed", layer->part);
     }
     layer->built = false;
