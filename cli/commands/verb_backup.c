@@ -1,5 +1,6 @@
 /* skep backup create and download (save a new or a scheduled backup to a file), and verify (digest,
  * signature, and a rehearsal of the restore). */
+#include "cli/common/backup_feed.h"
 #include "cli/common/backup_file.h"
 #include "cli/common/backup_source.h"
 #include "cli/common/cli.h"
@@ -125,6 +126,11 @@ static int save(struct cli *cli, const char *name, const char *path)
         code = cli_fail(status_of(status_from_errno(errno)), strerror(errno));
         client_close(c);
         return code;
+    }
+    if (cli->options.no_images != 0 && client_leader_reads(c) < BACKUP_WITHOUT_IMAGES_VERSION) {
+        (void)fputs("skep: warning: the scheduler is too old for --no-images, so the backup "
+                    "includes all images\n",
+                    stderr);
     }
     code = receive(cli, backup_feed_of_scheduler(cli, c, listed.name), fd, temporary, path,
                    name != NULL ? &listed : NULL);

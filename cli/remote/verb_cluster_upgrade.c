@@ -1,6 +1,7 @@
 /* skep cluster upgrade: installs a build host by host, in the order of upgrade_plan.h, and checks
  * the cluster after each. What is done is read from the hosts, so the command can be repeated. */
 #include "cli/client/health.h"
+#include "cli/common/backup_feed.h"
 #include "cli/remote/upgrade_hosts.h"
 #include "cli/remote/upgrade_steps.h"
 #include "common/readable.h"
@@ -10,7 +11,6 @@
 #include <string.h>
 #include <time.h>
 
-enum { BACKUP_WITHOUT_IMAGES_VERSION = 21 };
 #define BACKUP_IMAGE_BYTES_MAX (UINT64_C(1) << 30)
 
 /* An upgrade does not rewrite the chunks of images, and this machine may have no space for them. */

@@ -414,7 +414,7 @@ static void warning_write(struct making *m)
     if (count > 0 && m->order.without_images) {
         (void)snprintf(m->msg.text, sizeof m->msg.text,
                        "the backup omits the data of images and layers; after a restore, deploy or "
-                       "import them again");
+                       "import them again; saved sandboxes cannot be recovered");
     } else if (count > 0) {
         (void)snprintf(m->msg.text, sizeof m->msg.text, "the backup lacks lost data of %s%s", names,
                        shown < count ? " and more: see skep backup verify" : "");

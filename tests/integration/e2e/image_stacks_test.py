@@ -5,7 +5,7 @@ import unittest
 
 from backup_test import keys
 from build_steps_test import busybox_files
-from cluster import FAILED, Cluster
+from cluster import FAILED, Cluster, wait_for
 from dashboard import DashboardCase
 from debian_images import write_image
 from projects import write_files
@@ -93,4 +93,28 @@ class Backups(unittest.TestCase):
         self.assertEqual(second.skep("exec", "shop/box", "--saved", "kept", "--", "cat", "/stamp").stdout, b"built\nsaved\n")
         self.assertEqual({step["cached"] for step in second.rows("deploy", project)[0]["steps"]}, {True})
         self.assertEqual(second.call("model"), b"heavy")
+        second.stop()
+
+    def test_deploys_repair_what_a_backup_without_images_lacks(self) -> None:
+        first, second = (Cluster(schedulers=1, agents=1, gvisor=False) for _ in range(2))
+        self.addCleanup(first.remove)
+        self.addCleanup(second.remove)
+        first.environ["XDG_CACHE_HOME"] = second.environ["XDG_CACHE_HOME"] = f"{second.folder}/cache"
+        first.start()
+        project, model = deploy_box(first, second.folder), f"{second.folder}/model"
+        write_files(model, {"skep.yaml": "name: model\ncommand: [cat, tuned/weights]\npackages: {models: [./tuned]}\n", "tuned/weights": "heavy"})
+        first.skep("deploy", model, "--no-trial")
+        first.skep("backup", "create", "--no-images", f"{second.folder}/backup")
+        options = keys(first, second.folder)
+        first.stop()
+
+        second.start()
+        said = second.skep("backup", "restore", f"{second.folder}/backup", "--yes", "--no-hold", *options).stdout
+        self.assertIn(b"incomplete until you deploy or import them again", said)
+        wait_for(lambda: b"deploy the same files again" in second.skep("why", "model", check=False).stdout, "the explanation")
+        second.skep("deploy", model, "--no-trial")
+        self.assertEqual(second.call("model"), b"heavy")
+        second.skep("image", "import", "tiny", f"{second.folder}/tiny")
+        second.skep("deploy", project)
+        self.assertEqual(second.skep("exec", "shop/box", "--", "cat", "/stamp").stdout, b"built\n")
         second.stop()
