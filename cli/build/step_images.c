@@ -2,6 +2,7 @@
 
 #include "cli/build/base_image.h"
 #include "cli/deploy/layer_upload.h"
+#include "cli/deploy/space_check.h"
 #include "cli/packages/base_pull.h"
 #include "common/clock.h"
 #include "common/function/image_ref.h"
@@ -80,6 +81,7 @@ struct status step_image_find(struct step_planning *p, const char *name,
         (void)snprintf(l->name, sizeof l->name, "%s/%s", space.text,
                        step_image_pin(p->arena, *out));
         d->found = l;
+        space_keep(&(*out)->digest);
     }
     return s.code == STATUS_CORRUPT && layer_name_is(name) ? status_of(STATUS_NOT_FOUND) : s;
 }

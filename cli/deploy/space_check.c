@@ -184,8 +184,9 @@ struct status space_check(struct client *client, struct space_need need, struct 
 
 /* ---- Dropping ---- */
 
+/* Adds the other revisions that lose the layer to the list `sharers`. */
 static struct status layer_drop(struct client *client, const char *function, const char *image,
-                                struct errmsg *msg)
+                                struct buffer *sharers, struct errmsg *msg)
 {
     struct arena a = {0};
     struct message answer;
@@ -193,7 +194,10 @@ static struct status layer_drop(struct client *client, const char *function, con
     const struct message m = {
         .type = MESSAGE_ADMIN,
         .admin = {.action = "image.drop", .name = function, .args = &arg, .args_count = 1}};
-    const struct status s = client_request(client, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    struct status s = client_request(client, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    if (status_is_ok(s) && answer.type == MESSAGE_REPLY && answer.reply.message[0] != '\0') {
+        s = buffer_printf(sharers, "%s%s", sharers->size > 0 ? ", " : "", answer.reply.message);
+    }
     arena_close(&a);
     return status_prefix(msg, s, "drop an old layer to stay within the quota");
 }
@@ -208,14 +212,16 @@ static void drop_tell(const char *function, const char *revision, uint64_t bytes
                   function, revision, size);
 }
 
-static struct status plan_run(struct client *client, const char *function,
-                              const struct records *plan, struct errmsg *msg)
+static struct status layers_drop(struct client *client, const char *function,
+                                 const struct records *plan, struct buffer *sharers,
+                                 struct errmsg *msg)
 {
     const struct record *end = plan->rows + plan->rows_count;
     uint64_t bytes = 0;
     for (const struct record *r = plan->rows; r < end; r++) {
         const char *revision = record_value(r, "revision");
-        const struct status s = layer_drop(client, function, record_value(r, "image"), msg);
+        const struct status s =
+            layer_drop(client, function, record_value(r, "image"), sharers, msg);
         if (status_is_ok(s)) {
             bytes += strtoull(record_value(r, "bytes"), NULL, 10);
         }
@@ -227,6 +233,21 @@ static struct status plan_run(struct client *client, const char *function,
         TRY(s);
     }
     return status_ok();
+}
+
+static struct status plan_run(struct client *client, const char *function,
+                              const struct records *plan, struct errmsg *msg)
+{
+    struct buffer sharers = {0};
+    const struct status s = layers_drop(client, function, plan, &sharers, msg);
+    if (sharers.size > 0) {
+        (void)fprintf(stderr,
+                      "%s: these revisions used the same layers, and are no longer available "
+                      "either: %.*s\n",
+                      function, (int)sharers.size, (const char *)sharers.data);
+    }
+    buffer_close(&sharers);
+    return s;
 }
 
 /* The cluster may take only layers that it has built. The put then reports that. */

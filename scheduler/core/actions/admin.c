@@ -150,7 +150,8 @@ struct status make_image_delete(const struct action *a, struct command *out)
     return in_use_image_check(a->core, a->now, a->admin->name, a->msg);
 }
 
-/* name: a function. image: a layer that the query image_space has listed for that function. */
+/* name: a function. image: a layer that the query image_space has listed for that function. On
+ * success, a->msg holds the reply: the other revisions that lose the layer. */
 struct status make_image_drop(const struct action *a, struct command *out)
 {
     const char *image = arg_find(a->admin, "image");
@@ -318,7 +319,8 @@ void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct
     struct status s = make(&(struct action){c, now, &m->admin, &arena, &msg}, &cmd);
     if (status_is_ok(s)) {
         struct pending_reply *pending = pending_reply_new(c, peer, m->request);
-        if (cmd.type == COMMAND_FUNCTION_ROLLBACK || make == make_setting_set) {
+        if (cmd.type == COMMAND_FUNCTION_ROLLBACK || make == make_setting_set ||
+            make == make_image_drop) {
             (void)snprintf(pending->success, sizeof pending->success, "%.*s", REASON_BYTES_MAX - 1,
                            msg.text);
         }

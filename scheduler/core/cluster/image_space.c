@@ -1,6 +1,7 @@
 #include "scheduler/core/cluster/image_space.h"
 
 #include "common/readable.h"
+#include "proto/builders.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/in_use.h"
@@ -10,6 +11,7 @@
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #define GIB (UINT64_C(1) << 30)
@@ -122,7 +124,8 @@ static void droppable_list(const struct dropping *d, const char *space, struct b
 {
     const struct catalog *c = &d->core->catalog;
     out->count = 0;
-    if (d->function == NULL) {
+    /* An idle builder's layers already count as unused. */
+    if (d->function == NULL || catalog_current(d->function)->spec.builder != BUILDER_NONE) {
         return;
     }
     image_uses_mark_without(c, (struct revision_filter){is_expendable, d});
@@ -147,6 +150,32 @@ static void droppable_list(const struct dropping *d, const char *space, struct b
     }
 }
 
+/* Names the other revisions that cannot run without the layer, as far as a reply holds. */
+static void sharers_name(const struct catalog *c, struct dropped_layer layer, struct errmsg *msg)
+{
+    static const char more[] = " and more";
+    msg->text[0] = '\0';
+    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+            const bool is_lost = r != layer.revision && r->spec.builder == BUILDER_NONE &&
+                                 image_is_in_spec(&c->images, &r->spec, layer.image) &&
+                                 status_is_ok(images_are_there(&c->images, &r->spec, NULL));
+            if (!is_lost) {
+                continue;
+            }
+            char id[DIGEST_STRING_BYTES];
+            digest_format(&r->id, id);
+            const size_t used = strlen(msg->text);
+            const int size = snprintf(msg->text + used, sizeof msg->text - used, "%s%.12s of %s",
+                                      used > 0 ? ", " : "", id, f->name);
+            if (used + (size_t)size + sizeof more > REASON_BYTES_MAX) {
+                memcpy(msg->text + used, more, sizeof more);
+                return;
+            }
+        }
+    }
+}
+
 struct status image_space_drop_check(const struct core *c, struct core_time now,
                                      const char *function, const char *ref, struct errmsg *msg)
 {
@@ -155,6 +184,7 @@ struct status image_space_drop_check(const struct core *c, struct core_time now,
     droppable_list(&d, "", bytes_of(NULL, 0), &all);
     for (size_t k = 0; k < all.count; k++) {
         if (strcmp(all.layers[k].image->ref, ref) == 0) {
+            sharers_name(&c->catalog, all.layers[k], msg);
             return status_ok();
         }
     }
@@ -345,6 +375,8 @@ struct status image_space_plan(const struct core *c, struct core_time now,
     if (use.used + r->bytes <= use.bound) {
         return status_ok();
     }
+    /* Nothing is dropped for a layer that the put would refuse. */
+    TRY(image_quota_size_check(&c->catalog, &(struct image_spec){.bytes = r->next_bytes}, msg));
     struct yielding y = unused_measure(c, now, r);
     const struct dropping d = {c, now, catalog_function_find(&c->catalog, r->function), is_early};
     droppable_list(&d, r->space, r->kept, out);
@@ -361,5 +393,5 @@ struct status image_space_plan(const struct core *c, struct core_time now,
     if (out->count > 0 && r->bytes > available) {
         return store_refuse(r, available, msg);
     }
-    return status_ok();
+    return out->count > 0 ? stores_check(c, r, msg) : status_ok();
 }

@@ -31,6 +31,9 @@ class FullQuota(BuilderCase):
             revisions.append(revision)
             self.assertNotIn("dropped", said)
             self.serves(version)
+        (folder / "notes.txt").write_text("a change of the code alone")
+        sharer, revisions[1] = revisions[1], self.remote(folder)[0]
+        self.serves(2)
         self.assertRegex(self.cluster.skep("image", "list").stdout.decode(), r"tuned +old")
 
         self.train(folder, 30, 0)
@@ -49,6 +52,7 @@ class FullQuota(BuilderCase):
             revisions.append(revision)
             self.assertIn(f"dropped the layers of revision {revisions[-3][:12]}", said)
             self.serves(version)
+        self.assertIn(f"no longer available either: {sharer[:12]} of tuned", said)
 
         self.fails(FAILED, "function", "rollback", "tuned", "--revision", revisions[0][:12], says="quota was full")
         self.cluster.skep("function", "rollback", "tuned")

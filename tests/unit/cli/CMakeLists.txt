@@ -77,7 +77,7 @@ skep_test(cli_restore_test SOURCES restore_test.c LINK skep_cli backup_kit)
 target_link_options(cli_restore_test PRIVATE LINKER:--wrap=clock_real,--wrap=backup_examine,--wrap=cli_connect,--wrap=cli_records,--wrap=cli_ask
   LINKER:--wrap=client_server,--wrap=client_address,--wrap=client_cluster,--wrap=client_close,--wrap=restore_advice_print)
 skep_test(cli_step_images_test SOURCES step_images_test.c LINK skep_cli)
-target_link_options(cli_step_images_test PRIVATE LINKER:--wrap=cli_records_query,--wrap=clock_real)
+target_link_options(cli_step_images_test PRIVATE LINKER:--wrap=cli_records_query,--wrap=clock_real,--wrap=space_keep)
 skep_test(cli_step_layer_test SOURCES step_layer_test.c LINK skep_cli)
 skep_test(cli_builder_disk_test SOURCES builder_disk_test.c LINK skep_cli)
 add_test(NAME cli_manifest_namespace_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/manifest_namespace_test.py)

@@ -7,6 +7,7 @@
 
 #include "cli/build/step_images.h"
 #include "cli/deploy/deployment.h"
+#include "cli/deploy/space_check.h"
 #include "common/clock.h"
 #include "common/function/image_ref.h"
 #include "common/hex.h"
@@ -14,11 +15,18 @@
 
 static struct clock_virtual test_clock;
 static unsigned queries;
+static struct digest kept;
 static char asked[256], spec_hex[1024];
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
 __typeof__(clock_real) __wrap_clock_real;
 __typeof__(cli_records_query) __wrap_cli_records_query;
+__typeof__(space_keep) __wrap_space_keep;
+
+void __wrap_space_keep(const struct digest *image)
+{
+    kept = *image;
+}
 
 const struct clock *__wrap_clock_real(void)
 {
@@ -45,6 +53,7 @@ static void a_long_build_keeps_using_its_finished_layers(void **state)
     (void)state;
     clock_virtual_init(&test_clock, 0);
     struct image_spec image = step_image_planned;
+    image.digest.v[0] = 7;
     const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put.spec = &image};
     struct buffer encoded = {0};
     assert_int_equal(command_encode(&put, &encoded).code, STATUS_OK);
@@ -56,6 +65,7 @@ static void a_long_build_keeps_using_its_finished_layers(void **state)
     const struct image_spec *found;
     assert_int_equal(step_image_find(&p, LAYER_STEP_NAME BUILD_KEY_MARK "0", &found).code,
                      STATUS_OK);
+    assert_int_equal(kept.v[0], 7); /* A full quota does not drop the layer. */
     for (int minutes = 0; minutes < 10; minutes++) {
         step_images_keep(&d);
         clock_virtual_advance_us(&test_clock, 60000000);

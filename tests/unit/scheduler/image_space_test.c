@@ -3,6 +3,7 @@
 #include "tests/unit/scheduler/gate_world.h"
 
 #include "common/store/image_map.h"
+#include "proto/builders.h"
 #include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/image_space.h"
@@ -189,6 +190,9 @@ static void nothing_is_dropped_unless_the_whole_deploy_then_fits(void **state)
     expect_part(before_download(26), "skep setting set namespace.a.images 62Gi");
     uploads_store(w->core, 30 * GIB, 34 * GIB);
     expect_part(before_upload(6, 25), "the schedulers would have 24Gi free");
+    uploads_store(w->core, 30 * GIB, 1000 * GIB);
+    schedulers_hold(1000, 20, 20);
+    expect_part(before_upload(6, 25), "scheduler s2 can hold 20Gi");
 }
 
 static void a_layer_belongs_to_its_newest_user(void **state)
@@ -198,6 +202,31 @@ static void a_layer_belongs_to_its_newest_user(void **state)
     deploy("a/g", 4, 1);
     deploy("a/g", 5, 3);
     assert_string_equal(before_upload(20, 20), "21");
+}
+
+static void a_drop_names_the_other_revisions_that_lose_the_layer(void **state)
+{
+    (void)state;
+    char id[DIGEST_STRING_BYTES], named[64];
+    const struct digest first = world_revision(1);
+    digest_format(&first, id);
+    (void)snprintf(named, sizeof named, "%.12s of a/g", id);
+    have_three_versions("30Gi");
+    deploy("a/g", 4, 1);
+    deploy("a/g", 5, 3);
+    assert_null(strstr(drop(OLGA, "a/g", 2), " of a/g"));
+    expect_part(drop(OLGA, "a/g", 1), named);
+}
+
+static void the_layers_of_an_idle_builder_count_once(void **state)
+{
+    (void)state;
+    static const char builder[] = "a/skep.step-000000000000";
+    ALICE_DOES(w, SETTING, setting, .key = "namespace.a.images", .value = "10Gi");
+    assert_int_equal(layer_put("a", 1, 10), STATUS_OK);
+    w->spec.builder = BUILDER_STEP;
+    deploy(builder, 1, 1);
+    assert_string_equal(answer_to((struct query){.name = builder, .bytes = GIB}), "");
 }
 
 static void layers_of_the_deploy_and_of_other_functions_stay(void **state)
@@ -357,6 +386,14 @@ static void an_older_cluster_keeps_its_limits(void **state)
     assert_int_equal(layer_put("a", 1, 32), STATUS_OK);
 }
 
+static void an_older_cluster_drops_nothing_for_a_large_layer(void **state)
+{
+    (void)state;
+    have_three_versions("50Gi");
+    assert_string_equal(before_upload(32, 32), "12");
+    expect_part(before_upload(33, 33), "needs cluster version 21");
+}
+
 static uint32_t agent_version_for(unsigned layer)
 {
     const struct function_spec spec = {.name = "a/g",
@@ -385,6 +422,8 @@ int main(void)
         TEST(the_fewest_and_oldest_revisions_lose_their_layers),
         TEST(nothing_is_dropped_unless_the_whole_deploy_then_fits),
         TEST(a_layer_belongs_to_its_newest_user),
+        TEST(a_drop_names_the_other_revisions_that_lose_the_layer),
+        TEST(the_layers_of_an_idle_builder_count_once),
         TEST(layers_of_the_deploy_and_of_other_functions_stay),
         TEST(an_old_revision_that_runs_a_call_keeps_its_layers),
         TEST(a_revision_that_still_serves_keeps_its_layers),
@@ -396,6 +435,8 @@ int main(void)
         TEST(some_node_must_be_large_enough),
         cmocka_unit_test_setup_teardown(an_older_cluster_keeps_its_limits, setup_older,
                                         world_teardown),
+        cmocka_unit_test_setup_teardown(an_older_cluster_drops_nothing_for_a_large_layer,
+                                        setup_older, world_teardown),
         TEST(a_large_layer_needs_a_new_agent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
