@@ -284,8 +284,8 @@ static void a_new_leader_adopts_the_old_revision_while_it_is_needed(void **state
     struct instance_report old = report_n(w, 1, INSTANCE_READY);
     old.revision = world_revision(9);
     const struct node_register r = {.instances = &old, .instances_count = 1};
-    agent_register(w, 1, &r);
     forget_lines(w);
+    agent_register(w, 1, &r);
     world_run(w, 50);
     expect(w, "a1 start i2 f\n");
     user_call(w, 1, 3, "f", "a", 0);
