@@ -352,6 +352,37 @@ static void images_are_held_for_a_bounded_time(void **state)
     expect(w, "");
 }
 
+/* Reports for so long that instance 2 on n2 is fetching. */
+static void start_fetch(struct world *w, uint64_t seconds)
+{
+    struct instance_report r = report_n(w, 2, INSTANCE_STARTING);
+    const struct message m = {
+        .type = MESSAGE_INSTANCE_EVENT, .term = WORLD_TERM, .instance_event = {.report = &r}};
+    r.revision = world_revision(OLD);
+    r.fetch_bytes = UINT64_C(102400) * MIB;
+    for (uint64_t k = 0; k < seconds; k++) {
+        r.fetched_bytes += MIB;
+        core_receive(w->core, w->now, AGENT_PEERS + 2, &m);
+        run(w, 1000);
+    }
+}
+
+static void a_drain_outwaits_the_fetch_of_the_replacement(void **state)
+{
+    struct world *w = *state;
+    have_full(w, 1);
+    agent_up(w, 2);
+    nodes = 2;
+    user_admin(w, 7, "node.drain", "n1", NULL, NULL);
+    run(w, 1000);
+    expect_line(w, "a2 start i2 f");
+    start_fetch(w, w->spec.startup_timeout_ms / 1000 + 300);
+    expect_no_stop(w);
+    agent_ready(w, 2, 2);
+    run(w, 1000);
+    expect_line(w, "a1 stop i1 the node is draining\n");
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -371,6 +402,7 @@ int main(void)
         LED(a_return_to_the_old_revision_releases_the_images),
         LED(a_canary_release_outwaits_a_long_fetch),
         LED(images_are_held_for_a_bounded_time),
+        LED(a_drain_outwaits_the_fetch_of_the_replacement),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
