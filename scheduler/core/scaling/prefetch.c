@@ -7,6 +7,7 @@
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/start_order.h"
+#include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -17,6 +18,7 @@ enum {
     STALL_US = 60000000,     /* as for the fetch of a start */
     HELD_US_MAX = 900000000, /* after the end of the fetch */
     WAIT_US_MIN = 1000000,
+    SPARE_ORDERS_MAX = 8, /* on a node; an order remains for as long as its revision is current */
 };
 
 static struct prefetch_order *order_find(const struct node *n, const char *function)
@@ -111,13 +113,27 @@ void prefetch_for_rollout(struct core *c, struct core_time now, struct function_
     }
 }
 
+/* The function that a pool expects may change every second. */
+static bool spare_takes_order(const struct node *n)
+{
+    uint32_t count = 0;
+    for (const struct prefetch_order *o = n->prefetches; o != NULL; o = o->next) {
+        if (o->state == PREFETCH_FETCHING) {
+            return false;
+        }
+        count += o->is_for_spare;
+    }
+    return count < SPARE_ORDERS_MAX;
+}
+
 void prefetch_for_spare(struct core *c, struct core_time now, struct node *n,
                         const struct function_state *f)
 {
     CHECK(n->instances == NULL);
     /* During a release, f->group may describe either revision. */
     if (f->current == NULL || f->canary != NULL || order_of_next(n, f) != NULL ||
-        !node_can_prefetch(n, f)) {
+        !spare_takes_order(n) || !node_can_prefetch(n, f) ||
+        !status_is_ok(isolation_start_check(&c->catalog, function_next_spec(f), NULL))) {
         return;
     }
     order_add(c, now, n, f, true);
@@ -155,6 +171,16 @@ static const struct catalog_revision *live_revision(const struct function_state 
 static bool rollout_has_ended(const struct function_state *f)
 {
     return f->canary == NULL && f->handover.finished && f->side->ready > 0;
+}
+
+/* A machine that has got an instance needs its disk and its link for that instance. */
+static bool is_obsolete(const struct node *n, const struct function_state *f,
+                        const struct prefetch_order *o)
+{
+    if (o->is_for_spare) {
+        return o->state == PREFETCH_FETCHING && n->instances != NULL;
+    }
+    return rollout_has_ended(f);
 }
 
 static const struct prefetch_report *report_find(const struct heartbeat *h,
@@ -233,7 +259,7 @@ static void order_follow(struct core *c, struct core_time now, struct node *n,
 {
     const struct function_state *f = function_state_find(c, o->function.text);
     const struct catalog_revision *r = live_revision(f, o);
-    if (r == NULL || (!o->is_for_spare && rollout_has_ended(f))) {
+    if (r == NULL || is_obsolete(n, f, o)) {
         if (o->is_held) {
             hold_send(c, now, n, o, 0);
         }

@@ -393,6 +393,26 @@ static void a_pool_that_grew_for_no_function_prepares_for_its_last_start(void **
     assert_int_equal(spares_prepared_for("model"), 1);
 }
 
+static void a_spare_machine_fetches_one_function_until_it_gets_an_instance(void **state)
+{
+    (void)state;
+    provider.reads = PREFETCH_VERSION;
+    image_use();
+    pool_create("cpu", "10");
+    pool_set("cpu", "min", "3");
+    expect_steady("cpu", 3);
+    add((struct load){.name = "model", .cpu = 750, .min = 1});
+    run(2000);
+    assert_int_equal(spares_prepared_for("model"), 2);
+    add((struct load){.name = "later", .cpu = 750, .min = 1});
+    run(2000);
+    assert_int_equal(spares_prepared_for("model"), 1);
+    assert_int_equal(spares_prepared_for("later"), 0);
+    for (const struct node *n = provider.world->core->nodes; n != NULL; n = n->hh.next) {
+        assert_true(n->instances == NULL || n->prefetches == NULL);
+    }
+}
+
 static void machines_without_a_cdi_file_are_tried_once_for_an_image(void **state)
 {
     (void)state;
@@ -620,6 +640,7 @@ int main(void)
         TEST(a_call_waits_for_the_boot_without_an_alert),
         TEST(a_spare_machine_fetches_the_function_that_the_pool_grew_for),
         TEST(a_pool_that_grew_for_no_function_prepares_for_its_last_start),
+        TEST(a_spare_machine_fetches_one_function_until_it_gets_an_instance),
         TEST(machines_without_a_cdi_file_are_tried_once_for_an_image),
         TEST(gpus_that_fail_on_each_machine_do_not_fill_the_pool),
         TEST(cells_that_fail_on_each_machine_do_not_fill_the_pool),
