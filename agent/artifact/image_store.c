@@ -485,6 +485,9 @@ void image_store_forget(struct image_store *s, const struct digest *image, struc
     struct image *i = image_store_find(s, image);
     if (i != NULL) {
         DL_DELETE(i->waits, wait);
+        if (i->state == IMAGE_PAUSED && i->waits == NULL) {
+            image_store_keep(i); /* The disk budget no longer expects the image. */
+        }
     }
 }
 

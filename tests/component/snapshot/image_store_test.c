@@ -347,6 +347,30 @@ static void a_start_fetches_a_few_images_at_a_time(void **state)
     NODES_UNTIL(&t->nodes, ended == IMAGES);
 }
 
+static void an_image_that_nobody_awaits_any_longer_reserves_no_space(void **state)
+{
+    enum { PAUSED = IMAGE_STORE_FETCHES_MAX, IMAGES = PAUSED + 1 };
+    struct storing *t = *state;
+    const struct image_env env = {t, ask, NULL};
+    struct image_wait waits[IMAGES];
+    unsigned ended = 0;
+    bool here;
+    image_store_close(t->store);
+    assert_true(status_is_ok(
+        image_store_open(&t->store, &t->nodes.loop, t->data, IMAGES * t->image.bytes, &env, NULL)));
+    assert_true(status_is_ok(disk_budget_open(&t->budget, &t->nodes.loop, t->data)));
+    image_store_use_budget(t->store, t->budget);
+    for (unsigned k = 0; k < IMAGES; k++) {
+        waits[k] = (struct image_wait){.done = on_counted, .data = &ended, .start = t};
+        t->wanted.digest.v[0]++;
+        assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &waits[k], &here, NULL)));
+    }
+    image_store_forget(t->store, &t->wanted.digest, &waits[PAUSED]);
+    t->wanted.digest.v[0]++;
+    assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &waits[PAUSED], &here, NULL)));
+    NODES_UNTIL(&t->nodes, ended == IMAGES);
+}
+
 static void on_damaged(void *data, const struct digest *image)
 {
     struct storing *t = data;
@@ -420,6 +444,7 @@ int main(void)
         STORE_TEST(the_next_try_of_a_fetch_evicts_for_a_full_disk),
         STORE_TEST(an_idle_layer_stays_mounted_until_it_is_evicted),
         STORE_TEST(a_start_fetches_a_few_images_at_a_time),
+        STORE_TEST(an_image_that_nobody_awaits_any_longer_reserves_no_space),
         STORE_TEST(a_small_image_is_repaired_before_its_mount),
         STORE_TEST(a_large_image_is_mounted_at_once_and_repaired_by_its_scrub),
     };
