@@ -12,6 +12,7 @@
 
 enum {
     COMMIT_DIGITS = 40,
+    CONFLICT_MARKER_BYTES = 7,
     SHA256_DIGITS = 64,
     SIZE_DIGITS_MAX = 13, /* The sizes of all files of a lock then add up without an overflow. */
 };
@@ -61,19 +62,29 @@ static bool content_read(struct build *b, const char *line, struct model_file *f
     return is_hex(sha256, SHA256_DIGITS);
 }
 
-static bool section_read(struct build *b, const char *start, struct model_section *out)
+static bool is_conflict_marker(const char *line)
 {
-    struct model_section s = {.count = 0};
+    return strspn(line, "<=>|") >= CONFLICT_MARKER_BYTES;
+}
+
+static const char *commit_read(struct build *b, const char *start)
+{
     const char *line = line_after(start);
     if (!begins_with(line, COMMIT_MARK)) {
-        return false;
+        return NULL;
     }
-    s.commit = value_of(b, line, COMMIT_MARK);
-    line = line_after(line);
+    const char *commit = value_of(b, line, COMMIT_MARK);
+    return is_hex(commit, COMMIT_DIGITS) ? commit : NULL;
+}
+
+static bool section_read(struct build *b, const char *start, struct model_section *out)
+{
+    struct model_section s = {.commit = commit_read(b, start)};
+    const char *line = line_after(line_after(start));
     for (const char *at = line; begins_with(at, FILE_MARK); at = line_after(at)) {
         s.count++;
     }
-    if (!is_hex(s.commit, COMMIT_DIGITS) || s.count == 0) {
+    if (s.commit == NULL || s.count == 0) {
         return false;
     }
     s.files = mem_must(arena_zalloc(&b->project->arena, s.count, sizeof *s.files));
@@ -89,19 +100,35 @@ static bool section_read(struct build *b, const char *start, struct model_sectio
     if (begins_with(line, CONTENT_MARK)) {
         return false;
     }
+    if (!s.has_sizes && is_conflict_marker(line)) {
+        return false; /* Git may have cut the list of files. */
+    }
     const size_t size = (size_t)(line - start) - (line[-1] == '\n');
     s.text = build_text(b, "%.*s\n", (int)size, start);
     *out = s;
     return true;
 }
 
-bool model_lock_find(struct build *b, const char *lock, const char *head, const char *ends,
-                     struct model_section *out)
+/* Finds the line that is `head` up to one of the characters `ends`. */
+static const char *head_find(const char *lock, const char *head, const char *ends)
 {
     for (const char *at = lock; at != NULL && *at != '\0'; at = line_after(at)) {
         if (strcspn(at, ends) == strlen(head) && begins_with(at, head)) {
-            return section_read(b, at, out);
+            return at;
         }
     }
-    return false;
+    return NULL;
+}
+
+bool model_lock_find(struct build *b, const char *lock, const char *entry,
+                     struct model_section *out)
+{
+    const char *start = head_find(lock, entry, "\n");
+    return start != NULL && section_read(b, start, out);
+}
+
+const char *model_lock_commit(struct build *b, const char *lock, const char *source)
+{
+    const char *start = head_find(lock, source, " \n");
+    return start != NULL ? commit_read(b, start) : NULL;
 }

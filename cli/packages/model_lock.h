@@ -28,9 +28,11 @@ struct model_section {
     bool has_sizes;
 };
 
-/* Finds the section whose first line is `head` up to one of the characters `ends`. The lock may be
- * NULL. False: there is no such section, or it is damaged. */
-bool model_lock_find(struct build *b, const char *lock, const char *head, const char *ends,
+/* Finds the section whose first line is `entry`. The lock may be NULL. False: there is no such
+ * section, or it is damaged. */
+bool model_lock_find(struct build *b, const char *lock, const char *entry,
                      struct model_section *out);
+/* The commit of OWNER/NAME[@REVISION], whatever its patterns and files are. NULL: there is none. */
+const char *model_lock_commit(struct build *b, const char *lock, const char *source);
 
 #endif

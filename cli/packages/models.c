@@ -63,7 +63,7 @@ static struct status models_lock_check(struct build *b)
 {
     for (size_t i = 0; i < b->wanted.count; i++) {
         struct model_section section;
-        if (!model_lock_find(b, b->lock, b->wanted.items[i], "\n", &section)) {
+        if (!model_lock_find(b, b->lock, b->wanted.items[i], &section)) {
             return status_fail(b->msg, STATUS_INVALID, "%s does not pin %s; delete the file",
                                b->lock_name, b->wanted.items[i]);
         }
@@ -98,15 +98,15 @@ static struct status client_run(struct build *b, const char *step, const char *s
 /* A model keeps its commit when its patterns or other entries change. */
 static struct status section_resolve(struct build *b, const char *entry, struct model_section *out)
 {
-    struct model_section old;
+    const char *commit = model_lock_commit(b, b->outdated, text_before(b, entry, " "));
     const char *known = build_text(b, "%s\n", entry);
     char *text = NULL;
-    if (model_lock_find(b, b->outdated, text_before(b, entry, " "), " \n", &old)) {
-        known = build_text(b, "%s  commit %s\n", known, old.commit);
+    if (commit != NULL) {
+        known = build_text(b, "%s  commit %s\n", known, commit);
     }
     TRY(client_run(b, "resolve", known, NULL));
     TRY(build_read(b, build_text(b, "%s/section", b->work), &text));
-    if (!model_lock_find(b, text, entry, "\n", out)) {
+    if (!model_lock_find(b, text, entry, out)) {
         return status_fail(b->msg, STATUS_FAILED, "%s: the hub's list of files is invalid", entry);
     }
     return status_ok();
@@ -223,7 +223,7 @@ static struct status models_install(struct build *b)
         mem_must(arena_zalloc(&b->project->arena, b->wanted.count + 1, sizeof *sections));
     const char *known = b->lock != NULL ? b->lock : b->outdated, *lock = "";
     for (size_t i = 0; i < b->wanted.count; i++) {
-        if (!model_lock_find(b, known, b->wanted.items[i], "\n", &sections[i])) {
+        if (!model_lock_find(b, known, b->wanted.items[i], &sections[i])) {
             TRY(section_resolve(b, b->wanted.items[i], &sections[i]));
         }
         lock = build_text(b, "%s%s", lock, sections[i].text);

@@ -12,8 +12,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct build b = {.project = &p};
     struct model_section first, second;
     const char *lock = size > 0 ? arena_text(&p.arena, (const char *)data, size) : NULL;
-    if (model_lock_find(&b, lock, "a/b", " \n", &first)) {
-        CHECK(model_lock_find(&b, first.text, "a/b", " \n", &second));
+    const char *commit = model_lock_commit(&b, lock, "a/b");
+    CHECK(commit == NULL || strlen(commit) == 40);
+    if (model_lock_find(&b, lock, "a/b", &first)) {
+        CHECK(model_lock_find(&b, first.text, "a/b", &second));
         CHECK(strcmp(first.text, second.text) == 0 && first.count == second.count);
         for (size_t i = 0; i < first.count; i++) {
             CHECK(first.files[i].sha256 == NULL || strlen(first.files[i].sha256) == 64);

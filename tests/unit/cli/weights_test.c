@@ -115,13 +115,13 @@ static void a_lock_is_read_with_and_without_sizes(void **state)
     struct project p = {.arena = {0}};
     struct build b = {.project = &p};
     struct model_section s;
-    assert_true(model_lock_find(&b, OLD_SECTION "c/d\n", "a/b", " \n", &s));
+    assert_true(model_lock_find(&b, OLD_SECTION "c/d\n", "a/b *.bin", &s));
     assert_string_equal(s.text, OLD_SECTION);
     assert_true(!s.has_sizes && s.count == 2 && s.files[0].sha256 == NULL);
-    assert_false(model_lock_find(&b, OLD_SECTION, "a/b", "\n", &s));
+    assert_false(model_lock_find(&b, OLD_SECTION, "a/b", &s));
 
     const char *lock = OLD_SECTION "  content 7 " SHA256 " x y\n  content 0 - z";
-    assert_true(model_lock_find(&b, lock, "a/b *.bin", "\n", &s));
+    assert_true(model_lock_find(&b, lock, "a/b *.bin", &s));
     assert_string_equal(s.text, build_text(&b, "%s\n", lock));
     assert_true(s.has_sizes && s.files[0].bytes == 7 && s.files[1].sha256 == NULL);
     assert_string_equal(s.files[0].sha256, SHA256);
@@ -143,7 +143,26 @@ static void sizes_must_match_the_files(void **state)
     struct model_section s;
     for (size_t i = 0; i < sizeof rests / sizeof rests[0]; i++) {
         const char *lock = build_text(&b, OLD_SECTION "  content 1 - x y\n%s", rests[i]);
-        assert_false(model_lock_find(&b, lock, "a/b", " \n", &s));
+        assert_false(model_lock_find(&b, lock, "a/b *.bin", &s));
+    }
+    arena_close(&p.arena);
+}
+
+static void a_merge_conflict_keeps_the_commit_but_no_partial_list(void **state)
+{
+    (void)state;
+    static const char *const markers[] = {"<<<<<<< HEAD", "||||||| base", "=======", ">>>>>>> b"};
+    struct project p = {.arena = {0}};
+    struct build b = {.project = &p};
+    struct model_section s;
+    for (size_t i = 0; i < sizeof markers / sizeof markers[0]; i++) {
+        const char *lock = build_text(&b, OLD_SECTION "%s\n  file zz\n", markers[i]);
+        assert_false(model_lock_find(&b, lock, "a/b *.bin", &s));
+        assert_string_equal(model_lock_commit(&b, lock, "a/b"),
+                            "0123456789012345678901234567890123456789");
+        assert_null(model_lock_commit(&b, lock, "a/b@v2"));
+        lock = build_text(&b, OLD_SECTION "  content 1 - x y\n  content 1 - z\n%s\n", markers[i]);
+        assert_true(model_lock_find(&b, lock, "a/b *.bin", &s));
     }
     arena_close(&p.arena);
 }
@@ -158,6 +177,7 @@ int main(void)
         cmocka_unit_test(the_smallest_parts_are_merged),
         cmocka_unit_test(a_lock_is_read_with_and_without_sizes),
         cmocka_unit_test(sizes_must_match_the_files),
+        cmocka_unit_test(a_merge_conflict_keeps_the_commit_but_no_partial_list),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
