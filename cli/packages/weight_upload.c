@@ -138,6 +138,15 @@ static struct status disk_check(struct build *b)
 
 /* ---- One layer ---- */
 
+/* The size is 0 if it is not known, or if the layer has only directories and links. */
+static void layer_announce(struct build *b, size_t index)
+{
+    const struct build_part *part = &b->parts[index];
+    const char *size = part->bytes > 0 ? build_text(b, " (%s)", size_text(b, part->bytes)) : "";
+    (void)fprintf(stderr, "packages.%s: layer %zu of %zu: %s%s\n", b->ecosystem->name, index + 1,
+                  b->parts_count, part->name, size);
+}
+
 /* The part is the only one that is `missing`. */
 static struct status layer_make(struct deployment *d, struct build *b, enum package_set set,
                                 size_t index, struct deployment_layer *layer)
@@ -222,8 +231,7 @@ static struct status layers_store(struct deployment *d, struct build *b, enum pa
     }
     for (size_t k = 0; k < count; k++) {
         struct build_part *part = &b->parts[missing[k]];
-        (void)fprintf(stderr, "packages.%s: layer %zu of %zu: %s (%s)\n", b->ecosystem->name, k + 1,
-                      count, part->name, size_text(b, part->bytes));
+        layer_announce(b, missing[k]);
         part->missing = true;
         TRY(layer_make(d, b, set, missing[k], &base->parts[missing[k]]));
         part->missing = false;

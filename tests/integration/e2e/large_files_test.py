@@ -73,7 +73,7 @@ class LargeFiles(BuilderCase):
         digests = [write_large(folder / f"m/shard{number}") for number in range(6)]
         self.assertIn("layer 4 of 4", self.deploy(folder, layers)[1])
         digests[3] = write_large(folder / "m/shard3")
-        self.assertIn("layer 1 of 1: m-3", self.deploy(folder, layers)[1])
+        self.assertEqual(re.findall(r"layer \d+ of \d+: \S+", self.deploy(folder, layers)[1]), ["layer 3 of 4: m-3"])
         digests[4] = write_large(folder / "m/shard4")
         self.assertEqual(re.findall(r"sending (\S+)", self.remote(folder, layers)[1]), ["m/shard4", "m/shard5"])
         self.assertEqual([self.digest("split", f"m/shard{number}") for number in range(6)], digests)

@@ -124,7 +124,7 @@ class Local(ProjectCase):
         self.hub.instead["team/split/shards/4.safetensors"] = Weights(4, MIB - 1)
         self.fails(FAILED, "deploy", folder, self.mock, SMALL_LAYERS, says=f"sent {MIB - 1} bytes for shards/4.safetensors")
         self.hub.instead.clear()
-        self.assertIn("layer 1 of 1", self.deploy(folder, self.mock, SMALL_LAYERS)[1])
+        self.assertEqual(re.findall(r"layer \d+ of \d+", self.deploy(folder, self.mock, SMALL_LAYERS)[1]), ["layer 4 of 4"])
         self.assertEqual(set(self.shards_downloaded()), {4, 5})
         self.assertEqual(set(cached), {0})
         self.assertEqual(self.value("split", "digests('team/split')"), digests(weights))

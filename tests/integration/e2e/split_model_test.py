@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import re
 
 from cluster import FAILED
 from host_python import NO_TELEMETRY
@@ -45,32 +46,37 @@ class ModelCase(ProjectCase):
         answer = self.cluster.skep("call", function, "--data", expression, "--timeout", f"{self.SECONDS}s", timeout=self.SECONDS)
         self.assertEqual(json.loads(answer.stdout), {name: shard.sha256 for name, shard in shards.items()})
 
-    def check_download(self) -> None:
+    def check_download(self, *options: str) -> None:
         """The hub refuses the last layer's shards at first."""
         hub, shards = MockHub(), shards_of(self.MIB, "hub")
         hub.commit("team/large", {"config.json": "{}", **shards})
         paths = [f"team/large/{name}" for name in shards]
         folder = self.project("hub", "{models: [team/large]}", imports=DIGESTS, more=f"timeout: {self.SECONDS}s\n")
-        deploy = ["deploy", folder, "--no-trial", f"--build-env=HF_ENDPOINT={self.serve(self.cache, hub.handler())}"]
+        deploy = ["deploy", folder, "--no-trial", *options, f"--build-env=HF_ENDPOINT={self.serve(self.cache, hub.handler())}"]
         hub.instead = dict.fromkeys(paths[8:])
         self.fails(FAILED, *deploy, says="(?s)layer 4 of 4.*team/large: cannot download", timeout=self.SECONDS)
         hub.instead = {}
-        self.assertIn(b"layer 1 of 1", self.cluster.skep(*deploy, timeout=self.SECONDS).stderr)
+        self.assertEqual(re.findall(rb"layer \d+ of \d+", self.cluster.skep(*deploy, timeout=self.SECONDS).stderr), [b"layer 4 of 4"])
         self.assertEqual(sorted(path for path in hub.downloads if path.endswith(".safetensors")), paths)
         self.assertLess(self.cached_bytes(), 1 << 20)
         self.assert_answers("hub", "/opt/models", shards)
 
 
 class SplitModel(ModelCase):
-    def test_a_download_resumes_and_leaves_no_copy(self) -> None:
-        self.check_download()
+    def test_a_developer_resumes_a_download_that_leaves_no_copy(self) -> None:
+        token = self.cluster.skep("ca", "token", "--role", "user", "--name", "dana", "--grant", "developer@default").stdout
+        self.cluster.skep("join", "--token-file", "-", "--name", "dana", "--context", "dana", input=token)
+        self.cluster.skep("context", "use", "dev")
+        self.check_download("--context", "dana")
 
     def test_a_directory_is_split(self) -> None:
         shards = shards_of(self.MIB, "directory")
-        folder = self.project("directory", "{models: [./m]}", {"m/config.json": "{}"}, imports=DIGESTS)
+        folder = self.project("directory", "{models: [./m]}", {"m/empty": ""}, imports=DIGESTS)
         for name, shard in shards.items():
             pathlib.Path(folder, "m", name).write_bytes(b"".join(shard.pieces()))
-        self.assertIn("layer 4 of 4", self.deploy(folder)[1])
+        said = self.deploy(folder)[1]
+        self.assertIn("layer 4 of 4: m-4 (6.8Mi)", said)
+        self.assertNotIn("(0B)", said)
         self.assertLess(self.cached_bytes(), 1 << 20)
         self.assert_answers("directory", "m", shards)
 

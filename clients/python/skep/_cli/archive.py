@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from .. import _client as skep
-from . import ignore, manifest
+from . import console, ignore, manifest
 
 BYTES_MAX = 256 << 20
 LARGE_BYTES = 8 << 20  # cli/common/large_files.h has the same number.
@@ -33,6 +33,7 @@ ROOT_LOCKS = ("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "package-lock
               "npm-shrinkwrap.json")
 _PROJECT_BYTES_MAX = 1 << 20
 _PIECE_BYTES = 4 << 20
+_SLOW_BYTES = 256 << 20
 _JUNCTION = 0xA0000003
 _ADVICE = f"{ignore.FILE} can exclude"
 
@@ -115,6 +116,8 @@ class Archive:
     def _withhold(self, path: str, size: int) -> None:
         if size > LARGE_BYTES_MAX:
             raise skep.Invalid(f"{path}: is larger than a layer can be ({LARGE_BYTES_MAX >> 30} GiB); use a volume")
+        if size >= _SLOW_BYTES:
+            console.warn(f"reading {path} ({size >> 20} MiB)")
         digest = hashlib.sha256()
         for piece in self._read(path, size):
             digest.update(piece)
