@@ -101,7 +101,7 @@ struct build {
     /* Of a container image (registry.h). */
     bool survey_only;         /* install only calls registry_survey, and leaves the tree empty */
     uint64_t image_bytes;     /* set by registry_survey: the total of the compressed layers */
-    uint64_t image_bytes_min; /* and the size of the last layer, whose files no layer deletes */
+    uint64_t image_bytes_min; /* and the size below which the image is not expected to be */
 };
 
 struct ecosystem {

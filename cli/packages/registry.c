@@ -102,6 +102,19 @@ static struct status top_fetch(struct build *b, struct bytes *json)
     return manifest_fetch(b, build_lines(b, b->lock).items[0], json);
 }
 
+/* No layer deletes the files of the last layer. That layer is usually tiny, so half of the total
+ * counts too: unpacking more than doubles ordinary files, which leaves a wide margin for
+ * deletions. */
+static uint64_t image_bytes_min(const struct oci_manifest *manifest)
+{
+    if (manifest->layers_count == 0) {
+        return 0;
+    }
+    const uint64_t last = manifest->layers[manifest->layers_count - 1].bytes;
+    const uint64_t half = manifest->layers_bytes / 2;
+    return last > half ? last : half;
+}
+
 struct status registry_survey(struct build *b)
 {
     struct arena *arena = &b->project->arena;
@@ -117,9 +130,7 @@ struct status registry_survey(struct build *b)
     TRY(oci_manifest_decode(json, arena, manifest, b->msg));
     b->own = manifest;
     b->image_bytes = manifest->layers_bytes;
-    if (manifest->layers_count > 0) {
-        b->image_bytes_min = manifest->layers[manifest->layers_count - 1].bytes;
-    }
+    b->image_bytes_min = image_bytes_min(manifest);
     return status_ok();
 }
 

@@ -141,6 +141,9 @@ class Registry(ProjectCase):
         self.assertEqual(self.downloaded(), before)
 
         self.push_layers("shrunk", [noise("gone", 1, 3), tar_of({".wh.gone": (b"", 0o644), "left": (b"left", 0o644)})])
+        self.fails(FAILED, "image", "import", "tight/shrunk", f"{self.repository}:shrunk", says="shrunk: .* must be stored")
+        self.assertEqual(self.downloaded(), before)
+        self.cluster.skep("setting", "set", "namespace.tight.images", "8Mi")
         done = self.cluster.skep("image", "import", "tight/shrunk", f"{self.repository}:shrunk")
         self.assertRegex(done.stderr.decode(), "warning: the image will not fit, unless .* namespace.tight.images")
 
