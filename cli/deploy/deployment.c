@@ -22,6 +22,7 @@
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "common/store/image_name.h"
 #include "common/terminal_filter.h"
 #include "common/vuln/package_search.h"
 #include "proto/need.h"
@@ -460,17 +461,29 @@ void deployment_warn_of_overrides(const struct deployment *d)
     arena_close(&a);
 }
 
-bool deployment_cluster_is_older(const struct deployment *d, uint32_t version)
+/* field: a version in the cluster's status. */
+static bool status_is_older(const struct deployment *d, const char *field, uint32_t version)
 {
     if (client_leader_reads(d->client) < version) {
         return true;
     }
     struct arena a = {0};
     const struct records r = cli_rows(d->client, "cluster", "", CLIENT_REQUEST_MS, &a);
-    const char *has = r.rows_count > 0 ? record_value(&r.rows[0], "cluster_version") : "";
+    const char *has = r.rows_count > 0 ? record_value(&r.rows[0], field) : "";
     bool older = has[0] != '\0' && strtoul(has, NULL, 10) < version;
     arena_close(&a);
     return older;
+}
+
+bool deployment_cluster_is_older(const struct deployment *d, uint32_t version)
+{
+    return status_is_older(d, "cluster_version", version);
+}
+
+bool deployment_names_by_lists(const struct deployment *d)
+{
+    return !deployment_cluster_is_older(d, IMAGE_NAME_VERSION) &&
+           !status_is_older(d, "oldest_agent_version", IMAGE_NAME_VERSION);
 }
 
 /* An older cluster cannot store a zone's exceptions, so its schedules follow the zone's rule

@@ -135,6 +135,8 @@ bool deployment_is_denied(const struct deployment *d, struct errmsg *why);
 void deployment_close(struct deployment *d);
 
 bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
+/* Whether the cluster and all its agents take layers that their lists name (image_name.h). */
+bool deployment_names_by_lists(const struct deployment *d);
 /* The row, in the arena, of the image that the function gets by that name; NULL: there is none.
  * Resets the arena first. */
 const struct record *deployment_image_find(const struct deployment *d, const char *name,

@@ -18,7 +18,6 @@
 #include "common/manifest/packages.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
-#include "common/store/image_name.h"
 
 #include <fcntl.h>
 #include <stdlib.h>
@@ -273,7 +272,7 @@ static struct status machine_check(struct build *b, uint64_t bytes)
 {
     char own[PATH_MAX];
     struct statvfs disk;
-    const bool packs = deployment_cluster_is_older(b->project->deployment, IMAGE_NAME_VERSION);
+    const bool packs = !deployment_names_by_lists(b->project->deployment);
     if (packs) {
         TRY(build_need_tool(b, host_mkfs_erofs(own), "Debian has it in erofs-utils"));
     }
@@ -441,7 +440,7 @@ static struct status needs_note(struct deployment *d, struct project *p, struct 
         return status_ok();
     }
     p->stacks = true;
-    p->names_by_lists = !deployment_cluster_is_older(d, IMAGE_NAME_VERSION);
+    p->names_by_lists = deployment_names_by_lists(d);
     struct build b;
     ecosystem_begin(&b, p, SET_FILES, msg);
     const struct status s = withheld_get(d, &b);

@@ -16,7 +16,6 @@
 #include "common/manifest/packages.h"
 #include "common/manifest/rules.h"
 #include "common/mem.h"
-#include "common/store/image_name.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -366,7 +365,7 @@ bool packages_build(struct deployment *d, const struct packages_hooks *hooks, in
         s = status_fail(&msg, STATUS_IO, "%s: %s", d->folder, strerror(errno));
     } else {
         p.stacks = !deployment_cluster_is_older(d, LAYER_STACKS_VERSION);
-        p.names_by_lists = !deployment_cluster_is_older(d, IMAGE_NAME_VERSION);
+        p.names_by_lists = deployment_names_by_lists(d);
         s = all_build(d, &p, hooks, &msg);
     }
     arena_close(&p.arena);

@@ -3,6 +3,7 @@
 #include "common/log.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/gateway_members.h"
+#include "scheduler/core/model/node_images.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/member_reports.h"
@@ -26,7 +27,7 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
 }
 
 enum {
-    ROW_FIELDS = 24,
+    ROW_FIELDS = 25,
     STORAGE_NUMBERS = 7,
     STORAGE_FIELDS = STORAGE_NUMBERS + 2,
     WEB_BUILDS_BYTES = 2048,
@@ -35,7 +36,7 @@ enum {
 
 /* What all rows have in common, as text. */
 struct shared {
-    char term[24], version[24], possible[24];
+    char term[24], version[24], possible[24], oldest_agent[24];
     struct core_upgrade upgrade;
     const char *hold;
     char web_builds[WEB_BUILDS_BYTES];
@@ -152,6 +153,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"cluster_version", all->version, 1},
         {"cluster_version_possible", all->possible, 1},
         {"cluster_version_why", all->upgrade.why, 0},
+        {"oldest_agent_version", all->oldest_agent, 1},
         {"bootstrapping", truth(all->upgrade.bootstrapping || seals_wait(s, COMMAND_SETTING)), 2},
         {"access_mode", access_mode_name(core_access_mode(s->core)), 0},
         {"encrypted", truth(s->seals != NULL), 2},
@@ -209,6 +211,8 @@ void members_status(struct server *s, struct session *from, const struct message
     (void)snprintf(all.term, sizeof all.term, "%" PRIu64, replica_status(s->replica).term);
     (void)snprintf(all.version, sizeof all.version, "%u", all.upgrade.version);
     (void)snprintf(all.possible, sizeof all.possible, "%u", all.upgrade.possible);
+    (void)snprintf(all.oldest_agent, sizeof all.oldest_agent, "%u",
+                   node_images_oldest_agent(s->core));
     const struct member_health *h = member_reports_refresh(s);
     size_t count = replica_members(s->replica, members);
     for (size_t i = 0; i < count; i++) {

@@ -1,6 +1,8 @@
 """What the previous release stores in the cluster, and the checks that all of it still works."""
 
+import hashlib
 import json
+import os
 import re
 import subprocess
 import unittest
@@ -14,6 +16,7 @@ NODES = ("n1", "n2")
 SECRET = "correct horse"
 LARGE = "x" * 50000  # is stored outside the Raft log
 CALL_BYTES = 20 << 20  # travels in pieces
+WEIGHTS_BYTES = 12 << 20  # enough for an upload on lanes
 WAIT_SECONDS = 90
 
 PYTHON = {"runtime": "python", "handler": "main.py:handle"}
@@ -42,6 +45,11 @@ FRAGILE = """
 def handle(value):
     print("last words", flush=True)
     return value + "-" + open("/data/repair").read()
+"""
+WEIGHTS = """
+import hashlib, pathlib
+def handle(value):
+    return hashlib.sha256(pathlib.Path("weights/model.bin").read_bytes()).hexdigest()
 """
 MODEL = """
 import os, pathlib
@@ -107,6 +115,19 @@ def write_cart(cluster, name, **keys):
     write_files(directory, {"requirements.txt": "--no-index\nsmall\n"})
     write_wheel(directory / "wheels", "small", "1.0")
     return directory
+
+
+def check_new_weights(cluster, deployer, name):
+    """A function on each node answers with the same weights, so a node can be the other's source."""
+    weights = os.urandom(WEIGHTS_BYTES)
+    for node in NODES:
+        directory = write_project(cluster, f"{name}-{node}", WEIGHTS,
+                                  packages={"models": ["./weights"]}, **on(node))
+        (directory / "weights").mkdir(exist_ok=True)
+        (directory / "weights/model.bin").write_bytes(weights)
+        deployer("deploy", directory)
+        answer = json.loads(cluster.call(f"{name}-{node}"))
+        expect.assertEqual(answer, hashlib.sha256(weights).hexdigest())
 
 
 def write_built(cluster, name, word, **keys):

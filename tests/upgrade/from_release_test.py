@@ -17,7 +17,7 @@ from pathlib import Path
 import previous_release
 from cluster import BIN, DONE, STABLE_ELECTION_TIMEOUT, Cluster, run, wait_for
 from colleagues import Colleague
-from contents import NODES, WAIT_SECONDS, Contents, on, write_built, write_cart
+from contents import NODES, WAIT_SECONDS, Contents, check_new_weights, on, write_built, write_cart
 from old_clients import OldClients
 from traffic import Traffic
 from web_apps import Site
@@ -175,6 +175,8 @@ class FromThePreviousRelease(unittest.TestCase):
                 word = f"{phase}: {kind} on {node}"  # No build has cached this step.
                 skep("deploy", write_built(self.cluster, f"{name}-built", word, **on(node)))
                 self.contents.check_built(f"{name}-built", word)
+        for kind, skep in deployers.items():
+            check_new_weights(self.cluster, skep, f"shop/weights-{kind}")
         self.contents.wait_for_the_end_of_builds()
         self.traffic.check()
         self.assertEqual(self.cluster.broken(), [])

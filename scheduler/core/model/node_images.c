@@ -2,9 +2,11 @@
  * image. A node may have more, and may have lost one since; whoever asks it hears that. */
 #include "scheduler/core/model/node_images.h"
 
+#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/state/image_forms.h"
+#include "scheduler/state/pools.h"
 
 #include <string.h>
 
@@ -53,6 +55,22 @@ uint32_t node_images_version(const struct core *c, const struct function_spec *s
         }
     }
     return version;
+}
+
+uint32_t node_images_oldest_agent(const struct core *c)
+{
+    uint32_t oldest = VERSION_LATEST;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (n->reads != 0 && n->reads < oldest) {
+            oldest = n->reads;
+        }
+    }
+    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+        if (p->learned != NULL && p->learned->reads != 0 && p->learned->reads < oldest) {
+            oldest = p->learned->reads;
+        }
+    }
+    return oldest;
 }
 
 static bool has(const struct node *n, const struct digest *image)

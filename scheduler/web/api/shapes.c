@@ -167,7 +167,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                 "gateways? work_hold access_mode? cluster_id? log? storage? storage_why?",
         NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible "
                   "complete_index? chunks_missing? chunks_lost? payloads_missing? payloads_lost? "
-                  "disk_free_bytes? disk_total_bytes?",
+                  "disk_free_bytes? disk_total_bytes? oldest_agent_version?",
         BOOLS = "leader connected answered encrypted? bootstrapping? has_code?"},
     [SHAPE_BACKUP] = {.name = "Backup",
         TEXTS = "name time payloads", NUMBERS = "time_ms index bytes"},
