@@ -171,7 +171,8 @@ struct status save_plan_make(const struct core *c, uint64_t peer, const struct h
     const uint64_t quota = image_space_use(c, out->image.space).bound;
     /* Any invoker can save a sandbox, and a sparse file would occupy the node for long. */
     const bool may_be_large = !image_is_saved(&out->image) &&
-        core_cluster_version(c) >= IMAGE_LARGE_VERSION && i->node->reads >= IMAGE_LARGE_VERSION;
+                              core_cluster_version(c) >= IMAGE_LARGE_VERSION &&
+                              i->node->reads >= IMAGE_LARGE_VERSION;
     const uint64_t limit = may_be_large ? IMAGE_BYTES_MAX : IMAGE_SMALL_BYTES_MAX;
     out->order.bytes_max = quota < limit ? quota : limit;
     out->order.user = out->image.run->user;

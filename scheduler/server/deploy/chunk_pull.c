@@ -380,6 +380,18 @@ void chunk_pull_restored(struct server *s)
     p->full_due = p->pass.obsolete = true;
 }
 
+void chunk_pull_repaired(struct server *s, const struct digest *owner)
+{
+    struct digests *lost = &s->pull->lost_revisions;
+    size_t kept = 0;
+    for (size_t i = 0; i < lost->count; i++) {
+        if (digest_compare(&lost->items[i], owner) != 0) {
+            lost->items[kept++] = lost->items[i];
+        }
+    }
+    lost->count = kept;
+}
+
 void chunk_pull_report(const struct server *s, struct member_report *r)
 {
     const struct chunk_pull *p = s->pull;

@@ -29,6 +29,9 @@ void chunk_pull_receive(struct server *s, const struct message *m);
 void chunk_pull_continue(struct server *s);
 /* Called when earlier scans no longer hold, as after the whole state was replaced. */
 void chunk_pull_restored(struct server *s);
+/* Called when a revision or an image was uploaded again: it is not lost, as the next scan will
+ * confirm. */
+void chunk_pull_repaired(struct server *s, const struct digest *owner);
 
 /* Fills in the counts of chunks, and lowers complete_index to what the store has. */
 void chunk_pull_report(const struct server *s, struct member_report *r);

@@ -25,6 +25,7 @@
 #include "scheduler/core/scaling/trial_starts.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/builder_functions.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_service.h"
 #include "scheduler/server/deploy/deploy_copies.h"
 #include "scheduler/server/deploy/egress_notices.h"
@@ -77,6 +78,9 @@ static void on_deployed(void *data, struct status status, const char *message, u
 {
     struct deploy_job *job = data;
     struct server *s = job->server;
+    if (status_is_ok(status)) {
+        chunk_pull_repaired(s, job->is_image ? &job->image.digest : &job->revision);
+    }
     if (job->trial && status_is_ok(status)) {
         trial_start_request(s->core, job->spec.name, &job->revision);
     }
