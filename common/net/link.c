@@ -266,13 +266,16 @@ struct link *link_new(struct link_hub *hub, nng_stream *stream, struct dialer *d
         (void)snprintf(reason, LINK_REASON_BYTES, "%s", status_text(s.code));
         return NULL;
     }
-    link_address_read(stream, l->address);
     if (dialer != NULL) {
+        /* nng does not always know the peer of a connection that it has just dialled. */
+        (void)snprintf(l->address, sizeof l->address, "%s:%s",
+                       dialer->hosts.text[dialer->host % dialer->hosts.count], dialer->port);
         l->dialled = true;
         l->dialer = dialer;
         l->tag = dialer->tag;
         hub->stats.dialled++;
     } else {
+        link_address_read(stream, l->address);
         hub->stats.accepted++;
     }
     link_start(l);
