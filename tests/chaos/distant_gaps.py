@@ -9,7 +9,7 @@ import time
 import unittest
 
 from cluster import wait_for
-from continuity import APP, Clients
+from continuity import APP, Clients, await_routing
 from distant import DistantCase
 
 GAP_SECONDS = 10
@@ -96,8 +96,10 @@ class WithoutTheLeader(Case):
 
     def test_a_node_that_loses_only_the_leader_keeps_serving(self):
         self.deploy_on_n1("site", APP, web="{login: none, as: asgi}")
+        site = self.cluster.site("site")
+        await_routing(self.cluster, site)
         with contextlib.ExitStack() as stack:
-            clients = stack.enter_context(Clients(self.cluster.site("site").wait_routed(), kinds=("short", "events", "uploads")))
+            clients = stack.enter_context(Clients(site, kinds=("short", "events", "uploads")))
             stack.enter_context(self.cluster.network.gap("n1", self.cluster.elected()))
             for state in ("suspect", "lost"):
                 self.await_state(state)
