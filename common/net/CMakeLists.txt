@@ -13,6 +13,7 @@ skep_library(skep_net
     lane_wire.c
     lanes.c
     link.c
+    link_address.c
     link_fault.c
     listener.c
     lobby.c
