@@ -86,9 +86,3 @@ void builder_sessions_receive(struct server *s, struct session *from, const stru
                                            .request = inner.request,
                                            .reply = {.code = status.code, .message = msg.text}});
 }
-
-/* A former leader answers what is still open, and the agent drops those answers. */
-bool builder_sessions_keep(const struct server *s, const struct session *p)
-{
-    return builder_owner_find(s->core, server_now(s), p->carrier->handle, p->builder) != NULL;
-}

@@ -4,6 +4,7 @@
 #include "proto/builders.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/model/default_quota.h"
 #include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/state/image_quota.h"
@@ -26,53 +27,10 @@ static bool is_in(const struct catalog_image *i, const char *space)
     return strcmp(i->spec.space, space) == 0;
 }
 
-/* ---- The default quota ---- */
-
 /* 0: the scheduler has not reported it. */
 static uint64_t capacity_of(const struct member_view *m)
 {
     return m->storage.report.chunks_capacity_bytes;
-}
-
-static uint64_t smallest_capacity(const struct core *c)
-{
-    const struct member_health *h = &c->member_health;
-    uint64_t smallest = 0;
-    for (const struct member_view *m = h->members; m < h->members + h->count; m++) {
-        if (capacity_of(m) != 0 && (smallest == 0 || capacity_of(m) < smallest)) {
-            smallest = capacity_of(m);
-        }
-    }
-    return smallest;
-}
-
-/* A namespace's share of a store is three quarters, and includes its code. The quota is lower, so
- * that it is reached first: only a full quota drops old layers. */
-static uint64_t quota_within(uint64_t capacity)
-{
-    return capacity / 3 * 2 / GIB * GIB;
-}
-
-uint64_t image_space_default_quota(const struct core *c, const char *space)
-{
-    uint64_t left = smallest_capacity(c);
-    if (core_cluster_version(c) < IMAGE_LARGE_VERSION ||
-        quota_within(left) <= IMAGE_QUOTA_BYTES_DEFAULT) {
-        return 0;
-    }
-    image_uses_mark(&c->catalog, NULL);
-    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
-        const bool is_cached = catalog_image_is_layer(i) && i->needed_ms != IMAGE_NEEDED_NOW;
-        if (!is_in(i, space) && !is_cached) {
-            left = less(left, i->spec.bytes);
-        }
-    }
-    return quota_within(left) > IMAGE_QUOTA_BYTES_DEFAULT ? quota_within(left) : 0;
-}
-
-struct stored_use image_space_use(const struct core *c, const char *space)
-{
-    return image_quota_use(&c->catalog, space, image_space_default_quota(c, space));
 }
 
 /* ---- What may go ---- */

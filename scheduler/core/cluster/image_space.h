@@ -1,8 +1,5 @@
 /* The space for a namespace's images and layers, as the leader judges it.
  *
- * Without a setting, the quota follows the schedulers' chunk stores. Only the leader knows those,
- * so it writes that quota into each command_image_put.
- *
  * If the quota is full, a deploy drops the layers of its function's oldest revisions. The revisions
  * stay in the history, as after `skep image delete`. The deploy asks for a plan before it stores
  * each layer, and then deletes the planned layers one by one. So it can name them, and a deploy
@@ -15,12 +12,7 @@
 #define SCHEDULER_CORE_CLUSTER_IMAGE_SPACE_H
 
 #include "scheduler/core/core.h"
-#include "scheduler/state/namespace_limits.h"
-
-/* For command_image_put.default_quota_bytes. 0: the fixed default holds. */
-uint64_t image_space_default_quota(const struct core *c, const char *space);
-/* The bytes of the namespace's images and layers, and the quota that holds now. */
-struct stored_use image_space_use(const struct core *c, const char *space);
+#include "scheduler/core/model/default_quota.h"
 
 struct space_request {
     const char *function; /* empty for an imported image */

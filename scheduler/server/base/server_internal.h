@@ -357,6 +357,8 @@ void session_who(const struct session *p, char out[2 * NAME_BYTES_MAX]);
 
 /* Says hello again, to a scheduler. */
 void session_hello(struct server *s, struct session *p, uint64_t outside_index, struct bytes keys);
+/* Whether the session of a builder is still needed. */
+bool builder_sessions_keep(const struct server *s, const struct session *p);
 
 /* nonmembers.c: tells a scheduler that has no vote what it needs to know; nothing for others. */
 void nonmembers_tell(struct server *s, struct session *p);
@@ -373,8 +375,6 @@ void requests_admitted(void *server, uint64_t handle, const struct message *m);
 
 /* builder_sessions.c: what builders ask for their owners. */
 void builder_sessions_receive(struct server *s, struct session *from, const struct message *m);
-/* Whether the session of a builder is still needed. */
-bool builder_sessions_keep(const struct server *s, const struct session *p);
 
 /* forwards.c: what skep-web says for the holders of tokens. */
 void forwards_receive(struct server *s, struct session *from, const struct message *m);

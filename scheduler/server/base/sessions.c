@@ -1,5 +1,6 @@
 /* Finds sessions and sends to them. session_events.c opens and closes them. */
 #include "common/log.h"
+#include "scheduler/core/access/builder_rights.h"
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
 
@@ -121,4 +122,10 @@ void session_refuse(struct server *s, struct session *p, uint64_t request, enum 
     }
     session_reply(s, p, request == 0 ? 1 : request, code, text);
     link_close(p->link, true, text);
+}
+
+/* A former leader answers what is still open, and the agent drops those answers. */
+bool builder_sessions_keep(const struct server *s, const struct session *p)
+{
+    return builder_owner_find(s->core, server_now(s), p->carrier->handle, p->builder) != NULL;
 }
