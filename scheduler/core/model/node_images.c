@@ -66,7 +66,8 @@ uint32_t node_images_oldest_agent(const struct core *c)
         }
     }
     for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
-        if (p->learned != NULL && p->learned->reads != 0 && p->learned->reads < oldest) {
+        const bool is_known = p->learned != NULL && p->learned->reads != 0;
+        if (is_known && !p->deleting && p->learned->reads < oldest) {
             oldest = p->learned->reads;
         }
     }

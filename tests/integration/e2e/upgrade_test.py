@@ -470,6 +470,8 @@ class FromVersionTwenty(Files):
         imported = self.rows("image", "show", "plain")[0]["digest"]
         self.skep("cluster", "finalize")
         self.assertEqual(deploy(), packed)
+        self.assertEqual(deploy("--rebuild"), packed)  # The machines of a pool have agents of version 20.
+        self.skep("pool", "delete", "group", "--yes")
         self.assertLess(packed, deploy("--rebuild"))
         self.skep("image", "import", "again", "model")
         self.assertEqual(self.rows("image", "show", "again")[0]["digest"], imported)
