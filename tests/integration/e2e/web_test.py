@@ -272,7 +272,8 @@ class WebTest(WebCase):
         self.assertIn("posted", [row["name"] for row in api.ok("GET", "/queries/secrets")["items"]])
         api.ok("POST", "/actions/secret.delete", {"name": "posted"})
         self.assertEqual(api.ok("POST", "/messages/chunk_query", {"digests": "x" * 32}),
-                         {"digests_base64": base64.b64encode(b"x" * 32).decode(), "time_ms": 0, "refusal": ""})
+                         {"digests_base64": base64.b64encode(b"x" * 32).decode(), "time_ms": 0, "refusal": "",
+                          "pulled": False, "ticket": "0" * 64})
         self.refused(400, "INVALID", "revison", "POST", "/actions/function.rollback", {"name": "f", "args": {"revison": "1"}})
         self.refused(404, "NOT_FOUND", "did you mean nodes", "GET", "/queries/nodse")
         self.refused(403, "DENIED", "tokens cannot have backup.read", "POST", "/messages/backup_get", {})
