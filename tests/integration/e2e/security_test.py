@@ -501,8 +501,9 @@ class OneSigner(ClusterCase):
         cluster = self.cluster
         self.assertEqual(cluster.leader(), "s2")
         self.restart_with("agent", "n1", "60s")
-        wait_for(lambda: 'event="certificate renewed"' in cluster.log("n1"), "the agent has a new certificate")
-        self.assertIn("holds no CA key", cluster.log("n1"))
+        # An agent that reaches s1 before it knows the leader renews there, and asks the leader 20 s later.
+        wait_for(lambda: re.search('holds no CA key.*event="certificate renewed"', cluster.log("n1"), re.S),
+                 "the agent has a new certificate after the leader's refusal", 45)
 
     def test_a_person_is_warned_where_nobody_signs(self):
         cluster, folder = self.cluster, os.path.join(self.cluster.folder, "warned")
