@@ -1,16 +1,33 @@
-"""One coroutine gives both forms of a method: `f(...)` blocks, and `await f.aio(...)` runs on the event loop.
+"""One coroutine gives both forms of a method: `f(...)` blocks, and `await f.aio(...)` does not.
 
-The coroutine gets a `Waits` after `self`, and waits only through that object. The blocking kind never suspends, so no thread and no loop is needed.
+    @dual
+    async def read(self, waits: Waits, path: str) -> bytes:
+        '''Returns the content of a file.'''
+        return await waits.thread(Path(path).read_bytes)
+
+The coroutine waits only through its `Waits`. The blocking kind never suspends, so the blocking form
+needs no thread and no event loop. Both forms have the coroutine's name and docstring, and its
+signature without `waits`.
+
+    decorator           decorates                                       plain form      `.aio`
+    dual, dual_static   a coroutine                                     its result      awaitable
+    dual_iter           an async generator                              `for`           `async for`
+    dual_items          an async generator                              either loop     `async for`
+    scope, scope_static a function whose result serves both `with`s     `with`          `async with`
 """
 
 from __future__ import annotations
 
 import sys
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Generator
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+
+from . import signatures
 
 if TYPE_CHECKING:
+    from inspect import Signature
+
     from typing_extensions import Concatenate, ParamSpec
 elif sys.version_info >= (3, 10):
     from typing import ParamSpec
@@ -19,16 +36,28 @@ else:
 
 P = ParamSpec("P")
 R = TypeVar("R")
+M = TypeVar("M", bound="_Method")
 END: Any = object()
 
 
+# ---- Waiting ----
+
+
 class Waits:
+    """How a coroutine waits: by blocking its thread, or on the event loop."""
+
     def __init__(self, blocks: bool) -> None:
         self.blocks = blocks
 
+    async def run(self, method: Both[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        """Calls the matching form of another dual method."""
+        return cast(R, await method._start(self, args, kwargs))
+
     async def call(self, owner: Any, method: str, /, *args: Any, **kwargs: Any) -> Any:
         """Calls a method of the client, or its twin for asyncio, whose name begins with an `a`."""
-        return getattr(owner, method)(*args, **kwargs) if self.blocks else await getattr(owner, "a" + method)(*args, **kwargs)
+        if self.blocks:
+            return getattr(owner, method)(*args, **kwargs)
+        return await getattr(owner, "a" + method)(*args, **kwargs)
 
     async def next(self, items: Any) -> Any:
         """The next item of an iterator of the matching kind, or END."""
@@ -49,13 +78,15 @@ class Waits:
 
     async def sleep(self, seconds: float) -> None:
         if self.blocks:
-            return time.sleep(seconds)
+            time.sleep(seconds)
+            return
         import asyncio
 
         await asyncio.sleep(seconds)
 
 
-BLOCKING, LOOP = Waits(True), Waits(False)
+BLOCKING = Waits(blocks=True)
+LOOP = Waits(blocks=False)
 
 
 def complete(awaitable: Awaitable[R]) -> R:
@@ -63,12 +94,12 @@ def complete(awaitable: Awaitable[R]) -> R:
     try:
         awaitable.__await__().send(None)
     except StopIteration as stop:
-        return stop.value  # type: ignore[no-any-return]
+        return cast(R, stop.value)
     raise RuntimeError("a blocking wait was suspended")
 
 
 def iterate(items: AsyncGenerator[R, None]) -> Generator[R, None, None]:
-    """The same for an async generator."""
+    """Runs an async generator whose waits all block."""
     try:
         while True:
             try:
@@ -80,91 +111,35 @@ def iterate(items: AsyncGenerator[R, None]) -> Generator[R, None, None]:
         complete(items.aclose())
 
 
-class Both(Generic[P, R]):
-    """A function in both forms. In a class, it is a static method."""
-
-    __slots__ = ("_function", "_bound")
-
-    def __init__(self, function: Callable[..., Any], *bound: object) -> None:
-        self._function, self._bound = function, bound
-
-    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return complete(self._function(*self._bound, BLOCKING, *args, **kwargs))  # type: ignore[no-any-return]
-
-    async def aio(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return await self._function(*self._bound, LOOP, *args, **kwargs)  # type: ignore[no-any-return]
-
-
-class BothIter(Generic[P, R]):
-    """A generator in both forms."""
-
-    __slots__ = ("_function", "_bound")
-
-    def __init__(self, function: Callable[..., Any], *bound: object) -> None:
-        self._function, self._bound = function, bound
-
-    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Generator[R, None, None]:
-        return iterate(self._function(*self._bound, BLOCKING, *args, **kwargs))
-
-    def aio(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[R, None]:
-        return self._function(*self._bound, LOOP, *args, **kwargs)  # type: ignore[no-any-return]
-
-
 class Items(Generic[R]):
-    """Serves either `for` or `async for`."""
+    """An iterator for either `for` or `async for`."""
 
     def __init__(self, start: Callable[[Waits], AsyncGenerator[R, None]]) -> None:
-        self._start, self._items = start, iterate(start(BLOCKING))
+        self._start = start
+        self._blocking = iterate(start(BLOCKING))
         self._looping: AsyncGenerator[R, None] | None = None
 
     def __iter__(self) -> Items[R]:
         return self
 
     def __next__(self) -> R:
-        return next(self._items)
+        return next(self._blocking)
 
     def __aiter__(self) -> AsyncGenerator[R, None]:
-        self._looping = self._looping or self._start(LOOP)
+        if self._looping is None:
+            self._looping = self._start(LOOP)
         return self._looping
 
     def close(self) -> None:
-        self._items.close()
-
-
-class EitherIter(BothIter[P, R]):
-    """Its plain form also serves `async for`."""
-
-    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
-        return Items(lambda waits: self._function(*self._bound, waits, *args, **kwargs))  # type: ignore[no-any-return]
-
-
-class dual(Generic[P, R]):
-    """Decorates `async def method(self, waits, ...)`."""
-
-    def __init__(self, function: Callable[Concatenate[Any, Waits, P], Awaitable[R]]) -> None:
-        self._function, self.__doc__ = function, function.__doc__
-
-    def __get__(self, owner: object, _: object = None) -> Both[P, R]:
-        return Both(self._function, owner)
-
-
-class dual_iter(Generic[P, R]):
-    """Decorates such a method that yields."""
-
-    def __init__(self, function: Callable[Concatenate[Any, Waits, P], AsyncIterator[R]]) -> None:
-        self._function, self.__doc__ = function, function.__doc__
-
-    def __get__(self, owner: object, _: object = None) -> BothIter[P, R]:
-        return BothIter(self._function, owner)
-
-
-def dual_static(function: Callable[Concatenate[Waits, P], Awaitable[R]]) -> Both[P, R]:
-    """Decorates `@staticmethod async def method(waits, ...)`."""
-    return Both(getattr(function, "__func__", function))
+        """Ends a `for` loop's iteration early."""
+        self._blocking.close()
 
 
 class Scope(Generic[R]):
-    """A context manager for `with` and `async with`, from an async generator that yields once. Its clean-up belongs in `finally`."""
+    """A context manager for either `with` or `async with`.
+
+    `steps` is an async generator that yields once, and cleans up in a `finally` clause.
+    """
 
     def __init__(self, steps: Callable[[Waits], AsyncGenerator[R, None]]) -> None:
         self._steps = steps
@@ -184,11 +159,141 @@ class Scope(Generic[R]):
         await self._open.aclose()
 
 
-class BothScope(Generic[P, R]):
-    """A function that returns a Scope. `f.aio` is the same function."""
+# ---- Methods with two forms ----
 
-    def __init__(self, function: Callable[P, Scope[R]]) -> None:
-        self.aio = function
 
-    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Scope[R]:
-        return self.aio(*args, **kwargs)
+class _Method:
+    """Binds and describes itself as a function does.
+
+    `owner` is the `self` of a bound method. With `needs_self`, the method is not bound yet.
+    """
+
+    def __init__(
+        self, function: Callable[..., Any], *owner: object, needs_self: bool = False
+    ) -> None:
+        self._function = function
+        self._owner = owner
+        self._needs_self = needs_self
+        self.__name__ = function.__name__
+        self.__qualname__ = function.__qualname__
+        self.__module__ = function.__module__
+        self.__doc__ = function.__doc__
+
+    def __repr__(self) -> str:
+        return f"<method {self.__qualname__}>"
+
+    def __get__(self: M, instance: object, _: object = None) -> M:
+        if instance is None or not self._needs_self:
+            return self
+        return type(self)(self._function, instance)
+
+    @property
+    def __signature__(self) -> Signature:
+        return signatures.public(self._function, self._owner)
+
+    def _start(self, waits: Waits, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        if self._needs_self:
+            return self._function(*args[:1], waits, *args[1:], **kwargs)
+        return self._function(*self._owner, waits, *args, **kwargs)
+
+    def _describe(self, aio: Callable[..., Any]) -> None:
+        """Gives the form for asyncio the description of this method."""
+        aio.__name__ = f"{self.__name__}.aio"
+        aio.__qualname__ = f"{self.__qualname__}.aio"
+        aio.__module__ = self.__module__
+        aio.__doc__ = self.__doc__
+        signatures.show(aio, lambda: self.__signature__)
+
+
+class Both(_Method, Generic[P, R]):
+    """A method that blocks until it has its result. `await method.aio(...)` does not block."""
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return cast(R, complete(self._start(BLOCKING, args, kwargs)))
+
+    @property
+    def aio(self) -> Callable[P, Coroutine[Any, Any, R]]:
+        """The same method for asyncio: `await` its result."""
+
+        async def aio(*args: Any, **kwargs: Any) -> Any:
+            return await self._start(LOOP, args, kwargs)
+
+        self._describe(aio)
+        return aio
+
+
+class BothIter(_Method, Generic[P, R]):
+    """A method for a `for` loop. `method.aio(...)` is for `async for`."""
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Generator[R, None, None]:
+        return iterate(self._start(BLOCKING, args, kwargs))
+
+    @property
+    def aio(self) -> Callable[P, AsyncGenerator[R, None]]:
+        """The same method for asyncio: use its result in `async for`."""
+
+        def aio(*args: Any, **kwargs: Any) -> AsyncGenerator[R, None]:
+            return cast("AsyncGenerator[R, None]", self._start(LOOP, args, kwargs))
+
+        self._describe(aio)
+        return aio
+
+
+class EitherIter(BothIter[P, R]):
+    """A method whose plain form also serves `async for`."""
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Items[R]:  # type: ignore[override]
+        start: Callable[..., AsyncGenerator[R, None]] = self._start
+        return Items(lambda waits: start(waits, args, kwargs))
+
+
+class BothScope(_Method, Generic[P, R]):
+    """A method whose result serves both `with` and `async with`."""
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return cast(R, self._function(*self._owner, *args, **kwargs))
+
+    @property
+    def aio(self) -> Callable[P, R]:
+        """The same method for asyncio: use its result in `async with`."""
+        return self
+
+
+# ---- Decorators ----
+
+
+def _plain(function: Callable[..., Any]) -> Callable[..., Any]:
+    """The function of a staticmethod, which Python 3.9 cannot call."""
+    return getattr(function, "__func__", function)
+
+
+def dual(function: Callable[Concatenate[Any, Waits, P], Awaitable[R]]) -> Both[P, R]:
+    """Decorates `async def method(self, waits: Waits, ...)`."""
+    return Both(function, needs_self=True)
+
+
+def dual_static(function: Callable[Concatenate[Waits, P], Awaitable[R]]) -> Both[P, R]:
+    """Decorates `@staticmethod async def method(waits: Waits, ...)`."""
+    return Both(_plain(function))
+
+
+def dual_iter(function: Callable[Concatenate[Any, Waits, P], AsyncIterator[R]]) -> BothIter[P, R]:
+    """Decorates `async def method(self, waits: Waits, ...)` that yields."""
+    return BothIter(function, needs_self=True)
+
+
+def dual_items(
+    function: Callable[Concatenate[Any, Waits, P], AsyncIterator[R]],
+) -> EitherIter[P, R]:
+    """As dual_iter, for a method whose plain form must also serve `async for`."""
+    return EitherIter(function, needs_self=True)
+
+
+def scope(function: Callable[Concatenate[Any, P], R]) -> BothScope[P, R]:
+    """Decorates `def method(self, ...)` that returns a context manager of both kinds."""
+    return BothScope(function, needs_self=True)
+
+
+def scope_static(function: Callable[P, R]) -> BothScope[P, R]:
+    """Decorates `@staticmethod def method(...)` that returns such a context manager."""
+    return BothScope(_plain(function))

@@ -284,7 +284,7 @@ class App:
         return Scope(steps)
 
     @property
-    def run(self) -> BothScope[..., App]:
+    def run(self) -> BothScope[..., Scope[App]]:
         """`with app.run():` deploys the functions under temporary names, until the block ends."""
         return BothScope(self._running)
 

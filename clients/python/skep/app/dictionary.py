@@ -11,7 +11,7 @@ from typing import Any
 import skep
 
 from . import place, values
-from .aio import BLOCKING, BothScope, Scope, Waits, complete, dual, dual_iter
+from .aio import BLOCKING, Scope, Waits, complete, dual, dual_iter, scope_static
 from .cluster import check_environment
 from .file_calls import PIECE_BYTES, pack
 from .refused import Refused
@@ -94,7 +94,7 @@ class Dict:
         check_environment("Dict", environment_name)
         return Dict(name)
 
-    ephemeral = BothScope(_ephemeral)
+    ephemeral = scope_static(_ephemeral)
     objects = Refused(f"use `skep volume ls {VOLUME}` and `skep volume delete {VOLUME} /NAME`")
     delete = Refused("use clear()")
     info = Refused(f"use `skep volume ls {VOLUME}`")

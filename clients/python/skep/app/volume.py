@@ -13,7 +13,7 @@ from typing import IO, Any, NamedTuple, Union
 import skep
 
 from . import place, values
-from .aio import BothScope, Scope, Waits, dual, dual_iter
+from .aio import Scope, Waits, dual, dual_iter, scope_static
 from .cluster import check_environment
 from .file_calls import PIECE_BYTES
 from .refused import Refused
@@ -161,7 +161,7 @@ class Volume:
             place.refuse(f"version={version!r} in Volume.from_name")
         return Volume(name)
 
-    ephemeral = BothScope(_ephemeral)
+    ephemeral = scope_static(_ephemeral)
     objects = Refused("use `skep volume list` and `skep volume delete`")
     delete = Refused("use `skep volume delete`")
     rename = Refused("copy the files with `skep volume get` and `skep volume put`")
