@@ -149,9 +149,10 @@ void nested_cancels_tick(struct core *c, struct core_time now)
     struct id128 batch[BATCH_MAX];
     const size_t count = c->nested->cancels_pending == 0 ? batch_fill(c, now, batch) : 0;
     for (size_t i = 0; i < count; i++) {
-        const struct command cmd = {.type = COMMAND_INVOCATION_CANCEL,
-                                    .by = "",
-                                    .command_invocation_cancel = {batch[i], REASON}};
+        const struct command cmd = {
+            .type = COMMAND_INVOCATION_CANCEL,
+            .by = "",
+            .command_invocation_cancel = {.invocation = batch[i], .reason = REASON}};
         c->nested->cancels_pending++;
         core_submit_end(c, now, &cmd, cancel_done, c);
     }

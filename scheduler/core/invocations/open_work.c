@@ -139,9 +139,10 @@ static void hold_check(struct core *c, struct core_time now, const struct job *j
     if (!right_has_ended(c, now, j, &why)) {
         return;
     }
-    const struct command cmd = {.type = COMMAND_INVOCATION_CANCEL,
-                                .by = "",
-                                .command_invocation_cancel = {j->id, why.text}};
+    const struct command cmd = {
+        .type = COMMAND_INVOCATION_CANCEL,
+        .by = "",
+        .command_invocation_cancel = {.invocation = j->id, .reason = why.text}};
     const struct canceling k = {c, j->id};
     c->gate.cancels_pending++;
     core_submit_end(c, now, &cmd, cancel_done, mem_must(mem_dup(&k, sizeof k)));

@@ -374,9 +374,10 @@ static void a_snapshot_holds_uploads_and_a_backup_does_not(void **state)
     assert_int_equal(catalog_digest(core_catalog(copy->core)),
                      catalog_digest(core_catalog(w->core)));
     assert_int_equal(table(copy)->file_bytes, table(w)->file_bytes);
-    const struct command cancel = {.type = COMMAND_INVOCATION_CANCEL,
-                                   .by = "",
-                                   .command_invocation_cancel = {invocation_n(w, 2), ""}};
+    const struct command cancel = {
+        .type = COMMAND_INVOCATION_CANCEL,
+        .by = "",
+        .command_invocation_cancel = {.invocation = invocation_n(w, 2), .reason = ""}};
     copy->index = w->index;
     assert_int_equal(world_apply(copy, &cancel).code, STATUS_OK);
     assert_true(!named(copy, 10) && !named(copy, 20) && named(copy, 30));
