@@ -105,6 +105,7 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   bench_smoke(files --runs 3)
   bench_smoke(sandbox --runs 2)
   bench_smoke(app --runs 1)
+  bench_smoke(python_start --runs 1 --only app --no-limits)
   bench_smoke(remote_deploy --runs 1)
   bench_smoke(dockerfile --runs 1)
   set_tests_properties(bench_dockerfile PROPERTIES TIMEOUT 900) # On a new machine, it first installs a Debian root.
