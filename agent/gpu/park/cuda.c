@@ -1,6 +1,10 @@
 #include "agent/gpu/park/cuda.h"
 
+#include "agent/gpu/park/processes.h"
+#include "common/check.h"
+
 #include <dlfcn.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -56,57 +60,166 @@ static struct status answer(const struct cuda *c, int code, const char *call, st
                        "%s: %.80s (%d)", call, name, code);
 }
 
-static struct status lock(const struct cuda *c, int pid, unsigned lock_ms, struct errmsg *msg)
-{
-    struct cuda_lock_args args = {.timeout_ms = lock_ms};
-    int code = c->lock(pid, &args);
-    if (code == CUDA_NOT_READY || code == CUDA_TIMEOUT) {
-        return status_fail(msg, STATUS_TIMEOUT, "its work on the GPU did not finish within %u ms",
-                           lock_ms);
-    }
-    return answer(c, code, "cuCheckpointProcessLock", msg);
-}
+/* ---- The processes that use CUDA ---- */
 
-/* As CRIU does it: a process that the driver knows no restore thread of has not used it, also when
- * it was restored from what had been parked. */
-static struct status uses(const struct cuda *c, int pid, bool *out, struct errmsg *msg)
+/* The driver knows a restore thread of each process that it can park, also after that process was
+ * restored from a snapshot. It has none for a process with only NVML or an inherited descriptor.
+ * Its error for those is not documented, so an unknown error counts only where CUDA is in use. */
+static struct status uses_cuda(const struct cuda *c, int pid, bool *out, struct errmsg *msg)
 {
     int thread = 0;
-    int code = c->restore_thread(pid, &thread);
+    const int code = c->restore_thread(pid, &thread);
     *out = code == CUDA_SUCCESS;
-    return code == CUDA_NOT_INITIALIZED || code == CUDA_INVALID_VALUE
-               ? status_ok()
-               : answer(c, code, "cuCheckpointProcessGetRestoreThreadId", msg);
-}
-
-struct status cuda_park(const struct cuda *c, int pid, unsigned lock_ms, struct errmsg *msg)
-{
-    struct cuda_checkpoint_args args = {{0}};
-    bool used = false;
-    TRY(uses(c, pid, &used, msg));
-    if (!used) {
+    if (code == CUDA_SUCCESS || code == CUDA_NOT_INITIALIZED || code == CUDA_INVALID_VALUE) {
         return status_ok();
     }
-    TRY(lock(c, pid, lock_ms, msg));
-    return answer(c, c->checkpoint(pid, &args), "cuCheckpointProcessCheckpoint", msg);
+    if (!process_has_cuda_thread(pid)) {
+        return status_ok();
+    }
+    return answer(c, code, "cuCheckpointProcessGetRestoreThreadId", msg);
 }
 
+/* The processes of a cell that use CUDA, and what is asked of the driver for each. */
+struct job {
+    const struct cuda *cuda;
+    int first_pid;
+    struct processes users;
+    unsigned lock_ms;
+    struct cuda_pair *pairs;
+    size_t pairs_count;
+};
+
+/* As in skep-checkpoint, a message does not name process 1. */
+static struct status blame(const struct job *j, int pid, struct status s, struct errmsg *msg)
+{
+    if (status_is_ok(s) || pid == j->first_pid) {
+        return s;
+    }
+    return process_blame(pid, s, msg);
+}
+
+static struct status users_find(struct job *j, struct errmsg *msg)
+{
+    struct processes all;
+    TRY(processes_list(j->first_pid, &all, msg));
+    for (size_t i = 0; i < all.count; i++) {
+        bool uses = false;
+        TRY(blame(j, all.pids[i], uses_cuda(j->cuda, all.pids[i], &uses, msg), msg));
+        if (uses) {
+            j->users.pids[j->users.count++] = all.pids[i];
+        }
+    }
+    return status_ok();
+}
+
+/* ---- Stages ---- */
+
+typedef struct status stage_fn(const struct job *j, int pid, struct errmsg *msg);
+
+static struct status lock(const struct job *j, int pid, struct errmsg *msg)
+{
+    struct cuda_lock_args args = {.timeout_ms = j->lock_ms};
+    const int code = j->cuda->lock(pid, &args);
+    if (code == CUDA_NOT_READY || code == CUDA_TIMEOUT) {
+        return status_fail(msg, STATUS_TIMEOUT, "its work on the GPU did not finish within %u ms",
+                           j->lock_ms);
+    }
+    return answer(j->cuda, code, "cuCheckpointProcessLock", msg);
+}
+
+static struct status checkpoint(const struct job *j, int pid, struct errmsg *msg)
+{
+    struct cuda_checkpoint_args args = {{0}};
+    return answer(j->cuda, j->cuda->checkpoint(pid, &args), "cuCheckpointProcessCheckpoint", msg);
+}
+
+static struct status restore(const struct job *j, int pid, struct errmsg *msg)
+{
+    struct cuda_restore_args args = {.pairs_count = (unsigned)j->pairs_count};
+    if (j->pairs_count > 0) {
+        args.pairs = j->pairs;
+    }
+    return answer(j->cuda, j->cuda->restore(pid, &args), "cuCheckpointProcessRestore", msg);
+}
+
+static struct status unlock(const struct job *j, int pid, struct errmsg *msg)
+{
+    struct cuda_unlock_args args = {{0}};
+    return answer(j->cuda, j->cuda->unlock(pid, &args), "cuCheckpointProcessUnlock", msg);
+}
+
+/* One stage for one process, on a thread of its own. */
+struct call {
+    pthread_t thread;
+    stage_fn *stage;
+    const struct job *job;
+    int pid;
+    struct status result;
+    struct errmsg msg;
+};
+
+static void *call_run(void *data)
+{
+    struct call *call = data;
+    call->result = call->stage(call->job, call->pid, &call->msg);
+    return NULL;
+}
+
+/* Runs a stage for all processes at once, and returns the first process's failure. The calls may
+ * wait for each other, and each GPU copies its memory over a link of its own. */
+static struct status stage_run(const struct job *j, stage_fn *stage, struct errmsg *msg)
+{
+    struct call calls[PROCESSES_MAX];
+    size_t started = 0;
+    int error = 0;
+    for (; started < j->users.count; started++) {
+        struct call *call = &calls[started];
+        *call = (struct call){.stage = stage, .job = j, .pid = j->users.pids[started]};
+        error = pthread_create(&call->thread, NULL, call_run, call);
+        if (error != 0) {
+            break;
+        }
+    }
+    for (size_t i = 0; i < started; i++) {
+        CHECK(pthread_join(calls[i].thread, NULL) == 0);
+    }
+    if (error != 0) {
+        return status_fail(msg, status_from_errno(error), "start a thread: %s", strerror(error));
+    }
+    for (const struct call *call = calls; call < calls + started; call++) {
+        if (!status_is_ok(call->result)) {
+            return blame(j, call->pid, status_fail(msg, call->result.code, "%s", call->msg.text),
+                         msg);
+        }
+    }
+    return status_ok();
+}
+
+/* All processes are locked first, because work that one has begun may wait for another. */
+struct status cuda_park(const struct cuda *c, int pid, unsigned lock_ms, struct errmsg *msg)
+{
+    struct job j = {.cuda = c, .first_pid = pid, .lock_ms = lock_ms};
+    TRY(users_find(&j, msg));
+    TRY(stage_run(&j, lock, msg));
+    return stage_run(&j, checkpoint, msg);
+}
+
+/* No process continues before all have their memory back. */
 struct status cuda_resume(const struct cuda *c, int pid, struct cuda_pair *pairs, size_t count,
                           struct errmsg *msg)
 {
-    struct cuda_restore_args args = {.pairs = count > 0 ? pairs : NULL,
-                                     .pairs_count = (unsigned)count};
-    struct cuda_unlock_args unlock = {{0}};
-    bool used = false;
-    TRY(uses(c, pid, &used, msg));
-    if (!used) {
+    struct job j = {.cuda = c, .first_pid = pid, .pairs = pairs, .pairs_count = count};
+    TRY(users_find(&j, msg));
+    if (j.users.count == 0) {
         return status_ok();
     }
     /* Without persistence mode the devices sleep until somebody does this. */
     TRY(answer(c, c->init(0), "cuInit", msg));
-    TRY(answer(c, c->restore(pid, &args), "cuCheckpointProcessRestore", msg));
-    return answer(c, c->unlock(pid, &unlock), "cuCheckpointProcessUnlock", msg);
+    TRY(stage_run(&j, restore, msg));
+    return stage_run(&j, unlock, msg);
 }
+
+/* ---- Names of GPUs ---- */
 
 static int digit_of(char c)
 {

@@ -1,5 +1,5 @@
-/* The part of NVIDIA's driver library (libcuda.so.1) that parks the device memory of another
- * process: loaded at run time, so that no machine needs it to build or to run this program. Types
+/* The part of NVIDIA's driver library (libcuda.so.1) that parks the device memory of other
+ * processes: loaded at run time, so that no machine needs it to build or to run this program. Types
  * and numbers as the driver API reference gives them (docs.nvidia.com/cuda/cuda-driver-api, "CUDA
  * Checkpointing" and its data types; CUDA 12.8 and later), names are ours. What the calls do stands
  * in the README of github.com/NVIDIA/cuda-checkpoint.
@@ -10,7 +10,8 @@
  *
  * A process that failed on the way is of no use to anybody: the driver does not mend it.
  *
- * Thread: one, which the driver may hold up for any time. */
+ * Thread: the caller's, and one for each process while a call runs. The driver may block them for
+ * any time. */
 #ifndef AGENT_GPU_PARK_CUDA_H
 #define AGENT_GPU_PARK_CUDA_H
 
@@ -84,13 +85,14 @@ struct cuda {
 NODISCARD struct status cuda_open(struct cuda *c, const char *path, struct errmsg *msg);
 void cuda_close(struct cuda *c);
 
-/* Moves the process's device memory into the process's own memory; a process without devices is
- * left alone. lock_ms: how long running work may take to end. TIMEOUT: it took longer; UNSUPPORTED:
- * the driver says that it cannot do this; FAILED, with the driver's word. */
+/* Moves the device memory of the process and of its descendants into their own memory. A process
+ * that does not use CUDA is left alone. lock_ms: how long running work may take to end. TIMEOUT: it
+ * took longer; UNSUPPORTED: the driver says that it cannot do this, or there are too many
+ * processes; FAILED, with the driver's word. */
 NODISCARD struct status cuda_park(const struct cuda *c, int pid, unsigned lock_ms,
                                   struct errmsg *msg);
-/* Moves the memory back onto devices, and lets the process use them again. Pairs: one for each
- * device that the process was parked from; none: the devices are the same. FAILED, with the
+/* Moves the memory back onto devices, and lets the processes use them again. Pairs: one for each
+ * device that the processes saw; none: the devices are the same. FAILED, with the
  * driver's word. */
 NODISCARD struct status cuda_resume(const struct cuda *c, int pid, struct cuda_pair *pairs,
                                     size_t count, struct errmsg *msg);

@@ -1,5 +1,5 @@
-/* skep-gpu park LIBRARY PID PROGRAM [ARGUMENT]...   moves what PID has on its GPUs into its memory,
- *                                                   and becomes that program
+/* skep-gpu park LIBRARY PID PROGRAM [ARGUMENT]...   moves what PID and its descendants have on GPUs
+ *                                                   into their memory, and becomes that program
  * skep-gpu resume LIBRARY PID [OLD=NEW]...          and back, on other GPUs where pairs say so
  *
  * LIBRARY is the driver's libcuda.so.1. This is a program of its own, since that library may hang,

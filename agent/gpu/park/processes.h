@@ -1,0 +1,30 @@
+/* The processes of a cell: its process 1 and all descendants. That includes orphans, because the
+ * kernel makes them children of process 1, or of a subreaper below it.
+ *
+ * Thread: any; no shared state. */
+#ifndef AGENT_GPU_PARK_PROCESSES_H
+#define AGENT_GPU_PARK_PROCESSES_H
+
+#include "common/status.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+
+enum { PROCESSES_MAX = 256 }; /* as many as a snapshot holds */
+
+struct processes {
+    int pids[PROCESSES_MAX]; /* in this program's PID namespace; the first is process 1 */
+    size_t count;
+};
+
+/* Lists the process and its descendants. They keep running, so some may have exited by the time
+ * that the list is used. UNSUPPORTED: more than PROCESSES_MAX. */
+NODISCARD struct status processes_list(int first_pid, struct processes *out, struct errmsg *msg);
+
+/* Whether the process has the thread that libcuda starts in cuInit. */
+bool process_has_cuda_thread(int pid);
+
+/* Puts "process N (NAME)" before the message, with the PID that the cell sees. Returns s. */
+struct status process_blame(int pid, struct status s, struct errmsg *msg);
+
+#endif
