@@ -13,6 +13,7 @@ skep_library(snapshot_checkpoint
     shares.c
     system_v.c
     tcp.c
+    tcp_connections.c
     tmp.c
     tree.c
     volumes.c

@@ -133,6 +133,12 @@ static struct status file_write(struct descriptors *all, struct descriptor *d, s
     if (S_ISREG(file.st_mode) && (file.st_nlink == 0 || hidden)) {
         return unnamed_write(all, d, &file, in_root, msg);
     }
+    /* NVML and forked children keep these open after the device memory is parked. Their state
+     * cannot be restored, but their numbers must stay taken. maps.c refuses a map of one. */
+    if (S_ISCHR(file.st_mode) && path_is_gpu_device(d->link)) {
+        d->row.kind = SNAPSHOT_FD_FILE;
+        return snapshot_draft_text(all->draft, "/dev/null", &d->row.text);
+    }
     static const char *const devices[] = {"/dev/null", "/dev/zero", "/dev/full", "/dev/random",
                                           "/dev/urandom"};
     bool known = S_ISREG(file.st_mode) || S_ISDIR(file.st_mode);
@@ -362,6 +368,7 @@ struct status descriptors_write(struct descriptors *all, struct errmsg *msg)
     for (size_t i = 0; i < all->count; i++) {
         all->items[i].given = is_given(all, &all->items[i]);
     }
+    TRY(tcp_connections_write(all, msg));
     for (size_t i = 0; i < all->count; i++) {
         TRY(write_one(all, &all->items[i], msg));
     }

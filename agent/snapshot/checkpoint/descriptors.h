@@ -3,7 +3,8 @@
  *   descriptors.c  tells kinds apart, and does all that is no pipe or socket
  *   common.c       reads the lists, and finds what several processes share
  *   ends.c         pipes and pairs of sockets whose both ends are in the cell
- *   tcp.c          TCP listeners and idle connections
+ *   tcp.c          TCP listeners, and idle connections that leave the cell
+ *   tcp_connections.c  TCP connections within the cell
  *   tmp.c          what is below /tmp, /dev/shm and /scratch
  *   root_files.c   the changes of a writable root
  *   volumes.c      files in volumes, layers and images, which stay where they are
@@ -113,7 +114,9 @@ NODISCARD struct status pipe_write(struct descriptors *all, struct descriptor *d
 NODISCARD struct status socket_write(struct descriptors *all, struct descriptor *d,
                                      struct errmsg *msg);
 
-/* Fills the row of a TCP socket; fd is borrowed from it. */
+/* Fills the rows of all TCP connections within the cell, and marks them as done. */
+NODISCARD struct status tcp_connections_write(struct descriptors *all, struct errmsg *msg);
+/* Fills the row of any other TCP socket; fd is borrowed from it. */
 NODISCARD struct status tcp_write(struct descriptors *all, struct descriptor *d, int fd,
                                   struct errmsg *msg);
 

@@ -47,6 +47,11 @@ static bool parse_head(const char *line, struct map *m)
     return true;
 }
 
+bool path_is_gpu_device(const char *path)
+{
+    return strncmp(path, "/dev/nvidia", strlen("/dev/nvidia")) == 0;
+}
+
 /* Two letters each (proc_pid_smaps(5)). */
 static void parse_flags(const char *line, struct map *m)
 {
@@ -386,7 +391,7 @@ static bool is_own_shared(const struct map *m)
 static struct status refuse(const struct map *m, struct errmsg *msg)
 {
     const char *what = NULL;
-    if (m->foreign) {
+    if (m->foreign || path_is_gpu_device(m->path)) {
         what = "memory of a device";
     } else if (m->huge) {
         what = "huge pages";

@@ -64,4 +64,7 @@ NODISCARD struct status maps_write(const struct maps *m, const struct frozen *f,
                                    struct snapshot_draft *draft, struct memory *to,
                                    struct errmsg *msg);
 
+/* Whether the path is that of a device node of NVIDIA's driver. */
+bool path_is_gpu_device(const char *path);
+
 #endif

@@ -1,8 +1,10 @@
-/* TCP sockets. A snapshot carries a listener that only the cell itself can reach. A connection has
- * state at its peer, so it is restored as closed by that peer. That suits a connection that has
- * ended, and one that is idle in a client's pool. Any other connection is refused. */
-#include "agent/snapshot/checkpoint/descriptors.h"
+/* TCP sockets, except the connections within the cell (tcp_connections.c). A snapshot carries a
+ * listener that only the cell itself can reach. A connection that leaves the cell has state at its
+ * peer, so it is restored as closed by that peer. That suits a connection that has ended, and one
+ * that is idle in a client's pool. Any other connection is refused. */
+#include "agent/snapshot/checkpoint/tcp.h"
 
+#include "common/check.h"
 #include "common/cleanup.h"
 
 #include <arpa/inet.h>
@@ -16,40 +18,33 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
-/* The options that decide how a listener binds, or that accepted connections inherit. Buffer sizes
- * and timeouts are in the descriptor's row. */
+/* Buffer sizes and timeouts are in the descriptor's row. */
 static const struct {
     int level, name;
+    bool only_listeners; /* it has no effect on a connection that exists, or cannot be set then */
 } options[] = {
-    {SOL_SOCKET, SO_REUSEADDR},      {SOL_SOCKET, SO_REUSEPORT},
-    {SOL_SOCKET, SO_KEEPALIVE},      {SOL_SOCKET, SO_LINGER},
-    {SOL_SOCKET, SO_OOBINLINE},      {SOL_SOCKET, SO_RCVLOWAT},
-    {IPPROTO_IP, IP_FREEBIND},       {IPPROTO_IP, IP_TOS},
-    {IPPROTO_IPV6, IPV6_V6ONLY},     {IPPROTO_IPV6, IPV6_TCLASS},
-    {IPPROTO_TCP, TCP_NODELAY},      {IPPROTO_TCP, TCP_CORK},
-    {IPPROTO_TCP, TCP_MAXSEG},       {IPPROTO_TCP, TCP_DEFER_ACCEPT},
-    {IPPROTO_TCP, TCP_FASTOPEN},     {IPPROTO_TCP, TCP_KEEPIDLE},
-    {IPPROTO_TCP, TCP_KEEPINTVL},    {IPPROTO_TCP, TCP_KEEPCNT},
-    {IPPROTO_TCP, TCP_USER_TIMEOUT}, {IPPROTO_TCP, TCP_NOTSENT_LOWAT},
+    {SOL_SOCKET, SO_REUSEADDR, false},      {SOL_SOCKET, SO_REUSEPORT, false},
+    {SOL_SOCKET, SO_KEEPALIVE, false},      {SOL_SOCKET, SO_LINGER, false},
+    {SOL_SOCKET, SO_OOBINLINE, false},      {SOL_SOCKET, SO_RCVLOWAT, false},
+    {IPPROTO_IP, IP_FREEBIND, false},       {IPPROTO_IP, IP_TOS, false},
+    {IPPROTO_IPV6, IPV6_V6ONLY, true},      {IPPROTO_IPV6, IPV6_TCLASS, false},
+    {IPPROTO_TCP, TCP_NODELAY, false},      {IPPROTO_TCP, TCP_CORK, false},
+    {IPPROTO_TCP, TCP_MAXSEG, true},        {IPPROTO_TCP, TCP_DEFER_ACCEPT, true},
+    {IPPROTO_TCP, TCP_FASTOPEN, true},      {IPPROTO_TCP, TCP_KEEPIDLE, false},
+    {IPPROTO_TCP, TCP_KEEPINTVL, false},    {IPPROTO_TCP, TCP_KEEPCNT, false},
+    {IPPROTO_TCP, TCP_USER_TIMEOUT, false}, {IPPROTO_TCP, TCP_NOTSENT_LOWAT, false},
 };
 
 enum { OPTIONS_COUNT = sizeof options / sizeof options[0] };
 _Static_assert((int)OPTIONS_COUNT <= (int)SNAPSHOT_TCP_OPTIONS_MAX, "all options fit");
 _Static_assert(sizeof(struct sockaddr_in6) == SNAPSHOT_TCP_ADDRESS_BYTES, "both addresses fit");
 
-union address {
-    struct sockaddr any;
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
-};
-
 static bool is_local_v4(uint32_t address)
 {
     return address == htonl(INADDR_ANY) || ntohl(address) >> 24 == IN_LOOPBACKNET;
 }
 
-/* Whether every cell has the address. That of an instance's own network differs in each. */
-static bool is_local(const union address *a)
+bool tcp_address_is_local(const union tcp_address *a)
 {
     if (a->any.sa_family == AF_INET) {
         return is_local_v4(a->v4.sin_addr.s_addr);
@@ -59,10 +54,18 @@ static bool is_local(const union address *a)
            (IN6_IS_ADDR_V4MAPPED(v6) && is_local_v4(v6->s6_addr32[3]));
 }
 
-/* Keeps the options in which the listener differs from a new socket. */
-static void options_read(int fd, int fresh, struct snapshot_tcp_listener *l)
+uint16_t tcp_address_port(const union tcp_address *a)
+{
+    return ntohs(a->any.sa_family == AF_INET ? a->v4.sin_port : a->v6.sin6_port);
+}
+
+/* Keeps the options in which the socket differs from a new socket. */
+static void options_read(int fd, int fresh, bool listens, struct snapshot_tcp_socket *s)
 {
     for (size_t i = 0; i < OPTIONS_COUNT; i++) {
+        if (options[i].only_listeners && !listens) {
+            continue;
+        }
         struct snapshot_tcp_option o = {.level = options[i].level, .name = options[i].name};
         int32_t usual[2] = {0};
         socklen_t size = sizeof o.value;
@@ -70,17 +73,34 @@ static void options_read(int fd, int fresh, struct snapshot_tcp_listener *l)
             getsockopt(fresh, o.level, o.name, usual, &size) == 0 &&
             memcmp(o.value, usual, sizeof usual) != 0) {
             o.bytes = size;
-            l->options[l->options_count++] = o;
+            s->options[s->options_count++] = o;
         }
     }
+}
+
+struct status tcp_socket_read(const struct descriptors *all, struct descriptor *d, int fd,
+                              const union tcp_address *address, struct snapshot_tcp_socket *out,
+                              struct errmsg *msg)
+{
+    CHECK(d->row.kind == SNAPSHOT_FD_TCP_LISTENER || d->row.kind == SNAPSHOT_FD_TCP_CONNECTION);
+    const sa_family_t family = address->any.sa_family;
+    TRY(descriptors_join_network(all, msg)); /* A new socket's options depend on the namespace. */
+    AUTO_CLOSE int fresh = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    TRY(socket_options_write(d, fd, fresh, msg));
+    d->row.type = family;
+    *out = (struct snapshot_tcp_socket){.address_bytes = family == AF_INET ? sizeof address->v4
+                                                                           : sizeof address->v6};
+    memcpy(out->address, address, out->address_bytes);
+    options_read(fd, fresh, d->row.kind == SNAPSHOT_FD_TCP_LISTENER, out);
+    return status_ok();
 }
 
 static struct status listener_write(struct descriptors *all, struct descriptor *d, int fd,
                                     const struct tcp_info *info, struct errmsg *msg)
 {
-    union address name = {0};
+    union tcp_address name = {0};
     socklen_t size = sizeof name;
-    if (getsockname(fd, &name.any, &size) != 0 || !is_local(&name)) {
+    if (getsockname(fd, &name.any, &size) != 0 || !tcp_address_is_local(&name)) {
         return descriptor_refuse(d, "a TCP listener on neither the loopback nor all addresses",
                                  msg);
     }
@@ -88,26 +108,13 @@ static struct status listener_write(struct descriptors *all, struct descriptor *
     if (info->tcpi_unacked > 0) {
         return descriptor_refuse(d, "a TCP listener with pending connections", msg);
     }
-    d->row.position = info->tcpi_sacked;
-    TRY(descriptors_join_network(all, msg)); /* A new socket's options depend on the namespace. */
-    AUTO_CLOSE int fresh = socket(name.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    TRY(socket_options_write(d, fd, fresh, msg));
-    struct snapshot_tcp_listener l = {.address_bytes = size};
-    memcpy(l.address, &name, size);
-    options_read(fd, fresh, &l);
+    struct snapshot_tcp_socket saved;
     d->row.kind = SNAPSHOT_FD_TCP_LISTENER;
-    d->row.type = name.any.sa_family;
-    d->row.bytes = sizeof l;
-    d->row.offset = memory_reserve(all->memory, sizeof l);
-    return memory_put(all->memory, &l, sizeof l, d->row.offset, msg);
-}
-
-static bool has_ended(int fd, const struct tcp_info *info)
-{
-    struct pollfd end = {.fd = fd, .events = POLLRDHUP};
-    int unread = 0;
-    return info->tcpi_state == TCP_CLOSE && poll(&end, 1, 0) == 1 &&
-           (end.revents & POLLRDHUP) != 0 && ioctl(fd, FIONREAD, &unread) == 0 && unread == 0;
+    d->row.position = info->tcpi_sacked;
+    TRY(tcp_socket_read(all, d, fd, &name, &saved, msg));
+    d->row.bytes = sizeof saved;
+    d->row.offset = memory_reserve(all->memory, sizeof saved);
+    return memory_put(all->memory, &saved, sizeof saved, d->row.offset, msg);
 }
 
 /* ---- Connections ---- */
@@ -122,12 +129,7 @@ enum {
 static const uint16_t session_ports[] = {22,   389,  636,  1433, 1521, 3306,
                                          5432, 5671, 5672, 6432, 26257};
 
-static uint16_t port_of(const union address *a)
-{
-    return ntohs(a->any.sa_family == AF_INET ? a->v4.sin_port : a->v6.sin6_port);
-}
-
-static void host_format(const union address *a, char out[INET6_ADDRSTRLEN])
+static void host_format(const union tcp_address *a, char out[INET6_ADDRSTRLEN])
 {
     const void *host =
         a->any.sa_family == AF_INET ? (const void *)&a->v4.sin_addr : &a->v6.sin6_addr;
@@ -136,9 +138,9 @@ static void host_format(const union address *a, char out[INET6_ADDRSTRLEN])
 }
 
 /* Finds the peer of a connection that leaves the cell. */
-static bool peer_find(int fd, union address *peer, char text[PEER_BYTES])
+static bool peer_find(int fd, union tcp_address *peer, char text[PEER_BYTES])
 {
-    union address own = {0};
+    union tcp_address own = {0};
     socklen_t size = sizeof own;
     char host[INET6_ADDRSTRLEN], own_host[INET6_ADDRSTRLEN];
     /* Unlike getpeername, this option also answers during a connect and after a reset. */
@@ -149,8 +151,18 @@ static bool peer_find(int fd, union address *peer, char text[PEER_BYTES])
     host_format(peer, host);
     host_format(&own, own_host);
     (void)snprintf(text, PEER_BYTES, peer->any.sa_family == AF_INET ? "%s:%u" : "[%s]:%u", host,
-                   (unsigned)port_of(peer));
-    return !is_local(peer) && strcmp(host, own_host) != 0;
+                   (unsigned)tcp_address_port(peer));
+    return !tcp_address_is_local(peer) && strcmp(host, own_host) != 0;
+}
+
+/* Whether both directions are closed, and at most that many bytes are unread. */
+static bool has_ended(int fd, const struct tcp_info *info, int unread_max)
+{
+    struct pollfd end = {.fd = fd, .events = POLLRDHUP};
+    int unread = 0;
+    return info->tcpi_state == TCP_CLOSE && poll(&end, 1, 0) == 1 &&
+           (end.revents & POLLRDHUP) != 0 && ioctl(fd, FIONREAD, &unread) == 0 &&
+           unread <= unread_max;
 }
 
 /* tcpi_bytes_received of linux/tcp.h. The C library's struct may end before it. */
@@ -163,7 +175,7 @@ static bool has_received(int fd)
 }
 
 /* Returns why the connection does not look idle in a pool, or NULL. */
-static const char *objection(int fd, const struct tcp_info *info, const union address *peer)
+static const char *objection(int fd, const struct tcp_info *info, const union tcp_address *peer)
 {
     int unread = 0, unsent = 0;
     const bool closed = info->tcpi_state == TCP_CLOSE_WAIT || info->tcpi_state == TCP_CLOSE;
@@ -173,7 +185,7 @@ static const char *objection(int fd, const struct tcp_info *info, const union ad
         return "is in use";
     }
     for (size_t i = 0; i < sizeof session_ports / sizeof session_ports[0]; i++) {
-        if (port_of(peer) == session_ports[i]) {
+        if (tcp_address_port(peer) == session_ports[i]) {
             return "holds a session";
         }
     }
@@ -215,14 +227,31 @@ static struct status farewell_write(struct descriptors *all, struct descriptor *
     return memory_put(all->memory, &message, d->row.bytes, d->row.offset, msg);
 }
 
+/* A socket without a peer, or a connection within the cell that tcp_connections.c has left. */
+static struct status inner_write(struct descriptors *all, struct descriptor *d, int fd,
+                                 const struct tcp_info *info, const union tcp_address *peer,
+                                 struct errmsg *msg)
+{
+    if (has_ended(fd, info, FAREWELL_BYTES_MAX)) {
+        return farewell_write(all, d, fd, msg);
+    }
+    if (info->tcpi_state == TCP_CLOSE) {
+        return descriptor_refuse(d, "a TCP socket", msg);
+    }
+    if (!tcp_address_is_local(peer)) {
+        return descriptor_refuse(
+            d, "a TCP connection within the instance that does not use a loopback address", msg);
+    }
+    return descriptor_refuse(d, "a TCP connection that no process has accepted", msg);
+}
+
 static struct status idle_write(struct descriptors *all, struct descriptor *d, int fd,
                                 const struct tcp_info *info, struct errmsg *msg)
 {
-    union address peer = {0};
+    union tcp_address peer = {0};
     char name[PEER_BYTES];
     if (!peer_find(fd, &peer, name)) {
-        return descriptor_refuse(
-            d, info->tcpi_state == TCP_CLOSE ? "a TCP socket" : "a TCP connection", msg);
+        return inner_write(all, d, fd, info, &peer, msg);
     }
     const char *why = objection(fd, info, &peer);
     if (why != NULL) {
@@ -249,7 +278,7 @@ struct status tcp_write(struct descriptors *all, struct descriptor *d, int fd, s
         return listener_write(all, d, fd, &info, msg);
     }
     /* A server may not have closed the readiness probe's connection yet. */
-    TRY(has_ended(fd, &info) ? status_ok() : idle_write(all, d, fd, &info, msg));
+    TRY(has_ended(fd, &info, 0) ? status_ok() : idle_write(all, d, fd, &info, msg));
     /* A Unix socket without its peer reads and writes like a closed connection. */
     d->row.kind = SNAPSHOT_FD_SOCKET;
     d->row.type = SOCK_STREAM;

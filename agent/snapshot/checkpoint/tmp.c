@@ -13,19 +13,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* A listener makes its file when it is made. */
-static bool is_listener(const struct descriptors *all, const char *path)
-{
-    const char *text = (const char *)all->draft->sections[SNAPSHOT_TEXT].data;
-    for (size_t i = 0; i < all->count; i++) {
-        const struct snapshot_descriptor *row = &all->items[i].row;
-        if (row->kind == SNAPSHOT_FD_LISTENER && strcmp(text + row->text, path) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Whether the file has a row already, under the name that is written to first. */
 static bool has_row(const struct descriptors *all, const struct stat *file, const char *path,
                     char first[SNAPSHOT_PATH_BYTES_MAX])
@@ -51,8 +38,8 @@ static struct status entry_write(struct descriptors *all, const FTSENT *e, const
     if (has_other_owner(all, st)) {
         return status_fail(msg, STATUS_UNSUPPORTED, "a file of another user or group, %s", path);
     }
-    if (S_ISSOCK(st->st_mode) && is_listener(all, path)) {
-        return status_ok();
+    if (S_ISSOCK(st->st_mode)) {
+        return status_ok(); /* A listener makes its file again. Any other leads nowhere. */
     }
     if (all->draft->sections[SNAPSHOT_FILES].size / sizeof(struct snapshot_file) ==
         SNAPSHOT_FILES_MAX) {
@@ -82,7 +69,7 @@ static struct status entry_write(struct descriptors *all, const FTSENT *e, const
         row.bytes = (uint64_t)st->st_size;
         row.offset = memory_reserve(all->memory, row.bytes);
         TRY(memory_copy(all->memory, fd, 0, row.bytes, row.offset, msg));
-    } else if (!S_ISDIR(st->st_mode)) {
+    } else if (!S_ISDIR(st->st_mode) && !S_ISFIFO(st->st_mode)) {
         return status_fail(msg, STATUS_UNSUPPORTED, "a special file, %s", path);
     }
     return snapshot_draft_add(all->draft, SNAPSHOT_FILES, &row, sizeof row);

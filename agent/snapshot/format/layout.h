@@ -49,6 +49,7 @@ enum {
     SNAPSHOT_NAME_OF_SOCKET_BYTES_MAX = 108, /* unix(7) */
     SNAPSHOT_TCP_ADDRESS_BYTES = 28,         /* struct sockaddr_in6 */
     SNAPSHOT_TCP_OPTIONS_MAX = 24,
+    SNAPSHOT_TCP_UNREAD_BYTES_MAX = 256 << 10, /* fits the buffers of a new connection */
     SNAPSHOT_XSAVE_BYTES_MIN = 576,
     SNAPSHOT_XSAVE_BYTES_MAX = 16384,
     SNAPSHOT_REGISTERS = 18,
@@ -257,14 +258,18 @@ enum snapshot_descriptor_kind {
     SNAPSHOT_FD_LISTENER, /* a Unix socket that listens: `other` is the mode of its file */
     SNAPSHOT_FD_COMMON,   /* what process 1 has as `other`; all that its children have */
     SNAPSHOT_FD_LOG,      /* the new cell's */
-    /* `type` is its address family, and its content a struct snapshot_tcp_listener */
+    /* `type` is its address family, and its content a struct snapshot_tcp_socket */
     SNAPSHOT_FD_TCP_LISTENER,
     /* a Unix listener whose content is its abstract address, with the leading NUL (unix(7)) */
     SNAPSHOT_FD_ABSTRACT_LISTENER,
+    /* One end of a TCP connection within the cell. `type` is its address family, `position` has
+     * its SNAPSHOT_TCP_*_SHUT, and `other` is the other end, a row of the same kind. Its content is
+     * a struct snapshot_tcp_end, followed by the bytes that it has not read. */
+    SNAPSHOT_FD_TCP_CONNECTION,
     SNAPSHOT_FD_KINDS_COUNT_
 };
 
-/* `other` of a pipe or pair whose other end is closed. */
+/* `other` of a pipe, pair or connection whose other end is closed. */
 #define SNAPSHOT_FD_NONE UINT32_C(0xffffffff)
 
 /* The content of a SOCKET is a row of messages, each a uint64_t of its size and its bytes. */
@@ -281,7 +286,7 @@ struct snapshot_descriptor {
     uint32_t type;     /* SOCKET, LISTENER: SOCK_*; EVENT: EFD_SEMAPHORE or 0 */
     uint32_t mode;     /* MEMFD, TMPFILE: permissions */
     uint32_t seals;    /* MEMFD: F_SEAL_* */
-    /* SOCKET, SECOND and listeners (socket(7)); 0: as the kernel makes one */
+    /* SOCKET, SECOND, connections and listeners (socket(7)); 0: as the kernel makes one */
     uint32_t send_bytes;    /* SO_SNDBUF, as it is set */
     uint32_t receive_bytes; /* SO_RCVBUF */
     uint64_t send_us;       /* SO_SNDTIMEO */
@@ -296,11 +301,20 @@ struct snapshot_tcp_option {
     int32_t value[2];
 };
 
-struct snapshot_tcp_listener {
+struct snapshot_tcp_socket {
     uint8_t address[SNAPSHOT_TCP_ADDRESS_BYTES]; /* as bind(2) takes it */
     uint32_t address_bytes;
     uint32_t options_count;
     struct snapshot_tcp_option options[SNAPSHOT_TCP_OPTIONS_MAX];
+};
+
+/* The directions that an end of a TCP connection has closed with shutdown(2). */
+#define SNAPSHOT_TCP_READS_SHUT UINT64_C(1)
+#define SNAPSHOT_TCP_WRITES_SHUT UINT64_C(2)
+
+struct snapshot_tcp_end {
+    struct snapshot_tcp_socket own;
+    uint8_t peer[SNAPSHOT_TCP_ADDRESS_BYTES]; /* of the same family as its own address */
 };
 
 struct snapshot_watch {
@@ -311,7 +325,7 @@ struct snapshot_watch {
     uint32_t unused;
 };
 
-/* A folder, a regular file or a symbolic link. */
+/* A folder, a regular file, a symbolic link or a FIFO. */
 struct snapshot_file {
     uint32_t path;     /* in the text */
     uint32_t mode;     /* S_IFMT and permissions */

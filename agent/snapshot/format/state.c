@@ -416,6 +416,9 @@ static bool other_fits(const struct view *v, const struct snapshot_descriptor *d
     case SNAPSHOT_FD_SECOND:
         return other != NULL && other->other == d->fd &&
                (other->kind == SNAPSHOT_FD_PIPE || other->kind == SNAPSHOT_FD_SOCKET);
+    case SNAPSHOT_FD_TCP_CONNECTION:
+        return d->other == SNAPSHOT_FD_NONE ||
+               (other != NULL && other != d && other->kind == d->kind && other->other == d->fd);
     case SNAPSHOT_FD_COMMON:
         return find_common(v, d->other) != NULL;
     default:
@@ -433,7 +436,15 @@ static bool is_listener(const struct view *v, const struct snapshot_descriptor *
 static bool is_tcp_listener(const struct snapshot_descriptor *d)
 {
     return (d->type == AF_INET || d->type == AF_INET6) && d->position <= INT32_MAX &&
-           d->bytes == sizeof(struct snapshot_tcp_listener);
+           d->bytes == sizeof(struct snapshot_tcp_socket);
+}
+
+static bool is_tcp_connection(const struct snapshot_descriptor *d)
+{
+    const uint64_t head_bytes = sizeof(struct snapshot_tcp_end);
+    const uint64_t shutdowns = SNAPSHOT_TCP_READS_SHUT | SNAPSHOT_TCP_WRITES_SHUT;
+    return (d->type == AF_INET || d->type == AF_INET6) && (d->position & ~shutdowns) == 0 &&
+           d->bytes >= head_bytes && d->bytes <= head_bytes + SNAPSHOT_TCP_UNREAD_BYTES_MAX;
 }
 
 static bool is_abstract_listener(const struct snapshot_descriptor *d)
@@ -463,6 +474,7 @@ static struct status check_descriptors(const struct view *v)
             (d[i].kind == SNAPSHOT_FD_FILE && !is_path(text_at(v, d[i].text))) ||
             (d[i].kind == SNAPSHOT_FD_LISTENER && !is_listener(v, &d[i])) ||
             (d[i].kind == SNAPSHOT_FD_TCP_LISTENER && !is_tcp_listener(&d[i])) ||
+            (d[i].kind == SNAPSHOT_FD_TCP_CONNECTION && !is_tcp_connection(&d[i])) ||
             (d[i].kind == SNAPSHOT_FD_ABSTRACT_LISTENER && !is_abstract_listener(&d[i])) ||
             (d[i].kind == SNAPSHOT_FD_MEMFD && text_at(v, d[i].text) == NULL)) {
             return bad(v, "an invalid descriptor", d[i].fd);
@@ -490,7 +502,8 @@ static struct status check_files(const struct view *v)
                     (strncmp(path, "/tmp/", 5) == 0 || strncmp(path, "/dev/shm/", 9) == 0 ||
                      strncmp(path, SNAPSHOT_SCRATCH "/", sizeof SNAPSHOT_SCRATCH) == 0) &&
                     strstr(path, "/../") == NULL;
-        bool known = S_ISREG(f[i].mode) || S_ISDIR(f[i].mode) || S_ISLNK(f[i].mode);
+        bool known =
+            S_ISREG(f[i].mode) || S_ISDIR(f[i].mode) || S_ISLNK(f[i].mode) || S_ISFIFO(f[i].mode);
         bool fits = f[i].expected != SNAPSHOT_EXPECTED_NO
                         ? f[i].expected <= SNAPSHOT_EXPECTED_CACHE && is_path(path)
                         : ours && is_content(v, f[i].offset, f[i].bytes);

@@ -6,6 +6,7 @@ add_executable(skep-restore
   main.c
   memory.c
   program.c
+  tcp.c
   threads.c
   tree.c)
 target_link_libraries(skep-restore PRIVATE project_warnings)

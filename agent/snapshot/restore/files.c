@@ -1,6 +1,7 @@
 /* Descriptors. Each is made where the kernel puts it and then moved to its number; temporary ones
  * stay above all numbers of the process, so that none is in the way. */
-#include "agent/snapshot/restore/restore.h"
+#include "agent/snapshot/restore/files.h"
+
 #include "agent/snapshot/restore/sys.h"
 
 #include <asm/fcntl.h>
@@ -11,7 +12,7 @@
 #include <linux/memfd.h>
 #include <linux/stat.h>
 
-enum { UNIX = 1, STREAM = 1, NANOSECONDS = 1000000000, MICROSECONDS = 1000000, OWNER_ALL = 0600 };
+enum { UNIX = 1, NANOSECONDS = 1000000000, MICROSECONDS = 1000000, OWNER_ALL = 0600 };
 
 static char message[SNAPSHOT_MESSAGE_BYTES_MAX];
 
@@ -20,13 +21,7 @@ static const char *text_at(const struct restore *r, uint32_t offset)
     return (const char *)restore_rows(r, SNAPSHOT_TEXT) + offset;
 }
 
-static uint64_t must(long result, const char *what)
-{
-    return (uint64_t)restore_must(result, RESTORE_EXIT_FILES, what);
-}
-
-/* Moves a new descriptor to its number. */
-static void place(uint64_t made, const struct snapshot_descriptor *d)
+void fd_place(uint64_t made, const struct snapshot_descriptor *d)
 {
     uint64_t close_on_exec = d->close_on_exec != 0 ? O_CLOEXEC : 0;
     if (made == d->fd) {
@@ -70,7 +65,7 @@ static void send_messages(const struct restore *r, uint64_t fd, const struct sna
     }
 }
 
-static const struct snapshot_descriptor *find(const struct restore *r, uint32_t fd)
+const struct snapshot_descriptor *fd_find(const struct restore *r, uint32_t fd)
 {
     const struct snapshot_descriptor *d = restore_rows(r, SNAPSHOT_DESCRIPTORS);
     for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_DESCRIPTORS); i++) {
@@ -81,8 +76,7 @@ static const struct snapshot_descriptor *find(const struct restore *r, uint32_t 
     return NULL;
 }
 
-/* Moves both ends above all numbers of the process. */
-static void lift(const struct restore *r, int32_t ends[2])
+void fd_lift(const struct restore *r, int32_t ends[2])
 {
     for (int i = 0; i < 2; i++) {
         uint64_t low = (uint64_t)ends[i];
@@ -92,7 +86,7 @@ static void lift(const struct restore *r, int32_t ends[2])
     }
 }
 
-static void set_flags(uint64_t fd, const struct snapshot_descriptor *d)
+void fd_set_flags(uint64_t fd, const struct snapshot_descriptor *d)
 {
     (void)must(sys3(__NR_fcntl, fd, F_SETFL, d->flags), "F_SETFL");
 }
@@ -102,24 +96,24 @@ static void make_pipe(const struct restore *r, const struct snapshot_descriptor 
     int32_t ends[2];
     bool writes = (d->flags & O_ACCMODE) == O_WRONLY;
     (void)must(sys2(__NR_pipe2, address_of(ends), 0), "pipe");
-    lift(r, ends);
-    const struct snapshot_descriptor *second = find(r, d->other);
+    fd_lift(r, ends);
+    const struct snapshot_descriptor *second = fd_find(r, d->other);
     if (d->position != 0) {
         (void)sys3(__NR_fcntl, (uint64_t)ends[1], F_SETPIPE_SZ, d->position);
     }
     copy_in(r, (uint64_t)ends[1], d->offset, d->bytes);
-    set_flags((uint64_t)ends[writes ? 1 : 0], d);
-    place((uint64_t)ends[writes ? 1 : 0], d);
+    fd_set_flags((uint64_t)ends[writes ? 1 : 0], d);
+    fd_place((uint64_t)ends[writes ? 1 : 0], d);
     if (second != NULL) {
-        set_flags((uint64_t)ends[writes ? 0 : 1], second);
-        place((uint64_t)ends[writes ? 0 : 1], second);
+        fd_set_flags((uint64_t)ends[writes ? 0 : 1], second);
+        fd_place((uint64_t)ends[writes ? 0 : 1], second);
     } else {
         (void)sys1(__NR_close, (uint64_t)ends[writes ? 0 : 1]);
     }
 }
 
 /* As setsockopt(2) had them: the kernel doubles what it is told of a buffer. */
-static void set_options(uint64_t fd, const struct snapshot_descriptor *d)
+void fd_set_options(uint64_t fd, const struct snapshot_descriptor *d)
 {
     const uint32_t sizes[2][2] = {{SO_SNDBUF, d->send_bytes}, {SO_RCVBUF, d->receive_bytes}};
     const uint64_t times[2][2] = {{SO_SNDTIMEO_OLD, d->send_us}, {SO_RCVTIMEO_OLD, d->receive_us}};
@@ -143,22 +137,22 @@ static void make_pair(const struct restore *r, const struct snapshot_descriptor 
 {
     int32_t ends[2];
     (void)must(sys4(__NR_socketpair, UNIX, d->type, 0, address_of(ends)), "socketpair");
-    lift(r, ends);
-    const struct snapshot_descriptor *second = find(r, d->other);
-    set_options((uint64_t)ends[0], d); /* First: what is unread may need the room. */
+    fd_lift(r, ends);
+    const struct snapshot_descriptor *second = fd_find(r, d->other);
+    fd_set_options((uint64_t)ends[0], d); /* First: what is unread may need the room. */
     if (second != NULL) {
-        set_options((uint64_t)ends[1], second);
+        fd_set_options((uint64_t)ends[1], second);
     }
     send_messages(r, (uint64_t)ends[1], d);
     if (second != NULL) {
         send_messages(r, (uint64_t)ends[0], second);
-        set_flags((uint64_t)ends[1], second);
-        place((uint64_t)ends[1], second);
+        fd_set_flags((uint64_t)ends[1], second);
+        fd_place((uint64_t)ends[1], second);
     } else {
         (void)sys1(__NR_close, (uint64_t)ends[1]);
     }
-    set_flags((uint64_t)ends[0], d);
-    place((uint64_t)ends[0], d);
+    fd_set_flags((uint64_t)ends[0], d);
+    fd_place((uint64_t)ends[0], d);
 }
 
 struct unix_address {
@@ -172,8 +166,8 @@ static uint64_t listen_at(const struct snapshot_descriptor *d, const struct unix
     uint64_t fd = must(sys3(__NR_socket, UNIX, d->type, 0), "socket");
     (void)must(sys3(__NR_bind, fd, address_of(name), sizeof name->family + path_bytes), what);
     (void)must(sys2(__NR_listen, fd, d->position), "listen");
-    set_options(fd, d);
-    set_flags(fd, d);
+    fd_set_options(fd, d);
+    fd_set_flags(fd, d);
     return fd;
 }
 
@@ -213,28 +207,6 @@ static uint64_t make_abstract_listener(const struct restore *r, const struct sna
     return listen_at(d, &name, d->bytes, "bind an abstract address");
 }
 
-/* The options come first: some decide whether the address can be bound. */
-static uint64_t make_tcp_listener(const struct restore *r, const struct snapshot_descriptor *d)
-{
-    static struct snapshot_tcp_listener l;
-    if (must(sys4(__NR_pread64, (uint64_t)r->memory_fd, address_of(&l), sizeof l, d->offset),
-             "read a TCP listener") != sizeof l ||
-        l.options_count > SNAPSHOT_TCP_OPTIONS_MAX) {
-        restore_fail(RESTORE_EXIT_FILES, "a TCP listener", d->fd);
-    }
-    uint64_t fd = must(sys3(__NR_socket, d->type, STREAM, 0), "socket");
-    for (const struct snapshot_tcp_option *o = l.options; o < l.options + l.options_count; o++) {
-        (void)must(sys6(__NR_setsockopt, fd, (uint64_t)o->level, (uint64_t)o->name,
-                        address_of(o->value), o->bytes, 0),
-                   "option of a TCP listener");
-    }
-    set_options(fd, d);
-    (void)must(sys3(__NR_bind, fd, address_of(l.address), l.address_bytes), "bind a TCP listener");
-    (void)must(sys2(__NR_listen, fd, d->position), "listen");
-    set_flags(fd, d);
-    return fd;
-}
-
 static uint64_t open_path(const char *path, uint64_t flags, uint64_t mode)
 {
     return must(sys4(__NR_openat, (uint64_t)AT_FDCWD, address_of(path), flags, mode), path);
@@ -260,7 +232,7 @@ static uint64_t make_memfd(const struct restore *r, const struct snapshot_descri
         sys2(__NR_memfd_create, address_of(text_at(r, d->text)), MFD_CLOEXEC | MFD_ALLOW_SEALING),
         "memfd_create");
     restore_fill_file(r, fd, d->offset, d->bytes);
-    set_flags(fd, d);
+    fd_set_flags(fd, d);
     return fd;
 }
 
@@ -273,7 +245,7 @@ static void make_one(const struct restore *r, const struct snapshot_descriptor *
 {
     switch ((enum snapshot_descriptor_kind)d->kind) {
     case SNAPSHOT_FD_FILE:
-        place(open_path(text_at(r, d->text), d->flags | O_CLOEXEC, 0), d);
+        fd_place(open_path(text_at(r, d->text), d->flags | O_CLOEXEC, 0), d);
         break;
     case SNAPSHOT_FD_COPY:
         make_copy(d->other, d);
@@ -282,14 +254,14 @@ static void make_one(const struct restore *r, const struct snapshot_descriptor *
         make_copy((uint64_t)r->log_fd, d);
         return;
     case SNAPSHOT_FD_EVENT:
-        place(must(sys2(__NR_eventfd2, 0, d->type | (d->flags & O_NONBLOCK)), "eventfd"), d);
+        fd_place(must(sys2(__NR_eventfd2, 0, d->type | (d->flags & O_NONBLOCK)), "eventfd"), d);
         if (d->position != 0) {
             (void)must(sys3(__NR_write, d->fd, address_of(&d->position), sizeof d->position),
                        "set an eventfd");
         }
         return;
     case SNAPSHOT_FD_EPOLL:
-        place(must(sys1(__NR_epoll_create1, 0), "epoll_create1"), d);
+        fd_place(must(sys1(__NR_epoll_create1, 0), "epoll_create1"), d);
         return;
     case SNAPSHOT_FD_PIPE:
         make_pipe(r, d);
@@ -300,20 +272,20 @@ static void make_one(const struct restore *r, const struct snapshot_descriptor *
     case SNAPSHOT_FD_SECOND:
         return;
     case SNAPSHOT_FD_TMPFILE:
-        place(make_tmpfile(r, d), d);
+        fd_place(make_tmpfile(r, d), d);
         break;
     case SNAPSHOT_FD_MEMFD:
-        place(make_memfd(r, d), d);
+        fd_place(make_memfd(r, d), d);
         break;
     case SNAPSHOT_FD_LISTENER:
-        place(make_listener(r, d), d);
+        fd_place(make_listener(r, d), d);
         return;
     case SNAPSHOT_FD_ABSTRACT_LISTENER:
-        place(make_abstract_listener(r, d), d);
+        fd_place(make_abstract_listener(r, d), d);
         return;
     case SNAPSHOT_FD_TCP_LISTENER:
-        place(make_tcp_listener(r, d), d);
-        return;
+    case SNAPSHOT_FD_TCP_CONNECTION:
+        return;              /* restore_tcp has made them. */
     case SNAPSHOT_FD_COMMON: /* of children only */
     case SNAPSHOT_FD_KINDS_COUNT_:
         restore_fail(RESTORE_EXIT_FILES, "kind of a descriptor", d->kind);
@@ -404,6 +376,8 @@ static void make_files(const struct restore *r)
                        "create a symbolic link");
         } else if (S_ISDIR(f[i].mode)) {
             (void)must(sys2(__NR_mkdir, address_of(path), 0700), "create a directory");
+        } else if (S_ISFIFO(f[i].mode)) {
+            (void)must(sys3(__NR_mknod, address_of(path), f[i].mode, 0), "create a FIFO");
         } else if (f[i].target != 0) {
             (void)must(sys2(__NR_link, address_of(text_at(r, f[i].target)), address_of(path)),
                        "create a hard link");
@@ -477,6 +451,7 @@ void restore_files(struct restore *r)
     expect_files(r);
     make_files(r);
     copy_up(r);
+    restore_tcp(r);
     for (uint32_t i = 0; i < count; i++) {
         make_one(r, &d[i]);
     }

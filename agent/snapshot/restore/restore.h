@@ -5,6 +5,7 @@
  *   main.c     finds the state (descriptor 4) and the memory (descriptor 5)
  *   memory.c   drops every map but its own, makes the process's, moves the kernel's pages
  *   files.c    makes the descriptors
+ *   tcp.c      makes those that are TCP sockets
  *   program.c  sets /proc/self/exe
  *   threads.c  signals, timers, threads, and the jump into the frozen program
  *   tree.c     children: each is a fork that takes the same way, from memory.c on

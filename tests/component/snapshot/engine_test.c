@@ -219,7 +219,6 @@ static void refusals_name_the_thing(void **state)
     } cases[] = {
         {"unaccepted", "a TCP listener with pending connections (descriptor 4)"},
         {"unbound", "a TCP socket (descriptor 4)"},
-        {"tcp", "a TCP connection (descriptor 5)"},
         {"udp", "a UDP socket (descriptor 4)"},
         {"unix", "a Unix socket without a connection (descriptor 4)"},
         {"timerfd", "a timerfd (descriptor 4)"},

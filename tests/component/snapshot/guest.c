@@ -516,19 +516,6 @@ static void unbound_prepare(void)
     (void)tcp();
 }
 
-static void tcp_prepare(void)
-{
-    struct sockaddr_in name;
-    socklen_t size = sizeof name;
-    int server = tcp();
-    must(listen(server, 1) == 0, "listen");
-    must(getsockname(server, (struct sockaddr *)&name, &size) == 0, "getsockname");
-    name.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    must(connect(tcp(), (struct sockaddr *)&name, size) == 0, "connect");
-    must(accept(server, NULL, NULL) >= 0, "accept");
-    (void)close(server);
-}
-
 static void udp_prepare(void)
 {
     must(socket(AF_INET, SOCK_DGRAM, 0) >= 0, "socket");
@@ -644,7 +631,6 @@ static const struct {
     {"driver", driver_prepare, driver_answer},
     {"unaccepted", unaccepted_prepare, ping_answer},
     {"unbound", unbound_prepare, ping_answer},
-    {"tcp", tcp_prepare, ping_answer},
     {"udp", udp_prepare, ping_answer},
     {"unix", unix_prepare, ping_answer},
     {"shut", shut_prepare, ping_answer},
