@@ -238,12 +238,15 @@ static struct status python_choose(struct deployment *d, struct project *p, bool
     }
     ecosystem_begin(&b, p, SET_PIP, msg);
     b.lock_name = lock_name_of(&b, &d->manifest, d->functions[d->at].place, SET_PIP);
+    /* An answer replaces its arena, with the limit, so the project's arena must not receive it. */
+    struct arena answer = {0};
     const bool answered =
         client_leader_reads(d->client) >= LAYER_STACKS_VERSION &&
-        status_is_ok(cli_records_ask(d->client, "pythons", "", &p->arena, &known, msg));
+        status_is_ok(cli_records_ask(d->client, "pythons", "", &answer, &known, msg));
     for (size_t i = 0; answered && i < known.rows_count; i++) {
-        words_add(&b, &nodes, record_value(&known.rows[i], "python"));
+        words_add(&b, &nodes, build_text(&b, "%s", record_value(&known.rows[i], "python")));
     }
+    arena_close(&answer);
     const struct status s = python_version_choose(&b, &nodes, from_conda);
     ecosystem_end(&b);
     return status_prefix(msg, s, "packages.python");
