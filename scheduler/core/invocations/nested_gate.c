@@ -483,7 +483,8 @@ static void change_take(struct core *c, struct core_time now, uint64_t peer, con
         /* A function's text may quote its input, which must not reach the log. */
         cmd.type = COMMAND_INVOCATION_CANCEL;
         cmd.command_invocation_cancel = (struct command_invocation_cancel){
-            x->invocation, spec_is_sensitive(&k->revision->spec) ? "" : x->reason};
+            .invocation = x->invocation,
+            .reason = spec_is_sensitive(&k->revision->spec) ? "" : x->reason};
     } else if (x->change != CHILD_RELEASE) {
         send_reply(c, peer, m->request, STATUS_UNSUPPORTED, "the leader does not know this change");
         return;
