@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import importlib
 import os
-import signal
 import sys
 from typing import Any
 
@@ -106,6 +105,11 @@ def start(code: str) -> dict[str, Any]:
     if "step" in INSTANCE:
         _run_step(code)
         return {}
+    is_server = "SKEP_READY" in os.environ  # Only a server's runner has a test of readiness.
+    if is_server:
+        from . import web_server
+
+        web_server.begin()
     _enter(code)
     try:
         _import(INSTANCE["module"])
@@ -126,9 +130,6 @@ def start(code: str) -> dict[str, Any]:
         if failed.steps == steps:
             raise failure
     served = handlers.Served(unit, INSTANCE["members"])
-    if unit.marks_of(served.members[0]).get("web") == "server":
-        signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-        served.function_of(served.members[0], served.own)()
-        while True:
-            signal.pause()
+    if is_server:
+        web_server.serve(served)
     return {"handle": served.handler(), "after_restore": served.after_restore}

@@ -281,8 +281,9 @@ class Plan:
             keys["stop_grace"] = "30s"
         if "schedule" in given:
             keys["schedules"] = [{"name": "main", "payload": "@schedule", **given["schedule"].keys}]
-        if given.get("enable_memory_snapshot") and first.get("web") == "server":
-            place.note(f"{unit.at}: a web_server starts without a memory snapshot")
+        # A snapshot has no secrets, and a server that starts before it could lack its API key unnoticed.
+        if given.get("enable_memory_snapshot") and first.get("web") == "server" and keys["secrets"]:
+            place.note(f"{unit.at}: a web_server with secrets starts without a memory snapshot")
         elif given.get("enable_memory_snapshot"):
             keys["snapshot"] = "memory"
         if "web" in first:
