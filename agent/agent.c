@@ -425,6 +425,7 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .secrets_held = dispatch_secrets_held,
         .secrets_data = a,
         .memory_bytes = memory_capacity(a),
+        .cpu_millis = a->config->cpu_millis,
         .cgroups = a->usages.cgroups,
         .walls_not_needed = a->config->walls_not_needed,
         .io_bps = a->config->cells_io_bps,

@@ -479,6 +479,11 @@ static bool has_directories(const struct cell_spec *spec)
     return (all & CELL_VOLUME_DIRECTORY) != 0;
 }
 
+static uint32_t cpu_seen_millis(const struct cell_spec *spec)
+{
+    return spec->cpu_seen_millis != 0 ? spec->cpu_seen_millis : spec->cpu_millis;
+}
+
 /* After SNAPSHOT, which sets the clocks through /proc. */
 static void add_proc_finish(struct builder *b, const struct cell_spec *spec)
 {
@@ -486,7 +491,7 @@ static void add_proc_finish(struct builder *b, const struct cell_spec *spec)
     add(b, (struct step){.kind = STEP_PROC_FINISH,
                          .path = "/proc",
                          .flags = gpu ? STEP_GPU : 0,
-                         .cpu_millis = spec->cpu_millis});
+                         .cpu_millis = cpu_seen_millis(spec)});
     if (gpu && needs(spec, WALL_BIT(LANDLOCK))) {
         add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = "/proc"});
     }
@@ -565,7 +570,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
                                (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
                                (has_directories(spec) ? (uint32_t)STEP_DIRECTORIES : 0),
                       .value = spec->memory_bytes,
-                      .cpu_millis = spec->cpu_millis});
+                      .cpu_millis = cpu_seen_millis(spec)});
     b->plan.args = words(b, spec->args, spec->args_count);
     b->plan.env = words(b, spec->env, spec->env_count);
     add(b, (struct step){.kind = STEP_EXEC, .path = text(b, "%s", spec->args[0])});

@@ -285,7 +285,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     }
     char memory[24];
     char node[48];
-    const uint64_t limit = spec_memory_limit_on(f, place->node_memory_bytes);
+    const uint64_t limit = spec_memory_limit_on(f, place->node_size);
     (void)snprintf(memory, sizeof memory, "%" PRIu64, limit);
     /* Node takes a quarter of the memory but 256 MiB at least, whatever there is. */
     (void)snprintf(node, sizeof node, "--max-old-space-size=%" PRIu64, (limit >> 20) * 3 / 4);
@@ -540,15 +540,16 @@ static struct program program_of(const struct start *s)
 }
 
 void instance_sizes_fill(struct cell_spec *spec, const struct function_spec *f,
-                         uint64_t node_memory_bytes)
+                         struct node_size node)
 {
-    const bool may_grow = f->memory_limit_bytes != 0;
-    spec->node_memory_bytes = node_memory_bytes;
-    spec->memory_bytes = spec_memory_limit_on(f, node_memory_bytes);
+    spec->node_memory_bytes = node.memory_bytes;
+    spec->memory_bytes = spec_memory_limit_on(f, node);
+    const bool may_grow = f->memory_limit_bytes != 0 || spec->memory_bytes > f->memory_bytes;
     spec->memory_request_bytes = may_grow ? f->memory_bytes : 0;
     spec->memory_default = may_grow && (f->sizes_omitted & SIZE_MEMORY) != 0;
     spec->cpu_millis = f->cpu_millis;
-    spec->tmp_bytes = spec_tmp_bytes_on(f, node_memory_bytes);
+    spec->cpu_seen_millis = spec_cpu_seen_on(f, node);
+    spec->tmp_bytes = spec_tmp_bytes_on(f, node);
 }
 
 static struct status root_fill(struct cell_spec *spec, const struct instance_place *place,
@@ -606,7 +607,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
                   "gvisor.program", msg));
     TRY(text_fill(spec->platform, sizeof spec->platform,
                   place->platform == NULL ? "" : place->platform, "the platform", msg));
-    instance_sizes_fill(spec, f, place->node_memory_bytes);
+    instance_sizes_fill(spec, f, place->node_size);
     if (place->park && place->runsc != NULL && place->runsc[0] != '\0') {
         spec->memory_bytes *= 2; /* What runsc writes of it is memory of the same sandbox. */
     }

@@ -17,6 +17,7 @@
 #include "common/buffer.h"
 #include "common/function/layer_kind.h"
 #include "common/ids.h"
+#include "common/manifest/sizes.h"
 #include "common/status.h"
 #include "common/wall.h"
 #include "proto/holds.h"
@@ -51,9 +52,9 @@ struct instance_meta {
     uint64_t idle_ms; /* the sandbox.idle of a held instance */
 };
 
-/* Sets the cell's limits of memory, CPU and /tmp, for a node with that capacity. */
+/* Sets the cell's limits of memory, CPU and /tmp. */
 void instance_sizes_fill(struct cell_spec *spec, const struct function_spec *f,
-                         uint64_t node_memory_bytes);
+                         struct node_size node);
 
 #define INSTANCE_RESOLV_FILE "/etc/resolv.conf"
 
@@ -69,10 +70,10 @@ struct instance_place {
     const char *cgroup;        /* as in cell_spec; empty: without */
     wall_set walls_not_needed; /* as in cell_spec */
     uint64_t io_bps;
-    uint64_t node_memory_bytes; /* as in cell_spec */
-    const char *netns;          /* as in cell_spec; NULL or empty: one of the cell's own */
-    const char *resolv;         /* file that is its /etc/resolv.conf; NULL or empty: none */
-    const char *runsc;          /* as in cell_spec; NULL or empty: a native cell */
+    struct node_size node_size;
+    const char *netns;  /* as in cell_spec; NULL or empty: one of the cell's own */
+    const char *resolv; /* file that is its /etc/resolv.conf; NULL or empty: none */
+    const char *runsc;  /* as in cell_spec; NULL or empty: a native cell */
     const char *platform;
     const struct gpu_edits *gpu;      /* for its GPUs; NULL: none */
     bool park;                        /* the runner is to say when it is ready for a snapshot */

@@ -15,6 +15,7 @@
 #include "common/function/manifest_limits.h"
 #include "common/manifest/root.h"
 #include "common/manifest/sizes.h"
+#include "proto/gpu_part.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -214,7 +215,7 @@ struct status instance_blank_describe(void *data, const struct prewarm_kind *kin
     struct function_spec usual = {.memory_bytes = MANIFEST_MEMORY_BYTES_DEFAULT,
                                   .cpu_millis = MANIFEST_CPU_MILLIS_DEFAULT};
     spec_sizes_default(&usual, SIZE_MEMORY | SIZE_TMP | SIZE_PROCESSES);
-    instance_sizes_fill(spec, &usual, t->config.memory_bytes);
+    instance_sizes_fill(spec, &usual, (struct node_size){.memory_bytes = t->config.memory_bytes});
     spec->memory_request_bytes = 0; /* A blank cell does not grow, and frees nothing if it dies. */
     spec->memory_default = 0;
     spec->pids_max = usual.processes_max;
@@ -276,6 +277,17 @@ static bool is_phi(const struct function_spec *s)
     return s->data_class != NULL && strcmp(s->data_class, "phi") == 0;
 }
 
+static struct node_size node_size_of(const struct instance_table *t, const struct start *s)
+{
+    struct node_size node = {.memory_bytes = t->config.memory_bytes,
+                             .cpu_millis = t->config.cpu_millis};
+    if (t->config.gpus != NULL) {
+        node.gpu_part = gpu_part_of_node(agent_gpus_inventory(t->config.gpus), s->gpus,
+                                         s->gpus_count, s->spec->gpu_share_millis);
+    }
+    return node;
+}
+
 /* Writes what its cell is made of, also for a second time. */
 static struct status spec_write(struct instance *i, const struct start *s, const char *code,
                                 const struct gpu_edits *gpu, struct errmsg *msg)
@@ -305,7 +317,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .cgroup = i->meta.cgroup,
         .walls_not_needed = t->config.walls_not_needed,
         .io_bps = t->config.io_bps,
-        .node_memory_bytes = t->config.memory_bytes,
+        .node_size = node_size_of(t, s),
         .netns = netns,
         .resolv = resolv,
         .runsc = i->gvisor ? t->config.runsc : "",

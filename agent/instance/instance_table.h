@@ -118,6 +118,7 @@ struct instance_table_config {
     void (*secrets_held)(void *data, const struct secrets_held *held);
     void *secrets_data;
     uint64_t memory_bytes; /* the capacity of the node; 0: unknown */
+    uint32_t cpu_millis;   /* likewise */
     bool cgroups;
     wall_set walls_not_needed; /* as in cell_spec, like io_bps */
     uint64_t io_bps;

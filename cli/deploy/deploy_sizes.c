@@ -80,6 +80,9 @@ void deploy_sizes_choose(struct deployment *d)
     uint32_t changed = 0;
     if (!deployment_cluster_is_older(d, SIZES_VERSION)) {
         spec_sizes_default(&d->spec, omitted | (image_is_all(d) ? SIZE_CODE : 0));
+        if (d->spec.gpu_count > 0 && !deployment_cluster_is_older(d, SIZES_BY_GPUS_VERSION)) {
+            spec_sizes_follow_gpus(&d->spec);
+        }
         changed = spec_sizes_fix(&d->spec, quotas_ask(d));
     } else if (d->spec.tmp_exec && (omitted & SIZE_TMP_EXEC) != 0 &&
                deployment_cluster_is_older(d, TMP_EXEC_VERSION)) {

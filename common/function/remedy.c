@@ -5,6 +5,8 @@
 #include <string.h>
 
 #define ISOLATE "to hide the node's Python packages, set packages.isolated: true"
+#define SHM "/dev/shm holds half of the memory limit; raise resources.memory"
+#define OR_SHM "; for /dev/shm, raise resources.memory"
 
 enum { SIGNS_MAX = 16 };
 
@@ -42,15 +44,18 @@ static const struct remedy {
      .signs = {"failure in name resolution", "Name or service not known", "etwork is unreachable",
                "Could not resolve host", "unable to resolve host", "EAI_AGAIN", "ENOTFOUND",
                "ENETUNREACH", "UnknownHostException", "dial tcp: lookup"}},
-    {.advice = "/dev/shm holds half of resources.memory; raise that key",
-     .context = "shm",
-     .signs = {"o space left on device", "insufficient shared memory"}},
-    {.advice = "raise resources.tmp, resources.disk or the volume's size",
+    {.advice = SHM,
+     .context = "o space left on device",
+     .signs = {"shm", "shared memory", "</torch_", "/psm_"}},
+    {.advice = SHM, .context = "shm", .signs = {"insufficient shared memory"}},
+    {.advice = "raise resources.tmp, resources.disk or the volume's size" OR_SHM,
      .facts = REMEDY_HAS_VOLUMES,
      .signs = {"o space left on device", "ENOSPC"}},
+    /* The error of a write does not name the file. */
+    {.advice = "raise resources.tmp, or add resources.disk" OR_SHM,
+     .signs = {"o space left on device", "ENOSPC"}},
     {.advice = "raise resources.tmp, or add resources.disk",
-     .signs = {"o space left on device", "ENOSPC", "[Errno 27] File too large",
-               "database or disk is full"}},
+     .signs = {"[Errno 27] File too large", "database or disk is full"}},
     {.advice = REMEDY_WRITABLE_ROOT,
      .facts = REMEDY_ROOT_FELL_BACK,
      .signs = {"ead-only file system", "ermission denied", "peration not permitted", "EACCES"}},

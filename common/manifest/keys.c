@@ -261,6 +261,30 @@ static struct status memory_limit_show(const struct function_spec *spec, struct 
     return limit_show(UNIT_BYTES, spec->memory_limit_bytes, out);
 }
 
+/* With GPUs, the limit depends on the node, so this is the lowest limit. */
+static uint64_t memory_limit_number(const struct function_spec *spec)
+{
+    return spec->memory_limit_bytes != 0 ? spec->memory_limit_bytes : spec->memory_bytes;
+}
+
+static bool is_sized_by_gpus(const struct function_spec *spec)
+{
+    return (spec->sizes_omitted & (SIZE_MEMORY_BY_GPUS | SIZE_CPU_BY_GPUS)) != 0;
+}
+
+static struct status sized_by_gpus_show(const struct function_spec *spec, struct buffer *out)
+{
+    const bool memory = (spec->sizes_omitted & SIZE_MEMORY_BY_GPUS) != 0;
+    const bool cpu = (spec->sizes_omitted & SIZE_CPU_BY_GPUS) != 0;
+    if (memory && cpu) {
+        return buffer_printf(out, "memory,cpu");
+    }
+    if (memory || cpu) {
+        return buffer_printf(out, "%s", memory ? "memory" : "cpu");
+    }
+    return status_ok();
+}
+
 static uint64_t rate_milli_show(const struct function_spec *spec)
 {
     uint64_t nano = spec_rate_nano(spec);
@@ -525,13 +549,18 @@ const struct manifest_key manifest_keys[] = {
     {NUMBER("resources.memory", memory_bytes, BYTES, MANIFEST_MEMORY_BYTES_MIN,
             MANIFEST_MEMORY_BYTES_MAX), .default_number = MANIFEST_MEMORY_BYTES_DEFAULT,
      .flags = KEY_HAS_LIMIT,
-     .default_help = "request 256Mi, limit 4Gi or half of a smaller node; 4Gi with a GPU",
+     .default_help = "request 256Mi, limit 4Gi or half of a smaller node; with GPUs, request "
+                     "4Gi, limit their part of the node",
      .help = "Memory of the whole cell: `[REQUEST, LIMIT]`, or one value for both. LIMIT may be "
              "`auto`."},
     {NUMBER("resources.memory.limit", memory_limit_bytes, BYTES, MANIFEST_MEMORY_BYTES_MIN,
             MANIFEST_MEMORY_BYTES_MAX),
      .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
-     .show_number = spec_memory_limit, .show_text = memory_limit_show},
+     .show_number = memory_limit_number, .show_text = memory_limit_show},
+    {.path = "resources.sized_by_gpus", .kind = MANIFEST_NUMBER, .unit = UNIT_COUNT,
+     .offset = offsetof(struct function_spec, sizes_omitted), .size = sizeof(uint32_t),
+     .range = {0, UINT32_MAX}, .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
+     .text_field = "sized_by_gpus", .shown_if = is_sized_by_gpus, .show_text = sized_by_gpus_show},
     {NUMBER("resources.tmp", tmp_bytes, BYTES, 64 * KIB, MANIFEST_TMP_BYTES_MAX),
      .stored = {0, 16 * TIB},
      .default_number = MANIFEST_TMP_BYTES_DEFAULT, .flags = KEY_ZERO_IS_UNSET,

@@ -23,13 +23,26 @@ static uint64_t clamp(uint64_t value, uint64_t min, uint64_t max)
     return value < min ? min : value > max ? max : value;
 }
 
+bool spec_memory_may_grow(const struct function_spec *spec)
+{
+    return spec->memory_limit_bytes != 0 || omits(spec, SIZE_MEMORY_BY_GPUS);
+}
+
 uint64_t spec_memory_limit(const struct function_spec *spec)
 {
+    if (omits(spec, SIZE_MEMORY_BY_GPUS)) {
+        return MANIFEST_MEMORY_BYTES_MAX;
+    }
     return spec->memory_limit_bytes != 0 ? spec->memory_limit_bytes : spec->memory_bytes;
 }
 
-uint64_t spec_memory_limit_on(const struct function_spec *spec, uint64_t node_bytes)
+uint64_t spec_memory_limit_on(const struct function_spec *spec, struct node_size node)
 {
+    const uint64_t node_bytes = node.memory_bytes;
+    if (omits(spec, SIZE_MEMORY_BY_GPUS)) {
+        const uint64_t mib = (uint64_t)((double)(node_bytes >> 20) * node.gpu_part);
+        return clamp(mib << 20, spec->memory_bytes, MANIFEST_MEMORY_BYTES_MAX);
+    }
     if (!has_default_memory_limit(spec) || node_bytes == 0) {
         return spec_memory_limit(spec);
     }
@@ -38,13 +51,22 @@ uint64_t spec_memory_limit_on(const struct function_spec *spec, uint64_t node_by
     return clamp(bytes, spec->memory_bytes, spec_memory_limit(spec));
 }
 
-uint64_t spec_tmp_bytes_on(const struct function_spec *spec, uint64_t node_bytes)
+uint64_t spec_tmp_bytes_on(const struct function_spec *spec, struct node_size node)
 {
     if (omits(spec, SIZE_TMP)) {
-        return clamp(spec_memory_limit_on(spec, node_bytes) / 2, MANIFEST_TMP_BYTES_DEFAULT,
+        return clamp(spec_memory_limit_on(spec, node) / 2, MANIFEST_TMP_BYTES_DEFAULT,
                      MANIFEST_TMP_BYTES_MAX);
     }
     return spec->tmp_bytes != 0 ? spec->tmp_bytes : MANIFEST_TMP_BYTES_DEFAULT;
+}
+
+uint32_t spec_cpu_seen_on(const struct function_spec *spec, struct node_size node)
+{
+    if (!omits(spec, SIZE_CPU_BY_GPUS)) {
+        return spec->cpu_millis;
+    }
+    const uint32_t millis = (uint32_t)(node.cpu_millis * node.gpu_part);
+    return millis > spec->cpu_millis ? millis : spec->cpu_millis;
 }
 
 uint64_t spec_cpu_limit(const struct function_spec *spec)
@@ -86,23 +108,40 @@ void spec_sizes_default(struct function_spec *spec, uint32_t omitted)
     if (omits(spec, SIZE_STARTUP)) {
         spec->startup_timeout_ms = STARTUP_TIMEOUT_MS_DEFAULT;
     }
-    spec->tmp_bytes = spec_tmp_bytes_on(spec, 0);
+    spec->tmp_bytes = spec_tmp_bytes_on(spec, (struct node_size){0});
+}
+
+void spec_sizes_follow_gpus(struct function_spec *spec)
+{
+    if (spec->gpu_count == 0) {
+        return;
+    }
+    if (omits(spec, SIZE_MEMORY)) {
+        spec->sizes_omitted |= SIZE_MEMORY_BY_GPUS;
+    }
+    /* With [REQUEST, auto], the program sees that request. */
+    if (omits(spec, SIZE_CPU) && spec->cpu_millis == MANIFEST_CPU_MILLIS_DEFAULT) {
+        spec->sizes_omitted |= SIZE_CPU_BY_GPUS;
+    }
 }
 
 uint32_t spec_sizes_fix(struct function_spec *spec, uint32_t resources)
 {
     uint32_t changed = 0;
-    if ((resources & SIZE_MEMORY) != 0 && spec->memory_limit_bytes != 0) {
-        spec->memory_bytes =
-            has_default_memory_limit(spec) ? spec->memory_bytes : spec->memory_limit_bytes;
+    if ((resources & SIZE_MEMORY) != 0 && spec_memory_may_grow(spec)) {
+        spec->sizes_omitted &= ~(uint32_t)SIZE_MEMORY_BY_GPUS;
+        if (!has_default_memory_limit(spec)) {
+            spec->memory_bytes = spec_memory_limit(spec);
+        }
         spec->memory_limit_bytes = 0;
-        spec->tmp_bytes = spec_tmp_bytes_on(spec, 0);
+        spec->tmp_bytes = spec_tmp_bytes_on(spec, (struct node_size){0});
         changed |= SIZE_MEMORY;
     }
     if ((resources & SIZE_CPU) != 0 && spec->cpu_limit_millis != 0) {
         const bool keeps_request = omits(spec, SIZE_CPU) || spec_cpu_limit(spec) == 0;
         spec->cpu_millis = keeps_request ? spec->cpu_millis : spec->cpu_limit_millis;
         spec->cpu_limit_millis = 0;
+        spec->sizes_omitted &= ~(uint32_t)SIZE_CPU_BY_GPUS;
         changed |= SIZE_CPU;
     }
     return changed;
@@ -119,5 +158,7 @@ void spec_sizes_clear_optional(struct function_spec *spec)
     if (omits(spec, SIZE_TMP_EXEC) && spec->gpu_count == 0) {
         spec->tmp_exec = false;
     }
-    spec->sizes_omitted = 0;
+    /* The leader clears SIZE_MEMORY once the request has proved too small. */
+    const bool needs_its_part = omits(spec, SIZE_MEMORY_BY_GPUS) && !omits(spec, SIZE_MEMORY);
+    spec->sizes_omitted = needs_its_part ? SIZE_MEMORY_BY_GPUS : 0;
 }

@@ -242,6 +242,7 @@ struct cell_spec {
     uint32_t memory_default;       /* 1: the function has not chosen that request and limit */
     uint64_t memory_bytes;         /* cgroup limit, swap included; required */
     uint32_t cpu_millis;           /* cgroup quota; required */
+    uint32_t cpu_seen_millis;      /* the CPUs that the program sees; 0: cpu_millis */
     uint32_t cpu_later;            /* 1: the agent sets the quota once the program is ready */
     uint32_t pids_max;             /* required */
     uint64_t tmp_bytes;            /* size of the writable tmpfs (/tmp), required */

@@ -91,6 +91,7 @@ static const struct field fields[] = {
     NUMBER_FIELD(memory_request_bytes, FIELD_U64, false, 1, 1ULL << 46),
     NUMBER_FIELD(memory_default, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(cpu_millis, FIELD_U32, true, CELL_CPU_MILLIS_MIN, 1000000),
+    NUMBER_FIELD(cpu_seen_millis, FIELD_U32, false, 1, UINT32_MAX),
     NUMBER_FIELD(cpu_later, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(pids_max, FIELD_U32, true, 1, 1 << 20),
     NUMBER_FIELD(tmp_bytes, FIELD_U64, true, 4096, 1ULL << 46),

@@ -2,6 +2,7 @@
 
 #include "common/manifest/sizes.h"
 #include "common/units.h"
+#include "proto/gpu_part.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -24,7 +25,9 @@ static uint64_t size_of(const struct instance *i, uint64_t ready_bytes)
         ready_bytes < MANIFEST_MEMORY_BYTES_MAX ? ready_bytes : MANIFEST_MEMORY_BYTES_MAX;
     const struct function_spec *spec = i->side->revision != NULL ? &i->side->revision->spec : NULL;
     const uint64_t request = spec != NULL ? spec->memory_bytes : i->memory_bytes;
-    const uint64_t limit = spec != NULL ? spec_memory_limit_on(spec, node) : node;
+    /* A new leader adopts an instance before it knows the node's GPUs. */
+    const struct node_size whole = {.memory_bytes = node, .gpu_part = 1};
+    const uint64_t limit = spec != NULL ? spec_memory_limit_on(spec, whole) : node;
     if (bytes <= request) {
         return request;
     }
@@ -66,7 +69,7 @@ static void revision_resize(struct core *c, const struct instance *i)
 void instance_size_learn(struct core *c, struct instance *i, const struct instance_report *r)
 {
     const struct catalog_revision *live = i->side->revision;
-    if (r->ready_memory_bytes == 0 || (live != NULL && live->spec.memory_limit_bytes == 0)) {
+    if (r->ready_memory_bytes == 0 || (live != NULL && !spec_memory_may_grow(&live->spec))) {
         return;
     }
     const uint64_t bytes = size_of(i, r->ready_memory_bytes);
@@ -90,7 +93,7 @@ void instance_sizes_apply_quotas(const struct core *c, struct function_spec *spe
 bool instance_size_explain(const struct instance *i, char out[REASON_BYTES_MAX])
 {
     const struct catalog_revision *live = i->side->revision;
-    if (live == NULL || live->spec.memory_limit_bytes == 0 || i->state != INSTANCE_READY ||
+    if (live == NULL || !spec_memory_may_grow(&live->spec) || i->state != INSTANCE_READY ||
         i->memory_bytes <= live->spec.memory_bytes) {
         return false;
     }
@@ -102,6 +105,49 @@ bool instance_size_explain(const struct instance *i, char out[REASON_BYTES_MAX])
                    "instance %s reserves %s, the memory that it used when it became ready; "
                    "resources.memory requests %s",
                    id, size, request);
+    return true;
+}
+
+static struct node_size node_size_of(const struct instance *i, const struct function_spec *spec)
+{
+    const struct node *n = i->node;
+    struct text held[GPUS_MAX];
+    size_t count = 0;
+    for (size_t k = 0; k < n->gpu.gpus_count && count < GPUS_MAX; k++) {
+        if (fleet_hold_has_gpu(i->hold, n->gpu.gpus[k].uuid)) {
+            held[count++].text = n->gpu.gpus[k].uuid;
+        }
+    }
+    return (struct node_size){
+        .memory_bytes = n->memory_bytes,
+        .cpu_millis = n->cpu_millis,
+        .gpu_part = gpu_part_of_node(&n->gpu, held, count, spec->gpu_share_millis),
+    };
+}
+
+bool instance_gpu_part_explain(const struct instance *i, char out[REASON_BYTES_MAX])
+{
+    const struct catalog_revision *live = i->side->revision;
+    if (live == NULL ||
+        (live->spec.sizes_omitted & (SIZE_MEMORY_BY_GPUS | SIZE_CPU_BY_GPUS)) == 0) {
+        return false;
+    }
+    char id[ID_STRING_BYTES], limit[UNIT_STRING_BYTES];
+    id_format(i->id, INSTANCE_PREFIX, id);
+    if (i->node->reads != 0 && i->node->reads < SIZES_BY_GPUS_VERSION) {
+        (void)snprintf(out, REASON_BYTES_MAX,
+                       "instance %s gets only its requests, since the agent of %s is too old to "
+                       "size it by its GPUs; upgrade that agent",
+                       id, i->node->name);
+        return true;
+    }
+    const struct node_size node = node_size_of(i, &live->spec);
+    const uint32_t cpus = (spec_cpu_seen_on(&live->spec, node) + 999) / 1000;
+    unit_format(UNIT_BYTES, spec_memory_limit_on(&live->spec, node), limit);
+    (void)snprintf(out, REASON_BYTES_MAX,
+                   "instance %s holds %.3g%% of the GPUs of %s; it may use %s of memory, and sees "
+                   "%u CPU%s",
+                   id, 100 * node.gpu_part, i->node->name, limit, cpus, cpus == 1 ? "" : "s");
     return true;
 }
 

@@ -13,6 +13,7 @@ void instance_sizes_apply_quotas(const struct core *c, struct function_spec *spe
 
 /* Lines of `skep why`. False: there is nothing to say. */
 bool instance_size_explain(const struct instance *i, char out[REASON_BYTES_MAX]);
+bool instance_gpu_part_explain(const struct instance *i, char out[REASON_BYTES_MAX]);
 bool instance_throttling_explain(const struct instance *i, char out[REASON_BYTES_MAX]);
 
 #endif

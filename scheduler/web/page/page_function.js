@@ -122,7 +122,8 @@ function traits(f) {
   const url = /^https?:\/\//.test(f.url) ? h("a.inline", { href: f.url, target: "_blank", rel: "noopener noreferrer" }, f.url) : f.url;
   const restart = f.restart && f.restart !== "finished" && `restart ${f.restart}`;
   const cpuLimit = f.cpu_limit_millis > f.cpu_millis ? `, up to ${f.cpu_limit_millis}m` : "";
-  const memoryLimit = f.memory_limit_bytes > f.memory_bytes ? `, up to ${format.bytes(f.memory_limit_bytes)}` : "";
+  const statedLimit = f.memory_limit_bytes > f.memory_bytes ? `, up to ${format.bytes(f.memory_limit_bytes)}` : "";
+  const memoryLimit = f.sized_by_gpus?.includes("memory") ? ", up to its GPUs' part of the node" : statedLimit;
   return [`revision ${format.short(f.revision)}`, f.runtime, `${f.cpu_millis}m CPU${cpuLimit}`, format.bytes(f.memory_bytes) + memoryLimit,
     `timeout ${format.duration(f.timeout_ms * 1000)}`, f.application && `application ${f.application}`, f.lease && `temporary (lease ${f.lease})`,
     f.scale_overrides && `scaling overridden: ${f.scale_overrides}`, restart, url]

@@ -1,7 +1,8 @@
-"""Requests and limits on a node with 1Gi, and errors that name a manifest key."""
+"""Requests and limits on a small node, with and without GPUs, and errors that name a manifest key."""
 
 import contextlib
 import json
+import os
 import re
 import signal
 from pathlib import Path
@@ -26,17 +27,17 @@ def handle(expression):
 """
 
 
-class Sizes(ClusterCase):
-    AGENTS = 1
+class SizedNode(ClusterCase):
+    AGENTS, MEMORY_MIB = 1, 1024
 
     @classmethod
     def prepare(cls) -> None:
         cls.cluster.skep("setting", "set", "isolation.interval", "0s")
         config = Path(cls.cluster.data, "n1", "config.yaml")
-        config.write_text(re.sub(r"capacity: \{.*\}", "capacity: {cpu: 4, memory: 1Gi}", config.read_text()))
+        config.write_text(re.sub(r"capacity: \{.*\}", f"capacity: {{cpu: 4, memory: {cls.MEMORY_MIB}Mi}}", config.read_text()))
         cls.cluster.kill("n1", signal.SIGTERM)
         cls.cluster.restart("n1")
-        wait_for(lambda: cls.cluster.nodes()["n1"]["memory_bytes"] == 1024 * MIB, "the node has its new capacity")
+        wait_for(lambda: cls.cluster.nodes()["n1"]["memory_bytes"] == cls.MEMORY_MIB * MIB, "the node has its new capacity")
 
     def tearDown(self) -> None:
         for row in self.cluster.rows("function", "list"):
@@ -52,6 +53,8 @@ class Sizes(ClusterCase):
     def error(self, name: str, expression: str, says: str) -> None:
         self.fails(FAILED, "call", name, "--data", json.dumps(expression), says=says)
 
+
+class Sizes(SizedNode):
     def cpu_quota(self, name: str) -> str:
         return self.quota_in(Path(self.cluster.data, "n1/data/instances", self.cluster.ps(name)[0]["instance"], "meta.json"))
 
@@ -115,3 +118,30 @@ class Sizes(ClusterCase):
         self.error("offline", "1", "could not start: .*; set network.egress")
         self.deploy("slow", "time.sleep(600)", startup_timeout="200ms")
         self.error("slow", "1", "raise startup_timeout")
+
+
+class GpuSizes(SizedNode):
+    GPUS, MEMORY_MIB = 4, 12 << 10
+    SIZES = "[int(os.environ['SKEP_MEMORY']) >> 20, size('/dev/shm'), size('/tmp'), len(os.sched_getaffinity(0))]"
+
+    def test_an_instance_gets_the_part_of_the_node_that_its_gpus_are(self) -> None:
+        self.deploy("half", resources="{gpu: {count: 2}}")
+        self.deploy("quarter", resources="{gpu: {count: 1}}")
+        self.assertEqual(self.value("half", self.SIZES), [6144, 3072, 3072, min(2, len(os.sched_getaffinity(0)))])
+        self.assertEqual(self.value("quarter", self.SIZES), [4096, 2048, 2048, 1])
+        self.assertEqual(self.cluster.nodes()["n1"]["memory_reserved_bytes"], 2 * 4096 * MIB)
+        self.assertEqual(self.cluster.rows("function", "show", "half")[0]["sized_by_gpus"], "memory,cpu")
+        self.assertIn(b"holds 50% of the GPUs of n1; it may use 6Gi of memory, and sees 2 CPUs", self.cluster.skep("why", "half").stdout)
+
+    def test_the_kernel_kills_an_instance_that_may_grow_before_its_neighbors(self) -> None:
+        self.deploy("half", resources="{gpu: {count: 2}}")
+        self.deploy("quarter", resources="{gpu: {count: 1}}")
+        score = "int(open('/proc/self/oom_score_adj').read())"
+        self.assertEqual([self.value("half", score), self.value("quarter", score)], [1000, 500])
+
+    def test_a_quota_keeps_the_requests(self) -> None:
+        self.cluster.skep("namespace", "create", "team")
+        self.cluster.skep("setting", "set", "namespace.team.memory", "10Gi")
+        self.cluster.skep("setting", "set", "namespace.team.cpu", "4")
+        self.deploy("team/f", resources="{gpu: {count: 4}}")
+        self.assertEqual(self.value("team/f", self.SIZES), [4096, 2048, 2048, 1])

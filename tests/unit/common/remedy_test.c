@@ -29,6 +29,8 @@ static void errors_of_several_runtimes_name_their_keys(void **state)
         {"Failed to resolve 'huggingface.co'", "packages.models", REMEDY_NO_EGRESS},
         {"write /tmp/a: no space left on device", "resources.tmp", 0},
         {"No space left on device: '/dev/shm/a'", "resources.memory", 0},
+        {"unable to write to file </torch_7_1_0>: No space left on device", "memory limit", 0},
+        {"OSError: [Errno 28] No space left on device", "for /dev/shm, raise resources.memory", 0},
         {"No space left on device", "volume", REMEDY_HAS_VOLUMES},
         {"sh: 1: /tmp/a: Permission denied", "resources.tmp_exec", REMEDY_TMP_NOEXEC},
         {"mkdir() failed (30: Read-only file system)", "writable root", REMEDY_ROOT_FELL_BACK},

@@ -163,8 +163,7 @@ static void expect_row(const struct manifest_key *keys, size_t offset, const cha
     bool keyless = strcmp(field, "chunks") == 0 || strcmp(field, "package_bytes") == 0 ||
                    strcmp(field, "rate_rest") == 0 || strcmp(field, "idle_auto") == 0 ||
                    strcmp(field, "web") == 0 || strcmp(field, "builder") == 0 ||
-                   strcmp(field, "builds_for") == 0 || strcmp(field, "files_digest") == 0 ||
-                   strcmp(field, "sizes_omitted") == 0;
+                   strcmp(field, "builds_for") == 0 || strcmp(field, "files_digest") == 0;
     if (rows != (keyless ? 0 : 1)) {
         fail_msg("the field %s has %u rows in common/manifest/keys.c", field, rows);
     }
