@@ -28,6 +28,7 @@ struct waited {
     char revision[DIGEST_STRING_BYTES]; /* empty: not known yet */
     bool started;                       /* an instance is ready, and the rollout goes on */
     bool restart;
+    bool evicted;                   /* for the revision, which a new leader may not know */
     const struct deployment *trial; /* that has requested a trial instance, or NULL */
     unsigned trial_requests;
     uint64_t end_ms, told_ms;
@@ -131,14 +132,25 @@ static int did_not_start(const struct waited *w, const struct record *f)
     return CLI_FAILED;
 }
 
+/* The deploy has stopped instances, and nothing takes their place. */
+static int lost_capacity(const struct waited *w, const char *why)
+{
+    start_wait_tell(w->function,
+                    "revision %.*s did not start: an instance was evicted for it, but no node has "
+                    "capacity now: %s; the revision stays current, see skep why %s",
+                    REVISION_SHOWN, w->revision, why, w->function);
+    return CLI_FAILED;
+}
+
 /* ---- Waiting ---- */
 
-/* The wait goes on for as long as the revision's first start does. startup_timeout bounds each try,
- * and the leader the number of tries. */
+/* The wait goes on for as long as the revision's first start does, or an eviction for it.
+ * startup_timeout bounds each try, and the leader the number of tries and the eviction. */
 static void starting_note(struct waited *w, const struct record *f)
 {
     const char *why = record_value(f, "start_why");
-    if (!record_is(f, "trial", "passed") && !record_is(f, "starting", "0")) {
+    const bool is_first_start = !record_is(f, "trial", "passed") && !record_is(f, "starting", "0");
+    if (is_first_start || record_is(f, "start_evicted", "true")) {
         w->end_ms = now_ms() + START_WAIT_MS;
     }
     if (now_ms() - w->told_ms >= TELL_AGAIN_MS) {
@@ -178,6 +190,11 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     }
     bool mine = strcmp(record_value(f, "revision"), w->revision) == 0;
     *code = CLI_DONE;
+    if (mine && record_is(f, "start_evicted", "true")) {
+        w->evicted = true;
+    } else if (strcmp(start, "ready") == 0) {
+        w->evicted = false;
+    }
     if (mine && strcmp(start, "failed") == 0 && record_is(f, "trial", "running")) {
         return false; /* The leader may be about to roll back. */
     }
@@ -196,6 +213,8 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     } else if (!mine) {
         start_wait_tell(w->function, "revision %.*s has replaced %.*s", REVISION_SHOWN,
                         record_value(f, "revision"), REVISION_SHOWN, w->revision);
+    } else if (w->evicted && strcmp(start, "waiting") == 0) {
+        *code = lost_capacity(w, record_value(f, "start_why"));
     } else if (strcmp(start, "waiting") == 0) {
         start_wait_tell(w->function,
                         "it is committed; an instance starts when a node has capacity: %s",
@@ -208,6 +227,8 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
             starting_note(w, f);
         }
         return false;
+    } else if (w->evicted && record_is(f, "trial", "skipped")) {
+        *code = lost_capacity(w, record_value(f, "trial_why"));
     } else if (w->trial != NULL && record_is(f, "trial", "skipped")) {
         start_wait_tell(w->function,
                         "it is committed but untested, because there is no free capacity for an "

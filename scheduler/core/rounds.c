@@ -41,8 +41,8 @@ bool rounds_may_rest(const struct function_state *f)
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
         f->canary != NULL || f->pinned > 0 || f->awaited.waits > 0 || rollout_is_on(f) ||
         claim_is_open(f) || f->records.due || scale_changes_exceed(f) ||
-        trial_start_is_due(&f->trial_start) || scale_buffer_target(f) > 0 ||
-        load_target_is_active(&f->load) || !balance_is_settled(f) ||
+        trial_start_is_due(&f->trial_start) || f->eviction.until_us != 0 ||
+        scale_buffer_target(f) > 0 || load_target_is_active(&f->load) || !balance_is_settled(f) ||
         f->trial.failures >= TRIAL_FAILURES_MAX || gateway_routes_are_due(f)) {
         return false;
     }
@@ -135,6 +135,7 @@ void rounds_tick(struct core *c, struct core_time now)
         }
         restart_tick(c, now, f);
         trial_tick(c, now, f);
+        eviction_round(now, f);
         revision_records_tick(c, now, f);
     }
     instance_watch_round(c, now);

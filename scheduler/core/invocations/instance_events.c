@@ -82,6 +82,7 @@ static void start_fail(struct core *c, struct core_time now, const struct failed
     if (s->side == f->side) {
         trial_failed(c, now, f, s->node->name, s->cause, s->message);
         f->trial.failed_instance = s->instance;
+        eviction_start_failed(now, f);
     } else if (start_is_own_fault(s->cause)) {
         revision_records_prove(c, f, &s->side->id, PROOF_FAILED);
         release_run_start_failed(c, now, f, s->instance, s->message);

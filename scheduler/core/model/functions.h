@@ -12,6 +12,7 @@
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/claims.h"
 #include "scheduler/core/scaling/crash_loops.h"
+#include "scheduler/core/scaling/evictions.h"
 #include "scheduler/core/scaling/failing_calls.h"
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/headroom.h"
@@ -146,6 +147,7 @@ struct function_state {
     struct trial trial;
     struct restart restart;
     struct trial_start trial_start;
+    struct eviction_wait eviction;
     struct keep_warm *warm; /* NULL unless scaling.idle is auto */
     struct revision_records records;
     struct obstacles obstacles;

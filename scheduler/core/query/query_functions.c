@@ -89,6 +89,9 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
     put_fetch(t, f);
+    if (eviction_is_for_current(f)) {
+        put_bool(t, "start_evicted", true);
+    }
     const struct obstacles *o = &f->obstacles;
     if (state == TRIAL_WAITING && f->pending_us != 0) {
         put_bool(t, "start_needs_operator", o->never || (o->unmounted && o->boot_ms == 0));

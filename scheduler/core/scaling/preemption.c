@@ -123,6 +123,7 @@ static void evict(struct core *c, struct core_time now, struct function_state *f
 static void plan_execute(struct core *c, struct core_time now, struct function_state *f,
                          const struct preemption_plan *p)
 {
+    eviction_begin(now, f);
     if (p->in_place) {
         claim_grant_in_place(f, p->scope, now.mono_us + CLAIM_GRANT_US);
     } else {

@@ -13,12 +13,15 @@
 
 #include <stdio.h>
 
-/* An instance that is stopping, or a GPU that is being checked, frees its capacity in this time. */
-enum { CAPACITY_WAIT_US = 2000000 };
+enum {
+    CAPACITY_WAIT_US = 2000000, /* for capacity that is about to become free */
+    GPU_WAIT_US = 15000000,     /* for a GPU that its agent cleans and checks */
+};
 
 static bool starts_anyway(const struct core *c, const struct function_state *f)
 {
-    return f->bounds.min > 0 || function_demand(c, f) > 0 || f->handover.old_serves;
+    return f->bounds.min > 0 || function_demand(c, f) > 0 || f->handover.old_serves ||
+           eviction_is_awaited(f);
 }
 
 static bool has_served(const struct function_state *f)
@@ -86,7 +89,8 @@ void trial_start_request(struct core *c, const char *function, const struct dige
         return;
     }
     if (!has_served(f) || digest_compare(&f->trial.failed, revision) == 0) {
-        f->trial_start = (struct trial_start){.state = TRIAL_START_REQUESTED};
+        f->trial_start = (struct trial_start){.state = TRIAL_START_REQUESTED,
+                                              .inherited = f->trial_start.inherited};
         function_wake(c, f);
         rounds_hasten(c);
     }
@@ -108,6 +112,20 @@ static void obstacle_note(struct core *c, struct core_time now, struct function_
     f->lacked_us = lacked_us;
 }
 
+/* An agent refuses a start while it takes the GPU back from a memory snapshot. A new leader does
+ * not know which GPUs are being checked after an eviction. */
+static uint64_t capacity_wait_us(const struct function_state *f)
+{
+    const bool gpu_may_be_near = f->side->refused > 0 || f->trial_start.inherited;
+    return f->current->spec.gpu_count > 0 && gpu_may_be_near ? GPU_WAIT_US : CAPACITY_WAIT_US;
+}
+
+bool trial_start_awaits_gpu(struct core_time now, const struct function_state *f)
+{
+    return f->trial_start.state == TRIAL_START_REQUESTED && f->current->spec.gpu_count > 0 &&
+           f->side->refused > 0 && now.mono_us - f->side->refused_us < GPU_WAIT_US;
+}
+
 static void requested_round(struct core *c, struct core_time now, struct function_state *f)
 {
     struct trial_start *t = &f->trial_start;
@@ -120,16 +138,23 @@ static void requested_round(struct core *c, struct core_time now, struct functio
         t->lacking_us = 0;
         return;
     }
-    const bool refused =
-        f->side->refused > 0 && now.mono_us - f->side->refused_us >= CAPACITY_WAIT_US;
+    const uint64_t wait_us = capacity_wait_us(f);
+    const bool refused = f->side->refused > 0 && now.mono_us - f->side->refused_us >= wait_us;
     const enum scale_outcome outcome = refused ? SCALE_NO_CAPACITY : instance_start(c, now, f);
     if (outcome == SCALE_STARTED) {
         decisions_of(c, now, ABOUT(.function = f->name),
                      "the deploy starts a trial instance, to see whether the revision starts");
-    } else if (outcome == SCALE_NO_CAPACITY && t->lacking_us == 0 && !refused) {
+    }
+    if (outcome != SCALE_NO_CAPACITY) {
+        return;
+    }
+    if (!eviction_is_for_current(f) && eviction_resume(now, f)) {
+        return;
+    }
+    if (t->lacking_us == 0) {
         t->lacking_us = now.mono_us;
-    } else if (outcome == SCALE_NO_CAPACITY &&
-               (refused || now.mono_us - t->lacking_us >= CAPACITY_WAIT_US)) {
+    }
+    if (refused || now.mono_us - t->lacking_us >= wait_us) {
         t->state = TRIAL_START_SKIPPED;
         obstacle_note(c, now, f);
         decisions_of(c, now, ABOUT(.function = f->name),

@@ -1,5 +1,6 @@
 /* A trial start is one instance that starts after a deploy, although no invocation needs it. It
- * uses only free capacity, and only the leader that was asked knows of it.
+ * uses only free capacity, or what the rollout frees (evictions.h). Only the leader that was asked
+ * knows of it.
  *
  * A deploy can request it, to learn whether the revision starts. Failed starts are then retried,
  * and count for the automatic rollback (trials.h):
@@ -27,6 +28,7 @@ struct trial_start {
     enum trial_start_state state;
     struct id128 for_snapshot; /* the instance that was started without a request */
     uint64_t lacking_us;       /* since when a requested start finds no capacity; 0: it does */
+    bool inherited;            /* the revision was deployed under an earlier leader */
 };
 
 static inline bool trial_start_is_due(const struct trial_start *t)
@@ -45,6 +47,8 @@ void trial_start_request(struct core *c, const char *function, const struct dige
 void trial_start_round(struct core *c, struct core_time now, struct function_state *f);
 /* Whether the function's only start is the one for its snapshot, and nothing waits for it. */
 bool trial_start_is_unawaited(const struct core *c, const struct function_state *f);
+/* Whether a node has just refused the requested start, and may only be cleaning its GPU. */
+bool trial_start_awaits_gpu(struct core_time now, const struct function_state *f);
 /* Returns "running", "passed" (the revision has served), "skipped" or "none". */
 const char *trial_start_text(const struct function_state *f);
 

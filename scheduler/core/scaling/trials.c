@@ -50,7 +50,8 @@ void trial_begin(struct core *c, struct function_state *f)
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     const struct catalog_revision *replaced = k == NULL ? NULL : revision_history_replaced(k);
     f->trial = (struct trial){.latest = f->side->id};
-    f->trial_start = (struct trial_start){.state = TRIAL_START_NONE};
+    f->trial_start = (struct trial_start){.state = TRIAL_START_NONE, .inherited = true};
+    f->eviction = (struct eviction_wait){0};
     if (replaced != NULL) {
         f->trial.replaced = replaced->id;
     }
@@ -63,6 +64,7 @@ void trial_changed(struct core *c, struct function_state *f)
     struct trial *t = &f->trial;
     if (f->current == NULL) {
         *t = (struct trial){0}; /* Another function may get the name. */
+        f->eviction = (struct eviction_wait){0};
     }
     if (digest_compare(&t->latest, &f->side->id) != 0) {
         t->replaced = t->latest;
@@ -92,6 +94,7 @@ void trial_ready(struct core *c, const struct instance *i)
         uint64_t started_ms = i->id.high >> 16; /* An ID begins with its time. */
         t->started_ms = started_ms > t->started_ms ? started_ms : t->started_ms;
         i->function->trial_start.state = TRIAL_START_NONE;
+        i->function->eviction = (struct eviction_wait){0};
         failures_forget(t);
     }
     if (digest_compare(&t->failed, &i->side->id) == 0) {
@@ -362,7 +365,9 @@ void trial_obstacle(const struct core *c, const struct function_state *f, char *
     if (trial_fetch_explain(c->gate.now, f, out, out_size)) {
         return;
     }
-    if (f->pending_us != 0) {
+    if (f->pending_us != 0 && f->claim.granted > 0 && eviction_is_awaited(f)) {
+        (void)snprintf(out, out_size, "the instances that were evicted for it are stopping");
+    } else if (f->pending_us != 0) {
         (void)snprintf(out, out_size, "%s", f->pending_why);
     } else if (f->side->refused > 0) {
         (void)snprintf(out, out_size, "the last start was refused: %s", f->side->refused_why);
@@ -393,7 +398,7 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
     }
     bool wanted = (f->side->starting > 0 && !trial_start_is_unawaited(c, f)) || f->bounds.min > 0 ||
                   f->trial_start.state == TRIAL_START_REQUESTED || function_demand(c, f) > 0 ||
-                  rollout_wanted(f) > 0;
+                  rollout_wanted(f) > 0 || eviction_is_awaited(f);
     if (t->failed_count >= (wanted ? TRIAL_FAILURES_MAX : 1) && !(wanted && t->elsewhere) &&
         digest_compare(&t->failed, &f->current->id) == 0) {
         return TRIAL_FAILED;
@@ -401,8 +406,9 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
     uint64_t since_us = f->side->refused > 0     ? f->side->refused_us
                         : f->side->starting == 0 ? f->pending_us
                                                  : 0;
-    bool waits =
-        since_us != 0 && now.mono_us - since_us > WAITING_SHOWN_US && !start_is_under_way(now, f);
+    const bool capacity_is_near = eviction_is_awaited(f) || trial_start_awaits_gpu(now, f);
+    bool waits = since_us != 0 && now.mono_us - since_us > WAITING_SHOWN_US &&
+                 !start_is_under_way(now, f) && !capacity_is_near;
     return !wanted ? TRIAL_IDLE : waits ? TRIAL_WAITING : TRIAL_STARTING;
 }
 
