@@ -71,6 +71,7 @@ class Served:
     def after_restore(self) -> None:
         if not self.is_ready:
             self.is_ready = True
+            place.set_modal_variables()
             self._check_secrets()
             if self.own is not None:
                 self.own._run_hooks("enter")

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import Any
 
-from .place import INSTANCE
+from .place import INSTANCE, set_modal_variables
 
 _HOME = "/root"
 _COPY_BYTES_MAX = 8 << 20  # A larger file gets a link, so that it takes no memory.
@@ -111,6 +111,7 @@ def start(code: str) -> dict[str, Any]:
 
         web_server.begin()
     _enter(code)
+    set_modal_variables()
     try:
         _import(INSTANCE["module"])
     except Exception as error:  # A failed start quotes only the log's last line, which names the file of the handler.

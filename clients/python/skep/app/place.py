@@ -51,6 +51,13 @@ def scheduled_time() -> datetime | None:
     return getattr(CONTEXT.get(), "scheduled_time", None)  # The context of an older runner lacks it.
 
 
+def set_modal_variables() -> None:
+    """Sets the variables by which programs for Modal recognize an instance. A restore changes the ID."""
+    os.environ.setdefault("MODAL_IS_REMOTE", "1")
+    os.environ.setdefault("MODAL_ENVIRONMENT", INSTANCE["namespace"])
+    os.environ["MODAL_TASK_ID"] = os.environ.get("SKEP_INSTANCE", "")
+
+
 def pickle_allowed() -> bool:
     return _pickle
 
