@@ -17,11 +17,27 @@ if TYPE_CHECKING:
 
 
 class Cron:
+    """A schedule with the five fields of crontab: minute, hour, day, month and day of the week.
+
+    Example:
+        @app.function(schedule=skep.Cron("30 6 * * 1-5", timezone="Europe/Berlin"))
+        def report(): ...
+    """
+
     def __init__(self, cron_string: str, timezone: str = "UTC") -> None:
         self.keys = {"cron": cron_string, "timezone": timezone}
 
 
 class Period:
+    """A schedule with a fixed interval.
+
+    Months cannot be mixed with shorter units, and their number must divide twelve.
+
+    Example:
+        @app.function(schedule=skep.Period(hours=6))
+        def refresh(): ...
+    """
+
     def __init__(self, *, years: int = 0, months: int = 0, weeks: int = 0, days: int = 0, hours: int = 0, minutes: int = 0, seconds: float = 0) -> None:
         total, months = (((weeks * 7 + days) * 24 + hours) * 60 + minutes) * 60 + seconds, years * 12 + months
         if months and (total or 12 % months):
@@ -32,6 +48,16 @@ class Period:
 
 
 class Retries:
+    """How often a failed call is repeated, and how long Skep waits between the attempts.
+
+    The first wait is `initial_delay` seconds. Each further wait is `backoff_coefficient` times as
+    long, up to `max_delay` seconds. The coefficient is rounded to a whole number.
+
+    Example:
+        @app.function(retries=skep.Retries(max_retries=5, initial_delay=2))
+        def fetch(url: str): ...
+    """
+
     def __init__(self, *, max_retries: int, backoff_coefficient: float = 2.0, initial_delay: float = 1.0, max_delay: float = 60.0) -> None:
         if backoff_coefficient != round(backoff_coefficient):
             place.note(f"{place.caller()}: backoff_coefficient= is rounded to {round(backoff_coefficient)}")
