@@ -349,8 +349,12 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
 static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum status_code verdict,
                             const char *text, uint64_t due_us)
 {
+    if (core_attempt_is_hold(a) && verdict == STATUS_TIMEOUT) {
+        core_hold_end(c, a, verdict, HOLD_END_TIMEOUT, "its timeout has passed");
+        return;
+    }
     if (core_attempt_is_hold(a)) {
-        core_hold_end(c, a, verdict, verdict == STATUS_TIMEOUT ? "its timeout has passed" : text);
+        core_hold_end(c, a, verdict, HOLD_END_OTHER, text);
         return;
     }
     a->verdict = verdict;
@@ -469,6 +473,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
         memcpy(verdict, a->verdict_text, sizeof verdict);
         r->code = (uint32_t)a->verdict;
         r->message = verdict;
+        r->hold_end = a->hold_end;
         r->output = (struct bytes){0};
         r->upload_bytes = 0;
     }
@@ -524,7 +529,7 @@ void agent_core_result(struct agent_core *c, uint64_t now_us, const struct resul
         return;
     }
     if (core_attempt_is_hold(a)) {
-        core_hold_end(c, a, STATUS_CRASHED, "its runner has failed");
+        core_hold_end(c, a, STATUS_CRASHED, HOLD_END_OTHER, "its runner has failed");
         return;
     }
     /* A handler that waits for a child gets an exception in its last millisecond, and its failure

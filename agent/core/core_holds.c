@@ -63,7 +63,7 @@ void core_hold_begin(struct agent_core *c, uint64_t now_us, const struct core_at
 }
 
 void core_hold_end(struct agent_core *c, struct core_attempt *a, enum status_code verdict,
-                   const char *text)
+                   enum hold_end cause, const char *text)
 {
     struct core_instance *i = a->instance;
     a->due_us = NEVER_US;
@@ -71,6 +71,7 @@ void core_hold_end(struct agent_core *c, struct core_attempt *a, enum status_cod
         return;
     }
     a->verdict = verdict;
+    a->hold_end = cause;
     (void)snprintf(a->verdict_text, sizeof a->verdict_text, "%s", text);
     i->stop_asked = true;
     core_instance_kill(c, i, STATUS_OK, a->verdict_text);
@@ -114,7 +115,7 @@ uint64_t core_holds_tick(struct agent_core *c, uint64_t now_us)
         char idle[UNIT_STRING_BYTES], text[VERDICT_BYTES];
         unit_format(UNIT_DURATION, (due_us - i->active_us) / 1000, idle);
         (void)snprintf(text, sizeof text, "it was idle for %s (sandbox.idle)", idle);
-        core_hold_end(c, hold_find(i), STATUS_TIMEOUT, text);
+        core_hold_end(c, hold_find(i), STATUS_TIMEOUT, HOLD_END_IDLE, text);
     }
     return next_us;
 }

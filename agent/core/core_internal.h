@@ -10,6 +10,7 @@
 #include "agent/core/stopped_calls.h"
 #include "agent/core/surge.h"
 #include "common/mem.h"
+#include "proto/hold_ends.h"
 #include "proto/holds.h"
 #include "proto/nested.h"
 
@@ -138,6 +139,7 @@ struct core_attempt {
     /* Why it is given up, with verdict_text; OK before. */
     enum status_code verdict;
     char verdict_text[VERDICT_BYTES];
+    enum hold_end hold_end; /* of a hold with a verdict */
     struct core_requests requests;
     uint32_t waits;
     struct id128 parent, parent_instance; /* of a function's call that a gateway has tried */
@@ -323,9 +325,9 @@ bool core_hold_takes_calls(const struct core_instance *i);
 void core_hold_begin(struct agent_core *c, uint64_t now_us, const struct core_attempt *a);
 /* The instance's idle time begins anew. */
 void core_hold_active(struct agent_core *c, uint64_t now_us, struct core_instance *i);
-/* Kills the instance; the verdict and the text become the hold's result. */
+/* Kills the instance; the verdict, the cause and the text become the hold's result. */
 void core_hold_end(struct agent_core *c, struct core_attempt *a, enum status_code verdict,
-                   const char *text);
+                   enum hold_end cause, const char *text);
 void core_hold_renew(struct agent_core *c, uint64_t now_us, struct id128 hold, uint32_t left_ms);
 /* The agent has its lease back, so calls can arrive again: all idle times begin anew. */
 void core_holds_resume(struct agent_core *c, uint64_t now_us);

@@ -47,6 +47,7 @@ struct exec_message {
     uint64_t signal, signals; /* the signal is sent if the count is higher than before */
     uint64_t rows, cols;
     uint64_t wait_ms, until_exit;
+    uint64_t until_output; /* the wait goes on when the data is taken */
 
     /* read and write */
     const char *path;

@@ -214,8 +214,8 @@ static size_t at_most(size_t size, size_t max)
 bool process_has_news(const struct process *p, const struct exec_message *m)
 {
     const bool is_taken = stream_end(&p->in) >= m->in + m->data.size;
-    const bool wants_input = is_taken ? m->data.size > 0 && m->eof == 0
-                                      : input_pending(p) <= PROCESS_INPUT_BYTES_MAX / 2;
+    const bool has_more = m->data.size > 0 && m->eof == 0 && m->until_output == 0;
+    const bool wants_input = is_taken ? has_more : input_pending(p) <= PROCESS_INPUT_BYTES_MAX / 2;
     const bool has_output = process_output_bytes(p) >=
                             (m->until_exit != 0 ? at_most(BATCH_BYTES, p->output_bytes_max) : 1);
     return p->exited || wants_input || (m->output != 0 && has_output);

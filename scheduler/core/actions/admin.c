@@ -2,6 +2,7 @@
  * admin_access.c. */
 #include "common/dates.h"
 #include "proto/builders.h"
+#include "proto/hold_ends.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/revision_rights.h"
@@ -366,6 +367,28 @@ static struct command work_command(enum command_type type, const struct peer *fr
     return cmd;
 }
 
+/* Whoever cancels a sandbox may say that its entry point has exited. An older cluster version keeps
+ * only the reason. */
+static struct status exit_code_add(const struct core *c, const struct admin *a,
+                                   struct command_invocation_cancel *cancel, struct errmsg *msg)
+{
+    const char *text = arg_find(a, "exit_code");
+    uint64_t code = 0;
+    if (text[0] == '\0') {
+        return status_ok();
+    }
+    const bool is_number = status_is_ok(unit_parse(UNIT_COUNT, text, strlen(text), &code, msg));
+    if (!is_number || code > HOLD_EXIT_CODE_MAX) {
+        return status_fail(msg, STATUS_INVALID, "exit_code must be a number from 0 to %d",
+                           HOLD_EXIT_CODE_MAX);
+    }
+    if (core_cluster_version(c) >= HOLD_END_VERSION) {
+        cancel->hold_end = HOLD_END_EXIT;
+        cancel->exit_code = (uint32_t)code;
+    }
+    return status_ok();
+}
+
 static void work_change(struct core *c, struct core_time now, uint64_t peer,
                         const struct message *m, enum command_type type)
 {
@@ -379,7 +402,10 @@ static void work_change(struct core *c, struct core_time now, uint64_t peer,
     struct id128 id = {0};
     struct status s = many ? function_name_check(c, function, &msg)
                            : id_parse(m->admin.name, INVOCATION_PREFIX, &id, &msg);
-    const struct command cmd = work_command(type, p, &m->admin, id);
+    struct command cmd = work_command(type, p, &m->admin, id);
+    if (status_is_ok(s) && type == COMMAND_INVOCATION_CANCEL) {
+        s = exit_code_add(c, &m->admin, &cmd.command_invocation_cancel, &msg);
+    }
     if (status_is_ok(s) && !status_is_ok(upgrade_allows(c, &cmd, &msg))) {
         /* The gate answers the same for an invocation that the user may not see. */
         bool unknown = !many && jobs_find(&c->catalog.jobs, id) == NULL;

@@ -145,6 +145,8 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
                                     .expires_ms = s.expires_ms,
                                     .run_us = s.run_us,
                                     .node = s.node,
+                                    .hold_end = s.hold_end,
+                                    .exit_code = s.exit_code,
                                     .held = held,
                                     .blocked = blocked}};
     const struct peer *asker = s.hold != HOLD_NONE ? peer_find(c, to->peer) : NULL;

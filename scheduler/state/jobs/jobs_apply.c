@@ -577,6 +577,7 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
     const struct share_use bytes = {space->bytes, t->bytes};
     attempt_records_add(s, &c.arena, f, time_ms, spec, bytes);
     if (s->hold != HOLD_NONE) {
+        s->hold_end = f->hold_end;
         end(&c, time_ms, INVOCATION_CANCELED, f->code != STATUS_OK ? f->code : STATUS_CANCELED,
             f->message);
         return status_ok();
@@ -689,6 +690,10 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
     (void)snprintf(text, sizeof text, "canceled%s%.200s", k->reason[0] == '\0' ? "" : ": ",
                    k->reason);
     struct change c = change_begin(t, j);
+    if (c.content.hold != HOLD_NONE) {
+        c.content.hold_end = k->hold_end;
+        c.content.exit_code = k->exit_code;
+    }
     end(&c, time_ms, INVOCATION_CANCELED, STATUS_CANCELED, text);
     return status_ok();
 }

@@ -41,7 +41,7 @@ static const struct pair arguments[] = {
     {.key = "snapshot.verify", .value = "node"},
     {.key = "snapshot.renew", .value = "node"},
     {.key = "cache.delete", .value = "node"},
-    {.key = "invocation.cancel", .value = "function all=yes reason"},
+    {.key = "invocation.cancel", .value = "function all=yes reason exit_code"},
     {.key = "invocation.release", .value = "function all=yes lazy=yes"},
     {.key = "sandbox.url", .value = "port for"},
     {.key = "sandbox.renew", .value = "timeout"},

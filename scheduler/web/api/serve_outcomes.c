@@ -1,5 +1,6 @@
 /* Outcomes of durable invocations: of one, and of the first of many that end; and the release of
  * many. */
+#include "proto/hold_ends.h"
 #include "proto/holds.h"
 #include "proto/part_list.h"
 #include "scheduler/web/api/serve.h"
@@ -73,6 +74,12 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     json_out_text(o, "held", r->held);
     if (r->hold != HOLD_NONE) {
         json_out_text(o, "sandbox", hold_kind_name(r->hold));
+    }
+    if (hold_end_name(r->hold_end)[0] != '\0') {
+        json_out_text(o, "ended_by", hold_end_name(r->hold_end));
+    }
+    if (r->hold_end == HOLD_END_EXIT) {
+        json_out_number(o, "exit_code", r->exit_code);
     }
     if (!id_is_zero(r->instance)) {
         json_out_id(o, "instance", r->instance, INSTANCE_PREFIX);

@@ -72,9 +72,10 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "own"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
-                "output_base64? sandbox? instance? notice? stalled? stalled_why? revision? canary?",
+                "output_base64? sandbox? instance? notice? stalled? stalled_why? revision? canary? "
+                "ended_by?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
-                  "expires_ms run_us output_bytes output_parts? ends_in_ms?",
+                  "expires_ms run_us output_bytes output_parts? ends_in_ms? exit_code?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},
     [SHAPE_SAVE_STATE] = {.name = "SaveState", BOOLS = "done"},
     [SHAPE_SPAWNED] = {.name = "Spawned", TEXTS = "invocation", BOOLS = "existing"},

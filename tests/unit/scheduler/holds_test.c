@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "common/silence.h"
+#include "proto/hold_ends.h"
 #include "proto/holds.h"
 #include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
@@ -123,6 +124,42 @@ static void a_new_leader_waits_for_a_slow_node(void **state)
     world_run(w, SILENCE_LONG_MS - 1000);
     held_call(w, 1, 1, 1);
     has(w, "NOT_FOUND the sandbox has ended: its instance was lost");
+}
+
+static void cancel_with_exit_code(struct world *w, unsigned n, const char *code)
+{
+    char name[ID_STRING_BYTES];
+    id_format(invocation_n(w, n), INVOCATION_PREFIX, name);
+    user_admin(w, 8, "invocation.cancel", name, "exit_code", code);
+}
+
+static void end_expect(struct world *w, unsigned n, enum hold_end end, uint32_t exit_code)
+{
+    const struct job_table *jobs = &w->core->catalog.jobs;
+    struct arena a = {0};
+    struct state_job stored;
+    jobs_content(jobs, jobs_find(jobs, invocation_n(w, n)), &a, &stored);
+    assert_int_equal(stored.state, INVOCATION_CANCELED);
+    assert_int_equal(stored.hold_end, end);
+    assert_int_equal(stored.exit_code, exit_code);
+    arena_close(&a);
+}
+
+static void an_exit_code_is_stored_once_the_cluster_version_allows_it(void **state)
+{
+    struct world *w = *state;
+    hold_spawn(w, "a");
+    cancel_with_exit_code(w, 1, "3");
+    end_expect(w, 1, HOLD_END_OTHER, 0);
+
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = HOLD_END_VERSION}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+    hold_spawn(w, "b");
+    cancel_with_exit_code(w, 2, "256");
+    has(w, "exit_code must be a number from 0 to 255");
+    cancel_with_exit_code(w, 2, "255");
+    end_expect(w, 2, HOLD_END_EXIT, 255);
 }
 
 static void an_ended_hold_frees_its_key_but_not_from_the_limit(void **state)
@@ -843,6 +880,7 @@ int main(void)
         TEST(each_hold_gets_the_revision_that_it_names),
         TEST(a_hold_names_only_the_current_or_the_canary_revision),
         TEST(a_waiting_hold_ends_with_its_revision),
+        TEST(an_exit_code_is_stored_once_the_cluster_version_allows_it),
         TEST(a_hold_of_the_canary_outlasts_its_promotion),
         TEST(an_older_agent_gets_no_hold_of_a_revision),
         TEST(a_hold_is_told_of_a_canary),
