@@ -125,6 +125,18 @@ class Installed(ClusterCase):
         # The cluster tells what became of it, and skep.Final was the runner's.
         self.assertEqual(self.cluster.rows("result", failed, check=False)[0]["attempts"], 1)
 
+    def test_an_editable_install_follows_the_checkout(self) -> None:
+        for name, source in (("root", self.checkout), ("package", self.checkout / "clients/python")):
+            folder = self.project(f"editable {name}")
+            self.succeeds([sys.executable, "-m", "venv", "--without-pip", "venv"], folder)
+            python = str(folder / "venv/bin/python")
+            self.succeeds([sys.executable, "-m", "pip", "--python", python, "install", "--no-index", "--no-cache-dir", "--disable-pip-version-check",
+                           "--editable", str(source)], folder, PYTHONPATH="")
+            found = self.succeeds([python, "-B", "-c", "import skep; print(skep.__file__)"], folder, PYTHONPATH="")
+            self.assertEqual(found, f"{self.checkout.resolve()}/clients/python/skep/__init__.py\n")
+            said = self.succeeds([str(folder / "venv/bin/skep"), "--version"], folder, PYTHONPATH="", PATH=f"{folder}/venv/bin")
+            self.assertEqual(said, f"skep-client {self.version}\n")
+
     def test_a_colleague_installs_from_the_gateway_and_uses_an_invitation_once(self) -> None:
         home, cluster = self.project("colleague"), self.cluster
         environ = {"HOME": str(home), "PATH": f"{os.path.dirname(sys.executable)}:/usr/bin:/bin", "PIP_TARGET": f"{home}/site", "PYTHONPATH": f"{home}/site"}

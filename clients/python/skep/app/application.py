@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 import skep
 
 from .. import exception
-from . import classes, cluster, function, marks, options, place
-from .aio import BothScope, Scope, Waits, dual, dual_static
+from . import classes, cluster, function, marks, options, place, signatures
+from .aio import Scope, Waits, dual, dual_static, scope
 from .image import Image
 
 if TYPE_CHECKING:
@@ -21,8 +21,10 @@ if TYPE_CHECKING:
     from .session import Run
     from .volume import Volume
 else:
+
     def dataclass_transform(**_):
         return lambda decorated: decorated
+
 
 T = TypeVar("T")
 ANY_ENDPOINT = "/-/"  # Followed by a method's name, it reaches that endpoint of a class.
@@ -34,19 +36,36 @@ def flags_of(raw: Any) -> int:
     """A plain wrapper of a coroutine or a generator returns what the wrapped function does."""
     flags = 0
     while raw is not None:
-        flags, raw = flags | getattr(getattr(raw, "__code__", None), "co_flags", 0), getattr(raw, "__wrapped__", None)
+        flags, raw = (
+            flags | getattr(getattr(raw, "__code__", None), "co_flags", 0),
+            getattr(raw, "__wrapped__", None),
+        )
     return flags
 
 
 class Unit:
-    """A function or a class. Without `raw`, it belongs to a deployed application whose code is elsewhere."""
+    """A function or a class. Without `raw`, it is deployed, and its code is elsewhere."""
 
-    def __init__(self, app: App, tag: str, raw: Any = None, given: dict[str, Any] | None = None) -> None:
-        self.app, self.tag, self.raw, self.options, self.at = app, tag, raw, given or {}, place.caller()
+    def __init__(
+        self, app: App, tag: str, raw: Any = None, given: dict[str, Any] | None = None
+    ) -> None:
+        self.app = app
+        self.tag = tag
+        self.raw = raw
+        self.options = given or {}
+        self.at = place.caller()
         self.is_class = isinstance(raw, type)
-        found = {name: value for kind in reversed(raw.__mro__) for name, value in vars(kind).items()} if self.is_class else {}
+        found = (
+            {name: value for kind in reversed(raw.__mro__) for name, value in vars(kind).items()}
+            if self.is_class
+            else {}
+        )
         self.members = {name: value for name, value in found.items() if marks.of(value)}
-        self.parameters = {name: value.default for name, value in found.items() if isinstance(value, classes.Parameter) and value.init}
+        self.parameters = {
+            name: value.default
+            for name, value in found.items()
+            if isinstance(value, classes.Parameter) and value.init
+        }
         self.has_retries = getattr(self.options.get("retries"), "max_retries", 0) > 0
 
     @staticmethod
@@ -55,11 +74,15 @@ class Unit:
 
     @property
     def pickle(self) -> bool:
-        return place.pickle_allowed() if self.raw is None else self.app._top().pickle and self.options.get("allow_pickle", True)
+        return (
+            place.pickle_allowed()
+            if self.raw is None
+            else self.app._top().pickle and self.options.get("allow_pickle", True)
+        )
 
     @property
     def unpickles(self) -> bool:
-        """Whether this process loads the pickles in the function's answers. Loading runs the sender's code."""
+        """Whether this process loads pickles from the function. Loading runs the sender's code."""
         if self.raw is not None or not self.pickle:
             return self.pickle
         return self.app._current_names().namespace == cluster.namespace()
@@ -78,17 +101,32 @@ class Unit:
         return bool(flags_of(raw) & _CO_GENERATORS) if stated is None else bool(stated)
 
     def groups(self) -> dict[str, list[str]]:
-        """The members that each function of this unit serves. The key "" is the unit's own function, and a plain function is its member ""."""
+        """The members that each function of this unit serves.
+
+        The key "" is the unit's own function. A plain function is its member "".
+        """
         if not self.is_class:
             return {"": [""]}
         found = {name: marks.of(raw) for name, raw in self.members.items()}
-        methods, web = [name for name, mark in found.items() if "method" in mark], [name for name, mark in found.items() if "web" in mark]
+        methods, web = (
+            [name for name, mark in found.items() if "method" in mark],
+            [name for name, mark in found.items() if "web" in mark],
+        )
         # One URL has one kind of login, and one application at its root.
         web.sort(key=lambda name: ("asgi", "endpoint", "wsgi", "server").index(found[name]["web"]))
-        shares = bool(web) and not (methods and (found[web[0]]["web"] == "server" or any("batch" in found[name] for name in methods)))
+        shares = bool(web) and not (
+            methods
+            and (
+                found[web[0]]["web"] == "server" or any("batch" in found[name] for name in methods)
+            )
+        )
         own = web[:1] if shares else []
         if own and found[own[0]]["web"] in ("asgi", "endpoint"):
-            own += [name for name in web[1:] if found[name]["web"] == "endpoint" and found[name]["auth"] == found[own[0]]["auth"]]
+            own += [
+                name
+                for name in web[1:]
+                if found[name]["web"] == "endpoint" and found[name]["auth"] == found[own[0]]["auth"]
+            ]
         return {"": own + methods, **{name: [name] for name in web if name not in own}}
 
     def marks_of(self, member: str) -> dict[str, Any]:
@@ -107,13 +145,18 @@ class Unit:
         try:
             return cluster.query("function", name=name)[0]
         except skep.Invalid as error:
-            raise exception.NotFoundError(str(error)) if error.code == "NOT_FOUND" else error from None
+            raise (
+                exception.NotFoundError(str(error)) if error.code == "NOT_FOUND" else error
+            ) from None
 
     def _base_url(self, name: str) -> str | None:
         if place.is_local():
             return str(self.row(name).get("url") or "").rstrip("/") or None
         if (url := place.INSTANCE.get("urls", {}).get(name.rpartition("/")[2])) is None:
-            place.refuse(f"get_web_url of {name} inside this function", "call get_web_url in the function's own code, or pass the URL as an argument")
+            place.refuse(
+                f"get_web_url of {name} inside this function",
+                "call get_web_url in the function's own code, or pass the URL as an argument",
+            )
         return str(url)
 
     def url(self, member: str) -> str | None:
@@ -126,16 +169,52 @@ class Unit:
             return None
         groups = self.groups()
         base = self._base_url(self.name(member if member in groups else ""))
-        return base and base + ("" if member in groups or groups[""][0] == member else ANY_ENDPOINT + member)
+        return base and base + (
+            "" if member in groups or groups[""][0] == member else ANY_ENDPOINT + member
+        )
 
 
 class App:
-    def __init__(self, name: str | None = None, *, image: Image | None = None, secrets: Collection[Secret] = (), volumes: Mapping[Any, Volume] | None = None,
-                 include_source: bool = True, pickle: bool = False, **rest: None) -> None:
-        """`pickle` lets any object travel. Every caller can then run code in the functions, and the functions in the callers of their namespace."""
+    """A set of functions and classes that are deployed together.
+
+    `name` begins the names of the functions in the cluster, and defaults to the file's name.
+    `image` is the default of the functions, and each function also gets `secrets` and `volumes`.
+    Without `include_source`, the image must bring the program's files.
+
+    `pickle` lets any object be an argument or a result. Every caller can then run code in the
+    functions, and the functions in the callers of their namespace.
+
+    Example:
+        app = skep.App("shop", image=skep.Image.debian_slim().pip_install("numpy"))
+
+        @app.function()
+        def square(number: int) -> int:
+            return number * number
+
+        @app.local_entrypoint()
+        def main() -> None:  # skep run shop.py
+            print(square.remote(7))
+    """
+
+    def __init__(
+        self,
+        name: str | None = None,
+        *,
+        image: Image | None = None,
+        secrets: Collection[Secret] = (),
+        volumes: Mapping[Any, Volume] | None = None,
+        include_source: bool = True,
+        pickle: bool = False,
+        **rest: None,
+    ) -> None:
         place.refuse_keywords("App", rest)
-        self.name, self.image, self.secrets, self.volumes = name, image or Image.debian_slim(), list(secrets or ()), dict(volumes or {})
-        self.include_source, self.pickle, self._default_image = include_source, pickle, None if image else self.image
+        self.name = name
+        self.image = image or Image.debian_slim()
+        self.secrets = list(secrets or ())
+        self.volumes = dict(volumes or {})
+        self.include_source = include_source
+        self.pickle = pickle
+        self._default_image = None if image else self.image
         self.registered_entrypoints: dict[str, Callable[..., Any]] = {}
         self._units: dict[str, Unit] = {}
         self._host: App | None = None  # has included this App
@@ -172,82 +251,202 @@ class App:
         if app._is_lookup and not app._units:
             return place.Names(cluster.namespace_of(app._environment), app._title())
         if place.is_local():
-            raise skep.Invalid(f"the application {app._title()} is not running: use `skep run FILE.py`, or `with app.run():`")
-        return place.Names(place.INSTANCE["namespace"], place.INSTANCE["app"], place.INSTANCE["suffix"])
+            raise skep.Invalid(
+                f"the application {app._title()} is not running: "
+                "use `skep run FILE.py`, or `with app.run():`"
+            )
+        return place.Names(
+            place.INSTANCE["namespace"], place.INSTANCE["app"], place.INSTANCE["suffix"]
+        )
 
     @property
     def app_id(self) -> str | None:
-        return None if self._names is None and not self._is_lookup else self._current_names().of()
+        """The application's name in the cluster, or None before it runs or is deployed."""
+        if self._names is None and not self._is_lookup:
+            return None
+        return self._current_names().of()
 
     @property
     def description(self) -> str:
+        """The App's name, or that of its file if it has none."""
         return self._title()
 
     @property
     def registered_functions(self) -> dict[str, function.Function[..., Any, Any]]:
-        return {tag + ".*" * unit.is_class: function.Function(unit) for tag, unit in self._units.items()}
+        """The functions by name. The function that serves a class has the name `CLASS.*`."""
+        return {
+            f"{tag}.*" if unit.is_class else tag: function.Function(unit)
+            for tag, unit in self._units.items()
+        }
 
     @property
     def registered_classes(self) -> dict[str, classes.Cls]:
+        """The classes by name."""
         return {tag: classes.Cls(unit) for tag, unit in self._units.items() if unit.is_class}
 
     @property
     def registered_web_endpoints(self) -> list[str]:
-        return [".".join(filter(None, (tag, member))) for tag, unit in self._units.items() for member in unit.members or [""] if "web" in unit.marks_of(member)]
+        """The names of the functions that serve HTTP, and of such methods as `CLASS.METHOD`."""
+        names = []
+        for tag, unit in self._units.items():
+            for member in unit.members or [""]:
+                if "web" in unit.marks_of(member):
+                    names.append(f"{tag}.{member}" if member else tag)
+        return names
 
     @dual_static
     @staticmethod
-    async def lookup(waits: Waits, /, name: str, *, create_if_missing: bool = False, environment_name: str | None = None, **rest: None) -> App:
-        """An application exists through its functions, so there is nothing to create."""
+    async def lookup(
+        waits: Waits,
+        /,
+        name: str,
+        *,
+        create_if_missing: bool = False,
+        environment_name: str | None = None,
+        **rest: None,
+    ) -> App:
+        """Returns a deployed application, for example for `Sandbox.create(app=...)`.
+
+        Raises NotFoundError unless it is deployed, or `create_if_missing` is set. Nothing is
+        created, since an application exists through its functions. `environment_name` is its
+        namespace.
+        """
         place.refuse_keywords("App.lookup", rest)
         app = App._deployed(name, environment_name)
         if not create_if_missing and place.is_local():
             names = await waits.thread(app._current_names)
             rows = await waits.thread(cluster.query, "functions", space=names.namespace)
             if not any(row.get("application") == names.of() for row in rows):
-                raise exception.NotFoundError(f"no application {name} is deployed; pass create_if_missing=True")
+                raise exception.NotFoundError(
+                    f"no application {name} is deployed; pass create_if_missing=True"
+                )
         return app
 
     def _add(self, unit: Unit) -> Unit:
         if (other := self._units.get(unit.tag)) is not None and other.raw is not unit.raw:
-            place.note(f"{unit.at}: {unit.tag} replaces the function of {other.at}; pass name= to keep both")
+            place.note(
+                f"{unit.at}: {unit.tag} replaces the function of {other.at}; "
+                "pass name= to keep both"
+            )
         self._units[unit.tag] = unit
         if self._host is not None:
             self._host._add(unit)
         return unit
 
-    def _register(self, what: str, target: object, given: Mapping[str, Any]) -> Callable[[Any], Any]:
+    def _register(
+        self, what: str, target: object, given: Mapping[str, Any]
+    ) -> Callable[[Any], Any]:
         if target is not None:
             raise skep.Invalid(f"{place.caller()}: write @app.{what}(), with parentheses")
         chosen = options.checked(f"app.{what}", given)
 
         def decorate(raw: Any) -> Any:
             if isinstance(raw, type) != (what == "cls"):
-                raise skep.Invalid(f"{place.caller()}: use @app.cls() for a class, and @app.function() for a function")
-            if "<locals>" in raw.__qualname__ or not getattr(sys.modules.get(raw.__module__), "__file__", None):
-                place.refuse("a function that is defined inside a function or a notebook", "define it at the top level of a file")
-            if raw.__module__ == "__main__":  # Values that the script stores before app.run() must name their classes as an instance does.
+                raise skep.Invalid(
+                    f"{place.caller()}: use @app.cls() for a class, "
+                    "and @app.function() for a function"
+                )
+            if "<locals>" in raw.__qualname__ or not getattr(
+                sys.modules.get(raw.__module__), "__file__", None
+            ):
+                place.refuse(
+                    "a function that is defined inside a function or a notebook",
+                    "define it at the top level of a file",
+                )
+            if raw.__module__ == "__main__":
                 from . import local_files
 
+                # Values that are stored before app.run() must name classes as an instance does.
                 local_files.import_name("__main__")
             unit = self._add(Unit(self, chosen.get("name", raw.__name__), raw, chosen))
             if what == "cls" and unit.parameters and raw.__init__ is not object.__init__:
-                raise skep.Invalid(f"{unit.at}: a class with parameters cannot have __init__; use @skep.enter()")
+                raise skep.Invalid(
+                    f"{unit.at}: a class with parameters cannot have __init__; use @skep.enter()"
+                )
             return classes.Cls(unit) if what == "cls" else function.Function(unit)
 
         return decorate
 
-    def function(self, _target: None = None, **given: Unpack[options.Options]) -> function.FunctionDecorator:
-        """Registers a function, which then runs in the cluster when you call `remote`, `map` or `spawn`."""
+    @signatures.keywords_of(options.Options)
+    def function(
+        self, _target: None = None, **given: Unpack[options.Options]
+    ) -> function.FunctionDecorator:
+        """Registers a function, which runs in the cluster when you call `remote`, `map` or `spawn`.
+
+        Example:
+            @app.function(gpu="L4", timeout=600, retries=2)
+            def transcribe(url: str) -> str: ...
+
+        Args:
+            image: What the function runs on. The default is the App's image.
+            env: Environment variables.
+            secrets: Secrets, which become environment variables, beside those of the App.
+            volumes: A Volume for each path to mount, beside those of the App.
+            schedule: A Cron or a Period, by which the deployed function runs without arguments.
+            gpu: A model such as "L4", with a count as in "H100:2", or "any". A list has
+                alternatives.
+            cpu: The CPUs to reserve, or a pair of that request and a limit.
+            memory: The same for memory, in MiB.
+            ephemeral_disk: MiB on disk for the files that an instance writes. Without it, those
+                files are in memory.
+            min_containers: Instances that always run. The default is 0.
+            max_containers: The limit of instances. The default is 100.
+            buffer_containers: Spare instances while the function has work. The default is 0.
+            scaledown_window: Idle seconds before an instance stops. By default, Skep learns them.
+            retries: How often a failed call is repeated: a number, or a Retries. The default is 0.
+            timeout: The seconds that a call may run. The default is 300.
+            startup_timeout: The seconds that an instance may take to start, by default at least
+                600.
+            name: Replaces the function's own name.
+            is_generator: Whether the function yields, where a wrapper hides that.
+            serialized: Has no effect, since an instance always imports the function's file.
+            include_source: False if the image brings the program's files.
+            nonpreemptible: Has no effect, since work of a higher priority can take the capacity.
+            enable_memory_snapshot: Starts instances from a snapshot of a started process.
+            experimental_options: Accepts only "enable_gpu_snapshot", which is always on.
+            block_network: Allows no outbound connection. By default, the function gets the
+                namespace's egress rules, or the internet.
+            allow_pickle: False exempts the function from the App's `pickle`.
+            manifest: Any other keys of skep.yaml.
+        """
         return self._register("function", _target, given)
 
     @dataclass_transform(field_specifiers=(classes.parameter,), kw_only_default=True)
-    def cls(self, _target: None = None, **given: Unpack[options.Options]) -> Callable[[type[T]], type[T]]:
-        """Registers a class. Each instance in the cluster runs its `enter` hooks once, and then serves its methods."""
+    @signatures.keywords_of(options.Options)
+    def cls(
+        self, _target: None = None, **given: Unpack[options.Options]
+    ) -> Callable[[type[T]], type[T]]:
+        """Registers a class. An instance runs its `enter` hooks once, and then serves its methods.
+
+        The keywords are those of `App.function`.
+
+        Example:
+            @app.cls(gpu="L4")
+            class Model:
+                @skep.enter()
+                def load(self) -> None:
+                    self.weight = 2.0
+
+                @skep.method()
+                def predict(self, value: float) -> float:
+                    return self.weight * value
+
+            Model().predict.remote(1.5)
+        """
         return self._register("cls", _target, given)
 
-    def local_entrypoint(self, _target: None = None, *, name: str | None = None) -> Callable[[T], T]:
-        """Marks what `skep run` calls on your machine."""
+    def local_entrypoint(
+        self, _target: None = None, *, name: str | None = None
+    ) -> Callable[[T], T]:
+        """Marks a function that `skep run` calls on your machine, while the App runs.
+
+        Its parameters become options of the command. `name` replaces its own name.
+
+        Example:
+            @app.local_entrypoint()
+            def main(count: int = 3) -> None:  # skep run shop.py --count 5
+                print(list(square.map(range(count))))
+        """
         if _target is not None:
             raise skep.Invalid(f"{place.caller()}: write @app.local_entrypoint(), with parentheses")
 
@@ -258,16 +457,35 @@ class App:
         return decorate
 
     def server(self, **_: object) -> NoReturn:
+        """Is not supported, and raises Invalid. Use `skep.web_server`."""
         place.refuse("app.server", "use web_server")
 
     def include(self, other_app: App) -> App:
-        """Makes the other App's functions part of this one."""
+        """Makes the functions of another App part of this App, and returns this App."""
         other_app._host = self
         for unit in other_app._units.values():
             self._add(unit)
         return self
 
-    def _running(self, *, name: str | None = None, detach: bool = False, environment_name: str | None = None, **rest: None) -> Scope[App]:
+    @scope
+    def run(
+        self,
+        /,
+        *,
+        name: str | None = None,
+        detach: bool = False,
+        environment_name: str | None = None,
+        **rest: None,
+    ) -> Scope[App]:
+        """Deploys the functions under temporary names for a `with` block, as `skep run` does.
+
+        With `detach`, calls that still run when the block ends may finish. `name` replaces the
+        App's name, and `environment_name` is the namespace.
+
+        Example:
+            with app.run():
+                print(square.remote(7))
+        """
         place.refuse_keywords("app.run", rest)
 
         async def steps(waits: Waits) -> AsyncGenerator[App, None]:
@@ -283,14 +501,21 @@ class App:
 
         return Scope(steps)
 
-    @property
-    def run(self) -> BothScope[..., Scope[App]]:
-        """`with app.run():` deploys the functions under temporary names, until the block ends."""
-        return BothScope(self._running)
-
     @dual
-    async def deploy(self, waits: Waits, /, name: str | None = None, *, environment_name: str | None = None, **rest: None) -> App:
-        """Deploys the functions, and deletes those that the application no longer has."""
+    async def deploy(
+        self,
+        waits: Waits,
+        /,
+        name: str | None = None,
+        *,
+        environment_name: str | None = None,
+        **rest: None,
+    ) -> App:
+        """Deploys the functions permanently, as `skep deploy` does, and returns this App.
+
+        Functions that the application no longer has are deleted. `name` replaces the App's name,
+        and `environment_name` is the namespace.
+        """
         from . import session
 
         place.refuse_keywords("app.deploy", rest)

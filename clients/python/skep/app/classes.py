@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import marks, place
+from .aio import Waits, dual
 from .function import Function
 
 if TYPE_CHECKING:
@@ -23,12 +24,26 @@ class Parameter:
 
 
 def parameter(*, default: Any = REQUIRED, init: bool = True) -> Any:
-    """Declares a keyword of the class's constructor. Each set of values gets an object of its own in the instances."""
+    """Declares a keyword of a class's constructor.
+
+    Each set of values gets an object of its own in the instances. Without `init`, the attribute is
+    no keyword, and only has its default.
+
+    Example:
+        @app.cls()
+        class Model:
+            size: str = skep.parameter(default="small")
+
+        large = Model(size="large")
+    """
     return Parameter(default, init)
 
 
 def settle(awaitable: Any) -> None:
-    """Waits for an async hook outside an event loop. The runner adopts the thread's loop, so the hook's tasks and connections stay usable."""
+    """Waits for an async hook outside an event loop.
+
+    The runner adopts the thread's loop, so the hook's tasks and connections stay usable.
+    """
     import asyncio
     import warnings
 
@@ -44,12 +59,21 @@ def settle(awaitable: Any) -> None:
 
 
 class Obj:
-    """The class with values for its parameters. The program's own object is made only when a method runs in this process."""
+    """A class of an App with values for its parameters. Each of its methods is a Function.
+
+    The program's own object is made only when a method runs in this process.
+
+    Example:
+        model = Model(size="large")
+        print(model.predict.remote(1.5))
+    """
 
     def __init__(self, unit: Unit, given: dict[str, Any]) -> None:
         if unit.raw is not None:
             for name in given.keys() - unit.parameters.keys():
-                raise TypeError(f"{unit.tag} has no parameter {name}; declare it with skep.parameter()")
+                raise TypeError(
+                    f"{unit.tag} has no parameter {name}; declare it with skep.parameter()"
+                )
             given = {**unit.parameters, **given}
             for name in (name for name, value in given.items() if value is REQUIRED):
                 raise TypeError(f"{unit.tag} needs a value for its parameter {name}")
@@ -63,10 +87,18 @@ class Obj:
         if self._object is None:
             self._object = made = self._unit.raw()
             vars(made).update(self._parameters)
-            vars(made).update({name: Function(self._unit, name, self) for name, raw in self._unit.members.items() if "hook" not in marks.of(raw)})
+            vars(made).update(
+                {
+                    name: Function(self._unit, name, self)
+                    for name, raw in self._unit.members.items()
+                    if "hook" not in marks.of(raw)
+                }
+            )
         for stage in stages:
             for raw in self._unit.members.values():
-                if marks.of(raw).get("hook") == stage and hasattr(result := raw(self._object), "__await__"):
+                if marks.of(raw).get("hook") == stage and hasattr(
+                    result := raw(self._object), "__await__"
+                ):
                     yield result
 
     def _run_hooks(self, *stages: str) -> None:
@@ -99,19 +131,41 @@ class Obj:
         finally:
             self._entering = None
 
-    def update_autoscaler(self, **bounds: Any) -> None:
-        Function(self._unit).update_autoscaler(**bounds)
+    @dual
+    async def update_autoscaler(
+        self,
+        waits: Waits,
+        /,
+        *,
+        min_containers: int | None = None,
+        max_containers: int | None = None,
+        **rest: None,
+    ) -> None:
+        """Changes the bounds on the number of instances, for all objects of the class."""
+        update = Function(self._unit).update_autoscaler
+        await waits.run(
+            update, min_containers=min_containers, max_containers=max_containers, **rest
+        )
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("__") or name in ("_unit", "_parameters", "_object"):
             raise AttributeError(name)
         unit = self._unit
-        if unit.raw is None or (name in unit.members and "hook" not in marks.of(unit.members[name])):
+        if unit.raw is None or (
+            name in unit.members and "hook" not in marks.of(unit.members[name])
+        ):
             return Function(unit, name, self)
         return self._parameters[name] if name in self._parameters else getattr(self._local(), name)
 
 
 class Cls:
+    """A class that `@app.cls()` has registered. Call it with its parameters to get an object.
+
+    Example:
+        Model = skep.Cls.from_name("shop", "Model")
+        print(Model(size="large").predict.remote(1.5))
+    """
+
     def __init__(self, unit: Unit) -> None:
         self._unit, self.__name__ = unit, unit.tag
 
@@ -119,8 +173,13 @@ class Cls:
         return f"<Cls {self._unit.tag}>"
 
     @staticmethod
-    def from_name(app_name: str, name: str, *, environment_name: str | None = None, **rest: None) -> Cls:
-        """A class of a deployed application. Nothing is asked yet."""
+    def from_name(
+        app_name: str, name: str, *, environment_name: str | None = None, **rest: None
+    ) -> Cls:
+        """Returns a class of a deployed application, without a request to the cluster.
+
+        `environment_name` is the application's namespace.
+        """
         from .application import Unit
 
         place.refuse_keywords("from_name", rest)
@@ -131,11 +190,14 @@ class Cls:
     def __call__(self, /, **parameters: Any) -> Any:
         return Obj(self._unit, parameters)
 
-    def hydrate(self) -> Cls:
-        Function(self._unit).hydrate()
+    @dual
+    async def hydrate(self, waits: Waits) -> Cls:
+        """Raises NotFoundError unless the class is deployed. Returns this object."""
+        await waits.run(Function(self._unit).hydrate)
         return self
 
     def with_options(self, **_: object) -> NoReturn:
+        """Is not supported, and raises Invalid. Declare one class for each variant."""
         place.refuse("with_options", "declare one function or class for each variant")
 
     with_concurrency = with_batching = with_options
@@ -144,4 +206,6 @@ class Cls:
         """Class attributes and static methods stay reachable by the class's name."""
         if name.startswith("__") or name == "_unit" or self._unit.raw is None:
             raise AttributeError(name)
-        return getattr(self(), name) if name in self._unit.members else getattr(self._unit.raw, name)
+        return (
+            getattr(self(), name) if name in self._unit.members else getattr(self._unit.raw, name)
+        )

@@ -1,4 +1,4 @@
-"""A secret is a set of environment variables. Its values are read only where the program is deployed."""
+"""Secret: a set of environment variables, whose values are read where the program is deployed."""
 
 from __future__ import annotations
 
@@ -28,37 +28,79 @@ def _as_json(variables: Mapping[str, str | None]) -> tuple[list[str], bytes]:
 
 
 class Secret:
-    def __init__(self, name: str = "", read: Callable[[], tuple[list[str], bytes]] | None = None, required_keys: Iterable[str] = ()) -> None:
-        """`read` returns what identifies the secret without its values, and the bytes to store. Empty bytes are no secret."""
-        self.name, self.read, self.required_keys = name, read, list(required_keys)
+    """Environment variables whose values are neither in the code nor in the manifest.
+
+    Pass it in `secrets=` to an App, a function, a build step or a sandbox.
+
+    Example:
+        @app.function(secrets=[skep.Secret.from_name("database")])
+        def connect() -> None:
+            password = os.environ["PASSWORD"]
+    """
+
+    def __init__(
+        self,
+        name: str = "",
+        read: Callable[[], tuple[list[str], bytes]] | None = None,
+        required_keys: Iterable[str] = (),
+    ) -> None:
+        self.name = name
+        # Returns what identifies the secret without its values, and the bytes to store. Empty bytes
+        # are no secret. None for a secret that the cluster has already.
+        self.read = read
+        self.required_keys = list(required_keys)
 
     @staticmethod
-    def from_name(name: str, *, environment_name: str | None = None, required_keys: Iterable[str] = (), **rest: None) -> Secret:
-        """What `skep secret set NAME --file .env` has stored. Names are in lower case."""
+    def from_name(
+        name: str,
+        *,
+        environment_name: str | None = None,
+        required_keys: Iterable[str] = (),
+        **rest: None,
+    ) -> Secret:
+        """Returns the secret that `skep secret set NAME --file .env` has stored.
+
+        The name is taken in lower case. An instance fails to start if one of `required_keys` is
+        missing. `environment_name` must be the current namespace.
+        """
         place.refuse_keywords("Secret.from_name", rest)
         check_environment("Secret", environment_name)
         return Secret(name.lower(), required_keys=required_keys)
 
     @staticmethod
     def from_dict(env_dict: Mapping[str, str | None] | None = None) -> Secret:
+        """Returns a secret with these variables, which a deploy stores. None omits a variable."""
         variables = dict(env_dict or {})
         for name, value in variables.items():
             if not isinstance(name, str) or not (value is None or isinstance(value, str)):
-                raise skep.Invalid(f"{place.caller()}: the names and values of a secret are strings, but that of {name!r} is not")
+                raise skep.Invalid(
+                    f"{place.caller()}: the names and values of a secret are strings, "
+                    f"but that of {name!r} is not"
+                )
         return Secret(read=lambda: _as_json(variables))
 
     @staticmethod
     def from_local_environ(env_keys: Iterable[str]) -> Secret:
+        """Returns a secret with these variables of your own process, which must all be set."""
         names = list(env_keys)
         if place.is_local() and (missing := [name for name in names if name not in os.environ]):
             raise skep.Invalid(f"{place.caller()}: the variable {missing[0]} is not set")
         return Secret.from_dict({name: os.environ.get(name) for name in names})
 
     @staticmethod
-    def from_dotenv(path: str | os.PathLike[str] | None = None, *, filename: str = ".env", **rest: None) -> Secret:
-        """The nearest file of that name at or above `path`, which defaults to the working directory and then to the program's."""
+    def from_dotenv(
+        path: str | os.PathLike[str] | None = None, *, filename: str = ".env", **rest: None
+    ) -> Secret:
+        """Returns a secret with the variables of the nearest `filename` at or above `path`.
+
+        By default, the search begins in the working directory, and then in the program's directory.
+        Without such a file, the secret is empty.
+        """
         place.refuse_keywords("Secret.from_dotenv", rest)
-        starts, at = [os.fspath(path)] if path else [".", sys._getframe(1).f_globals.get("__file__", ".")], place.caller()
+        starts, at = (
+            [os.fspath(path)] if path else [".", sys._getframe(1).f_globals.get("__file__", ".")],
+            place.caller(),
+        )
 
         def read() -> tuple[list[str], bytes]:
             found = next(filter(None, (_dotenv_file(start, filename) for start in starts)), None)
