@@ -46,7 +46,8 @@ class FakeDriver:
             "containerEdits": {
                 "env": [f"FAKE_CUDA_FAULT={fault}"],
                 "deviceNodes": [{"path": "/dev/nvidiactl", "hostPath": "/dev/null"}, {"path": "/dev/nvidia-uvm", "hostPath": uvm}],
-                "mounts": [{"hostPath": libcuda or os.environ["SKEP_FAKE_CUDA"], "containerPath": "/usr/lib64/libcuda.so.1"}]}}))
+                "mounts": [{"hostPath": libcuda or os.environ["SKEP_FAKE_CUDA"], "containerPath": "/usr/lib64/libcuda.so.1"},
+                           {"hostPath": os.environ["SKEP_FAKE_NVML"], "containerPath": "/usr/lib64/libnvidia-ml.so.1"}]}}))
 
 
 class GpuCase(ClusterCase):

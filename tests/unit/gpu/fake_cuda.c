@@ -1,9 +1,9 @@
 /* A libcuda.so.1 with the real functions' names, arguments and structs, for both sides of a
- * checkpoint. In a function's process it has memory on a device: the node /dev/nvidiaN is open and
- * mapped while the process runs, N being the last byte of the device's UUID. On a checkpoint the
- * content goes to the process's own memory and the node is let go; a restore brings it back. Calls
- * wait while the process is locked. Whatever is left out, swapped or mistaken is an error as the
- * driver gives it, or seen in what is read.
+ * checkpoint. In a function's process it has memory on devices: their nodes /dev/nvidiaN are open
+ * and mapped while the process runs, N being the last byte of a device's UUID. On a checkpoint the
+ * content goes to the process's own memory and the nodes are closed, but /dev/nvidiactl stays open;
+ * a restore brings it back. Calls wait while the process is locked. Whatever is left out, swapped
+ * or mistaken is an error as the driver gives it, or seen in what is read.
  *
  * The other side reaches the process as the real library does: through descriptors that it finds
  * below /proc, and by the name of a thread. Like the real library, cuInit names that thread through
@@ -14,6 +14,7 @@
  *     $FAKE_CUDA_FAULT   see fake_cuda_compute.c
  *     fakeCudaAnswer     what the next checkpoint call to this process answers; below 0: it never
  *                        does
+ *     fakeCudaRank       see fake_cuda_ranks.c
  *
  * Built with FAKE_CUDA_OLD it lacks what drivers before CUDA 12.8 lack. */
 #include "tests/unit/gpu/fake_cuda.h"
@@ -28,7 +29,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -48,7 +48,6 @@ struct pair {
 /* ---- The process with a device ---- */
 
 enum state { RUNNING, LOCKED, CHECKPOINTED };
-enum verb { LOCK, CHECKPOINT, RESTORE, UNLOCK };
 
 struct order {
     enum verb verb;
@@ -66,96 +65,135 @@ static enum state state;
 static int next_answer;
 static struct uuid uuids[NODES_MAX];
 static int uuids_count;
-static int device = -1;
-static uint8_t *memory; /* on the device; at one address for the life of the process */
-static uint8_t *parked; /* while it is CHECKPOINTED */
-static size_t used;
+static int node_fds[NODES_MAX];
+static bool has_devices; /* the process has made its first allocation or copy */
+static bool was_restored;
 
-static int node_open(unsigned number)
+static int file_open(const char *name)
 {
     char path[256];
     const char *folder = getenv("FAKE_CUDA_DEV");
-    (void)snprintf(path, sizeof path, "%s/nvidia%u", folder != NULL ? folder : "/dev", number);
-    return open(getenv("CUDA_VISIBLE_DEVICES") != NULL ? "/dev/zero" : path, O_RDWR | O_CLOEXEC);
+    (void)snprintf(path, sizeof path, "%s/%s", folder != NULL ? folder : "/dev", name);
+    return open(path, O_RDWR | O_CLOEXEC);
 }
 
-/* Where: NULL for anywhere. */
-static bool device_map(uint8_t *where)
+static int node_open(unsigned number)
 {
-    int fixed = where != NULL ? MAP_FIXED_NOREPLACE : 0;
-    memory = mmap(where, DEVICE_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED | fixed, device, 0);
-    return memory != MAP_FAILED;
+    char name[32];
+    if (getenv("CUDA_VISIBLE_DEVICES") != NULL) {
+        return open("/dev/zero", O_RDWR | O_CLOEXEC);
+    }
+    (void)snprintf(name, sizeof name, "nvidia%u", number);
+    return file_open(name);
+}
+
+static void nodes_close(int count)
+{
+    for (int i = 0; i < count; i++) {
+        (void)close(node_fds[i]);
+    }
+}
+
+/* Opens the nodes of all devices, or of none. */
+static bool nodes_open(const struct uuid devices[])
+{
+    for (int i = 0; i < uuids_count; i++) {
+        node_fds[i] = node_open(devices[i].bytes[15]);
+        if (node_fds[i] < 0) {
+            nodes_close(i);
+            return false;
+        }
+    }
+    return true;
 }
 
 static int checkpoint_take(void)
 {
-    if (state != LOCKED) {
-        return ILLEGAL_STATE;
+    int code = SUCCESS;
+    if (getpid() != 1 && fake_fault("child", &code)) {
+        return code;
     }
-    parked = malloc(DEVICE_BYTES);
-    if (parked == NULL) {
-        return OUT_OF_MEMORY;
+    code = fake_memory_park();
+    nodes_close(uuids_count);
+    return code;
+}
+
+/* A list of pairs must name each device that the process sees, also one without memory. */
+static bool targets_find(const struct order *o, struct uuid targets[NODES_MAX])
+{
+    for (int i = 0; i < uuids_count; i++) {
+        bool named = o->pairs_count == 0;
+        targets[i] = uuids[i];
+        for (unsigned k = 0; k < o->pairs_count; k++) {
+            if (memcmp(&o->pairs[k].from, &uuids[i], sizeof uuids[i]) == 0) {
+                targets[i] = o->pairs[k].to;
+                named = true;
+            }
+        }
+        if (!named) {
+            return false;
+        }
     }
-    memcpy(parked, memory, DEVICE_BYTES);
-    (void)munmap(memory, DEVICE_BYTES);
-    (void)close(device);
-    state = CHECKPOINTED;
-    return SUCCESS;
+    return true;
 }
 
 static int restore_take(const struct order *o)
 {
-    struct uuid to = uuids[0];
-    bool named = o->pairs_count == 0;
-    for (unsigned i = 0; i < o->pairs_count; i++) {
-        if (memcmp(&o->pairs[i].from, uuids, sizeof uuids[0]) == 0) {
-            to = o->pairs[i].to;
-            named = true;
-        }
+    struct uuid targets[NODES_MAX];
+    const size_t targets_bytes = (size_t)uuids_count * sizeof targets[0];
+    int code = SUCCESS;
+    if (!targets_find(o, targets)) {
+        return INVALID_VALUE;
     }
-    if (state != CHECKPOINTED || !named) {
-        return state != CHECKPOINTED ? ILLEGAL_STATE : INVALID_VALUE;
+    const bool moves = memcmp(targets, uuids, targets_bytes) != 0;
+    if (moves && fake_fault("move", &code)) {
+        return code;
     }
-    device = node_open(to.bytes[15]);
-    if (device < 0 || !device_map(memory)) {
+    const bool pretends = fake_fault("cuCheckpointProcessRestore", &code);
+    if (code != SUCCESS) {
+        return code;
+    }
+    if (!nodes_open(targets)) {
         return OPERATING_SYSTEM;
     }
-    int code = SUCCESS;
-    if (!fake_fault("cuCheckpointProcessRestore", &code)) {
-        memcpy(memory, parked, DEVICE_BYTES);
-    }
-    free(parked);
-    uuids[0] = to;
-    state = LOCKED;
-    return code;
+    memcpy(uuids, targets, targets_bytes);
+    was_restored = true;
+    return fake_memory_restore(node_fds, !pretends);
 }
 
 static int order_take(const struct order *o)
 {
-    int answer = next_answer;
-    if (answer < 0) {
-        (void)pause();
+    static const struct {
+        enum state from, to;
+    } moves[] = {[LOCK] = {RUNNING, LOCKED},
+                 [CHECKPOINT] = {LOCKED, CHECKPOINTED},
+                 [RESTORE] = {CHECKPOINTED, LOCKED},
+                 [UNLOCK] = {LOCKED, RUNNING}};
+    int code = next_answer;
+    if (code < 0) {
+        fake_hang();
     }
     next_answer = SUCCESS;
-    if (answer != SUCCESS) {
-        return answer;
+    if (code != SUCCESS) {
+        return code;
     }
-    switch (o->verb) {
-    case LOCK:
-        answer = state == RUNNING ? SUCCESS : ILLEGAL_STATE;
-        state = state == RUNNING ? LOCKED : state;
-        return answer;
-    case CHECKPOINT:
-        return checkpoint_take();
-    case RESTORE:
-        return restore_take(o);
-    case UNLOCK:
-        answer = state == LOCKED ? SUCCESS : ILLEGAL_STATE;
-        state = state == LOCKED ? RUNNING : state;
-        (void)pthread_cond_broadcast(&unlocked);
-        return answer;
+    if (state != moves[o->verb].from) {
+        return ILLEGAL_STATE;
     }
-    return INVALID_VALUE;
+    code = fake_ranks_before(o->verb);
+    if (code == SUCCESS && o->verb == CHECKPOINT) {
+        code = checkpoint_take();
+    }
+    if (code == SUCCESS && o->verb == RESTORE) {
+        code = restore_take(o);
+    }
+    if (code != SUCCESS) {
+        return code;
+    }
+    state = moves[o->verb].to;
+    fake_ranks_after(o->verb);
+    (void)pthread_cond_broadcast(&unlocked);
+    return SUCCESS;
 }
 
 static void *orders_serve(void *data)
@@ -201,14 +239,13 @@ static bool listener_open(void)
     return bind(fd, (struct sockaddr *)&at, (socklen_t)with_nuls) == 0 && listen(fd, 128) == 0;
 }
 
-/* The memory of all devices lies on the first. */
-static int device_get(void)
+static int devices_get(void)
 {
-    device = uuids_count > 0 ? node_open(uuids[0].bytes[15]) : -1;
-    if (device < 0) {
+    if (uuids_count == 0 || !nodes_open(uuids)) {
         return NO_DEVICE;
     }
-    return device_map(NULL) && orders_open() && listener_open() ? SUCCESS : OPERATING_SYSTEM;
+    has_devices = orders_open() && listener_open();
+    return has_devices ? SUCCESS : OPERATING_SYSTEM;
 }
 
 /* Reads "GPU-0a1b-..." up to the next comma. */
@@ -278,7 +315,14 @@ static int begin(void)
     while (state != RUNNING) {
         (void)pthread_cond_wait(&unlocked, &mutex);
     }
-    int code = initialized != getpid() ? NOT_INITIALIZED : memory == NULL ? device_get() : SUCCESS;
+    int code = SUCCESS;
+    if (initialized != getpid()) {
+        code = NOT_INITIALIZED;
+    } else if (!has_devices) {
+        code = devices_get();
+    } else if (was_restored) {
+        (void)fake_fault("restored", &code);
+    }
     if (code != SUCCESS) {
         (void)pthread_mutex_unlock(&mutex);
     }
@@ -296,6 +340,7 @@ EXPORT int cuInit(unsigned flags)
         return OPERATING_SYSTEM;
     }
     devices_find();
+    (void)file_open("nvidiactl"); /* It is never closed. A host without nodes lacks it. */
     initialized = getpid();
     return SUCCESS;
 }
@@ -321,11 +366,10 @@ int fake_alloc(uint64_t *address, size_t size)
     if (code != SUCCESS) {
         return code;
     }
-    bool fits = size <= DEVICE_BYTES - used;
-    *address = fits ? (uint64_t)(uintptr_t)(memory + used) : 0;
-    used += fits ? size : 0;
+    const int device = fake_current_device();
+    code = fake_memory_add(device, node_fds[device], size, address);
     (void)pthread_mutex_unlock(&mutex);
-    return fits ? SUCCESS : OUT_OF_MEMORY;
+    return code;
 }
 
 EXPORT int cuMemcpyHtoD_v2(uint64_t to, const void *from, size_t size);
@@ -388,21 +432,6 @@ static int end_open(int pid, int number, int flags)
     return open(path, flags | O_CLOEXEC);
 }
 
-static int ask(int pid, const struct order *order)
-{
-    int to = end_open(pid, ORDER_IN, O_WRONLY);
-    int from = end_open(pid, ANSWER_OUT, O_RDONLY);
-    int answer = INVALID_VALUE;
-    if (to >= 0 && from >= 0 &&
-        (write(to, order, sizeof *order) != (ssize_t)sizeof *order ||
-         read(from, &answer, sizeof answer) != (ssize_t)sizeof answer)) {
-        answer = OPERATING_SYSTEM;
-    }
-    (void)(to >= 0 && close(to));
-    (void)(from >= 0 && close(from));
-    return answer;
-}
-
 static bool has_named_thread(int pid)
 {
     char text[64];
@@ -418,6 +447,24 @@ static bool has_named_thread(int pid)
     }
     globfree(&names);
     return has;
+}
+
+static int ask(int pid, const struct order *order)
+{
+    if (!has_named_thread(pid)) {
+        return NOT_INITIALIZED; /* It may have inherited the pipes. */
+    }
+    int to = end_open(pid, ORDER_IN, O_WRONLY);
+    int from = end_open(pid, ANSWER_OUT, O_RDONLY);
+    int answer = INVALID_VALUE;
+    if (to >= 0 && from >= 0 &&
+        (write(to, order, sizeof *order) != (ssize_t)sizeof *order ||
+         read(from, &answer, sizeof answer) != (ssize_t)sizeof answer)) {
+        answer = OPERATING_SYSTEM;
+    }
+    (void)(to >= 0 && close(to));
+    (void)(from >= 0 && close(from));
+    return answer;
 }
 
 static bool is_zero(const void *bytes, size_t size)
@@ -438,9 +485,15 @@ struct restore_args {
 EXPORT int cuCheckpointProcessGetRestoreThreadId(int pid, int *thread);
 EXPORT int cuCheckpointProcessGetRestoreThreadId(int pid, int *thread)
 {
-    int end = end_open(pid, ORDER_IN, O_WRONLY);
+    PLAY_FAULT();
+    const int end = end_open(pid, ORDER_IN, O_WRONLY);
     *thread = pid;
-    return end >= 0 && close(end) == 0 && has_named_thread(pid) ? SUCCESS : NOT_INITIALIZED;
+    if (end < 0) {
+        return NOT_INITIALIZED;
+    }
+    (void)close(end);
+    /* NVIDIA does not document the code for a child that has only inherited descriptors. */
+    return has_named_thread(pid) ? SUCCESS : OPERATING_SYSTEM;
 }
 
 EXPORT int cuCheckpointProcessLock(int pid, const struct lock_args *args);

@@ -5,6 +5,11 @@
  *     FAKE_CUDA_FAULT=FUNCTION=hang
  *     FAKE_CUDA_FAULT=FUNCTION=crash
  *     FAKE_CUDA_FAULT=mode=NUMBER      the devices have that compute mode
+ *     FAKE_CUDA_FAULT=move=CODE        a restore to other devices returns that code
+ *     FAKE_CUDA_FAULT=restored=CODE    a restore reports success, and each later copy or allocation
+ *     returns that code
+ *     FAKE_CUDA_FAULT=child=CODE       the checkpoint of any process but process 1 returns that
+ *     code
  *
  * It runs no PTX: each launch computes what the kernel of skep-check does. */
 #include "tests/unit/gpu/fake_cuda.h"
@@ -15,7 +20,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { SHARED_BYTES = 64 << 10 };
+enum { SHARED_BYTES = 16 << 10 };
 
 struct context {
     uint64_t peers;
@@ -27,6 +32,13 @@ struct ipc_handle {
 static struct context contexts[NODES_MAX];
 static struct context *current;
 
+void fake_hang(void)
+{
+    for (;;) {
+        (void)pause();
+    }
+}
+
 bool fake_fault(const char *function, int *code)
 {
     const char *fault = getenv("FAKE_CUDA_FAULT");
@@ -35,8 +47,8 @@ bool fake_fault(const char *function, int *code)
         return false;
     }
     const char *how = fault + size + 1;
-    while (strcmp(how, "hang") == 0) {
-        (void)pause();
+    if (strcmp(how, "hang") == 0) {
+        fake_hang();
     }
     if (strcmp(how, "crash") == 0) {
         __builtin_trap();
@@ -53,6 +65,11 @@ static int device_check(int device)
 static int context_check(void)
 {
     return current != NULL ? SUCCESS : INVALID_CONTEXT;
+}
+
+int fake_current_device(void)
+{
+    return current != NULL ? (int)(current - contexts) : 0;
 }
 
 FUNCTION(cuDeviceGetCount, int *count)

@@ -14,7 +14,10 @@
  *     raw.FUNCTION=1                     its text is bytes of 0xFF up to the buffer's end
  *     mark=PATH                          a file that the shutdown makes
  *
+ * Without that variable, as in a cell, nvmlInit_v2 leaves /dev/nvidiactl open, like the real one.
+ *
  * Built with FAKE_NVML_OLD it lacks what early drivers lack. */
+#include <fcntl.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -76,7 +79,8 @@ static bool get(const char *key, char *out, size_t size)
     char line[512];
     size_t length = strlen(key);
     bool found = false;
-    FILE *f = fopen(getenv("FAKE_NVML_FILE"), "re");
+    const char *path = getenv("FAKE_NVML_FILE");
+    FILE *f = path != NULL ? fopen(path, "re") : NULL;
     while (f != NULL && !found && fgets(line, sizeof line, f) != NULL) {
         if (strncmp(line, key, length) == 0 && line[length] == '=') {
             line[strcspn(line, "\n")] = '\0';
@@ -162,6 +166,9 @@ EXPORT int nvmlInit_v2(void)
 {
     BEGIN("");
     memset(registered, 0, sizeof registered);
+    if (getenv("FAKE_NVML_FILE") == NULL) {
+        (void)open("/dev/nvidiactl", O_RDWR | O_CLOEXEC);
+    }
     return SUCCESS;
 }
 

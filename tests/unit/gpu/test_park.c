@@ -7,13 +7,16 @@
 #include <cmocka.h>
 
 #include "agent/gpu/park/cuda.h"
+#include "agent/gpu/park/processes.h"
 
 #include <dlfcn.h>
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -34,9 +37,45 @@ static void *function(void *library, const char *name)
     return found;
 }
 
+struct role {
+    bool uses;         /* it has device memory */
+    int device;        /* where */
+    const char *ranks; /* the file of the ranks that it is one of, or NULL */
+    bool has_heir;     /* it forks a child, which inherits its descriptors */
+};
+
+static void device_choose(void *library, int device)
+{
+    int (*retain)(void **, int);
+    int (*use)(void *);
+    void *context = NULL;
+    *(void **)&retain = function(library, "cuDevicePrimaryCtxRetain");
+    *(void **)&use = function(library, "cuCtxSetCurrent");
+    if (retain(&context, device) != 0 || use(context) != 0) {
+        _exit(3);
+    }
+}
+
+static void rank_join(void *library, const char *path)
+{
+    int (*join)(const char *);
+    *(void **)&join = function(library, "fakeCudaRank");
+    if (join(path) != 0) {
+        _exit(3);
+    }
+}
+
+/* Ends when the test closes its end of the socket. */
+static void idle(int fd)
+{
+    struct pollfd end = {.fd = fd, .events = POLLRDHUP};
+    (void)poll(&end, 1, -1);
+    _exit(0);
+}
+
 /* Answers a byte with what is on its device: 'r' reads it; anything else is what the next
  * checkpoint call is answered. */
-static void other_serve(int fd, bool uses)
+static void other_serve(int fd, struct role role)
 {
     void *library = dlopen(FAKE_CUDA, RTLD_NOW);
     int (*init)(unsigned);
@@ -52,9 +91,19 @@ static void other_serve(int fd, bool uses)
     char content[CONTENT_BYTES] = "on the device";
     uint64_t at = 0;
     char order = 0;
-    if (init(0) != 0 ||
-        (uses && (alloc(&at, sizeof content) != 0 || write_to(at, content, sizeof content) != 0))) {
+    if (init(0) != 0) {
         _exit(3);
+    }
+    device_choose(library, role.device);
+    if (role.uses &&
+        (alloc(&at, sizeof content) != 0 || write_to(at, content, sizeof content) != 0)) {
+        _exit(3);
+    }
+    if (role.ranks != NULL) {
+        rank_join(library, role.ranks);
+    }
+    if (role.has_heir && fork() == 0) {
+        idle(fd);
     }
     memset(content, 0, sizeof content);
     do {
@@ -107,7 +156,7 @@ static void open_world(struct world *w, bool uses)
     assert_true(w->pid >= 0);
     if (w->pid == 0) {
         (void)close(ends[0]);
-        other_serve(ends[1], uses);
+        other_serve(ends[1], (struct role){.uses = uses});
     }
     (void)close(ends[1]);
     w->fd = ends[0];
@@ -150,7 +199,187 @@ static struct status park(struct world *w)
     return cuda_park(&w->cuda, w->pid, LOCK_MS, &w->msg);
 }
 
+/* ---- A model server ---- */
+
+enum { RANKS = 2 };
+
+/* Each rank is a world of its own, with the first one's devices and library. */
+struct server {
+    struct world ranks[RANKS];
+    char ranks_file[2 * TEXT_BYTES];
+};
+
+/* Like a cell's process 1, it has no device memory, and adopts orphans. Its children are a process
+ * with only NVML, a rank with an heir, and a rank whose parent has exited. */
+static void server_serve(const struct server *s, const int fds[RANKS])
+{
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    if (fork() == 0) {
+        int (*init)(void);
+        *(void **)&init = function(dlopen(FAKE_NVML, RTLD_NOW), "nvmlInit_v2");
+        (void)init();
+        idle(fds[0]);
+    }
+    if (fork() == 0) {
+        other_serve(fds[0], (struct role){.uses = true, .ranks = s->ranks_file, .has_heir = true});
+    }
+    if (fork() == 0) {
+        if (fork() == 0) {
+            other_serve(fds[1], (struct role){.uses = true, .device = 1, .ranks = s->ranks_file});
+        }
+        _exit(0); /* It stays a zombie. */
+    }
+    idle(fds[0]);
+}
+
+static void open_server(struct server *s)
+{
+    struct world *w = &s->ranks[0];
+    int ends[RANKS][2];
+    char content[CONTENT_BYTES];
+    *w = (struct world){.dev = "/tmp/skep-cuda.XXXXXX"};
+    assert_non_null(mkdtemp(w->dev));
+    assert_int_equal(setenv("FAKE_CUDA_DEV", w->dev, 1), 0);
+    (void)snprintf(s->ranks_file, sizeof s->ranks_file, "%s/ranks", w->dev);
+    for (unsigned i = 0; i < RANKS; i++) {
+        node(w, i, true);
+        assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends[i]), 0);
+    }
+    w->pid = fork();
+    assert_true(w->pid >= 0);
+    if (w->pid == 0) {
+        (void)close(ends[0][0]);
+        (void)close(ends[1][0]);
+        server_serve(s, (const int[]){ends[0][1], ends[1][1]});
+    }
+    for (unsigned i = 0; i < RANKS; i++) {
+        (void)close(ends[i][1]);
+        s->ranks[i].fd = ends[i][0];
+        ask(&s->ranks[i], 0, content);
+    }
+    assert_int_equal(cuda_open(&w->cuda, FAKE_CUDA, &w->msg).code, STATUS_OK);
+}
+
+static void close_server(struct server *s, unsigned first_node)
+{
+    (void)close(s->ranks[1].fd);
+    assert_int_equal(unlink(s->ranks_file), 0);
+    node(&s->ranks[0], first_node, false);
+    close_world(&s->ranks[0], first_node + 1);
+    while (wait(NULL) > 0) {
+    }
+}
+
+static size_t device_holders(const struct server *s)
+{
+    struct processes all;
+    size_t count = 0;
+    assert_int_equal(processes_list(s->ranks[0].pid, &all, NULL).code, STATUS_OK);
+    for (size_t i = 0; i < all.count; i++) {
+        count += holds_device(&(struct world){.pid = all.pids[i]}) ? 1 : 0;
+    }
+    return count;
+}
+
+static void ranks_have_their_memory(const struct server *s)
+{
+    char content[CONTENT_BYTES];
+    for (unsigned i = 0; i < RANKS; i++) {
+        ask(&s->ranks[i], 'r', content);
+        assert_string_equal(content, "on the device");
+    }
+}
+
 /* ---- Tests ---- */
+
+/* The ranks hang or fail unless each stage runs for both at once, and ends before the next. */
+static void all_processes_with_cuda_are_parked_together(void **state)
+{
+    struct server s;
+    struct world *w = &s.ranks[0];
+    (void)state;
+    open_server(&s);
+    assert_int_equal(device_holders(&s), 3);
+    assert_int_equal(park(w).code, STATUS_OK);
+    assert_int_equal(device_holders(&s), 1); /* the heir */
+    assert_int_equal(cuda_resume(&w->cuda, w->pid, NULL, 0, &w->msg).code, STATUS_OK);
+    assert_int_equal(device_holders(&s), 3);
+    ranks_have_their_memory(&s);
+    close_server(&s, 0);
+}
+
+static void a_move_needs_a_pair_for_each_device(void **state)
+{
+    struct server s;
+    struct world *w = &s.ranks[0];
+    struct cuda_pair pairs[RANKS] = {{.from.bytes[15] = 0, .to.bytes[15] = 2},
+                                     {.from.bytes[15] = 1, .to.bytes[15] = 3}};
+    (void)state;
+    open_server(&s);
+    assert_int_equal(park(w).code, STATUS_OK);
+    for (unsigned i = 0; i < RANKS; i++) {
+        node(w, i, false);
+        node(w, RANKS + i, true);
+    }
+    assert_int_equal(cuda_resume(&w->cuda, w->pid, pairs, 1, &w->msg).code, STATUS_FAILED);
+    assert_non_null(strstr(w->msg.text, " (test_park): cuCheckpointProcessRestore: error (1)"));
+    assert_int_equal(cuda_resume(&w->cuda, w->pid, pairs, RANKS, &w->msg).code, STATUS_OK);
+    ranks_have_their_memory(&s);
+    close_server(&s, RANKS);
+}
+
+static void no_rank_is_parked_unless_all_are_locked(void **state)
+{
+    struct server s;
+    struct world *w = &s.ranks[0];
+    char content[CONTENT_BYTES];
+    (void)state;
+    open_server(&s);
+    ask(&s.ranks[1], 't', content);
+    assert_int_equal(park(w).code, STATUS_TIMEOUT);
+    assert_non_null(strstr(w->msg.text, " (test_park): its work on the GPU did not finish"));
+    assert_int_equal(device_holders(&s), 3);
+    close_server(&s, 0);
+}
+
+static void an_unknown_error_counts_for_a_process_with_cuda(void **state)
+{
+    struct world w;
+    (void)state;
+    open_world(&w, true);
+    assert_int_equal(setenv("FAKE_CUDA_FAULT", "cuCheckpointProcessGetRestoreThreadId=999", 1), 0);
+    const struct status s = park(&w);
+    assert_int_equal(unsetenv("FAKE_CUDA_FAULT"), 0);
+    assert_int_equal(s.code, STATUS_FAILED);
+    assert_string_equal(w.msg.text, "cuCheckpointProcessGetRestoreThreadId: error (999)");
+    end_other(&w);
+    close_world(&w, 0);
+}
+
+static void the_number_of_processes_is_bounded(void **state)
+{
+    struct processes all;
+    struct errmsg msg = {""};
+    int ends[2];
+    (void)state;
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+    for (int count = 1; count <= PROCESSES_MAX; count++) {
+        if (count == PROCESSES_MAX) {
+            assert_int_equal(processes_list(getpid(), &all, &msg).code, STATUS_OK);
+            assert_int_equal(all.count, PROCESSES_MAX);
+        }
+        if (fork() == 0) {
+            (void)close(ends[0]);
+            idle(ends[1]);
+        }
+    }
+    assert_int_equal(processes_list(getpid(), &all, &msg).code, STATUS_UNSUPPORTED);
+    assert_string_equal(msg.text, "more than 256 processes");
+    (void)close(ends[0]);
+    (void)close(ends[1]);
+    while (wait(NULL) > 0) {
+    }
+}
 
 static void what_was_on_the_device_comes_back(void **state)
 {
@@ -263,9 +492,15 @@ int main(void)
         cmocka_unit_test(it_comes_back_on_another_device_where_a_pair_says_so),
         cmocka_unit_test(a_process_without_device_memory_is_left_alone),
         cmocka_unit_test(the_drivers_errors_are_told),
+        cmocka_unit_test(all_processes_with_cuda_are_parked_together),
+        cmocka_unit_test(a_move_needs_a_pair_for_each_device),
+        cmocka_unit_test(no_rank_is_parked_unless_all_are_locked),
+        cmocka_unit_test(an_unknown_error_counts_for_a_process_with_cuda),
+        cmocka_unit_test(the_number_of_processes_is_bounded),
         cmocka_unit_test(a_driver_that_lacks_the_calls_is_named),
         cmocka_unit_test(names_of_gpus_are_read),
     };
     (void)signal(SIGPIPE, SIG_IGN);
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* It waits for a server's orphans. */
     return cmocka_run_group_tests_name("park", tests, NULL, NULL);
 }
