@@ -1,6 +1,6 @@
 # What is frozen: static, as small programs of functions are, and never with a sanitizer (its shadow memory is larger than any
 # snapshot).
-add_executable(snapshot_guest anonymous.c driver.c family.c guest.c listeners.c traits.c)
+add_executable(snapshot_guest anonymous.c connections.c driver.c family.c guest.c listeners.c traits.c)
 target_compile_options(snapshot_guest PRIVATE -O2 -D_GNU_SOURCE)
 target_link_options(snapshot_guest PRIVATE -static)
 target_link_libraries(snapshot_guest PRIVATE project_warnings)

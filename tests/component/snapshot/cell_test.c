@@ -165,6 +165,18 @@ static void descriptors_survive(void **state)
     same_python_answers(&cells, "unread.py:answer");
 }
 
+static void connections_within_the_cell_survive(void **state)
+{
+    (void)state;
+    same_answers("connections");
+}
+
+static void socket_files_and_fifos_prevent_no_snapshot(void **state)
+{
+    (void)state;
+    same_answers("leftovers");
+}
+
 static void abstract_listeners_thread_names_and_high_descriptors_survive(void **state)
 {
     (void)state;
@@ -344,6 +356,8 @@ int main(void)
         cmocka_unit_test(files_given_back_have_their_bytes),
         cmocka_unit_test(new_memory_lies_apart),
         cmocka_unit_test(descriptors_survive),
+        cmocka_unit_test(connections_within_the_cell_survive),
+        cmocka_unit_test(socket_files_and_fifos_prevent_no_snapshot),
         cmocka_unit_test(abstract_listeners_thread_names_and_high_descriptors_survive),
         cmocka_unit_test(redirected_output_stays_so),
         cmocka_unit_test(mapped_files_survive),

@@ -219,6 +219,10 @@ static void refusals_name_the_thing(void **state)
     } cases[] = {
         {"unaccepted", "a TCP listener with pending connections (descriptor 4)"},
         {"unbound", "a TCP socket (descriptor 4)"},
+        {"backlog", "a TCP connection that no process has accepted (descriptor 4)"},
+        {"congested",
+         "a TCP connection with more unread data than its receiver holds (descriptor 4)"},
+        {"urgent", "a TCP connection with urgent data (descriptor 6)"},
         {"udp", "a UDP socket (descriptor 4)"},
         {"unix", "a Unix socket without a connection (descriptor 4)"},
         {"timerfd", "a timerfd (descriptor 4)"},

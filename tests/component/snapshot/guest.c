@@ -502,6 +502,23 @@ static void advice_answer(const char *question)
     moved = sevens();
 }
 
+/* ---- files that a program has left behind ---- */
+
+static void leftovers_prepare(void)
+{
+    const struct sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = "/tmp/handshake"};
+    const int fd = socket(AF_UNIX, SOCK_STREAM, 0);
+    must(bind(fd, (const struct sockaddr *)&name, sizeof name) == 0 && close(fd) == 0, "bind");
+    must(mkfifo("/tmp/fifo", 0640) == 0, "mkfifo");
+}
+
+static void leftovers_answer(const char *question)
+{
+    struct stat fifo;
+    must(stat("/tmp/fifo", &fifo) == 0, "stat");
+    say("%s %o", question, fifo.st_mode);
+}
+
 /* ---- what cannot be carried ---- */
 
 static int tcp(void)
@@ -628,6 +645,11 @@ static const struct {
     {"traits", traits_prepare, traits_answer},
     {"told", told_prepare, told_answer},
     {"listeners", listeners_prepare, listeners_answer},
+    {"connections", connections_prepare, connections_answer},
+    {"backlog", backlog_prepare, ping_answer},
+    {"congested", congested_prepare, ping_answer},
+    {"urgent", urgent_prepare, ping_answer},
+    {"leftovers", leftovers_prepare, leftovers_answer},
     {"driver", driver_prepare, driver_answer},
     {"unaccepted", unaccepted_prepare, ping_answer},
     {"unbound", unbound_prepare, ping_answer},

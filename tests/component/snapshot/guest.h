@@ -21,6 +21,14 @@ void anonymous_answer(const char *question);
 void between_prepare(void);
 void between_answer(const char *question);
 
+/* connections.c */
+void connections_prepare(void);
+void connections_answer(const char *question);
+/* These cannot be frozen. */
+void backlog_prepare(void);
+void congested_prepare(void);
+void urgent_prepare(void);
+
 /* driver.c */
 void driver_prepare(void);
 void driver_answer(const char *question);

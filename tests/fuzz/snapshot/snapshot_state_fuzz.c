@@ -31,6 +31,30 @@ static size_t follow_texts(const struct snapshot_header *h)
     return sum;
 }
 
+/* The restorer copies an end's content into buffers of a fixed size, and makes both ends at
+ * once. */
+static void follow_connections(const struct snapshot_header *h)
+{
+    const struct snapshot_descriptor *first = rows(h, SNAPSHOT_DESCRIPTORS);
+    const struct snapshot_descriptor *end = first + h->sections[SNAPSHOT_DESCRIPTORS].count;
+    for (const struct snapshot_descriptor *d = first; d < end; d++) {
+        if (d->kind != SNAPSHOT_FD_TCP_CONNECTION) {
+            continue;
+        }
+        CHECK(d->bytes - sizeof(struct snapshot_tcp_end) <= SNAPSHOT_TCP_UNREAD_BYTES_MAX);
+        CHECK(d->offset + d->bytes <= h->memory_bytes);
+        const struct snapshot_descriptor *other = first;
+        while (other < end && other->fd != d->other) {
+            other++;
+        }
+        if (other == end) {
+            CHECK(d->other == SNAPSHOT_FD_NONE);
+        } else {
+            CHECK(other != d && other->kind == d->kind && other->other == d->fd);
+        }
+    }
+}
+
 /* Looks at all that a process's part refers to. */
 static void follow(const struct snapshot_header *h, size_t size)
 {
@@ -45,6 +69,7 @@ static void follow(const struct snapshot_header *h, size_t size)
         CHECK(s[i].end <= SNAPSHOT_WINDOW_START || s[i].start >= SNAPSHOT_WINDOW_END);
         CHECK(s[i].fd >= h->common_fd && h->common_fd >= SNAPSHOT_DESCRIPTOR_FIRST);
     }
+    follow_connections(h);
     CHECK((h->flags & SNAPSHOT_ENDED) != 0 ||
           follow_texts(h) < size * (SNAPSHOT_DESCRIPTORS_MAX + SNAPSHOT_FILES_MAX));
 }

@@ -206,14 +206,41 @@ void sample_drafts(struct snapshot_draft drafts[SAMPLE_PROCESSES])
                                                 .processes = SAMPLE_PROCESSES};
 }
 
-struct buffer sample_state(void)
+static struct buffer drafts_encode(struct snapshot_draft drafts[SAMPLE_PROCESSES])
 {
-    struct snapshot_draft drafts[SAMPLE_PROCESSES];
     struct buffer out = {0};
-    sample_drafts(drafts);
     for (size_t i = 0; i < SAMPLE_PROCESSES; i++) {
         CHECK(status_is_ok(snapshot_draft_encode(&drafts[i], &out, NULL)));
         snapshot_draft_close(&drafts[i]);
     }
     return out;
+}
+
+struct buffer sample_state(void)
+{
+    struct snapshot_draft drafts[SAMPLE_PROCESSES];
+    sample_drafts(drafts);
+    return drafts_encode(drafts);
+}
+
+struct buffer sample_state_with_connections(void)
+{
+    enum { HEAD_BYTES = sizeof(struct snapshot_tcp_end), KIND = SNAPSHOT_FD_TCP_CONNECTION };
+    const struct snapshot_descriptor fds[SAMPLE_CONNECTION_ENDS] = {
+        {.fd = 30, .kind = KIND, .other = 31, .type = AF_INET, .bytes = HEAD_BYTES},
+        {.fd = 31,
+         .kind = KIND,
+         .other = 30,
+         .type = AF_INET6,
+         .position = SNAPSHOT_TCP_READS_SHUT | SNAPSHOT_TCP_WRITES_SHUT,
+         .bytes = HEAD_BYTES + SNAPSHOT_TCP_UNREAD_BYTES_MAX},
+        {.fd = 32, .kind = KIND, .other = SNAPSHOT_FD_NONE, .type = AF_INET, .bytes = HEAD_BYTES},
+    };
+    struct snapshot_draft drafts[SAMPLE_PROCESSES];
+    sample_drafts(drafts);
+    add(&drafts[0], SNAPSHOT_DESCRIPTORS, fds, sizeof fds);
+    for (size_t i = 0; i < SAMPLE_PROCESSES; i++) {
+        drafts[i].header.memory_bytes += SNAPSHOT_TCP_UNREAD_BYTES_MAX;
+    }
+    return drafts_encode(drafts);
 }

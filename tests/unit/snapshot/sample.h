@@ -12,4 +12,9 @@ void sample_drafts(struct snapshot_draft drafts[SAMPLE_PROCESSES]);
 /* The same as it lies in a file. The caller closes it. */
 struct buffer sample_state(void);
 
+/* The same with TCP connections, as the last descriptors of process 1: the two ends of one, and an
+ * end whose peer is closed. */
+enum { SAMPLE_CONNECTION_ENDS = 3 };
+struct buffer sample_state_with_connections(void);
+
 #endif

@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 
 static enum status_code check(const struct buffer *b, struct errmsg *msg)
 {
@@ -228,6 +229,42 @@ static void damaged_states_are_refused(void **state)
     }
 }
 
+static struct snapshot_descriptor *connection_ends(struct buffer *b)
+{
+    struct snapshot_header *h = (void *)b->data;
+    return &FD(h, h->sections[SNAPSHOT_DESCRIPTORS].count - SAMPLE_CONNECTION_ENDS);
+}
+
+static void damaged_connections_are_refused(void **state)
+{
+    (void)state;
+    struct buffer b = sample_state_with_connections();
+    struct errmsg msg = {""};
+    struct snapshot_descriptor *ends = connection_ends(&b);
+    struct snapshot_descriptor good[SAMPLE_CONNECTION_ENDS];
+    memcpy(good, ends, sizeof good);
+    assert_int_equal(check(&b, &msg), STATUS_OK);
+#define REFUSED(change, said)                                                                      \
+    do {                                                                                           \
+        (void)(change);                                                                            \
+        assert_int_equal(check(&b, &msg), STATUS_CORRUPT);                                         \
+        assert_non_null(strstr(msg.text, said));                                                   \
+        memcpy(ends, good, sizeof good);                                                           \
+    } while (0)
+    REFUSED(ends[0].type = AF_UNIX, "an invalid descriptor (30)");
+    REFUSED(ends[0].position = 4, "an invalid descriptor (30)");
+    REFUSED(ends[0].bytes -= 1, "an invalid descriptor (30)");
+    REFUSED(ends[1].bytes += 1, "an invalid descriptor (31)");
+    REFUSED(ends[1].offset = SNAPSHOT_TCP_UNREAD_BYTES_MAX, "an invalid descriptor (31)");
+    REFUSED(ends[0].other = 32, "without its other end (30)");
+    REFUSED(ends[0].other = SNAPSHOT_FD_NONE, "without its other end (31)");
+    REFUSED(ends[1].kind = SNAPSHOT_FD_SECOND, "without its other end (30)");
+    REFUSED(ends[2].other = 32, "without its other end (32)");
+    REFUSED(ends[2].other = 33, "without its other end (32)");
+#undef REFUSED
+    buffer_close(&b);
+}
+
 static void cut_states_are_refused(void **state)
 {
     (void)state;
@@ -289,6 +326,7 @@ int main(void)
         cmocka_unit_test(a_working_set_can_be_set_and_changed),
         cmocka_unit_test(version_4_has_these_bytes),
         cmocka_unit_test(damaged_states_are_refused),
+        cmocka_unit_test(damaged_connections_are_refused),
         cmocka_unit_test(cut_states_are_refused),
         cmocka_unit_test(encoding_survives_out_of_memory),
         cmocka_unit_test(a_machine_has_facts),
