@@ -1,5 +1,6 @@
 """A server is ready when it answers HTTP, and a deploy starts an instance to see whether its revision does."""
 
+import concurrent.futures
 import fcntl
 import os
 import re
@@ -122,6 +123,46 @@ class Readiness(ClusterCase):
         index = re.search(rb"index (\d+)", output.read())[1]
         said = deploy.communicate(timeout=COMMAND_SECONDS)[1].decode()
         self.assertEqual((deploy.returncode, "did not start" in said, self.show("moved")["index"]), (FAILED, True, int(index)), said)
+
+
+# It takes longer to stop than a trial waits for free capacity.
+SLOW_TO_STOP = """
+import http.server, os, signal, time
+signal.signal(signal.SIGTERM, lambda *_: (time.sleep(4), os._exit(0)))
+http.server.HTTPServer(("", int(os.environ["PORT"])), http.server.BaseHTTPRequestHandler).serve_forever()
+"""
+
+
+class Evictions(ClusterCase):
+    """A server holds the only GPU."""
+
+    AGENTS, GPUS = 1, 1
+
+    def deploy(self, code: str) -> subprocess.CompletedProcess[bytes]:
+        keys = {"server": "[/usr/bin/python3, main.py]", "resources": "{gpu: {count: 1}, memory: 128Mi}", "scaling": "{max: 1, idle: 1h}"}
+        return self.cluster.deploy_files("llm", {"main.py": code}, check=False, trial=True, **keys)
+
+    def ready(self) -> list[str]:
+        return [row["revision"] for row in self.cluster.ps("llm") if row["state"] == "ready"]
+
+    def test_a_deploy_waits_for_the_evicted_instance_and_fails_without_a_new_one(self) -> None:
+        self.assertEqual(self.deploy(SLOW_TO_STOP).returncode, DONE)
+        self.assertEqual(self.deploy(SLOW_TO_STOP + "# second").returncode, DONE)
+        second = self.cluster.rows("function", "show", "llm")[0]["revision"]
+        self.assertEqual(self.ready(), [second])
+
+        broken = self.deploy("import absent")
+        self.assertEqual(broken.returncode, FAILED)
+        self.assertIn(f"back to revision {second[:12]}", broken.stderr.decode())
+        wait_for(lambda: self.ready() == [second], "the previous revision serves again")
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            third = pool.submit(self.deploy, SLOW_TO_STOP + "# third")
+            wait_for(lambda: not self.ready(), "the eviction")
+            self.cluster.kill("n1")
+        self.addCleanup(self.cluster.restart, "n1")
+        self.assertEqual(third.result().returncode, FAILED)
+        self.assertIn(b"an instance was evicted for it, but no node has capacity now", third.result().stderr)
 
 
 if __name__ == "__main__":
