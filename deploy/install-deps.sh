@@ -310,6 +310,25 @@ if $with_build && ! cmp -s "$wheel_pins" "$cache/skep-wheels/wheels.txt"; then
     download_wheels || echo "install-deps: warning: could not download the wheels into $cache/skep-wheels; the build tries again" >&2
 fi
 
+# Lint and tests need ruff, pyright and a current mypy, which Debian lacks. tests/lint/tool.sh runs them.
+tool_pins=$(dirname "${BASH_SOURCE[0]}")/python-tools.txt
+install_python_tools() {
+    local scratch status=0
+    can_be_root && scratch=$(mktemp -d) || return
+    need_root "ruff, mypy and pyright in $cache/skep-python-tools"
+    echo "install-deps: installing ruff, mypy and pyright into $cache/skep-python-tools"
+    pip3 install --quiet --requirement "$tool_pins" --target "$scratch" </dev/null &&
+        chmod 755 "$scratch" &&
+        "${as_root[@]}" rm -rf "$cache/skep-python-tools" &&
+        "${as_root[@]}" cp -rT "$scratch" "$cache/skep-python-tools" &&
+        "${as_root[@]}" cp "$tool_pins" "$cache/skep-python-tools" || status=$?
+    rm -rf "$scratch"
+    return "$status"
+}
+if $with_dev && ! cmp -s "$tool_pins" "$cache/skep-python-tools/python-tools.txt"; then
+    install_python_tools || echo "install-deps: warning: could not install ruff, mypy and pyright; lint will fail" >&2
+fi
+
 # tests/vm runs Debian's own kernel; installing it would change how this machine boots. linux-image-amd64 has the kernel's version and
 # depends on the package with its files. Most of them are drivers that no virtual machine needs.
 finish_kernel() {

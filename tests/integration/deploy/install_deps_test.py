@@ -96,7 +96,7 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual(self.calls, "")
         self.assertEqual(self.file("promtool").read_text(), "1")
         self.assertCountEqual(os.listdir(self.root / "cache"),
-                              {*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda", "skep-wheels", "skep-libraft"})
+                              {*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda", "skep-wheels", "skep-python-tools", "skep-libraft"})
 
     def test_another_version_replaces_only_its_own_directory(self):
         self.install("--dev")
