@@ -21,7 +21,7 @@ PACKAGE = {
     path.relative_to(HERE).as_posix(): path.read_bytes()
     for path in sorted([*HERE.glob("skep/**/*.py"), HERE / "skep/py.typed"])
 }
-VERSION = re.findall(r'^__version__ = "(.+)"', PACKAGE["skep/_client.py"].decode(), re.M)[0]
+VERSION = re.findall(r'^__version__ = "(.+)"', PACKAGE["skep/_client/version.py"].decode(), re.M)[0]
 NAME = f"skep_client-{VERSION}"
 METADATA = f"""Metadata-Version: 2.1
 Name: skep-client

@@ -37,7 +37,7 @@ test -z "$(dpkg --verify "${ours[@]}")"
 for file in man/man1/skep{,-call}.1.gz man/man8/skep-{scheduler,agent,web}.8.gz zsh/vendor-completions/_skep fish/vendor_completions.d/skep.fish \
     doc/{skep,skep-scheduler,skep-agent,libskep-runner-dev}/sbom.cdx.json \
     doc/skep-scheduler/{copyright,licenses/{libraft,libraft-source/README.md,LGPL-3,GPL-3}} doc/skep-agent/licenses/{libc6,nettle}-dev \
-    ../lib/skep/runners/{skep-server-runner,skep_node_random.cjs,skep_runner.py,clients/{skep/{_client,_runner/web}.py,skep.mjs}} ../lib/skep/python/skep/__main__.py \
+    ../lib/skep/runners/{skep-server-runner,skep_node_random.cjs,skep_runner.py,clients/{skep/{_caller/map,_client/client,_runner/web}.py,skep.mjs}} ../lib/skep/python/skep/__main__.py \
     ../include/skep_runner.h ../lib/libskep_runner.a; do
     test -s "/usr/share/$file"
 done

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-COPIES = {"clients/python/skep/_client.py": "__version__ = ", "clients/node/skep.mjs": "export const version = ", "package.json": '  "version": '}
+COPIES = {"clients/python/skep/_client/version.py": "__version__ = ", "clients/node/skep.mjs": "export const version = ", "package.json": '  "version": '}
 
 
 def main() -> None:

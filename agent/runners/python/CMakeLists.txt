@@ -1,11 +1,12 @@
 # Copied at build time, so that a build tree has the folder an agent mounts.
 # `clients` is a link to clients/python. Servers have that directory on PYTHONPATH.
-file(GLOB modules CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} clients/skep/_runner/*.py)
+file(GLOB modules CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
+  clients/skep/_caller/*.py clients/skep/_client/*.py clients/skep/_runner/*.py)
 # For calls with arrays. The rest of skep/app comes with an application's code.
 foreach(part arrays format kinds plain reader writer)
   list(APPEND modules clients/skep/app/value_${part}.py)
 endforeach()
-set(files skep_runner.py clients/skep/__init__.py clients/skep/_client.py ${modules})
+set(files skep_runner.py clients/skep/__init__.py ${modules})
 set(copies)
 foreach(file ${files})
   add_custom_command(OUTPUT ${SKEP_RUNNERS_FOLDER}/${file}

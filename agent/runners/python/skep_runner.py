@@ -2,7 +2,8 @@
 
     python3 -I -B skep_runner.py DIR FILE.py:FUNCTION
 
-The runner's package is imported as skep_runner, because the name skep may belong to a module of the function.
+The runner imports its directories of the package as skep_runner._runner and skep_runner._caller, because
+the name skep may belong to a module of the function.
 """
 
 from __future__ import annotations
@@ -27,9 +28,12 @@ class Importer:
         unused = tuple(start for start, variable in OPTIONAL.items() if variable not in os.environ)
         self.sources: dict[str, tuple[str, bytes]] = {}  # the path and text of each module
         self.read("skep", f"{PACKAGE}/__init__.py")
-        for file in os.listdir(f"{PACKAGE}/_runner"):
-            if file.endswith(".py") and not file.startswith(unused):
-                self.read(f"skep_runner.{file[:-3]}".removesuffix(".__init__"), f"{PACKAGE}/_runner/{file}")
+        self.sources["skep_runner"] = f"{PACKAGE}/__init__.py", b""
+        for directory in ("_runner", "_caller"):
+            for file in os.listdir(f"{PACKAGE}/{directory}"):
+                if file.endswith(".py") and not file.startswith(unused):
+                    name = f"skep_runner.{directory}.{file[:-3]}".removesuffix(".__init__")
+                    self.read(name, f"{PACKAGE}/{directory}/{file}")
 
     def read(self, name: str, path: str) -> None:
         fd = os.open(path, os.O_RDONLY)
@@ -40,10 +44,10 @@ class Importer:
         if name not in self.sources:
             return None
         spec = importlib.util.spec_from_file_location(name, self.sources[name][0], loader=self)
-        return importlib.import_module("skep_runner.imports").choose_skep(spec) if name == "skep" else spec
+        return importlib.import_module("skep_runner._runner.imports").choose_skep(spec) if name == "skep" else spec
 
     def is_package(self, name: str) -> bool:
-        return "." not in name
+        return self.sources[name][0].endswith("/__init__.py")
 
     def create_module(self, spec: object) -> None:
         return None
@@ -54,10 +58,10 @@ class Importer:
 
 
 sys.meta_path.insert(0, Importer())
-from skep_runner.base import Final, lazy, leave  # noqa: E402, F401  A copy of the client looks for Final here.
+from skep_runner._runner.base import Final, lazy, leave  # noqa: E402, F401  A copy of the client looks for Final here.
 
 if __name__ == "__main__":
-    from skep_runner.main import main
+    from skep_runner._runner.main import main
 
     leave(main(sys.argv))
 elif os.environ.get("SKEP_SNAPSHOT") == "memory":  # A child of multiprocessing that was not forked imports its parent's main module.

@@ -1,11 +1,14 @@
 """Skep for Python. docs/guides/clients.md is the manual.
 
-    _client.py   the client of the HTTPS API, which also works alone, as a copy named skep.py
-    _runner/     runs a function's handler in an instance, and gives it nested calls
-    app/         applications in one Python file
-    _cli/        `python -m skep`
+A directory imports only from those above it, and _client/ and _runner/ not from each other:
 
-Every name is loaded at its first use, because each start of an instance imports this file.
+    _caller/    calls, spawns, maps, streams and their errors, over any transport
+    _client/    the client of the HTTPS API, and sandboxes
+    _runner/    runs a function's handler in an instance, and carries its nested calls
+    app/        applications in one Python file
+    _cli/       `python -m skep`
+
+Each name is loaded at its first use, so that an instance starts without what it does not need.
 """
 
 from __future__ import annotations
@@ -15,82 +18,184 @@ import importlib.util
 
 TYPE_CHECKING = False  # Importing typing would slow the start.
 
-__all__ = [  # noqa: F405
-    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Context", "Crashed", "Denied", "Error", "Failed", "File", "Final", "Function",
-    "Gone", "Held", "Invalid", "Invocation", "Map", "NotEnded", "Notice", "Process", "Progress", "Response", "Sandbox", "SandboxInfo", "Saved", "Stream",
-    "Timeout", "Unknown", "Unreachable", "attach", "function", "invocation",
+__all__ = [
+    "AsyncMap",
+    "AsyncStream",
+    "Busy",
+    "Canceled",
+    "Client",
+    "Completed",
+    "Context",
+    "Crashed",
+    "Denied",
+    "Error",
+    "Failed",
+    "File",
+    "Final",
+    "Function",
+    "Gone",
+    "Held",
+    "Invalid",
+    "Invocation",
+    "Map",
+    "NotEnded",
+    "Notice",
+    "Process",
+    "Progress",
+    "Response",
+    "Sandbox",
+    "SandboxInfo",
+    "Saved",
+    "Stream",
+    "Timeout",
+    "Unknown",
+    "Unreachable",
+    "attach",
+    "function",
+    "invocation",
 ]
-_TYPE_ALIASES = ("Command", "Duration", "Output", "Trace")
+_CLIENT_NAMES = {*__all__, "Command", "Duration", "Output", "Trace", "__version__"}
+
+# In a function, these names come from the modules of the node's runner. The client that an
+# application of release 0.2.0 has brought along reads _IN_RUNNER and _RUNNER_NAMES["errors"].
+_IN_RUNNER = getattr(globals()["__spec__"], "loader_state", None) == "runner"  # _runner/imports.py
 _RUNNER_NAMES = {
-    "api": "AsyncMap Function Invocation Map Progress function invocation",
-    "base": "Final",
-    "errors": "Busy Canceled Crashed Denied Error Failed Gone Invalid NotEnded Timeout Unknown Unreachable",
-    "files": "File Response",
-    "handler": "Context",
-    "items": "AsyncStream Stream",
+    "errors": "Busy Canceled Crashed Denied Error Failed Gone Invalid NotEnded Timeout Unknown "
+    "Unreachable",
+    "map": "AsyncMap Map",
+    "results": "File Response",
+    "stream": "AsyncStream Stream",
 }
-_IN_RUNNER = getattr(globals()["__spec__"], "loader_state", None) == "runner"  # set by _runner/imports.py
-_HOMES = dict.fromkeys([*__all__, *_TYPE_ALIASES, "__version__"], "skep._client")
+_RUNNER_HOMES: dict[str, str] = {}
 if _IN_RUNNER:
-    _HOMES.update({name: f"skep_runner.{module}" for module, names in _RUNNER_NAMES.items() for name in names.split()})
-    globals()["__all__"] = [name for name in __all__ if _HOMES[name] != "skep._client"]  # The client takes long to load.
-_CONSTRUCTORS = {"Function": ("from_name", "lookup", "from_id"), "Sandbox": ("create", "from_id", "from_name", "list")}
+    _RUNNER_HOMES = {
+        **{
+            name: f"_caller.{home}"
+            for home in _RUNNER_NAMES
+            for name in _RUNNER_NAMES[home].split()
+        },
+        **dict.fromkeys(("Function", "Invocation", "function", "invocation"), "_runner.api"),
+        "Context": "_runner.handler",
+        "Final": "_runner.base",
+        "Progress": "_runner.map_children",
+    }
+    globals()["__all__"] = sorted(_RUNNER_HOMES)  # The client takes long to load.
 
 
 class _Constructor:
-    """Forwards to the class of the same name in skep.app."""
+    """Forwards to the class Sandbox of skep.app."""
 
-    def __init__(self, owner: str, name: str) -> None:
-        self.owner, self.name = owner, name
+    def __init__(self, name: str) -> None:
+        self.name = name
 
     def __get__(self, *_: object) -> object:
-        return getattr(getattr(importlib.import_module("skep.app"), self.owner), self.name)
+        return getattr(importlib.import_module("skep.app").Sandbox, self.name)
 
 
 def _has_module(name: str) -> bool:
     """Of skep/app, a node has only the codec of values, without an __init__.py."""
-    return name.isidentifier() and getattr(importlib.util.find_spec(f"skep.{name}"), "origin", None) is not None
+    if not name.isidentifier() or name.startswith("__"):
+        return False
+    return getattr(importlib.util.find_spec(f"skep.{name}"), "origin", None) is not None
 
 
-def _find(name: str) -> object:
-    if name in _HOMES and not (name == "Sandbox" and _IN_RUNNER and _has_module("app")):
-        found = getattr(importlib.import_module(_HOMES[name]), name)
-        for each in _CONSTRUCTORS.get(name, ()):
-            setattr(found, each, _Constructor(name, each))
-    elif not name.startswith("__") and _has_module(name):
-        found = importlib.import_module(f"skep.{name}")
-    elif not name.startswith("_") and _has_module("app"):
-        found = getattr(importlib.import_module("skep.app"), name)
-    elif name.startswith("_") and not name.startswith("__") and not _IN_RUNNER:
-        return getattr(importlib.import_module("skep._client"), name)  # It may be a variable, so it is not kept.
-    else:
-        raise AttributeError(f"module 'skep' has no attribute {name!r}")
-    globals()[name] = found
-    return found
+def _load(name: str) -> object:
+    if name in _RUNNER_HOMES:
+        return getattr(importlib.import_module(f"skep_runner.{_RUNNER_HOMES[name]}"), name)
+    # In a function of release 0.2.0, only the application's library has Sandbox.create.
+    is_of_library = name == "Sandbox" and _IN_RUNNER and _has_module("app")
+    if name in _CLIENT_NAMES and not is_of_library:
+        found = getattr(importlib.import_module("skep._client"), name)
+        for each in ("create", "from_id", "from_name", "list") if name == "Sandbox" else ():
+            setattr(found, each, _Constructor(each))
+        return found
+    if _has_module(name):
+        return importlib.import_module(f"skep.{name}")
+    if not name.startswith("_") and _has_module("app"):
+        return getattr(importlib.import_module("skep.app"), name)
+    raise AttributeError(f"module 'skep' has no attribute {name!r}")
+
+
+def _library_names() -> list[str]:
+    if not _has_module("app"):
+        return []
+    homes: dict[str, str] = importlib.import_module("skep.app")._HOMES
+    return ["exception", *" ".join(homes.values()).split()]
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})
+    special = [name for name in globals() if name.startswith("__")]
+    return sorted({*special, *_CLIENT_NAMES, *_library_names()})
 
 
 if TYPE_CHECKING:
-    from ._client import *  # noqa: F403
-    from .app.application import App as App  # noqa: F401
-    from .app.classes import Cls as Cls, parameter as parameter  # noqa: F401
-    from .app.dictionary import Dict as Dict  # noqa: F401
-    from .app.function import FunctionCall as FunctionCall  # noqa: F401
-    from .app.image import Image as Image  # noqa: F401
-    from .app.local_files import FilePatternMatcher as FilePatternMatcher  # noqa: F401
-    from .app.marks import (  # noqa: F401
-        asgi_app as asgi_app, batched as batched, concurrent as concurrent, enter as enter, exit as exit, fastapi_endpoint as fastapi_endpoint,
-        method as method, web_endpoint as web_endpoint, web_server as web_server, wsgi_app as wsgi_app,
+    from . import exception as exception
+    from ._client import (
+        AsyncMap as AsyncMap,
+        AsyncStream as AsyncStream,
+        Busy as Busy,
+        Canceled as Canceled,
+        Client as Client,
+        Command as Command,
+        Completed as Completed,
+        Context as Context,
+        Crashed as Crashed,
+        Denied as Denied,
+        Duration as Duration,
+        Error as Error,
+        Failed as Failed,
+        File as File,
+        Final as Final,
+        Function as Function,
+        Gone as Gone,
+        Held as Held,
+        Invalid as Invalid,
+        Invocation as Invocation,
+        Map as Map,
+        NotEnded as NotEnded,
+        Notice as Notice,
+        Output as Output,
+        Process as Process,
+        Progress as Progress,
+        Response as Response,
+        Sandbox as Sandbox,
+        SandboxInfo as SandboxInfo,
+        Saved as Saved,
+        Stream as Stream,
+        Timeout as Timeout,
+        Trace as Trace,
+        Unknown as Unknown,
+        Unreachable as Unreachable,
+        __version__ as __version__,
+        attach as attach,
+        function as function,
+        invocation as invocation,
     )
-    from .app.options import Cron as Cron, Period as Period, Retries as Retries  # noqa: F401
-    from .app.output import enable_output as enable_output  # noqa: F401
-    from .app.place import is_local as is_local, scheduled_time as scheduled_time  # noqa: F401
-    from .app.secret import Secret as Secret  # noqa: F401
-    from .app.volume import Volume as Volume  # noqa: F401
-    from . import exception as exception  # noqa: F401
-    from ._client import Command as Command, Duration as Duration, Output as Output, Trace as Trace, __version__ as __version__  # noqa: F401
+    from .app.application import App as App
+    from .app.classes import Cls as Cls, parameter as parameter
+    from .app.dictionary import Dict as Dict
+    from .app.function import FunctionCall as FunctionCall
+    from .app.image import Image as Image
+    from .app.local_files import FilePatternMatcher as FilePatternMatcher
+    from .app.marks import (
+        asgi_app as asgi_app,
+        batched as batched,
+        concurrent as concurrent,
+        enter as enter,
+        exit as exit,
+        fastapi_endpoint as fastapi_endpoint,
+        method as method,
+        web_endpoint as web_endpoint,
+        web_server as web_server,
+        wsgi_app as wsgi_app,
+    )
+    from .app.options import Cron as Cron, Period as Period, Retries as Retries
+    from .app.output import enable_output as enable_output
+    from .app.place import is_local as is_local, scheduled_time as scheduled_time
+    from .app.secret import Secret as Secret
+    from .app.volume import Volume as Volume
 else:
-    __getattr__ = _find
+
+    def __getattr__(name: str) -> object:
+        found = globals()[name] = _load(name)
+        return found

@@ -680,34 +680,38 @@ def h(_):
         return {name for name in dir(value) if name[0] != "_" and callable(inspect.getattr_static(value, name))}
     lacking = [method for name in skep.__all__ for method in public(getattr(client, name)) - public(getattr(skep, name))]
     lacking += set(client.Context.__annotations__) - set(dir(skep.Context))
-    return sorted(set(client.__all__) ^ set(skep.__all__)), lacking, client.Failed is skep.Failed
+    return sorted({name for name in client.__all__ if name[0] != '_'} ^ set(skep.__all__)), lacking, client.Failed is skep.Failed
 """)
         of_client, lacking, same_errors = self.answers(None)[0]
-        self.assertEqual(of_client, ["Client", "Completed", "Held", "Notice", "Process", "Sandbox", "SandboxInfo", "Saved", "attach"])
-        self.assertEqual([name for name in lacking if not re.search("sandbox|hold|save", name)], [])
+        self.assertEqual(of_client, ["Client", "Command", "Completed", "Duration", "Held", "Notice", "Output", "Process", "Sandbox", "SandboxInfo",
+                                     "Saved", "Trace", "attach"])
+        self.assertEqual([name for name in lacking if not re.search("sandbox|hold|saved", name)], [])
         self.assertTrue(same_errors)
 
     def test_an_installed_client_wins_only_with_an_address_and_own_files_always_win(self):
         code = "def h(_):\n    return skep.Function.__module__"
         installed, own = self.copy("clients", "site-packages"), self.copy("clients", "src")
-        for environ, module in (({"PYTHONPATH": installed}, "skep_runner.api"), ({"PYTHONPATH": installed, "SKEP_URL": "https://skep.test"}, "skep._client"),
-                                ({"PYTHONPATH": own}, "skep._client")):
+        for environ, module in (({"PYTHONPATH": installed}, "skep_runner._runner.api"),
+                                ({"PYTHONPATH": installed, "SKEP_URL": "https://skep.test"}, "skep._caller.function"),
+                                ({"PYTHONPATH": own}, "skep._caller.function")):
             self.start(code, **environ)
             self.assertEqual(self.answers(None), [module])
 
     def test_other_names_come_from_the_library_of_the_revision(self):
         library = os.path.dirname(self.copy("clients/skep/_cli", "app"))
         with open(f"{library}/app/__init__.py", "w", encoding="utf-8") as file:
-            file.write("App = Sandbox = 1\nclass Function:\n    from_name = 2")
-        self.start(f"skep.__path__.insert(0, {library!r})\ndef h(_):\n    return skep.App, skep.Sandbox, skep.Function.from_name")
+            file.write("App = Sandbox = 1")
+        with open(f"{library}/app/function.py", "w", encoding="utf-8") as file:
+            file.write("class Function:\n    def from_name(*_, **__): return 2")
+        self.start(f"skep.__path__.insert(0, {library!r})\ndef h(_):\n    return skep.App, skep.Sandbox, skep.Function.from_name('a', 'f')")
         self.assertEqual(self.answers(None), [[1, 1, 2]])
 
     def test_an_upgrade_does_not_reach_a_running_runner(self):
         files = self.copy(".", "runners")
         self.runner = f"{files}/skep_runner.py"
-        self.start("def h(_):\n    return {skep.function('f').name}")
+        self.start("def h(_):\n    return {skep.function('f').name, skep.Map.__name__, skep.Stream.__name__}")
         shutil.rmtree(files)
-        self.assertEqual(self.answers(None), [["f"]])
+        self.assertEqual(self.answers(None), [["Map", "Stream", "f"]])
 
 
 if __name__ == "__main__":

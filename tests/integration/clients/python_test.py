@@ -153,7 +153,7 @@ class Calls(Case):
     def test_a_connection_is_dropped_before_the_server_would(self) -> None:
         f = self.function()
         f.call()
-        with patch("skep._client._IDLE_S", 0):
+        with patch("skep._client.connection.IDLE_S", 0):
             f.call()
         self.assertEqual(self.facts["connections"], 2)
 
@@ -167,7 +167,7 @@ class Calls(Case):
         hang = self.function("hang")
         hang.spawn()  # The connection is open before the timeout starts.
         job = self.function("mute").spawn(1)
-        with patch("skep._client._ANSWER_S", 3600):
+        with patch("skep._client.connection.ANSWER_S", 3600):
             self.raised(skep.Unknown, hang.call, timeout=0.05)
             for timeout in (0, 0.05):
                 self.assertIn("is not known", str(self.raised(skep.NotEnded, job.result, timeout)))
@@ -206,7 +206,7 @@ class Calls(Case):
 
     def test_a_wait_for_a_result_gets_less_grace_than_a_call(self) -> None:
         job, f = self.function().spawn(1), self.function()
-        with patch("skep._client._Deadline", wraps=skep._Deadline) as deadline:
+        with patch("skep._client.session.Deadline", wraps=skep._client.connection.Deadline) as deadline:
             for action, timeout, grace in [(job.result, 60, 0.2), (job.result, 0.25, 0.75), (job.result, 0, 1), (f.call, 60, 1)]:
                 with contextlib.suppress(skep.NotEnded):
                     action(timeout=timeout)
@@ -362,7 +362,7 @@ class Settings(Case):
         self.addCleanup(refusing.stop)
         self.addCleanup(silent.close)
         for proxy in (f"127.0.0.1:{self.closed_port()}", refusing.address, f"127.0.0.1:{silent.getsockname()[1]}"):
-            with patch.dict(os.environ, HTTPS_PROXY=proxy), patch("skep._client._OPTIONAL_PROXY_S", 0.05):
+            with patch.dict(os.environ, HTTPS_PROXY=proxy), patch("skep._client.session.OPTIONAL_PROXY_S", 0.05):
                 self.assertEqual(self.function(patience=0).call(1), 1)
         self.raised(skep.Invalid, self.function(proxy=refusing.address).call, 1)
 
@@ -410,7 +410,7 @@ class Settings(Case):
 
     def test_a_server_that_was_never_reached_is_not_waited_for_long(self) -> None:
         f = self.function(url=f"https://127.0.0.1:{self.closed_port()}", patience="1d")
-        with patch("skep._client._RECONNECT_S", 0.05):
+        with patch("skep._client.session.RECONNECT_S", 0.05):
             self.raised(skep.Unreachable, f.call)
             self.raised(skep.Unreachable, f.spawn)
 
@@ -684,12 +684,12 @@ class Pool(Case):
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
-            assert not (skep._pool.admitted or skep._pool.queues or skep._pool.held or skep._pool.connecting)""")
+            assert not (skep._client.pool._pool.admitted or skep._client.pool._pool.queues or skep._client.pool._pool.held or skep._client.pool._pool.connecting)""")
 
     def test_a_forked_child_starts_with_an_empty_pool(self) -> None:
         self.run_with_files(64, """
             calls = [asyncio.ensure_future(skep.function("hang.fork").acall()) for _ in range(100)]
             await asyncio.sleep(0)
             if os.fork() == 0:
-                os._exit(skep._pool.admitted + len(skep._pool.queues))
-            assert os.wait()[1] == 0 and skep._pool.queues and calls""")
+                os._exit(skep._client.pool._pool.admitted + len(skep._client.pool._pool.queues))
+            assert os.wait()[1] == 0 and skep._client.pool._pool.queues and calls""")

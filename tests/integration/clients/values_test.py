@@ -27,7 +27,7 @@ from unittest import mock
 
 import numpy
 import skep
-from skep._runner import encoding
+from skep._caller import encoding
 from skep.app import dictionary, place, sandbox_files, value_plain, values
 from skep.app.aio import BLOCKING, complete
 from skep.app.value_format import DEPTH_MAX, ERROR_BYTES_MAX

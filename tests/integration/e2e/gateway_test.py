@@ -257,7 +257,7 @@ class DataPathTest(GatewayCase):
         self.assertEqual(json.load(self.ask("POST", "/echo", bytes(4 << 20)))["size"], 4 << 20)
         self.refused(self.ask("POST", "/echo", Authorization="Bearer skep_" + "0" * 64, **{"Content-Length": 1 << 30}), 401, "token")
         body = os.urandom(20 << 20)
-        for name, code in ("digest", DIGEST), ("older", f"import skep_runner.main\nskep_runner.main.FEATURES = 7\n{DIGEST}"):
+        for name, code in ("digest", DIGEST), ("older", f"import skep_runner._runner.main\nskep_runner._runner.main.FEATURES = 7\n{DIGEST}"):
             self.cluster.deploy_python(name, code, web="{}", resources="{cpu: 100m}")
         wait_for(lambda: self.status("older") == 200, "the functions are routed")
         self.refused(self.ask("POST", "/", body, host="older"), 413, "more than 4 MiB, which needs a newer runner")

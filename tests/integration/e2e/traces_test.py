@@ -45,7 +45,7 @@ class Traces(RoutesCase):
             self.fails(USAGE, command, "seer", "--traceparent", PARENT.upper(), says="--traceparent: expected 00-")
 
     def test_a_runner_without_the_feature_gets_the_call_without_its_context(self):
-        self.cluster.deploy_python("older", f"import skep_runner.main\nskep_runner.main.FEATURES = 3\n{CODE}")
+        self.cluster.deploy_python("older", f"import skep_runner._runner.main\nskep_runner._runner.main.FEATURES = 3\n{CODE}")
         self.assertEqual(self.skep("call", "older", "--traceparent", PARENT), {})
 
     def test_the_api_takes_the_headers_and_shows_the_trace_id(self):

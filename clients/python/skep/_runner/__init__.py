@@ -1,4 +1,4 @@
-"""The Python runner. agent/runners/python/skep_runner.py imports this package under the name skep_runner, and calls main.main.
+"""The Python runner. agent/runners/python/skep_runner.py imports this package as skep_runner._runner, and calls main.main.
 
 A handler is a function of one payload, or of a payload and a context:
 
@@ -10,7 +10,7 @@ The payload is the input decoded from JSON (None when it is empty), in UTF-8, wi
 or without, or in UTF-16; or the input's bytes when it is not JSON; always bytes when the parameter is
 annotated with `bytes`. A second parameter without a default, or any parameter called `context`, gets
 the Context. bytes, bytearray and memoryview results are the output as they are; everything else is
-encoded as JSON (signature.py and encoding.py have the rules). An exception makes the invocation fail
+encoded as JSON (signature.py and _caller/encoding.py have the rules). An exception makes the invocation fail
 with its type, its message and the lines of the function's own code; the traceback goes to the log. After
 a skep.Final no further attempt is made:
 
@@ -26,7 +26,7 @@ A web function's handler may also be a WSGI or ASGI application: web.py.
 
 The manifest's `arguments` and `batch` change how it is called: named.py and batch.py.
 
-`import skep` also calls other functions: api.py.
+`import skep` also calls other functions: api.py, over transport.py.
 
 The handler's module may define hooks around a memory snapshot, plain functions without parameters:
 

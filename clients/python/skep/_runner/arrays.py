@@ -33,8 +33,3 @@ def result_of(data: bytes, value: object) -> tuple[object, Exception | None]:
         return dumps(value, "result") if is_input(data) and not base.is_readable(value) else value, None
     except Exception as error:
         return None, error
-
-
-def output_of(data: bytes) -> list[object]:
-    """The value of a callee's output, or nothing if that is no message."""
-    return [value_plain.loads(data)] if value_plain.is_message(data) else []

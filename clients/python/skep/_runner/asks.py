@@ -12,14 +12,15 @@ import struct
 import threading
 import time
 
-from . import base, errors, lazy
+from .._caller import errors
+from . import base, lazy
 from .handler import Context
 
 if base.TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterator
+    from collections.abc import Callable, Iterator
     from typing import Any
 
-    from .base import Frame, T
+    from .base import Frame
     from .runner import Runner
 
 CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT, _, CREDIT, INPUT = range(1, 13)
@@ -39,6 +40,9 @@ READ_S = 0.1  # another thread may take the frame that a reading thread waits fo
 LOOP_S = 0.02  # after which a thread reads in place of the event loop, which may be waiting for that thread
 POOL_MODULES = ("concurrent.futures.thread", "multiprocessing.pool")  # Their threads work for whoever submits.
 SNAPSHOT_TEXT = "an instance that prepares a memory snapshot cannot call functions; call on first use"
+# By wire number (common/status.h).
+CODES = ("OK INVALID NOT_FOUND EXISTS LIMIT DENIED UNAVAILABLE TIMEOUT CANCELED UNKNOWN IO NOMEM CORRUPT NOT_LEADER FAILED CRASHED "
+         "UNSUPPORTED CONFLICT INTERNAL").split()
 
 numbers = itertools.count(1)
 sent: dict[int, Request] = {}  # by id
@@ -86,6 +90,10 @@ def drop_abandoned() -> None:
             abandoned.popleft().drop()
     except IndexError:
         pass
+
+
+def code_name(number: int) -> str:
+    return CODES[number] if number < len(CODES) else "INTERNAL"
 
 
 def id_text(high: int, low: int) -> str | None:
@@ -225,7 +233,7 @@ class Answer:
         end = len(data) - output_bytes
         self.failure_output = bytes(data[end:])
         high, low, self.state, self.flags, result = ANSWER_HEAD.unpack_from(data)
-        self.code, self.result_code = errors.code_name(status), errors.code_name(result)
+        self.code, self.result_code = code_name(status), code_name(result)
         self.invocation, self.data, self.retry_after = id_text(high, low), data[ANSWER_HEAD.size:end], retry_ms / 1000 or None
 
     def error(self, kind: type[errors.Error], code: str) -> errors.Error:
@@ -447,14 +455,6 @@ class Looping:
 
 
 How = type[Blocking] | type[Looping]
-
-
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
-    try:
-        coroutine.send(None)
-    except StopIteration as stop:
-        return stop.value  # type: ignore[no-any-return]
-    raise RuntimeError("a blocking wait was suspended")
 
 
 async def wait_any(how: How, requests: list[Request], until: float = math.inf) -> None:

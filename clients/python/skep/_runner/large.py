@@ -12,7 +12,9 @@ import os
 import struct
 import threading
 
-from . import asks, base, errors, lazy
+from .._caller import errors
+from .._caller.waiting import run
+from . import asks, base, lazy
 
 if base.TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,7 +31,7 @@ getting = threading.BoundedSemaphore(2)  # The agent queues only a few parts for
 
 
 def answer_of(request: asks.Request) -> asks.Answer:
-    return asks.run(asks.answer_of(asks.Blocking, request))
+    return run(asks.answer_of(asks.Blocking, request))
 
 
 def start(thread: threading.Thread) -> None:

@@ -7,8 +7,8 @@ import importlib.util
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from . import (  # noqa: F401
-        arrays, asks, async_runner, batch, borrowed, children, current, encoding, failure, files, imports, inputs, items, large, layer, loop, named,
-        signature, snapshot, stream, threads, timeout, variables, web, web_asgi, web_plain, web_socket, web_upload, web_wsgi,
+        api, arrays, asks, async_runner, batch, borrowed, children, current, encoding, failure, files, imports, inputs, items, large, layer, loop,
+        map_children, named, signature, snapshot, stream, threads, timeout, variables, web, web_asgi, web_plain, web_socket, web_upload, web_wsgi,
     )
 else:
     def __getattr__(name: str) -> object:

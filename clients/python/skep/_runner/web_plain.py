@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from .._caller.results import Response
 from . import base, lazy, web_http as http
-from .files import Response, pieces_of, reader_of
+from .files import pieces_of, reader_of
 
 if base.TYPE_CHECKING:
     from collections.abc import AsyncIterator

@@ -9,7 +9,7 @@ import runpy
 import sys
 
 runpy.run_path(sys.argv[1])
-reseed = importlib.import_module("skep_runner.snapshot_reseed")
+reseed = importlib.import_module("skep_runner._runner.snapshot_reseed")
 reseed.watch()
 sys.path.insert(0, os.path.dirname(__file__))
 

@@ -1,1 +1,0 @@
-skep/_client.py

@@ -1,0 +1,109 @@
+"""Forwards a local port to a sandbox."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import math
+import selectors
+import socket
+import ssl
+import threading
+import time
+from typing import TYPE_CHECKING
+
+from .._caller.errors import Error, Invalid, Unreachable
+from .._caller.waiting import run
+from .connection import Deadline
+from .limits import GRACE_S, SHORT_WAIT_S
+from .waiting import BLOCKING, Waiter
+
+if TYPE_CHECKING:
+    from .client import Client
+
+FORWARDED_MAX = 256  # connections to a forwarded port; more wait
+
+
+class Forwarder:
+    """Joins each connection to a local port with one to skep-web, which checks the link of each
+    request. Each has a thread.
+    """
+
+    def __init__(self, client: Client) -> None:
+        self.client, self.places = client, threading.Semaphore(FORWARDED_MAX)
+        self.listener = socket.create_server(("127.0.0.1", 0), backlog=socket.SOMAXCONN)
+        self.port = self.listener.getsockname()[1]
+        threading.Thread(target=self.accept, name="skep-forward", daemon=True).start()
+
+    def close(self) -> None:
+        with self.listener, contextlib.suppress(OSError):
+            # On Linux, closing alone does not end an accept.
+            self.listener.shutdown(socket.SHUT_RDWR)
+
+    @staticmethod
+    async def connect(client: Client, waiter: Waiter) -> socket.socket:
+        with contextlib.ExitStack() as undo:
+            try:
+                connection = await client._reach(waiter, Deadline(math.inf, GRACE_S))
+                undo.enter_context(connection.sock)
+                await connection.send(
+                    f"GET {client._base}/forward HTTP/1.1\r\n{client._headers}"
+                    "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n".encode()
+                )
+                head = await connection.line(b"\r\n\r\n")
+            except (OSError, ValueError) as error:
+                raise Unreachable(f"{client.url}: {error}") from None
+            if not head.startswith("HTTP/1.1 101"):
+                raise Invalid(
+                    f"{client.url} forwards no port; a proxy in front of it must pass WebSockets"
+                )
+            undo.pop_all()
+        return connection.sock
+
+    def accept(self) -> None:
+        while self.listener.fileno() >= 0:
+            self.places.acquire()
+            try:
+                threading.Thread(
+                    target=self.serve,
+                    args=(self.listener.accept()[0],),
+                    name="skep-forward",
+                    daemon=True,
+                ).start()
+            except (OSError, RuntimeError):
+                self.places.release()
+                time.sleep(SHORT_WAIT_S)
+
+    def serve(self, local: socket.socket) -> None:
+        with (
+            local,
+            contextlib.suppress(OSError, Error),
+            run(self.connect(self.client, BLOCKING)) as remote,
+        ):
+            local.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            local.setblocking(False)
+            unsent = {local: b"", remote: b""}
+            while self.step(unsent):
+                pass
+        self.places.release()
+
+    @staticmethod
+    def step(unsent: dict[socket.socket, bytes]) -> bool:
+        """Moves bytes in both directions, or waits until it can. False: one side has closed."""
+        waits, moved = dict.fromkeys(unsent, 0), False
+        for source, sink in itertools.permutations(unsent):
+            try:
+                unsent[sink] = unsent[sink] or source.recv(1 << 16)
+                if not unsent[sink]:
+                    return False
+                unsent[sink], moved = unsent[sink][sink.send(unsent[sink]) :], True
+            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                waits[sink if unsent[sink] else source] |= (
+                    selectors.EVENT_WRITE if unsent[sink] else selectors.EVENT_READ
+                )
+        if not moved:
+            with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+                for sock in filter(waits.get, waits):
+                    selector.register(sock, waits[sock])
+                selector.select()
+        return True
