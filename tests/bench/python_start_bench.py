@@ -12,6 +12,7 @@ app: the median CPU time of a trivial function of an App, and of a plain handler
 """
 
 import argparse
+import json
 import os
 import statistics
 import sys
@@ -90,7 +91,7 @@ def measure_app(build: str, runs: int) -> bool:
         dev.deploy_python("plain", HANDLER)
         for _ in range(runs):
             dev.skep("function", "restart", "plain")
-            handler_ms.append(first_call_ms(dev.call_json("plain")))
+            handler_ms.append(first_call_ms(json.loads(dev.call("plain"))))
             dev.skep("function", "restart", "bench-trivial")
             answer = benchlib.run([sys.executable, "-B", "-c", CALL_APP], env=dev.environ)
             app_ms.append(first_call_ms([float(word) for word in answer.split()]))

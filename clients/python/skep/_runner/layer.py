@@ -6,10 +6,11 @@ import importlib
 import os
 import site
 import sys
+import types
 
 import skep_site
 
-from . import base
+from . import base, lazy
 
 PYTHON = f"{skep_site.LAYER}/bin/python3"
 RUNNING = "%d.%d" % sys.version_info[:2]
@@ -23,12 +24,17 @@ def built_version() -> str:
         return RUNNING
 
 
+def replace_isolation_flag(subprocess: types.ModuleType) -> None:
+    flags = subprocess._args_from_interpreter_flags
+    subprocess._args_from_interpreter_flags = lambda: ["-s" if flag == "-I" else flag for flag in flags()]  # type: ignore[attr-defined]
+
+
 def pass_on_variables() -> None:
     """Libraries start their helper processes with this interpreter's flags, and -I would keep PYTHONPATH from them."""
-    import subprocess
-
-    flags = subprocess._args_from_interpreter_flags  # type: ignore[attr-defined]
-    subprocess._args_from_interpreter_flags = lambda: ["-s" if flag == "-I" else flag for flag in flags()]  # type: ignore[attr-defined]
+    if "subprocess" in sys.modules:
+        replace_isolation_flag(sys.modules["subprocess"])
+    else:  # Importing it would slow every start.
+        lazy.imports.Finder("subprocess", replace_isolation_flag)
 
 
 def mismatch(built: str, compiled: list[str]) -> str:
