@@ -47,6 +47,7 @@ skep_library(skep_cli
     build/step_files.c
     build/step_images.c
     build/step_layer.c
+    build/step_lock.c
     build/step_sandbox.c
     commands/login_gateway.c
     commands/restore_advice.c

@@ -3,6 +3,8 @@
 #include "cli/build/manifest_steps.h"
 
 #include "cli/build/dockerfile.h"
+#include "cli/build/driver.h"
+#include "cli/build/step_lock.h"
 #include "cli/common/programs.h"
 #include "cli/deploy/deployment.h"
 #include "common/manifest/root.h"
@@ -205,24 +207,57 @@ static struct status volumes_add(struct step_writer *w, const struct step_spec *
     return status_ok();
 }
 
-static struct status run_add(struct step_writer *w, const char *where, const struct step_spec *s)
+/* The command gets the step's directory, mounts and devices. */
+static struct status command_make(struct step_writer *w, const char *where,
+                                  const struct step_spec *s, struct words command, struct step *out)
 {
-    const struct image_spec lasting = w->list.config;
     const int first_line = (int)strcspn(s->run, "\n");
-    struct words command = {0};
-    TRY(configure(w, where, s));
-    WORDS_ADD(&w->build, &command, "/bin/sh", "-ec", s->run);
     struct step step = step_writer_command(w, where, command);
     step.text = build_text(&w->build, "RUN %.*s%s", first_line, s->run,
                            strlen(s->run + first_line) > 1 ? " ..." : "");
-    step.workdir = s->code && s->workdir[0] == '\0'
-                       ? spec_code_folder(&w->planning.deployment->spec)
-                       : step.workdir;
+    if (s->code && s->workdir[0] == '\0') {
+        step.workdir = spec_code_folder(&w->planning.deployment->spec);
+    }
     step.packages = !s->before_packages;
     step.gpu = s->gpu;
     step.force = s->force;
     TRY(volumes_add(w, s, &step));
     mounts_add(w, s, &step);
+    *out = step;
+    return status_ok();
+}
+
+/* Builds the list so far, since `resolve` runs on its image. That also happens if the lock file
+ * holds, so that the layers are the same in both cases. */
+static struct status lock_get(struct step_writer *w, const char *where, const struct step_spec *s,
+                              const char **lock)
+{
+    const struct image_spec *image;
+    struct words command = {0};
+    struct step resolver;
+    TRY(driver_build(&w->planning, &w->list, &image));
+    step_writer_begin(w, image);
+    TRY(configure(w, where, s));
+    WORDS_ADD(&w->build, &command, "/bin/sh", "-ec", s->resolve);
+    TRY(command_make(w, where, s, command, &resolver));
+    TRY(step_lock_get(w, s, image, &resolver, lock));
+    step_writer_begin(w, image);
+    return status_ok();
+}
+
+static struct status run_add(struct step_writer *w, const char *where, const struct step_spec *s)
+{
+    struct words command = {0};
+    struct step step;
+    WORDS_ADD(&w->build, &command, "/bin/sh", "-ec", s->run);
+    if (s->lock[0] != '\0') {
+        const char *lock;
+        TRY(lock_get(w, where, s, &lock));
+        WORDS_ADD(&w->build, &command, "sh", lock);
+    }
+    const struct image_spec lasting = w->list.config;
+    TRY(configure(w, where, s));
+    TRY(command_make(w, where, s, command, &step));
     step_writer_add(w, step);
     w->list.config = lasting;
     return status_ok();

@@ -19,13 +19,23 @@ static const char *current_lock(struct build *b)
     return e->lock_is_stale != NULL && e->lock_is_stale(b, lock) ? NULL : lock;
 }
 
-static struct status own_read(struct build *b)
+struct status lock_file_header(struct build *b, struct bytes inputs, const char **out)
 {
     struct digest digest;
-    char hex[DIGEST_STRING_BYTES], *text = NULL;
-    TRY(digest_of(&(struct bytes){b->inputs.data, b->inputs.size}, 1, &digest));
+    char hex[DIGEST_STRING_BYTES];
+    TRY(digest_of(&inputs, 1, &digest));
     digest_format(&digest, hex);
-    b->header = b->ecosystem->tool_locks ? "" : build_text(b, LOCK_TITLE "# inputs: %s\n", hex);
+    *out = build_text(b, LOCK_TITLE "# inputs: %s\n", hex);
+    return status_ok();
+}
+
+static struct status own_read(struct build *b)
+{
+    char *text = NULL;
+    b->header = "";
+    if (!b->ecosystem->tool_locks) {
+        TRY(lock_file_header(b, bytes_of(b->inputs.data, b->inputs.size), &b->header));
+    }
     const struct status read = build_read(b, b->lock_name, &text);
     b->on_disk = text;
     return read.code == STATUS_NOT_FOUND ? status_ok() : read;

@@ -67,6 +67,16 @@ static struct status source_check(const char *text, struct errmsg *msg)
                : line_check(text, msg);
 }
 
+/* A remote deploy hands back only files with this ending. */
+static struct status lock_check(const char *text, struct errmsg *msg)
+{
+    const char *ending = strrchr(text, '.');
+    if (ending == NULL || strcmp(ending, ".lock") != 0) {
+        return status_fail(msg, STATUS_INVALID, "must end in .lock");
+    }
+    return source_check(text, msg);
+}
+
 static struct status cache_check(const char *text, struct errmsg *msg)
 {
     return text[0] != '/' || text[strspn(text, "/.")] == '\0' || leads_up(text)
@@ -153,6 +163,12 @@ const struct manifest_key build_keys_of_step[] = {
     {SWITCH("before_packages", before_packages),
      .help = "With `run`: runs before the package layers are built, and without them."},
     {SWITCH("force", force), .help = "With `run`: runs at each deploy."},
+    {TEXT("lock", lock), .bytes_max = PATH_BYTES_MAX, .check = lock_check,
+     .flags = KEY_FIELD_OPTIONAL,
+     .help = "With `run` and `resolve`: a lock file, whose text `run` gets as `$1`."},
+    {TEXT("resolve", resolve), .bytes_max = MANIFEST_STEP_BYTES_MAX,
+     .flags = KEY_SENSITIVE | KEY_FIELD_OPTIONAL,
+     .help = "Commands that print the text of `lock`, if that file is missing or out of date."},
     {TEXT("copy", copy), .bytes_max = PATH_BYTES_MAX, .check = source_check,
      .help = "File, directory or pattern to copy into the image."},
     {TEXT("to", to), .bytes_max = PATH_BYTES_MAX, .check = line_check,
@@ -206,6 +222,8 @@ static struct status step_rules(const struct manifest_checker *c, const struct s
         {"code", s->code, false, "run"},
         {"before_packages", s->before_packages, false, "run"},
         {"force", s->force, false, "run"},
+        {"lock", is_set(s->lock), false, "run"},
+        {"resolve", is_set(s->resolve), false, "run"},
         {"to", is_set(s->to), false, "copy"},
         {"exclude", s->exclude_count > 0, false, "copy"},
         {"mode", is_set(s->mode), false, "copy"},
@@ -229,6 +247,9 @@ static struct status step_rules(const struct manifest_checker *c, const struct s
     }
     if (is_set(s->copy) && !is_set(s->to)) {
         return status_fail(c->msg, STATUS_INVALID, "copy needs the key to, a path in the image");
+    }
+    if (is_set(s->lock) != is_set(s->resolve)) {
+        return status_fail(c->msg, STATUS_INVALID, "needs both lock and resolve, or neither");
     }
     return any ? status_ok() : status_fail(c->msg, STATUS_INVALID, "is empty");
 }

@@ -88,6 +88,28 @@ class Steps(StepCase):
         self.assertEqual(self.build(folder), [])
         self.assertNotEqual(self.shell("edit", "cat /stamp"), stamp)
 
+    def test_a_steps_lock_file_is_resolved_once(self) -> None:
+        def write(resolve: str) -> None:
+            step = {"run": 'printf %s "$1" >/pins', "lock": "tools.lock", "resolve": resolve, "env": {"WORD": "own"}}
+            write_files(folder, {"skep.yaml": f"name: locks\nimage: ./Dockerfile\ncommand: [sh]\nbuild: {{steps: [{json.dumps(step)}]}}\n"})
+
+        folder = self.app("locks", "RUN echo built >/first\n")
+        write("cat /first; echo $WORD; head -c 8 /dev/urandom | od -x")
+        self.fails(FAILED, "deploy", folder, "--locked", says="tools.lock is missing")
+        self.assertEqual((self.build(folder, "--plan"), (folder / "tools.lock").exists()), ([4], False))
+        self.build(folder)
+        revision, pins = self.revision, self.shell("locks", "cat /pins")
+        self.assertTrue(pins.startswith("built\nown\n") and pins in (folder / "tools.lock").read_text(), pins)
+        for args in ["--locked"], ["--remote"]:
+            self.assertEqual((self.build(folder, *args), self.revision), ([], revision))
+        for resolve, args, says in (("echo new", ["--locked"], "tools.lock is out of date"), ("exit 3", [], "resolving tools.lock failed with exit code 3"),
+                                    ("yes | head -c 32769", [], "more than 32 KiB")):
+            write(resolve)
+            self.fails(FAILED, "deploy", folder, *args, says=says)
+        write("yes | head -c 32768")
+        self.build(folder, "--remote")
+        self.assertEqual((self.shell("locks", "wc -c </pins"), (folder / "tools.lock").read_text()[-4:]), ("32768", "y\ny\n"))
+
     def test_a_failed_step_names_its_line_and_changes_nothing(self) -> None:
         self.build(self.app("fails", "RUN echo old > /age\n"))
         self.fails(FAILED, "deploy", self.app("fails", "RUN echo new > /age\nRUN printf last-$((6 * 7)); exit 3\n"),
