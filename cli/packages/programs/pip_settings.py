@@ -15,7 +15,7 @@ from urllib.parse import unquote, urlsplit
 
 ALIASES = {"-i": "index-url", "pypi-url": "index-url", "-f": "find-links", "default-timeout": "timeout"}
 LISTS = ("extra-index-url", "find-links", "trusted-host", "no-binary", "only-binary", "constraint")
-SWITCHES = ("no-index", "pre", "require-hashes")
+SWITCHES = ("no-index", "pre", "require-hashes", "no-build")
 VARIABLES = {"client-cert": ["SSL_CLIENT_CERT"], "proxy": ["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"]}
 NUMBERS = {"timeout": "UV_HTTP_TIMEOUT", "retries": "UV_HTTP_RETRIES"}
 

@@ -299,9 +299,12 @@ class Installer:
         # A repeated --index-url would drop the extra indexes.
         self.configure(self.plan["options"] + [line for line in self.plan["lock"] if is_option(line) and line not in self.plan["options"]])
         lines = [self.with_secrets(for_uv(line)) for line in self.plan["lock"] if not is_option(line)]
+        words = ["--no-deps", "--target", self.plan["target"]]
+        if self.settings.is_on("no-build"):  # Unlike --only-binary, it does not make the resolution choose older versions.
+            words.append("--no-build")
         for local in (False, True):  # uv would reuse its build of a directory after an edit.
             some = [line for line in lines if is_directory(line) == local]
-            if not self.install_lines(some, "--no-deps", "--target", self.plan["target"], *["--reinstall"] * local):
+            if not self.install_lines(some, *words, *["--reinstall"] * local):
                 return False
         if self.plan["foreign"]:
             self.foreign_check()
