@@ -8,6 +8,7 @@ import io
 import json
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -18,7 +19,7 @@ from unittest import mock
 import mock_api
 import skep
 from skep._cli import entry_options
-from skep.app import cluster, deploy_tool, handlers, local_files, manifest, output, place, values
+from skep.app import cluster, deploy_tool, handlers, library_files, local_files, manifest, output, place, values
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -62,7 +63,7 @@ class Case(unittest.TestCase):
         return self.functions(f"{before}@app.function({options})\ndef f(): pass\n")["my-app-f"]
 
     def files(self, folder):
-        return {path.relative_to(self.stage / folder).as_posix(): path.read_text() for path in (self.stage / folder).rglob("*") if path.is_file()}
+        return {path.relative_to(self.stage / folder).as_posix(): path.read_text("latin-1") for path in (self.stage / folder).rglob("*") if path.is_file()}
 
 
 class Images(Case):
@@ -138,6 +139,137 @@ class Images(Case):
         self.assertEqual(steps(unused=2), first)
         for name in ("default", "attribute", "field"):
             self.assertNotEqual(steps(**{name: 2}), first, name)
+
+
+class ImagePlans(Case):
+    BASE = 'Image.debian_slim("3.11")'
+
+    def image(self, steps, more=""):
+        return self.keys(f"image={self.BASE}{steps}, {more}")
+
+    def explained(self):
+        self.plan.explain()
+        return self.notes.getvalue()
+
+    def steps_with(self, keys, text):
+        return [step for step in keys.get("build", {}).get("steps", ()) if text in json.dumps(step)]
+
+    def test_no_comment_docstring_or_route_changes_the_root(self):
+        for text in ("# its /cart page; pip install x", '"""See /cart."""', 'def g():\n    "Serves /cart."', "x = lambda a, b: a /b",
+                     'def g(web):\n    @web.get("/cart")\n    def h(): pass', 'g = lambda web: web.add_api_route(path="/cart")',
+                     'g = lambda url: (url + "/cart", f"{url}/cart")', 'g = lambda path: path in ("/cart", "/pay") or path.startswith("/api")',
+                     'g = lambda: APIRouter(prefix="/v1", docs_url="/docs")', 'PAGE = \'<a href="/cart">x</a>\'', 'OUT = "/tmp/out"'):
+            self.assertNotIn("image", self.keys("", text + "\n"), text)
+
+    def test_the_line_that_needs_a_writable_root_is_named(self):
+        for text, found in (('OUT = "/results"', "/results"), ('g = lambda n: f"cp {n} /data/{n}"', "/data/"), ('OUT = b"/raw"', "/raw"),
+                            ('OUT = {}.get("OUT", "/default")', "/default"), ('RUN = ["pip", "install", "six"]', "pip install"),
+                            ('g = lambda web: web.mount("/static", open("/assets"))', "/assets"), ('RUN = "apt-get " + "update"', "apt-get")):
+            self.assertEqual(self.keys("", f"# /first\n{text}\n")["image"][:5], "skep:", text)
+            self.assertRegex(self.explained(), f"program.py:3: f runs on skep:.*, because this line names {found}\n$")
+
+    def test_a_dict_is_mounted_if_code_has_it(self):
+        self.write({"site-packages/stores.py": "import skep; JOBS = skep.Dict.from_name('jobs')"})
+        sys.path.append(str(self.folder / "site-packages"))
+        self.addCleanup(sys.modules.pop, "stores", None)
+        for text, is_mounted in (("from skep import Dict as Store", True), ("def g():\n    from skep import Dict as Store", True),
+                                 ("import skep as s\ndef g(): s.Dict.from_name('a')", True), ("def g(jobs: 'skep.Dict'): pass", True),
+                                 ("from stores import JOBS", True), ("# skep.Dict\nHELP = 'use skep.Dict'", False), ("from typing import Dict", False)):
+            self.assertEqual("volumes" in self.keys("", text + "\n"), is_mounted, text)
+
+    def test_lock_files_keep_the_names_of_earlier_releases(self):
+        self.assertEqual(self.image('.pip_install("six").env({"A": "b"})')["packages"], {"python": "pip-394f2de40b6a.txt"})
+
+    def test_debian_packages_precede_layers_of_wheels(self):
+        keys = self.image('.env({"A": "b"}).apt_install("jq").pip_install("six")')
+        self.assertEqual((self.stage / keys["packages"]["python"]).read_text(), "six\n--no-build\n")
+        self.assertEqual([step.get("before_packages") for step in self.steps_with(keys, '"run"')], ["yes"] * 4)
+        self.assertRegex(json.dumps(keys["build"]["steps"]), '"A": "b".*jq')
+        self.assertIn("program.py:2: the Python packages become shared layers", self.explained())
+
+    def test_steps_replace_layers_that_have_failed(self):
+        layered = self.image('.apt_install("libpq-dev").pip_install("psycopg2")')
+        self.assertTrue(self.plan.give_up_layers())
+        second = manifest.Plan("My App", self.stage)
+        second.failed_layers = self.plan.failed_layers
+        second.add(sys.modules["program"].app)
+        keys = deploy_tool.manifest_of(second.functions)["functions"]["my-app-f"]
+        self.assertEqual(keys["build"]["steps"][:-1], layered["build"]["steps"])
+        self.assertFalse("packages" in keys or second.give_up_layers())
+
+        self.write({f"program.skep-locks/{keys['build']['steps'][-1]['lock']}": ""})
+        self.assertEqual(self.image('.apt_install("libpq-dev").pip_install("psycopg2")')["build"], keys["build"])
+
+    def test_layers_with_a_lock_file_have_not_failed(self):
+        keys = self.image('.apt_install("jq").pip_install("six")')
+        (self.stage / keys["packages"]["python"]).with_suffix(".lock").touch()
+        self.assertFalse(self.plan.give_up_layers())
+
+    def test_each_step_that_installs_has_a_lock_file_of_its_inputs(self):
+        def locks(first="a", second="b", last="true"):
+            keys = self.image(f'.pip_install("{first}").run_commands("true").pip_install("{second}").run_commands("{last}")')
+            self.plan.require_locks()
+            return [step["lock"] for step in self.steps_with(keys, '"lock"')]
+
+        one, two = locks()
+        self.assertEqual(locks(last="false"), [one, two])
+        self.assertEqual([name in (one, two) for name in locks(second="c") + locks(first="c")], [True, False, False, False])
+        self.assertIn("program.py:2: build steps install the Python packages into the image, because this line runs commands", self.explained())
+
+    def test_packages_without_a_lock_say_why_and_fail_locked(self):
+        self.write({"pyproject.toml": ""})
+        for steps, why in (('.pip_install("-e", "/src")', "a path in the image"), ('.pip_install("a", force_build=True)', "force_build="),
+                           ('.apt_install("git").pip_install("git+https://example.com/a")', "without a commit"), (".uv_sync()", "uv.lock")):
+            self.assertEqual(self.steps_with(self.image(steps), '"lock"'), [])
+            self.assertRegex(self.explained(), f"program.py:2: these packages are not locked, because .*{why}")
+            self.assertRaisesRegex(skep.Invalid, f"program.py:2: --locked: .*{why}", self.plan.require_locks)
+
+    def test_an_older_cluster_gets_steps_without_locks(self):
+        del self.offers["read_only_steps"]
+        keys = self.image('.apt_install("jq").pip_install("six")')
+        self.assertEqual((keys.get("packages"), self.steps_with(keys, '"lock"')), (None, []))
+        self.assertRaisesRegex(skep.Invalid, "not finalized", self.plan.require_locks)
+
+    def test_a_function_that_runs_pip_and_a_sandbox_can_replace_packages(self):
+        for body, has_layers in (('os.system("pip install six==1")', False), ('run([python, "-m", "pip", "install", name])', False), ("run(UPGRADE)", False),
+                                 ('print("Please pip install six")', True), ("pass  # pip install six", True)):
+            found = self.functions(f'UPGRADE = "uv pip install six"\n@app.function(image={self.BASE}.pip_install("six"))\ndef f():\n    {body}\n')
+            self.assertEqual("packages" in found["my-app-f"], has_layers, body)
+        image = skep.Image.debian_slim("3.11").pip_install("six")
+        for self.plan.keeps_layers in (False, True):
+            keys = self.plan.sandbox_keys(image, None, None, None, None, None, None, False)
+            self.assertEqual(("packages" in keys, self.plan.can_keep_layers()), (self.plan.keeps_layers, not self.plan.keeps_layers))
+
+    def test_a_gpu_brings_a_compiler_and_a_command_brings_uv(self):
+        for steps, more, wanted in (('.pip_install("six")', "", []), ('.pip_install("six")', 'gpu="any"', ["build-essential"]),
+                                    ('.run_commands("true")', "", ["/opt/uv/bin"]), ('.run_commands("make")', "", ["build-essential", "/opt/uv/bin"])):
+            keys = self.image(steps, more)
+            self.assertEqual([tool for tool in ("build-essential", "/opt/uv/bin") if self.steps_with(keys, tool)], wanted, (steps, more))
+
+
+class Bytecode(Case):
+    def bytecode(self):
+        return {path.relative_to(self.stage): path.read_bytes() for path in self.stage.rglob("*.pyc")}
+
+    def test_it_is_the_same_in_each_deploy_and_only_for_the_instances_python(self):
+        self.offers["python"] = library_files.OWN_PYTHON
+        self.keys("")
+        first = self.bytecode()
+        self.assertEqual(len(first), len(list((self.stage / "_skep_library").rglob("*.py"))))
+        shutil.rmtree(self.folder / "cache")
+        self.keys("")
+        self.assertEqual(self.bytecode(), first)
+        self.offers["python"] = "3.99"
+        self.keys("")
+        self.assertEqual(self.bytecode(), {})
+
+    def test_the_start_program_loads_it_and_otherwise_the_sources(self):
+        for pythons, expected in (([library_files.OWN_PYTHON], "KeyError: 'files'"), ([], "ZeroDivisionError")):
+            stage = pathlib.Path(tempfile.mkdtemp(dir=self.folder))
+            library_files.put(stage, pythons)
+            (stage / "_skep_library/skep/app/instance.py").write_text("1 / 0")
+            done = subprocess.run([sys.executable, "-IB", stage / library_files.START], capture_output=True, text=True, timeout=60, check=False)
+            self.assertIn(expected, done.stderr)
 
 
 class LocalFiles(Case):

@@ -30,6 +30,19 @@ class Images(python_apps_test.AppCase):
         program.write_text(program.read_text().replace("FACTOR = 2", "FACTOR = 3"))
         self.assertEqual(self.table()[0], "63")
 
+    def test_packages_are_locked_in_layers_and_in_steps(self):
+        self.assertNotEqual(self.skep("deploy", "packages.py", "--plan", "--locked", check=False).returncode, 0)
+        first = self.skep("run", "packages.py", timeout=BUILD_SECONDS)
+        self.assertIn("PASS\n", first.stdout)
+        self.assertIn("because the layers have failed", first.stderr)
+        locks = {path: path.read_text() for path in (self.folder / "packages.skep-locks").iterdir()}
+        self.assertEqual(sorted(re.findall(r"(?m)^(\w+)==", "".join(locks.values()))), ["idna", "pylibacl", "six"])
+        again = self.skep("deploy", "packages.py", "--locked", timeout=BUILD_SECONDS)
+        self.assertNotRegex(again.stderr, "resolving|done in")
+        lock = next(path for path, text in locks.items() if "six==" in text)
+        lock.write_text(re.sub("six==.*", "six==1.15.0", locks[lock]))
+        self.assertEqual(self.skep("run", "packages.py::replace", timeout=BUILD_SECONDS).stdout, "1.15.0 1.14.0\n")
+
     def test_endpoints_share_an_instance_with_methods(self):
         self.assertIn("PASS\n", self.skep("run", "endpoints.py", timeout=BUILD_SECONDS).stdout)
         self.assertEqual(len(list((self.folder / "endpoints.skep-locks").glob("pip-*.lock"))), 1)

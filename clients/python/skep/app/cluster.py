@@ -100,6 +100,11 @@ def has_read_only_steps() -> bool:
     return bool(offers().get("read_only_steps"))  # Older schedulers lack the field.
 
 
+def has_step_locks() -> bool:
+    """They came with the same cluster version as read-only volumes of steps."""
+    return has_read_only_steps()
+
+
 def has_gvisor() -> bool:
     return bool(offers()["gvisor"])
 

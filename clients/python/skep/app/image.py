@@ -1,11 +1,15 @@
-"""An image is a list of steps. Nothing reads a file here, because each instance imports the program again. image_keys.py gives the steps their meaning."""
+"""An Image, which is a list of steps.
+
+Nothing reads a file here, because each instance imports the program again. image_plan.py decides
+how the steps are built.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NoReturn, TypedDict, Union
+from typing import TYPE_CHECKING, Any, NoReturn, Union
 
 import skep
 
@@ -15,155 +19,520 @@ from .refused import Refused
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from typing_extensions import Unpack
-
     from .secret import Secret
     from .volume import Volume
 
 Words = Union[str, Sequence[str]]
 FilePath = Union[str, "os.PathLike[str]"]
 Ignore = Union[Sequence[str], Callable[["Path"], bool]]
+FAILED_IMPORTS: list[tuple[Image, Exception]] = []
 _LOG_IN = "use from_registry, after a login with skopeo or docker"
 _CACHED = "state the image's steps again; they are cached"
-FAILED_IMPORTS: list[tuple[Image, Exception]] = []
-
-
-class BuildOptions(TypedDict, total=False):
-    env: Mapping[str, str | None] | None
-    secrets: Collection[Secret] | None
-    volumes: Mapping[Any, Volume] | None
-    gpu: str | None
-    force_build: bool
-
-
-class PipOptions(BuildOptions, total=False):
-    find_links: str | None
-    index_url: str | None
-    extra_index_url: str | None
-    pre: bool
-    extra_options: str
 
 
 class Step:
+    """One call of an Image's method. `at` is its file and line."""
+
     def __init__(self, kind: str, value: Any, options: dict[str, Any]) -> None:
-        self.kind, self.value, self.options, self.at = kind, value, options, place.caller()
+        self.kind = kind
+        self.value = value
+        self.options = options
+        self.at = place.caller()
 
 
 def _flat(what: str, words: Iterable[Words]) -> list[str]:
-    flat = [each for word in words for each in (word if isinstance(word, (list, tuple)) else [word])]
+    flat: list[str] = []
+    for word in words:
+        flat.extend(word if isinstance(word, (list, tuple)) else [word])  # type: ignore[list-item]
     for each in flat:
         if not isinstance(each, str):
-            raise skep.Invalid(f"{place.caller()}: {what} takes strings or lists of strings, and not a {type(each).__name__}")
+            raise skep.Invalid(
+                f"{place.caller()}: {what} takes strings or lists of strings, "
+                f"and not a {type(each).__name__}"
+            )
     return flat
 
 
-def _given(what: str, options: Mapping[str, Any], known: type) -> dict[str, Any]:
-    place.refuse_keywords(what, {key: value for key, value in options.items() if key not in known.__annotations__})
+def _given(**options: object) -> dict[str, Any]:
+    """The options that ask for something."""
     return {key: value for key, value in options.items() if value}
 
 
 class Image:
+    """The packages, files and variables that a function or a sandbox runs with.
+
+    Start from a base, such as `Image.debian_slim()`. Each method returns a new image with one more
+    step. A deploy builds the image, reuses every step that has not changed, and says how it
+    installs the Python packages.
+
+    Example:
+        image = (
+            skep.Image.debian_slim("3.13")
+            .apt_install("ffmpeg")
+            .pip_install("numpy", "soundfile>=0.12")
+            .add_local_dir("samples", "/root/samples")
+        )
+        app = skep.App("audio", image=image)
+    """
+
     def __init__(self, steps: tuple[Step, ...]) -> None:
         self.steps = steps
 
     def _with(self, kind: str, value: Any, **options: Any) -> Image:
         return Image((*self.steps, Step(kind, value, options)))
 
+    # ---- Bases ----
+
     @staticmethod
-    def debian_slim(python_version: str | None = None, force_build: bool = False, **rest: None) -> Image:
-        """Debian with Python, by default in the version that runs this program."""
+    def debian_slim(
+        python_version: str | None = None, force_build: bool = False, **rest: None
+    ) -> Image:
+        """Starts from Debian with Python and pip.
+
+        Args:
+            python_version: Such as "3.13". The default is the version that runs this program.
+            force_build: Builds all steps again at each deploy.
+        """
         place.refuse_keywords("debian_slim", rest)
         return Image(())._with("debian", None, python=python_version, force_build=force_build)
 
     @staticmethod
-    def micromamba(python_version: str | None = None, force_build: bool = False, **rest: None) -> Image:
-        """The same with the Python of conda-forge."""
+    def micromamba(
+        python_version: str | None = None, force_build: bool = False, **rest: None
+    ) -> Image:
+        """Starts from Debian with the Python of conda-forge, for `micromamba_install`.
+
+        The arguments are those of `debian_slim`.
+        """
         place.refuse_keywords("micromamba", rest)
         return Image.debian_slim(python_version, force_build)._with("conda", [])
 
     @staticmethod
-    def from_registry(tag: str, secret: None = None, *, add_python: str | None = None, setup_dockerfile_commands: Sequence[str] = (),
-                      force_build: bool = False, **rest: None) -> Image:
+    def from_registry(
+        tag: str,
+        secret: None = None,
+        *,
+        add_python: str | None = None,
+        setup_dockerfile_commands: Sequence[str] = (),
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Starts from an image of a container registry. Its entry point does not run.
+
+        Args:
+            tag: Such as "python:3.13-slim". A lock file records the image's digest.
+            secret: Not supported. Log in with skopeo or docker instead.
+            add_python: A version of Python to add, for an image that has none.
+            setup_dockerfile_commands: Dockerfile instructions that run before the other steps.
+            force_build: Builds all steps again at each deploy.
+        """
         if secret is not None:
-            place.refuse("secret= in from_registry", "log in with skopeo or docker, or pass --build-env DOCKER_AUTH_CONFIG")
+            place.refuse(
+                "secret= in from_registry",
+                "log in with skopeo or docker, or pass --build-env DOCKER_AUTH_CONFIG",
+            )
         place.refuse_keywords("from_registry", rest)
         image = Image(())._with("registry", tag, python=add_python, force_build=force_build)
-        return image.dockerfile_commands(list(setup_dockerfile_commands)) if setup_dockerfile_commands else image
+        if not setup_dockerfile_commands:
+            return image
+        return image.dockerfile_commands(list(setup_dockerfile_commands))
 
     @staticmethod
-    def from_dockerfile(path: FilePath, *, context_dir: FilePath | None = None, ignore: Ignore | None = None, build_args: Mapping[str, str] | None = None,
-                        add_python: str | None = None, force_build: bool = False, **rest: None) -> Image:
+    def from_dockerfile(
+        path: FilePath,
+        *,
+        context_dir: FilePath | None = None,
+        ignore: Ignore | None = None,
+        build_args: Mapping[str, str] | None = None,
+        add_python: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Starts from the last stage of a Dockerfile, which the cluster builds.
+
+        Args:
+            path: The Dockerfile.
+            context_dir: Where COPY finds its files. The default is the working directory.
+            ignore: The files of the context to leave out. The default is its .dockerignore.
+            build_args: Values for the ARG instructions.
+            add_python: A version of Python to add, for an image that has none.
+            force_build: Builds all steps again at each deploy.
+        """
         place.refuse_keywords("from_dockerfile", rest)
-        return Image(())._with("dockerfile", os.path.abspath(path), context=os.path.abspath(context_dir or "."), ignore=ignore, args=dict(build_args or {}),
-                               python=add_python, force_build=force_build)
+        return Image(())._with(
+            "dockerfile",
+            os.path.abspath(path),
+            context=os.path.abspath(context_dir or "."),
+            ignore=ignore,
+            args=dict(build_args or {}),
+            python=add_python,
+            force_build=force_build,
+        )
 
-    def _pip(self, what: str, packages: list[str], files: Iterable[FilePath], options: Mapping[str, Any], **more: Any) -> Image:
-        return self._with("pip", packages, files=[os.path.abspath(path) for path in files], **more, **_given(what, options, PipOptions))
+    # ---- Packages ----
 
-    def pip_install(self, *packages: Words, **options: Unpack[PipOptions]) -> Image:
-        return self._pip("pip_install", _flat("pip_install", packages), (), options)
+    def pip_install(
+        self,
+        *packages: Words,
+        find_links: str | None = None,
+        index_url: str | None = None,
+        extra_index_url: str | None = None,
+        pre: bool = False,
+        extra_options: str = "",
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        gpu: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Installs Python packages. The first deploy writes their versions to a lock file.
 
-    def uv_pip_install(self, *packages: Words, requirements: Sequence[FilePath] | None = None, **options: Unpack[PipOptions]) -> Image:
-        return self._pip("uv_pip_install", _flat("uv_pip_install", packages), requirements or (), options, uv=True)
+        Args:
+            packages: Requirements such as "numpy" or "pandas>=2", or lists of them.
+            find_links: A page with links to packages.
+            index_url: An index to use instead of PyPI.
+            extra_index_url: An index to use beside PyPI.
+            pre: Allows pre-releases.
+            extra_options: More options for pip, such as "--no-build-isolation".
+            env, secrets, volumes, gpu, force_build: As in `run_commands`.
+        """
+        place.refuse_keywords("pip_install", rest)
+        options = _given(
+            find_links=find_links,
+            index_url=index_url,
+            extra_index_url=extra_index_url,
+            pre=pre,
+            extra_options=extra_options,
+            env=env,
+            secrets=secrets,
+            volumes=volumes,
+            gpu=gpu,
+            force_build=force_build,
+        )
+        return self._with("pip", _flat("pip_install", packages), files=[], **options)
 
-    def pip_install_from_requirements(self, requirements_txt: FilePath, **options: Unpack[PipOptions]) -> Image:
-        return self._pip("pip_install_from_requirements", [], [requirements_txt], options)
+    def uv_pip_install(
+        self,
+        *packages: Words,
+        requirements: Sequence[FilePath] | None = None,
+        find_links: str | None = None,
+        index_url: str | None = None,
+        extra_index_url: str | None = None,
+        pre: bool = False,
+        extra_options: str = "",
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        gpu: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Installs Python packages, as `pip_install` does.
 
-    def pip_install_from_pyproject(self, pyproject_toml: FilePath, optional_dependencies: Sequence[str] = (), **options: Unpack[PipOptions]) -> Image:
-        """Installs the project's dependencies, and not the project."""
-        return self._pip("pip_install_from_pyproject", [], (), options, pyproject=os.path.abspath(pyproject_toml), extras=list(optional_dependencies))
+        Args:
+            requirements: Local files with more requirements.
+            extra_options: More options for `uv pip install`.
+        """
+        place.refuse_keywords("uv_pip_install", rest)
+        options = _given(
+            find_links=find_links,
+            index_url=index_url,
+            extra_index_url=extra_index_url,
+            pre=pre,
+            extra_options=extra_options,
+            env=env,
+            secrets=secrets,
+            volumes=volumes,
+            gpu=gpu,
+            force_build=force_build,
+        )
+        files = [os.path.abspath(path) for path in requirements or ()]
+        return self._with("pip", _flat("uv_pip_install", packages), files=files, uv=True, **options)
 
-    def uv_sync(self, uv_project_dir: FilePath = "./", *, groups: Sequence[str] | None = None, extras: Sequence[str] | None = None, frozen: bool = True,
-                extra_options: str = "", **options: Unpack[BuildOptions]) -> Image:
-        """The same, in the versions of its uv.lock."""
-        return self._with("uv_sync", os.path.abspath(uv_project_dir), groups=list(groups or ()), extras=list(extras or ()), frozen=frozen,
-                          extra_options=extra_options, **_given("uv_sync", options, BuildOptions))
+    def pip_install_from_requirements(
+        self,
+        requirements_txt: FilePath,
+        *,
+        find_links: str | None = None,
+        index_url: str | None = None,
+        extra_index_url: str | None = None,
+        pre: bool = False,
+        extra_options: str = "",
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        gpu: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Installs the packages of a local requirements file, and of the files that it includes.
 
-    def micromamba_install(self, *packages: Words, channels: Sequence[str] = (), force_build: bool = False, **rest: None) -> Image:
+        The keywords are those of `pip_install`.
+        """
+        place.refuse_keywords("pip_install_from_requirements", rest)
+        options = _given(
+            find_links=find_links,
+            index_url=index_url,
+            extra_index_url=extra_index_url,
+            pre=pre,
+            extra_options=extra_options,
+            env=env,
+            secrets=secrets,
+            volumes=volumes,
+            gpu=gpu,
+            force_build=force_build,
+        )
+        return self._with("pip", [], files=[os.path.abspath(requirements_txt)], **options)
+
+    def pip_install_from_pyproject(
+        self,
+        pyproject_toml: FilePath,
+        optional_dependencies: Sequence[str] = (),
+        *,
+        find_links: str | None = None,
+        index_url: str | None = None,
+        extra_index_url: str | None = None,
+        pre: bool = False,
+        extra_options: str = "",
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        gpu: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Installs the dependencies of a local pyproject.toml, but not the project itself.
+
+        `optional_dependencies` names extras to add. The keywords are those of `pip_install`.
+        """
+        place.refuse_keywords("pip_install_from_pyproject", rest)
+        options = _given(
+            find_links=find_links,
+            index_url=index_url,
+            extra_index_url=extra_index_url,
+            pre=pre,
+            extra_options=extra_options,
+            env=env,
+            secrets=secrets,
+            volumes=volumes,
+            gpu=gpu,
+            force_build=force_build,
+        )
+        return self._with(
+            "pip",
+            [],
+            files=[],
+            pyproject=os.path.abspath(pyproject_toml),
+            extras=list(optional_dependencies),
+            **options,
+        )
+
+    def uv_sync(
+        self,
+        uv_project_dir: FilePath = "./",
+        *,
+        groups: Sequence[str] | None = None,
+        extras: Sequence[str] | None = None,
+        frozen: bool = True,
+        extra_options: str = "",
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        gpu: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Installs the dependencies of a local uv project, but not the project itself.
+
+        Args:
+            uv_project_dir: The directory with pyproject.toml and uv.lock.
+            groups: Dependency groups to add.
+            extras: Optional dependencies to add.
+            frozen: Takes the versions of uv.lock as they are.
+            extra_options: More options for `uv export`.
+            env, secrets, volumes, gpu, force_build: As in `run_commands`.
+        """
+        place.refuse_keywords("uv_sync", rest)
+        options = _given(
+            env=env, secrets=secrets, volumes=volumes, gpu=gpu, force_build=force_build
+        )
+        return self._with(
+            "uv_sync",
+            os.path.abspath(uv_project_dir),
+            groups=list(groups or ()),
+            extras=list(extras or ()),
+            frozen=frozen,
+            extra_options=extra_options,
+            **options,
+        )
+
+    def micromamba_install(
+        self,
+        *packages: Words,
+        channels: Sequence[str] = (),
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Installs conda packages, from `channels` and then from conda-forge.
+
+        All conda packages of an image form one read-only layer with a lock file, whatever the
+        order of the steps. `force_build` builds all steps again at each deploy.
+        """
         place.refuse_keywords("micromamba_install", rest)
-        return self._with("conda", _flat("micromamba_install", packages), channels=list(channels), force_build=force_build)
+        names = _flat("micromamba_install", packages)
+        return self._with("conda", names, channels=list(channels), force_build=force_build)
 
-    def apt_install(self, *packages: Words, **options: Unpack[BuildOptions]) -> Image:
-        return self._with("apt", _flat("apt_install", packages), **_given("apt_install", options, BuildOptions))
+    def apt_install(
+        self,
+        *packages: Words,
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        gpu: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Installs Debian packages, such as "ffmpeg", and the packages that they recommend.
 
-    def run_commands(self, *commands: Words, **options: Unpack[BuildOptions]) -> Image:
-        return self._with("commands", _flat("run_commands", commands), **_given("run_commands", options, BuildOptions))
+        They have no lock file. The keywords are those of `run_commands`.
+        """
+        place.refuse_keywords("apt_install", rest)
+        options = _given(
+            env=env, secrets=secrets, volumes=volumes, gpu=gpu, force_build=force_build
+        )
+        return self._with("apt", _flat("apt_install", packages), **options)
 
-    def run_function(self, raw_f: Callable[..., Any], *, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None, timeout: int = 3600,
-                     cpu: float | None = None, memory: int | None = None, **options: Unpack[BuildOptions]) -> Image:
-        """Runs a top-level function as a build step. The step runs again when that function, what it uses, or its arguments change."""
+    # ---- Commands ----
+
+    def run_commands(
+        self,
+        *commands: Words,
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        gpu: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Runs each shell command as a build step. The files that it writes join the image.
+
+        Args:
+            commands: Command lines, or lists of them.
+            env: Variables for these commands alone.
+            secrets: Secrets whose variables the commands get. They are not stored in the image.
+            volumes: Volumes to mount, by their paths.
+            gpu: If set, the commands get their function's GPUs, or else any one GPU.
+            force_build: Runs the commands again at each deploy.
+        """
+        place.refuse_keywords("run_commands", rest)
+        options = _given(
+            env=env, secrets=secrets, volumes=volumes, gpu=gpu, force_build=force_build
+        )
+        return self._with("commands", _flat("run_commands", commands), **options)
+
+    def run_function(
+        self,
+        raw_f: Callable[..., Any],
+        *,
+        args: Sequence[Any] = (),
+        kwargs: Mapping[str, Any] | None = None,
+        timeout: int = 3600,
+        cpu: float | None = None,
+        memory: int | None = None,
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        gpu: str | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Calls a Python function as a build step, for example to download a model.
+
+        The step runs again when that function, what it uses from its module, or its arguments
+        change.
+
+        Args:
+            raw_f: A function at the top level of a file.
+            args, kwargs: Its arguments.
+            timeout: Seconds after which the step fails.
+            cpu, memory: No effect. A step uses all idle CPUs, and the memory of its function.
+            env, secrets, volumes, gpu, force_build: As in `run_commands`.
+        """
+        place.refuse_keywords("run_function", rest)
         raw = raw_f.get_raw_f() if hasattr(raw_f, "get_raw_f") else raw_f
         if "<" in getattr(raw, "__qualname__", "<"):
-            place.refuse("a lambda or an inner function in run_function", "define it at the top level of a file")
+            place.refuse(
+                "a lambda or an inner function in run_function",
+                "define it at the top level of a file",
+            )
         if cpu or memory:
-            place.note(f"{place.caller()}: a build step uses all idle CPUs, and the memory of its function, whatever cpu= and memory= say")
-        return self._with("function", raw, args=list(args), kwargs=dict(kwargs or {}), timeout=timeout, **_given("run_function", options, BuildOptions))
+            place.note(
+                f"{place.caller()}: a build step uses all idle CPUs, and the memory of its "
+                "function, whatever cpu= and memory= say"
+            )
+        options = _given(
+            env=env, secrets=secrets, volumes=volumes, gpu=gpu, force_build=force_build
+        )
+        return self._with(
+            "function", raw, args=list(args), kwargs=dict(kwargs or {}), timeout=timeout, **options
+        )
 
-    def dockerfile_commands(self, *dockerfile_commands: Words, context_files: Mapping[str, FilePath] | None = None, context_dir: FilePath | None = None,
-                            ignore: Ignore | None = None, force_build: bool = False, **rest: None) -> Image:
+    def dockerfile_commands(
+        self,
+        *dockerfile_commands: Words,
+        context_files: Mapping[str, FilePath] | None = None,
+        context_dir: FilePath | None = None,
+        ignore: Ignore | None = None,
+        force_build: bool = False,
+        **rest: None,
+    ) -> Image:
+        """Runs Dockerfile instructions other than FROM.
+
+        Args:
+            dockerfile_commands: Lines of a Dockerfile, or lists of them.
+            context_files: More local files for COPY, by their names in the context.
+            context_dir: Where COPY finds its files. The default is the working directory.
+            ignore: The files of the context to leave out. The default is its .dockerignore.
+            force_build: Runs the instructions again at each deploy.
+        """
         place.refuse_keywords("dockerfile_commands", rest)
-        files = {name: os.path.abspath(path) for name, path in (context_files or {}).items()}
-        return self._with("instructions", "\n".join(_flat("dockerfile_commands", dockerfile_commands)), context=os.path.abspath(context_dir or "."),
-                          ignore=ignore, files=files, force_build=force_build)
+        return self._with(
+            "instructions",
+            "\n".join(_flat("dockerfile_commands", dockerfile_commands)),
+            context=os.path.abspath(context_dir or "."),
+            ignore=ignore,
+            files={name: os.path.abspath(path) for name, path in (context_files or {}).items()},
+            force_build=force_build,
+        )
+
+    # ---- Settings ----
 
     def env(self, vars: Mapping[str, str]) -> Image:
+        """Sets variables for later steps and for the function. A value can use `$NAME`."""
         for name, value in vars.items():
             if not isinstance(value, str):
                 raise skep.Invalid(f"{place.caller()}: the value of {name} is not a string")
         return self._with("env", dict(vars))
 
     def workdir(self, path: FilePath) -> Image:
+        """Sets the working directory of later steps, and of the function instead of /root."""
         return self._with("workdir", place.remote_path(path))
 
     def shell(self, shell_commands: Sequence[str]) -> Image:
-        """The program that runs later commands, such as ["/bin/bash", "-c"]."""
+        """Sets the program that runs later commands, such as ["/bin/bash", "-c"]."""
         return self._with("shell", list(shell_commands))
 
     def entrypoint(self, entrypoint_commands: Sequence[str]) -> Image:
-        """Skep runs no entry point around a function, so only the empty list is true."""
+        """Accepts only an empty list, since Skep runs no entry point around a function."""
         if entrypoint_commands:
-            place.refuse("an entry point around a function", "set its variables with env, and run its commands in @skep.enter()")
+            place.refuse(
+                "an entry point around a function",
+                "set its variables with env, and run its commands in @skep.enter()",
+            )
         return self
+
+    # ---- Local files ----
 
     def _files(self, local_path: FilePath, remote_path: FilePath, **options: Any) -> Image:
         remote = os.fspath(remote_path).replace(os.sep, "/")
@@ -171,35 +540,79 @@ class Image:
             remote += os.path.basename(local_path)
         if not remote.startswith("/"):
             raise skep.Invalid(f"{place.caller()}: the remote path {remote} is not absolute")
-        return self._with("files", os.path.abspath(os.path.expanduser(local_path)), remote=remote, **options)
+        local = os.path.abspath(os.path.expanduser(local_path))
+        return self._with("files", local, remote=remote, **options)
 
-    def add_local_file(self, local_path: FilePath, remote_path: FilePath, *, copy: bool = False, **rest: None) -> Image:
-        """With `copy`, the file becomes part of the image. Otherwise an edit of the file repeats no build step."""
+    def add_local_file(
+        self, local_path: FilePath, remote_path: FilePath, *, copy: bool = False, **rest: None
+    ) -> Image:
+        """Adds a file of this machine.
+
+        Args:
+            local_path: The file.
+            remote_path: Its absolute path in the image. With a final "/", its directory.
+            copy: Copies the file in a build step, so that later steps see it. Otherwise an
+                instance gets the file when it starts, and an edit repeats no build step.
+        """
         place.refuse_keywords("add_local_file", rest)
         return self._files(local_path, remote_path, is_dir=False, copy=copy, ignore=())
 
-    def add_local_dir(self, local_path: FilePath, remote_path: FilePath, *, copy: bool = False, ignore: Ignore = (), **rest: None) -> Image:
-        """`ignore` has patterns as in .dockerignore, or is a function of the relative path."""
+    def add_local_dir(
+        self,
+        local_path: FilePath,
+        remote_path: FilePath,
+        *,
+        copy: bool = False,
+        ignore: Ignore = (),
+        **rest: None,
+    ) -> Image:
+        """Adds the files below a directory of this machine, except .git, .venv and caches.
+
+        Args:
+            local_path: The directory.
+            remote_path: Its absolute path in the image.
+            copy: As in `add_local_file`.
+            ignore: Patterns as in .dockerignore, or a function that gets each relative path and
+                returns whether to leave it out.
+        """
         place.refuse_keywords("add_local_dir", rest)
         return self._files(local_path, remote_path, is_dir=True, copy=copy, ignore=ignore)
 
-    def add_local_python_source(self, *modules: str, copy: bool = False, ignore: Ignore | None = None, **rest: None) -> Image:
-        """Modules or packages that this program can import. By default, only their .py files."""
+    def add_local_python_source(
+        self, *modules: str, copy: bool = False, ignore: Ignore | None = None, **rest: None
+    ) -> Image:
+        """Adds modules or packages that this program can import, below /root.
+
+        Args:
+            modules: Their names, as in `import`.
+            copy: As in `add_local_file`.
+            ignore: As in `add_local_dir`. By default, only the .py files are added.
+        """
         place.refuse_keywords("add_local_python_source", rest)
         return self._with("modules", list(modules), copy=copy, ignore=ignore)
 
+    # ---- Helpers ----
+
     def pipe(self, func: Callable[..., Image], *args: Any, **kwargs: Any) -> Image:
+        """Returns `func(self, *args, **kwargs)`, so that your own steps fit into a chain."""
         return func(self, *args, **kwargs)
 
     @contextlib.contextmanager
     def imports(self) -> Iterator[None]:
-        """Imports in this block may fail, except in the instances that have this image."""
+        """Lets the imports of a block fail, except in the instances that have this image.
+
+        Example:
+            with image.imports():
+                import torch
+        """
         try:
             yield
         except Exception as error:
             if not isinstance(error, ImportError):
                 place.note(f"a block of image.imports() has raised {error!r} on this machine")
             FAILED_IMPORTS.append((self, error))
+
+    # ---- What Skep lacks ----
 
     from_aws_ecr = Refused(_LOG_IN)
     from_gcp_artifact_registry = Refused(_LOG_IN)
@@ -209,10 +622,16 @@ class Image:
     build = Refused("an image is built when a function or a sandbox first needs it")
 
     def cmd(self, *_: object) -> NoReturn:
+        """Not supported. Pass the command to `Sandbox.create`."""
         place.refuse("Image.cmd", "pass the command to Sandbox.create")
 
     def poetry_install_from_file(self, *_: object, **__: object) -> NoReturn:
-        place.refuse("poetry_install_from_file", "use pip_install_from_requirements with the output of poetry export")
+        """Not supported. Use `pip_install_from_requirements` with the output of `poetry export`."""
+        place.refuse(
+            "poetry_install_from_file",
+            "use pip_install_from_requirements with the output of poetry export",
+        )
 
     def pip_install_private_repos(self, *_: object, **__: object) -> NoReturn:
+        """Not supported. Use `run_commands` with `secrets=`."""
         place.refuse("pip_install_private_repos", "use run_commands with secrets=")

@@ -1,4 +1,4 @@
-"""The Python packages of an image: as requirements for a package layer, or as commands that install them one step after the other."""
+"""The Python packages of an image: as requirements for a layer, or as commands of build steps."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,17 +14,51 @@ import skep
 
 from .image import Step
 
-UV = "/opt/uv/bin/uv"
+UV_FOLDER = "/opt/uv/bin"
 PYTHON = '"$(command -v python || command -v python3)"'
+_UV = f"{UV_FOLDER}/uv"
 # uv reads neither pip's variables nor the system's certificates by default.
-_UV_SETTINGS = (f'export UV_SYSTEM_CERTS=1 UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1 UV_BREAK_SYSTEM_PACKAGES=1 UV_PYTHON={PYTHON}; '
-                'index=${PIP_INDEX_URL:-$("$UV_PYTHON" -m pip config get global.index-url 2>/dev/null || :)}; '
-                '[ -z "$index" ] || export UV_INDEX_URL="${UV_INDEX_URL:-$index}"; '
-                '[ -z "$PIP_EXTRA_INDEX_URL" ] || export UV_EXTRA_INDEX_URL="${UV_EXTRA_INDEX_URL:-$PIP_EXTRA_INDEX_URL}"\n')
-_PIP = f"PIP_BREAK_SYSTEM_PACKAGES=1 PIP_ROOT_USER_ACTION=ignore {PYTHON} -m pip install --no-cache-dir --disable-pip-version-check"
-GET_UV = f"{_PIP} --quiet --target /opt/uv uv==0.14.0"  # Its variables change between versions.
-_FLAGS = {"find_links": "--find-links", "index_url": "--index-url", "extra_index_url": "--extra-index-url"}
+_UV_SETTINGS = (
+    "export UV_SYSTEM_CERTS=1 UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1 UV_BREAK_SYSTEM_PACKAGES=1 "
+    f"UV_PYTHON={PYTHON}; "
+    'index=${PIP_INDEX_URL:-$("$UV_PYTHON" -m pip config get global.index-url 2>/dev/null || :)}; '
+    '[ -z "$index" ] || export UV_INDEX_URL="${UV_INDEX_URL:-$index}"; '
+    '[ -z "$PIP_EXTRA_INDEX_URL" ] || '
+    'export UV_EXTRA_INDEX_URL="${UV_EXTRA_INDEX_URL:-$PIP_EXTRA_INDEX_URL}"\n'
+)
+_PIP = (
+    f"PIP_BREAK_SYSTEM_PACKAGES=1 PIP_ROOT_USER_ACTION=ignore {PYTHON} "
+    "-m pip install --no-cache-dir --disable-pip-version-check"
+)
+# The version is fixed, since uv's variables and reports change between versions.
+GET_UV = f"{_PIP} --quiet --target /opt/uv uv==0.14.0"
+_REQUIREMENTS_FILE = "/tmp/requirements.txt"
+_PINS_FILE = "/tmp/pins.txt"
+_REPORT_FILE = "/tmp/report.json"
+# Each prints NAME==VERSION for the packages that a dry run's report would install.
+_UV_PINS = '[each for each in report["changes"] if each["action"] != "uninstalled"]'
+_PIP_PINS = '[each["metadata"] for each in report["install"]]'
+_PRINT_PINS = (
+    "import json, sys; report = json.load(sys.stdin.buffer); "
+    'sys.stdout.writelines(sorted("{{name}}=={{version}}\\n".format(**pin) for pin in {pins}))'
+)
+
+_FLAGS = {
+    "find_links": "--find-links",
+    "index_url": "--index-url",
+    "extra_index_url": "--extra-index-url",
+}
+_TAKE_A_VALUE = (*_FLAGS.values(), "-i", "-f", "-e")
+_OPTIONS_OF_A_STEP = ("extra_options", "env", "secrets", "volumes", "gpu", "force_build")
+# The kinds of lines in a requirements file.
 _INCLUDE = re.compile(r"(-r|--requirement)[ =]?\s*(\S+)")
+_NAME = re.compile(r"[A-Za-z0-9][\w.-]*(?=$|[\[<>=~!;@ ])")
+_INDEX = re.compile(r"(--index-url|-i|--no-index)\b")
+_IN_THE_IMAGE = re.compile(r"-e|[./]|\S+ @ file:|(-f|--find-links) [./]")
+_FOR_THE_INSTALLER = re.compile(r"-c|--no-[db]")
+_COMMAND_FLAG = re.compile(r"--(no-deps|no-build-isolation|upgrade|force-reinstall|pre)|-U")
+_REPOSITORY = re.compile(r"\b(git|hg|svn|bzr)\+\w+://")
+_COMMIT = re.compile(r"@[0-9a-f]{7,64}\b")
 _INCLUDES_MAX = 20
 
 
@@ -31,15 +66,21 @@ def read(step: Step, path: str) -> str:
     try:
         data = Path(path).read_bytes()
         return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig")
-    except (OSError, UnicodeError) as error:
-        raise skep.Invalid(f"{step.at}: {path}: {getattr(error, 'strerror', None) or 'the file is not UTF-8'}") from None
+    except OSError as error:
+        raise skep.Invalid(f"{step.at}: {path}: {error.strerror}") from None
+    except UnicodeError:
+        raise skep.Invalid(f"{step.at}: {path}: the file is not UTF-8") from None
+
+
+# ---- Requirements ----
 
 
 def _file_lines(step: Step, path: str, depth: int = 0) -> list[str]:
     lines = []
     for line in re.sub(r"\\\r?\n", " ", read(step, path)).splitlines():
         line = re.sub(r"(^|\s)#.*", "", line).strip()
-        if (included := _INCLUDE.fullmatch(line)) and "://" not in line and depth < _INCLUDES_MAX:
+        included = _INCLUDE.fullmatch(line)
+        if included and "://" not in line and depth < _INCLUDES_MAX:
             lines += _file_lines(step, os.path.join(os.path.dirname(path), included[2]), depth + 1)
         elif line:
             lines.append(line)
@@ -51,71 +92,177 @@ def _project_lines(step: Step, path: str) -> list[str]:
         toml: Any = __import__("tomllib" if sys.version_info >= (3, 11) else "tomli")
         project = toml.loads(read(step, path)).get("project", {})
     except ImportError:
-        raise skep.Invalid(f"{step.at}: reading {path} needs Python 3.11, or the package tomli") from None
+        message = f"{step.at}: reading {path} needs Python 3.11, or the package tomli"
+        raise skep.Invalid(message) from None
     except ValueError as error:
         raise skep.Invalid(f"{step.at}: {path}: {error}") from None
     optional = project.get("optional-dependencies", {})
     if "dependencies" not in project or not optional.keys() >= set(step.options["extras"]):
-        raise skep.Invalid(f"{step.at}: {path} lacks project.dependencies, or one of the optional dependencies that you name")
-    return [*project["dependencies"], *(line for extra in step.options["extras"] for line in optional[extra])]
+        raise skep.Invalid(
+            f"{step.at}: {path} lacks project.dependencies, "
+            "or one of the optional dependencies that you name"
+        )
+    lines = list(project["dependencies"])
+    for extra in step.options["extras"]:
+        lines += optional[extra]
+    return lines
 
 
 def requirements(step: Step) -> list[str]:
     """The lines of a requirements file for a step of the kind "pip"."""
     given = step.options
-    lines = [f"{flag} {given[key]}" for key, flag in _FLAGS.items() if key in given] + ["--pre"] * ("pre" in given)
+    lines = [f"{flag} {given[key]}" for key, flag in _FLAGS.items() if key in given]
+    if "pre" in given:
+        lines.append("--pre")
     words = iter(step.value)
-    lines += [f"{word} {next(words, '')}" if word in (*_FLAGS.values(), "-i", "-f", "-e") else word for word in words]
-    lines += [line for path in given["files"] for line in _file_lines(step, path)]
-    return lines + (_project_lines(step, given["pyproject"]) if "pyproject" in given else [])
+    for word in words:
+        lines.append(f"{word} {next(words, '')}" if word in _TAKE_A_VALUE else word)
+    for path in given["files"]:
+        lines += _file_lines(step, path)
+    if "pyproject" in given:
+        lines += _project_lines(step, given["pyproject"])
+    return lines
 
 
-def merged(steps: list[Step]) -> list[str]:
-    """One resolution for all steps. A later step's requirement replaces an earlier step's for the same package, unless it is a bare name."""
+def _by_package(lines: list[str]) -> dict[str, list[str]]:
+    """A line without a package's name is its own key."""
+    found: dict[str, list[str]] = {}
+    for line in lines:
+        name = _NAME.match(line)
+        key = re.sub(r"[-_.]+", "-", name[0].lower()) if name else line
+        found.setdefault(key, []).append(line)
+    return found
+
+
+def merged(steps: Sequence[Step]) -> list[str]:
+    """The requirements of all steps, for one resolution.
+
+    A later step's requirement replaces an earlier step's for the same package, unless it is a bare
+    name.
+    """
     found: dict[str, list[str]] = {}
     for step in steps:
-        own: dict[str, list[str]] = {}
-        for line in requirements(step):
-            name = re.match(r"[A-Za-z0-9][\w.-]*(?=$|[\[<>=~!;@ ])", line)
-            own.setdefault(re.sub(r"[-_.]+", "-", name[0].lower()) if name else line, []).append(line)
-        found.update({name: lines if re.search(r"[<>=@]", lines[0]) else list(dict.fromkeys(found.get(name, []) + lines)) for name, lines in own.items()})
+        for name, lines in _by_package(requirements(step)).items():
+            if re.search(r"[<>=@]", lines[0]):
+                found[name] = lines
+            else:
+                found[name] = list(dict.fromkeys(found.get(name, []) + lines))
     return [line for lines in found.values() for line in lines]
 
 
+# ---- What can be done with a step ----
+
+
 def _index_of(step: Step) -> list[str]:
-    return [line for line in requirements(step) if re.match(r"(--index-url|-i|--no-index)\b", line)]
+    return [line for line in requirements(step) if _INDEX.match(line)]
 
 
-def fits_a_layer(step: Step, first: Step) -> bool:
-    """A layer is built outside the image, without its files, secrets and devices. It has one index, and a private name must not reach another."""
+def why_no_layer(step: Step, first: Step) -> str | None:
+    """A layer is built outside the image, without its files, secrets and devices.
+
+    It has one index, that of the image's first step, and a private name must not reach another.
+    """
     if _index_of(step) != _index_of(first):
-        return False
-    needs_image = step.options.keys() & {"extra_options", "env", "secrets", "volumes", "gpu", "force_build"}
-    return not needs_image and not any(re.match(r"(-e|-c|--no-[db]|[./]|\S+ @ file:|(-f|--find-links) [./])", line) for line in requirements(step))
+        return f"this line uses another index than {first.at}"
+    for option in _OPTIONS_OF_A_STEP:
+        if option in step.options:
+            return f"this line has {option}="
+    for line in requirements(step):
+        if _IN_THE_IMAGE.match(line):
+            return "this line names a path in the image"
+        if _FOR_THE_INSTALLER.match(line):
+            return f"this line has the option {re.split('[ =]', line)[0]}"
+    return None
+
+
+def names_a_repository(step: Step) -> bool:
+    return any(_REPOSITORY.search(line) for line in requirements(step))
 
 
 def uses_uv(step: Step, has_conda: bool) -> bool:
     """Beside conda's packages, uv would install its own copies. Options for pip need pip."""
-    return step.kind == "uv_sync" or not has_conda and ("uv" in step.options or "extra_options" not in step.options)
+    if step.kind == "uv_sync":
+        return True
+    return not has_conda and ("uv" in step.options or "extra_options" not in step.options)
 
 
-def install_command(step: Step, has_conda: bool, file: str) -> str:
-    """`file` has the requirements in the image, and is removed."""
+def has_hashes(step: Step) -> bool:
+    """Such requirements are a lock file already."""
+    return any("--hash" in line for line in requirements(step))
+
+
+def _uses_uv_lock(step: Step) -> bool:
+    return bool(step.options["frozen"]) and os.path.isfile(os.path.join(step.value, "uv.lock"))
+
+
+def why_no_lock(step: Step) -> str | None:
+    """Why versions cannot be fixed for a "pip" or "uv_sync" step that installs into the image."""
+    if step.kind == "uv_sync":
+        return None if _uses_uv_lock(step) else "uv_sync needs uv.lock and frozen=True for that"
+    if "force_build" in step.options:
+        return "force_build= asks for the newest versions"
+    for line in requirements(step):
+        if _REPOSITORY.search(line):
+            if not _COMMIT.search(line):
+                return "a repository is named without a commit"
+        elif _IN_THE_IMAGE.match(line):
+            return "the dependencies of a path in the image can change"
+    return None
+
+
+# ---- Commands ----
+
+
+def _command(step: Step, has_conda: bool, more: str) -> str:
+    """Writes the requirements to a file, and runs the installer with `more` options."""
+    if not uses_uv(step, has_conda):
+        installer = _PIP
+    elif "uv" in step.options:
+        installer = f"{_UV_SETTINGS}{_UV} pip install"
+    else:  # pip takes the best version of any index.
+        installer = f"{_UV_SETTINGS}{_UV} pip install --index-strategy unsafe-best-match"
+    lines = requirements(step)
+    flags = [line for line in lines if _COMMAND_FLAG.fullmatch(line)]
+    wanted = [line for line in lines if line not in flags]
+    words = [installer, *flags, step.options.get("extra_options"), "-r", _REQUIREMENTS_FILE, more]
+    write = f"printf '%s\\n' {shlex.join(wanted)} >{_REQUIREMENTS_FILE}"
+    return write + "\n" + " ".join(filter(None, words))
+
+
+def install_command(step: Step, has_conda: bool) -> str:
+    return f"{_command(step, has_conda, '')}\nrm {_REQUIREMENTS_FILE}"
+
+
+def locked_install_command(step: Step, has_conda: bool) -> str:
+    """Gets the output of `resolve_command` as $1."""
+    install = _command(step, has_conda, f"-c {_PINS_FILE}")
+    return f'printf %s "$1" >{_PINS_FILE}\n{install}\nrm {_REQUIREMENTS_FILE} {_PINS_FILE}'
+
+
+def resolve_command(step: Step, has_conda: bool) -> str:
+    """Prints the version of each package that the step would add to the image.
+
+    A lock file has the digest of this text, so a change here makes users' lock files out of date.
+    """
     if uses_uv(step, has_conda):
-        strategy = "" if "uv" in step.options else "--index-strategy unsafe-best-match"
-        command = f"{_UV_SETTINGS}{UV} pip install {strategy}"
+        options, pins = f"--dry-run --output-format=json >{_REPORT_FILE}", _UV_PINS
     else:
-        command = _PIP
-    flags = [line for line in requirements(step) if re.fullmatch(r"--(no-deps|no-build-isolation|upgrade|force-reinstall|pre)|-U", line)]
-    wanted = [line for line in requirements(step) if line not in flags]
-    lines = " ".join(map(shlex.quote, wanted))
-    return f"printf '%s\\n' {lines} >{file}\n{command} {' '.join(flags)} {step.options.get('extra_options', '')} -r {file}\nrm {file}"
+        options, pins = f"--dry-run --report {_REPORT_FILE} >&2", _PIP_PINS
+    program = shlex.quote(_PRINT_PINS.format(pins=pins))
+    return f"{_command(step, has_conda, options)}\n{PYTHON} -c {program} <{_REPORT_FILE}"
 
 
 def sync_command(step: Step, folder: str) -> str:
     """`folder` has the project's pyproject.toml and uv.lock in the image."""
     given = step.options
-    words = [*(f"--group={name}" for name in given["groups"]), *(f"--extra={name}" for name in given["extras"])]
-    words += ["--frozen"] * (given["frozen"] and os.path.isfile(os.path.join(step.value, "uv.lock")))
-    return (f"{_UV_SETTINGS}cd {folder}\n{UV} export --quiet --no-emit-workspace --no-hashes {shlex.join(words)} {given['extra_options']} -o requirements.txt\n"
-            f"{UV} pip install --config-file /etc/uv/uv.toml -r requirements.txt\nrm -r {folder}")
+    words = [f"--group={name}" for name in given["groups"]]
+    words += [f"--extra={name}" for name in given["extras"]]
+    if _uses_uv_lock(step):
+        words.append("--frozen")
+    return (
+        f"{_UV_SETTINGS}cd {folder}\n"
+        f"{_UV} export --quiet --no-emit-workspace --no-hashes {shlex.join(words)} "
+        f"{given['extra_options']} -o requirements.txt\n"
+        f"{_UV} pip install --config-file /etc/uv/uv.toml -r requirements.txt\n"
+        f"rm -r {folder}"
+    )

@@ -11,7 +11,7 @@ from typing import Any
 
 import skep
 
-from . import cluster, leased, manifest, place
+from . import cluster, deploy_tool, leased, manifest, place
 from .aio import Waits
 
 
@@ -26,8 +26,10 @@ def _digest(keys: dict[str, Any], stage: Path) -> str:
     return digest.hexdigest()[:12]
 
 
-def _plan(app_name: str, stage: Path, idle_seconds: float, options: dict[str, Any], more: Mapping[str, Any]) -> tuple[str, dict[str, Any], manifest.Plan]:
+def _plan(app_name: str, stage: Path, idle_seconds: float, options: dict[str, Any], more: Mapping[str, Any],
+          keeps_layers: bool) -> tuple[str, dict[str, Any], manifest.Plan]:
     plan = manifest.Plan(app_name, stage)
+    plan.keeps_layers = keeps_layers
     keys = {**plan.sandbox_keys(env=None, **options), **leased.function_keys(idle_seconds)}
     if "image" in keys:
         keys["code"] = manifest.CODE_FOLDER
@@ -40,12 +42,20 @@ def _plan(app_name: str, stage: Path, idle_seconds: float, options: dict[str, An
     return leased.function_name(_digest(keys, stage), app_name, "sandbox"), keys, plan
 
 
-async def open_sandbox(waits: Waits, app_name: str, timeout: float, idle_seconds: float, options: dict[str, Any], more: Mapping[str, Any]) -> skep.Sandbox:
+async def open_sandbox(waits: Waits, app_name: str, timeout: float, idle_seconds: float, options: dict[str, Any], more: Mapping[str, Any],
+                       keeps_layers: bool = False) -> skep.Sandbox:
     with tempfile.TemporaryDirectory(prefix="skep-") as stage:
-        name, keys, plan = await waits.thread(_plan, app_name, Path(stage), idle_seconds, options, more)
+        name, keys, plan = await waits.thread(_plan, app_name, Path(stage), idle_seconds, options, more, keeps_layers)
 
         def deploy() -> None:
+            plan.explain()
             plan.put_secrets(name)
             cluster.deploy({name: keys}, Path(stage), lease=name, detached=True)
 
-        return await leased.open_sandbox(waits, name, deploy, timeout=timeout)
+        try:
+            return await leased.open_sandbox(waits, name, deploy, timeout=timeout)
+        except deploy_tool.DeployFailed:
+            if not plan.can_keep_layers():
+                raise
+    place.note("the build steps have failed; trying read-only package layers instead")
+    return await open_sandbox(waits, app_name, timeout, idle_seconds, options, more, keeps_layers=True)

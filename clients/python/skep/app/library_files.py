@@ -1,0 +1,132 @@
+"""Adds this library to a deploy, with its bytecode and the program that starts an instance.
+
+An instance cannot keep bytecode, because its code is read-only. Without shipped bytecode, each
+start would compile the library. A deploy leaves out every __pycache__, so the files are in
+directories named _bytecode, and the start program redirects Python's loader there. A Python of
+another version finds no file with its tag, and compiles the sources.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterable
+from pathlib import Path
+
+from . import deploy_tool, local_files, place
+
+START = "_skep_start.py"
+FOLDER = "_skep_library"
+OWN_PYTHON = f"3.{sys.version_info[1]}"
+_START_PROGRAM = """\
+import os
+import sys
+from importlib.machinery import FileFinder, SourceFileLoader
+
+library = os.path.join(os.path.dirname(os.path.abspath(__file__)), "_skep_library")
+
+
+class Loader(SourceFileLoader):
+    def get_data(self, path):
+        return super().get_data(path.replace("/__pycache__/", "/_bytecode/"))
+
+
+def finder_of(path):
+    if not path.startswith(library):
+        raise ImportError(path)
+    return FileFinder(path, (Loader, [".py"]))
+
+
+sys.path_hooks.insert(0, finder_of)
+if __name__ == "__main__":
+    sys.path.insert(0, library)
+import skep
+
+skep.__path__.insert(0, os.path.join(library, "skep"))
+from skep.app import instance
+
+globals().update(instance.start(os.path.dirname(library)))
+"""
+# Takes the directories of the sources and of the result, and the sources' relative paths.
+_COMPILE_PROGRAM = """\
+import os, py_compile, sys
+
+sources, result, *paths = sys.argv[1:]
+for path in paths:
+    folder, name = os.path.split(path.removesuffix(".py"))
+    target = os.path.join(result, folder, "_bytecode", f"{name}.{sys.implementation.cache_tag}.pyc")
+    mode = py_compile.PycInvalidationMode.UNCHECKED_HASH
+    py_compile.compile(os.path.join(sources, path), target, path, True, 0, mode)
+"""
+_COMPILE_S = 300
+
+
+def _sources() -> local_files.Files:
+    """Without the commands and the runner, which comes from the agent."""
+    return local_files.walk(place.LIBRARY, ["_runner", "_cli", "__main__.py", "py.typed"])
+
+
+def _interpreter(version: str) -> str | None:
+    if version == OWN_PYTHON and sys.implementation.name == "cpython":
+        return sys.executable
+    return shutil.which(f"python{version}")
+
+
+def _compile(interpreter: str, paths: Iterable[str], result: str) -> bool:
+    """What a process has done before can change its bytecode, and so the revision.
+
+    So a new process compiles, with a fixed hash seed and without this process's settings.
+    """
+    environ = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
+    try:
+        subprocess.run(
+            [interpreter, "-BS", "-c", _COMPILE_PROGRAM, place.LIBRARY, result, *paths],
+            env={**environ, "PYTHONHASHSEED": "0"},
+            cwd=result,  # No module of the author's directory may replace a standard one.
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=_COMPILE_S,
+            check=True,
+        )
+    except (OSError, subprocess.SubprocessError):
+        return False
+    return True
+
+
+def _bytecode(version: str, sources: local_files.Files) -> local_files.Files:
+    """The files for that version of Python. There are none if this machine cannot run it."""
+    interpreter = _interpreter(version)
+    if interpreter is None:
+        return {}
+    modules = {path: source for path, source in sources.items() if path.endswith(".py")}
+    digest = hashlib.sha256()
+    for path, source in modules.items():
+        digest.update(path.encode() + b"\0" + Path(source).read_bytes() + b"\0")
+    cached = deploy_tool.cache() / "bytecode" / f"{version}-{digest.hexdigest()[:16]}"
+    if not cached.exists():
+        cached.parent.mkdir(exist_ok=True)
+        partial = tempfile.mkdtemp(dir=cached.parent)
+        try:
+            if not _compile(interpreter, modules, partial):
+                return {}
+            os.rename(partial, cached)
+        except OSError:
+            if not cached.exists():  # Otherwise another deploy was faster.
+                raise
+        finally:
+            shutil.rmtree(partial, ignore_errors=True)
+    return local_files.walk(str(cached), ())
+
+
+def put(folder: Path, pythons: Iterable[str] = ()) -> None:
+    """Writes the library and the start program. `pythons` are the versions that get bytecode."""
+    sources = _sources()
+    files = dict(sources)
+    for version in pythons:
+        files.update(_bytecode(version, sources))
+    local_files.put(files, folder / FOLDER / "skep", link=False)
+    (folder / START).write_bytes(_START_PROGRAM.encode())
