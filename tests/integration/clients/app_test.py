@@ -25,6 +25,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 
 
 class Case(unittest.TestCase):
+    COMPILES_LIBRARY = False  # It takes a second in each test.
+
     def setUp(self):
         stack = contextlib.ExitStack()
         self.addCleanup(stack.close)
@@ -34,6 +36,8 @@ class Case(unittest.TestCase):
                       mock.patch.dict(os.environ, SKEP_NAMESPACE="lab", XDG_CACHE_HOME=str(self.folder / "cache"), SKEP_PROGRAM=""),
                       mock.patch.object(sys, "path", [str(self.folder), *sys.path]), mock.patch.object(sys, "dont_write_bytecode", True)):
             stack.enter_context(patch)
+        if not self.COMPILES_LIBRARY:
+            stack.enter_context(mock.patch.object(library_files, "_interpreter", lambda _: None))
         self.notes = stack.enter_context(contextlib.redirect_stderr(io.StringIO()))
         stack.callback(os.chdir, os.getcwd())
         stack.callback(sys.modules.pop, "program", None)
@@ -248,6 +252,8 @@ class ImagePlans(Case):
 
 
 class Bytecode(Case):
+    COMPILES_LIBRARY = True
+
     def bytecode(self):
         return {path.relative_to(self.stage): path.read_bytes() for path in self.stage.rglob("*.pyc")}
 

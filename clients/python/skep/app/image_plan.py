@@ -266,6 +266,9 @@ class ImagePlan:
 
     def explanation(self) -> Iterator[str]:
         """Sentences for the author, each with the line that decided."""
+        if self.has_conda and self.base.kind == "debian" and not self.condas:
+            source = f"Python {self.python} comes from conda-forge"
+            yield f"{self.base.at}: {source}, because the base has another version"
         if reason := self.steps_reason:
             if self.installs():
                 way = "build steps install the Python packages into the image"

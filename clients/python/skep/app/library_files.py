@@ -8,6 +8,7 @@ another version finds no file with its tag, and compiles the sources.
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import os
 import shutil
@@ -76,29 +77,33 @@ def _interpreter(version: str) -> str | None:
     return shutil.which(f"python{version}")
 
 
-def _compile(interpreter: str, paths: Iterable[str], result: str) -> bool:
+def _compile(interpreter: str, paths: Iterable[str], result: Path) -> None:
     """What a process has done before can change its bytecode, and so the revision.
 
     So a new process compiles, with a fixed hash seed and without this process's settings.
+    `result` appears only when it is complete.
     """
     environ = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
+    result.parent.mkdir(exist_ok=True)
+    partial = tempfile.mkdtemp(dir=result.parent)
     try:
         subprocess.run(
-            [interpreter, "-BS", "-c", _COMPILE_PROGRAM, place.LIBRARY, result, *paths],
+            [interpreter, "-BS", "-c", _COMPILE_PROGRAM, place.LIBRARY, partial, *paths],
             env={**environ, "PYTHONHASHSEED": "0"},
-            cwd=result,  # No module of the author's directory may replace a standard one.
+            cwd=partial,  # No module of the author's directory may replace a standard one.
             stdin=subprocess.DEVNULL,
             capture_output=True,
             timeout=_COMPILE_S,
             check=True,
         )
-    except (OSError, subprocess.SubprocessError):
-        return False
-    return True
+        with contextlib.suppress(OSError):  # Another deploy was faster.
+            os.rename(partial, result)
+    finally:
+        shutil.rmtree(partial, ignore_errors=True)
 
 
 def _bytecode(version: str, sources: local_files.Files) -> local_files.Files:
-    """The files for that version of Python. There are none if this machine cannot run it."""
+    """The files for that version of Python. There are none if this machine cannot make them."""
     interpreter = _interpreter(version)
     if interpreter is None:
         return {}
@@ -106,20 +111,13 @@ def _bytecode(version: str, sources: local_files.Files) -> local_files.Files:
     digest = hashlib.sha256()
     for path, source in modules.items():
         digest.update(path.encode() + b"\0" + Path(source).read_bytes() + b"\0")
-    cached = deploy_tool.cache() / "bytecode" / f"{version}-{digest.hexdigest()[:16]}"
-    if not cached.exists():
-        cached.parent.mkdir(exist_ok=True)
-        partial = tempfile.mkdtemp(dir=cached.parent)
-        try:
-            if not _compile(interpreter, modules, partial):
-                return {}
-            os.rename(partial, cached)
-        except OSError:
-            if not cached.exists():  # Otherwise another deploy was faster.
-                raise
-        finally:
-            shutil.rmtree(partial, ignore_errors=True)
-    return local_files.walk(str(cached), ())
+    try:
+        cached = deploy_tool.cache() / "bytecode" / f"{version}-{digest.hexdigest()[:16]}"
+        if not cached.exists():
+            _compile(interpreter, modules, cached)
+        return local_files.walk(str(cached), ())
+    except (OSError, subprocess.SubprocessError):  # The cache may be read-only.
+        return {}
 
 
 def put(folder: Path, pythons: Iterable[str] = ()) -> None:
