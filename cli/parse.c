@@ -17,27 +17,13 @@ struct words {
     int noun, verb;
 };
 
-/* A former or usual name of the option, which no help lists; NULL: it has none. */
-static const char *other_name(const struct verb_option *o)
-{
-    static const struct pair by_field[] = {{.key = "in", .value = "namespace"},
-                                           {.key = "no-wait", .value = "at-once"},
-                                           {.key = "range", .value = "range"}};
-    for (size_t i = 0; i < sizeof by_field / sizeof by_field[0]; i++) {
-        if (strcmp(o->field != NULL ? o->field : o->name, by_field[i].key) == 0) {
-            return by_field[i].value;
-        }
-    }
-    return NULL;
-}
-
 /* Whether the word is an option whose value is the next word. */
 static bool wants_next(const char *word)
 {
     const struct verb_option *o;
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         for (size_t k = 0; (o = syntax_option(&skep_syntax.verbs[i], k)) != NULL; k++) {
-            const char *other = other_name(o) != NULL ? other_name(o) : o->name;
+            const char *other = syntax_other_name(o) != NULL ? syntax_other_name(o) : o->name;
             if (word[1] == '-' ? strcmp(word + 2, o->name) == 0 || strcmp(word + 2, other) == 0
                                : word[2] == '\0' && word[1] == syntax_letter(o)) {
                 return o->arg != NULL;
@@ -375,7 +361,7 @@ static int parse_command(struct parsed *p, const struct verb_row *v, int argc, c
         {"usage", 0, POPT_ARG_NONE, &usage, 0, NULL, NULL}};
     /* popt takes the first entry with a name, so an option's own name goes before these. */
     for (size_t i = 0; syntax_option(v, i) != NULL; i++) {
-        const char *other = other_name(syntax_option(v, i));
+        const char *other = syntax_other_name(syntax_option(v, i));
         if (other != NULL) {
             CHECK(count < PARSE_OPTIONS_MAX);
             p->table[count++] =

@@ -48,3 +48,22 @@ const struct verb_row *spelling_find(const char *noun, const char *verb, bool *h
     }
     return NULL;
 }
+
+void spelling_each(void (*found)(const char *noun, const char *verb, const struct verb_row *meant))
+{
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        found(names[i].noun, names[i].verb, syntax_find(names[i].meant_noun, names[i].meant_verb));
+    }
+    for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
+        const struct verb_row *v = &skep_syntax.verbs[i];
+        for (size_t k = 0; v->verb != NULL && k < sizeof verbs / sizeof verbs[0]; k++) {
+            const char *verb = verbs[k].key;
+            bool has_verb = true;
+            const bool is_own_name = syntax_find(v->noun, verb) != NULL;
+            if (!is_own_name && strcmp(v->verb, verbs[k].value) == 0 &&
+                spelling_find(v->noun, verb, &has_verb) == v) {
+                found(v->noun, verb, v);
+            }
+        }
+    }
+}

@@ -1,5 +1,5 @@
-/* The command table (cli/syntax_rows.c) and lookups in it. Parsing, help, completion, man pages and
- * docs/reference/cli.md all come from this table.
+/* The command table (cli/syntax_rows.c) and lookups in it. Parsing, help, completion, man pages,
+ * docs/reference/cli.md and the commands of the Python package all come from this table.
  *
  * Thread: one. */
 #ifndef CLI_SYNTAX_H
@@ -78,6 +78,8 @@ const struct verb_row *syntax_find(const char *noun, const char *verb);
 /* The command of words that no help lists: a former name, or another tool's usual name. verb may be
  * NULL, and *has_verb says whether it is part of the name. NULL: there is none. */
 const struct verb_row *spelling_find(const char *noun, const char *verb, bool *has_verb);
+/* Calls `found` with each of those names, and the command that it stands for. */
+void spelling_each(void (*found)(const char *noun, const char *verb, const struct verb_row *meant));
 /* The first row with this noun, or NULL. */
 const struct verb_row *syntax_first(const char *noun);
 /* The command that an alias stands for; any other row is returned as it is. */
@@ -92,6 +94,8 @@ const struct verb_option *syntax_option(const struct verb_row *v, size_t at);
 const struct option_field *syntax_field(const struct verb_option *o);
 /* The option's short form, or 0. */
 char syntax_letter(const struct verb_option *o);
+/* A former or usual name of the option, which no help lists; NULL: it has none. */
+const char *syntax_other_name(const struct verb_option *o);
 /* "-t, --timeout TIME" */
 void syntax_label(const struct verb_option *o, char out[OPTION_LABEL_BYTES]);
 

@@ -27,12 +27,13 @@
 {"dev", "supervise", "", INTERNAL, "Restart the development cluster's daemons", "--restart",
  .details = "skep dev runs this in the background. A second run replaces the first.",
  .run = verb_dev_supervise, OPTIONS(DEV_DATA, DEV_RESTART)},
-{"run", NULL, "DIR [-]", 0, "Deploy and call a function on a private cluster",
+{"run", NULL, "DIR|FILE.py [-]", 0,
+ "Run a Python application in your cluster, or a directory on a private cluster",
  "./greet --data '\"Ada\"' --watch", .run = verb_run_folder,
- .details = "The cluster starts on this machine on demand and has its own contexts file. Logs go "
-            "to stderr and the result to stdout. With -, the payload is read from stdin. Given "
-            "FILE.py[::NAME] instead of DIR, it runs that application in your current cluster; "
-            "skep run --help FILE.py lists those options.",
+ .details = "FILE.py[::NAME] runs in your current cluster, and has its own options: see skep run "
+            "--help FILE.py. The options below are for DIR, whose function is deployed and called "
+            "on a cluster that starts on this machine on demand and has its own contexts file. "
+            "Logs go to stderr and the result to stdout. With -, the payload is read from stdin.",
  OPTIONS(PAYLOAD, OPT("timeout", "TIME", "Time limit of the call (default: the function's)"),
          OPT("function", "NAME", "The function to call, if the manifest has several"),
          OPT("watch", NULL, "Run again when an uploaded file or --file changes, until Ctrl-C"),
@@ -41,11 +42,16 @@
          OPT("port", "N", "Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port",
              .field = "preview-port"),
          OPT("idle", "TIME", "Stop the cluster after this idle time (default 10m)"))},
-{"deploy", NULL, "DIR", ASKS, "Deploy a directory as a new revision of its functions",
+{"serve", NULL, "FILE.py", TAKES_CONTEXT, "Serve a Python application, and reload its edits",
+ "app.py", .run = verb_serve,
+ .details = "Its functions get temporary names in your current cluster, and end with this command. "
+            "skep serve --help FILE.py lists the options."},
+{"deploy", NULL, "DIR|FILE.py", ASKS, "Deploy the functions of a directory or a Python file",
  "./greet --in shop", .run = verb_deploy,
  .details = "Prints the function's index and URL, starts an instance if there is capacity, and "
             "waits until the revision serves calls, or fails to start (exit code 1). A "
-            "canary release is followed to 100%, a held step, or its rollback (exit code 1).",
+            "canary release is followed to 100%, a held step, or its rollback (exit code 1). A "
+            "Python file takes these options, and more: see skep deploy --help FILE.py.",
  OPTIONS(OPT("in", "NAMESPACE", "Namespace to use if the manifest names none"),
          OPT("function", "NAME", "Deploy only this function of the manifest"),
          OPT("plan", NULL, "Print what would change and list the files, without deploying"),

@@ -66,10 +66,6 @@
          OPT("timeout", "TIME", "Terminate invocations that still run then (default 10m)"))},
 {"init", NULL, "[DIR]", 0, "Write a skep.yaml for a Dockerfile or a Python handler", "./greet",
  .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)"))},
-{"serve", NULL, "FILE.py", TAKES_CONTEXT, "Serve a Python application, and reload its edits",
- "app.py", .run = verb_serve,
- .details = "Its functions get temporary names, and end with this command. skep serve --help "
-            "FILE.py lists the options."},
 {"completion", NULL, "bash|zsh|fish", 0, "Print a shell completion script", "bash > skep.bash",
  .details = "To load the script: source <(skep completion bash). The package installs the scripts.",
  .run = verb_completion},

@@ -40,6 +40,13 @@ add_test(NAME cli_reference_doc COMMAND sh -c
   "\"$0\" | diff - \"$1\" || (echo \"stale; regenerate it: $0 > $1\" && false)"
   $<TARGET_FILE:cli_reference> ${PROJECT_SOURCE_DIR}/docs/reference/cli.md)
 set_tests_properties(cli_reference_doc PROPERTIES LABELS unit)
+# So is the Python package's table. It is in the repository, since pip installs without a C build.
+add_executable(cli_python_table cli_python_table.c)
+target_link_libraries(cli_python_table PRIVATE project_options project_warnings skep_cli)
+add_test(NAME cli_python_table COMMAND sh -c
+  "\"$0\" | diff - \"$1\" || (echo \"stale; regenerate it: $0 > $1\" && false)"
+  $<TARGET_FILE:cli_python_table> ${PROJECT_SOURCE_DIR}/clients/python/skep/_cli/command_table.py)
+set_tests_properties(cli_python_table PROPERTIES LABELS unit)
 
 skep_test(cli_dev_walls_test
   SOURCES dev_walls_test.c ${CMAKE_SOURCE_DIR}/cli/dev/dev_walls.c LINK skep_common)
