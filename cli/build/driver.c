@@ -284,7 +284,8 @@ static void layer_tell(const struct driver *r, const struct step_layer *l, struc
         step_outcomes_add(r->deployment,
                           (struct step_outcome){
                               .where = s->where, .text = s->text, .key = key, .cached = cached});
-        if (r->deployment->cli->options.plan == 0) {
+        const bool is_noise = cached && r->deployment->of_python; /* at each skep run */
+        if (r->deployment->cli->options.plan == 0 && !is_noise) {
             (void)fprintf(stderr, "%s: ", s->where);
             output_text(stderr, s->text);
             (void)fputs(cached ? " (cached)\n" : "\n", stderr);

@@ -155,7 +155,7 @@ static bool looks_secret(const struct package_list *files, const struct package_
             (name_is_among(e->path, keys) && has_private_key(files, e->path)));
 }
 
-static void warn_of_secret_files(FILE *to, const struct package_list *files)
+static void warn_of_secret_files(FILE *to, const struct package_list *files, bool of_python)
 {
     size_t count = 0;
     for (size_t i = 0; i < files->count; i++) {
@@ -166,13 +166,17 @@ static void warn_of_secret_files(FILE *to, const struct package_list *files)
     if (count > DEPLOY_WARNINGS_FILES_MAX) {
         (void)fprintf(to, " and %zu more", count - DEPLOY_WARNINGS_FILES_MAX);
     }
-    if (count > 0) {
-        (void)fprintf(
-            to,
-            " may hold secrets and %s uploaded, and code may be stored unencrypted; add the name "
-            "to " IGNORE_FILE
-            " and use skep secret set, or add !NAME to upload the file without this warning\n",
-            count == 1 ? "is" : "are");
+    if (count == 0) {
+        return;
+    }
+    (void)fprintf(to, " may hold secrets and %s uploaded, and code may be stored unencrypted; ",
+                  count == 1 ? "is" : "are");
+    if (of_python) {
+        (void)fputs("leave it out with ignore=, and use Secret.from_dotenv\n", to);
+    } else {
+        (void)fputs("add the name to " IGNORE_FILE " and use skep secret set, or add !NAME to "
+                    "upload the file without this warning\n",
+                    to);
     }
 }
 
@@ -194,13 +198,13 @@ static void warn_of_links(FILE *to, const struct package_list *files)
 }
 
 void deploy_warnings_print(FILE *to, const struct function_spec *spec,
-                           const struct package_list *files)
+                           const struct package_list *files, bool of_python)
 {
     output_safe(to, bytes_of(files->warnings.data, files->warnings.size));
     if (faccessat(files->root, IGNORE_FILE ".txt", F_OK, 0) == 0) {
         (void)fputs(IGNORE_FILE ".txt is not read; rename it to " IGNORE_FILE "\n", to);
     }
-    warn_of_secret_files(to, files);
+    warn_of_secret_files(to, files, of_python);
     warn_of_links(to, files);
     if (spec != NULL) {
         deploy_warnings_of_function(to, spec, files);

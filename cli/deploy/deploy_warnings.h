@@ -11,9 +11,10 @@
 
 enum { DEPLOY_WARNINGS_FILES_MAX = 10 }; /* of one kind; further files are only counted */
 
-/* Prints a line for each warning about the files, and about the spec unless it is NULL. */
+/* Prints a line for each warning about the files, and about the spec unless it is NULL.
+ * of_python: the advice is for the author of a Python application, who has no skep.yaml. */
 void deploy_warnings_print(FILE *to, const struct function_spec *spec,
-                           const struct package_list *files);
+                           const struct package_list *files, bool of_python);
 /* Only the warnings about the spec. */
 void deploy_warnings_of_function(FILE *to, const struct function_spec *spec,
                                  const struct package_list *files);

@@ -79,6 +79,7 @@ struct deployment {
     struct function_spec spec; /* in the arena */
     bool manifest_packed;      /* false: skep.yaml has sensitive values or several functions */
     bool keeps_large_files;    /* in the code: cli/packages/file_layers.h */
+    bool of_python;            /* The Python package has written skep.yaml: advise in its terms. */
     bool trial;                /* deployment_send requests a trial instance */
     bool quiet;                /* the upload shows no progress */
     bool told_of_egress;       /* deploy_settings.c has printed the default egress */

@@ -158,6 +158,7 @@ static bool function_warn(struct deployment *d, int *code)
 void deployment_warn(struct deployment *d)
 {
     int code;
-    deploy_warnings_print(stderr, d->manifest.several ? NULL : &d->spec, &d->code->files);
+    deploy_warnings_print(stderr, d->manifest.several ? NULL : &d->spec, &d->code->files,
+                          d->of_python);
     (void)(d->manifest.several && deployment_each(d, function_warn, &code));
 }

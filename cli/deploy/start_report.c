@@ -31,18 +31,19 @@ static const struct record *started_ask(const struct deployment *d, struct arena
                                                                                        : NULL;
 }
 
-static void snapshot_suggest(const struct function_spec *spec, const struct record *f)
+static void snapshot_suggest(const struct deployment *d, const struct record *f)
 {
+    const struct function_spec *spec = &d->spec;
+    const char *how =
+        d->of_python ? "enable_memory_snapshot=True" : "\"snapshot: memory\" in skep.yaml";
     const unsigned long long us = strtoull(record_value(f, "load_us"), NULL, 10);
     struct function_spec with = *spec;
     struct errmsg ignored = {.text = ""};
     char key[MANIFEST_KEY_BYTES];
     with.snapshot = "memory";
     if (us > SLOW_LOAD_US && status_is_ok(manifest_check(&with, MANIFEST_NEW, key, &ignored))) {
-        start_wait_tell(spec->name,
-                        "it took %.1fs to load; with \"snapshot: memory\" in skep.yaml, later "
-                        "instances skip that",
-                        (double)us / 1e6);
+        start_wait_tell(spec->name, "it took %.1fs to load; with %s, later instances skip that",
+                        (double)us / 1e6, how);
     }
 }
 
@@ -105,7 +106,7 @@ void start_report(const struct deployment *d)
     if (f != NULL && d->spec.snapshot != NULL && strcmp(d->spec.snapshot, "memory") == 0) {
         snapshot_await(d, f, &a);
     } else if (f != NULL) {
-        snapshot_suggest(&d->spec, f);
+        snapshot_suggest(d, f);
     }
     arena_close(&a);
 }

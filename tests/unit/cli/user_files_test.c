@@ -131,7 +131,7 @@ static void expect_warning(const struct folder *f, struct schedule_spec *schedul
         .runtime = "c", .schedules = schedule, .schedules_count = schedule != NULL};
     assert_true(status_is_ok(package_list_open(&list, f->path, NULL, NULL)));
     FILE *to = listen_open();
-    deploy_warnings_print(to, &spec, &list);
+    deploy_warnings_print(to, &spec, &list, false);
     package_list_close(&list);
     expect_said(to, text);
 }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import argparse
+import contextlib
 import importlib
 import importlib.util
 import inspect
@@ -19,36 +19,9 @@ from .. import _client as skep
 from ..app import application, cluster, deploy_tool, output, place, session
 from ..app.classes import Cls
 from ..app.function import Function
-from . import entry_options, serve
+from . import app_options, entry_options, serve
 
 _PR_SET_PDEATHSIG = 1
-_SUMMARIES = {
-    "run": "Deploy the file's functions under temporary names, run its local entry point or one function, and delete them.",
-    "serve": "Deploy the file's functions under temporary names, and again after each edit, until Ctrl-C.",
-    "deploy": "Deploy the file's functions, and delete those that the application no longer has.",
-}
-_PASSED_FLAGS = {"remote": "build packages in the cluster", "rebuild": "install packages and run build steps without the cache",
-                 "locked": "fail if a lock file is missing or out of date"}
-_DEPLOY_FLAGS = {"plan": "print the manifest and what would change, without deploying", "no-wait": "return after the commit",
-                 "no-trial": "start no instance only to see whether a function starts"}
-
-
-def _parser(command: str) -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog=f"skep {command}", description=_SUMMARIES[command], allow_abbrev=False,
-                                     usage=f"skep {command} [OPTION...] FILE.py[::NAME]" + " [--PARAMETER VALUE...]" * (command == "run"))
-    add = parser.add_argument
-    add("-m", dest="is_module", action="store_true", help="take a module's name in place of the file")
-    add("--in", "--namespace", dest="namespace", metavar="NAMESPACE", help="default: $SKEP_NAMESPACE, your only namespace, or default")
-    add("--name", help="the application's name, instead of that in App()")
-    add("--public", action="store_true", help="let anybody use the URLs that do not state requires_proxy_auth=")
-    add("--build-env", metavar="NAME[=VALUE]", action="append", default=[], help="variable for package tools and steps; may be repeated")
-    for name, text in {**_PASSED_FLAGS, **(_DEPLOY_FLAGS if command == "deploy" else {})}.items():
-        add(f"--{name}", dest="flags", action="append_const", const=f"--{name}", default=[], help=text)
-    if command == "run":
-        add("-d", "--detach", action="store_true", help="keep the functions after this command ends, until their calls have finished")
-    if command == "serve":
-        add("--reload-to", help=argparse.SUPPRESS)
-    return parser
 
 
 def _connect() -> None:
@@ -130,36 +103,33 @@ def _prepared(chosen: Any, title: str, words: list[str]) -> tuple[Any, list[str]
     return call, rest
 
 
-def _choices(args: argparse.Namespace) -> session.Choices:
-    if args.namespace:
-        os.environ[cluster.NAMESPACE_VARIABLE] = args.namespace
-    for name, is_set, value in (variable.partition("=") for variable in args.build_env):
-        if is_set:  # A value must not show in the command line of the deploy.
-            os.environ[name] = value
-    words = [*args.flags, *(f"--build-env={variable.partition('=')[0]}" for variable in args.build_env)]
-    return session.Choices(name=args.name, detach=getattr(args, "detach", False), public=args.public, words=words)
+def _deploy(target: str, name: str, is_module: bool, choices: session.Choices) -> None:
+    with contextlib.ExitStack() as stack:
+        if choices.json_to is not None:  # What the program prints must not mix with the results.
+            stack.enter_context(contextlib.redirect_stdout(sys.stderr))
+        session.deploy(_app_of(_import(target, is_module), name), choices)
 
 
 def _act(words: list[str], at: int) -> None:
     command, (target, _, name), after = words[0], words[at].partition("::"), words[at + 1:]
-    parser = _parser(command)
+    parser = app_options.parser(command)
     args = parser.parse_args(words[1:at] + (after if command != "run" else []))
-    _choices(args)  # The import may already use the namespace.
+    app_options.choices(args)  # The import may already use the namespace.
     if not getattr(args, "reload_to", None):
         _connect()
     sys.argv = [target, *after]
     output.enable_output()
+    if command == "deploy":
+        return _deploy(target, name, args.is_module, app_options.choices(args))
     module = _import(target, args.is_module)
     app = _app_of(module, name)
-    if command == "deploy":
-        return session.deploy(app, _choices(args))
     if command == "serve":
-        return serve.run(app, _choices(args), words, args.reload_to)
+        return serve.run(app, app_options.choices(args), words, args.reload_to)
     first, _, inner = name.partition(".")
     call, rest = _prepared(_runnable(app, target, inner if vars(module).get(first) is app else name), f"skep run {words[at]}", after)
     if parser.parse_args(rest).namespace:
         parser.error("put --in before the file")
-    run = session.Run(app, _choices(parser.parse_args(rest, args)))
+    run = session.Run(app, app_options.choices(parser.parse_args(rest, args)))
     try:
         run.start()
         if inspect.iscoroutine(result := call()):
