@@ -82,16 +82,6 @@ if _IN_RUNNER:
     globals()["__all__"] = sorted(_RUNNER_HOMES)  # The client takes long to load.
 
 
-class _Constructor:
-    """Forwards to the class Sandbox of skep.app."""
-
-    def __init__(self, name: str) -> None:
-        self.name = name
-
-    def __get__(self, *_: object) -> object:
-        return getattr(importlib.import_module("skep.app").Sandbox, self.name)
-
-
 def _has_module(name: str) -> bool:
     """Of skep/app, a node has only the codec of values, without an __init__.py."""
     if not name.isidentifier() or name.startswith("__"):
@@ -105,10 +95,7 @@ def _load(name: str) -> object:
     # In a function of release 0.2.0, only the application's library has Sandbox.create.
     is_of_library = name == "Sandbox" and _IN_RUNNER and _has_module("app")
     if name in _CLIENT_NAMES and not is_of_library:
-        found = getattr(importlib.import_module("skep._client"), name)
-        for each in ("create", "from_id", "from_name", "list") if name == "Sandbox" else ():
-            setattr(found, each, _Constructor(each))
-        return found
+        return getattr(importlib.import_module("skep._client"), name)
     if _has_module(name):
         return importlib.import_module(f"skep.{name}")
     if not name.startswith("_") and _has_module("app"):

@@ -1,5 +1,5 @@
 """Names that programs for Modal import from this module."""
 
-from .app.process import ContainerProcess
+from ._client.container_process import ContainerProcess
 
 __all__ = ["ContainerProcess"]

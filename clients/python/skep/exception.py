@@ -4,6 +4,11 @@ from __future__ import annotations
 
 import skep
 
+from ._caller.sandbox_errors import (
+    SandboxTerminatedError as SandboxTerminatedError,
+    SandboxTimeoutError as SandboxTimeoutError,
+)
+
 Error = skep.Error
 InvalidError = ConflictError = SerializationError = DeserializationError = RequestSizeError = ImageBuildError = skep.Invalid
 TimeoutError = FunctionTimeoutError = ExecTimeoutError = skep.Timeout
@@ -31,11 +36,3 @@ class NotFoundError(skep.Invalid):
 
 class AlreadyExistsError(skep.Invalid):
     code = "EXISTS"
-
-
-class SandboxTimeoutError(skep.Timeout):
-    """The sandbox has ended by its timeout."""
-
-
-class SandboxTerminatedError(skep.Gone):
-    """The sandbox was terminated."""

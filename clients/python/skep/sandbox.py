@@ -1,5 +1,5 @@
 """Names that programs for Modal import from this module."""
 
-from .app.sandbox import Sandbox
+from ._client.sandbox import Sandbox
 
 __all__ = ["Sandbox"]

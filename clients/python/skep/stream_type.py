@@ -1,5 +1,5 @@
 """Names that programs for Modal import from this module."""
 
-from .app.process import StreamType
+from ._client.container_process import StreamType
 
 __all__ = ["StreamType"]

@@ -28,8 +28,9 @@ from unittest import mock
 import numpy
 import skep
 from skep._caller import encoding
-from skep.app import dictionary, place, sandbox_files, value_plain, values
-from skep.app.aio import BLOCKING, complete
+from skep._client import sandbox_end, sandbox_files
+from skep.app import dictionary, place, value_plain, values
+from skep._caller.aio import BLOCKING, complete
 from skep.app.value_format import DEPTH_MAX, ERROR_BYTES_MAX
 from values_fuzz import check, sweep
 from values_samples import SAMPLES, Jar, TooHeavy, message, tag
@@ -305,6 +306,31 @@ class Dicts(InFolder):
         self.assertEqual(dict(self.made.items()), {"a": Jar(1)})
         self.assertRaises(KeyError, self.made.__delitem__, "b")
 
+    def test_the_entries_of_release_0_2_0_open_and_are_written_alike(self):
+        stored = {
+            "4cf6829aa93728e8f3c97df913fb1bfa95fe5810e2933a05943f8312a98d9cf2":
+                b'\x17\0\0\0\0\0\0\0\xffSK1\x03' + bytes(15) + b'"a"*\0\0\0\0\0\0\0\xffSK1\x15\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0[1,{"$":["bytes",1]}]x',
+            "ae89f0ff6079e970d2bff23060fd1c13089f8a85700f453e4096e94659c897d6":
+                b'G\0\0\0\0\0\0\0\xffSK13' + bytes(15) + b'{"$":["tuple",[1.0,{"$":["frozenset",["b","a"]]}]]}\x18\0\0\0\0\0\0\0\xffSK1\x04' + bytes(15) + b"null",
+            ".skep-partial-0123": b"the beginning of an entry",
+        }
+        (self.folder / "made").mkdir()
+        for name, content in stored.items():
+            (self.folder / "made" / name).write_bytes(content)
+        self.assertEqual(dict(self.made.items()), {"a": [1, b"x"], (1, frozenset("ab")): None})
+        self.assertIsNone(self.made.pop((1, frozenset("ab"))))
+        self.made["a"] = [1, b"x"]
+        name = next(iter(stored))
+        self.assertEqual((self.folder / "made" / name).read_bytes(), stored[name])
+
+    def test_a_key_is_written_and_deleted_again_and_may_be_long(self):
+        key = "k" * 10_000
+        for value in (1, 2):
+            self.made[key] = value
+            self.assertEqual((self.made[key], list(self.made.keys())), (value, [key]))
+        del self.made[key]
+        self.assertRaises(KeyError, self.made.__delitem__, key)
+
     def test_times_of_numpy_are_neither_integers_nor_none(self):
         keys = [None, numpy.datetime64("NaT", "ns"), 1, numpy.datetime64(1, "ns"), 1000, numpy.datetime64(1000, "ns"), numpy.timedelta64(1000, "ns")]
         for number, key in enumerate(keys):
@@ -313,15 +339,21 @@ class Dicts(InFolder):
         self.assertEqual(self.made[datetime.datetime(1970, 1, 1, microsecond=1)], 5)
 
     def test_a_script_names_its_classes_alike_before_and_after_a_run(self):
-        for before, encode in (("", "dictionary._canonical"), ("@skep.App().function()\ndef work(): pass", "values.dumps")):
+        for before, encode in (("", "dictionary_entries._canonical"), ("@skep.App().function()\ndef work(): pass", "values.dumps")):
             (self.folder / "script.py").write_text(
-                f"import enum, skep\nfrom skep.app import dictionary, local_files, values\nclass Color(enum.Enum): RED = 1\n{before}\n"
+                f"import enum, skep\nfrom skep.app import dictionary_entries, local_files, values\nclass Color(enum.Enum): RED = 1\n{before}\n"
                 f"first = {encode}((Color.RED,)); local_files.import_name('__main__'); assert first == {encode}((Color.RED,))")
             subprocess.run([sys.executable, "-B", self.folder / "script.py"], check=True)
 
 
 class LocalBox:
     """A sandbox's commands and files, on this machine. Other tasks run before an asynchronous call takes effect."""
+
+    def __init__(self, workdir):
+        self._workdir = workdir
+
+    async def _run_tool(self, waits, words, env, stdin):
+        return await waits.call(self, "run", words, env, stdin)
 
     def run(self, words, env, stdin):
         done = subprocess.run(words, input=stdin, capture_output=True, env={**os.environ, **env})
@@ -345,7 +377,7 @@ class LocalBox:
 class SandboxFiles(InFolder):
     def setUp(self):
         super().setUp()
-        self.files = sandbox_files.Filesystem(types.SimpleNamespace(_workdir=str(self.folder), _open=LocalBox))
+        self.files = sandbox_files.Filesystem(LocalBox(str(self.folder)))
 
     def open(self, path, mode):
         return complete(sandbox_files.FileIO(self.files, path, mode)._load(BLOCKING))
@@ -394,6 +426,24 @@ class SandboxFiles(InFolder):
     def test_an_empty_path_removes_nothing(self):
         self.assertRaises(FileNotFoundError, self.files.remove, "", recursive=True)
         self.assertTrue(self.folder.exists())
+
+
+class SandboxEnds(unittest.TestCase):
+    def end(self, code, message, **fields):
+        return sandbox_end.of({"code": code, "message": message, **fields})[:2]
+
+    def test_the_fields_decide_whatever_the_message_says(self):
+        self.assertEqual(self.end("TIMEOUT", "its timeout has passed", ended_by="idle"), ("idle", 124))
+        self.assertEqual(self.end("TIMEOUT", "it was idle for 5s", ended_by="timeout"), ("timeout", 124))
+        self.assertEqual(self.end("CANCELED", "canceled", ended_by="exit", exit_code=3), ("exit", 3))
+        self.assertEqual(self.end("CANCELED", "canceled: it was idle, and its timeout has passed"), ("", 137))
+        self.assertEqual(self.end("CANCELED", "", ended_by="a cause of a later version"), ("", 137))
+
+    def test_a_cluster_of_release_0_2_0_gives_the_same_ends(self):
+        self.assertEqual(self.end("TIMEOUT", "it was idle for 5s (sandbox.idle)"), ("idle", 124))
+        self.assertEqual(self.end("TIMEOUT", "its timeout has passed"), ("timeout", 124))
+        self.assertEqual(self.end("CANCELED", "canceled: its entry point exited with 5"), ("exit", 5))
+        self.assertEqual(self.end("CRASHED", "instance ended: its entry point exited with 5"), ("", 137))
 
 
 class PlainCalls(unittest.TestCase):

@@ -7,6 +7,7 @@ import os
 import pathlib
 import subprocess
 import sys
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
@@ -15,7 +16,7 @@ from cluster import DENIED, FAILED, ClusterCase, wait_for
 LIBRARY = pathlib.Path(__file__).resolve().parents[3] / "clients/python"
 sys.path.insert(0, str(LIBRARY))
 import skep  # noqa: E402
-from skep.app import cluster as library_cluster, file_calls, volume_sandbox  # noqa: E402
+from skep.app import cluster as library_cluster, dictionary, volume_command, volume_files, volume_sandbox  # noqa: E402
 from skep.stream_type import StreamType  # noqa: E402
 
 # Functions and sandboxes use the node's root, since building a base image needs a package registry.
@@ -45,6 +46,11 @@ if __name__ == "__main__":
 """
 
 
+def ending(box):
+    outcome = library_cluster.request("GET", f"/invocations/{box.id}/sandbox")
+    return outcome.get("ended_by"), outcome.get("exit_code")
+
+
 class Store(ClusterCase):
     AGENTS = 1
 
@@ -57,7 +63,7 @@ class Store(ClusterCase):
         cls.addClassCleanup(volume_sandbox._close_all)
 
     def test_a_client_changes_the_files_of_a_volume(self):
-        large = os.urandom(file_calls.PIECE_BYTES + 1)
+        large = os.urandom(volume_files.PIECE_BYTES + 1)
         with skep.Volume.ephemeral() as volume:
             with volume.batch_upload() as batch:
                 batch.put_file(io.BytesIO(large), "/d/large")
@@ -116,6 +122,47 @@ class Store(ClusterCase):
         made.clear()
         self.assertRaises(KeyError, made.pop, "b")
 
+    def test_one_process_serves_many_entries_and_is_replaced_when_it_has_ended(self):
+        made = skep.Dict.from_name("resident").hydrate()
+        sandbox = volume_sandbox.of(dictionary.VOLUME)
+        first_pid = int(sandbox._box.run("echo $$").stdout)
+        for number in range(40):
+            made["key"] = number
+        self.assertLess(int(sandbox._box.run("echo $$").stdout) - first_pid, 10)
+        for _, tool in sandbox._idle_tools:  # They end as they do when they are idle.
+            tool._process.write(end=True)
+        self.assertEqual((made.pop("key"), made.len()), (39, 0))
+
+    def test_the_library_and_the_program_skep_see_the_same_files(self):
+        self.cluster.skep("volume", "put", "both", "-", "/from skep", input=b"one")
+        with volume_command.access("put", "both") as volume:
+            volume_command.make_directories(volume, ["empty"])
+            with volume.batch_upload() as batch:
+                batch.put_file(io.BytesIO(b"two"), "from python", mode=0o755)
+            self.assertEqual(b"".join(volume.read_file("from skep")), b"one")
+            self.assertTrue(volume_command.describe(volume, "from python")["executable"])
+        self.assertEqual([row["name"] for row in self.cluster.rows("volume", "ls", "both")], ["empty", "from python", "from skep"])
+        self.assertEqual(self.cluster.skep("volume", "get", "both", "/from python", "-").stdout, b"two")
+        volume_command.delete_volume("both")
+        with self.assertRaises(FileNotFoundError), volume_command.access("ls", "both"):
+            pass
+        self.assertNotIn("both", [entry["name"] for entry in volume_command.list_volumes()])
+
+    def test_one_class_serves_created_and_attached_sandboxes(self):
+        with skep.Sandbox.create(workdir="/tmp/site", env={"PORT": "8000"}) as box:
+            self.assertIs(type(box), type(skep.attach(box.object_id)))
+            self.assertIs(type(box), skep.Sandbox)
+            box.write("index.html", "hello")
+            box.start("python3 -u -m http.server $PORT", drop=True).read()
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(box.url(8000)) as page:
+                self.assertEqual(page.read(), b"hello")
+            box.write("/app/kept", "saved")
+            box.save("draft")
+            self.assertEqual(skep.attach(box.id).exec("cat", "/app/kept").stdout.read(), "saved")
+        self.assertEqual(box.poll(), 137)
+        with skep.Sandbox.create(saved="draft") as box:
+            self.assertEqual(box.read("/app/kept"), b"saved")
+
     def test_a_function_and_its_client_see_the_same_entries_and_files(self):
         program = pathlib.Path(self.cluster.folder, "program/store.py")
         program.parent.mkdir()
@@ -158,8 +205,12 @@ class Store(ClusterCase):
         box.stdin.drain()
         box.wait()
         self.assertEqual((box.stdout.read(), box.returncode, skep.Sandbox.from_id(box.object_id).poll()), ("got it\n", 5, 5))
+        self.assertEqual(ending(box), ("exit", 5))
         wait_for(lambda: not [row for row in self.cluster.ps() if row.get("sandbox") == box.object_id], "its instance ends")
+        idle = skep.Sandbox.create(idle_timeout=5)
         box = skep.Sandbox.create("sleep", "600")
         skep.attach(box.object_id).renew(0.1)
         self.assertRaises(skep.exception.SandboxTimeoutError, box.wait)
-        self.assertEqual(box.returncode, 124)
+        self.assertEqual((box.returncode, ending(box)), (124, ("timeout", None)))
+        self.assertRaisesRegex(skep.exception.SandboxTerminatedError, "idle", idle.wait)
+        self.assertEqual((idle.returncode, ending(idle)), (124, ("idle", None)))

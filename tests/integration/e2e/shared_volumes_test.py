@@ -159,7 +159,7 @@ class Volumes(SharedCase):
         self.cluster.skep("volume", "delete", "many", "/many/7/47", "--yes")
         self.cluster.skep("volume", "put", "many", "-", "/many/7/47/in the way", input=b"")
         self.fails(FAILED, "volume", "put", "many", source, "/", says="many/many/7/47: Is a directory")
-        self.assertEqual(list(stored.glob("*/.skep-upload*")), [])
+        self.assertEqual(list(stored.glob("*/.skep-partial*")), [])
 
     def test_the_audit_log_names_who_used_a_volume(self) -> None:
         cluster = self.cluster

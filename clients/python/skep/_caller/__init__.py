@@ -3,6 +3,7 @@
     function.py  invocation.py  stream.py  map.py    the public classes
     errors.py  payloads.py  options.py  trace.py     what they check, encode and raise
     transport.py                                     what they need of a transport
+    aio.py  signatures.py  refusals.py               for the methods of Sandbox and of app/
 
 There are two transports: HTTPS (_client/transport.py) and the runner's channel
 (_runner/transport.py).

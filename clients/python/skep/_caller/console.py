@@ -52,3 +52,15 @@ class ProgressLine:
         line = f"{self.name}: {now.ended} of {total} ended, {now.failed} failed"
         end = "\r" if self.on_terminal and not is_last else "\n"
         print(line, end=end, file=sys.stderr, flush=True)
+
+
+def show(stream: IO[str], text: str) -> None:
+    """Prints a function's output as it is, with its colors and progress bars.
+
+    A terminal gets no other control character, since a function must not be able to type into it.
+    """
+    if is_terminal(stream):
+        controls = "\x1b\\[[0-9;]*[mKA]|[\t\n\r\b]|([\x00-\x1f\x7f-\x9f])"
+        text = re.sub(controls, lambda found: "?" if found[1] else found[0], text)
+    encoding = getattr(stream, "encoding", None) or "utf-8"
+    print(text.encode(encoding, "replace").decode(encoding), end="", file=stream, flush=True)

@@ -25,14 +25,16 @@ FORWARDED_MAX = 256  # connections to a forwarded port; more wait
 
 
 class Forwarder:
-    """Joins each connection to a local port with one to skep-web, which checks the link of each
-    request. Each has a thread.
+    """Joins each connection to a local port with a connection to skep-web, on a thread of its own.
+
+    The gateway checks the link of each request.
     """
 
     def __init__(self, client: Client) -> None:
-        self.client, self.places = client, threading.Semaphore(FORWARDED_MAX)
+        self.client = client
+        self.places = threading.Semaphore(FORWARDED_MAX)
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=socket.SOMAXCONN)
-        self.port = self.listener.getsockname()[1]
+        self.port: int = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, name="skep-forward", daemon=True).start()
 
     def close(self) -> None:
@@ -90,17 +92,22 @@ class Forwarder:
     @staticmethod
     def step(unsent: dict[socket.socket, bytes]) -> bool:
         """Moves bytes in both directions, or waits until it can. False: one side has closed."""
-        waits, moved = dict.fromkeys(unsent, 0), False
+        waits = dict.fromkeys(unsent, 0)
+        moved = False
         for source, sink in itertools.permutations(unsent):
             try:
-                unsent[sink] = unsent[sink] or source.recv(1 << 16)
+                if not unsent[sink]:
+                    unsent[sink] = source.recv(1 << 16)
                 if not unsent[sink]:
                     return False
-                unsent[sink], moved = unsent[sink][sink.send(unsent[sink]) :], True
+                sent = sink.send(unsent[sink])
+                unsent[sink] = unsent[sink][sent:]
+                moved = True
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
-                waits[sink if unsent[sink] else source] |= (
-                    selectors.EVENT_WRITE if unsent[sink] else selectors.EVENT_READ
-                )
+                if unsent[sink]:
+                    waits[sink] |= selectors.EVENT_WRITE
+                else:
+                    waits[source] |= selectors.EVENT_READ
         if not moved:
             with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
                 for sock in filter(waits.get, waits):

@@ -38,18 +38,24 @@ H = TypeVar("H", bound="Hold")
 
 
 class Notice(NamedTuple):
-    """Why a sandbox is about to end, and in how many seconds it may."""
+    """Why a sandbox is about to end, and in how many seconds it may end.
+
+    Example:
+        notice = box.notice()
+        if notice is not None and notice.seconds < 30:
+            box.save("work")
+    """
 
     reason: str
     seconds: float
 
 
 class Hold:
-    """An invocation that holds an instance. `id` is the invocation's, `revision` is the instance's,
-    and `existing` says that its key was known.
+    """An invocation that holds an instance.
 
-    `on_notice` gets a Notice when a response brings a new one and when its end is near, and None
-    when it is withdrawn. The default logs a warning.
+    `id` is the invocation's, `revision` is the instance's, and `existing` says that its key was
+    known. `on_notice` gets a Notice when a response brings a new notice and when the end is near,
+    and None when the notice is withdrawn. The default logs a warning.
     """
 
     _HANDLER = False
@@ -57,7 +63,8 @@ class Hold:
     def __init__(self, of: Function) -> None:
         self._function = of
         self._client: Client = of._client
-        self.id = self.instance = ""
+        self.id = ""
+        self.instance = ""
         self.revision: str | None = None
         self._canary: str | None = None  # of the function, when the instance was found
         self.existing = False
@@ -72,24 +79,26 @@ class Hold:
         run(self._close(BLOCKING))
 
     async def aclose(self) -> None:
+        """`close` for asyncio."""
         await self._close(LOOP)
 
     def renew(self, timeout: Duration = "1h") -> None:
-        """Sets the timeout to that time from now. This does not keep the instance from becoming
-        idle.
-        """
+        """Sets the timeout to that time from now. The instance can still become idle."""
         run(self._renew(BLOCKING, timeout))
 
     async def arenew(self, timeout: Duration = "1h") -> None:
+        """`renew` for asyncio."""
         await self._renew(LOOP, timeout)
 
     def notice(self) -> Notice | None:
-        """Asks whether the instance is about to end. This does not keep it from becoming idle.
-        Gone: it has ended.
+        """Returns why the instance is about to end, or None. Raises Gone once it has ended.
+
+        Asking does not keep the instance from becoming idle.
         """
         return run(self._notice(BLOCKING))
 
     async def anotice(self) -> Notice | None:
+        """`notice` for asyncio."""
         return await self._notice(LOOP)
 
     def __enter__(self: H) -> H:
@@ -112,33 +121,40 @@ class Hold:
 
     async def _renew(self, waiter: Waiter, timeout: Duration) -> None:
         parameters = {"timeout_ms": milliseconds_of("timeout", timeout)}
+        path = f"/invocations/{self.id}/sandbox/renew"
         await self._client._request(
-            waiter,
-            Request(
-                "POST", f"/invocations/{self.id}/sandbox/renew", "spawn", parameters, not_found=Gone
-            ),
+            waiter, Request("POST", path, "spawn", parameters, not_found=Gone)
         )
 
     @staticmethod
-    async def _outcome(client: Client, waiter: Waiter, sandbox_id: str) -> dict[str, Any]:
+    async def _outcome(
+        client: Client, waiter: Waiter, sandbox_id: str, waits: float = 0.0
+    ) -> dict[str, Any]:
+        """Waits at most `waits` seconds until the hold has an instance or has ended."""
         request = Request(
             "GET",
             f"/invocations/{sandbox_id}/sandbox",
             "call",
-            {"wait_ms": 0},
+            {"wait_ms": math.ceil(waits * 1000)},
+            waits=waits,
             needs=("state",),
             not_found=Gone,
         )
-        outcome = (await client._request(waiter, request)).json
+        return (await client._request(waiter, request)).json
+
+    @classmethod
+    async def _open_outcome(cls, client: Client, waiter: Waiter, sandbox_id: str) -> dict[str, Any]:
+        """Raises Gone if the hold has ended."""
+        outcome = await cls._outcome(client, waiter, sandbox_id)
         if outcome["state"] != "queued":
-            raise error_of(
-                Gone,
-                {
-                    "message": f"the sandbox has ended: {outcome['message']}",
-                    "invocation": sandbox_id,
-                },
-            )
+            message = f"the sandbox has ended: {outcome['message']}"
+            raise error_of(Gone, {"message": message, "invocation": sandbox_id})
         return outcome
+
+    def _take_instance(self, outcome: Mapping[str, Any]) -> None:
+        self.instance = outcome.get("instance", "")
+        self.revision = outcome.get("revision")
+        self._canary = outcome.get("canary")
 
     @classmethod
     async def _attach(
@@ -146,23 +162,19 @@ class Hold:
     ) -> H:
         until = time.monotonic() + seconds_of("wait", wait)
         while True:
-            outcome = await cls._outcome(client, waiter, path_part("sandbox id", sandbox_id))
+            outcome = await cls._open_outcome(client, waiter, path_part("sandbox id", sandbox_id))
             if not outcome.get("sandbox"):
-                raise Denied(
-                    f"{sandbox_id} is not a sandbox of yours; {outcome['tenant']} created it"
-                )
-            if (outcome["sandbox"] == "handler") != cls._HANDLER:
-                raise Invalid(
-                    f"{sandbox_id} "
-                    + (
-                        "runs commands; use attach"
-                        if cls._HANDLER
-                        else "holds a handler; use attach_held"
-                    )
-                )
+                creator = outcome["tenant"]
+                raise Denied(f"{sandbox_id} is not a sandbox of yours; {creator} created it")
+            holds_handler = outcome["sandbox"] == "handler"
+            if holds_handler and not cls._HANDLER:
+                raise Invalid(f"{sandbox_id} holds a handler; use attach_held")
+            if cls._HANDLER and not holds_handler:
+                raise Invalid(f"{sandbox_id} runs commands; use attach")
             hold = cls(client.function(outcome["function"]))
-            hold.id, hold.instance, hold.existing = sandbox_id, outcome.get("instance", ""), True
-            hold.revision, hold._canary = outcome.get("revision"), outcome.get("canary")
+            hold.id = sandbox_id
+            hold.existing = True
+            hold._take_instance(outcome)
             if not hold.instance:
                 with contextlib.suppress(Canceled):  # The next outcome says why it has ended.
                     await hold._await(waiter, until)
@@ -170,37 +182,33 @@ class Hold:
                 return hold
 
     async def _notice(self, waiter: Waiter) -> Notice | None:
-        outcome = await self._outcome(self._client, waiter, self.id)
-        return (
-            Notice(outcome["notice"], outcome["ends_in_ms"] / 1000)
-            if outcome.get("notice")
-            else None
-        )
+        outcome = await self._open_outcome(self._client, waiter, self.id)
+        if not outcome.get("notice"):
+            return None
+        return Notice(outcome["notice"], outcome["ends_in_ms"] / 1000)
 
     def _notice_text(self, notice: Notice | None) -> str:
-        news = (
-            f"may end in {int(notice.seconds)} s: {notice.reason}"
-            if notice
-            else "continues for now; the notice may return"
-        )
-        return f"your instance of {self._function.name} {news}"
+        subject = f"your instance of {self._function.name}"
+        if notice is None:
+            return f"{subject} continues for now; the notice may return"
+        return f"{subject} may end in {int(notice.seconds)} s: {notice.reason}"
 
     def _tell(self, headers: Mapping[str, str]) -> None:
-        notice = (
-            Notice(headers["skep-notice"], int(headers.get("skep-ends-in-ms", 0)) / 1000)
-            if "skep-notice" in headers
-            else None
-        )
-        before, self._told = (
-            self._told,
-            (notice.reason, notice.seconds <= NOTICE_NEAR_S) if notice else None,
-        )
-        if before != self._told and self.on_notice:
+        """Passes on the notice of a response, if it is news."""
+        notice = None
+        news = None
+        if "skep-notice" in headers:
+            notice = Notice(headers["skep-notice"], int(headers.get("skep-ends-in-ms", 0)) / 1000)
+            news = notice.reason, notice.seconds <= NOTICE_NEAR_S
+        if news == self._told:
+            return
+        self._told = news
+        if self.on_notice:
             self.on_notice(notice)
-        elif before != self._told:
-            import logging
+            return
+        import logging
 
-            logging.getLogger("skep").warning("skep: %s (%s)", self._notice_text(notice), self.id)
+        logging.getLogger("skep").warning("skep: %s (%s)", self._notice_text(notice), self.id)
 
     async def _open(
         self: H,
@@ -216,14 +224,11 @@ class Hold:
             "timeout_ms": None if timeout is None else milliseconds_of("timeout", timeout),
             "handler": str(self._HANDLER).lower(),
             "priority": priority,
+            **chosen,
         }
+        given = {name: value for name, value in options.items() if value is not None}
         while not self.instance:
-            await self._spawn(
-                waiter,
-                {name: value for name, value in {**options, **chosen}.items() if value is not None},
-                key,
-                until,
-            )
+            await self._spawn(waiter, given, key, until)
             try:
                 await self._await(waiter, until)
             except Gone:  # It has ended, and somebody else has used its key.
@@ -257,58 +262,36 @@ class Hold:
                     "and cannot be created through the socket of a function"
                 ) from None
             raise
-        self.id, self.existing = (
-            path_part("invocation id", fields["invocation"]),
-            key is not None and bool(fields.get("existing")),
-        )
+        self.id = path_part("invocation id", fields["invocation"])
+        self.existing = key is not None and bool(fields.get("existing"))
 
     async def _await(self, waiter: Waiter, until: float) -> None:
         """Returns without an instance if a change of the leader has ended the hold."""
         while True:
             waits = min(LONG_WAIT_S, max(0.0, until - time.monotonic()))
-            request = Request(
-                "GET",
-                f"/invocations/{self.id}/sandbox",
-                "call",
-                {"wait_ms": math.ceil(waits * 1000)},
-                waits=waits,
-                needs=("state",),
-                not_found=Gone,
-            )
-            outcome = (await self._client._request(waiter, request)).json
+            outcome = await self._outcome(self._client, waiter, self.id, waits)
             if outcome.get("instance"):
-                self.instance, self.revision, self._canary = (
-                    outcome["instance"],
-                    outcome.get("revision"),
-                    outcome.get("canary"),
-                )
+                self._take_instance(outcome)
                 return
             if outcome["state"] != "queued":
                 if outcome["code"] == "UNAVAILABLE" and time.monotonic() < until:
-                    return await waiter.sleep(SHORT_WAIT_S)
+                    await waiter.sleep(SHORT_WAIT_S)
+                    return
                 raise error_of(OF_WORK.get(outcome["code"], Failed), outcome)
             if time.monotonic() >= until:
-                why = (
-                    outcome.get("held")
-                    or outcome.get("message")
-                    or f"see skep why {self._function.name}"
-                )
-                raise error_of(
-                    Timeout,
-                    {
-                        "message": f"the sandbox got no instance in time: {why}",
-                        "invocation": self.id,
-                    },
-                )
+                advice = f"see skep why {self._function.name}"
+                why = outcome.get("held") or outcome.get("message") or advice
+                message = f"the sandbox got no instance in time: {why}"
+                raise error_of(Timeout, {"message": message, "invocation": self.id})
             await waiter.sleep(TURN_S if outcome.get("held") else 0)
 
     async def _send(self, waiter: Waiter, request: Request) -> Answer:
         """Unreachable means that the call has not begun, so it is sent again."""
-        request.path, request.not_found = self._function._path + "/sandboxes/call", Gone
+        request.path = self._function._path + "/sandboxes/call"
+        request.not_found = Gone
         request.parameters.update(sandbox=self.id, instance=self.instance)
-        until = min(
-            request.until, time.monotonic() + (0 if request.repeatable else self._client._patience)
-        )
+        patience = 0 if request.repeatable else self._client._patience
+        until = min(request.until, time.monotonic() + patience)
         while True:
             try:
                 answer = await self._client._request(waiter, request)

@@ -1,32 +1,244 @@
-"""An instance for commands and files."""
+"""Sandbox: a private instance for commands and files.
+
+It has two sets of methods. `run`, `start`, `read` and `write` have twins for asyncio such as
+`arun`. `exec`, `open`, `wait` and the others of programs for Modal have `.aio`.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import json
 import math
-from collections.abc import Iterable, Mapping
+import os
+import posixpath
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Literal, Protocol, cast, overload
 
+from .._caller.aio import Waits, dual, dual_static
 from .._caller.aliases import Command, Duration
-from .._caller.errors import Canceled, Crashed, Gone, Invalid, Timeout
+from .._caller.errors import Canceled, Crashed, Failed, Gone, Invalid, Timeout
+from .._caller.function import Function
 from .._caller.options import key_or_random, milliseconds_of
+from .._caller.refusals import Refused, caller, refuse, refuse_keywords
+from .._caller.sandbox_errors import SandboxTerminatedError, SandboxTimeoutError
 from .._caller.waiting import run
+from . import sandbox_end
+from .connection import Answer
+from .container_process import ContainerProcess, StreamReader, StreamType, StreamWriter
+from .exec_arguments import check_command, variables_of
+from .exec_messages import ExecResponse, exec_encode
 from .forward import Forwarder
 from .hold import Hold
 from .limits import EXEC_DATA_BYTES, LONG_WAIT_S
-from .process import Completed, ExecResponse, Process, bytes_of, exec_encode
-from .request import Request
-from .waiting import BLOCKING, LOOP, Waiter
+from .process import Completed, Process, bytes_of
+from .request import Request, error_of
+from .sandbox_files import FileIO, Filesystem
+from .waiting import BLOCKING, LOOP, Waiter, waiter_of
+
+if TYPE_CHECKING:
+    from ..app.application import App
+    from ..app.image import Image
+    from ..app.sandbox import SandboxMaker
+    from ..app.secret import Secret
+    from ..app.volume import Volume
 
 EXEC_TRIES_MAX = 5  # after a crash; one more try learns why the sandbox has ended
+USE_URL = "use url(PORT)"
+
+
+class _Exec(Protocol):
+    """The type of Sandbox.exec, whose result depends on `text`."""
+
+    @overload
+    def __call__(
+        self,
+        *args: str,
+        stdout: StreamType = ...,
+        stderr: StreamType = ...,
+        timeout: float | None = ...,
+        workdir: str | None = ...,
+        env: Mapping[str, str | None] | None = ...,
+        secrets: Collection[Secret] | None = ...,
+        text: Literal[True] = ...,
+        bufsize: int = ...,
+        pty: bool = ...,
+    ) -> ContainerProcess[str]: ...
+
+    @overload
+    def __call__(
+        self,
+        *args: str,
+        stdout: StreamType = ...,
+        stderr: StreamType = ...,
+        timeout: float | None = ...,
+        workdir: str | None = ...,
+        env: Mapping[str, str | None] | None = ...,
+        secrets: Collection[Secret] | None = ...,
+        text: Literal[False],
+        bufsize: int = ...,
+        pty: bool = ...,
+    ) -> ContainerProcess[bytes]: ...
+
+    async def aio(
+        self,
+        *args: str,
+        stdout: StreamType = ...,
+        stderr: StreamType = ...,
+        timeout: float | None = ...,
+        workdir: str | None = ...,
+        env: Mapping[str, str | None] | None = ...,
+        secrets: Collection[Secret] | None = ...,
+        text: bool = ...,
+        bufsize: int = ...,
+        pty: bool = ...,
+    ) -> ContainerProcess[Any]: ...
+
+
+def _typed_by_text(method: object) -> _Exec:
+    """A dual method cannot have overloads of its own."""
+    return cast(_Exec, method)
+
+
+def _maker(waits: Waits) -> SandboxMaker:
+    """Images and deploys belong to the library, which a node does not have without an App."""
+    # lint: allow upward-import: Sandbox.create builds an image and deploys a function.
+    from skep.app.sandbox import SandboxMaker
+
+    return SandboxMaker(waits)
 
 
 class Sandbox(Hold):
-    """The instance of Function.sandbox. Its methods raise Gone once it has ended, and OSError for a
-    program or file that cannot be used.
+    """A private instance for commands and files.
+
+    `Sandbox.create` makes it from an image, and `Function.sandbox` from a deployed function. It
+    outlives your program until its timeout, unless you end it, as a `with` block does. Its methods
+    then raise Gone. A program or file that cannot be used raises OSError.
+
+    `id` is for `from_id`, `skep.attach` and `skep shell`. `returncode` is None until `wait` or
+    `poll` has seen the end.
+
+    Example:
+        image = skep.Image.debian_slim().pip_install("numpy")
+
+        with skep.Sandbox.create(image=image, timeout=600) as box:
+            box.write("pi.py", "import numpy; print(numpy.pi)")
+            print(box.run("python pi.py").stdout)
+
+            for line in box.exec("ls", "/", bufsize=1).stdout:
+                print(line, end="")
     """
 
-    _forwarder: Forwarder | None = None
+    def __init__(self, of: Function) -> None:
+        super().__init__(of)
+        self.returncode: int | None = None
+        self._forwarder: Forwarder | None = None
+        self._end: sandbox_end.End | None = None
+        # These three come from Sandbox.create.
+        self._env: dict[str, str] = {}
+        self._workdir: str | None = None
+        self._entry: ContainerProcess[str] | None = None
+
+    # ---- Getting a sandbox ----
+
+    @dual_static
+    @staticmethod
+    async def create(
+        waits: Waits,
+        /,
+        *args: str,
+        app: App | None = None,
+        image: Image | None = None,
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        volumes: Mapping[Any, Volume] | None = None,
+        timeout: float = 300,
+        idle_timeout: float | None = None,
+        workdir: str | None = None,
+        gpu: str | None = None,
+        cpu: float | tuple[float, float] | None = None,
+        memory: int | tuple[int, int] | None = None,
+        block_network: bool = False,
+        pty: bool = False,
+        saved: str | None = None,
+        manifest: Mapping[str, Any] | None = None,
+        **rest: None,
+    ) -> Sandbox:
+        """Creates a sandbox, and returns it when it runs. You need the permission to deploy.
+
+        It uses gVisor if a node offers that and no GPU is needed. Otherwise it shares the node's
+        kernel, and a warning says so.
+
+        Example:
+            box = skep.Sandbox.create("python3", "-m", "http.server", "8000", timeout=600)
+            print(box.url(8000))
+
+        Args:
+            args: The words of an entry point, whose exit ends the sandbox. Without any, the
+                sandbox waits for commands.
+            app: Its name begins the name of the sandbox's function.
+            image: The files. The default is `Image.debian_slim()`.
+            env: Environment variables of all commands.
+            secrets: Secrets, which become such variables.
+            volumes: A Volume for each path to mount.
+            timeout: The seconds after which the sandbox ends, at most 24 hours.
+            idle_timeout: The seconds without a command after which it ends, at least 5.
+            workdir: The absolute path in which commands and relative paths begin. It is created.
+            gpu: A model such as "L4", with a count as in "H100:2", or "any".
+            cpu: The CPUs to reserve, or a pair of that request and a limit.
+            memory: The same for memory, in MiB.
+            block_network: Allows no outbound connection.
+            pty: Gives the entry point a terminal.
+            saved: Starts with the files that `save` has stored under this name.
+            manifest: Any other keys of skep.yaml.
+        """
+        maker = _maker(waits)
+        maker.check(args, rest, timeout, idle_timeout, workdir, pty)
+        variables = variables_of(secrets, env)
+        options = {
+            "image": image,
+            "secrets": [secret for secret in secrets or () if secret.read is None],
+            "volumes": dict(volumes or {}),
+            "cpu": cpu,
+            "memory": memory,
+            "gpu": gpu,
+            "block_network": block_network,
+        }
+        idle_seconds = maker.idle_seconds(args, idle_timeout)
+        box = await maker.open(
+            app, options, manifest or {}, idle_seconds, timeout=timeout, saved=saved
+        )
+        box._env = variables
+        box._workdir = workdir
+        await maker.prepare(box, args, variables_of(None, env), pty, is_saved=saved is not None)
+        return box
+
+    @dual_static
+    @staticmethod
+    async def from_id(waits: Waits, /, sandbox_id: str, **rest: None) -> Sandbox:
+        """Returns a sandbox that you have created, also in another process.
+
+        Unlike `skep.attach`, it knows the variables, the working directory and the entry point of
+        `create`, and also returns a sandbox that has ended, for its `returncode`.
+        """
+        refuse_keywords("Sandbox.from_id", rest)
+        return await _maker(waits).find(sandbox_id)
+
+    @property
+    def object_id(self) -> str:
+        """The same as `id`."""
+        return self.id
+
+    # ---- Commands ----
+
+    def _process(
+        self,
+        command: Command,
+        env: Mapping[str, str] | None,
+        cwd: str | None,
+        timeout: Duration | None,
+    ) -> Process:
+        directory = self._path(cwd) if cwd else self._workdir
+        return Process(self, command, {**self._env, **(env or {})}, directory, timeout)
 
     def run(
         self,
@@ -38,14 +250,17 @@ class Sandbox(Hold):
         timeout: Duration | None = None,
         check: bool = False,
     ) -> Completed:
-        """Runs a command to its end. `timeout` kills its process group. With `check`, a code other
-        than 0 raises Failed or Timeout.
+        """Runs a command to its end: a list of words, or a line for `sh`.
+
+        `timeout` kills its process group. With `check`, a code other than 0 raises Failed or
+        Timeout.
+
+        Example:
+            done = box.run(["wc", "-w"], stdin="two words", check=True)
+            print(done.stdout)
         """
-        return run(
-            Process(self, command, env, cwd, timeout)._run(
-                BLOCKING, bytes_of("stdin", stdin), check
-            )
-        )
+        process = self._process(command, env, cwd, timeout)
+        return run(process._run(BLOCKING, bytes_of("stdin", stdin), check))
 
     async def arun(
         self,
@@ -57,9 +272,9 @@ class Sandbox(Hold):
         timeout: Duration | None = None,
         check: bool = False,
     ) -> Completed:
-        return await Process(self, command, env, cwd, timeout)._run(
-            LOOP, bytes_of("stdin", stdin), check
-        )
+        """`run` for asyncio."""
+        process = self._process(command, env, cwd, timeout)
+        return await process._run(LOOP, bytes_of("stdin", stdin), check)
 
     def start(
         self,
@@ -71,10 +286,12 @@ class Sandbox(Hold):
         tty: bool = False,
         drop: bool = False,
     ) -> Process:
-        """Starts a command. It blocks once 4 MiB of its output are unread, unless `drop` lets the
-        oldest output go.
+        """Starts a command as `run` does, and returns at once. `tty` gives it a terminal.
+
+        The command blocks once 4 MiB of its output are unread, unless `drop` lets the oldest output
+        go. So start a server with `drop=True`.
         """
-        return run(Process(self, command, env, cwd, timeout)._start(BLOCKING, tty, drop))
+        return run(self._process(command, env, cwd, timeout)._start(BLOCKING, tty, drop))
 
     async def astart(
         self,
@@ -86,97 +303,65 @@ class Sandbox(Hold):
         tty: bool = False,
         drop: bool = False,
     ) -> Process:
-        return await Process(self, command, env, cwd, timeout)._start(LOOP, tty, drop)
+        """`start` for asyncio."""
+        return await self._process(command, env, cwd, timeout)._start(LOOP, tty, drop)
 
-    def read(self, path: str) -> bytes:
-        """The content of a file."""
-        return run(self._read(BLOCKING, path))
+    @_typed_by_text
+    @dual
+    async def exec(
+        self,
+        waits: Waits,
+        /,
+        *args: str,
+        stdout: StreamType = StreamType.PIPE,
+        stderr: StreamType = StreamType.PIPE,
+        timeout: float | None = None,
+        workdir: str | None = None,
+        env: Mapping[str, str | None] | None = None,
+        secrets: Collection[Secret] | None = None,
+        text: bool = True,
+        bufsize: int = -1,
+        pty: bool = False,
+        **rest: None,
+    ) -> ContainerProcess[Any]:
+        """Starts a command, and returns a process with three streams.
 
-    async def aread(self, path: str) -> bytes:
-        return await self._read(LOOP, path)
+        A missing program raises FileNotFoundError.
 
-    def write(self, path: str, data: bytes | str, *, mode: int = 0) -> None:
-        """Creates or replaces a file, and creates its directories."""
-        run(self._write(BLOCKING, path, bytes_of("data", data), mode))
+        Example:
+            process = box.exec("python3", "-c", "print(6 * 7)")
+            print(process.stdout.read(), process.wait())
 
-    async def awrite(self, path: str, data: bytes | str, *, mode: int = 0) -> None:
-        await self._write(LOOP, path, bytes_of("data", data), mode)
-
-    def save(self, name: str) -> None:
-        """Saves the files outside volumes, and replaces your earlier save of that name. The sandbox
-        goes on.
+        Args:
+            args: The command's words.
+            stdout: PIPE keeps the output for you to read, STDOUT prints it, and DEVNULL drops it.
+            stderr: The same for standard error.
+            timeout: The seconds after which the command is killed. Its return code is then -1.
+            workdir: An absolute path that replaces the sandbox's working directory.
+            env: Further environment variables.
+            secrets: Further secrets, except those of `Secret.from_name`.
+            text: Whether the streams give text. Otherwise they give bytes.
+            bufsize: With 1, iterating over a stream gives lines.
+            pty: Gives the command a terminal.
         """
-        run(self._save(BLOCKING, name))
+        refuse_keywords("Sandbox.exec", rest)
+        check_command(args, workdir)
+        if any(secret.read is None for secret in secrets or ()):
+            refuse("a stored secret in Sandbox.exec", "pass it to Sandbox.create")
+        by_line = bufsize == 1
+        if bufsize not in (-1, 1) or (by_line and not text):
+            raise Invalid(f"{caller()}: bufsize= is -1, or 1 for lines of text")
+        stdout, stderr = StreamType(stdout), StreamType(stderr)
+        is_unread = StreamType.PIPE not in (stdout, stderr)
+        process = self._process(args, variables_of(secrets, env), workdir, timeout)
+        await process._start(waiter_of(waits), tty=pty, drop=is_unread)
+        return ContainerProcess(process, stdout, stderr, text, by_line)
 
-    async def asave(self, name: str) -> None:
-        await self._save(LOOP, name)
-
-    async def _save(self, waiter: Waiter, name: str) -> None:
-        """The key makes each repetition wait for the same save."""
-        request = Request(
-            "POST",
-            self._function._path + "/sandboxes/save",
-            "call",
-            {"sandbox": self.id, "instance": self.instance, "saved": name},
-            key=key_or_random(None),
-            waits=LONG_WAIT_S,
-            needs=("done",),
-            not_found=Gone,
-        )
-        while not (await self._client._request(waiter, request)).json["done"]:
-            pass
-
-    def url(
-        self, port: int, path: str = "/", *, expires: Duration = "1h", forward: bool = False
-    ) -> str:
-        """A link to an HTTP server in the sandbox. Anyone who has it can use that port until it
-        expires or the sandbox ends.
-
-        With `forward`, or if the cluster has no domain for sandboxes, it leads to a local port that
-        this process serves.
-        """
-        return run(self._url(BLOCKING, port, path, expires, forward))
-
-    async def aurl(
-        self, port: int, path: str = "/", *, expires: Duration = "1h", forward: bool = False
-    ) -> str:
-        return await self._url(LOOP, port, path, expires, forward)
-
-    async def _url(
-        self, waiter: Waiter, port: int, path: str, expires: Duration, forward: bool
-    ) -> str:
-        if not isinstance(path, str) or not path.startswith("/"):
-            raise Invalid("path: it must begin with /")
-        body = json.dumps(
-            {
-                "name": self.id,
-                "args": {"port": str(port), "for": f"{milliseconds_of('expires', expires)}ms"},
-            }
-        ).encode()
-        request = Request(
-            "POST",
-            "/actions/sandbox.url",
-            "call",
-            body=body,
-            needs=("message", "detail"),
-            not_found=Gone,
-        )
-        answer = (await self._client._request(waiter, request)).json
-        origin = answer["message"].partition("/?")[0]
-        if forward or not origin:
-            if self._forwarder is None:
-                (await Forwarder.connect(self._client, waiter)).close()
-                self._forwarder = self._forwarder or Forwarder(self._client)
-            origin = f"http://127.0.0.1:{self._forwarder.port}"
-        target, mark, fragment = path.partition("#")
-        joint = "&" if "?" in target else "?"
-        return f"{origin}{target}{joint}skep-link={answer['detail']}{mark}{fragment}"
-
-    async def _close(self, waiter: Waiter) -> None:
-        forwarder, self._forwarder = self._forwarder, None
-        if forwarder:
-            forwarder.close()
-        await super()._close(waiter)
+    async def _run_tool(
+        self, waits: Waits, words: Sequence[str], env: Mapping[str, str], stdin: bytes
+    ) -> Completed:
+        """Runs a command without the variables and the directory of `create`, such as its PATH."""
+        return await Process(self, words, env, None, None)._run(waiter_of(waits), stdin, False)
 
     async def _ask(
         self,
@@ -187,40 +372,304 @@ class Sandbox(Hold):
     ) -> ExecResponse:
         """Every request is safe to repeat."""
         body = exec_encode([*fields, ("wait_ms", math.ceil(waits * 1000))], data)
+
+        async def send() -> Answer:
+            self._check_open()
+            return await self._send(waiter, Request("POST", "", "call", body=body, waits=waits))
+
         for _ in range(EXEC_TRIES_MAX - 1):
             with contextlib.suppress(Crashed, Timeout, Canceled):
-                return ExecResponse(
-                    (
-                        await self._send(
-                            waiter, Request("POST", "", "call", body=body, waits=waits)
-                        )
-                    ).body
-                )
-        return ExecResponse(
-            (await self._send(waiter, Request("POST", "", "call", body=body, waits=waits))).body
-        )
+                return ExecResponse((await send()).body)
+        return ExecResponse((await send()).body)
+
+    # ---- Files ----
+
+    def _path(self, path: str) -> str:
+        return posixpath.join(self._workdir, path) if self._workdir else path
+
+    def read(self, path: str) -> bytes:
+        """Returns the content of a file."""
+        return run(self._read(BLOCKING, path))
+
+    async def aread(self, path: str) -> bytes:
+        """`read` for asyncio."""
+        return await self._read(LOOP, path)
 
     async def _read(self, waiter: Waiter, path: str) -> bytes:
         content = bytearray()
         while True:
-            part = await self._ask(
-                waiter, [("op", "read"), ("path", path), ("offset", len(content))]
-            )
+            fields = [("op", "read"), ("path", self._path(path)), ("offset", len(content))]
+            part = await self._ask(waiter, fields)
             content += part.data
             if part["eof"] or not part.data:
                 return bytes(content)
 
+    def write(self, path: str, data: bytes | str, *, mode: int = 0) -> None:
+        """Creates or replaces a file, and creates its directories. `mode` sets its permissions."""
+        run(self._write(BLOCKING, path, bytes_of("data", data), mode))
+
+    async def awrite(self, path: str, data: bytes | str, *, mode: int = 0) -> None:
+        """`write` for asyncio."""
+        await self._write(LOOP, path, bytes_of("data", data), mode)
+
     async def _write(self, waiter: Waiter, path: str, data: bytes, mode: int) -> None:
-        for at in range(0, max(len(data), 1), EXEC_DATA_BYTES):
-            # A mode without write permission would refuse further parts.
-            last = at + EXEC_DATA_BYTES >= len(data)
-            await self._ask(
-                waiter,
-                [
-                    ("op", "write"),
-                    ("path", path),
-                    ("offset", at),
-                    ("mode", mode if last or not mode else mode | 0o200),
-                ],
-                data[at : at + EXEC_DATA_BYTES],
+        for offset in range(0, max(len(data), 1), EXEC_DATA_BYTES):
+            end = offset + EXEC_DATA_BYTES
+            part_mode = mode
+            if mode and end < len(data):
+                part_mode |= 0o200  # A mode without write permission would refuse further parts.
+            fields = {"op": "write", "path": self._path(path), "offset": offset, "mode": part_mode}
+            await self._ask(waiter, fields.items(), data[offset:end])
+
+    @property
+    def filesystem(self) -> Filesystem:
+        """Lists, describes, copies and removes the sandbox's files."""
+        return Filesystem(self)
+
+    @dual
+    async def open(self, waits: Waits, path: str, mode: str = "r") -> FileIO:
+        """Opens a file with a mode of the built-in `open`. Its content is held in your process."""
+        return await FileIO(self.filesystem, os.fspath(path), mode)._load(waits)
+
+    @dual
+    async def ls(self, waits: Waits, path: str) -> Sequence[str]:
+        """Returns the names in a directory, in order."""
+        return [info.name for info in await waits.run(self.filesystem.list_files, path)]
+
+    @dual
+    async def mkdir(self, waits: Waits, path: str, parents: bool = False) -> None:
+        """Creates a directory. With `parents`, as `mkdir -p` does."""
+        await waits.run(self.filesystem.make_directory, path, create_parents=parents)
+
+    @dual
+    async def rm(self, waits: Waits, path: str, recursive: bool = False) -> None:
+        """Removes a file or an empty directory, or with `recursive` any directory."""
+        await waits.run(self.filesystem.remove, path, recursive=recursive)
+
+    @dual
+    async def reload_volumes(self, waits: Waits) -> None:
+        """Returns at once, since a mounted volume is always current."""
+
+    def save(self, name: str) -> None:
+        """Saves the files outside volumes, and replaces your earlier save of that name.
+
+        The sandbox goes on. `saved=NAME` starts a new sandbox with these files.
+
+        Example:
+            box.run("apt-get update && apt-get install -y gcc", check=True)
+            box.save("compiler")
+            other = skep.Sandbox.create(saved="compiler")
+        """
+        run(self._save(BLOCKING, name))
+
+    async def asave(self, name: str) -> None:
+        """`save` for asyncio."""
+        await self._save(LOOP, name)
+
+    async def _save(self, waiter: Waiter, name: str) -> None:
+        self._check_open()
+        request = Request(
+            "POST",
+            self._function._path + "/sandboxes/save",
+            "call",
+            {"sandbox": self.id, "instance": self.instance, "saved": name},
+            key=key_or_random(None),  # It makes each repetition wait for the same save.
+            waits=LONG_WAIT_S,
+            needs=("done",),
+            not_found=Gone,
+        )
+        while not (await self._client._request(waiter, request)).json["done"]:
+            pass
+
+    # ---- Ports ----
+
+    def url(
+        self, port: int, path: str = "/", *, expires: Duration = "1h", forward: bool = False
+    ) -> str:
+        """Returns a link to an HTTP server in the sandbox.
+
+        Anyone who has the link can use that port until it expires or the sandbox ends. With
+        `forward`, or if the cluster has no domain for sandboxes, the link leads to a local port
+        that this process serves.
+        """
+        return run(self._url(BLOCKING, port, path, expires, forward))
+
+    async def aurl(
+        self, port: int, path: str = "/", *, expires: Duration = "1h", forward: bool = False
+    ) -> str:
+        """`url` for asyncio."""
+        return await self._url(LOOP, port, path, expires, forward)
+
+    async def _url(
+        self, waiter: Waiter, port: int, path: str, expires: Duration, forward: bool
+    ) -> str:
+        if not isinstance(path, str) or not path.startswith("/"):
+            raise Invalid("path: it must begin with /")
+        arguments = {"port": str(port), "for": f"{milliseconds_of('expires', expires)}ms"}
+        answer = await self._act(waiter, "sandbox.url", arguments, needs=("message", "detail"))
+        origin = answer["message"].partition("/?")[0]
+        if forward or not origin:
+            origin = f"http://127.0.0.1:{await self._forwarded_port(waiter)}"
+        target, mark, fragment = path.partition("#")
+        separator = "&" if "?" in target else "?"
+        return f"{origin}{target}{separator}skep-link={answer['detail']}{mark}{fragment}"
+
+    async def _forwarded_port(self, waiter: Waiter) -> int:
+        if self._forwarder is None:
+            (await Forwarder.connect(self._client, waiter)).close()  # It may be refused.
+        if self._forwarder is None:  # Another task may have been faster.
+            self._forwarder = Forwarder(self._client)
+        return self._forwarder.port
+
+    async def _act(
+        self, waiter: Waiter, action: str, arguments: Mapping[str, str], needs: tuple[str, ...] = ()
+    ) -> dict[str, Any]:
+        body = json.dumps({"name": self.id, "args": arguments}).encode()
+        request = Request(
+            "POST", f"/actions/{action}", "call", body=body, needs=needs, not_found=Gone
+        )
+        return (await self._client._request(waiter, request)).json
+
+    # ---- The entry point ----
+
+    def _follow(self, entry: Process) -> None:
+        self._entry = ContainerProcess(
+            entry,
+            StreamType.PIPE,
+            StreamType.PIPE,
+            text=True,
+            by_line=True,
+            on_end=self._entry_ended,
+        )
+
+    async def _entry_ended(self, waits: Waits, end: int | Gone) -> None:
+        if isinstance(end, Gone):
+            await self._look(waits)
+            self._set_end(sandbox_end.unexplained(str(end)))  # The outcome may not be there yet.
+            return
+        with contextlib.suppress(Gone):
+            await self._record_exit(waits, end)
+        self._set_end(sandbox_end.exited(end))
+
+    async def _record_exit(self, waits: Waits, code: int) -> None:
+        """Ends the sandbox so that other clients learn the code."""
+        reason = sandbox_end.exit_reason(code)
+        arguments = {"reason": reason, "exit_code": str(code)}
+        try:
+            await self._act(waiter_of(waits), "invocation.cancel", arguments)
+        except Invalid:  # It has ended already, or a gateway of release 0.2.0 refuses exit_code.
+            await waits.call(self._client.invocation(self.id), "cancel", reason)
+
+    def _entry_point(self) -> ContainerProcess[str]:
+        if self._entry is None:
+            self._check_open()
+            raise Invalid(
+                f"{caller()}: the sandbox has no entry point; use the streams of what exec returns"
             )
+        return self._entry
+
+    @property
+    def stdin(self) -> StreamWriter:
+        """The standard input of the entry point."""
+        return self._entry_point().stdin
+
+    @property
+    def stdout(self) -> StreamReader[str]:
+        """The standard output of the entry point. Only the last 4 MiB that are unread are kept."""
+        return self._entry_point().stdout
+
+    @property
+    def stderr(self) -> StreamReader[str]:
+        """The standard error of the entry point."""
+        return self._entry_point().stderr
+
+    # ---- The end ----
+
+    def _set_end(self, end: sandbox_end.End) -> None:
+        """The first end that this object learns stands."""
+        if self._end is None:
+            self._end = end
+            self.returncode = end.returncode
+            self._stop_forwarding()
+
+    def _check_open(self) -> None:
+        if self._end is not None:
+            raise error_of(Gone, {"message": self._end.message, "invocation": self.id})
+
+    async def _look(self, waits: Waits) -> None:
+        """Asks whether the sandbox has ended. That does not keep it from becoming idle."""
+        if self._end is not None:
+            return
+        try:
+            outcome = await self._outcome(self._client, waiter_of(waits), self.id)
+        except Gone as forgotten:
+            self._set_end(sandbox_end.unexplained(str(forgotten)))
+            return
+        if outcome["state"] != "queued":
+            self._set_end(sandbox_end.of(outcome))
+
+    @dual
+    async def poll(self, waits: Waits) -> int | None:
+        """Returns None while the sandbox runs, and then its return code.
+
+        That is the entry point's code, 124 after `timeout` or `idle_timeout`, and otherwise 137.
+        """
+        if self._entry is not None:
+            await waits.run(self._entry.poll)
+        else:
+            await self._look(waits)
+        return self.returncode
+
+    @dual
+    async def wait(self, waits: Waits, raise_on_termination: bool = True) -> None:
+        """Waits until the sandbox has ended, and sets `returncode`.
+
+        Raises SandboxTimeoutError after `timeout`. With `raise_on_termination`, any other end than
+        the entry point's exit raises SandboxTerminatedError.
+        """
+        if self._entry is not None:
+            await waits.run(self._entry.wait)
+        while self._end is None:
+            with contextlib.suppress(Canceled, Failed, Timeout, Gone):
+                await waits.call(self._client.invocation(self.id), "result")
+            await self._look(waits)
+        if self._end.cause == sandbox_end.TIMEOUT:
+            raise SandboxTimeoutError(self._end.message)
+        if raise_on_termination and self._end.cause != sandbox_end.EXIT:
+            raise SandboxTerminatedError(self._end.message)
+
+    @dual
+    async def terminate(self, waits: Waits, *, wait: bool = False) -> int | None:
+        """Ends the sandbox as `close` does. With `wait`, returns its return code.
+
+        The entry point's output so far stays readable.
+        """
+        if self._entry is not None:
+            await waits.run(self._entry.poll)
+        if self._end is None:
+            await self._close(waiter_of(waits))
+            await self._look(waits)  # It may have ended earlier, for another reason.
+        return self.returncode if wait else None
+
+    @dual
+    async def detach(self, waits: Waits) -> None:
+        """Returns at once, since a client keeps no connection for a sandbox."""
+
+    def _stop_forwarding(self) -> None:
+        forwarder, self._forwarder = self._forwarder, None
+        if forwarder is not None:
+            forwarder.close()
+
+    async def _close(self, waiter: Waiter) -> None:
+        self._stop_forwarding()
+        await super()._close(waiter)
+
+    tunnels = Refused(USE_URL)
+    create_connect_token = Refused(USE_URL)
+    snapshot_filesystem = Refused("use save(NAME), and Sandbox.create(saved=NAME)")
+    snapshot_directory = Refused("keep the files in a Volume")
+    from_name = Refused("keep its object_id, for example in a Dict, and use from_id")
+    set_tags = Refused("keep its object_id in a Dict")
+    get_tags = Refused("keep its object_id in a Dict")
+    watch = Refused("poll with ls")
+    list = Refused("use `skep sandbox list`")

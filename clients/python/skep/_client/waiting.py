@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     import asyncio  # Loading it takes longer than all the rest, so each use imports it.
 
+    from .._caller.aio import Waits
+
 
 class Waiter:
     """Blocks the thread."""
@@ -143,3 +145,8 @@ def _selector_loop(pid: int) -> asyncio.AbstractEventLoop:
 
 BLOCKING = Waiter()
 LOOP = LoopWaiter()
+
+
+def waiter_of(waits: Waits) -> Waiter:
+    """The waiter for the requests of a dual method."""
+    return BLOCKING if waits.blocks else LOOP

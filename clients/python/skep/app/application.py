@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 import skep
 
 from .. import exception
-from . import classes, cluster, function, marks, options, place, signatures
-from .aio import Scope, Waits, dual, dual_static, scope
+from .._caller import signatures
+from .._caller.aio import Scope, Waits, dual, dual_static, scope
+from . import classes, cluster, function, marks, options, place
 from .image import Image
 
 if TYPE_CHECKING:

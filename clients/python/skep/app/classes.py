@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from .._caller.aio import Waits, dual
 from . import marks, place
-from .aio import Waits, dual
 from .function import Function
 
 if TYPE_CHECKING:

@@ -1,85 +1,77 @@
-"""Dict: a directory of a shared volume, with one file for each key. Rename and link make `put`, `pop` and `skip_if_exists` atomic."""
+"""Dict: a directory of a shared volume, with one file for each key (dictionary_entries.py).
+
+Rename and link make `put`, `pop` and `skip_if_exists` atomic.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import os
-import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping
 from typing import Any
 
 import skep
 
+from .._caller.aio import BLOCKING, Scope, Waits, complete, dual, dual_iter, scope_static
+from .._caller.refusals import Refused
+from . import dictionary_entries as entries
 from . import place, values
-from .aio import BLOCKING, Scope, Waits, complete, dual, dual_iter, scope_static
 from .cluster import check_environment
-from .file_calls import PIECE_BYTES, pack
-from .refused import Refused
-from .value_format import class_name
-from .volume_files import Files, flag, new_token, stored_name
+from .volume_files import Files, Request, Table, new_token, next_batch, server_of, stored_name
 
 VOLUME = "skep-dicts"
 MOUNT = "/skep-dicts"
-_BATCH_KEYS_MAX = 500
-_MODE = b"%d" % 0o644
-_REQUIRED: Any = object()
+_MODE = 0o644
+_KEY_BYTES_USUAL = 4096
 
 
-def _canonical(key: Any) -> bytes:
-    """The same bytes for equal keys, in any process: 1 and 1.0, or two sets in different orders."""
-    import numbers
+class _Required:
+    """The default of `pop`, for which a missing key is an error."""
 
-    if isinstance(key, str):
-        return b"s" + str.encode(key, "utf-8", "surrogatepass")
-    if type(key).__module__ == "__main__" and hasattr(sys.modules["__main__"], "__file__"):
-        from . import local_files
-
-        local_files.import_name("__main__")  # The class has the same name before and after app.run().
-    if isinstance(key, getattr(sys.modules.get("numpy"), "generic", ())):
-        if key.dtype.str.endswith("[ns]") and (coarse := key.astype(key.dtype.str.replace("[ns]", "[us]"))) == key:
-            key = coarse
-        if key.dtype.kind in "mM" and type(key.item()) in (int, type(None)):  # A datetime can hold neither nanoseconds nor NaT.
-            return values.dumps(key)
-        return _canonical(key.item()) if type(key.item()) is not type(key) else values.dumps(key)
-    if isinstance(key, complex) and not key.imag:
-        return _canonical(key.real)
-    if isinstance(key, numbers.Number) and hasattr(key, "as_integer_ratio"):
-        with contextlib.suppress(OverflowError, ValueError):  # infinity, NaN
-            return b"n%x/%x" % key.as_integer_ratio()
-    if isinstance(key, (bytes, bytearray)):
-        return b"b" + key
-    if isinstance(key, (tuple, list)):
-        return (b"t" if isinstance(key, tuple) else b"l") + pack([_canonical(member) for member in key])
-    if isinstance(key, (set, frozenset)):
-        return b"e" + pack(sorted(map(_canonical, key)))
-    if isinstance(key, Mapping):
-        return b"m" + pack(sorted(map(_canonical, key.items())))
-    if hasattr(type(key), "__dataclass_fields__"):
-        return b"r" + _canonical((class_name(type(key)), [getattr(key, field.name) for field in sys.modules["dataclasses"].fields(key) if field.compare]))
-    if isinstance(key, getattr(sys.modules.get("datetime"), "datetime", ())) and key.tzinfo:
-        key = key.astimezone(sys.modules["datetime"].timezone.utc)
-    return values.dumps(key, what="the key")
+    def __repr__(self) -> str:
+        return "<required>"
 
 
-def _load(message: bytes) -> Any:
-    return values.loads(message, pickle=place.pickle_allowed())
+_REQUIRED: Any = _Required()
 
 
-def _ephemeral(*, environment_name: str | None = None, **rest: object) -> Scope[Dict]:
-    place.refuse_keywords("Dict.ephemeral", rest)
-    made = Dict.from_name("ephemeral-" + os.urandom(8).hex(), environment_name=environment_name)
+def _files() -> Files:
+    mount = MOUNT if os.path.isdir(MOUNT) else None
+    return Files(
+        VOLUME, server_of(VOLUME, mount, "write `skep.Dict` in one of the program's files")
+    )
 
-    async def steps(waits: Waits) -> AsyncGenerator[Dict, None]:
-        try:
-            yield made
-        finally:
-            await made._call(waits, "remove", made._files().path(made.name), flag(True))
 
-    return Scope(steps)
+def _write(path: str, content: bytes, exclusive: bool = False) -> Request:
+    fields = {
+        "upload": new_token(),
+        "offset": 0,
+        "last": True,
+        "mode": _MODE,
+        "exclusive": exclusive,
+    }
+    return Request("write", path, fields, content)
+
+
+def _default(key: object, default: Any) -> Any:
+    if default is _REQUIRED:
+        raise KeyError(key)
+    return default
 
 
 class Dict:
-    """A dictionary that the namespace's functions and deployers share. Keys and values are what a function can take as arguments."""
+    """A dictionary that the namespace's functions and deployers share.
+
+    Keys and values are what a function can take as arguments. A change of one key is atomic. The
+    entries are files of the shared volume `skep-dicts`, without backup, encryption or expiry.
+
+    Example:
+        orders = skep.Dict.from_name("orders")
+
+        if orders.put(7, "started", skip_if_exists=True):
+            print("only one caller gets here")
+        orders[7] = "done"
+    """
 
     def __init__(self, name: str) -> None:
         self.name = stored_name("Dict", name)
@@ -88,131 +80,173 @@ class Dict:
         return f"Dict.from_name({self.name!r})"
 
     @staticmethod
-    def from_name(name: str, *, environment_name: str | None = None, create_if_missing: bool = False, **rest: object) -> Dict:
-        """A Dict that nobody has written is empty, whatever `create_if_missing` says."""
+    def from_name(
+        name: str,
+        *,
+        environment_name: str | None = None,
+        create_if_missing: bool = False,
+        **rest: object,
+    ) -> Dict:
+        """Returns the Dict of that name, without a request to the cluster.
+
+        A Dict that nobody has written is empty, whatever `create_if_missing` says.
+        `environment_name` must be the current namespace.
+        """
         place.refuse_keywords("Dict.from_name", rest)
         check_environment("Dict", environment_name)
         return Dict(name)
 
-    ephemeral = scope_static(_ephemeral)
+    @staticmethod
+    def from_id(dict_id: str) -> Dict:
+        """Returns the Dict that has this `object_id`."""
+        return Dict(dict_id)
+
+    @scope_static
+    @staticmethod
+    def ephemeral(*, environment_name: str | None = None, **rest: object) -> Scope[Dict]:
+        """Gives a new Dict to a `with` block, and deletes it when the block ends."""
+        place.refuse_keywords("Dict.ephemeral", rest)
+        made = Dict.from_name("ephemeral-" + os.urandom(8).hex(), environment_name=environment_name)
+
+        async def steps(waits: Waits) -> AsyncGenerator[Dict, None]:
+            try:
+                yield made
+            finally:
+                with contextlib.suppress(FileNotFoundError):
+                    await _files().delete_tree(waits, made.name)
+
+        return Scope(steps)
+
     objects = Refused(f"use `skep volume ls {VOLUME}` and `skep volume delete {VOLUME} /NAME`")
     delete = Refused("use clear()")
     info = Refused(f"use `skep volume ls {VOLUME}`")
 
     @property
     def object_id(self) -> str:
+        """The ID for `from_id`, which is the Dict's name."""
         return self.name
 
-    @staticmethod
-    def from_id(dict_id: str) -> Dict:
-        return Dict(dict_id)
+    def _path(self, key: object) -> str:
+        return f"{self.name}/{entries.file_name(key)}"
 
-    def _files(self) -> Files:
-        return Files(VOLUME, MOUNT if os.path.isdir(MOUNT) else None, "write `skep.Dict` in one of the program's files")
-
-    def _path(self, key: object) -> bytes:
-        import hashlib
-
+    async def _paths(self, waits: Waits) -> list[str]:
         try:
-            return self._files().path(f"{self.name}/{hashlib.sha256(_canonical(key)).hexdigest()}")
-        except RecursionError:
-            raise skep.Invalid("the key contains itself") from None
-
-    async def _call(self, waits: Waits, operation: str, *arguments: bytes) -> list[bytes]:
-        """Empty if the entry or the whole Dict is missing."""
-        try:
-            return await self._files().call(waits, operation, *arguments)
+            return [f"{self.name}/{name}" for name in await _files().names(waits, self.name)]
         except FileNotFoundError:
             return []
 
-    def _piece(self, key: object, value: object) -> list[bytes]:
-        return [self._path(key), _MODE, pack([values.dumps(key, what="the key"), values.dumps(value, pickle=place.pickle_allowed(), what="the Dict's value")])]
-
-    async def _value(self, waits: Waits, operation: str, key: object, default: Any) -> Any:
-        if entry := await self._call(waits, operation, path := self._path(key)):
-            try:
-                return _load(entry[-1])
-            except skep.Invalid:
-                if operation == "take":  # Another process may be able to decode it. A newer entry stays.
-                    with contextlib.suppress(FileExistsError):
-                        await self._files().call(waits, "write", new_token(), flag(False), path, _MODE, pack(entry))
-                raise
-        if default is _REQUIRED:
-            raise KeyError(key)
-        return default
-
     @dual
     async def hydrate(self, waits: Waits) -> Dict:
-        """Connects now, and not at the first use."""
-        await self._call(waits, "exists", self._path(None))
+        """Connects now, and not at the first use. Returns this object."""
+        await _files().describe(waits, "")
         return self
 
     @dual
     async def get(self, waits: Waits, key: Any, default: Any = None) -> Any:
-        return await self._value(waits, "get", key, default)
+        """Returns the value of a key, or `default` if the key is missing."""
+        try:
+            answer = await _files().ask(waits, Request("read", self._path(key)))
+        except FileNotFoundError:
+            pass
+        else:
+            return entries.value_of(answer.data)
+        return _default(key, default)
 
     @dual
     async def pop(self, waits: Waits, key: Any, default: Any = _REQUIRED) -> Any:
-        """Only one of several callers gets the value. An entry that cannot be decoded is put back."""
-        return await self._value(waits, "take", key, default)
+        """Removes a key and returns its value. Only one of several callers gets the value.
+
+        For a missing key, returns `default`, or raises KeyError without a default. A value that
+        this process cannot decode is put back, and raises Invalid.
+        """
+        path = self._path(key)
+        answer = None
+        with contextlib.suppress(FileNotFoundError):
+            answer = await _files().ask(waits, Request("take", path, {"upload": new_token()}))
+        if answer is None:
+            return _default(key, default)
+        try:
+            return entries.value_of(answer.data)
+        except skep.Invalid:
+            with contextlib.suppress(FileExistsError):  # A newer entry stays.
+                await _files().ask(waits, _write(path, answer.data, exclusive=True))
+            raise
 
     @dual
-    async def put(self, waits: Waits, key: Any, value: Any, *, skip_if_exists: bool = False) -> bool:
-        """Returns whether the value was stored. With `skip_if_exists`, only one of several callers succeeds."""
+    async def put(
+        self, waits: Waits, key: Any, value: Any, *, skip_if_exists: bool = False
+    ) -> bool:
+        """Stores a value, and returns whether it has done so.
+
+        With `skip_if_exists`, an existing value stays, so only one of several callers gets True.
+        """
+        request = _write(self._path(key), entries.content(key, value), bool(skip_if_exists))
         try:
-            await self._files().call(waits, "write", new_token(), flag(not skip_if_exists), *self._piece(key, value))
+            await _files().ask(waits, request)
         except FileExistsError:
             return False
         return True
 
     @dual
-    async def update(self, waits: Waits, other: Mapping[Any, Any] | None = None, /, **kwargs: Any) -> None:
-        """Each entry changes atomically, but not all entries at once."""
+    async def update(
+        self, waits: Waits, other: Mapping[Any, Any] | None = None, /, **kwargs: Any
+    ) -> None:
+        """Stores many entries with few requests. Each changes atomically, but not all at once."""
         pairs = [*(other or {}).items(), *kwargs.items()]
-        batch: list[bytes] = []
-        for count, pair in enumerate(pairs, 1):
-            batch += self._piece(*pair)
-            if count == len(pairs) or count % _BATCH_KEYS_MAX == 0 or sum(map(len, batch)) >= PIECE_BYTES:
-                await self._files().call(waits, "write", new_token(), flag(True), *batch)
-                batch = []
+        requests = (_write(self._path(key), entries.content(key, value)) for key, value in pairs)
+        while batch := next_batch(requests):
+            await _files().do_all(waits, batch)
 
     @dual
     async def contains(self, waits: Waits, key: Any) -> bool:
-        return bool(await self._call(waits, "exists", self._path(key)))
+        """Returns whether the Dict has the key, as `key in d` does."""
+        try:
+            await _files().describe(waits, self._path(key))
+        except FileNotFoundError:
+            return False
+        return True
 
     @dual
     async def clear(self, waits: Waits) -> None:
-        await self._call(waits, "clear", self._files().path(self.name))
+        """Removes all entries. An entry that is written meanwhile may stay."""
+        # The directory stays, since another process may be about to write.
+        requests = [Request("unlink", path) for path in await self._paths(waits)]
+        async for _ in _files().ask_each(waits, requests):
+            pass
 
-    async def _entries(self, waits: Waits, with_values: bool) -> AsyncIterator[tuple[bytes, bytes]]:
-        directory, done = self._files().path(self.name), 0
-        paths = [directory + b"/" + name for name in await self._call(waits, "names", directory)]
-        while done < len(paths):
-            found = await self._files().call(waits, "get_many", flag(with_values), *paths[done:done + _BATCH_KEYS_MAX])
-            done += len(found) // 2
-            for key, value in zip(found[::2], found[1::2]):
-                if key:
-                    yield key, value
+    async def _contents(self, waits: Waits, part: Table) -> AsyncIterator[tuple[str, bytes]]:
+        """The path and the content of each entry. `part` has further fields for the reads."""
+        requests = [Request("read", path, part) for path in await self._paths(waits)]
+        async for request, answer in _files().ask_each(waits, requests):
+            yield request.path, answer.data
 
     @dual_iter
     async def keys(self, waits: Waits) -> AsyncIterator[Any]:
-        """In no particular order."""
-        async for key, _ in self._entries(waits, False):
-            yield _load(key)
+        """Yields the keys, in no particular order."""
+        async for path, data in self._contents(waits, {"offset": 0, "size": _KEY_BYTES_USUAL}):
+            if entries.key_end(data) > len(data):
+                try:
+                    data = (await _files().ask(waits, Request("read", path))).data
+                except FileNotFoundError:
+                    continue
+            yield entries.key_of(data)
 
     @dual_iter
     async def values(self, waits: Waits) -> AsyncIterator[Any]:
-        async for _, value in self._entries(waits, True):
-            yield _load(value)
+        """Yields the values, in no particular order."""
+        async for _, data in self._contents(waits, {}):
+            yield entries.value_of(data)
 
     @dual_iter
     async def items(self, waits: Waits) -> AsyncIterator[tuple[Any, Any]]:
-        async for key, value in self._entries(waits, True):
-            yield _load(key), _load(value)
+        """Yields each key with its value, in no particular order."""
+        async for _, data in self._contents(waits, {}):
+            yield entries.key_of(data), entries.value_of(data)
 
     @dual
     async def len(self, waits: Waits) -> int:
-        return len(await self._call(waits, "names", self._files().path(self.name)))
+        """Returns the number of entries."""
+        return len(await self._paths(waits))
 
     def __getitem__(self, key: Any) -> Any:
         return self.get(key, _REQUIRED)
@@ -222,7 +256,7 @@ class Dict:
 
     def __delitem__(self, key: Any) -> None:
         try:
-            complete(self._files().call(BLOCKING, "remove", self._path(key), flag(False)))
+            complete(_files().ask(BLOCKING, Request("unlink", self._path(key))))
         except FileNotFoundError:
             raise KeyError(key) from None
 

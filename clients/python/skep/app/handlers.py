@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 import skep
 
 from . import function, place, values
-from .aio import BLOCKING, END, LOOP, Waits, complete, iterate
+from .._caller.aio import BLOCKING, END, LOOP, Waits, complete, iterate
 from .application import Unit, flags_of
 from .classes import Obj, settle
 

@@ -9,7 +9,7 @@ from typing import Any
 import skep
 
 from . import cluster, place
-from .aio import Waits
+from .._caller.aio import Waits
 
 SANDBOXES_MAX = 10_000  # Quotas and capacity are the real limits.
 _deploying: dict[str, threading.Lock] = {}

@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import json
-import re
 import sys
 import threading
 import time
 from collections.abc import Iterable
-from typing import TextIO
 
 import skep
 
+from .._caller.console import show as show
 from . import cluster, place
 
-# All control characters but those of colors and progress bars, since a function must not be able to type into a terminal.
-_CONTROLS = re.compile("\x1b\\[[0-9;]*[mKA]|[\t\n\r\b]|([\x00-\x1f\x7f-\x9f])")
 _BREAKS_MAX = 30
 _EXPLAIN_S = 2.0
 is_enabled = False
@@ -35,13 +32,6 @@ class enable_output:
     def __exit__(self, *_: object) -> None:
         global is_enabled
         is_enabled = self._before
-
-
-def show(stream: TextIO, text: str) -> None:
-    if hasattr(stream, "isatty") and stream.isatty():  # A program's own stream may have only write and flush.
-        text = _CONTROLS.sub(lambda found: "?" if found[1] else found[0], text)
-    encoding = getattr(stream, "encoding", None) or "utf-8"
-    print(text.encode(encoding, "replace").decode(encoding), end="", file=stream, flush=True)
 
 
 def _follow(name: str) -> None:

@@ -1,4 +1,4 @@
-"""Where the code runs, what the cluster calls things, and how the library refuses what Skep lacks."""
+"""Where the code runs, and what the cluster calls things."""
 
 from __future__ import annotations
 
@@ -8,11 +8,9 @@ import json
 import os
 import posixpath
 import re
-import sys
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any
 
-import skep
+from .._caller.refusals import caller as caller, refuse as refuse, refuse_keywords as refuse_keywords
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -22,21 +20,6 @@ INSTANCE: dict[str, Any] = json.loads(os.environ.get(VARIABLE) or "{}")
 LIBRARY = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 NAME_CHARS_MAX = 63  # with the namespace
 CONTEXT: contextvars.ContextVar[object] = contextvars.ContextVar("skep context", default=None)  # the runner's, of the call that is running
-_ADVICE = {
-    "cloud": "use placement labels in manifest=",
-    "region": "use placement labels in manifest=",
-    "proxy": "ask your operator for the nodes' addresses",
-    "client": "choose the cluster with SKEP_URL or --context",
-    "max_inputs": "use a Sandbox for work that needs a new instance",
-    "single_use_containers": "use a Sandbox for work that needs a new instance",
-    "restrict_modal_access": "put the function into an App of its own",
-    "keep_warm": "use min_containers=",
-    "concurrency_limit": "use max_containers=",
-    "container_idle_timeout": "use scaledown_window=",
-    "allow_concurrent_inputs": "use @skep.concurrent",
-    "mounts": "use Image.add_local_dir",
-    "network_file_systems": "use volumes=",
-}
 _pickle = bool(INSTANCE.get("pickle"))
 _noted: set[str] = set()
 
@@ -66,25 +49,6 @@ def allow_pickle() -> None:
     """For values that belong to no App, such as those of a Dict. An instance follows only its own function."""
     global _pickle
     _pickle = _pickle or is_local()
-
-
-def caller() -> str:
-    """The file and line of the program that has called the library."""
-    frame = sys._getframe()
-    while frame.f_back is not None and frame.f_globals.get("__name__", "").partition(".")[0] in ("skep", "importlib"):
-        frame = frame.f_back
-    return f"{os.path.basename(frame.f_code.co_filename)}:{frame.f_lineno}"
-
-
-def refuse(what: str, advice: str = "", at: str = "") -> NoReturn:
-    raise skep.Invalid(f"{at or caller()}: Skep does not support {what}" + (advice and f"; {advice}"))
-
-
-def refuse_keywords(what: str, rest: Mapping[str, object]) -> None:
-    """Refuses the first keyword that asks for something. None, False and empty values ask for nothing."""
-    for key, value in rest.items():
-        if value is not None and value is not False and value not in ("", (), [], {}):
-            refuse(f"{key}= in {what}", _ADVICE.get(key, ""))
 
 
 def note(text: str) -> None:

@@ -1,4 +1,8 @@
-"""A client's way to a shared volume: a sandbox that mounts only that volume, and runs file_calls.py for each operation."""
+"""A client's way to a shared volume: a sandbox that mounts the volume, and runs volume_tool.py.
+
+The tool stays for the next requests. It answers one request at a time, so concurrent callers start
+further copies. A command's input is never delivered twice, so each request is performed once.
+"""
 
 from __future__ import annotations
 
@@ -7,126 +11,211 @@ import contextlib
 import copy
 import errno
 import hashlib
+import json
 import os
-import shutil
+import posixpath
 import tempfile
 import time
 from pathlib import Path
+from typing import Any
 
 import skep
 
-from . import cluster, file_calls, leased
-from .aio import Waits
-from .process import waiter
+from .._caller.aio import Waits
+from .._client.waiting import waiter_of
+from . import cluster, leased
+from .volume_files import Answer, Table
 
-ROOT = "/volume"
+ALL_VOLUMES = "*"
 _IDLE_S = 30
 _CLOSE_S = 1.0  # An unreachable cluster must not delay the program's exit.
-_COMMANDS_MAX = 8
+_TOOLS_MAX = 8  # that the tasks of an event loop use at once
 _TIMEOUT_S = 12 * 3600
-_REPEATABLE = ("read", "names", "entries", "exists", "get", "get_many", "clear", "discard")
-_CODE_DIGEST = hashlib.sha256(Path(file_calls.__file__).read_bytes()).hexdigest()
+_LENGTH_BYTES = 8
+_READING = ("describe", "list", "names", "read")
+_TOOL_FILE = "volume_tool.py"
+
+
+def _tool_source() -> bytes:
+    return Path(__file__).with_name(_TOOL_FILE).read_bytes()
+
+
+def _only_reads(request: Table) -> bool:
+    return all(each["op"] in _READING for each in request.get("requests", [request]))
+
+
+class _Tool:
+    """One running copy of volume_tool.py."""
+
+    def __init__(self, box: skep.Sandbox) -> None:
+        self.box = box
+        self._process = skep.Process(box, ["python3", "-ISB", _TOOL_FILE], None, None, None)
+
+    async def exchange(self, waits: Waits, message: bytes) -> bytes | None:
+        """Returns the answer, or None if the tool has ended while it was idle."""
+        unsent = len(message).to_bytes(_LENGTH_BYTES, "little") + message
+        received = bytearray()
+        errors = b""
+        while self._process.code is None:
+            stdout, stderr = await self._process._converse(waiter_of(waits), unsent)
+            unsent = b""
+            received += stdout
+            errors += stderr
+            length = int.from_bytes(received[:_LENGTH_BYTES], "little")
+            if len(received) >= _LENGTH_BYTES + length:
+                return bytes(received[_LENGTH_BYTES:])
+        if self._process.code == 0:
+            return None
+        why = self._process.out_of_memory or errors[-500:].decode(errors="replace")
+        raise skep.Failed(f"the tool for volumes exited with {self._process.code}: {why}")
+
+    async def kill(self, waits: Waits) -> None:
+        await self._process._kill(waiter_of(waits))
 
 
 class VolumeSandbox:
-    def __init__(self, volume: str) -> None:
-        self._volume, self._key = volume, os.urandom(16).hex()  # With the key, concurrent calls open one sandbox.
-        self._digest = hashlib.sha256(f"{_CODE_DIGEST} {volume} {self._key if volume == '*' else ''}".encode()).hexdigest()[:10]
+    """Opens its sandbox at the first request, and again after that sandbox has ended.
+
+    By default, the clients of a volume share one function. `name` and `more_keys` make another.
+    """
+
+    def __init__(
+        self, volume: str, name: str = "", more_keys: dict[str, Any] | None = None
+    ) -> None:
+        self._volume = volume
+        self._function_name = name
+        self._more_keys = more_keys or {}
+        self._key = os.urandom(16).hex()  # With the key, concurrent calls open one sandbox.
         self._box: skep.Sandbox | None = None
-        self._opened = self._used = 0.0
+        self._opened = 0.0
+        self._used = 0.0
         self._pid = os.getpid()
-        self._running: list[None] = []  # a count that threads can change without a lock
+        # Threads share these lists without a lock, since append and pop are atomic.
+        self._idle_tools: list[tuple[int, _Tool]] = []  # each with the ID of its own process
+        self._busy: list[None] = []
+
+    def locate(self, path: str) -> str:
+        return path if self._volume == ALL_VOLUMES else posixpath.join(self._volume, path)
 
     def _name(self) -> str:
-        return leased.function_name(self._digest, "skep-files", self._volume)
+        if not self._function_name:
+            digest = hashlib.sha256(_tool_source() + self._volume.encode()).hexdigest()[:10]
+            self._function_name = leased.function_name(digest, "skep-files", self._volume)
+        return self._function_name
 
     def _deploy(self) -> None:
-        keys = {**leased.function_keys(_IDLE_S), "resources": {"cpu": ["250m", "2"]}, "volumes": {ROOT: {"shared": self._volume}}}
-        with tempfile.TemporaryDirectory(prefix="skep-") as stage:
-            shutil.copyfile(file_calls.__file__, os.path.join(stage, "file_calls.py"))
+        name = self._name()
+        keys = {
+            **leased.function_keys(_IDLE_S),
+            "resources": {"cpu": ["250m", "2"]},
+            "volumes": {mount_point(self._volume): {"shared": self._volume}},
+            **self._more_keys,
+        }
+        with tempfile.TemporaryDirectory(prefix="skep-") as folder:
+            stage = Path(folder)
+            (stage / _TOOL_FILE).write_bytes(_tool_source())
             try:
-                cluster.deploy({self._name(): keys}, Path(stage), lease=self._name(), detached=True)
+                cluster.deploy({name: keys}, stage, lease=name, detached=True)
             except skep.Invalid:
-                if not cluster.has_gvisor():  # The namespace may require it.
+                if not cluster.has_gvisor():  # The namespace may require gVisor.
                     raise
-                cluster.deploy({self._name(): {**keys, "isolation": "gvisor"}}, Path(stage), lease=self._name(), detached=True)
+                keys["isolation"] = "gvisor"
+                cluster.deploy({name: keys}, stage, lease=name, detached=True)
 
-    async def _open(self, waits: Waits) -> skep.Sandbox:
-        box, now = self._box, time.time()  # The monotonic clock stands still while a laptop sleeps.
-        if box is None or now - self._used > _IDLE_S / 2 or now - self._opened > _TIMEOUT_S / 2:
-            box = await leased.open_sandbox(waits, await waits.thread(self._name), self._deploy, key=self._key, timeout=_TIMEOUT_S)
-            self._box, self._opened = box, now
+    async def open(self, waits: Waits) -> skep.Sandbox:
+        now = time.time()  # The monotonic clock stands still while a laptop sleeps.
+        may_have_ended = now - self._used > _IDLE_S / 2 or now - self._opened > _TIMEOUT_S / 2
+        box = self._box
+        if box is None or may_have_ended:
+            name = await waits.thread(self._name)
+            box = await leased.open_sandbox(
+                waits, name, self._deploy, key=self._key, timeout=_TIMEOUT_S
+            )
+            self._box = box
+            self._opened = now
         self._used = time.time()
         return box
 
-    async def _run(self, waits: Waits, box: skep.Sandbox, operation: str, request: bytes) -> skep.Completed:
-        while not waits.blocks and len(self._running) >= _COMMANDS_MAX:  # A blocking caller could keep the loop from finishing them.
-            await waits.sleep(0.05)
-        self._running.append(None)
-        try:
+    def _take_tool(self, box: skep.Sandbox) -> _Tool:
+        """A forked child must leave the tools of its parent alone."""
+        with contextlib.suppress(IndexError):
             while True:
-                try:
-                    done: skep.Completed = await waits.call(box, "run", ["python3", "-ISB", "file_calls.py", operation], stdin=request)
-                    return done
-                except OSError as error:
-                    if error.errno != errno.EAGAIN:  # The sandbox refuses more commands at once.
-                        raise skep.Failed(f"the volume {self._volume} needs python3 on the node: {error}") from None
+                pid, tool = self._idle_tools.pop()
+                if pid == os.getpid() and tool.box.id == box.id:
+                    return tool
+        return _Tool(box)
+
+    async def _exchange(self, waits: Waits, message: bytes) -> bytes:
+        box = await self.open(waits)
+        while True:
+            tool = self._take_tool(box)
+            try:
+                answer = await tool.exchange(waits, message)
+            except ProcessLookupError:  # The sandbox has forgotten a tool that ended long ago.
+                continue
+            except OSError as error:
+                if error.errno == errno.EAGAIN:  # The sandbox refuses more commands at once.
                     await waits.sleep(0.1)
-        finally:
-            self._running.pop()
+                    continue
+                raise skep.Failed(
+                    f"the volume {self._volume} needs python3 on the node: {error}"
+                ) from None
+            except skep.Error:
+                raise
+            except BaseException:  # an interrupt, or the cancellation of a task
+                await tool.kill(waits)
+                raise
+            if answer is not None:
+                self._idle_tools.append((os.getpid(), tool))
+                return answer
 
-    async def _try(self, waits: Waits, operation: str, arguments: list[bytes]) -> list[bytes]:
-        box = await self._open(waits)
-        if operation in ("get", "exists"):  # A read needs no command, but only a single request is atomic.
-            part = await box._ask(waiter(waits), [("op", "read"), ("path", os.fsdecode(arguments[0]))])
-            if operation == "exists" or part["eof"]:
-                return [b""] if operation == "exists" else file_calls.unpack(part.data)
-        done = await self._run(waits, box, operation, file_calls.pack(arguments))
-        if done.code != 0:
-            raise skep.Failed(f"{operation} in the volume {self._volume} failed: {done.out_of_memory or done.stderr[-500:].decode(errors='replace')}")
-        number, text, path, *results = file_calls.unpack(done.stdout)
-        if text:
-            raise OSError(int(number), os.fsdecode(text), path)
-        return results
-
-    async def call(self, waits: Waits, operation: str, arguments: list[bytes]) -> list[bytes]:
+    async def perform(self, waits: Waits, request: Table, data: bytes) -> Answer:
+        # A blocking caller does not wait, since it could keep the loop from finishing the others.
+        while not waits.blocks and len(self._busy) >= _TOOLS_MAX:
+            await waits.sleep(0.01)
+        message = json.dumps(request).encode() + b"\n" + data
+        self._busy.append(None)
         try:
-            return await self._try(waits, operation, arguments)
+            answer = await self._exchange(waits, message)
         except skep.Gone:
             self._box = None
-            if operation not in _REPEATABLE:
+            if not _only_reads(request):
                 raise
-        return await self._try(waits, operation, arguments)
+            answer = await self._exchange(waits, message)
+        finally:
+            self._busy.pop()
+        line, _, data = answer.partition(b"\n")
+        return Answer(json.loads(line), data)
 
-    def close(self, *, for_good: bool = False) -> None:
-        """`for_good` also ends the function at once, which is right only if no other client uses it."""
+    def close(self) -> None:
+        """Ends the sandbox. After a failure, the sandbox ends when it is idle."""
         box, self._box = self._box, None
-        if box is not None and self._pid == os.getpid():
-            with contextlib.suppress(skep.Error):  # Otherwise it ends when it is idle.
-                client = copy.copy(cluster.client())
-                client._patience = _CLOSE_S
-                client.invocation(box.id).cancel("its client has finished")
-                if for_good:
-                    leased.end(self._name())
+        if box is None or self._pid != os.getpid():
+            return
+        client = copy.copy(cluster.client())
+        client._patience = _CLOSE_S
+        with contextlib.suppress(skep.Error):
+            client.invocation(box.id).cancel("its client has finished")
+
+    def delete_function(self) -> None:
+        """Also ends other clients' sandboxes. After a failure, the lease ends by itself."""
+        self.close()
+        if self._function_name:
+            with contextlib.suppress(skep.Error):
+                leased.end(self._function_name)
+
+
+def mount_point(volume: str) -> str:
+    return "/volumes" if volume == ALL_VOLUMES else f"/volumes/{volume}"
 
 
 _open: dict[tuple[str, str], VolumeSandbox] = {}
 
 
 def of(volume: str) -> VolumeSandbox:
+    """This process's sandbox for a volume of the current namespace."""
     key = cluster.namespace(), volume
     return _open.get(key) or _open.setdefault(key, VolumeSandbox(volume))
-
-
-async def delete(waits: Waits, volume: str) -> None:
-    """Deletes an ephemeral volume, through a sandbox that mounts the directory of all volumes."""
-    await waits.thread(of(volume).close, for_good=True)
-    everything = VolumeSandbox("*")
-    try:
-        with contextlib.suppress(FileNotFoundError):
-            await everything.call(waits, "remove", [f"{ROOT}/{volume}".encode(), b"recursive"])
-    finally:
-        await waits.thread(everything.close, for_good=True)
 
 
 @atexit.register
