@@ -12,7 +12,6 @@
 enum {
     PARKED_GPUS_MAX = 4,
     PARKED_TEXT_BYTES = 256,
-    PARKED_RESUME_MS_MAX = 60 * 1000, /* until the device memory of a restored process is back */
 };
 
 /* Writes the key's part for an instance that has these devices, one at least. UNSUPPORTED: no

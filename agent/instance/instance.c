@@ -579,6 +579,7 @@ void instance_reset(struct instance *i)
     i->process_gone = i->end_asked = i->kill_sent = i->exit_known = i->closing = false;
     i->client_polled = i->process_polled = i->timer_open = i->channel_open = false;
     i->parked = i->secrets_waiting = false;
+    i->not_ready[0] = '\0';
     i->runner_pid = 0;
     i->cell_us = 0;
 }

@@ -88,8 +88,9 @@ struct instance {
     const char *root;                 /* unless it has an image; "": the host's */
     bool writable_root;               /* false: adopted */
     bool root_fell_back;              /* the node lacks the writable root that is its default */
-    bool own;  /* of the agent itself: not adopted, in no list, no log kept */
-    bool park; /* its runner is to say when it can be frozen */
+    bool own;       /* of the agent itself: not adopted, in no list, no log kept */
+    bool keeps_log; /* although it is the agent's own */
+    bool park;      /* its runner is to say when it can be frozen */
     /* its runner waits to be frozen, and skep-cell has not reported the process yet */
     bool parked;
     bool journal; /* as in its start */
@@ -97,6 +98,7 @@ struct instance {
     /* The instance is being restored, until its runner has taken up. `start` holds the
      * specification for a cold start, should the restore fail. */
     bool restoring;
+    uint64_t restore_ms;  /* how long a restore may take, from the launch of its cell */
     int spec_fd;          /* what its cell is made of, until the cell has it; -1: none */
     int secrets_fd;       /* its first secrets, likewise */
     int secrets_watch_fd; /* with `park`: for the supervisor, see cell_secrets_begin; -1: none */
@@ -315,6 +317,8 @@ void instance_turn_return(struct instance *i);
 /* Whether the snapshot's device memory can go to the instance's own devices. If not, origin_why has
  * the reason. */
 bool instance_gpus_fit(struct instance *i);
+/* Whether a function's instance is restored on other devices than those of its snapshot. */
+bool instance_gpus_move(const struct instance *i);
 /* Called when a restored instance has its channel. True when the instance has devices: its runner
  * hears RESTORED only once their memory is back. */
 bool instance_gpus_wait(struct instance *i);
@@ -356,9 +360,8 @@ NODISCARD struct status instance_start_as(struct instance_table *t, const struct
 void instance_part_came(struct instance *i, struct status s, const char *message);
 /* Returns the time for the whole start: startup_timeout. */
 uint64_t instance_startup_ms(const struct instance *i);
-/* Returns how long a step of a restore may take: most_ms, or half of the time for the whole start,
- * so that there is time for a cold one. */
-uint64_t instance_restore_ms(const struct instance *i, uint64_t most_ms);
+/* Calls `late` when the time for the whole restore is over. */
+void instance_restore_watch(struct instance *i, uv_timer_cb late);
 /* Gives the restore up. A cold start of the same instance follows, unless the instance is the
  * agent's own trial or is being stopped. */
 void instance_restore_failed(struct instance *i, const char *why);

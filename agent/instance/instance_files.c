@@ -17,6 +17,7 @@
 #include "common/mem.h"
 #include "common/runner/probe_result.h"
 #include "common/runner/runner_variables.h"
+#include "common/runner/server_hooks.h"
 #include "common/runner/step_sandbox.h"
 #include "common/runner/workstation.h"
 #include "common/units.h"
@@ -263,6 +264,34 @@ static struct status calls_env_fill(struct spec_parts *p, const struct function_
     return env_add_missing(p, variables, sizeof variables / sizeof variables[0], msg);
 }
 
+static struct status hook_env_fill(struct spec_parts *p, const char *prefix,
+                                   const struct text *words, size_t count, struct errmsg *msg)
+{
+    for (size_t i = 0; i < count; i++) {
+        char key[MANIFEST_ENV_KEY_BYTES_MAX + 1];
+        (void)snprintf(key, sizeof key, "%s%zu", prefix, i);
+        TRY(env_add(p, key, words[i].text, msg));
+    }
+    return status_ok();
+}
+
+/* For the instance that a snapshot is taken from. */
+static struct status snapshot_env_fill(struct spec_parts *p, const struct function_spec *f,
+                                       struct errmsg *msg)
+{
+    TRY(env_add(p, "SKEP_SNAPSHOT", "memory", msg));
+    if (!spec_is_server(f)) {
+        return status_ok();
+    }
+    char startup[24];
+    (void)snprintf(startup, sizeof startup, "%" PRIu64, f->startup_timeout_ms);
+    TRY(env_add(p, HOOK_STARTUP_VARIABLE, startup, msg));
+    TRY(hook_env_fill(p, HOOK_BEFORE_SNAPSHOT_PREFIX, f->before_snapshot, f->before_snapshot_count,
+                      msg));
+    return hook_env_fill(p, HOOK_AFTER_RESTORE_PREFIX, f->after_restore, f->after_restore_count,
+                         msg);
+}
+
 static struct status env_fill(struct spec_parts *p, const struct start *s,
                               const struct instance_place *place, struct errmsg *msg)
 {
@@ -312,7 +341,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     };
     const bool is_step = p->spec.build_step != 0;
     if (place->park) {
-        TRY(env_add(p, "SKEP_SNAPSHOT", "memory", msg));
+        TRY(snapshot_env_fill(p, f, msg));
     }
     TRY(handler_env_fill(p, f, msg));
     TRY(secrets_env_fill(p, f, msg));
@@ -435,6 +464,11 @@ static struct status layers_fill(struct spec_parts *p, const struct function_spe
     return status_ok();
 }
 
+static bool is_python_command(const struct text *words, size_t count)
+{
+    return count > 0 && strcmp(words[0].text, "python") == 0;
+}
+
 /* After layers_fill. agent/runners/python/skep_site.py reads these variables. */
 static struct status python_env_fill(struct spec_parts *p, const struct function_spec *f,
                                      const struct instance_place *place, struct errmsg *msg)
@@ -449,9 +483,10 @@ static struct status python_env_fill(struct spec_parts *p, const struct function
         TRY(env_extend(p, "PYTHONPATH", RUNNER_FILES_FOLDER "/site", false, msg));
     }
     TRY(has_packages ? env_extend(p, "PYTHONPATH", LAYER_PYTHON_FOLDER, false, msg) : status_ok());
-    const struct text *words = f->server_count > 0 ? f->server : f->command;
-    const bool runs_python =
-        f->server_count + f->command_count > 0 && strcmp(words[0].text, "python") == 0;
+    const bool runs_python = is_python_command(f->server, f->server_count) ||
+                             is_python_command(f->command, f->command_count) ||
+                             is_python_command(f->before_snapshot, f->before_snapshot_count) ||
+                             is_python_command(f->after_restore, f->after_restore_count);
     return hides || has_packages || runs_python
                ? env_extend(p, "PATH", RUNNER_FILES_FOLDER "/bin", false, msg)
                : status_ok();

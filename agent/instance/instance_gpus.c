@@ -37,6 +37,11 @@ bool instance_gpus_fit(struct instance *i)
     }
     enum parked_fit fit =
         parked_fits(made, agent_gpus_inventory(t->config.gpus), s->gpus, s->gpus_count, &why);
+    const char *unmovable = snapshots_why_unmovable(t->config.snapshots, &s->revision);
+    if (fit == PARKED_MOVES && unmovable[0] != '\0') {
+        fit = PARKED_ELSEWHERE;
+        (void)snprintf(why.text, sizeof why.text, "%s", unmovable);
+    }
     (void)snprintf(i->gpus_made, sizeof i->gpus_made, "%s", fit == PARKED_MOVES ? made : "");
     (void)snprintf(i->origin_why, sizeof i->origin_why, "%.*s", (int)sizeof i->origin_why - 1,
                    why.text);
@@ -46,12 +51,19 @@ bool instance_gpus_fit(struct instance *i)
     return fit == PARKED_FITS || fit == PARKED_MOVES;
 }
 
+bool instance_gpus_move(const struct instance *i)
+{
+    return !i->own && i->gpus_made[0] != '\0';
+}
+
 static void on_late(uv_timer_t *timer)
 {
-    char text[80];
-    (void)snprintf(text, sizeof text, "its GPU memory was not restored within %.1f s",
-                   (double)instance_restore_ms(timer->data, PARKED_RESUME_MS_MAX) / 1000);
-    instance_restore_failed(timer->data, text);
+    struct instance *i = timer->data;
+    char text[SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(text, sizeof text,
+                   "its GPU memory was not restored within %.1f s (see startup_timeout)",
+                   (double)i->restore_ms / 1000);
+    instance_restore_failed(i, text);
 }
 
 bool instance_gpus_wait(struct instance *i)
@@ -62,7 +74,7 @@ bool instance_gpus_wait(struct instance *i)
         return false;
     }
     i->gpus_waiting = true;
-    (void)uv_timer_start(&i->end_timer, on_late, instance_restore_ms(i, PARKED_RESUME_MS_MAX), 0);
+    instance_restore_watch(i, on_late);
     if (!status_is_ok(runner_channel_send(&i->channel, &warm, &queued))) {
         instance_restore_failed(i, "cannot notify its runner");
     }
@@ -98,6 +110,9 @@ static void on_resumed(uv_process_t *process, int64_t exit_status, int signal)
     }
     (void)snprintf(why, sizeof why, "its GPU memory cannot be restored: %s",
                    said[0] != '\0' ? said : "skep-gpu was killed");
+    if (instance_gpus_move(i) && !i->stop_asked) { /* This text is the driver's, so it may stay. */
+        snapshots_move_failed(i->table->config.snapshots, &i->start.revision, why);
+    }
     instance_restore_failed(i, why);
 }
 

@@ -262,17 +262,26 @@ static void not_ready_take(struct instance *i, const struct runner_frame *f)
 
 enum { RESTORE_REQUEST = 1, ENTROPY_BYTES = 48 };
 
-static uint64_t restore_ms_max(const struct instance *i)
+/* Adds what the runner has last said that it waits for. */
+static void restore_timed_out(struct instance *i, const char *what)
 {
-    return instance_restore_ms(i, i->gvisor ? GVISOR_RESTORE_MS_MAX : RESTORE_MS_MAX);
+    char text[SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(text, sizeof text, "%.*s", (int)sizeof text - 1, what);
+    if (i->not_ready[0] != '\0') {
+        const size_t used = strlen(text);
+        (void)snprintf(text + used, sizeof text - used, ": %s", i->not_ready);
+    }
+    instance_restore_failed(i, text);
 }
 
 static void on_restore_late(uv_timer_t *timer)
 {
-    char text[80];
-    (void)snprintf(text, sizeof text, "its runner did not resume within %.1f s",
-                   (double)restore_ms_max(timer->data) / 1000);
-    instance_restore_failed(timer->data, text);
+    struct instance *i = timer->data;
+    char text[SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(text, sizeof text,
+                   "its runner did not resume within %.1f s (see startup_timeout)",
+                   (double)i->restore_ms / 1000);
+    restore_timed_out(i, text);
 }
 
 /* The first thing that a restored runner hears: all that came from one snapshot would draw the
@@ -302,7 +311,7 @@ void instance_take_up(struct instance *i)
     }
     /* If the restore has ended already, its exit tells why. */
     (void)!status_is_ok(runner_channel_send(&i->channel, &frame, &queued));
-    (void)uv_timer_start(&i->end_timer, on_restore_late, restore_ms_max(i), 0);
+    instance_restore_watch(i, on_restore_late);
 }
 
 void instance_warm_ask(struct instance *i)
@@ -325,15 +334,23 @@ static void restored_take(struct instance *i, const struct runner_frame *f)
                        text[0] != '\0' ? ": " : "", text);
         if (status_from_wire(f->status) == STATUS_FAILED) {
             instance_hook_failed(i, why);
+        } else if (status_from_wire(f->status) == STATUS_TIMEOUT) {
+            restore_timed_out(i, why);
         } else {
             instance_restore_failed(i, why);
         }
         return;
     }
     if (!i->own) {
-        snapshots_resumed(i->table->config.snapshots, &i->start.revision);
+        struct snapshots *all = i->table->config.snapshots;
+        if (snapshots_is_rejected(all, &i->start.revision)) {
+            instance_restore_failed(i, "other restored instances have failed meanwhile");
+            return;
+        }
+        snapshots_resumed(all, &i->start.revision, instance_gpus_move(i));
     }
     i->restoring = false;
+    i->not_ready[0] = '\0';
     (void)uv_timer_stop(&i->end_timer);
     struct reader r = reader_of(f->data); /* What an older runner leaves out reads as 0. */
     i->took_up_us = reader_u64(&r);

@@ -180,7 +180,7 @@ bool instance_secrets_wait(struct instance *i)
     }
     instance_secrets_close(i);
     i->secrets_waiting = true;
-    (void)uv_timer_start(&i->end_timer, on_late, instance_restore_ms(i, RESTORE_MS_MAX), 0);
+    instance_restore_watch(i, on_late);
     return true;
 }
 

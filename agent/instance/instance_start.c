@@ -15,6 +15,7 @@
 #include "common/function/manifest_limits.h"
 #include "common/manifest/root.h"
 #include "common/manifest/sizes.h"
+#include "common/retention.h"
 #include "proto/gpu_part.h"
 
 #include <fcntl.h>
@@ -493,10 +494,25 @@ uint64_t instance_startup_ms(const struct instance *i)
     return ms != 0 ? ms : STARTUP_TIMEOUT_MS_DEFAULT;
 }
 
-uint64_t instance_restore_ms(const struct instance *i, uint64_t most_ms)
+/* Half of startup_timeout, so that a caller who waits has time for a cold start afterwards. */
+static uint64_t restore_ms_of(const struct start *s, const struct instance_how *how)
 {
-    uint64_t half_ms = instance_startup_ms(i) / 2;
-    return half_ms < most_ms ? half_ms : most_ms;
+    uint64_t startup_ms = s->spec->startup_timeout_ms;
+    if (startup_ms == 0) {
+        startup_ms = STARTUP_TIMEOUT_MS_DEFAULT;
+    }
+    const bool is_trial = how->own && !how->standby;
+    if (is_trial && startup_ms / 2 < RESTORE_TRIAL_MS_MIN) {
+        return RESTORE_TRIAL_MS_MIN;
+    }
+    return startup_ms / 2;
+}
+
+void instance_restore_watch(struct instance *i, uv_timer_cb late)
+{
+    const uint64_t used_ms = (instance_now_us() - i->launched_us) / 1000;
+    const uint64_t left_ms = used_ms < i->restore_ms ? i->restore_ms - used_ms : 0;
+    (void)uv_timer_start(&i->end_timer, late, left_ms, 0);
 }
 
 /* The core ends what is not ready in time (startup_timeout, from a moment earlier): then the
@@ -511,9 +527,26 @@ static bool is_late(const struct instance *i)
 /* HOOK: the function's own code has failed, which need not be the snapshot's fault. */
 enum restore_failure { FAILURE_SNAPSHOT, FAILURE_HOOK, FAILURE_STALE };
 
-static void restore_give_up(struct instance *i, enum restore_failure failure, const char *why)
+/* A move to other GPUs can fail in any step, and says nothing about the snapshot's own GPUs. */
+static void failure_report(struct instance *i, enum restore_failure failure, const char *why)
 {
     struct snapshots *all = i->table->config.snapshots;
+    if (failure == FAILURE_STALE) {
+        snapshots_outdated(all, &i->start.revision, why);
+    } else if (instance_gpus_move(i)) {
+        char plain[SNAPSHOT_TEXT_BYTES];
+        (void)snprintf(plain, sizeof plain, "%s", why);
+        (void)quote_erase(plain, sizeof plain);
+        snapshots_move_failed(all, &i->start.revision, plain);
+    } else if (failure == FAILURE_HOOK) {
+        snapshots_hook_failed(all, &i->start, i->begun_us, why);
+    } else {
+        snapshots_failed(all, &i->start.revision, why);
+    }
+}
+
+static void restore_give_up(struct instance *i, enum restore_failure failure, const char *why)
+{
     if (!i->restoring) {
         return;
     }
@@ -523,8 +556,8 @@ static void restore_give_up(struct instance *i, enum restore_failure failure, co
     instance_gpus_forget(i);
     if (i->own || i->stop_asked) {
         if (!i->own && is_late(i)) {
-            snapshots_failed(all, &i->start.revision,
-                             "an instance was not restored within startup_timeout");
+            failure_report(i, FAILURE_SNAPSHOT,
+                           "an instance was not restored within startup_timeout");
         }
         instance_end_soon(i, i->own ? STATUS_CRASHED : STATUS_OK, why);
     } else {
@@ -532,13 +565,7 @@ static void restore_give_up(struct instance *i, enum restore_failure failure, co
         i->origin = "cold";
         (void)snprintf(i->origin_why, sizeof i->origin_why, "its snapshot %s: %s",
                        failure == FAILURE_STALE ? "is stale" : "failed", why);
-        if (failure == FAILURE_STALE) {
-            snapshots_outdated(all, &i->start.revision, why);
-        } else if (failure == FAILURE_HOOK) {
-            snapshots_hook_failed(all, &i->start, i->begun_us, why);
-        } else {
-            snapshots_failed(all, &i->start.revision, why);
-        }
+        failure_report(i, failure, why);
     }
     instance_signal(i, true);
 }
@@ -569,21 +596,18 @@ static struct status net_renew(struct instance *i, struct errmsg *msg)
     return net_begin(i, i->start.spec, msg);
 }
 
-/* The time of the cold cell counts as a wait for the snapshot, and startup_timeout begins anew. */
+/* The time of the cold cell counts as a wait for the snapshot. */
 static void switch_begin(struct instance *i)
 {
-    const struct instance_table_config *config = &i->table->config;
     i->restoring = true;
     i->origin = "restored";
     (void)snprintf(i->origin_why, sizeof i->origin_why, "its snapshot arrived during a cold start");
     i->fetch_us = instance_now_us() - i->begun_us - i->line_us;
-    if (config->turn != NULL) {
-        config->turn(config->turn_data, i->id, TURN_RUNS);
-    }
 }
 
 void instance_start_again(struct instance *i)
 {
+    const struct instance_table_config *config = &i->table->config;
     struct errmsg msg = {{0}};
     i->again = false;
     instance_reset(i);
@@ -593,6 +617,9 @@ void instance_start_again(struct instance *i)
     }
     if (i->files.state_fd >= 0) {
         switch_begin(i);
+    }
+    if (config->turn != NULL) { /* startup_timeout begins anew. */
+        config->turn(config->turn_data, i->id, TURN_RUNS);
     }
     struct status s = spec_rewrite(i, &i->start, &msg);
     if (status_is_ok(s)) {
@@ -624,6 +651,7 @@ static struct status instance_make(struct instance_table *t, const struct start 
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->begun_us = instance_now_us();
+    i->restore_ms = restore_ms_of(s, how);
     i->own = how->own;
     i->root = how->root != NULL ? how->root : i->root;
     /* skep needs the host's libraries, and a step without an image has an empty root. */
@@ -719,6 +747,9 @@ struct status instance_table_start_own(struct instance_table *t, const struct st
                                      .gpu_files = own->gpu_files};
     struct instance *i;
     TRY(instance_make(t, s, own->code, &how, &i, msg));
+    if (own->gpus_made != NULL) {
+        (void)snprintf(i->gpus_made, sizeof i->gpus_made, "%s", own->gpus_made);
+    }
     struct status status = net_begin(i, s->spec, msg);
     if (status_is_ok(status) && !i->net_waiting && !i->volumes_waiting) {
         status = instance_launch_in_turn(i, msg);

@@ -127,7 +127,8 @@ void instance_free(struct instance *i)
         DL_DELETE2(t->ends, i, end_prev, end_next);
     }
     if (!i->left_alone) {
-        instance_folder_remove(t, i->id, i->folder, i->own ? NULL : i->meta.function.text);
+        const bool keeps_log = !i->own || i->keeps_log;
+        instance_folder_remove(t, i->id, i->folder, keeps_log ? i->meta.function.text : NULL);
         if (i->code_held) {
             code_store_put(t->config.code, &i->meta.revision);
         }
@@ -203,6 +204,14 @@ static void on_soon(uv_timer_t *timer)
             t->events.ended(t->events.data, i->id, i->end_code, i->end_message);
         }
         instance_settle(i);
+    }
+}
+
+void instance_table_keep_log(struct instance_table *t, struct id128 instance)
+{
+    struct instance *i = instance_find(t, instance);
+    if (i != NULL) {
+        i->keeps_log = true;
     }
 }
 

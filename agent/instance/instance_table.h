@@ -44,10 +44,10 @@ enum {
     CGROUP_SWEEP_MS_MAX = 100, /* the loop waits: only after a pre-warmed cell was killed */
     /* until the loop looks at a control group again that is not empty yet */
     CGROUP_AGAIN_MS = 100,
-    CHANNEL_END_GRACE_MS = 2000,       /* from the end of the channel to a kill */
-    SETTLE_MS_MAX = 500,               /* the loop waits: only at the agent's end */
-    RESTORE_MS_MAX = 10 * 1000,        /* until a restored runner has taken up */
-    GVISOR_RESTORE_MS_MAX = 60 * 1000, /* the same under gVisor, whose sandbox is built meanwhile */
+    CHANNEL_END_GRACE_MS = 2000, /* from the end of the channel to a kill */
+    SETTLE_MS_MAX = 500,         /* the loop waits: only at the agent's end */
+    /* for the restore of the agent's own instance, which has only its requested CPU */
+    RESTORE_TRIAL_MS_MIN = 10 * 1000,
 };
 
 struct gvisor;
@@ -198,7 +198,9 @@ struct instance_own {
     const char *root;
     bool park;                        /* it waits for a snapshot (events.parked) */
     const struct cell_restore *files; /* the snapshot that it restores, or NULL */
-    bool gpu_files;                   /* a GPU cell's /proc and /sys, without a device */
+    /* the devices of that snapshot (agent/gpu/parked.h), if they are not the instance's; or NULL */
+    const char *gpus_made;
+    bool gpu_files; /* a GPU cell's /proc and /sys, without a device */
 };
 /* Starts an instance of the agent's own, whose code is a folder of this machine. A later agent does
  * not adopt it but ends it, and its log is not kept. s->revision is ignored. */
@@ -207,10 +209,13 @@ NODISCARD struct status instance_table_start_own(struct instance_table *t, const
                                                  struct errmsg *msg);
 /* Starts an instance of the agent's own from the code of a revision: to make a snapshot of it
  * (files NULL: its runner says when it is ready for that, events.parked) or to try one. The
- * instance is not adopted, and its log is not kept. */
+ * instance is not adopted, and its log is kept only after instance_table_keep_log. */
 NODISCARD struct status instance_table_start_trial(struct instance_table *t, const struct start *s,
                                                    const struct cell_restore *files,
                                                    struct errmsg *msg);
+/* Keeps the log of such an instance among its function's. May be called until events.ended has
+ * returned. */
+void instance_table_keep_log(struct instance_table *t, struct id128 instance);
 /* Whether an instance that is to be frozen has looked for a secret since the last call; path is the
  * file or the directory then. May be called until events.ended has returned. */
 bool instance_table_secret_wanted(struct instance_table *t, struct id128 instance,

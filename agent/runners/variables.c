@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { ENTROPY_BYTES = 48, INSTANCE_BYTES_MAX = 1024 };
+
 static bool all_set(FILE *file)
 {
     char *entry = NULL;
@@ -47,4 +49,35 @@ struct status variables_load_at_start(struct errmsg *msg)
 {
     const char *snapshot = getenv("SKEP_SNAPSHOT");
     return snapshot != NULL && strcmp(snapshot, "memory") == 0 ? status_ok() : variables_load(msg);
+}
+
+static void gpus_rename(const char *gpus)
+{
+    const char *before = getenv("SKEP_GPUS");
+    const char *visible = getenv("NVIDIA_VISIBLE_DEVICES");
+    if (before != NULL && visible != NULL && strcmp(before, visible) == 0) {
+        (void)setenv("NVIDIA_VISIBLE_DEVICES", gpus, 1);
+    }
+    (void)setenv("SKEP_GPUS", gpus, 1);
+}
+
+void variables_rename(struct bytes restored)
+{
+    char text[INSTANCE_BYTES_MAX];
+    if (restored.size <= ENTROPY_BYTES || restored.size - ENTROPY_BYTES >= sizeof text) {
+        return;
+    }
+    const size_t size = restored.size - ENTROPY_BYTES;
+    memcpy(text, restored.data + ENTROPY_BYTES, size);
+    text[size] = '\0';
+    const size_t node_at = strlen(text) + 1;
+    if (node_at <= size) {
+        (void)setenv("SKEP_NODE", text + node_at, 1);
+    }
+    char *gpus = strchr(text, ' ');
+    if (gpus != NULL) {
+        *gpus = '\0';
+        gpus_rename(gpus + 1);
+    }
+    (void)setenv("SKEP_INSTANCE", text, 1);
 }

@@ -105,6 +105,8 @@ void snapshots_free(struct snapshots *t)
 void snapshots_state_set(struct entry *e, uint32_t state, const char *why)
 {
     e->state = state;
+    e->faulty = false;
+    e->rejected = false;
     (void)snprintf(e->why, sizeof e->why, "%s", why);
     e->why_ms = snapshots_now_ms();
     e->table->changed = true;
@@ -315,6 +317,11 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
     LOG_WARN("a snapshot is in quarantine", LOG_STR("function", e->function.text),
              LOG_STR("why", plain));
     snapshots_state_set(e, SNAPSHOT_QUARANTINED, reason);
+    e->faulty = true;
+    if (e->tries < e->quarantines) { /* A trial that passes does not end this backoff. */
+        e->tries = e->quarantines;
+    }
+    e->quarantines++;
     snapshots_again_later(e);
     snapshots_files_close(e);
     t->config.gone(t->config.gone_data, revision);
@@ -324,6 +331,35 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
         /* it is not offered, that is what counts */
         (void)!status_is_ok(snapshots_work_start(e, &w));
     }
+}
+
+bool snapshots_is_rejected(const struct snapshots *t, const struct digest *revision)
+{
+    const struct entry *e = snapshots_find(t, revision);
+    return e != NULL && e->rejected;
+}
+
+void snapshots_move_failed(struct snapshots *t, const struct digest *revision, const char *reason)
+{
+    struct entry *e = snapshots_find(t, revision);
+    if (e == NULL || e->state != SNAPSHOT_OFFERED || e->unmovable[0] != '\0') {
+        return;
+    }
+    t->failed++;
+    t->changed = true;
+    e->moved = false;
+    (void)snprintf(e->unmovable, sizeof e->unmovable,
+                   "instances on other GPUs than the snapshot's start cold, since a move has "
+                   "failed: %.160s",
+                   reason);
+    LOG_WARN("a snapshot cannot move to other GPUs", LOG_STR("function", e->function.text),
+             LOG_STR("why", reason));
+}
+
+const char *snapshots_why_unmovable(const struct snapshots *t, const struct digest *revision)
+{
+    const struct entry *e = snapshots_find(t, revision);
+    return e != NULL ? e->unmovable : "";
 }
 
 void snapshots_gvisor(struct snapshots *t, const char *sandbox)

@@ -158,8 +158,16 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
  * uv_hrtime). Instances that started together count once: they have met the same outage. */
 void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t begun_us,
                            const char *reason);
-/* Notes that a restore hook has succeeded: failures are counted from zero again. */
-void snapshots_resumed(struct snapshots *t, const struct digest *revision);
+/* Notes that a restore hook has succeeded: failures are counted from zero again. moved: the
+ * instance has other GPUs than the snapshot. */
+void snapshots_resumed(struct snapshots *t, const struct digest *revision, bool moved);
+/* Whether the leader has had the snapshot quarantined, because restored instances fail. */
+bool snapshots_is_rejected(const struct snapshots *t, const struct digest *revision);
+/* Ends the restores of this snapshot on other GPUs than its own, where it stays in use. The first
+ * reason counts. It must not quote the function. */
+void snapshots_move_failed(struct snapshots *t, const struct digest *revision, const char *reason);
+/* Returns why the snapshot is not restored on other GPUs, or "". Borrowed as by snapshots_gpus. */
+const char *snapshots_why_unmovable(const struct snapshots *t, const struct digest *revision);
 /* Called for each start. If its secrets differ from those of the last failure, ends the quarantine:
  * a new snapshot is wanted at once. */
 void snapshots_check_rotation(struct snapshots *t, const struct start *s);
@@ -181,6 +189,9 @@ NODISCARD struct status snapshots_making(struct snapshots *t, const struct start
  * and the next try would fail in the same way; otherwise there is another try after a while. */
 void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool refused,
                         const char *why);
+/* The same as snapshots_not_made, after the function's code or the trial has failed. This raises an
+ * alert. */
+void snapshots_trial_failed(struct snapshots *t, const struct digest *revision, const char *why);
 /* Takes a snapshot that was made and tried: offers it at once, and writes it to the disk in the
  * background. gpus: the devices for its key (agent/gpu/parked.h), or "". NOMEM, IO; LIMIT when it
  * takes more than limits.snapshot_memory. */
@@ -212,8 +223,8 @@ void snapshots_not_fetched(struct snapshots *t, const struct digest *revision, c
  * one and !all. */
 struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all);
 
-/* Carries out an order of a leader: delete, verify or renew. `done` is called from the loop, once,
- * with NOT_FOUND, CORRUPT, INVALID (an unknown action) or another status; not after
+/* Carries out an order of a leader: delete, verify, renew or quarantine. `done` is called from the
+ * loop, once, with NOT_FOUND, CORRUPT, INVALID (an unknown action) or another status; not after
  * snapshots_close. */
 void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
                      void (*done)(void *data, struct status s, const char *message), void *data);

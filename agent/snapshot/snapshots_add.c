@@ -78,6 +78,15 @@ void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool
     }
 }
 
+void snapshots_trial_failed(struct snapshots *t, const struct digest *revision, const char *why)
+{
+    snapshots_not_made(t, revision, false, why);
+    struct entry *e = snapshots_find(t, revision);
+    if (e != NULL && e->state == SNAPSHOT_QUARANTINED) {
+        e->faulty = true;
+    }
+}
+
 /* What a snapshot for that start depends on here. */
 static struct status key_of(const struct snapshots *t, const struct snapshot_key *node,
                             const struct start *s, struct snapshot_key *out, struct errmsg *msg)
@@ -124,6 +133,11 @@ struct status snapshots_put(struct snapshots *t, const struct start *s, const ch
     e->making = false;
     e->tries = 0;
     e->again_ms = 0;
+    if (e->state == SNAPSHOT_OFFERED) { /* Its predecessor has lasted until the renewal. */
+        e->quarantines = 0;
+    }
+    e->moved = false;
+    e->unmovable[0] = '\0';
     e->made_ms = snapshots_now_ms();
     e->memory_bytes = (uint64_t)st.st_size;
     snapshots_state_set(e, SNAPSHOT_OFFERED, "");

@@ -34,11 +34,12 @@ void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t 
     }
 }
 
-void snapshots_resumed(struct snapshots *t, const struct digest *revision)
+void snapshots_resumed(struct snapshots *t, const struct digest *revision, bool moved)
 {
     struct entry *e = snapshots_find(t, revision);
     if (e != NULL) {
         e->hook_failures = 0;
+        e->moved = moved;
     }
 }
 
@@ -92,6 +93,7 @@ void snapshots_check_restart(struct snapshots *t, const struct start *s)
     if (strcmp(e->settings, settings) != 0) {
         memcpy(e->settings, settings, sizeof settings);
         e->tries = 0;
+        e->quarantines = 0;
         e->again_ms = 0;
         snapshots_settings_changed(e);
     }

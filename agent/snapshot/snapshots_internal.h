@@ -31,9 +31,14 @@ struct entry {
     bool renew;      /* asked for by an order */
     uint32_t tries;  /* failed ones */
     uint64_t again_ms;
-    uint32_t hook_failures;  /* in a row */
-    uint64_t hook_failed_us; /* the last that was counted, of uv_hrtime */
-    struct digest secrets;   /* of the last start that made the snapshot or whose hook failed */
+    bool faulty;          /* as in snapshot_report */
+    bool rejected;        /* it is quarantined by the leader's order */
+    uint32_t quarantines; /* of successive snapshots, each of which has passed its trial */
+    bool moved;           /* its last restore was on other GPUs than its own */
+    char unmovable[SNAPSHOT_TEXT_BYTES]; /* why it is no longer restored on other GPUs, or "" */
+    uint32_t hook_failures;              /* in a row */
+    uint64_t hook_failed_us;             /* the last that was counted, of uv_hrtime */
+    struct digest secrets; /* of the last start that made the snapshot or whose hook failed */
     /* What the key's settings must be, by the function's last start here. */
     char settings[SNAPSHOT_KEY_PART_BYTES];
     struct snapshot_key key;

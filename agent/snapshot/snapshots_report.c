@@ -26,6 +26,9 @@ static size_t key_pairs(struct arena *a, const struct snapshot_key *key, struct 
 
 static const char *why_of(struct arena *a, const struct entry *e)
 {
+    if (e->state == SNAPSHOT_OFFERED && e->unmovable[0] != '\0') {
+        return e->unmovable;
+    }
     if (e->state != SNAPSHOT_OFFERED || e->closed_peers[0] == '\0') {
         return e->why;
     }
@@ -64,6 +67,7 @@ struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
             .made_ms = e->made_ms,
             .used_ms = e->used_ms,
             .uses = e->uses,
+            .faulty = e->faulty,
         };
         r->key_count = key_pairs(&t->arena, &e->key, &r->key);
         t->inventory.cached_bytes += e->cached.bytes;
@@ -146,6 +150,21 @@ static struct status delete_one(struct entry *e)
     return status_ok();
 }
 
+/* If the last restore was a move to other GPUs, the move is blamed first. */
+static void reject(struct entry *e)
+{
+    static const char why[] = "restored instances failed their first invocations";
+    if (e->state != SNAPSHOT_OFFERED) {
+        return;
+    }
+    if (e->moved && e->unmovable[0] == '\0') {
+        snapshots_move_failed(e->table, &e->revision, why);
+        return;
+    }
+    snapshots_failed(e->table, &e->revision, why);
+    e->rejected = true;
+}
+
 void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
                      void (*done)(void *data, struct status s, const char *message), void *data)
 {
@@ -162,6 +181,12 @@ void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
     } else if (strcmp(order->action, "renew") == 0) {
         e->renew = true;
         e->again_ms = 0;
+        e->quarantines = 0;
+        e->faulty = false;
+        t->changed = true;
+        done(data, status_ok(), "");
+    } else if (strcmp(order->action, "quarantine") == 0) {
+        reject(e);
         done(data, status_ok(), "");
     } else if (strcmp(order->action, "verify") == 0) {
         const struct snapshot_work w = {.kind = WORK_VERIFY,

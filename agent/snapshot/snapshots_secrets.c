@@ -28,6 +28,7 @@ static void entry_adopt(struct snapshots *t, const struct snapshot_info *info)
     memcpy(e->settings, e->key.settings, sizeof e->settings);
     if (info->offer == SNAPSHOT_STORE_QUARANTINED) {
         snapshots_state_set(e, SNAPSHOT_QUARANTINED, info->reason);
+        e->faulty = true;
         e->tries = 1; /* What other nodes have may be the same. */
     } else {
         snapshots_state_set(e, SNAPSHOT_OFFERED, "");

@@ -69,7 +69,9 @@ struct snapshot_maker {
     uint64_t begun_us;
     uint64_t held_bytes, bytes_max; /* of the frozen instance, and of its snapshot */
     uint64_t gpus_after_ms;         /* no GPUs are taken before */
+    bool loaded;                    /* the first instance is ready, and runs before_snapshot */
     bool written, good, refused;
+    bool faulty;        /* the function's code or the trial has failed */
     bool wanted_secret; /* the code has looked for a secret before the snapshot */
     bool yielded;       /* its GPUs went to an instance: it has its turn again */
     char why[SNAPSHOT_TEXT_BYTES];
@@ -132,7 +134,11 @@ static void outcome_tell(struct snapshot_maker *m, const struct start *s)
         LOG_INFO("snapshot created", LOG_STR("function", s->spec->name), LOG_UINT("ms", ms));
         return;
     }
-    snapshots_not_made(m->config.snapshots, &s->revision, m->refused, m->why);
+    if (m->faulty && !m->refused) {
+        snapshots_trial_failed(m->config.snapshots, &s->revision, m->why);
+    } else {
+        snapshots_not_made(m->config.snapshots, &s->revision, m->refused, m->why);
+    }
     if (m->quotes) {
         quote_erase(m->why, sizeof m->why);
     }
@@ -198,6 +204,17 @@ static void give_up(struct snapshot_maker *m, const char *why)
     maybe_idle(m);
 }
 
+/* As give_up, for a failure that the instance's log may explain. */
+static void give_up_faulty(struct snapshot_maker *m, const char *why)
+{
+    if (m->phase == MAKER_IDLE || m->phase == MAKER_ENDS) {
+        return;
+    }
+    m->faulty = true;
+    instance_table_keep_log(m->config.instances, m->instance);
+    give_up(m, why);
+}
+
 static void on_deadline(uv_timer_t *timer)
 {
     struct snapshot_maker *m = timer->data;
@@ -208,7 +225,11 @@ static void on_deadline(uv_timer_t *timer)
         [MAKER_IDLE] = "",
         [MAKER_ENDS] = "",
     };
-    give_up(m, late[m->phase]);
+    if (m->phase == MAKER_STARTS && m->loaded) {
+        give_up_faulty(m, "before_snapshot did not finish within startup_timeout");
+    } else {
+        give_up_faulty(m, late[m->phase]);
+    }
 }
 
 static void phase_begin(struct snapshot_maker *m, enum maker_phase phase, uint64_t ms)
@@ -231,6 +252,11 @@ static struct status instance_begin(struct snapshot_maker *m, const struct cell_
     struct status s = instance_table_start_trial(m->config.instances, &start, files, msg);
     m->instance = start.instance;
     m->instance_alive = status_is_ok(s);
+    const size_t command_words =
+        files == NULL ? start.spec->before_snapshot_count : start.spec->after_restore_count;
+    if (command_words > 0) { /* The command's output belongs in the function's log. */
+        instance_table_keep_log(m->config.instances, m->instance);
+    }
     return s;
 }
 
@@ -272,8 +298,7 @@ static struct status files_seal(const struct cell_restore *files)
 static void try_begin(struct snapshot_maker *m)
 {
     struct errmsg msg = {{0}};
-    uint64_t gpus_ms = m->gpus[0] != '\0' ? PARKED_RESUME_MS_MAX : 0;
-    phase_begin(m, MAKER_TRIES, SNAPSHOT_TRY_MS_MAX + gpus_ms);
+    phase_begin(m, MAKER_TRIES, m->jobs->start.spec->startup_timeout_ms + SNAPSHOT_TRY_MARGIN_MS);
     if (!status_is_ok(instance_begin(m, &m->files, &msg))) {
         give_up(m, msg.text);
     }
@@ -468,7 +493,11 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     int rc = program_start(m, pid_text, &options);
     m->handles++;
     m->process_alive = true;
-    phase_begin(m, MAKER_WRITES, SNAPSHOT_CHECKPOINT_MS_MAX + (bytes >> 30) * SNAPSHOT_GIB_MS_MAX);
+    uint64_t write_ms = SNAPSHOT_CHECKPOINT_MS_MAX + (bytes >> 30) * SNAPSHOT_GIB_MS_MAX;
+    if (m->gpus[0] != '\0') { /* The driver first copies the device memory. */
+        write_ms += m->jobs->start.spec->startup_timeout_ms;
+    }
+    phase_begin(m, MAKER_WRITES, write_ms);
     if (rc != 0) {
         uv_close((uv_handle_t *)&m->process, on_process_closed);
         give_up(m, "the checkpoint cannot be started");
@@ -536,6 +565,7 @@ static void next_begin(struct snapshot_maker *m)
         const struct start *s = &m->jobs->start;
         struct errmsg msg = {{0}};
         m->good = m->refused = m->written = m->yielded = m->wanted_secret = false;
+        m->loaded = m->faulty = false;
         m->begun_us = uv_hrtime() / 1000;
         phase_begin(m, MAKER_STARTS, s->spec->startup_timeout_ms);
         if (!m->config.room(m->config.data, s->spec, m->jobs->memory_bytes)) {
@@ -587,7 +617,10 @@ bool snapshot_maker_ready(struct snapshot_maker *m, struct id128 instance)
     if (!is_ours(m, instance)) {
         return false;
     }
-    if (m->phase == MAKER_TRIES) {
+    if (m->phase == MAKER_STARTS) { /* The hook has a time of its own. */
+        m->loaded = true;
+        phase_begin(m, MAKER_STARTS, m->jobs->start.spec->startup_timeout_ms);
+    } else if (m->phase == MAKER_TRIES) {
         m->good = true;
         m->phase = MAKER_ENDS;
         instance_kill(m);
@@ -595,13 +628,13 @@ bool snapshot_maker_ready(struct snapshot_maker *m, struct id128 instance)
     return true;
 }
 
-/* As give_up, for a reason that ends with the function's own text. */
+/* As give_up_faulty, for a reason that ends with the function's own text. */
 static void give_up_quoting(struct snapshot_maker *m, const char *what, const char *quote)
 {
     char text[SNAPSHOT_TEXT_BYTES];
     (void)snprintf(text, sizeof text, "%s%s%s", what, quote[0] != '\0' ? ": " : "", quote);
     m->quotes = m->quotes || m->phase != MAKER_ENDS;
-    give_up(m, text);
+    give_up_faulty(m, text);
 }
 
 /* Refuses the snapshot of code that has looked for a secret. That reason replaces any other, since
@@ -646,9 +679,10 @@ bool snapshot_maker_ended(struct snapshot_maker *m, struct id128 instance, const
     if (m->phase == MAKER_WRITES) {
         maybe_try(m);
     } else {
-        give_up_quoting(
-            m, m->phase == MAKER_TRIES ? "a restored instance exited" : "an instance exited",
-            message);
+        give_up_quoting(m,
+                        m->phase == MAKER_TRIES ? "a restored instance failed its trial"
+                                                : "an instance exited",
+                        message);
         maybe_idle(m);
     }
     return true;

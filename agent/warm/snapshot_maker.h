@@ -3,7 +3,8 @@
  *     an instance of a function became ready, and a snapshot is wanted
  *         -> another one of the agent's own, told to park -> skep-checkpoint, or under gVisor
  *            skep-gvisor checkpoint -> killed
- *         -> one more, restored from what that wrote -> its runner takes up -> killed -> offered
+ *         -> one more, restored from what that wrote -> its runner takes up, and a server passes
+ *            web.ready -> killed -> offered
  *     whatever goes wrong on the way: the same end, and snapshots.h knows why
  *
  * One with GPUs waits, behind the others, until devices like its own are free (spare_gpus.h), and
@@ -21,7 +22,8 @@ enum {
     SNAPSHOT_MAKER_QUEUE_MAX = 32,
     SNAPSHOT_CHECKPOINT_MS_MAX = 120 * 1000,
     SNAPSHOT_GIB_MS_MAX = 10 * 1000, /* more, for each GiB that the snapshot may have */
-    SNAPSHOT_TRY_MS_MAX = GVISOR_RESTORE_MS_MAX + 10 * 1000,
+    /* beyond startup_timeout: the instance's own limit, which names the late step, comes first */
+    SNAPSHOT_TRY_MARGIN_MS = RESTORE_TRIAL_MS_MIN + 10 * 1000,
 };
 
 #define SNAPSHOT_PROGRAM_BYTES_MAX (UINT64_C(1) << 30)

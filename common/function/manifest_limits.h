@@ -10,6 +10,7 @@
 /* Texts: bytes without the NUL. */
 enum {
     MANIFEST_COMMAND_ARGS_MAX = 62,
+    MANIFEST_HOOK_WORDS_MAX = 32, /* of before_snapshot, and of after_restore */
     MANIFEST_ENV_KEY_BYTES_MAX = 127,
     MANIFEST_ENV_VALUE_BYTES_MAX = 3071,
     MANIFEST_REQUIRE_MAX = 16,

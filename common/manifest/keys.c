@@ -312,20 +312,32 @@ static struct status word_append(struct buffer *out, const char *word)
     return plain ? status_ok() : buffer_append(out, "'", 1);
 }
 
-static struct status command_show(const struct function_spec *spec, struct buffer *out)
+static struct status words_show(const struct text *words, size_t count, struct buffer *out)
 {
-    for (size_t i = 0; i < spec->command_count; i++) {
-        TRY(word_append(out, spec->command[i].text));
+    for (size_t i = 0; i < count; i++) {
+        TRY(word_append(out, words[i].text));
     }
     return status_ok();
 }
 
+static struct status command_show(const struct function_spec *spec, struct buffer *out)
+{
+    return words_show(spec->command, spec->command_count, out);
+}
+
 static struct status server_show(const struct function_spec *spec, struct buffer *out)
 {
-    for (size_t i = 0; i < spec->server_count; i++) {
-        TRY(word_append(out, spec->server[i].text));
-    }
-    return status_ok();
+    return words_show(spec->server, spec->server_count, out);
+}
+
+static struct status before_snapshot_show(const struct function_spec *spec, struct buffer *out)
+{
+    return words_show(spec->before_snapshot, spec->before_snapshot_count, out);
+}
+
+static struct status after_restore_show(const struct function_spec *spec, struct buffer *out)
+{
+    return words_show(spec->after_restore, spec->after_restore_count, out);
 }
 
 static struct status root_show(const struct function_spec *spec, struct buffer *out)
@@ -703,6 +715,18 @@ const struct manifest_key manifest_keys[] = {
      .flags = KEY_ZERO_IS_DEFAULT | KEY_MAY_BE_OFF,
      .help = "`memory` starts instances from a [memory snapshot](../guides/cold-starts.md). Not "
              "with `command` or `data_class: phi`."},
+    {LIST("before_snapshot", TEXTS, before_snapshot, 1, MANIFEST_HOOK_WORDS_MAX),
+     .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX, .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .expected = "a list, such as [./sleep.sh, $PORT]", .text_field = "before_snapshot",
+     .show_text = before_snapshot_show,
+     .help = "A server's [command](../guides/cold-starts.md#hooks-of-a-server) that runs "
+             "before the snapshot is taken."},
+    {LIST("after_restore", TEXTS, after_restore, 1, MANIFEST_HOOK_WORDS_MAX),
+     .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX, .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .expected = "a list, such as [./wake.sh, $PORT]", .text_field = "after_restore",
+     .show_text = after_restore_show,
+     .help = "A server's [command](../guides/cold-starts.md#hooks-of-a-server) that runs "
+             "in each restored instance, before it gets requests."},
     {LIST("env", PAIRS, env, 0, 64), .stored = {0, 100}, .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX,
      .flags = KEY_SENSITIVE | KEY_STORED_LOOSE, .check_pair = manifest_env_check,
      .text_field = "env_names", .show_text = env_show,

@@ -272,6 +272,24 @@ static struct status web_rules(const struct manifest_checker *c, const struct fu
     return status_ok();
 }
 
+static struct status hook_rules(const struct manifest_checker *c, const struct function_spec *s,
+                                const char *key, const struct text *words, size_t count)
+{
+    if (count == 0) {
+        return status_ok();
+    }
+    if (!is(s->runtime, "server")) {
+        return REFUSE(c, key, "applies only to a server; a handler defines the hook in its code");
+    }
+    if (!is(s->snapshot, "memory")) {
+        return REFUSE(c, key, "needs snapshot: memory");
+    }
+    if (words[0].text[0] == '\0') {
+        return REFUSE(c, key, "the first entry, the program, is empty");
+    }
+    return status_ok();
+}
+
 /* ---- Rules for new revisions only ---- */
 
 /* A path inside the function's directory: relative, no empty, "." (but at the start) or ".."
@@ -447,6 +465,8 @@ struct status manifest_rules_check(const struct manifest_checker *c, const struc
     TRY(gpu_rules(c, s));
     TRY(schedule_rules(c, s));
     TRY(web_rules(c, s));
+    TRY(hook_rules(c, s, "before_snapshot", s->before_snapshot, s->before_snapshot_count));
+    TRY(hook_rules(c, s, "after_restore", s->after_restore, s->after_restore_count));
     for (size_t i = 0; i < s->secrets_count; i++) {
         blame(c, "secrets[%zu]", i);
         TRY(secret_rules(s, i, c->msg));

@@ -52,8 +52,8 @@
  *     if the next ITEM continues this one; arg: its offset; data: at most ITEM_DATA_MAX bytes. To
  *     the runner only in an upload or after an HTTP upgrade. item_kind.h has the flow control
  *     CREDIT    either way        id as in INVOKE, arg: the offset below which items may begin
- *     NOT_READY runner -> agent   before READY; data: what the runner waits for. The last one is
- *     quoted if the start times out. After READY, arg is a result of probe_result.h
+ *     NOT_READY runner -> agent   before READY, PARK or RESTORED; data: what the runner waits for.
+ *     The last one is quoted if that times out. After READY, arg is a result of probe_result.h
  *     BEGUN     runner -> agent   from a runner that lets attempts wait for each other; data: the
  *     ids, 8 bytes each, of those that its handler gets now. While one of them is unanswered, a
  *     durable attempt that has not begun is not charged with a crash, and a RESULT with UNKNOWN

@@ -26,6 +26,7 @@
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/restore_health.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/pools.h"
 #include "scheduler/state/settings.h"
@@ -349,6 +350,13 @@ static void check_failures(struct core *c, struct core_time now, const struct fu
         const struct alert_found found = {.kind = ALERT_INSTANCE_UNHEALTHY,
                                           .object = f->name,
                                           .command = "skep logs",
+                                          .options = ""};
+        alert_raise(c, now, &found, "%s", text);
+    }
+    if (restore_health_alert(c, f, text)) {
+        const struct alert_found found = {.kind = ALERT_SNAPSHOT_FAILS,
+                                          .object = f->name,
+                                          .command = "skep snapshot why",
                                           .options = ""};
         alert_raise(c, now, &found, "%s", text);
     }

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <time.h>
 
-enum { EXIT_STOPPED = 0, EXIT_CHANNEL = 1, EXIT_USAGE = 2, INSTANCE_BYTES_MAX = 1024 };
+enum { EXIT_STOPPED = 0, EXIT_CHANNEL = 1, EXIT_USAGE = 2 };
 
 struct loop {
     const struct skep_runner *runner;
@@ -58,37 +58,6 @@ static void on_cancel(struct loop *l, uint64_t id)
     }
 }
 
-static void gpus_rename(const char *gpus)
-{
-    const char *before = getenv("SKEP_GPUS");
-    const char *visible = getenv("NVIDIA_VISIBLE_DEVICES");
-    if (before != NULL && visible != NULL && strcmp(before, visible) == 0) {
-        (void)setenv("NVIDIA_VISIBLE_DEVICES", gpus, 1);
-    }
-    (void)setenv("SKEP_GPUS", gpus, 1);
-}
-
-/* The process is another instance than the one it was made from. id: and behind a space its GPUs,
- * if it has any; behind a zero its node. */
-static void instance_rename(struct bytes id)
-{
-    char text[INSTANCE_BYTES_MAX];
-    if (id.size > 0 && id.size < sizeof text) {
-        memcpy(text, id.data, id.size);
-        text[id.size] = '\0';
-        size_t size = strlen(text);
-        if (size < id.size) {
-            (void)setenv("SKEP_NODE", text + size + 1, 1);
-        }
-        char *gpus = strchr(text, ' ');
-        if (gpus != NULL) {
-            *gpus = '\0';
-            gpus_rename(gpus + 1);
-        }
-        (void)setenv("SKEP_INSTANCE", text, 1);
-    }
-}
-
 static uint64_t now_us(void)
 {
     struct timespec t;
@@ -111,8 +80,7 @@ static void on_restored(struct loop *l, const struct runner_frame *frame)
         memcpy(seeds, frame->data.data + sizeof seed, sizeof seeds);
         srandom(seed);
         (void)seed48(seeds);
-        instance_rename(
-            bytes_of(frame->data.data + SKEP_ENTROPY_BYTES, frame->data.size - SKEP_ENTROPY_BYTES));
+        variables_rename(frame->data);
         const struct skep_runner *r = l->runner;
         struct errmsg msg = {0};
         if (!status_is_ok(variables_load(&msg))) {

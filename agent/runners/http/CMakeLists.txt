@@ -12,8 +12,10 @@ add_executable(skep-server-runner
   api_socket.c
   api_urls.c
   call_proxy.c
+  hook.c
   main.c
-  readiness.c)
+  readiness.c
+  start_file.c)
 target_link_libraries(skep-server-runner
   PRIVATE project_options project_warnings agent_runners agent_runners_api agent_runners_relays)
 set_target_properties(skep-server-runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})

@@ -51,7 +51,7 @@ static struct status word_expand(const char *word, struct buffer *out)
 }
 
 /* Returns an errno value. */
-static int spawn(pid_t *pid, char **argv)
+static int spawn(pid_t *pid, char **argv, const posix_spawn_file_actions_t *actions)
 {
     posix_spawnattr_t attr;
     sigset_t defaults;
@@ -61,13 +61,14 @@ static int spawn(pid_t *pid, char **argv)
     if (failed == 0) {
         (void)posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF);
         (void)posix_spawnattr_setsigdefault(&attr, &defaults);
-        failed = posix_spawnp(pid, argv[0], NULL, &attr, argv, environ);
+        failed = posix_spawnp(pid, argv[0], actions, &attr, argv, environ);
         (void)posix_spawnattr_destroy(&attr);
     }
     return failed;
 }
 
-static int spawn_expanded(pid_t *pid, char **argv)
+static struct status spawn_expanded(pid_t *pid, char **argv,
+                                    const posix_spawn_file_actions_t *actions, struct errmsg *msg)
 {
     struct buffer text = {0};
     size_t count = 0;
@@ -79,10 +80,15 @@ static int spawn_expanded(pid_t *pid, char **argv)
         words[i] = (char *)text.data + at;
         at += strlen(words[i]) + 1;
     }
-    const int failed = words != NULL ? spawn(pid, words) : ENOMEM;
+    const int failed = words != NULL ? spawn(pid, words, actions) : ENOMEM;
     mem_free(words);
     buffer_close(&text);
-    return failed;
+    if (failed != 0) {
+        char why[PROGRAM_TEXT_BYTES];
+        program_why(argv[0], failed, why);
+        return status_fail(msg, STATUS_FAILED, "start %.128s: %s", argv[0], why);
+    }
+    return status_ok();
 }
 
 static const char *variable_default(const char *name, const char *value)
@@ -122,20 +128,36 @@ struct status backend_start(struct backend *b, const char *directory, char **arg
         return status_fail(msg, STATUS_FAILED, "working directory %.256s: %s", directory,
                            strerror(errno));
     }
-    const int failed = spawn_expanded(&b->pid, argv);
-    if (failed != 0) {
-        char why[PROGRAM_TEXT_BYTES];
-        program_why(argv[0], failed, why);
-        return status_fail(msg, STATUS_FAILED, "start %.128s: %s", argv[0], why);
+    return spawn_expanded(&b->pid, argv, NULL, msg);
+}
+
+struct status backend_command_start(struct backend *b, char **argv, int output_fd,
+                                    struct errmsg *msg)
+{
+    posix_spawn_file_actions_t actions;
+    if (posix_spawn_file_actions_init(&actions) != 0) {
+        return status_fail(msg, STATUS_FAILED, "out of memory");
     }
-    return status_ok();
+    b->command.exited = false;
+    struct status s;
+    if (posix_spawn_file_actions_adddup2(&actions, output_fd, STDOUT_FILENO) == 0 &&
+        posix_spawn_file_actions_adddup2(&actions, output_fd, STDERR_FILENO) == 0) {
+        s = spawn_expanded(&b->command.pid, argv, &actions, msg);
+    } else {
+        s = status_fail(msg, STATUS_FAILED, "out of memory");
+    }
+    (void)posix_spawn_file_actions_destroy(&actions);
+    return s;
 }
 
 void backend_reap(struct backend *b)
 {
     int wait_status;
     for (pid_t pid; (pid = waitpid(-1, &wait_status, WNOHANG)) > 0;) {
-        if (pid == b->pid && !b->exited) {
+        if (pid == b->command.pid && !b->command.exited) {
+            b->command.exited = true;
+            b->command.wait_status = wait_status;
+        } else if (pid == b->pid && !b->exited) {
             b->exited = true;
             b->wait_status = wait_status;
             if (b->stopping && b->stop_signal != SIGTERM) {

@@ -35,12 +35,22 @@ struct backend {
     bool stopping;
     const char *socket_path;
     struct backend_address address; /* where backend_probe has found it */
+    struct {
+        pid_t pid;
+        bool exited;
+        int wait_status;
+    } command; /* the last of backend_command_start */
 };
 
 /* Gives PORT and SKEP_SOCKET their defaults, replaces both variables in argv, and starts the
  * program in the directory. INVALID for a bad PORT; FAILED with the reason. */
 NODISCARD struct status backend_start(struct backend *b, const char *directory, char **argv,
                                       struct errmsg *msg);
+
+/* Starts a command beside the server, with the same variables, directory and replacements. Its
+ * standard output and error go to output_fd. FAILED with the reason. */
+NODISCARD struct status backend_command_start(struct backend *b, char **argv, int output_fd,
+                                              struct errmsg *msg);
 
 /* Connects to each address that the server may listen on. Returns the first connection, which is
  * non-blocking and the caller's to close, or -1. */
@@ -55,7 +65,7 @@ int backend_connect(const struct backend *b);
 /* The same for any port on loopback. */
 int backend_connect_port(uint16_t port, bool v6);
 
-/* Reaps the server and orphans that have exited. */
+/* Reaps the server, the command and orphans that have exited. */
 void backend_reap(struct backend *b);
 /* Whether the server has exited or begun to. The kernel closes a process's connections before it
  * reports the exit. */

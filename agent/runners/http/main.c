@@ -6,6 +6,11 @@
  * the server does. SIGTERM goes on to the server's process group, and so does a STOP once the
  * running invocations have finished. Orphans are reaped.
  *
+ * With a memory snapshot (hook.h, start_file.h):
+ *
+ *     ready -> before_snapshot -> PARK ... RESTORED -> SIGURG -> after_restore -> the test again
+ *           -> the answer to RESTORED
+ *
  * The server may call other functions (api_socket.h) from its start to its end, so every wait of
  * the runner serves that socket.
  *
@@ -14,12 +19,15 @@
  * One thread and one epoll set. */
 #include "agent/runners/http/api_urls.h"
 #include "agent/runners/http/call_proxy.h"
+#include "agent/runners/http/hook.h"
 #include "agent/runners/http/readiness.h"
 #include "agent/runners/http/relays.h"
+#include "agent/runners/http/start_file.h"
 #include "agent/runners/runner_args.h"
 #include "agent/runners/variables.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/runner/server_hooks.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -40,8 +48,18 @@ enum {
     EVENTS_MAX = 128,
     EVENT_CHANNEL = CONCURRENCY_MAX, /* lower numbers are relays */
     EVENT_SIGNAL,
+    EVENT_BEFORE_SNAPSHOT,
+    EVENT_AFTER_RESTORE,
     WAITING_LOG_MS = 3000,
+    HOOK_LOOK_MS = 100,
+    SETTLE_MS = 100, /* for the server to close the connections of before_snapshot */
+    /* A restored server may fail web.ready for this part of startup_timeout. Requests wait
+     * meanwhile, so a bad snapshot must not take as long as a cold start may. */
+    WAKE_TIME_PART = 10,
+    WAKE_MS_MIN = 5000,
 };
+
+#define STILL_STARTING_TEXT "the program is still loading, or running its enter methods"
 
 static volatile sig_atomic_t terminated;
 static int signal_fd = -1; /* an eventfd; a snapshot cannot carry a signalfd */
@@ -55,6 +73,10 @@ struct runner {
     int api_wait_ms;      /* as api_socket_advance has returned it */
     uint64_t tick_ms;     /* when relays_tick is due */
     uint64_t deadline_ms; /* the latest of all invocations so far */
+    struct hook before_snapshot, after_restore;
+    uint64_t startup_ms;          /* startup_timeout; 0 unless a snapshot is taken */
+    bool parks_itself;            /* The server has used the start file for its snapshot. */
+    struct runner_frame restored; /* the agent's, without data; type 0: no answer is due */
     bool stopping;
     bool told_server; /* SIGTERM has gone to the server */
 };
@@ -106,6 +128,15 @@ static int sooner(int a_ms, int b_ms)
     return a_ms < 0 || (b_ms >= 0 && b_ms < a_ms) ? b_ms : a_ms;
 }
 
+/* What after_restore has left running may write for as long as the instance lives. */
+static void hook_output_take(struct runner *r, struct hook *h)
+{
+    if (!hook_read(h)) {
+        (void)epoll_ctl(r->relays.epoll_fd, EPOLL_CTL_DEL, h->output_fd, NULL);
+        hook_close(h);
+    }
+}
+
 /* Waits for so long, and handles all events but the channel's. Returns whether that has one. */
 static bool events_take(struct runner *r, int wait_ms)
 {
@@ -121,6 +152,10 @@ static bool events_take(struct runner *r, int wait_ms)
             has_frames = true;
         } else if (events[i].data.u32 == EVENT_SIGNAL) {
             signals_take(r);
+        } else if (events[i].data.u32 == EVENT_BEFORE_SNAPSHOT) {
+            hook_output_take(r, &r->before_snapshot);
+        } else if (events[i].data.u32 == EVENT_AFTER_RESTORE) {
+            hook_output_take(r, &r->after_restore);
         } else if (events[i].data.u32 >= API_EVENT_FIRST) {
             api_socket_on_event(&r->api, events[i].data.u32, events[i].events);
         } else {
@@ -205,6 +240,13 @@ static void on_wait(void *data, int fd, int ms)
     (void)aside_wait(data, fd, ms);
 }
 
+/* The server may create the start file, and then listen, between the first look and the probe. */
+static bool server_is_ready(struct runner *r)
+{
+    return start_file_state() == START_FILE_ABSENT && readiness_probe(&r->readiness) &&
+           start_file_state() == START_FILE_ABSENT;
+}
+
 /* False: the server has exited, or the runner is to. */
 static bool server_wait(struct runner *r)
 {
@@ -212,10 +254,14 @@ static bool server_wait(struct runner *r)
     readiness_init(probe, &r->backend, getenv("SKEP_READY"), wants_snapshot(),
                    (struct readiness_events){r, on_not_ready, start_is_over, on_wait});
     for (bool logged = false; !start_is_over(r);) {
-        if (readiness_probe(probe)) {
+        const enum start_file_state state = start_file_state();
+        r->parks_itself = state == START_FILE_PARKED && wants_snapshot();
+        if (r->parks_itself || server_is_ready(r)) {
             return true;
         }
-        if (!logged && !probe->listened && readiness_waited_ms(probe) >= WAITING_LOG_MS) {
+        if (state != START_FILE_ABSENT) {
+            readiness_note(probe, STILL_STARTING_TEXT);
+        } else if (!logged && !probe->listened && readiness_waited_ms(probe) >= WAITING_LOG_MS) {
             logged = true;
             char exposed[32] = "";
             if (r->backend.exposed_port != 0) {
@@ -231,12 +277,49 @@ static bool server_wait(struct runner *r)
     return false;
 }
 
+/* Runs the command, if there is one, and waits as the probes do. False: `why` has the reason. */
+static bool hook_run(struct runner *r, struct hook *h, uint32_t event, char why[HOOK_TEXT_BYTES])
+{
+    const struct readiness_events *events = &r->readiness.events;
+    struct errmsg msg = {{0}};
+    if (!hook_exists(h)) {
+        return true;
+    }
+    if (!status_is_ok(hook_start(h, &r->backend, &msg))) {
+        (void)snprintf(why, HOOK_TEXT_BYTES, "%s", msg.text);
+        return false;
+    }
+    struct epoll_event output = {.events = EPOLLIN, .data.u32 = event};
+    if (epoll_ctl(r->relays.epoll_fd, EPOLL_CTL_ADD, h->output_fd, &output) != 0) {
+        (void)snprintf(why, HOOK_TEXT_BYTES, "%s: epoll: %s", h->name, strerror(errno));
+        return false;
+    }
+    (void)snprintf(why, HOOK_TEXT_BYTES, "%s is still running", h->name);
+    on_not_ready(r, why);
+    while (!events->is_over(r) && !r->backend.command.exited) {
+        events->wait(r, -1, HOOK_LOOK_MS);
+        backend_reap(&r->backend);
+    }
+    return r->backend.command.exited && hook_result(h, &r->backend, why);
+}
+
 /* Waits for the first frame after a snapshot, without epoll: in a sandbox that Debian 12's runsc
  * has restored, an epoll set gets no more events from the channel. */
 static void park(struct runner *r)
 {
+    char why[HOOK_TEXT_BYTES];
+    struct runner_frame frame = {.type = RUNNER_PARK};
+    if (!hook_run(r, &r->before_snapshot, EVENT_BEFORE_SNAPSHOT, why)) {
+        frame.status = STATUS_FAILED;
+        frame.data = bytes_of(why, strlen(why));
+    } else if (hook_exists(&r->before_snapshot)) {
+        readiness_sleep(&r->readiness, SETTLE_MS);
+    }
+    if (start_is_over(r)) {
+        return; /* The runner's exit tells why. */
+    }
     api_socket_park(&r->api, true);
-    frame_send(r, &(struct runner_frame){.type = RUNNER_PARK});
+    frame_send(r, &frame);
     while (!terminated && !r->backend.exited && !aside_wait(r, RUNNER_FD, -1)) {
     }
     api_socket_park(&r->api, false);
@@ -260,8 +343,6 @@ static bool become_ready(struct runner *r)
 
 /* ---- Serving ---- */
 
-static void probes_begin(struct runner *r);
-
 /* The server may work on a canceled request until its timeout. A relay does not keep its own, so
  * the latest of all stands in for it. */
 static void busy_note(struct runner *r, const struct runner_frame *frame)
@@ -272,20 +353,6 @@ static void busy_note(struct runner *r, const struct runner_frame *frame)
     } else if (frame->type == RUNNER_CANCEL && r->deadline_ms > r->readiness.busy_ms) {
         r->readiness.busy_ms = r->deadline_ms;
     }
-}
-
-/* SIGURG does nothing to a program that does not handle it; others may reseed. */
-static void on_restored(struct runner *r, const struct runner_frame *frame)
-{
-    uint8_t data[RUNNER_RESTORED_BYTES_MAX];
-    r->api.calls.for_snapshot = false;
-    probes_begin(r);
-    (void)kill(-r->backend.pid, SIGURG);
-    frame_send(r, &(struct runner_frame){
-                      .type = RUNNER_RESTORED,
-                      .id = frame->id,
-                      .arg = r->relays.count,
-                      .data = channel_restored_data(frame, 0, RUNNER_WEB_FEATURES, data)});
 }
 
 static void on_frame(struct runner *r, const struct runner_frame *frame)
@@ -302,7 +369,9 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
         api_calls_answer(&r->api.calls, frame);
         break;
     case RUNNER_RESTORED:
-        on_restored(r, frame);
+        variables_rename(frame->data);
+        r->restored = *frame;
+        r->restored.data = bytes_of(NULL, 0);
         break;
     case RUNNER_WARM:
         frame_send(r, &(struct runner_frame){.type = RUNNER_WARM, .id = frame->id});
@@ -399,6 +468,77 @@ static void probes_begin(struct runner *r)
                     (struct readiness_events){r, NULL, probes_are_over, on_probe_wait});
 }
 
+/* Returns whether the restored server passes web.ready in time. */
+static bool server_wakes(struct runner *r)
+{
+    struct readiness *probe = &r->readiness;
+    const uint64_t part_ms = r->startup_ms / WAKE_TIME_PART;
+    const uint64_t wake_ms = (part_ms > WAKE_MS_MIN ? part_ms : WAKE_MS_MIN) + 2 * probe->passed_ms;
+    readiness_restart(probe);
+    while (!probes_are_over(r)) {
+        if (server_is_ready(r)) {
+            return true;
+        }
+        if (start_file_state() != START_FILE_ABSENT) {
+            readiness_note(probe, STILL_STARTING_TEXT);
+        }
+        /* A server that has parked itself still has a part of its start to do. */
+        if (!r->parks_itself && readiness_waited_ms(probe) >= wake_ms) {
+            return false;
+        }
+        readiness_pause(probe);
+    }
+    return false;
+}
+
+/* FAILED: the command has failed, which need not be the snapshot's fault. TIMEOUT: the server fails
+ * web.ready, as the last NOT_READY has described. IO. */
+static struct status server_resume(struct runner *r, char why[HOOK_TEXT_BYTES])
+{
+    struct errmsg msg = {{0}};
+    r->api.calls.for_snapshot = false;
+    r->readiness.events =
+        (struct readiness_events){r, on_not_ready, probes_are_over, on_probe_wait};
+    if (r->parks_itself && !status_is_ok(start_file_restored(&msg))) {
+        (void)snprintf(why, HOOK_TEXT_BYTES, "%s", msg.text);
+        return status_of(STATUS_IO);
+    }
+    /* SIGURG does nothing to a program that does not handle it; others may reseed. */
+    (void)kill(-r->backend.pid, SIGURG);
+    if (!hook_run(r, &r->after_restore, EVENT_AFTER_RESTORE, why)) {
+        return status_of(STATUS_FAILED);
+    }
+    if (!server_wakes(r)) {
+        (void)snprintf(why, HOOK_TEXT_BYTES, "the restored server fails web.ready");
+        return status_of(STATUS_TIMEOUT);
+    }
+    return status_ok();
+}
+
+/* If the server exits meanwhile, the agent gets no answer, and learns the reason from the exit. */
+static void restored_answer(struct runner *r)
+{
+    char why[HOOK_TEXT_BYTES];
+    uint8_t data[RUNNER_RESTORED_BYTES_MAX];
+    const uint64_t begun_ms = now_ms();
+    const struct status resumed = server_resume(r, why);
+    struct runner_frame answer = {.type = RUNNER_RESTORED,
+                                  .status = (uint16_t)resumed.code,
+                                  .id = r->restored.id,
+                                  .arg = r->relays.count};
+    if (status_is_ok(resumed)) {
+        const uint64_t took_us = (now_ms() - begun_ms) * 1000;
+        answer.data = channel_restored_data(&r->restored, took_us, RUNNER_WEB_FEATURES, data);
+        probes_begin(r);
+    } else {
+        answer.data = bytes_of(why, strlen(why));
+    }
+    r->restored.type = 0;
+    if (!probes_are_over(r)) {
+        frame_send(r, &answer);
+    }
+}
+
 /* -1: no probe will be due. */
 static int probe_wait_ms(const struct runner *r)
 {
@@ -422,6 +562,9 @@ static void serve(struct runner *r)
     }
     while (!is_over(r)) {
         turn(r, probe_wait_ms(r));
+        if (r->restored.type == RUNNER_RESTORED) {
+            restored_answer(r);
+        }
         const unsigned result = probe_wait_ms(r) == 0 ? readiness_recheck(&r->readiness) : 0;
         if (result != 0) {
             frame_send(r, &(struct runner_frame){.type = RUNNER_NOT_READY, .arg = result});
@@ -475,6 +618,15 @@ static unsigned concurrency(void)
     return wanted < CONCURRENCY_MAX ? (unsigned)wanted : CONCURRENCY_MAX;
 }
 
+static void hooks_take(struct runner *r)
+{
+    const char *startup = getenv(HOOK_STARTUP_VARIABLE);
+    r->startup_ms = startup == NULL ? 0 : strtoull(startup, NULL, 10);
+    (void)unsetenv(HOOK_STARTUP_VARIABLE);
+    hook_take(&r->before_snapshot, "before_snapshot", HOOK_BEFORE_SNAPSHOT_PREFIX);
+    hook_take(&r->after_restore, "after_restore", HOOK_AFTER_RESTORE_PREFIX);
+}
+
 static struct status events_open(int epoll_fd, struct errmsg *msg)
 {
     struct epoll_event signals = {.events = EPOLLIN, .data.u32 = EVENT_SIGNAL};
@@ -510,6 +662,8 @@ int main(int argc, char **argv)
     if (wants_snapshot()) {
         node_options_extend();
     }
+    hooks_take(&r);
+    start_file_offer();
     AUTO_CLOSE int epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     r.relays = (struct relays){
         .channel = &r.channel, .backend = &r.backend, .epoll_fd = epoll_fd, .count = concurrency()};
@@ -527,6 +681,8 @@ int main(int argc, char **argv)
     } else {
         channel_log("skep-runner: %s", msg.text);
     }
+    hook_close(&r.before_snapshot);
+    hook_close(&r.after_restore);
     api_socket_close(&r.api);
     relays_close(&r.relays);
     channel_close(&r.channel);

@@ -55,12 +55,19 @@ void readiness_init(struct readiness *r, struct backend *b, const char *test, bo
                             .response_ms = RESPONSE_MS_FIRST};
 }
 
+void readiness_restart(struct readiness *r)
+{
+    r->for_snapshot = false;
+    r->begun_ms = now_ms();
+    r->why[0] = '\0';
+}
+
 uint64_t readiness_waited_ms(const struct readiness *r)
 {
     return now_ms() - r->begun_ms;
 }
 
-static void pause_for(const struct readiness *r, uint64_t ms)
+void readiness_sleep(const struct readiness *r, uint64_t ms)
 {
     const uint64_t until_ms = now_ms() + ms;
     for (uint64_t at_ms; (at_ms = now_ms()) < until_ms && !r->events.is_over(r->events.data);) {
@@ -72,7 +79,15 @@ void readiness_pause(const struct readiness *r)
 {
     const uint64_t ms = (r->listened ? REQUEST_PAUSE_MS_MIN : 1) + readiness_waited_ms(r) / 32;
     const uint64_t ms_max = r->listened ? REQUEST_PAUSE_MS_MAX : CONNECT_PAUSE_MS_MAX;
-    pause_for(r, ms < ms_max ? ms : ms_max);
+    readiness_sleep(r, ms < ms_max ? ms : ms_max);
+}
+
+void readiness_note(struct readiness *r, const char *why)
+{
+    if (r->events.not_ready != NULL && strcmp(why, r->why) != 0) {
+        (void)snprintf(r->why, sizeof r->why, "%s", why);
+        r->events.not_ready(r->events.data, r->why);
+    }
 }
 
 __attribute__((format(printf, 2, 3))) static void not_ready(struct readiness *r, const char *format,
@@ -83,10 +98,7 @@ __attribute__((format(printf, 2, 3))) static void not_ready(struct readiness *r,
     va_start(args, format);
     (void)vsnprintf(why, sizeof why, format, args);
     va_end(args);
-    if (r->events.not_ready != NULL && strcmp(why, r->why) != 0) {
-        memcpy(r->why, why, strlen(why) + 1);
-        r->events.not_ready(r->events.data, r->why);
-    }
+    readiness_note(r, why);
 }
 
 /* ---- One connection ---- */
@@ -119,7 +131,7 @@ static bool request_send(const struct readiness *r, int fd)
     while (size > 0 && (size_t)size < sizeof text &&
            (sent = send(fd, text, (size_t)size, MSG_NOSIGNAL)) < 0 && errno == EAGAIN &&
            goes_on(r, until_ms)) {
-        pause_for(r, CONNECT_PAUSE_MS_MAX); /* The connection is still being made. */
+        readiness_sleep(r, CONNECT_PAUSE_MS_MAX); /* The connection is still being made. */
     }
     return size > 0 && sent == size;
 }
@@ -241,7 +253,11 @@ static bool connection_test(struct readiness *r)
         return false;
     }
     r->listened = true;
+    const uint64_t begun_ms = now_ms();
     const bool ready = r->path == NULL || responds(r, fd);
+    if (ready) {
+        r->passed_ms = now_ms() - begun_ms;
+    }
     if (ready && r->for_snapshot) {
         close_wait(r, fd);
     }
@@ -254,7 +270,7 @@ bool readiness_probe(struct readiness *r)
     if (ready && r->for_snapshot) {
         /* A server shuts a socket down before it closes it, and ends an endless response only when
          * a write fails. */
-        pause_for(r, SETTLE_MS);
+        readiness_sleep(r, SETTLE_MS);
     }
     return ready;
 }

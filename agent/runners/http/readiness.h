@@ -2,6 +2,7 @@
  * whether it stays so.
  *
  *     readiness_init -> (readiness_probe, readiness_pause)* until it returns true
+ *                    -> after a restore: readiness_restart, and the same again
  *                    -> readiness_watch -> readiness_recheck at each due_ms
  *
  * Thread: the runner's only one. A probe blocks. */
@@ -32,6 +33,7 @@ struct readiness {
     bool for_snapshot;
     bool listened; /* The server has accepted a connection. */
     uint64_t begun_ms;
+    uint64_t passed_ms;   /* how long the last successful probe took */
     uint64_t response_ms; /* how long the next request waits for a response */
     unsigned status;      /* of the last probe's response; 0: it had none */
     uint64_t interval_ms; /* between the probes after readiness; 0: there are none */
@@ -47,10 +49,15 @@ struct readiness {
  * probe also waits for the server to close the connection, which a snapshot cannot hold. */
 void readiness_init(struct readiness *r, struct backend *b, const char *test, bool for_snapshot,
                     struct readiness_events events);
+/* Begins the wait again, for a server that was restored from a snapshot. */
+void readiness_restart(struct readiness *r);
 /* Makes one attempt, on a connection of its own. True: the server is ready. */
 bool readiness_probe(struct readiness *r);
 uint64_t readiness_waited_ms(const struct readiness *r);
 void readiness_pause(const struct readiness *r);
+void readiness_sleep(const struct readiness *r, uint64_t ms);
+/* Reports another reason for which the server is not ready, as a probe would. */
+void readiness_note(struct readiness *r, const char *why);
 
 /* Begins the probes after readiness, if web.ready is a path and interval_ms is not 0. */
 void readiness_watch(struct readiness *r, uint64_t interval_ms, struct readiness_events events);

@@ -19,6 +19,7 @@
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_split.h"
+#include "scheduler/core/scaling/restore_health.h"
 #include "scheduler/core/scaling/revision_records.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/snapshot_keeps.h"
@@ -130,6 +131,9 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     }
     enum status_code lost = i->forced ? STATUS_UNKNOWN : code == STATUS_OK ? STATUS_CRASHED : code;
     dispatch_fail_instance(c, now, i, lost, message);
+    if (!starting) {
+        restore_health_note_end(c, now, i, lost);
+    }
     calls_unname(c, now, i);
     struct revision_state *live = instance_is_live(i) ? i->side : NULL;
     const struct failed_start failure = {f, live, n, i->id, code, code, message, i->dedicated};

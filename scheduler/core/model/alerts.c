@@ -59,6 +59,7 @@ static const struct {
     [ALERT_CRASH_LOOP] = {"crash_loop", 0},
     [ALERT_CALLS_FAIL] = {"calls_fail", 0},
     [ALERT_INSTANCE_UNHEALTHY] = {"instance_unhealthy", 0},
+    [ALERT_SNAPSHOT_FAILS] = {"snapshot_fails", 0},
     [ALERT_RELEASE_ROLLED_BACK] = {"release_rolled_back", 0},
     [ALERT_NEVER_FITS] = {"never_fits", 0},
     [ALERT_CALLS_TIME_OUT] = {"calls_time_out", 0},

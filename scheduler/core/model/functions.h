@@ -19,6 +19,7 @@
 #include "scheduler/core/scaling/instance_health.h"
 #include "scheduler/core/scaling/obstacles.h"
 #include "scheduler/core/scaling/restarts.h"
+#include "scheduler/core/scaling/restore_health.h"
 #include "scheduler/core/scaling/revision_records.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/scale_buffer.h"
@@ -49,6 +50,7 @@ struct revision_state {
     char refused_why[REASON_BYTES_MAX];
     struct crash_loop crash_loop;
     struct revision_health health;
+    struct restore_health restores;
     bool spins; /* its instances use their CPU even without invocations: cpu_load.h */
     /* of its last cold start: how long the code loaded, and what the runner told the deployer */
     uint64_t load_us;

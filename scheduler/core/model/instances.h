@@ -11,6 +11,7 @@
 #include "scheduler/core/scaling/hold_notices.h"
 #include "scheduler/core/scaling/instance_health.h"
 #include "scheduler/core/scaling/leaving.h"
+#include "scheduler/core/scaling/restore_health.h"
 #include "scheduler/core/scaling/secret_updates.h"
 #include "scheduler/core/scaling/waves.h"
 
@@ -78,6 +79,7 @@ struct instance {
     struct hold_notice notices[HOLD_CAUSES];
     struct awaited_callee callee;
     struct instance_health health;
+    struct restore_record restore;
     uint64_t timeout_us, stream_grace_us; /* of its revision */
     enum shelf shelf;
     struct attempt *attempts; /* running here */

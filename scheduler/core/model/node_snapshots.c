@@ -8,6 +8,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/reserved_nodes.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* How far a node's clock may be behind before a new function's snapshot seems to predate it. */
@@ -89,6 +90,17 @@ static void opened_unload(struct core *c, struct node *n, const struct snapshot_
     }
 }
 
+/* Lets the check of the function's alerts find the report without a search of all nodes. */
+static void faulty_note(struct core *c, const struct node *n, const struct snapshot_report *s)
+{
+    struct function_state *f = function_state_find(c, s->function);
+    struct revision_state *side = f == NULL ? NULL : revision_state_find(f, &s->revision);
+    if (side != NULL) {
+        struct name *node = &side->restores.faulty_node;
+        (void)snprintf(node->text, sizeof node->text, "%s", n->name);
+    }
+}
+
 void node_snapshots_keep(struct core *c, struct node *n, const struct snapshot_inventory *snapshots)
 {
     if (c->leader) {
@@ -102,6 +114,9 @@ void node_snapshots_keep(struct core *c, struct node *n, const struct snapshot_i
         bool kept = k < n->snapshots.snapshots_count;
         if (s->state == SNAPSHOT_OFFERED && !is_unwanted(c, s)) {
             fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_SNAPSHOT, &s->revision, kept);
+        }
+        if (s->faulty) {
+            faulty_note(c, n, s);
         }
     }
     node_snapshots_sweep(c, n);

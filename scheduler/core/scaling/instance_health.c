@@ -9,6 +9,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/restore_health.h"
 #include "scheduler/core/scaling/rollout.h"
 
 #include <inttypes.h>
@@ -150,6 +151,7 @@ static void failure_note(struct core *c, struct core_time now, struct instance *
     }
     h->failures += h->failures < UINT32_MAX;
     h->stalls = stalls && is_watched(i);
+    restore_health_note_failure(c, now, i);
     judge(c, now, i);
 }
 
@@ -201,6 +203,7 @@ void instance_health_note(struct core *c, struct core_time now, const struct att
         r->usual_us = r->usual_us == 0 ? ran_us : (7 * r->usual_us + ran_us) / 8;
         r->succeeded_us = now.mono_us;
         i->health.has_succeeded = true;
+        restore_health_note_success(i);
         if (i->health.failures > 0) {
             i->health.failures = 0;
             i->health.last_job = (struct id128){0};
@@ -235,6 +238,7 @@ void instance_health_note_probe(struct core *c, struct core_time now, struct ins
     if (result != PROBE_RECOVERED) {
         i->health.probe = result;
         i->health.avoided_until_us = now.mono_us + PROBE_LAPSE_US;
+        restore_health_note_broken(c, now, i);
         judge(c, now, i);
     } else if (i->health.probe != 0) {
         i->health.probe = 0;

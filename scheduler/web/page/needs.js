@@ -60,6 +60,7 @@ const KINDS = new Map(Object.entries({
   start_fails: ["bad", "function", "does not start"],
   calls_fail: ["bad", "function", "fails too many calls"],
   instance_unhealthy: ["warn", "function", "had an unhealthy instance"],
+  snapshot_fails: ["warn", "function", "starts cold, because its memory snapshot fails"],
   release_rolled_back: ["warn", "function", "had its release rolled back"],
   crash_loop: ["bad", "function", "keeps crashing"],
   never_fits: ["bad", "function", "fits on no node"],
@@ -161,6 +162,7 @@ function linkOf({ kind, object }) {
     start_fails: ["log", tab("log")],
     crash_loop: ["log", tab("log")],
     instance_unhealthy: ["log", tab("log")],
+    snapshot_fails: ["log", tab("log")],
     release_rolled_back: ["details", tab("deploys")],
   }[kind];
 }

@@ -228,6 +228,12 @@ class Readiness(WebCase):
         self.has_said_nothing()
         self.assertEqual(select.select([self.listener], [], [], 0.5)[0], [])
         self.runner.send(RESTORED, 1, bytes(48), status=1)
+        self.answer(response(503, b"waking"))
+        self.says("GET /health got status 503: waking")
+        self.answer(response(200))
+        while (frame := self.runner.frame()).type == NOT_READY:
+            pass
+        self.assertEqual(frame[:2], (RESTORED, OK))
         self.accept()
         self.assertIn("GET /health ", self.request)
 

@@ -154,7 +154,8 @@ class Servers(WebCase):
         runner = self.server(SKEP_SNAPSHOT="memory")
         self.assertEqual(runner.frame()[:2], (PARK, OK))
         runner.send(RESTORED, 1, bytes(48), status=1)
-        self.assertEqual(runner.frame(), (RESTORED, OK, 1, 8, bytes(8) + bytes([FEATURES | UPLOADS, 0])))
+        answer = runner.frame()
+        self.assertEqual((*answer[:4], answer.data[8:]), (RESTORED, OK, 1, 8, bytes([FEATURES | UPLOADS, 0])))
         self.assertEqual(runner.http("GET", "/").body, b"1")
 
 

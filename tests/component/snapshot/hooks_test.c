@@ -50,7 +50,7 @@ static void only_failures_in_a_row_quarantine(void **state)
 {
     struct fixture *t = *state;
     hooks_fail(t, SNAPSHOT_HOOK_FAILURES_MAX - 1);
-    snapshots_resumed(t->n.snapshots, &t->all.start.revision);
+    snapshots_resumed(t->n.snapshots, &t->all.start.revision, false);
     hooks_fail(t, SNAPSHOT_HOOK_FAILURES_MAX - 1);
     node_expect(&t->n, t->memory_fd, "");
     hooks_fail(t, 1);

@@ -273,6 +273,19 @@ static void a_command_needs_no_runtime(void **state)
     arena_close(&arena);
 }
 
+static void a_server_has_commands_for_its_snapshot(void **state)
+{
+    (void)state;
+    const struct function_spec m = parsed("name: f\nserver: [./engine]\nsnapshot: memory\n"
+                                          "before_snapshot: [./sleep, $PORT]\n"
+                                          "after_restore: [./wake]\n");
+    assert_int_equal(m.before_snapshot_count, 2);
+    assert_string_equal(m.before_snapshot[1].text, "$PORT");
+    assert_int_equal(m.after_restore_count, 1);
+    assert_string_equal(m.after_restore[0].text, "./wake");
+    arena_close(&arena);
+}
+
 static void a_server_is_a_web_function(void **state)
 {
     (void)state;
@@ -826,6 +839,7 @@ int main(void)
         cmocka_unit_test(a_long_backoff_raises_the_default_cap),
         cmocka_unit_test(schedules_from_a_peer_are_checked),
         cmocka_unit_test(a_command_needs_no_runtime),
+        cmocka_unit_test(a_server_has_commands_for_its_snapshot),
         cmocka_unit_test(a_server_is_a_web_function),
         cmocka_unit_test(bounds_themselves_are_allowed),
         cmocka_unit_test(isolation_is_cell_or_gvisor),

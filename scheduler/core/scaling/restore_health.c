@@ -1,0 +1,163 @@
+#include "scheduler/core/scaling/restore_health.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_snapshots.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/rollout.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { PROVING_SUCCESSES = 2 };
+
+static bool is_restored(const struct instance *i)
+{
+    return strcmp(i->start.origin, "restored") == 0 || strcmp(i->start.origin, "standby") == 0;
+}
+
+/* Sends the action to each node that has a snapshot of the revision. No order has this request
+ * number, so the replies are dropped. */
+static void nodes_order(struct core *c, const struct digest *revision, const char *action)
+{
+    const struct message m = {.type = MESSAGE_SNAPSHOT_ORDER,
+                              .request = CORE_SNAPSHOT_REQUEST,
+                              .term = c->term,
+                              .snapshot_order = {.revision = *revision, .action = action}};
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        const bool obeys = n->peer != 0 && n->reads >= SNAPSHOT_QUARANTINE_VERSION;
+        if (obeys && node_snapshot_find(n, revision) != NULL) {
+            c->env.send(c->env.data, n->peer, &m);
+        }
+    }
+}
+
+static void unproven_close(struct core *c, struct core_time now, const struct instance *failed)
+{
+    for (struct instance *i = failed->function->instances; i != NULL; i = i->next) {
+        const bool is_suspect = i == failed || i->restore.successes == 0;
+        if (i->side != failed->side || i->counted != INSTANCE_READY || !is_restored(i) ||
+            !is_suspect) {
+            continue;
+        }
+        if (instance_is_leaving(i)) {
+            leaving_close(c, i);
+        } else {
+            leaving_order(c, i, LEAVE_UNHEALTHY, false);
+        }
+    }
+    rollout_update(c, now, failed->function);
+}
+
+static void failure_count(struct core *c, struct core_time now, struct instance *i)
+{
+    struct restore_health *h = &i->side->restores;
+    i->restore.has_failed = true;
+    /* A closed instance only finishes the invocations that it has. */
+    if (i->leaving.closed || i->function->hold != HOLD_NONE || now.mono_us < h->excused_until_us ||
+        i->node->reads < SNAPSHOT_QUARANTINE_VERSION) {
+        return;
+    }
+    if (h->failures < RESTORE_FAILURES_MAX) {
+        h->failures++;
+    }
+    if (h->failures < RESTORE_FAILURES_MAX) {
+        return;
+    }
+    h->quarantined = true;
+    h->cold_failures = 0;
+    decisions_of(c, now, ABOUT(.function = i->function->name),
+                 "cold starts replace the memory snapshot: restored instances fail their first "
+                 "invocations, the last on %s",
+                 i->node->name);
+    nodes_order(c, &i->side->id, "quarantine");
+    unproven_close(c, now, i);
+}
+
+static void cold_failure_count(struct core *c, struct core_time now, const struct instance *i)
+{
+    struct restore_health *h = &i->side->restores;
+    if (!h->quarantined) {
+        return;
+    }
+    h->cold_failures++;
+    if (h->cold_failures < RESTORE_FAILURES_MAX) {
+        return;
+    }
+    h->quarantined = false;
+    h->failures = 0;
+    h->excused_until_us = now.mono_us + RESTORE_EXCUSED_MS * UINT64_C(1000);
+    decisions_of(c, now, ABOUT(.function = i->function->name),
+                 "the next start takes a new memory snapshot: cold instances fail as well");
+    nodes_order(c, &i->side->id, "renew");
+}
+
+static void snapshot_prove(struct restore_health *h)
+{
+    h->failures = 0;
+    h->quarantined = false;
+}
+
+void restore_health_note_success(struct instance *i)
+{
+    struct restore_health *h = &i->side->restores;
+    if (!is_restored(i)) { /* The function works, so the snapshot is to blame for failures. */
+        h->quarantined = false;
+        h->excused_until_us = 0;
+        return;
+    }
+    if (i->restore.successes == PROVING_SUCCESSES) {
+        return;
+    }
+    i->restore.successes++;
+    if (i->restore.successes == PROVING_SUCCESSES) {
+        snapshot_prove(h);
+    }
+}
+
+void restore_health_note_failure(struct core *c, struct core_time now, struct instance *i)
+{
+    if (!is_restored(i)) {
+        cold_failure_count(c, now, i);
+    } else if (i->restore.successes == 0) {
+        failure_count(c, now, i);
+    }
+}
+
+void restore_health_note_broken(struct core *c, struct core_time now, struct instance *i)
+{
+    if (is_restored(i) && i->restore.successes < PROVING_SUCCESSES && !i->restore.has_failed) {
+        failure_count(c, now, i);
+    }
+}
+
+void restore_health_note_end(struct core *c, struct core_time now, struct instance *i,
+                             enum status_code code)
+{
+    const bool was_stopped = i->state == INSTANCE_STOPPING || i->forced;
+    if (code == STATUS_CRASHED && !was_stopped) {
+        restore_health_note_broken(c, now, i);
+    } else if (was_stopped && i->restore.successes > 0 && !i->restore.has_failed) {
+        snapshot_prove(&i->side->restores);
+    }
+}
+
+bool restore_health_alert(const struct core *c, const struct function_state *f,
+                          char out[REASON_BYTES_MAX])
+{
+    const struct node *n = node_find(c, f->side->restores.faulty_node.text);
+    const struct snapshot_report *s = n != NULL ? node_snapshot_find(n, &f->side->id) : NULL;
+    if (s == NULL || !s->faulty || !node_ready(n)) {
+        return false;
+    }
+    /* The rest of the reason may be the function's own text. */
+    const char *quote = strstr(s->why, ": ");
+    const size_t size = quote != NULL ? (size_t)(quote - s->why) : strlen(s->why);
+    (void)snprintf(out, REASON_BYTES_MAX,
+                   "instances start cold on %s, where the memory snapshot "
+                   "has failed: %.*s",
+                   n->name, (int)size, s->why);
+    return true;
+}

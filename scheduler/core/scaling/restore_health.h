@@ -1,0 +1,53 @@
+/* Judges a revision's memory snapshot by the first invocations of its restored instances. A restore
+ * can report success and leave a process that cannot work, above all with a GPU.
+ *
+ * These count as failures, on all nodes together:
+ *
+ *   - each failed invocation of a restored instance that has never succeeded;
+ *   - the crash or the failing probe of a restored instance that has succeeded at most once, since
+ *     a server can begin a response before it dies.
+ *
+ * After RESTORE_FAILURES_MAX in a row, the nodes quarantine the snapshot, and the restored
+ * instances that have never succeeded take no more work. One failure then quarantines the next
+ * snapshot.
+ *
+ * Bad inputs or an outage look the same. If cold instances fail as well, the nodes make a new
+ * snapshot, and failures do not count for a while. */
+#ifndef SCHEDULER_CORE_SCALING_RESTORE_HEALTH_H
+#define SCHEDULER_CORE_SCALING_RESTORE_HEALTH_H
+
+#include "scheduler/core/base/parts.h"
+
+enum {
+    RESTORE_FAILURES_MAX = 3,
+    RESTORE_EXCUSED_MS = 10 * 60 * 1000,
+    SNAPSHOT_QUARANTINE_VERSION = 21, /* of the agent */
+};
+
+/* Of an instance. All zeros: no attempt has ended. */
+struct restore_record {
+    uint32_t successes; /* up to the number that proves the snapshot */
+    bool has_failed;
+};
+
+/* Of a revision. */
+struct restore_health {
+    uint32_t failures;      /* in a row; stays at the maximum until an instance proves a snapshot */
+    bool quarantined;       /* and no cold instance has confirmed or refuted that yet */
+    uint32_t cold_failures; /* since the quarantine */
+    uint64_t excused_until_us;
+    struct name faulty_node; /* the last that has reported a faulty snapshot, for the alert */
+};
+
+void restore_health_note_success(struct instance *i);
+void restore_health_note_failure(struct core *c, struct core_time now, struct instance *i);
+/* Notes that the instance has crashed, or keeps failing its probe. */
+void restore_health_note_broken(struct core *c, struct core_time now, struct instance *i);
+/* Notes the end of an instance that was ready, after its attempts have ended. */
+void restore_health_note_end(struct core *c, struct core_time now, struct instance *i,
+                             enum status_code code);
+/* Describes a faulty snapshot of the current revision. False: there is none. */
+bool restore_health_alert(const struct core *c, const struct function_state *f,
+                          char out[REASON_BYTES_MAX]);
+
+#endif

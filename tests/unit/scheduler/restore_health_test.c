@@ -1,0 +1,172 @@
+/* Memory snapshots whose restored instances fail their first invocations. */
+#include "tests/unit/scheduler/server_kit.h"
+
+#define QUARANTINE "snapshot_order 0 quarantine r2"
+#define RENEW "snapshot_order 0 renew r2"
+
+static unsigned newest; /* the number of the last instance that became ready */
+
+static void snapshot_report(enum snapshot_state state, bool faulty, const char *why)
+{
+    struct snapshot_report report = {.revision = world_revision(2),
+                                     .function = "f",
+                                     .state = state,
+                                     .why = why,
+                                     .faulty = faulty};
+    struct snapshot_inventory inventory = {.snapshots = &report, .snapshots_count = 1};
+    const struct message m = {.type = MESSAGE_HEARTBEAT,
+                              .heartbeat = {.snapshots = &inventory, .snapshots_count = 1}};
+    core_receive(w->core, w->now, AGENT_1, &m);
+}
+
+static void event_send(unsigned n, uint32_t state, const char *origin, enum status_code code)
+{
+    struct instance_report r = report_n(w, n, state);
+    r.origin = origin;
+    core_receive(w->core, w->now, AGENT_1,
+                 &(struct message){.type = MESSAGE_INSTANCE_EVENT, .instance_event = {&r, code}});
+    core_check(w->core);
+}
+
+/* Sends a request to a function without a usable instance. The instance that starts gets it. */
+static struct attempt *send_to_new(const char *origin)
+{
+    struct attempt *a = send_get();
+    world_run(w, 100);
+    assert_int_equal(place_of(a), 0);
+    event_send(++newest, INSTANCE_READY, origin, STATUS_OK);
+    assert_int_equal(place_of(a), newest);
+    return a;
+}
+
+static void newest_end(enum status_code code)
+{
+    event_send(newest, INSTANCE_ENDED, "", code);
+}
+
+static void deploy(void)
+{
+    newest = 0;
+    w->spec.snapshot = "memory";
+    w->spec.scale_max = 1;
+    serve(2, 1, 0);
+    snapshot_report(SNAPSHOT_OFFERED, false, "");
+}
+
+static void crash_at_first_request(unsigned times)
+{
+    for (unsigned k = 0; k < times; k++) {
+        (void)send_to_new("restored");
+        newest_end(STATUS_CRASHED);
+    }
+}
+
+static void the_third_crash_quarantines(void **state)
+{
+    (void)state;
+    deploy();
+    crash_at_first_request(RESTORE_FAILURES_MAX - 1);
+    assert_false(said(QUARANTINE));
+    crash_at_first_request(1);
+    assert_true(said(QUARANTINE));
+    user_query(w, 9, "why", "f");
+    expect_records(w, "cold starts replace the memory snapshot");
+}
+
+static void an_instance_that_only_fails_gets_no_fourth_request(void **state)
+{
+    (void)state;
+    deploy();
+    (void)finish(send_to_new("standby"), STATUS_FAILED);
+    (void)finish(send_get(), STATUS_FAILED);
+    (void)finish(send_get(), STATUS_FAILED);
+    assert_true(said(QUARANTINE));
+    assert_int_equal(place_of(send_get()), 0);
+    world_run(w, 100);
+    assert_true(said("stop i1"));
+}
+
+static void a_crash_after_one_response_counts(void **state)
+{
+    (void)state;
+    deploy();
+    for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
+        (void)finish(send_to_new("restored"), STATUS_OK);
+        newest_end(STATUS_CRASHED);
+    }
+    assert_true(said(QUARANTINE));
+}
+
+static void an_instance_that_works_ends_the_count(void **state)
+{
+    (void)state;
+    deploy();
+    crash_at_first_request(RESTORE_FAILURES_MAX - 1);
+    (void)finish(send_to_new("restored"), STATUS_OK);
+    (void)finish(send_get(), STATUS_OK);
+    for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
+        (void)finish(send_get(), STATUS_FAILED);
+    }
+    newest_end(STATUS_CRASHED);
+    crash_at_first_request(RESTORE_FAILURES_MAX - 1);
+    assert_false(said(QUARANTINE));
+}
+
+static void one_failure_quarantines_the_next_snapshot(void **state)
+{
+    (void)state;
+    deploy();
+    crash_at_first_request(RESTORE_FAILURES_MAX);
+    (void)finish(send_to_new("cold"), STATUS_OK);
+    newest_end(STATUS_OK);
+    forget_lines(w);
+    crash_at_first_request(1);
+    assert_true(said(QUARANTINE));
+}
+
+static void cold_instances_that_fail_too_excuse_the_snapshot_for_a_while(void **state)
+{
+    (void)state;
+    deploy();
+    crash_at_first_request(RESTORE_FAILURES_MAX);
+    for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
+        assert_false(said(RENEW));
+        (void)send_to_new("cold");
+        newest_end(STATUS_CRASHED);
+    }
+    assert_true(said(RENEW));
+    forget_lines(w);
+    crash_at_first_request(RESTORE_FAILURES_MAX);
+    assert_false(said(QUARANTINE));
+    world_run(w, RESTORE_EXCUSED_MS);
+    crash_at_first_request(RESTORE_FAILURES_MAX);
+    assert_true(said(QUARANTINE));
+}
+
+static void the_alert_is_for_faults_and_does_not_quote_the_function(void **state)
+{
+    (void)state;
+    deploy();
+    snapshot_report(SNAPSHOT_QUARANTINED, true, "its runner could not resume: private words");
+    user_query(w, 9, "alerts", "");
+    expect_records(w, "snapshot_fails");
+    expect_records(w, "has failed: its runner could not resume");
+    assert_null(strstr(w->records, "private"));
+    snapshot_report(SNAPSHOT_QUARANTINED, false, "the node has no capacity for another instance");
+    user_query(w, 9, "alerts", "");
+    assert_null(strstr(w->records, "snapshot_fails"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(the_third_crash_quarantines),
+        TEST(an_instance_that_only_fails_gets_no_fourth_request),
+        TEST(a_crash_after_one_response_counts),
+        TEST(an_instance_that_works_ends_the_count),
+        TEST(one_failure_quarantines_the_next_snapshot),
+        TEST(cold_instances_that_fail_too_excuse_the_snapshot_for_a_while),
+        TEST(the_alert_is_for_faults_and_does_not_quote_the_function),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
