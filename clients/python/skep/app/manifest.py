@@ -119,7 +119,6 @@ class Plan:
         self.urls: dict[str, str] = {}  # for get_web_url inside functions
         self.failed_layers: dict[int, Reason] = {}  # by the ID of the Image; see give_up_layers
         self.keeps_layers = False  # for a sandbox; see can_keep_layers
-        self.in_order = False
         # The results.
         self.functions: dict[str, dict[str, Any]] = {}
         self.titles: dict[str, str] = {}  # the program's name for each function
@@ -236,8 +235,6 @@ class Plan:
         """The functions that share an Image also share its build, with what any of them needs."""
         image = users[0].image
         needs = Needs(on_node=users[0].on_node, steps=self.failed_layers.get(id(image)))
-        if self.in_order:
-            needs.steps = Reason(image.steps[0].at, "the layers have failed")
         for user in users:
             needs.compiler = needs.compiler or _gpu_reason(user.unit.at, user.given)
             needs.steps = needs.steps or user.pip_reason()
@@ -280,11 +277,6 @@ class Plan:
                 self.failed_layers[image_id] = built.plan.reason_after_failed_layers()
                 return True
         return False
-
-    @property
-    def has_merged(self) -> bool:
-        plans = [built.plan for built in self._images.values()]
-        return any(plan.has_layers and plan.layers_may_fail() for plan in plans)
 
     def can_keep_layers(self) -> bool:
         """After the failed deploy of a sandbox: whether `keeps_layers` would change its plan.

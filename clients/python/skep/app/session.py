@@ -12,13 +12,13 @@ import subprocess
 import sys
 import tempfile
 import threading
-from pathlib import Path
 from typing import IO, TextIO
 
 import skep
 
 from . import cluster, deploy_tool, local_files, manifest, output, place
 from .application import App
+from .image_plan import Reason
 
 _EXIT_WAIT_S = 35.0  # for exit hooks
 _DETACHED_WAIT_S = 0.3
@@ -41,6 +41,10 @@ class Choices:
     @property
     def is_plan(self) -> bool:
         return "--plan" in self.words
+
+    @property
+    def is_locked(self) -> bool:
+        return "--locked" in self.words
 
 
 def names_of(app: App, choices: Choices, suffix: str) -> place.Names:
@@ -149,9 +153,7 @@ class _Sender:
         return words
 
     def _run_tool(self, plan: manifest.Plan, words: list[str]) -> None:
-        locks = None
-        if self.app._file:
-            locks = Path(self.app._file).resolve().with_suffix(local_files.LOCKS_SUFFIX)
+        locks = local_files.locks_of(self.app._file)
 
         def run(words: list[str], stdout: IO[bytes] | int | None) -> None:
             deploy_tool.run(plan.functions, plan.stage, words, locks, stdout=stdout)
@@ -168,6 +170,9 @@ class _Sender:
 
     def deploy(self, plan: manifest.Plan) -> None:
         words = self._words(plan)
+        plan.explain(with_node_root=self.choices.is_plan)
+        if self.choices.is_locked:
+            plan.require_locks()
         if not self.choices.is_plan:
             _check_secrets(plan)
             if self.run_lease is None:
@@ -189,16 +194,16 @@ class _Sender:
         self.has_deployed = True
 
     def send(self, names: place.Names) -> manifest.Plan:
-        """Deploys again if several steps' packages have no common resolution, or if a function
-        must learn URLs that were not known yet.
+        """Deploys again if build steps can replace package layers that have failed, or if a
+        function must learn URLs that were not known yet.
         """
-        in_order = False
+        failed_layers: dict[int, Reason] = {}
         urls: dict[str, str] | None = None
         while True:
             with deploy_tool.staging() as stage:
                 plan = manifest.Plan(names.app, stage, names)
                 plan.is_public = self.choices.public
-                plan.in_order = in_order
+                plan.failed_layers = failed_layers
                 plan.urls = urls or {}
                 if "--remote" in self.choices.words:
                     plan.builds_here = False
@@ -211,14 +216,9 @@ class _Sender:
                 try:
                     self.deploy(plan)
                 except deploy_tool.DeployFailed:
-                    inputs = {path.stem for path in stage.glob("pip-*.txt")}
-                    are_resolved = inputs <= {path.stem for path in stage.glob("pip-*.lock")}
-                    if not plan.has_merged or are_resolved:
+                    may_resolve = not self.choices.is_plan and not self.choices.is_locked
+                    if not may_resolve or not plan.give_up_layers():
                         raise
-                    place.note(
-                        "installing the Python packages of each step after those of the step before"
-                    )
-                    in_order = True
                     continue
 
             if not plan.wants_urls or self.choices.is_plan:
