@@ -2,7 +2,7 @@
 if(SKEP_SANITIZE)
   return()
 endif()
-foreach(theme python app node installed)
+foreach(theme python app compat node installed)
   add_test(NAME clients_${theme}
     COMMAND ${Python3_EXECUTABLE} -B -X dev -m unittest -v ${theme}_test
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})

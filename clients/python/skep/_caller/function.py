@@ -467,6 +467,7 @@ class Remote:
 
 def _library_class() -> type[AppFunction[..., Any, Any]]:
     """By its absolute name, since an instance gets the library with the application's code."""
+    # lint: allow upward-import: from_name has always been a member of skep.Function.
     from skep.app.function import Function
 
     return Function

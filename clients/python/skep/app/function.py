@@ -1,23 +1,26 @@
 """Calls a function of an application, or a method of its class.
 
-A payload is one message of values.py: [method, parameters of the class, args, kwargs, way]. The way tells the instance how the caller waits.
+A payload is one message of values.py: [method, parameters of the class, args, kwargs, way]. The
+way tells the instance how the caller waits.
 """
 
 from __future__ import annotations
 
-import builtins
 import contextlib
+import functools
 import os
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Iterator
+import types
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, Protocol, TypeVar, overload
 
 import skep
 
-from .. import exception
+from .._caller import signatures
+from .._caller.aio import END, Both, BothIter, M, P, R, Waits, dual, dual_items
+from .._caller.function import Function as AnyFunction
+from .._caller.refusals import Refused
 from . import cluster, marks, place, values
-from .aio import END, Both, BothIter, EitherIter, P, R, Waits, dual, dual_static
-from .refused import Refused
-from .value_format import expect
+from .function_call import FunctionCall as FunctionCall, load_result, revive
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate
@@ -30,26 +33,23 @@ CALL, ITEMS, SPAWN = "call", "items", "spawn"
 WANTS_SPAWN = b"spawn"  # The reply to a call of a function with retries, which has not run.
 RESULT_TTL = "168h"
 
+if TYPE_CHECKING:
 
-def _revive(error: skep.Error, pickle: bool) -> BaseException:
-    """The function's own exception, if the error has one."""
-    if output := getattr(error, "output", None):
-        with contextlib.suppress(skep.Invalid):  # A handler of another kind may attach anything.
-            return values.load_error(output, pickle=pickle)
-    if error.code == "NOT_FOUND" and isinstance(error, skep.Invalid):
-        return exception.NotFoundError(str(error))
-    return error
+    class FunctionDecorator(Protocol):
+        @overload
+        def __call__(  # type: ignore[misc]
+            self, raw: Callable[P, Coroutine[Any, Any, R]], /
+        ) -> Function[P, R, Coroutine[Any, Any, R]]: ...
+        @overload
+        def __call__(self, raw: Callable[P, R], /) -> Function[P, R, R]: ...
 
-
-def _load(data: bytes, pickle: bool) -> Any:
-    if not data.startswith(values.MAGIC):
-        raise skep.Invalid("the output is not that of a function which this library has called")
-    return values.loads(data, pickle=pickle)
-
-
-def _in_runner(target: object) -> dict[str, bool]:
-    """Unlike the client, the runner ties a child to its parent unless told otherwise."""
-    return {} if hasattr(target, "sandbox") else {"detach": True}
+    class MethodDecorator(Protocol):
+        @overload
+        def __call__(  # type: ignore[misc]
+            self, raw: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]], /
+        ) -> Function[P, R, Coroutine[Any, Any, R]]: ...
+        @overload
+        def __call__(self, raw: Callable[Concatenate[Any, P], R], /) -> Function[P, R, R]: ...
 
 
 def _fits_a_call(payload: bytes) -> bool:
@@ -57,143 +57,103 @@ def _fits_a_call(payload: bytes) -> bool:
     return len(payload) <= 4 << 20 or "SKEP_API_SOCKET" not in os.environ
 
 
-def _is_of_own_namespace(invocation: Any) -> bool:
-    """For an invocation whose outcome has been read."""
-    if not place.is_local():
-        if getattr(invocation, "_in_own_namespace", False):
-            return True
-        # Older agents and a server's socket do not name the namespace, but an instance reads only the jobs of its callees.
-        return not place.INSTANCE.get("calls_other_namespaces")
-    if invocation._function is None:
-        return False
-    namespace, _, _ = invocation._function.rpartition("/")
-    return bool((namespace or "default") == cluster.namespace())
-
-
-class FunctionCall(Generic[R]):
-    """A spawned call. Any client or function of the application can follow it by its `object_id`."""
-
-    def __init__(self, object_id: str, pickle: bool | None = None) -> None:
-        self.object_id = object_id
-        self._pickle = pickle  # whether its pickles are loaded; None until the outcome has shown whose function it is
-        self._private: Any = None  # The invocation of a `remote`: nobody else reads its output, so a full store may evict the output.
-
-    def __repr__(self) -> str:
-        return f"<FunctionCall {self.object_id}>"
-
-    @dual_static
-    @staticmethod
-    async def from_id(_: Waits, function_call_id: str) -> FunctionCall[Any]:
-        return FunctionCall(function_call_id)
-
-    async def _output(self, waits: Waits, timeout: float | None = None) -> bytes:
-        try:
-            return await self._result(waits, timeout)
-        except skep.NotEnded as error:
-            failure: BaseException = builtins.TimeoutError(str(error))
-        except skep.Error as error:
-            failure = _revive(error, bool(self._pickle))
-        raise failure
-
-    async def _result(self, waits: Waits, timeout: float | None) -> bytes:
-        invocation = self._private or cluster.caller().invocation(self.object_id, output="bytes")
-        try:
-            output: bytes = await waits.call(invocation, "result", timeout)
-        except skep.Failed:
-            self._decide_on_pickle(invocation)
-            raise
-        self._decide_on_pickle(invocation)
-        return output
-
-    def _decide_on_pickle(self, invocation: Any) -> None:
-        if self._pickle is None:
-            self._pickle = place.pickle_allowed() and _is_of_own_namespace(invocation)
-
-    async def _get(self, waits: Waits, timeout: float | None = None) -> Any:
-        output = await self._output(waits, timeout)
-        return _load(output, bool(self._pickle))
-
-    async def _cancel(self, waits: Waits, terminate_containers: bool = False) -> None:
-        if terminate_containers:
-            place.refuse("terminate_containers=", "an instance is replaced if it does not stop after the cancel")
-        await waits.call(cluster.caller().invocation(self.object_id), "cancel")
-
-    @property
-    def get(self) -> _Get[R]:
-        """Waits for the result. Raises the built-in TimeoutError after `timeout` seconds; 0 only looks."""
-        return Both(FunctionCall._get, self)  # type: ignore[return-value]
-
-    cancel = dual(_cancel)
-
-    @dual_static
-    @staticmethod
-    async def gather(waits: Waits, *function_calls: FunctionCall[Any]) -> list[Any]:
-        return [await call._get(waits) for call in function_calls]
-
-    def get_call_graph(self) -> NoReturn:
-        place.refuse("get_call_graph", "poll with get(timeout=0)")
-
-
-if TYPE_CHECKING:
-    R_co = TypeVar("R_co", covariant=True)
-
-    class _Get(Protocol[R_co]):
-        def __call__(self, timeout: float | None = None) -> R_co: ...
-        async def aio(self, timeout: float | None = None) -> R_co: ...
-
-    class _Map(Protocol[R_co]):
-        def __call__(self, *inputs: Any, kwargs: dict[str, Any] | None = None, order_outputs: bool = True, return_exceptions: bool = False,
-                     wrap_returned_exceptions: bool = False) -> Iterator[R_co]: ...
-
-        def aio(self, *inputs: Any, kwargs: dict[str, Any] | None = None, order_outputs: bool = True, return_exceptions: bool = False,
-                wrap_returned_exceptions: bool = False) -> AsyncIterator[R_co]: ...
-
-    class FunctionDecorator(Protocol):
-        @overload
-        def __call__(self, raw: Callable[P, Coroutine[Any, Any, R]], /) -> Function[P, R, Coroutine[Any, Any, R]]: ...  # type: ignore[misc]
-        @overload
-        def __call__(self, raw: Callable[P, R], /) -> Function[P, R, R]: ...
-
-    class MethodDecorator(Protocol):
-        @overload
-        def __call__(self, raw: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]], /) -> Function[P, R, Coroutine[Any, Any, R]]: ...  # type: ignore[misc]
-        @overload
-        def __call__(self, raw: Callable[Concatenate[Any, P], R], /) -> Function[P, R, R]: ...
-
-
 def _is_async(waits: Waits, source: object) -> bool:
-    return hasattr(source, "__aiter__") and not (waits.blocks and hasattr(source, "__iter__"))
+    """An iterable of both kinds is read in the way in which the caller waits."""
+    if waits.blocks and hasattr(source, "__iter__"):
+        return False
+    return hasattr(source, "__aiter__")
+
+
+async def _next(waits: Waits, source: Any) -> Any:
+    """The next item of an iterator of either kind, or END."""
+    prefers_blocking = waits.blocks and hasattr(source, "__next__")
+    blocks = prefers_blocking or not hasattr(source, "__anext__")
+    return await Waits(blocks).next(source)
 
 
 async def _zipped(waits: Waits, columns: Iterable[Any]) -> AsyncGenerator[list[Any], None]:
-    sources = [column.__aiter__() if _is_async(waits, column) else iter(column) for column in columns]
+    sources = [each.__aiter__() if _is_async(waits, each) else iter(each) for each in columns]
     while sources:
         row = []
         for source in sources:
-            row.append(await Waits(not hasattr(source, "__anext__") or waits.blocks and hasattr(source, "__next__")).next(source))
-            if row[-1] is END:
+            item = await _next(waits, source)
+            if item is END:
                 return
+            row.append(item)
         yield row
 
 
-class Function(Generic[P, R, L]):
-    """P are its parameters, and R is its result."""
+def _rows(waits: Waits, columns: tuple[Any, ...]) -> Any:
+    """As `zip`; asynchronous if a column is."""
+    if any(_is_async(waits, column) for column in columns):
+        return _zipped(waits, columns)
+    return zip(*columns)
+
+
+def _as_called(function: Function[..., Any, Any]) -> Callable[..., Any] | None:
+    """The program's function, or its method without `self`."""
+    if function._raw is None or not function._member:
+        return function.get_raw_f()
+    return types.MethodType(function._raw, function)
+
+
+def _of_deployed(method: Callable[..., Any]) -> Callable[..., Any]:
+    """Passes a method that takes a payload on to `skep.function(NAME)`.
+
+    In an instance, that object comes from the node's runner, which may be of another version.
+    """
+
+    @functools.wraps(method)
+    def forward(self: Function[..., Any, Any], /, *args: Any, **kwargs: Any) -> Any:
+        if self._owner is not None and self._owner._parameters:
+            raise skep.Invalid(f"{method.__name__} cannot pass a class's parameters: use remote")
+        return getattr(cluster.caller().function(self.name), method.__name__)(*args, **kwargs)
+
+    return forward
+
+
+class Function(AnyFunction, Generic[P, R, L]):
+    """A function of an application, or a method of its class. P are its parameters, R its result.
+
+    `remote`, `spawn` and `map` take the arguments of the Python function, and each has a form
+    `.aio` for asyncio. `call` and `stream` send JSON, as `skep call` does.
+
+    Example:
+        @app.function()
+        def square(number: int) -> int:
+            return number * number
+
+        @app.local_entrypoint()
+        def main() -> None:
+            print(square.remote(7))
+            print(list(square.map(range(100))))
+    """
 
     def __init__(self, unit: Unit, member: str = "", owner: Obj | None = None) -> None:
-        self._unit, self._member, self._owner = unit, member, owner
+        self._unit = unit
+        self._member = member
+        self._owner = owner
         self._raw: Any = unit.members.get(member) if member else unit.raw
         self._marks = marks.of(self._raw)
-        self.__doc__, self.__name__ = getattr(self._raw, "__doc__", None), member or unit.tag
+        self.__name__ = member or unit.tag
+        if self._raw is not None:
+            self.__doc__ = getattr(self._raw, "__doc__", None)
 
     def __repr__(self) -> str:
-        return f"<Function {self._unit.tag}{self._member and '.'}{self._member}>"
+        member = f".{self._member}" if self._member else ""
+        return f"<Function {self._unit.tag}{member}>"
 
     def __call__(self, *_: NoReturn, **__: NoReturn) -> NoReturn:
-        raise TypeError(f"call {self.__name__}.remote(...) to run it in the cluster, or {self.__name__}.local(...) to run it here")
+        raise TypeError(
+            f"call {self.__name__}.remote(...) to run it in the cluster, "
+            f"or {self.__name__}.local(...) to run it here"
+        )
 
     @staticmethod
-    def from_name(app_name: str, name: str, *, environment_name: str | None = None, **rest: None) -> Function[..., Any, Any]:
-        """A function of a deployed application. Nothing is asked yet."""
+    def from_name(
+        app_name: str, name: str, *, environment_name: str | None = None, **rest: None
+    ) -> Function[..., Any, Any]:
+        """A function or CLASS.METHOD of a deployed application. No request is sent yet."""
         from .application import Unit
         from .classes import Obj
 
@@ -205,73 +165,195 @@ class Function(Generic[P, R, L]):
     lookup = from_name
 
     def local(self, /, *args: P.args, **kwargs: P.kwargs) -> L:
-        """Runs it in this process."""
+        """Runs the function in this process."""
         if self._raw is None:
-            raise skep.Invalid(f"{self!r} was found by its name, so its code is not here; use remote")
-        if self._owner is not None and self._owner._object is None and __import__("inspect").iscoroutinefunction(self._raw):
-            return self._owner._await_local(self._raw, args, kwargs)  # type: ignore[return-value]
-        return self._raw(*([] if self._owner is None else [self._owner._local()]), *args, **kwargs)  # type: ignore[no-any-return]
+            message = f"{self!r} was found by its name, so its code is not here; use remote"
+            raise skep.Invalid(message)
+        result: Any
+        if self._owner is None:
+            result = self._raw(*args, **kwargs)
+        elif self._owner._object is None and _is_coroutine_function(self._raw):
+            result = self._owner._await_local(self._raw, args, kwargs)
+        else:
+            result = self._raw(self._owner._local(), *args, **kwargs)
+        return result  # type: ignore[no-any-return]
+
+    # These three are properties, because older type checkers cannot pass P through a decorator.
+
+    @property
+    def remote(self) -> Both[P, R]:  # type: ignore[override]
+        """Runs the function in the cluster, and returns its result or raises its exception."""
+        return self._bound("remote", Both(Function._remote, self))
+
+    @property
+    def remote_gen(self) -> BothIter[P, Any]:
+        """Runs a generator in the cluster, and yields its items as they arrive."""
+        return self._bound("remote_gen", BothIter(Function._remote_gen, self))
+
+    @property
+    def spawn(self) -> Both[P, FunctionCall[R]]:  # type: ignore[override]
+        """Queues a durable call with these arguments. Its result is kept for 7 days."""
+        return self._bound("spawn", Both(Function._spawn, self))
+
+    @dual_items
+    def map(  # type: ignore[override]
+        self,
+        waits: Waits,
+        *inputs: Any,
+        kwargs: dict[str, Any] | None = None,
+        order_outputs: bool = True,
+        return_exceptions: bool = False,
+        wrap_returned_exceptions: bool = False,
+    ) -> AsyncGenerator[R, None]:
+        """Runs the function in parallel, with one argument from each iterable.
+
+        Every call also gets `kwargs`. With `return_exceptions`, an exception takes the place of its
+        result instead of ending the map.
+        """
+        place.refuse_keywords("map", {"wrap_returned_exceptions": wrap_returned_exceptions})
+        return self._map(waits, _rows(waits, inputs), kwargs, order_outputs, return_exceptions)
+
+    @dual_items
+    def starmap(
+        self,
+        waits: Waits,
+        rows: Any,
+        *,
+        kwargs: dict[str, Any] | None = None,
+        order_outputs: bool = True,
+        return_exceptions: bool = False,
+        wrap_returned_exceptions: bool = False,
+    ) -> AsyncGenerator[R, None]:
+        """As `map`, for one iterable whose items are the arguments of each call."""
+        place.refuse_keywords("map", {"wrap_returned_exceptions": wrap_returned_exceptions})
+        return self._map(waits, rows, kwargs, order_outputs, return_exceptions)
+
+    @dual
+    async def for_each(
+        self,
+        waits: Waits,
+        *inputs: Any,
+        kwargs: dict[str, Any] | None = None,
+        ignore_exceptions: bool = False,
+    ) -> None:
+        """As `map`, but waits for all calls and drops their results."""
+        rows = _rows(waits, inputs)
+        async for _ in self._map(
+            waits, rows, kwargs, ordered=False, returns_errors=ignore_exceptions
+        ):
+            pass
+
+    @dual
+    async def spawn_map(
+        self, waits: Waits, *inputs: Any, kwargs: dict[str, Any] | None = None
+    ) -> None:
+        """Spawns a call for each input, and waits for no result."""
+        async for row in _zipped(waits, inputs):
+            await self._spawn(waits, *row, **kwargs or {})
+
+    @dual
+    async def get_web_url(self, waits: Waits) -> str | None:
+        """The URL of a web endpoint, or None for another function."""
+        return await waits.thread(self._unit.url, self._member)
+
+    @property
+    def web_url(self) -> str | None:
+        """The same as `get_web_url()`."""
+        return self.get_web_url()
+
+    @dual
+    async def hydrate(self, waits: Waits) -> Any:
+        """On a client, raises NotFoundError unless the function is deployed."""
+        if place.is_local():
+            await waits.thread(self._unit.row, self._unit.name())
+        return self
+
+    @dual
+    async def update_autoscaler(
+        self,
+        waits: Waits,
+        /,
+        *,
+        min_containers: int | None = None,
+        max_containers: int | None = None,
+        **rest: None,
+    ) -> None:
+        """Sets the least and the greatest number of instances, as `skep function scale` does."""
+        place.refuse_keywords("update_autoscaler", rest)
+        if not place.is_local():
+            place.refuse("update_autoscaler inside a function", "call it from a client")
+        given = {"min": min_containers, "max": max_containers}
+        bounds = {key: value for key, value in given.items() if value is not None}
+        body = {"name": self._unit.name(), "args": bounds}
+        await waits.thread(cluster.request, "POST", "/actions/function.scale", body)
+
+    def get_raw_f(self) -> Callable[..., Any]:
+        """The Python function that was decorated."""
+        return self._raw  # type: ignore[no-any-return]
+
+    def with_options(self, **_: object) -> NoReturn:
+        """Not supported. Declare one function or class for each variant."""
+        place.refuse("with_options", "declare one function or class for each variant")
+
+    with_concurrency = with_batching = with_options
+    from_id = Refused("use from_name")
+    get_current_stats = Refused("use `skep ps` and `skep why`")
+
+    if not TYPE_CHECKING:  # Type checkers see these members as inherited.
+
+        @property
+        def name(self) -> str:
+            """The function's name in the cluster, as the commands of `skep` take it."""
+            return self._unit.name()
+
+        call, acall = _of_deployed(AnyFunction.call), _of_deployed(AnyFunction.acall)
+        stream, astream = _of_deployed(AnyFunction.stream), _of_deployed(AnyFunction.astream)
+        aspawn, amap = _of_deployed(AnyFunction.aspawn), _of_deployed(AnyFunction.amap)
+
+    def _bound(self, name: str, method: M) -> M:
+        """Gives a private method the name and the docstring of its property."""
+        method.__name__, method.__qualname__ = name, f"Function.{name}"
+        method.__doc__ = vars(Function)[name].__doc__
+        return method
+
+    def _sandboxes(self, blocks: bool) -> Any:
+        return cluster.client().function(self.name)._sandboxes(blocks)
 
     def _target(self, wants_items: bool = False) -> Any:
+        """The function of the client or of the runner, which takes and returns bytes."""
         if "web" in self._marks:
             raise skep.Invalid(f"{self.__name__} serves HTTP: send requests to its URL")
         if self._raw is not None and self._unit.yields(self._raw) != wants_items:
-            raise skep.Invalid(f"{self.__name__} is not a generator: use remote" if wants_items else f"{self.__name__} is a generator: use remote_gen")
+            kind = "not a generator: use remote" if wants_items else "a generator: use remote_gen"
+            raise skep.Invalid(f"{self.__name__} is {kind}")
         return cluster.caller().function(self._unit.name(), output="bytes")
 
     def _payload(self, args: Iterable[Any], kwargs: dict[str, Any], way: str) -> bytes:
         parameters = {} if self._owner is None else self._owner._parameters
-        return values.dumps([self._member, parameters, list(args), kwargs, way], pickle=self._unit.pickle)
+        message = [self._member, parameters, list(args), kwargs, way]
+        return values.dumps(message, pickle=self._unit.pickle)
 
-    async def _spawned(self, waits: Waits, target: Any, payload: bytes, **options: Any) -> Any:
-        try:
-            return await waits.call(target, "spawn", payload, **options)
-        except skep.Error as error:
-            raise _revive(error, False) from None
+    @signatures.parameters_of(_as_called)
+    async def _remote(self, waits: Waits, /, *args: Any, **kwargs: Any) -> R:
+        unit, target = self._unit, self._target()
+        # A call is fastest. Retries, a detached run and a full queue need a durable invocation.
+        output = None
+        if not unit.has_retries and not unit.is_detached:
+            output = await self._try_call(waits, target, self._payload(args, kwargs, CALL))
+        if output is None:
+            output = await self._durably(waits, target, self._payload(args, kwargs, SPAWN))
+        result: R = load_result(output, unit.unpickles)
+        return result
 
-    async def _durably(self, waits: Waits, target: Any, payload: bytes) -> bytes:
-        spawned = await self._spawned(waits, target, payload)
-        call: FunctionCall[Any] = FunctionCall(spawned.id, self._unit.unpickles)
-        call._private = spawned
-        try:
-            return await call._output(waits)
-        except BaseException as error:
-            if not isinstance(error, Exception) and not self._unit.is_detached:  # an interrupt, or the cancel of a task
-                with contextlib.suppress(skep.Error):
-                    await call._cancel(waits)
-            raise
-
-    async def _pieces(self, waits: Waits, target: Any, payload: bytes) -> AsyncGenerator[bytes, None]:
-        stream = target.stream(payload) if waits.blocks else target.astream(payload)
-        try:
-            while (piece := await waits.next(stream)) is not END:
-                yield piece
-        finally:
-            stream.close()
-
-    async def _one_piece(self, waits: Waits, target: Any, payload: bytes) -> AsyncGenerator[bytes, None]:
-        yield await self._durably(waits, target, payload)
-
-    async def _remote(self, waits: Waits, /, *args: Any, **kwargs: Any) -> Any:
-        """A call is fastest. Retries, a detached run and a full queue need a durable invocation."""
-        unit, target, data = self._unit, self._target(), WANTS_SPAWN
-        payload = self._payload(args, kwargs, SPAWN if (is_durable := unit.has_retries or unit.is_detached) else CALL)
-        if not is_durable and _fits_a_call(payload):
-            failure = None
-            try:
-                data = b"".join([piece async for piece in self._pieces(waits, target, payload)])
-                unit.has_retries = data == WANTS_SPAWN
-            except skep.Error as error:
-                failure = None if isinstance(error, skep.Busy) and error.retry_after else _revive(error, unit.unpickles)
-            if failure is not None:
-                raise failure
-        if data == WANTS_SPAWN:
-            data = await self._durably(waits, target, payload if is_durable else self._payload(args, kwargs, SPAWN))
-        return _load(data, unit.unpickles)
-
-    async def _remote_gen(self, waits: Waits, /, *args: Any, **kwargs: Any) -> AsyncGenerator[Any, None]:
-        target, payload, reader = self._target(True), self._payload(args, kwargs, ITEMS), values.Reader(pickle=self._unit.unpickles)
-        pieces = (self._pieces if _fits_a_call(payload) else self._one_piece)(waits, target, payload)
+    @signatures.parameters_of(_as_called)
+    async def _remote_gen(
+        self, waits: Waits, /, *args: Any, **kwargs: Any
+    ) -> AsyncGenerator[Any, None]:
+        target = self._target(wants_items=True)
+        payload = self._payload(args, kwargs, ITEMS)
+        reader = values.Reader(pickle=self._unit.unpickles)
+        receive = self._pieces if _fits_a_call(payload) else self._one_piece
+        pieces = receive(waits, target, payload)
         try:
             async for piece in pieces:
                 for item in reader.feed(piece):
@@ -279,119 +361,111 @@ class Function(Generic[P, R, L]):
             reader.close()
             return
         except skep.Error as error:
-            failure = _revive(error, self._unit.unpickles)
+            failure = revive(error, self._unit.unpickles)
         finally:
             await pieces.aclose()
         raise failure
 
+    async def _try_call(self, waits: Waits, target: Any, payload: bytes) -> bytes | None:
+        """The output, or None if the function has not run and needs a spawn."""
+        if not _fits_a_call(payload):
+            return None
+        try:
+            output = b"".join([piece async for piece in self._pieces(waits, target, payload)])
+        except skep.Error as error:
+            if isinstance(error, skep.Busy) and error.retry_after:
+                return None
+            failure = revive(error, self._unit.unpickles)
+        else:
+            self._unit.has_retries = output == WANTS_SPAWN
+            return None if self._unit.has_retries else output
+        raise failure
+
+    async def _pieces(
+        self, waits: Waits, target: Any, payload: bytes
+    ) -> AsyncGenerator[bytes, None]:
+        stream = target.stream(payload) if waits.blocks else target.astream(payload)
+        try:
+            while (piece := await waits.next(stream)) is not END:
+                yield piece
+        finally:
+            stream.close()
+
+    async def _one_piece(
+        self, waits: Waits, target: Any, payload: bytes
+    ) -> AsyncGenerator[bytes, None]:
+        yield await self._durably(waits, target, payload)
+
+    async def _submit(self, waits: Waits, target: Any, payload: bytes, **options: Any) -> Any:
+        try:
+            return await waits.call(target, "spawn", payload, **options)
+        except skep.Error as error:
+            raise revive(error, pickle=False) from None
+
+    @signatures.parameters_of(_as_called)
     async def _spawn(self, waits: Waits, /, *args: Any, **kwargs: Any) -> FunctionCall[Any]:
-        target = self._target()
-        spawned = await self._spawned(waits, target, self._payload(args, kwargs, SPAWN), ttl=RESULT_TTL, **_in_runner(target))
+        target, payload = self._target(), self._payload(args, kwargs, SPAWN)
+        spawned = await self._submit(waits, target, payload, ttl=RESULT_TTL, detach=True)
         return FunctionCall(spawned.id, self._unit.unpickles)
 
-    async def _starmap(self, waits: Waits, rows: Any, *, kwargs: dict[str, Any] | None = None, order_outputs: bool = True, return_exceptions: bool = False,
-                       wrap_returned_exceptions: bool = False) -> AsyncGenerator[Any, None]:
-        place.refuse_keywords("map", {"wrap_returned_exceptions": wrap_returned_exceptions})
-        target, pickle, options = self._target(), self._unit.unpickles, {"ordered": order_outputs, "errors": "return"}
+    async def _durably(self, waits: Waits, target: Any, payload: bytes) -> bytes:
+        """Spawns the call and waits for its output."""
+        spawned = await self._submit(waits, target, payload)
+        call: FunctionCall[Any] = FunctionCall(spawned.id, self._unit.unpickles)
+        call._private = spawned
+        try:
+            return await call._output(waits)
+        except BaseException as error:
+            is_interrupt = not isinstance(error, Exception)  # or the cancel of a task
+            if is_interrupt and not self._unit.is_detached:
+                with contextlib.suppress(skep.Error):
+                    await waits.run(call.cancel)
+            raise
 
-        def encode(row: Iterable[Any]) -> bytes:
-            return self._payload(row, kwargs or {}, SPAWN)
-
-        if _is_async(waits, rows):
-            if waits.blocks:
-                raise skep.Invalid("an async iterator as the input needs map.aio")
-            outputs = target.amap((encode(row) async for row in rows), **options)
+    def _outputs(self, waits: Waits, rows: Any, kwargs: dict[str, Any], ordered: bool) -> Any:
+        """The map of the client or of the runner, which yields bytes and errors."""
+        target = self._target()
+        if not _is_async(waits, rows):
+            payloads: Any = (self._payload(row, kwargs, SPAWN) for row in rows)
+        elif waits.blocks:
+            raise skep.Invalid("an async iterator as the input needs map.aio")
         else:
-            outputs = (target.map if waits.blocks else target.amap)(map(encode, rows), **options)
-        has_ended = False
+            payloads = (self._payload(row, kwargs, SPAWN) async for row in rows)
+        start = target.map if waits.blocks else target.amap
+        return start(payloads, ordered=ordered, errors="return")
+
+    async def _map(
+        self,
+        waits: Waits,
+        rows: Any,
+        kwargs: dict[str, Any] | None,
+        ordered: bool,
+        returns_errors: bool,
+    ) -> AsyncGenerator[Any, None]:
+        outputs = self._outputs(waits, rows, kwargs or {}, ordered)
+        pickle, output = self._unit.unpickles, None
         try:
             while True:
                 try:
                     output = await waits.next(outputs)
                 except skep.Error as error:
-                    raise _revive(error, False) from None
-                if has_ended := output is END:
+                    raise revive(error, pickle=False) from None
+                if output is END:
                     return
-                if isinstance(output, skep.Error) and not return_exceptions:
-                    raise _revive(output, pickle)
-                yield _revive(output, pickle) if isinstance(output, skep.Error) else _load(output, pickle)
+                if not isinstance(output, skep.Error):
+                    yield load_result(output, pickle)
+                elif returns_errors:
+                    yield revive(output, pickle)
+                else:
+                    raise revive(output, pickle)
         finally:
-            if not has_ended and not self._unit.is_detached and self._unit.is_running:  # Nobody can read the other results.
+            # Nobody can read the other results.
+            if output is not END and not self._unit.is_detached and self._unit.is_running:
                 with contextlib.suppress(skep.Error):
                     await waits.call(outputs, "cancel")
 
-    def _map(self, waits: Waits, *columns: Any, **options: Any) -> AsyncGenerator[Any, None]:
-        return self._starmap(waits, _zipped(waits, columns) if any(_is_async(waits, column) for column in columns) else zip(*columns), **options)
 
-    @property
-    def remote(self) -> Both[P, R]:
-        """Runs it in the cluster, and returns its result or raises its exception."""
-        return Both(Function._remote, self)
+def _is_coroutine_function(raw: object) -> bool:
+    import inspect  # It would slow the start of every instance.
 
-    @property
-    def spawn(self) -> Both[P, FunctionCall[R]]:
-        """Queues a durable call."""
-        return Both(Function._spawn, self)
-
-    @property
-    def remote_gen(self) -> BothIter[P, Any]:
-        """Yields the items of a generator as they come."""
-        return BothIter(Function._remote_gen, self)
-
-    @property
-    def map(self) -> _Map[R]:
-        """Runs it in parallel, with one argument from each iterable."""
-        return EitherIter(Function._map, self)  # type: ignore[return-value]
-
-    @property
-    def starmap(self) -> _Map[R]:
-        """The same for one iterable of argument lists."""
-        return EitherIter(Function._starmap, self)  # type: ignore[return-value]
-
-    @dual
-    async def for_each(self, waits: Waits, *inputs: Any, kwargs: dict[str, Any] | None = None, ignore_exceptions: bool = False) -> None:
-        """A map whose results are dropped."""
-        async for _ in self._map(waits, *inputs, kwargs=kwargs, order_outputs=False, return_exceptions=ignore_exceptions):
-            pass
-
-    @dual
-    async def spawn_map(self, waits: Waits, *inputs: Any, kwargs: dict[str, Any] | None = None) -> None:
-        """Spawns a call for each input, and waits for none."""
-        async for row in _zipped(waits, inputs):
-            await self._spawn(waits, *row, **kwargs or {})
-
-    @dual
-    async def get_web_url(self, waits: Waits) -> str | None:
-        return await waits.thread(self._unit.url, self._member)
-
-    @property
-    def web_url(self) -> str | None:
-        return self.get_web_url()
-
-    @dual
-    async def hydrate(self, waits: Waits) -> Any:
-        """Raises NotFoundError unless the function is deployed. Inside a function, the first call does that."""
-        if place.is_local():
-            await waits.thread(self._unit.row, self._unit.name())
-        return self
-
-    @dual
-    async def update_autoscaler(self, waits: Waits, /, *, min_containers: int | None = None, max_containers: int | None = None, **rest: None) -> None:
-        place.refuse_keywords("update_autoscaler", rest)
-        if not place.is_local():
-            place.refuse("update_autoscaler inside a function", "call it from a client")
-        bounds = {key: value for key, value in (("min", min_containers), ("max", max_containers)) if value is not None}
-        await waits.thread(cluster.request, "POST", "/actions/function.scale", {"name": self._unit.name(), "args": bounds})
-
-    def with_options(self, **_: object) -> NoReturn:
-        place.refuse("with_options", "declare one function or class for each variant")
-
-    with_concurrency = with_batching = with_options
-    from_id = Refused("use from_name")
-    get_current_stats = Refused("use `skep ps` and `skep why`")
-
-    def get_raw_f(self) -> Callable[..., Any]:
-        return self._raw  # type: ignore[no-any-return]
-
-
-values.register("FunctionCall", FunctionCall, lambda call: call.object_id, lambda data: FunctionCall(expect(data, str)))
+    return inspect.iscoroutinefunction(raw)
