@@ -99,7 +99,7 @@ class Authors(StepCase):
         windows.skep("call", "cart", code=DENIED)
         self.assertEqual(windows.skep("call", "cart", "--in", "shop", "-d", '"1"').stdout, b"1")
         self.assertEqual(windows.skep("secret", "set", "db", "--namespace", "shop", "-f", "-", input=b"x").stdout, b"secret shop/db has version 2\n")
-        self.assertIn(b"is not in the namespace", windows.skep("logs", "shop/cart", "--in", "other", code=USAGE).stderr)
+        self.assertIn(b"the name has the namespace shop", windows.skep("logs", "shop/cart", "--in", "other", code=USAGE).stderr)
         self.assertIn(b"\xe9?", windows.skep("deploy", "é✓", code=USAGE).stderr)
 
     def test_a_developer_deploys_renews_and_ends_a_temporary_application(self):

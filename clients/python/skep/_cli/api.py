@@ -1,35 +1,57 @@
-"""Requests that the client library has no method for."""
+"""The requests of the commands, through one client."""
 
 from __future__ import annotations
 
+import functools
 import json
-import os
-from typing import Any
 
 from .. import _client as skep
+from .._caller.options import SpawnOptions
+from .._caller.waiting import run
+from .._client.api import Row as Row
+from .._client.api import logged_in_client
+from .._client.api import query as query
+from .._client.api import request as request
+from .._client.request import Request, refusal_of, trace_headers
+from .._client.waiting import BLOCKING
 
 
+@functools.lru_cache(maxsize=None)
 def client() -> skep.Client:
-    if not os.environ.get("SKEP_URL") and not os.path.exists(skep._web_file()):
-        raise skep.Invalid("you are not logged in; run python -m skep login https://HOST, or set SKEP_URL and SKEP_TOKEN")
-    return skep.Client()
+    return logged_in_client()
 
 
-def request(client: skep.Client, method: str, path: str, parameters: dict[str, Any] | None = None, body: object = None, *,
-            repeatable: bool = True, needs: tuple[str, ...] = ()) -> dict[str, Any]:
-    """`path` follows /api/v1. The body and the answer are JSON, and the answer has the keys of `needs`."""
-    sent = skep._Request(method, path, "spawn", parameters or {}, b"" if body is None else json.dumps(body).encode(), repeatable=repeatable)
-    return skep._run(client._request(skep._BLOCKING, sent)).fields(*needs)
+def rows(what: str, **parameters: object) -> list[Row]:
+    """The answer to a query. Empty parameters are left out."""
+    return query(client(), what, {name: value for name, value in parameters.items() if value})
 
 
-def query(client: skep.Client, what: str, parameters: dict[str, Any] | None = None) -> list[dict[str, Any]]:
-    """The rows of all pages."""
-    path = "/queries/" + skep._path_part("query", what)
-    first = request(client, "GET", path, parameters, needs=("items",))
-    rows: list[dict[str, Any]] = first["items"]
-    for page in range(1, first.get("pages") or 0):
-        rows += request(client, "GET", path, {**(parameters or {}), "page": page, "pages": first["pages"]}, needs=("items",))["items"]
-    return rows
+def act(action: str, name: str, arguments: dict[str, str] | None = None, waits: float = 0.0) -> Row:
+    """Sends an action once, and returns the reply."""
+    body = {"name": name, "args": arguments or {}}
+    needs = ("message", "index", "detail")
+    path = f"/actions/{action}"
+    return request(client(), "POST", path, body=body, repeatable=False, needs=needs, waits=waits)
+
+
+def download(path: str) -> bytes:
+    return run(client()._request(BLOCKING, Request("GET", path, "spawn"))).body
+
+
+def spawn_many(function: skep.Function, items: list[dict[str, str]], options: Row) -> list[Row]:
+    """Spawns a batch, and returns the answer for each item. `options` are those of `spawn`."""
+    unset = dict.fromkeys(("priority", "deadline", "ttl", "timeout", "trace"))
+    shared = SpawnOptions(detach=False, **(unset | options))
+    body = json.dumps({"items": [{**shared.fields, **item} for item in items]}).encode()
+    trace = trace_headers(shared.trace)
+    sent = Request("POST", function._path + "/spawns", "spawn", body=body, trace=trace)
+    answers: list[Row] = run(client()._request(BLOCKING, sent)).fields("items")["items"]
+    return answers
+
+
+def error(code: str, message: str) -> skep.Error:
+    """An error as if the cluster had sent it. Its code decides the exit code."""
+    return refusal_of({"code": code, "message": message})
 
 
 def plain_name(name: str) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import json
 import os
@@ -14,16 +13,8 @@ from typing import Any
 
 from .. import _client as skep
 from . import api, archive, console, manifest
+from .arguments import Arguments
 
-TEXT_OPTIONS = {"in": "namespace to use if the manifest names none", "function": "deploy only this function of the manifest",
-                "check-index": "fail unless the function has this index; 0: unless it is new",
-                "lease": "delete the functions 60 s after the last renewal of this lease"}
-FLAGS = {"plan": "print what would change and list the files, without deploying", "locked": "fail if a lock file of packages is missing or out of date",
-         "rebuild": "install packages and run build steps without the cache", "hold": "make a canary release that waits for skep release promote",
-         "no-trial": "start no instance only to see whether the revision starts", "no-wait": "return after the commit, without waiting for instances",
-         "at-once": "like --no-trial with --no-wait; also ignore the key release",
-         "lease-detached": "with --lease: unfinished work also renews the lease",
-         "remote": "accepted as by skep deploy; this command always builds in the cluster"}
 _CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
 _RESULT_FILE = "/tmp/result.json"
 _RUNS_MAX = 20
@@ -33,15 +24,14 @@ _SILENT_WAIT_S = 3.0
 _PROGRESS_S = 10.0
 
 
-def _words(args: argparse.Namespace) -> list[str]:
-    given = vars(args)
-    words = [f"--{name}={given[name]}" for name in (*TEXT_OPTIONS, "output") if given[name] is not None]
-    return words + [f"--{name}" for name in FLAGS if given[name]] + [f"--canary={steps}" for steps in args.canary]
+def _words(args: Arguments) -> list[str]:
+    """The builder's options. It gets the variables separately, and is remote in any case."""
+    return args.option_words(without=("build-env", "remote"))
 
 
-def _variables(args: argparse.Namespace) -> list[str]:
+def _variables(args: Arguments) -> list[str]:
     variables = []
-    for variable in [_CUDA_VARIABLE] * (_CUDA_VARIABLE in os.environ) + args.build_env:
+    for variable in [_CUDA_VARIABLE] * (_CUDA_VARIABLE in os.environ) + args.options.get("build-env", []):
         if "=" not in variable and variable not in os.environ:
             raise skep.Invalid(f"--build-env {variable}: the variable is not set")
         variables.append(variable if "=" in variable else f"{variable}={os.environ[variable]}")
@@ -137,30 +127,30 @@ def _run_once(client: skep.Client, builder: str, words: list[str], pieces: Itera
             raise skep.Unknown(f"the deploy may have been done; run it again: {error}") from None
 
 
-def run(args: argparse.Namespace) -> int:
+def run(args: Arguments) -> int:
     words, variables, needed = _words(args), _variables(args), set[str]()
-    with_modules, withholds = False, True
-    source = archive.Archive(args.directory, with_modules, withholds)
+    directory, with_modules, withholds = args.word(0, "."), False, True
+    source = archive.Archive(directory, with_modules, withholds)
     client = api.client()
-    builder = api.plain_name(f"{manifest.namespace(args.directory, vars(args)['in'], args.function)}/skep.deploy")
+    builder = api.plain_name(f"{manifest.namespace(directory, args.namespace, args.text('function'))}/skep.deploy")
     runs = 0  # since the last run that stored a layer of files
     while runs < _RUNS_MAX:
         runs += 1
         code, result = _run_once(client, builder, words, source.pieces(variables, needed))
         if code == _USAGE and (source.files or variables) and "reads_preamble" not in result:
             console.warn("skep: the builder is of an older release; trying its format")
-            if args.build_env:
+            if args.has("build-env"):
                 console.warn("warning: a builder of that release shows the values of --build-env in its node's process list")
             words, variables = words + [f"--build-env={variable}" for variable in variables], []
             result = {"rerun_in": builder, "needs_one_archive": True}
         for path, text in result.get("files", {}).items():
-            _write_lock(args.directory, path, text)
+            _write_lock(directory, path, text)
         if "rerun_in" not in result or code == 130:
             return code
         builder = result["rerun_in"]
         if result.get("needs_modules") or result.get("needs_one_archive") or result.get("files"):
             with_modules, withholds = with_modules or "needs_modules" in result, withholds and "needs_one_archive" not in result
-            source = archive.Archive(args.directory, with_modules, withholds)
+            source = archive.Archive(directory, with_modules, withholds)
         if stored := needed.intersection(result.get("drops_files", ())):
             needed -= stored
             runs = 0

@@ -3,7 +3,6 @@ and skep read."""
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import getpass
 import hashlib
@@ -25,10 +24,12 @@ from typing import Any
 
 from .. import _client as skep
 from . import api, console, invitation
+from .arguments import Arguments
 
 _TOKEN = re.compile(r"skep_[0-9a-f]{64}")
 _CA_BYTES_MAX = 64 << 10
 _CA_WAIT_S = 60.0
+_LOGIN_WAIT_S = 600.0
 
 
 class _Client(skep.Client):
@@ -182,14 +183,14 @@ def _fetch_ca(url: str, digest: bytes, directory: str) -> str:
     return path
 
 
-def _with_invitation(args: argparse.Namespace) -> str:
+def _with_invitation(args: Arguments) -> str:
     """Returns the URL."""
-    invited = invitation.parse(_read_secret("Invitation: ") if args.url == "-" else args.url)
+    invited = invitation.parse(_read_secret("Invitation: ") if args.name == "-" else args.name)
     directory = os.path.abspath(os.path.dirname(skep._web_file()))
     os.makedirs(directory, 0o700, exist_ok=True)
     if not os.access(directory, os.W_OK):  # The invitation works only once.
         raise skep.Invalid(f"{directory}: the login cannot be saved there")
-    ca = _fetch_ca(invited.url, invited.ca, directory) if invited.ca else _ca_file(args.ca)
+    ca = _fetch_ca(invited.url, invited.ca, directory) if invited.ca else _ca_file(args.text("ca"))
     seed = secrets.token_bytes(32)
     token = invited._replace(secret=seed, for_ms=0).token()  # The leader derives the same token.
     client = _Client(invited.url, ca, token)
@@ -218,34 +219,34 @@ def _with_token(url: str, ca: str | None) -> None:
     console.say(f"logged in as {user}, at {url}")
 
 
-def _with_provider(url: str, ca: str | None, args: argparse.Namespace) -> None:
-    client, wait_s = _Client(url, ca), skep._seconds("--timeout", args.timeout)
+def _with_provider(url: str, ca: str | None, args: Arguments) -> None:
+    client, wait_s = _Client(url, ca), args.seconds("timeout") or _LOGIN_WAIT_S
     try:
         begun = api.request(client, "POST", "/logins", body={})
     except (skep.Invalid, skep.Denied) as error:
         raise skep.Invalid(f"{error}; to log in with an API token, add --with-token") if error._status else error from None
-    code = _provider_code(begun, not args.no_browser, wait_s)
+    code = _provider_code(begun, not args.has("no-browser"), wait_s)
     made = api.request(client, "POST", "/logins/token", body={"code": code, "verifier": begun["verifier"]}, repeatable=False)
     _save({"url": url, "token": made["token"], "ca": ca or "", "personal": True})
     console.say(f"logged in as {made['user']} until {_date(made['until_ms'])}, at {url}")
 
 
-def _at_url(args: argparse.Namespace) -> str:
+def _at_url(args: Arguments) -> str:
     """Returns the URL."""
     saved = _saved()
     saved_url = str(saved.get("url") or "").strip().rstrip("/")
-    url = (args.url or os.environ.get("SKEP_URL") or saved_url).strip().rstrip("/")
+    url = (args.name or os.environ.get("SKEP_URL") or saved_url).strip().rstrip("/")
     if not url:
         raise skep.Invalid("name your invitation, or the address of skep-web: python -m skep login https://HOST")
-    ca = _ca_file(args.ca) or _ca_file(skep._saved_ca(skep._web_file(), saved["ca"]) if url == saved_url and saved.get("ca") else None)
-    if args.with_token:
+    ca = _ca_file(args.text("ca")) or _ca_file(skep._saved_ca(skep._web_file(), saved["ca"]) if url == saved_url and saved.get("ca") else None)
+    if args.has("with-token"):
         _with_token(url, ca)
     else:
         _with_provider(url, ca, args)
     return url
 
 
-def print_token(args: argparse.Namespace) -> int:
+def print_token(args: Arguments) -> int:
     token = skep._saved(skep._web_file()).get("token")
     if not token:
         raise skep.Denied("no token is saved; run python -m skep login")
@@ -253,8 +254,8 @@ def print_token(args: argparse.Namespace) -> int:
     return 0
 
 
-def run(args: argparse.Namespace) -> int:
-    url = _with_invitation(args) if args.url == "-" or (args.url or "").startswith(invitation.PREFIX) else _at_url(args)
+def run(args: Arguments) -> int:
+    url = _with_invitation(args) if args.name == "-" or args.name.startswith(invitation.PREFIX) else _at_url(args)
     overriding = [name for name in ("SKEP_URL", "SKEP_TOKEN", "SKEP_TOKEN_FILE") if os.environ.get(name, "").rstrip("/") not in ("", url)]
     if overriding:
         console.warn(f"skep: to use this login, unset {' and '.join(overriding)}")

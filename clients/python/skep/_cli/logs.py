@@ -1,111 +1,132 @@
-"""logs: prints the log of a function, an instance or an invocation, and resumes it after a lost connection."""
+"""logs: prints the log of a function, an instance or an invocation."""
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import json
-import re
 import sys
 import time
 from collections.abc import Iterator
 from typing import Any
 
 from .. import _client as skep
-from . import api, console
+from .._client.events import events
+from .._client.request import function_path, is_transient, refusal_of
+from . import api, console, dates, ids
+from .api import Row
+from .arguments import Arguments
 
 _BREAKS_MAX = 5  # without an event between them
-_EVENT_BYTES_MAX = 1 << 20
 
 
-def events(client: skep.Client, path: str, parameters: dict[str, Any], last_id: str) -> Iterator[dict[str, str]]:
-    """The fields of each server-sent event, until the stream ends or breaks."""
-    request = skep._Request("GET", path, "call", parameters, stream=True, trace=f"Last-Event-ID: {last_id}\r\n" if last_id else "")
-    answer = skep._run(client._request(skep._BLOCKING, request))
-    is_chunked = answer.headers.get("transfer-encoding", "").lower() == "chunked"
-    unread = answer.body
-    try:
-        while True:
-            *whole, unread = unread.split(b"\n\n")
-            for event in whole:
-                yield dict(line.partition(": ")[::2] for line in event.decode(errors="replace").split("\n"))
-            try:
-                part = b"" if answer.source is None else _read(answer.source, is_chunked)
-            except (OSError, ValueError):
-                return
-            if not part or len(unread) > _EVENT_BYTES_MAX:
-                return
-            unread += part
-    finally:
-        answer.leave()
+def _path(name: str) -> str:
+    if not ids.is_meant_as_id(name):
+        return function_path(name) + "/logs"
+    if name.startswith("i"):
+        return f"/instances/{name}/logs"
+    return f"/invocations/{name}/logs"
 
 
-def _read(source: skep._Connection, is_chunked: bool) -> bytes:
-    if is_chunked:
-        return skep._run(source.chunk())
-    return skep._run(source.take(len(source.unread))) if source.unread or skep._run(source.fill()) else b""
-
-
-def is_id(name: str) -> bool:
-    return re.fullmatch(r"[iv]-[0-9A-Z]{26}", name) is not None
-
-
-def _path(client: skep.Client, name: str) -> str:
-    if is_id(name):
-        return f"/{'instances' if name[0] == 'i' else 'invocations'}/{name}/logs"
-    return client.function(api.plain_name(name))._path + "/logs"
-
-
-class _Lines:
-    """Shows the last state of a line with carriage returns. A terminal redraws such a line, and a file gets a line for each state."""
-
-    def __init__(self) -> None:
-        self._output, self._controls = console.Output(sys.stdout, "data"), console.Output(sys.stdout, "terminal")
-        self._open = ""  # the instance whose line the terminal may redraw
-        self._redrawn: set[str] = set()  # instances whose last text ended with a carriage return
-
-    def show(self, fields: dict[str, Any]) -> None:
-        instance, text, goes_on = fields["instance"], fields["text"], "end" in fields
-        if goes_on or instance in self._redrawn:
-            (self._redrawn.add if goes_on else self._redrawn.discard)(instance)
-            text = text.rstrip("\r").rpartition("\r")[2]
-            if not text:
-                return None if goes_on else self.close()
-        if self._open:
-            self._controls.write(b"\r\x1b[K" if self._open == instance else b"\n")
-        self._open = instance if goes_on and sys.stdout.isatty() else ""
-        self._output.write(f"{fields['time'] or '-'} {instance} {text}".encode(errors="replace") + (b"" if self._open else b"\n"))
-
-    def close(self) -> None:
-        self._output.write(b"\n" if self._open else b"")
-        self._open = ""
-
-
-def run(args: argparse.Namespace) -> int:
-    with contextlib.closing(_Lines()) as lines:
-        return _print(args, lines)
-
-
-def _print(args: argparse.Namespace, lines: _Lines) -> int:
-    client, output = api.client(), console.Output(sys.stdout, "data")
-    since_ms = args.since and round((time.time() - skep._seconds("--since", args.since)) * 1000)
-    given = {"follow": "true" if args.follow else None, "tail_lines": args.lines, "grep": args.grep, "since_ms": since_ms, "tail_bytes": since_ms and 0}
-    parameters, last_id, breaks = {name: value for name, value in given.items() if value is not None}, "", 0
+def _lines(name: str, parameters: dict[str, Any]) -> Iterator[Row]:
+    """Resumes after a lost connection, and says on standard error what is left out."""
+    last_id, breaks = "", 0
     while breaks < _BREAKS_MAX:
-        for event in events(client, _path(client, args.name), parameters, last_id):
-            fields, last_id, breaks = json.loads(event.get("data", "{}")), event.get("id", last_id), 0
-            if event.get("event") == "line" and args.output == "json":
-                output.write(json.dumps(fields).encode() + b"\n")
-            elif event.get("event") == "line":
-                lines.show(fields)
-            elif event.get("event") == "missed":
-                console.warn("skep: " + (fields.get("message") or f"{fields.get('bytes')} bytes of the log are no longer available"))
-            elif event.get("event") == "end" and fields["code"] == "OK":
+        for event in events(api.client(), _path(name), parameters, last_id):
+            last_id, breaks = event.get("id", last_id), 0
+            kind, fields = event.get("event"), json.loads(event.get("data", "{}"))
+            if kind == "line":
+                yield fields
+            elif kind == "missed":
+                lost = f"{fields.get('bytes')} bytes of the log are no longer available"
+                console.tell(fields.get("message") or lost)
+            elif kind == "end" and fields["code"] == "OK":
                 if fields.get("message"):
-                    console.warn(f"skep: {fields['message']}")
-                return 0
-            elif event.get("event") == "end" and not skep._passes(error := skep._refusal(fields)):
+                    console.tell(fields["message"])
+                return
+            elif kind == "end" and not is_transient(error := refusal_of(fields)):
                 raise error
         breaks += 1
         time.sleep(0.2 * breaks)
     raise skep.Unreachable("the log keeps breaking off")
+
+
+def last_lines(name: str, count: int) -> list[str]:
+    return [line["text"] for line in _lines(name, {"tail_lines": count})]
+
+
+class _Screen:
+    """Shows the last state of a line with carriage returns.
+
+    A terminal redraws such a line, and a file gets a line for each state.
+    """
+
+    def __init__(self) -> None:
+        self._output = console.Output(sys.stdout, "data")
+        self._controls = console.Output(sys.stdout, "terminal")
+        self._open = ""  # the instance whose line the terminal may redraw
+        self._redrawn: set[str] = set()  # instances whose last text ended with a carriage return
+
+    def show(self, line: Row) -> None:
+        instance, text, goes_on = line["instance"], line["text"], "end" in line
+        is_redrawn = goes_on or instance in self._redrawn
+        if goes_on:
+            self._redrawn.add(instance)
+        else:
+            self._redrawn.discard(instance)
+
+        if is_redrawn:
+            text = text.rstrip("\r").rpartition("\r")[2]
+        if is_redrawn and not text:
+            if not goes_on:
+                self.close()
+            return
+
+        if self._open == instance:
+            self._controls.write(b"\r\x1b[K")
+        else:
+            self.close()
+        self._open = instance if goes_on and sys.stdout.isatty() else ""
+        end = "" if self._open else "\n"
+        self._output.write(f"{line['time'] or '-'} {instance} {text}{end}".encode(errors="replace"))
+
+    def close(self) -> None:
+        if self._open:
+            self._output.write(b"\n")
+        self._open = ""
+
+
+def _since_ms(args: Arguments, since: str) -> int:
+    is_date = since.startswith("@") or "-" in since[1:]
+    if is_date:
+        return round(dates.parse("since", since).timestamp() * 1000)
+    return round((time.time() - (args.seconds("since") or 0)) * 1000)
+
+
+def _parameters(args: Arguments) -> dict[str, Any]:
+    parameters: dict[str, Any] = {
+        "tail_lines": args.number("lines"),
+        "tail_bytes": args.number("tail"),
+        "attempt": args.number("attempt"),
+        "grep": args.text("grep"),
+    }
+    if args.has("follow"):
+        parameters["follow"] = "true"
+    if (since := args.text("since")) is not None:
+        parameters["since_ms"] = _since_ms(args, since)
+        parameters["tail_bytes"] = args.number("tail") or 0  # 0 asks for all.
+    return {name: value for name, value in parameters.items() if value is not None}
+
+
+def run(args: Arguments) -> int:
+    name, parameters = args.name, _parameters(args)
+    if ids.is_meant_as_id(name):
+        name = ids.find_subject(name, args.namespace)
+
+    if args.wants_json:
+        for line in _lines(name, parameters):
+            console.say(json.dumps(line))
+        return 0
+    with contextlib.closing(_Screen()) as screen:
+        for line in _lines(name, parameters):
+            screen.show(line)
+    return 0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import os
 import re
@@ -15,7 +14,8 @@ import time
 from collections.abc import Iterator
 
 from .. import _client as skep
-from . import api, console, logs
+from . import api, console, ids
+from .arguments import Arguments
 
 try:
     import termios
@@ -132,17 +132,18 @@ def _follow(process: skep.Process, keyboard: _Keyboard) -> int:
     return process.code
 
 
-def _sandbox(args: argparse.Namespace) -> skep.Sandbox:
-    if args.save_as is not None and not re.fullmatch(r"[a-z0-9][a-z0-9._-]{0,62}", args.save_as):
+def _sandbox(args: Arguments) -> skep.Sandbox:
+    if args.has("save-as") and not re.fullmatch(r"[a-z0-9][a-z0-9._-]{0,62}", args.text("save-as") or ""):
         raise skep.Invalid("--save-as: use up to 63 lowercase letters, digits and ._-, and start with a letter or digit")
-    if not logs.is_id(args.name):
-        function = api.client().function(api.plain_name(args.name))
-        return function.sandbox(timeout=args.timeout or "12h", saved=args.saved, subdirectory=args.subdirectory, revision=args.revision)
-    if args.revision is not None:
+    if not ids.is_meant_as_id(args.name):
+        function = api.client().function(args.name)
+        return function.sandbox(timeout=args.seconds("timeout") or "12h", saved=args.text("saved"), subdirectory=args.text("subdirectory"),
+                                revision=args.text("revision"))
+    if args.has("revision"):
         raise skep.Invalid("--revision needs a function's name, not an open sandbox")
-    if (args.saved, args.subdirectory, args.timeout) != (None, None, None):
+    if any(map(args.has, ("saved", "subdirectory", "timeout"))):
         raise skep.Invalid("--saved, --subdirectory and --timeout need a function's name, not an open sandbox")
-    return api.client().attach(args.name)
+    return api.client().attach(ids.find_invocation(args.name, args.namespace))
 
 
 def _tell_release(box: skep.Sandbox) -> None:
@@ -169,8 +170,8 @@ def _save(box: skep.Sandbox, name: str, cleanup: contextlib.ExitStack) -> None:
         raise
 
 
-def _command(words: list[str], args: argparse.Namespace, variables: dict[str, str]) -> int:
-    has_terminal = args.tty or all(map(os.isatty, (0, 1, 2)))
+def _command(words: list[str], args: Arguments, variables: dict[str, str]) -> int:
+    has_terminal = args.has("tty") or all(map(os.isatty, (0, 1, 2)))
     by_line = os.isatty(0) and not HAS_TERMIOS
     if has_terminal:
         variables = {**variables, "TERM": "dumb" if by_line else os.environ.get("TERM", "xterm")}
@@ -196,14 +197,14 @@ def _command(words: list[str], args: argparse.Namespace, variables: dict[str, st
             code = _follow(process, keyboard)
         if process.out_of_memory:
             console.warn(f"skep: the command ran out of memory ({process.out_of_memory}); raise resources.memory")
-        if args.save_as is not None and (code == 0 or "PS1" in variables):  # A shell exits with the code of its last command.
-            _save(box, args.save_as, cleanup)
+        if (save_as := args.text("save-as")) is not None and (code == 0 or "PS1" in variables):  # A shell exits with the code of its last command.
+            _save(box, save_as, cleanup)
     return code
 
 
-def run_exec(args: argparse.Namespace) -> int:
-    return _command(args.command, args, {})
+def run_exec(args: Arguments) -> int:
+    return _command(args.words[1:], args, {})
 
 
-def run_shell(args: argparse.Namespace) -> int:
+def run_shell(args: Arguments) -> int:
     return _command(["sh", "-c", _SHELL.format("" if HAS_TERMIOS else "--noediting")], args, {"PS1": "$SKEP_FUNCTION:$PWD$ "})

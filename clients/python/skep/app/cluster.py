@@ -21,9 +21,9 @@ NAMESPACE_VARIABLE = "SKEP_NAMESPACE"
 
 @functools.lru_cache(maxsize=None)
 def client() -> skep.Client:
-    from .._cli import api
+    from .._client import api
 
-    return api.client()
+    return api.logged_in_client()
 
 
 def caller() -> Any:
@@ -32,13 +32,13 @@ def caller() -> Any:
 
 
 def request(method: str, path: str, body: object = None) -> dict[str, Any]:
-    from .._cli import api
+    from .._client import api
 
     return api.request(client(), method, path, body=body)
 
 
 def query(what: str, **parameters: object) -> list[dict[str, Any]]:
-    from .._cli import api
+    from .._client import api
 
     return api.query(client(), what, parameters)
 

@@ -35,11 +35,11 @@ class enable_output:
 
 
 def _follow(name: str) -> None:
-    from .._cli import logs
+    from .._client.events import events
 
     client, last_id, breaks = cluster.client(), "", 0
     while breaks < _BREAKS_MAX:
-        for event in logs.events(client, client.function(name)._path + "/logs", {"follow": "true", "tail_bytes": 0}, last_id):
+        for event in events(client, client.function(name)._path + "/logs", {"follow": "true", "tail_bytes": 0}, last_id):
             fields, last_id, breaks = json.loads(event.get("data", "{}")), event.get("id", last_id), 0
             if event.get("event") == "line":
                 show(sys.stdout, fields["text"] + fields.get("end", "\n"))

@@ -1,0 +1,208 @@
+"""The commands that change a function, and wait until the change serves calls.
+
+The waits follow cli/deploy/start_wait.c. The change is committed when they begin, so only a
+revision that does not start is a failure.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterator
+
+from .. import _client as skep
+from . import actions, api, console, logs
+from .api import Row
+from .arguments import Arguments
+
+_WAIT_S = 60.0
+_POLL_S = 0.1
+_TELL_S = 30.0  # Some CI systems end a job that prints nothing.
+_REVISION_SHOWN = 12
+_LOG_LINES = 40
+
+
+class _Wait:
+    """Yields a function's record again and again, until the time is up or it is gone."""
+
+    def __init__(self, function: str, query: str = "function") -> None:
+        self.function = function
+        self.query = query
+        self.has_timed_out = False
+        self.extend()
+
+    def extend(self) -> None:
+        self._until = time.monotonic() + _WAIT_S
+
+    def __iter__(self) -> Iterator[Row]:
+        while time.monotonic() < self._until:
+            try:
+                rows = api.rows(self.query, name=self.function)
+            except (skep.Invalid, skep.Denied):
+                return
+            except skep.Error:  # such as an election
+                pass
+            else:
+                if not rows:
+                    return
+                yield rows[0]
+            time.sleep(_POLL_S)
+        self.has_timed_out = True
+
+    def tell(self, text: str) -> None:
+        console.tell(console.one_line(f"{self.function}: {text}"))
+
+
+def _tell_failed_start(wait: _Wait, revision: str, row: Row) -> None:
+    if instance := row.get("failed_instance"):
+        with contextlib.suppress(skep.Error):
+            if lines := logs.last_lines(instance, _LOG_LINES):
+                wait.tell(f"the log of instance {instance} ends with:")
+                console.warn("\n".join(f"  {line}" for line in lines))
+
+    if row["revision"] != revision:
+        then = f"back to revision {row['revision'][:_REVISION_SHOWN]}"
+    elif row.get("serving"):
+        then = f"revision {row['serving_revision'][:_REVISION_SHOWN]} still serves"
+    else:
+        then = "no revision is serving"
+    wait.tell(f"revision {revision[:_REVISION_SHOWN]} did not start: {row['failed_why']}; {then}")
+
+
+def _tell_end(wait: _Wait, revision: str, row: Row, has_evicted: bool) -> int:
+    """Says how the start of a revision has ended, and returns the exit code."""
+    shown, see_why = revision[:_REVISION_SHOWN], f"see skep why {wait.function}"
+    is_current = row["revision"] == revision
+    has_failed = row["start"] == "failed" if is_current else row.get("failed_revision") == revision
+    if has_failed:
+        _tell_failed_start(wait, revision, row)
+        return console.FAILED
+    if not is_current:
+        wait.tell(f"revision {row['revision'][:_REVISION_SHOWN]} has replaced {shown}")
+    elif has_evicted and (row["start"] == "waiting" or row.get("trial") == "skipped"):
+        why = row["start_why"] if row["start"] == "waiting" else row["trial_why"]
+        wait.tell(
+            f"revision {shown} did not start: an instance was evicted for it, but no node has "
+            f"capacity now: {why}; the revision stays current, {see_why}"
+        )
+        return console.FAILED
+    elif row["start"] == "waiting":
+        wait.tell(
+            f"it is committed; an instance starts when a node has capacity: {row['start_why']}"
+        )
+    elif row["rollout"] == "waiting":
+        wait.tell(
+            f"the rollout is not finished, so the previous revision may still answer; {see_why}"
+        )
+    return 0
+
+
+def _is_starting(row: Row) -> bool:
+    if row["start"] == "failed":
+        return row.get("trial") == "running"  # The leader may be about to roll back.
+    if row["start"] == "waiting":
+        return False
+    return bool(row["start"] == "starting" or row["rollout"] == "running")
+
+
+def _makes_progress(row: Row) -> bool:
+    """The leader bounds a fetch and a revision's first start, so the wait needs no limit then."""
+    is_first_start = row.get("trial") != "passed" and row.get("starting")
+    if row["start"] == "starting" and (is_first_start or row.get("start_evicted")):
+        return True
+    return bool(row.get("fetch_node"))
+
+
+def _await_revision(function: str) -> int:
+    wait = _Wait(function)
+    revision, has_evicted, told_at = "", False, time.monotonic()
+    for row in wait:
+        revision = revision or row["revision"]
+        has_evicted = (has_evicted or row.get("start_evicted", False)) and row["start"] != "ready"
+        if row["revision"] != revision or not _is_starting(row):
+            return _tell_end(wait, revision, row, has_evicted)
+        if _makes_progress(row):
+            wait.extend()
+        if time.monotonic() - told_at >= _TELL_S:
+            told_at = time.monotonic()
+            why = row["start_why"] or f"see skep logs {function}"
+            wait.tell(f"waiting for an instance to become ready; {why}")
+    if wait.has_timed_out:
+        wait.tell(f"it is committed, and its rollout is not finished yet; see skep why {function}")
+    return 0
+
+
+def _await_restart(function: str) -> int:
+    wait = _Wait(function)
+    for row in wait:
+        states = (row["restart"], row["start"])
+        if "failed" in states:
+            wait.tell(f"new instances do not start: {row['restart_why'] or row['failed_why']}")
+            return console.FAILED
+        if "waiting" in states:
+            wait.tell(
+                "the restart is committed; new instances start when a node has capacity: "
+                + row["start_why"]
+            )
+            return 0
+        if row["restart"] != "running" and row["start"] != "starting":
+            return 0
+    if wait.has_timed_out:
+        wait.tell(f"it is committed, and the restart is not finished yet; see skep why {function}")
+    return 0
+
+
+def _await_promotion(function: str) -> bool:
+    """Whether the promotion has ended. The wait goes on for as long as the release moves."""
+    wait = _Wait(function, "releases")
+    last: Row = {}
+    for row in wait:
+        if row["state"] != "promoting":
+            return True
+        if row.get("moved_ms") != last.get("moved_ms"):
+            wait.extend()
+        last = row
+    if wait.has_timed_out and last:
+        wait.tell(
+            f"canary revision {last['revision'][:_REVISION_SHOWN]} gets all new invocations, and "
+            f"becomes current after a wait for {last.get('waits_for')}"
+        )
+    return not wait.has_timed_out
+
+
+def _deployed_with(function: str) -> list[str]:
+    with contextlib.suppress(skep.Error):
+        names: str = api.rows("function", name=function)[0].get("deployed_with", "")
+        return names.replace(",", " ").split()
+    return []
+
+
+def rollback(args: Arguments) -> int:
+    actions.forward(args)
+    if args.has("no-wait"):
+        return 0
+    codes = [_await_revision(args.name)]
+    if args.has("application"):
+        codes += map(_await_revision, _deployed_with(args.name))
+    return max(codes)
+
+
+def promote(args: Arguments) -> int:
+    actions.forward(args)
+    if args.has("no-wait") or not _await_promotion(args.name):
+        return 0
+    return _await_revision(args.name)
+
+
+def restart(args: Arguments) -> int:
+    actions.forward(args)
+    if args.has("no-wait"):
+        return 0
+    return _await_restart(args.name)
+
+
+def delete(args: Arguments) -> int:
+    # For a mistyped name, the query's error names the function that may have been meant.
+    with contextlib.suppress(skep.Denied):
+        api.rows("history", name=args.name)
+    return actions.forward(args)
