@@ -1,5 +1,5 @@
 /* A file by which a server says that it is still starting, although its port may be open. Skep's
- * Python package uses it for a web_server (clients/python/skep/app/web_server.py).
+ * Python package uses it for a web_server (clients/python/skep/app/server_start.py).
  *
  * SKEP_START_FILE names the file. The server creates it before anything listens:
  *

@@ -107,9 +107,9 @@ def start(code: str) -> dict[str, Any]:
         return {}
     is_server = "SKEP_READY" in os.environ  # Only a server's runner has a test of readiness.
     if is_server:
-        from . import web_server
+        from . import server_start
 
-        web_server.begin()
+        server_start.begin()
     _enter(code)
     set_modal_variables()
     try:
@@ -132,5 +132,5 @@ def start(code: str) -> dict[str, Any]:
             raise failure
     served = handlers.Served(unit, INSTANCE["members"])
     if is_server:
-        web_server.serve(served)
+        server_start.serve(served)
     return {"handle": served.handler(), "after_restore": served.after_restore}
