@@ -66,6 +66,36 @@ static void instances_that_started_together_count_once(void **state)
     node_expect(&t->n, t->memory_fd, "");
 }
 
+static void on_order_done(void *data, struct status s, const char *message)
+{
+    (void)data;
+    (void)message;
+    assert_true(status_is_ok(s));
+}
+
+static void quarantine_order(struct fixture *t)
+{
+    const struct snapshot_order order = {.revision = t->all.start.revision, .action = "quarantine"};
+    snapshots_order(t->n.snapshots, &order, on_order_done, NULL);
+}
+
+static void the_leaders_order_blames_a_move_before_the_snapshot(void **state)
+{
+    struct fixture *t = *state;
+    const struct digest *revision = &t->all.start.revision;
+    snapshots_resumed(t->n.snapshots, revision, true);
+    quarantine_order(t);
+    node_expect(&t->n, t->memory_fd, "");
+    assert_non_null(strstr(snapshots_why_unmovable(t->n.snapshots, revision), "a move has failed"));
+    assert_false(snapshots_is_rejected(t->n.snapshots, revision));
+
+    snapshots_resumed(t->n.snapshots, revision, false);
+    quarantine_order(t);
+    node_expect(&t->n, -1, "failed their first invocations");
+    assert_true(snapshots_is_rejected(t->n.snapshots, revision));
+    assert_true(snapshots_inventory(t->n.snapshots, true)->snapshots[0].faulty);
+}
+
 static void a_rotation_ends_the_quarantine(void **state)
 {
     struct fixture *t = *state;
@@ -136,6 +166,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(only_failures_in_a_row_quarantine, setup, teardown),
         cmocka_unit_test_setup_teardown(instances_that_started_together_count_once, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(the_leaders_order_blames_a_move_before_the_snapshot, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_rotation_ends_the_quarantine, setup, teardown),
         cmocka_unit_test_setup_teardown(a_rotation_during_a_failing_trial_counts, setup, teardown),

@@ -1,4 +1,5 @@
 /* Memory snapshots whose restored instances fail their first invocations. */
+#include "scheduler/core/model/nodes.h"
 #include "tests/unit/scheduler/server_kit.h"
 
 #define QUARANTINE "snapshot_order 0 quarantine r2"
@@ -47,6 +48,7 @@ static void newest_end(enum status_code code)
 static void deploy(void)
 {
     newest = 0;
+    node_find(w->core, "n1")->reads = SNAPSHOT_QUARANTINE_VERSION;
     w->spec.snapshot = "memory";
     w->spec.scale_max = 1;
     serve(2, 1, 0);
