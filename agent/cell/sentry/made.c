@@ -324,6 +324,29 @@ uint32_t made_cpus(uint32_t cpu_millis)
     return wanted < host ? wanted : host;
 }
 
+uint32_t made_mask_bytes(void)
+{
+    uint64_t mask[MADE_MASK_WORDS];
+    const long bytes = syscall(SYS_sched_getaffinity, 0, sizeof mask, mask);
+    return bytes > 0 ? (uint32_t)bytes : 0;
+}
+
+/* The cell's processors are the first ones, whichever it runs on. */
+int made_mask(const struct made *cell, uint32_t buffer_bytes, uint64_t out[static MADE_MASK_WORDS])
+{
+    const uint32_t word_bytes = sizeof out[0];
+    const uint32_t own_bytes = (cell->cpus + BITS - 1) / BITS * word_bytes;
+    if (buffer_bytes < own_bytes || buffer_bytes % word_bytes != 0) {
+        return -EINVAL;
+    }
+    memset(out, 0, MADE_MASK_WORDS * sizeof out[0]);
+    for (uint32_t cpu = 0; cpu < cell->cpus; cpu++) {
+        out[cpu / BITS] |= UINT64_C(1) << (cpu % BITS);
+    }
+    const uint32_t bytes = cell->mask_bytes > own_bytes ? cell->mask_bytes : own_bytes;
+    return (int)(bytes < buffer_bytes ? bytes : buffer_bytes);
+}
+
 /* ---- System calls ---- */
 
 struct answer call_sysinfo(struct sentry *s, const struct call *c)
@@ -341,26 +364,20 @@ struct answer call_sysinfo(struct sentry *s, const struct call *c)
     return answer(guest_write(&c->guest, c->a[0], &info, sizeof info));
 }
 
-/* The cell's processors are the first ones, whichever it runs on. */
 struct answer call_sched_getaffinity(struct sentry *s, const struct call *c)
 {
     (void)s;
-    uint64_t set[CPU_SETSIZE / BITS] = {0};
-    const uint32_t cpus = c->guest.made->cpus;
-    const size_t size = (cpus + BITS - 1) / BITS * sizeof set[0];
-    const uint32_t room = (uint32_t)c->a[1];
+    uint64_t set[MADE_MASK_WORDS];
+    const int size = made_mask(c->guest.made, (uint32_t)c->a[1], set);
     const int process = (int)c->a[0];
     char path[32];
-    if (room < size || room % sizeof set[0] != 0) {
-        return answer(-EINVAL);
+    if (size < 0) {
+        return answer(size);
     }
     (void)snprintf(path, sizeof path, "/proc/%d", process);
     if (process < 0 || (process != 0 && syscall(SYS_faccessat2, AT_FDCWD, path, F_OK, 0) != 0)) {
         return answer(-ESRCH);
     }
-    for (uint32_t cpu = 0; cpu < cpus; cpu++) {
-        set[cpu / BITS] |= UINT64_C(1) << (cpu % BITS);
-    }
-    int error = guest_write(&c->guest, c->a[2], set, size);
+    int error = guest_write(&c->guest, c->a[2], set, (size_t)size);
     return answer(error < 0 ? error : (int64_t)size);
 }

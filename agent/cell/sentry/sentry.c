@@ -262,6 +262,7 @@ static void listener_await(struct sentry *s, struct bytes shared)
     s->made.proc_fd = s->proc_fd;
     s->made.memory_bytes = cell.memory_bytes;
     s->made.cpus = made_cpus(cell.cpu_millis);
+    s->made.mask_bytes = made_mask_bytes();
     step_check(SENTRY_STEP_SERVE, s->kind != SENTRY_RESTORED || memory_device_find(s));
     step_check(SENTRY_STEP_FILTER,
                filter_enter(filter_of_sentry(s->kind == SENTRY_RESTORED), s->own_mounts.count > 0));

@@ -47,6 +47,18 @@ static void a_cell_sees_the_processors_that_it_can_keep_busy(void **state)
     }
 }
 
+static void the_cpu_mask_is_as_long_as_the_kernel_s(void **state)
+{
+    (void)state;
+    static const struct made cell = {.cpus = 3, .mask_bytes = 24};
+    uint64_t mask[MADE_MASK_WORDS];
+    assert_int_equal(made_mask(&cell, 512, mask), 24);
+    assert_true(mask[0] == 7 && mask[1] == 0 && mask[2] == 0);
+    assert_int_equal(made_mask(&cell, 8, mask), 8);
+    assert_true(made_mask(&cell, 0, mask) == -EINVAL && made_mask(&cell, 12, mask) == -EINVAL);
+    assert_true(made_mask_bytes() * 8 >= made_cpus(UINT32_MAX));
+}
+
 static void facts_are_read_from_status(void **state)
 {
     (void)state;
@@ -199,6 +211,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(memory_is_read_from_both_kinds_of_groups),
         cmocka_unit_test(a_cell_sees_the_processors_that_it_can_keep_busy),
+        cmocka_unit_test(the_cpu_mask_is_as_long_as_the_kernel_s),
         cmocka_unit_test(facts_are_read_from_status),
         cmocka_unit_test(a_name_cannot_pose_as_a_fact),
         cmocka_unit_test(the_stack_is_read_from_its_call),
