@@ -90,6 +90,12 @@ def torch_weights(paths: list[str]) -> list[str]:
     return chosen
 
 
+def pipeline_weights(paths: list[str]) -> list[str]:
+    """Programs load a pipeline either in its default precision, or with variant="fp16"."""
+    halves = [path for path in paths if re.search(r"\.fp16[.-]", path)]
+    return torch_weights(paths) + torch_weights(halves)
+
+
 def onnx_weights(paths: list[str], is_pipeline: bool) -> list[str]:
     """Takes each graph, such as an encoder and a decoder, in its most precise version."""
     graphs = avoid(r"data(_\d+)?$", paths)
@@ -119,6 +125,8 @@ def default_weights(weights: list[str], is_pipeline: bool) -> list[str]:
         if paths := [path for path in weights if format_of(path) == name]:
             if name == "onnx":
                 return onnx_weights(paths, is_pipeline)
+            if name == "torch" and is_pipeline:
+                return pipeline_weights(paths)
             return torch_weights(paths) if name == "torch" else gguf_weights(paths) if name == "gguf" else paths
     return []
 

@@ -26,9 +26,12 @@ class Choice(unittest.TestCase):
                    "-consolidated.safetensors -original/consolidated.00.pth -original/params.json -checkpoint-500/model.safetensors -optimizer.pt")
         self.check("model.safetensors -model.fp32-1-of-1.safetensors -model.safetensors.index.fp32.json")
 
-    def test_a_pipeline_has_each_part_once(self) -> None:
+    def test_a_pipeline_has_each_part_in_its_default_precision_and_in_fp16(self) -> None:
         self.check("model_index.json -all.safetensors scheduler/scheduler_config.json unet/diffusion_pytorch_model.safetensors "
-                   "-unet/diffusion_pytorch_model.fp16.safetensors -unet/diffusion_pytorch_model.bin -vae_decoder/model.onnx")
+                   "unet/diffusion_pytorch_model.fp16.safetensors -unet/diffusion_pytorch_model.bin -unet/diffusion_pytorch_model.fp16.bin "
+                   "-vae_decoder/model.onnx")
+        self.check("model_index.json text/model.safetensors text/model.fp16-1-of-1.safetensors text/model.safetensors.index.fp16.json")
+        self.check("model_index.json -unet/model.safetensors unet/model.fp16.safetensors unet/config.json", "*.fp16.safetensors")
 
     def test_each_onnx_graph_has_one_precision(self) -> None:
         self.check("onnx/model.onnx onnx/model.onnx_data -onnx/model_fp16.onnx -onnx/model_fp16.onnx_data -onnx/model_q4f16.onnx -onnx/model_uint8.onnx "
