@@ -3,11 +3,14 @@
 #include "agent/cell/system_files.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/rootfs/accounts.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 enum { TEXT_BYTES_MAX = 64 << 10, WRITE_FLAGS = O_RDWR | O_CREAT | O_APPEND | O_NOFOLLOW };
 
@@ -48,20 +51,51 @@ static void append(int fd, const char *lines)
     (void)!file_write(fd, bytes_of(lines, strlen(lines)));
 }
 
-static int copy_mount(void)
+/* Mounts the copy that has the file's name in SYSTEM_FILES_SOURCES. */
+static int copy_mount(const char *path)
 {
-    AUTO_CLOSE int tree =
-        open_tree(AT_FDCWD, SYSTEM_FILES_SOURCES "/hosts", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    char copy[64];
+    (void)snprintf(copy, sizeof copy, SYSTEM_FILES_SOURCES "%s", strrchr(path, '/'));
+    AUTO_CLOSE int tree = open_tree(AT_FDCWD, copy, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
     struct stat st;
     if (tree < 0) {
         return errno;
     }
     (void)mkdir("/etc", 0755);
-    (void)mknod(HOSTS_FILE, S_IFREG | 0644, 0);
-    if (lstat(HOSTS_FILE, &st) != 0 || S_ISDIR(st.st_mode)) {
+    (void)mknod(path, S_IFREG | 0644, 0);
+    if (lstat(path, &st) != 0 || S_ISDIR(st.st_mode)) {
         return 0;
     }
-    return move_mount(tree, "", AT_FDCWD, HOSTS_FILE, MOVE_MOUNT_F_EMPTY_PATH) == 0 ? 0 : errno;
+    return move_mount(tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) == 0 ? 0 : errno;
+}
+
+/* A file that is too large for `text`, or that the cell cannot read, stays as it is. */
+static int account_add(int sources_fd, const char *path, const char *line)
+{
+    AUTO_CLOSE int original = regular_open(AT_FDCWD, path, O_RDONLY, 0);
+    if (original < 0 && access(path, F_OK) == 0) {
+        return 0;
+    }
+    const size_t size = text_read(original);
+    if (size == TEXT_BYTES_MAX || accounts_have_id(bytes_of(text, size), CELL_INSIDE_UID)) {
+        return 0;
+    }
+    AUTO_CLOSE int copy = regular_open(sources_fd, strrchr(path, '/') + 1, WRITE_FLAGS, 0);
+    if (copy < 0) {
+        return errno;
+    }
+    append(copy, text);
+    if (size > 0 && text[size - 1] != '\n') {
+        append(copy, "\n");
+    }
+    append(copy, line);
+    return copy_mount(path);
+}
+
+static int user_name_add(int sources_fd)
+{
+    const int error = account_add(sources_fd, "/etc/passwd", CELL_ETC_PASSWD);
+    return error != 0 ? error : account_add(sources_fd, "/etc/group", CELL_ETC_GROUP);
 }
 
 /* Replaces a link or a named pipe by an empty file. */
@@ -92,6 +126,12 @@ int hosts_file_open(struct hosts_file *h, const struct cell_spec *spec, int sour
     if (spec->build_step != 0 && !is_step_mount(spec)) {
         return 0;
     }
+    if (!writable_root && spec->root[0] != '\0') {
+        const int error = user_name_add(sources_fd);
+        if (error != 0) {
+            return error;
+        }
+    }
     AUTO_CLOSE int original = regular_open(AT_FDCWD, HOSTS_FILE, O_RDONLY, 0);
     const size_t size = text_read(original);
     if (writable_root) {
@@ -113,7 +153,7 @@ int hosts_file_open(struct hosts_file *h, const struct cell_spec *spec, int sour
     if (!text_names("localhost")) {
         append(h->fd, CELL_ETC_HOSTS);
     }
-    return writable_root ? 0 : copy_mount();
+    return writable_root ? 0 : copy_mount(HOSTS_FILE);
 }
 
 void hosts_file_finish(const struct hosts_file *h, const char *name)

@@ -3,6 +3,9 @@
  * programs can replace it and a snapshot keeps their changes, and /etc/hostname gets the name too.
  * A build step has both files as mounts, or else they stay as they are.
  *
+ * A read-only image also gets completed copies of /etc/passwd and /etc/group, if they do not name
+ * the cell's user. Libraries such as PyTorch ask for that name.
+ *
  * Thread: process 1, in the cell's root, while it has its capabilities. */
 #ifndef AGENT_CELL_HOSTS_FILE_H
 #define AGENT_CELL_HOSTS_FILE_H

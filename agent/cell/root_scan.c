@@ -119,14 +119,25 @@ static struct status add(struct scan *s, enum entry_kind kind, const char *path,
 
 static struct status scan_folder(struct scan *s, const char *source, const char *path);
 
-/* Whether the directory is a native cell's /etc, without a mount point for hosts_file.h. */
-static bool lacks_hosts(const struct scan *s, const char *source, const char *path)
+/* Whether the directory is an /etc without a mount point for one of the files that the sandbox
+ * completes (hosts_file.h). */
+static bool lacks_mount_point(const struct scan *s, const char *source, const char *path)
 {
-    char hosts[CELL_STRING_BYTES_MAX + 256];
-    struct stat st;
-    return s->spec->runsc[0] == '\0' && strcmp(path, "/etc") == 0 &&
-           (size_t)snprintf(hosts, sizeof hosts, "%s/hosts", source) < sizeof hosts &&
-           lstat(hosts, &st) != 0;
+    static const char *const names[] = {"passwd", "group", "hosts"};
+    if (strcmp(path, "/etc") != 0) {
+        return false;
+    }
+    const bool is_native = s->spec->runsc[0] == '\0';
+    const size_t count = is_native ? 3 : 2; /* Under gVisor, an image keeps its hosts. */
+    for (size_t i = 0; i < count; i++) {
+        char file[CELL_STRING_BYTES_MAX + 512];
+        struct stat st;
+        (void)snprintf(file, sizeof file, "%s/%s", source, names[i]);
+        if (lstat(file, &st) != 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* source outside becomes path inside. */
@@ -152,7 +163,7 @@ static struct status scan_name(struct scan *s, const char *source, const char *p
         return add(s, ENTRY_LINK, path, link, false);
     }
     if (S_ISDIR(st.st_mode) &&
-        (path_is_above_target(s->spec, path) || lacks_hosts(s, source, path))) {
+        (path_is_above_target(s->spec, path) || lacks_mount_point(s, source, path))) {
         TRY(add(s, ENTRY_MADE_DIR, path, NULL, false));
         return scan_folder(s, source, path);
     }

@@ -8,6 +8,8 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/json_buffer.h"
+#include "common/rootfs/accounts.h"
+#include "common/rootfs/root_open.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -357,6 +359,57 @@ static struct status etc_put(int root_fd, const struct cell_spec *spec, struct e
     return file_put(root_fd, "/etc/hosts", hosts, msg);
 }
 
+/* Whether a mount can cover the image's file, or take the place of a missing file. */
+static bool can_cover(int image_fd, const char *path)
+{
+    struct stat st;
+    AUTO_CLOSE int fd = root_open_path(image_fd, path, 0, RESOLVE_NO_SYMLINKS);
+    if (fd < 0) {
+        return errno == ENOENT;
+    }
+    return fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
+}
+
+/* An account file that cannot be read stays as it is. */
+static struct status account_put(int root_fd, int image_fd, const char *path, const char *line,
+                                 struct config *c, struct errmsg *msg)
+{
+    const char *copy = strrchr(path, '/') + 1;
+    struct buffer text = {0};
+    const bool needs_copy =
+        can_cover(image_fd, path) &&
+        status_is_ok(accounts_complete(image_fd, path, CELL_INSIDE_UID, line, &text, NULL)) &&
+        text.size > 0;
+    if (!needs_copy) {
+        buffer_close(&text);
+        return status_ok();
+    }
+    const bool written = file_write_path(AT_FDCWD, copy, O_CREAT | O_TRUNC | O_NOFOLLOW, 0644,
+                                         bytes_of(text.data, text.size));
+    buffer_close(&text);
+    char source[PATH_MAX];
+    if (!written || realpath(copy, source) == NULL) {
+        return point_fail(msg, path, errno);
+    }
+    bind_add(c, source, path);
+    return point_make(root_fd, path, ENTRY_FILE, NULL, msg);
+}
+
+/* Names the user in a read-only image, as agent/cell/hosts_file.h does. */
+static struct status user_name_put(int root_fd, const struct cell_spec *spec, struct config *c,
+                                   struct errmsg *msg)
+{
+    if (spec->root[0] == '\0' || spec->writable_root != 0) {
+        return status_ok();
+    }
+    AUTO_CLOSE int image_fd = open(spec->root, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (image_fd < 0) {
+        return point_fail(msg, spec->root, errno);
+    }
+    TRY(account_put(root_fd, image_fd, "/etc/passwd", CELL_ETC_PASSWD, c, msg));
+    return account_put(root_fd, image_fd, "/etc/group", CELL_ETC_GROUP, c, msg);
+}
+
 /* Of what is bound runsc looks at the machine's file at each use, so it sees a new version. */
 static struct status secrets_put(int root_fd, const struct cell_spec *spec, struct config *c,
                                  struct errmsg *msg)
@@ -384,6 +437,7 @@ static struct status all_put(int root_fd, const struct cell_spec *spec, struct c
     root_scan_close(&scan);
     TRY(s);
     TRY(etc_put(root_fd, spec, msg));
+    TRY(user_name_put(root_fd, spec, c, msg));
     TRY(secrets_put(root_fd, spec, c, msg));
     return mounts_put(root_fd, spec, c, msg);
 }

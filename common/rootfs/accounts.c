@@ -1,5 +1,6 @@
 #include "common/rootfs/accounts.h"
 
+#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/rootfs/root_path.h"
@@ -151,4 +152,27 @@ struct status accounts_find(int root, const char *user, struct account *out, str
     buffer_close(&passwd);
     buffer_close(&group);
     return s;
+}
+
+bool accounts_have_id(struct bytes file, uint32_t id)
+{
+    for (struct row row; row_take(&file, &row);) {
+        if (row.id == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct status accounts_complete(int root, const char *path, uint32_t id, const char *line,
+                                struct buffer *out, struct errmsg *msg)
+{
+    CHECK(out->size == 0);
+    TRY(accounts_read(root, path, out, msg));
+    if (accounts_have_id(bytes_of(out->data, out->size), id)) {
+        out->size = 0;
+        return status_ok();
+    }
+    const bool lacks_newline = out->size > 0 && out->data[out->size - 1] != '\n';
+    return buffer_printf(out, "%s%s", lacks_newline ? "\n" : "", line);
 }

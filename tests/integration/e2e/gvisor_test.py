@@ -9,6 +9,7 @@ import unittest
 
 import contract
 from cluster import DENIED, EXAMPLES, FAILED, USAGE, ClusterCase, cmdline, pid_alive, wait_for
+from image_test import root_files, write_files
 
 RUNSC = "/usr/bin/runsc"
 DEADLINE = 60
@@ -129,6 +130,14 @@ class Gvisor(ClusterCase):
         cluster.deploy_files("loud", {}, command='["/usr/bin/tr", "a-z", "A-Z"]', isolation="gvisor")
         self.addCleanup(cluster.skep, "function", "delete", "loud", "--yes", check=False)
         self.assertEqual(cluster.call("loud", "words"), b"WORDS")
+
+    def test_user_1000_has_a_name_in_an_image(self) -> None:
+        root = os.path.join(self.cluster.folder, "nameless")
+        write_files(root, root_files({"/etc/passwd": "root:x:0:0::/root:/bin/sh\n", "/etc/group": ""}))
+        self.cluster.skep("image", "import", "nameless", root)
+        self.cluster.deploy_files("named", {}, isolation="gvisor", image="nameless", command="[/bin/cat, /etc/passwd, /etc/group]")
+        self.addCleanup(self.cluster.skep, "function", "delete", "named", "--yes", check=False)
+        self.assertEqual(self.cluster.call("named").split(), [b"root:x:0:0::/root:/bin/sh", b"cell:x:1000:1000:cell:/tmp:/bin/sh", b"cell:x:1000:"])
 
     def test_the_memory_limit_is_named(self):
         self.deploy("hog")
