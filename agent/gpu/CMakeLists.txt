@@ -5,6 +5,7 @@ skep_library(agent_gpu
     cdi.c
     cdi_collect.c
     clean.c
+    cuda_compat.c
     devices.c
     gpu.c
     gpu_metrics.c

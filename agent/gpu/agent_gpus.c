@@ -1,6 +1,7 @@
 #include "agent/gpu/agent_gpus.h"
 
 #include "agent/gpu/clean.h"
+#include "agent/gpu/cuda_compat.h"
 #include "common/hash.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -355,6 +356,17 @@ static struct status edits_get(const struct agent_gpus *g, const struct text *gp
     return status;
 }
 
+/* The inventory has all of the start's devices. */
+static uint32_t compat_driver_of(const struct gpu_inventory *i, const struct start *s)
+{
+    for (size_t k = 0; k < s->gpus_count; k++) {
+        if (!cuda_compat_card_accepts(gpu_report_find(i, s->gpus[k].text)->model)) {
+            return 0;
+        }
+    }
+    return cuda_compat_branch(i->driver);
+}
+
 struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *s, bool host_root,
                                 struct gpu_edits *out, struct errmsg *msg)
 {
@@ -363,6 +375,9 @@ struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *
         return status_ok();
     }
     TRY(edits_get(g, s->gpus, s->gpus_count, host_root, out, msg));
+    if (out->edits.cuda_compat) {
+        out->compat_driver = compat_driver_of(gpu_inventory(g->gpu), s);
+    }
     LOG_INFO("GPUs assigned", LOG_STR("function", s->spec->name), LOG_UINT("gpus", s->gpus_count),
              LOG_UINT("nodes", out->edits.nodes_count), LOG_UINT("mounts", out->edits.mounts_count),
              LOG_UINT("hooks_not_run", out->edits.hooks),

@@ -227,11 +227,15 @@ static struct status link_take(struct decoder *d, const char *text, struct cdi_e
     return status_of(link->outside != NULL && link->inside != NULL ? STATUS_OK : STATUS_NOMEM);
 }
 
-/* The command is `nvidia-cdi-hook create-symlinks` or `nvidia-ctk hook create-symlinks`. */
+/* The command is `nvidia-cdi-hook NAME` or `nvidia-ctk hook NAME`. */
 static struct status hook_take(struct decoder *d, const json_t *args, struct cdi_edits *out)
 {
     static const char joined[] = "--link=";
     const size_t command = strcmp(argument_at(args, 1), "hook") == 0 ? 2 : 1;
+    if (strcmp(argument_at(args, command), "enable-cuda-compat") == 0) {
+        out->cuda_compat = true;
+        return status_ok();
+    }
     if (strcmp(argument_at(args, command), "create-symlinks") != 0) {
         out->hooks++;
         return status_ok();

@@ -3,7 +3,8 @@
  * nvidia-ctk writes them for GPUs.
  *
  * Of containerEdits we take deviceNodes, mounts and env. Hooks are programs to be run outside the
- * container, as root: none is run. The arguments of the hook create-symlinks are read as data.
+ * container, as root: none is run. The hooks create-symlinks and enable-cuda-compat are read as
+ * data.
  *
  * Thread: any, blocking; no shared state. */
 #ifndef AGENT_GPU_CDI_H
@@ -47,7 +48,8 @@ struct cdi_edits {
     size_t links_count;
     const char **env; /* KEY=VALUE */
     size_t env_count;
-    uint32_t hooks; /* other than create-symlinks */
+    bool cuda_compat; /* It has the hook enable-cuda-compat. */
+    uint32_t hooks;   /* other than those two */
 };
 
 struct cdi_device {

@@ -176,6 +176,7 @@ struct status cdi_edits_add(struct arena *a, struct cdi_edits *to, const struct 
     for (size_t i = 0; i < from->env_count; i++) {
         TRY(env_add(a, to, from->env[i], msg));
     }
+    to->cuda_compat = to->cuda_compat || from->cuda_compat;
     to->hooks += from->hooks;
     return status_ok();
 }

@@ -39,6 +39,8 @@ struct gpu_edits {
     bool libcuda;             /* INJECT_LIBRARIES has libcuda.so and libcuda.so.1. */
     bool libraries, programs; /* the folders above are there */
     uint32_t left_out;        /* mounts */
+    /* The driver's branch, if an image may use a newer libcuda (cuda_compat.h); otherwise 0. */
+    uint32_t compat_driver;
 };
 
 struct gpu_sources {

@@ -1,5 +1,6 @@
 #include "agent/gpu/inject_root.h"
 
+#include "agent/gpu/cuda_compat.h"
 #include "agent/gpu/inject_internal.h"
 #include "common/cleanup.h"
 #include "common/log.h"
@@ -135,6 +136,46 @@ static bool walk_all(struct walk *w, const struct cell_spec *spec, const char *p
         good = walk_step(w, spec);
     }
     return good;
+}
+
+/* ---- The image's own libcuda ---- */
+
+static uint32_t compat_branch_in(const char *directory)
+{
+    static const char prefix[] = "libcuda.so.";
+    struct stat st;
+    DIR *dir = lstat(directory, &st) == 0 && S_ISDIR(st.st_mode) ? opendir(directory) : NULL;
+    if (dir == NULL) {
+        return 0;
+    }
+    uint32_t branch = 0;
+    for (size_t seen = 0; branch == 0 && seen < INJECT_ROOT_ENTRIES_MAX; seen++) {
+        const struct dirent *e = readdir(dir);
+        if (e == NULL) {
+            break;
+        }
+        if (e->d_type != DT_CHR && strncmp(e->d_name, prefix, strlen(prefix)) == 0) {
+            branch = cuda_compat_branch(e->d_name + strlen(prefix));
+        }
+    }
+    (void)closedir(dir);
+    return branch;
+}
+
+uint32_t inject_root_compat_branch(const struct cell_spec *spec)
+{
+    struct walk w;
+    if (spec->root[0] == '\0' || !walk_all(&w, spec, CUDA_COMPAT_LIBRARIES "/libcuda.so.1")) {
+        return 0;
+    }
+    walk_up(&w);
+    char source[PATH_MAX];
+    uint32_t branch = 0;
+    size_t layer = 0;
+    while (branch == 0 && source_of(spec, w.done, &layer, source)) {
+        branch = compat_branch_in(source);
+    }
+    return branch;
 }
 
 /* ---- Mounts ---- */

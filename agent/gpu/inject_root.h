@@ -19,4 +19,7 @@ enum { INJECT_ROOT_ENTRIES_MAX = 1536 };
  * mounts, and its list has a capacity of CELL_MOUNTS_MAX. */
 void inject_root_add(struct cell_spec *spec, const struct cdi_path *files, size_t count);
 
+/* Returns the driver branch of the libcuda in the image's CUDA_COMPAT_LIBRARIES, or 0. */
+uint32_t inject_root_compat_branch(const struct cell_spec *spec);
+
 #endif

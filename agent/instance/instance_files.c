@@ -2,6 +2,7 @@
 #include "agent/instance/instance_files.h"
 
 #include "agent/cell/common/cell_client.h"
+#include "agent/gpu/cuda_compat.h"
 #include "agent/gpu/inject_root.h"
 #include "agent/instance/apt_settings.h"
 #include "agent/instance/image_settings.h"
@@ -27,6 +28,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 enum { CELL_STOP_MARGIN_MS = 1000, CELL_STOP_MS_LEAST = 5000 };
@@ -113,6 +115,32 @@ static struct status env_extend(struct spec_parts *p, const char *key, const cha
     return env_add(p, key, folder, msg);
 }
 
+/* Returns the value of a variable in the manifest, or NULL. */
+static const char *manifest_variable(const struct function_spec *f, const char *key)
+{
+    for (size_t i = 0; i < f->env_count; i++) {
+        if (strcmp(f->env[i].key, key) == 0) {
+            return f->env[i].value;
+        }
+    }
+    return NULL;
+}
+
+/* A manifest that lists the node's libraries itself has chosen their order. */
+static struct status cuda_compat_env_fill(struct spec_parts *p, const struct start *s,
+                                          const struct gpu_edits *gpu, struct errmsg *msg)
+{
+    const char *stated = manifest_variable(s->spec, "LD_LIBRARY_PATH");
+    if (gpu->compat_driver == 0 || (stated != NULL && strstr(stated, INJECT_LIBRARIES) != NULL)) {
+        return status_ok();
+    }
+    if (inject_root_compat_branch(&p->spec) <= gpu->compat_driver ||
+        !cuda_compat_image_accepts(s->image_env, s->image_env_count, gpu->compat_driver)) {
+        return status_ok();
+    }
+    return env_extend(p, "LD_LIBRARY_PATH", CUDA_COMPAT_LIBRARIES, true, msg);
+}
+
 /* What CDI files say comes last: the function's variables and ours are there already. */
 static struct status gpu_env_fill(struct spec_parts *p, const struct gpu_edits *gpu,
                                   struct errmsg *msg)
@@ -174,13 +202,38 @@ static bool wants_snapshot(const struct function_spec *f)
     return f->snapshot != NULL && strcmp(f->snapshot, "memory") == 0;
 }
 
+/* Whether the hub's client may add files to the packaged models, and so needs a writable cache. */
+static bool extends_models(const struct function_spec *f, const struct instance_place *place)
+{
+    static const char *const offline_words[] = {"1", "on", "yes", "true"}; /* as the client reads */
+    const char *offline = manifest_variable(f, "HF_HUB_OFFLINE");
+    if (offline == NULL || manifest_variable(f, "HF_HUB_CACHE") != NULL ||
+        !has_layer(place, LAYER_MODELS) || f->builder != BUILDER_NONE) {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof offline_words / sizeof offline_words[0]; i++) {
+        if (strcasecmp(offline, offline_words[i]) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static const char *hub_cache_of(const struct function_spec *f, const struct instance_place *place)
+{
+    if (!extends_models(f, place)) {
+        return LAYER_MODELS_FOLDER;
+    }
+    return f->disk_bytes > 0 ? SCRATCH_PATH "/huggingface-hub" : "/tmp/huggingface-hub";
+}
+
 /* Adds the image's variables, and those for model libraries. A function's models override its
  * image's cache. Without egress, the Hugging Face client would retry each missing file for many
  * seconds. The telemetry of onnxruntime keeps a database open, which prevents a snapshot. */
 static struct status image_and_hub_env_fill(struct spec_parts *p, const struct start *s,
                                             const struct instance_place *place, struct errmsg *msg)
 {
-    const struct pair cache = {.key = "HF_HUB_CACHE", .value = LAYER_MODELS_FOLDER};
+    const struct pair cache = {.key = "HF_HUB_CACHE", .value = hub_cache_of(s->spec, place)};
     const struct pair offline = {.key = "HF_HUB_OFFLINE", .value = "1"};
     const struct pair no_telemetry = {.key = "ORT_DISABLE_TELEMETRY", .value = "1"};
     if (has_layer(place, LAYER_MODELS)) {
@@ -198,6 +251,30 @@ static struct status image_and_hub_env_fill(struct spec_parts *p, const struct s
     return s->spec->egress_count == 0 && !env_has(p, "HF_ENDPOINT")
                ? env_add_missing(p, &offline, 1, msg)
                : status_ok();
+}
+
+/* Tells the compilers of GPU kernels where to keep them. */
+static struct status kernel_cache_env_fill(struct spec_parts *p, const struct function_spec *f,
+                                           struct errmsg *msg)
+{
+    static const struct pair directories[] = {
+        {.key = "CUDA_CACHE_PATH", .value = "cuda"},
+        {.key = "FLASHINFER_WORKSPACE_BASE", .value = "flashinfer"},
+        {.key = "TORCH_EXTENSIONS_DIR", .value = "torch_extensions"},
+        {.key = "TORCHINDUCTOR_CACHE_DIR", .value = "inductor"},
+        {.key = "TRITON_CACHE_DIR", .value = "triton"},
+        {.key = "VLLM_CACHE_ROOT", .value = "vllm"},
+    };
+    const char *cache = spec_kernel_cache(f);
+    if (cache == NULL) {
+        return status_ok();
+    }
+    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
+        char path[CELL_STRING_BYTES_MAX];
+        (void)snprintf(path, sizeof path, "%s/%s", cache, directories[i].value);
+        TRY(env_add_missing(p, &(struct pair){.key = directories[i].key, .value = path}, 1, msg));
+    }
+    return status_ok();
 }
 
 /* How the Python runner calls the handler. */
@@ -388,9 +465,14 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     TRY(is_step ? env_add_missing(p, of_step, sizeof of_step / sizeof of_step[0], msg)
                 : env_add_missing(p, ours, sizeof ours / sizeof ours[0], msg));
     TRY(image_and_hub_env_fill(p, s, place, msg));
+    TRY(kernel_cache_env_fill(p, f, msg));
     TRY(is_step ? status_ok()
                 : env_add_missing(p, defaults, sizeof defaults / sizeof defaults[0], msg));
-    return place->gpu != NULL ? gpu_env_fill(p, place->gpu, msg) : status_ok();
+    if (place->gpu == NULL) {
+        return status_ok();
+    }
+    TRY(cuda_compat_env_fill(p, s, place->gpu, msg));
+    return gpu_env_fill(p, place->gpu, msg);
 }
 
 static struct status text_fill(char *to, size_t size, const char *from, const char *what,
@@ -703,6 +785,26 @@ static const char *python_of(const struct function_spec *f, const struct instanc
     return strcmp(f->runtime, "python") != 0 ? NULL : host_python(own);
 }
 
+/* Has the program start behind agent/runners/command/hub_cache.h. The cell borrows `words`. */
+static struct status hub_cache_args_fill(struct cell_spec *spec, const char *cache,
+                                         char *words[static CELL_ARGS_MAX], struct errmsg *msg)
+{
+    const char *const head[] = {RUNNER_FILES_FOLDER "/skep-command-runner", RUNNER_HUB_CACHE_OPTION,
+                                cache};
+    const size_t count = sizeof head / sizeof head[0];
+    if (count + spec->args_count > CELL_ARGS_MAX) {
+        return status_fail(
+            msg, STATUS_LIMIT,
+            "command: %zu words too many for a writable hub cache; move them into a script",
+            count + spec->args_count - CELL_ARGS_MAX);
+    }
+    memcpy(words, head, sizeof head);
+    memcpy(words + count, spec->args, spec->args_count * sizeof *words);
+    spec->args = words;
+    spec->args_count += count;
+    return status_ok();
+}
+
 static struct status spec_write(struct spec_parts *p, const struct start *s,
                                 const struct instance_place *place, uint32_t uid, int *fd,
                                 struct errmsg *msg)
@@ -762,7 +864,14 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     p->spec.args_count = own != NULL ? alone_count : args.count;
     p->spec.restore = place->restore;
     p->spec.park = place->park;
-    struct status status = cell_spec_memory(&p->spec, fd, msg);
+    struct status status = status_ok();
+    char *with_cache[CELL_ARGS_MAX];
+    if (extends_models(s->spec, place) && !by_us) { /* A snapshot has the cache already. */
+        status = hub_cache_args_fill(&p->spec, hub_cache_of(s->spec, place), with_cache, msg);
+    }
+    if (status_is_ok(status)) {
+        status = cell_spec_memory(&p->spec, fd, msg);
+    }
     runner_args_close(&args);
     return status;
 }

@@ -113,7 +113,9 @@ const char *instance_remedy_find(const struct instance *i, struct bytes text)
 {
     const bool mixed = digest_is_zero(&i->meta.image) &&
                        memchr(i->meta.layer_kinds, LAYER_PYTHON, i->meta.layers_count) != NULL;
-    return remedy_find(text, (i->has_net ? 0U : REMEDY_NO_EGRESS) |
+    const bool is_read_only_image = !digest_is_zero(&i->meta.image) && !i->writable_root;
+    return remedy_find(text, (is_read_only_image ? REMEDY_READ_ONLY_IMAGE : 0U) |
+                                 (i->has_net ? 0U : REMEDY_NO_EGRESS) |
                                  (i->egress_fell_back ? REMEDY_EGRESS_FELL_BACK : 0U) |
                                  (mixed ? REMEDY_MIXED_PACKAGES : 0U) |
                                  (i->meta.tmp_exec || i->writable_root ? 0U : REMEDY_TMP_NOEXEC) |

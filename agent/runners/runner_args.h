@@ -26,6 +26,7 @@
 #define RUNNER_API_SOCKET "/tmp/.skep-api.sock"
 #define RUNNER_CALLS_VARIABLE "SKEP_CALLS" /* the names in `calls`, with commas */
 #define RUNNER_CALLS_OPTION "--calls"
+#define RUNNER_HUB_CACHE_OPTION "--hub-cache" /* agent/runners/command/hub_cache.h */
 /* Set for a runner whose parent is process 1 of the cell (agent/runners/http/call_proxy.h). */
 #define RUNNER_PROXIED_VARIABLE "SKEP_PROXIED"
 #define RUNNER_PYTHON "/usr/bin/python3"

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #define ISOLATE "to hide the node's Python packages, set packages.isolated: true"
+#define ONLINE "env: {HF_HUB_OFFLINE: 0}"
 #define SHM "/dev/shm holds half of the memory limit; raise resources.memory"
 #define OR_SHM "; for /dev/shm, raise resources.memory"
 
@@ -27,7 +28,7 @@ static const struct remedy {
                "fork: Resource temporarily unavailable"}},
     {.advice = "raise resources.processes", .context = "fork(", .signs = {"[Errno 11]"}},
     {.advice = "raise resources.processes", .context = "subprocess.", .signs = {"[Errno 11]"}},
-    {.advice = "list the model in packages.models",
+    {.advice = "list the model in packages.models, or download it with network.egress and " ONLINE,
      .signs = {"LocalEntryNotFoundError", "OfflineModeIsEnabled",
                "outgoing traffic has been disabled",
                "couldn't connect to 'https://huggingface.co'"}},
@@ -56,6 +57,9 @@ static const struct remedy {
      .signs = {"o space left on device", "ENOSPC"}},
     {.advice = "raise resources.tmp, or add resources.disk",
      .signs = {"[Errno 27] File too large", "database or disk is full"}},
+    {.advice = "to download into the hub's cache, set " ONLINE,
+     .context = "/opt/models/",
+     .signs = {"ead-only file system"}},
     {.advice = REMEDY_WRITABLE_ROOT,
      .facts = REMEDY_ROOT_FELL_BACK,
      .signs = {"ead-only file system", "ermission denied", "peration not permitted", "EACCES"}},
@@ -67,12 +71,25 @@ static const struct remedy {
      .facts = REMEDY_TMP_NOEXEC,
      .context = "/tmp/",
      .signs = {"ermission denied", "EACCES"}},
+    {.advice = "to load libraries from a volume, add exec: yes to it",
+     .facts = REMEDY_HAS_VOLUMES,
+     .signs = {"failed to map segment"}},
+    {.advice = "it runs as user 1000; to run as the image's user, set root: writable",
+     .facts = REMEDY_READ_ONLY_IMAGE,
+     .signs = {"Permission denied", ": permission denied", "EACCES", "uid not found"}},
+    {.advice = "write to /tmp, add resources.disk or volumes, or set root: writable",
+     .facts = REMEDY_READ_ONLY_IMAGE,
+     .signs = {"ead-only file system"}},
     {.advice = "write to /tmp, or add resources.disk or volumes",
      .signs = {"ead-only file system"}},
     {.advice = "set resources.terminal to yes", .signs = {"out of pty devices", "/dev/ptmx"}},
     {.advice = "request a GPU with resources.gpu",
      .facts = REMEDY_NO_GPU,
      .signs = {"Found no NVIDIA driver", "libcuda.so.1: cannot open"}},
+    {.advice = "upgrade the node's NVIDIA driver, or use a build for an older CUDA",
+     .signs = {"CUDA driver version is insufficient", "driver on your system is too old"}},
+    {.advice = "to use the node's libcuda, begin LD_LIBRARY_PATH in env with /run/skep-gpu/lib",
+     .signs = {"forward compatibility was attempted", "unsupported display driver / cuda driver"}},
     {.advice = "request a larger GPU with resources.gpu.memory", .signs = {"CUDA out of memory"}},
     {.advice = "raise resources.memory",
      .signs = {"MemoryError", "annot allocate memory", "can't allocate memory", "std::bad_alloc",

@@ -16,6 +16,7 @@ enum remedy_fact {
     REMEDY_MIXED_PACKAGES = 1 << 4,   /* It has its own Python packages on the node's root. */
     REMEDY_ROOT_FELL_BACK = 1 << 5,   /* Its node lacks the writable root that is its default. */
     REMEDY_EGRESS_FELL_BACK = 1 << 6, /* Its node lacks the egress that it has as an option. */
+    REMEDY_READ_ONLY_IMAGE = 1 << 7,  /* It runs an image as user 1000, on a read-only root. */
 };
 
 #define REMEDY_WRITABLE_ROOT                                                                       \

@@ -458,6 +458,13 @@ static void volumes_resolve(const struct loader *l, struct function_spec *spec)
         const struct yamlnode *entry = yamlnode_child(yamldoc_find(l->doc, "volumes"), v->path);
         const struct yamlnode *write = yamlnode_child(entry, "write");
         v->write = v->write || (volume_is_shared(v) && (write == NULL || write->empty));
+        /* GPU frameworks load the kernels that they have compiled. */
+        const struct yamlnode *exec = yamlnode_child(entry, "exec");
+        const bool may_hold_kernels =
+            spec->gpu_count > 0 && (volume_is_cache(v) || volume_is_shared(v));
+        if (may_hold_kernels && (exec == NULL || exec->empty)) {
+            v->exec = spec->tmp_exec;
+        }
     }
 }
 
@@ -566,11 +573,11 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));
     TRY(sandbox_resolve(l, spec));
-    volumes_resolve(l, spec);
     sections_resolve(l, spec);
     m->concurrency_implied[place] = server_resolve(l, spec);
     m->sizes_omitted[place] = sizes_omitted(l);
     gpu_resolve(l, spec);
+    volumes_resolve(l, spec);
     TRY(zones_resolve(l, spec));
     TRY(names_resolve(l, spec));
     return yamldoc_blame(l->doc, key, manifest_check(spec, MANIFEST_NEW, key, l->msg), l->msg);

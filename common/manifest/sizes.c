@@ -111,6 +111,22 @@ void spec_sizes_default(struct function_spec *spec, uint32_t omitted)
     spec->tmp_bytes = spec_tmp_bytes_on(spec, (struct node_size){0});
 }
 
+static const char *kernel_cache_find(const struct function_spec *spec)
+{
+    for (size_t i = 0; i < spec->volumes_count; i++) {
+        const struct volume_use *v = &spec->volumes[i];
+        if (v->exec && v->cache != NULL && strcmp(v->cache, "kernels") == 0) {
+            return v->path;
+        }
+    }
+    return NULL;
+}
+
+const char *spec_kernel_cache(const struct function_spec *spec)
+{
+    return omits(spec, SIZE_KERNEL_CACHE) ? kernel_cache_find(spec) : NULL;
+}
+
 void spec_sizes_follow_gpus(struct function_spec *spec)
 {
     if (spec->gpu_count == 0) {
@@ -122,6 +138,9 @@ void spec_sizes_follow_gpus(struct function_spec *spec)
     /* With [REQUEST, auto], the program sees that request. */
     if (omits(spec, SIZE_CPU) && spec->cpu_millis == MANIFEST_CPU_MILLIS_DEFAULT) {
         spec->sizes_omitted |= SIZE_CPU_BY_GPUS;
+    }
+    if (kernel_cache_find(spec) != NULL) {
+        spec->sizes_omitted |= SIZE_KERNEL_CACHE;
     }
 }
 

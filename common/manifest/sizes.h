@@ -25,7 +25,8 @@ enum size_key {
     SIZE_MEMORY_LIMIT = 1 << 9,    /* resources.memory is [REQUEST, auto]. */
     SIZE_MEMORY_BY_GPUS = 1 << 10, /* The memory limit is at least the GPUs' part of the node. */
     SIZE_CPU_BY_GPUS = 1 << 11,    /* The program sees at least that part of the node's CPUs. */
-    SIZE_ALL = (1 << 12) - 1,
+    SIZE_KERNEL_CACHE = 1 << 12,   /* Compilers use the cache of spec_kernel_cache. */
+    SIZE_ALL = (1 << 13) - 1,
 };
 
 enum { CPU_LIMIT_NONE = 1024000 }; /* as cpu_limit_millis: the instance has no CPU quota */
@@ -39,8 +40,9 @@ struct node_size {
 
 /* omitted: bits of enum size_key. */
 void spec_sizes_default(struct function_spec *spec, uint32_t omitted);
-/* Lets the omitted sizes of a function with GPUs follow its part of the node. Call it after
- * spec_sizes_default, for a cluster of SIZES_BY_GPUS_VERSION. */
+/* Lets the omitted sizes of a function with GPUs follow its part of the node, and lets its
+ * compilers use its kernel cache. Call it after spec_sizes_default, for a cluster of
+ * SIZES_BY_GPUS_VERSION. */
 void spec_sizes_follow_gpus(struct function_spec *spec);
 /* Makes request and limit equal, for the resources (SIZE_MEMORY, SIZE_CPU) of which the namespace
  * has a quota. A default limit becomes the request, and a stated limit stays. Returns those
@@ -48,6 +50,9 @@ void spec_sizes_follow_gpus(struct function_spec *spec);
 uint32_t spec_sizes_fix(struct function_spec *spec, uint32_t resources);
 /* Removes the defaults that an older agent may ignore. It then takes each request as the limit. */
 void spec_sizes_clear_optional(struct function_spec *spec);
+
+/* Returns the path of the volume that keeps the function's compiled GPU kernels, or NULL. */
+const char *spec_kernel_cache(const struct function_spec *spec);
 
 /* Whether an instance may use more memory than it requests, on some node. */
 bool spec_memory_may_grow(const struct function_spec *spec);

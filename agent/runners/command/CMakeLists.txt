@@ -7,6 +7,7 @@ skep_library(agent_runners_failure
 
 add_executable(skep-command-runner
   environment.c
+  hub_cache.c
   job.c
   main.c)
 target_link_libraries(skep-command-runner

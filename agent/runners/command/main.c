@@ -23,6 +23,7 @@
  * One thread and one ppoll, during which alone signals arrive. */
 #include "agent/runners/channel.h"
 #include "agent/runners/command/environment.h"
+#include "agent/runners/command/hub_cache.h"
 #include "agent/runners/command/job.h"
 #include "agent/runners/image_workdir.h"
 #include "agent/runners/runner_args.h"
@@ -478,6 +479,10 @@ static void runner_close(struct runner *r)
 
 int main(int argc, char **argv)
 {
+    if (argc > 3 && strcmp(argv[1], RUNNER_HUB_CACHE_OPTION) == 0) {
+        hub_cache_exec(argv[2], argv + 3);
+        return EXIT_USAGE;
+    }
     (void)image_workdir_enter();
     if (argc < 3 || strcmp(argv[1], "--") != 0) {
         channel_log("usage: skep-command-runner -- COMMAND...");

@@ -48,6 +48,7 @@ containerEdits:
     hooks:
         - args: [nvidia-cdi-hook, create-symlinks, --link, "libcuda.so.1::/usr/lib64/libcuda.so"]
         - args: [nvidia-cdi-hook, update-ldcache, --folder, /usr/lib64]
+        - args: [nvidia-cdi-hook, enable-cuda-compat, --host-driver-version=580.95.05]
     mounts:
         - {hostPath: HOST/libcuda, containerPath: /usr/lib64/libcuda.so.580.95.05, options: [ro, nosuid, nodev, bind]}
         - {hostPath: HOST/smi, containerPath: /usr/bin/nvidia-test-smi}
@@ -136,6 +137,18 @@ class Cdi(GpuCase):
         script = "set -- /run/skep-gpu/*/*; echo $#; set -- /usr/share/nvidia-test/*; echo $#"
         for image in ("large", "default"):
             self.assertEqual(self.output_of(script, image, {f"V{n}": "x" * 400 for n in range(64)}), ["200", "48"])
+
+    def test_an_image_gets_its_own_libcuda_if_that_is_newer_than_the_driver(self):
+        for name, version in ("newer", "590.44.01"), ("older", "570.124.06"):
+            root = f"{self.cluster.folder}/{name}"
+            write_files(root, {f"usr/local/cuda-13/compat/libcuda.so.{version}": ""})
+            os.symlink("/usr/local/cuda-13", f"{root}/usr/local/cuda")
+            self.import_image(root, name)
+        self.use_driver(f"{self.cluster.folder}/compat", [])
+        script = "echo $LD_LIBRARY_PATH"
+        self.assertEqual(self.output_of(script, "newer", {}), ["/usr/local/cuda/compat:/run/skep-gpu/lib"])
+        self.assertEqual(self.output_of(script, "older", {}), ["/run/skep-gpu/lib"])
+        self.assertNotIn("compat", self.output_of(script, "newer", {"LD_LIBRARY_PATH": "/run/skep-gpu/lib"})[0])
 
     def test_a_file_in_another_users_private_directory_is_skipped(self):
         host = f"{self.cluster.folder}/private"

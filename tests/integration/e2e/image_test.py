@@ -208,6 +208,19 @@ class Images(ImageCase):
     def programs(self, *programs: str) -> dict[str, Entry]:
         return {path: Entry(*file) for path, file in root_files({}, programs).items()}
 
+    def test_user_1000_has_a_name_and_errors_name_the_writable_root(self) -> None:
+        files = {**self.programs("/bin/sh", "/bin/cat"), "root": directory(0o700), "root/python": Entry("#!/bin/sh\n", 0o755)}
+        root, own = "root:x:0:0::/root:/bin/sh", "ubuntu:x:1000:1000::/home/ubuntu:/bin/sh\n"
+        cell, group = "cell:x:1000:1000:cell:/tmp:/bin/sh\n", "cell:x:1000:\n"
+        cases = [({}, cell + group), ({"etc/passwd": root}, f"{root}\n{cell}{group}"), ({"etc/passwd": own, "etc/group": "own:x:1000:"}, own + "own:x:1000:")]
+        for number, (accounts, expected) in enumerate(cases):
+            self.take("accounts", write_image(f"{self.work}/{number}", None, {**files, **accounts}))
+            self.cluster.deploy_files("accounts", {}, image="accounts", command="[cat, /etc/passwd, /etc/group]")
+            self.assertEqual(self.cluster.call("accounts").decode(), expected)
+        self.cluster.deploy_files("accounts", {}, image="accounts", command="[/root/python]")
+        self.fails(FAILED, "call", "accounts", says="set root: writable")
+        self.delete("accounts")
+
     def test_an_entry_point_runs_with_the_settings_of_its_image(self) -> None:
         files = {**self.programs("/bin/sh", "/usr/bin/perl"), "app/server.pl": Entry(SERVER, 0o400, 1001), "home/app": directory(0o700, 1001),
                  "etc/passwd": symlink("/lib/accounts"), "lib/accounts": "app:x:1001:100::/home/app:/bin/sh\n", "etc/group": "video:x:44:app\n"}

@@ -9,7 +9,7 @@ import tempfile
 import unittest
 
 from builders import BUILD_SECONDS, BuilderCase
-from cluster import FAILED, USAGE, run
+from cluster import FAILED, USAGE, run, wait_for
 from host_python import NO_TELEMETRY
 from mirrors import PUBLIC
 from mock_hub import TOKEN, MockHub, Weights
@@ -24,6 +24,19 @@ def digests(name):
     home = pathlib.Path(os.environ["HF_HUB_CACHE"], "models--" + name.replace("/", "--"))
     snapshot = home / "snapshots" / (home / "refs/main").read_text()
     return {str(path.relative_to(snapshot)): output("sha256sum", path).split()[0] for path in snapshot.rglob("*.safetensors")}
+"""
+# What the hub's client writes for a data set, and for a further file of a model.
+DOWNLOADS = """
+restores = []
+def after_restore():
+    restores.append(1)
+def download():
+    cache = pathlib.Path(os.environ["HF_HUB_CACHE"])
+    (cache / "datasets--team--chats").mkdir()
+    ref = cache / "models--team--base/refs/main"
+    ref.write_text(ref.read_text())
+    (cache / "models--team--base/snapshots" / ref.read_text() / "extra.json").write_text("{}")
+    return str(cache)
 """
 MIB = 1 << 20
 SMALL_LAYERS = f"--build-env=SKEPTEST_LAYER_BYTES={2 * MIB}"
@@ -90,6 +103,22 @@ class Local(ProjectCase):
         self.assertEqual(sorted(path.name for path in folder.glob("*.lock")), ["b.models.lock", "models.lock"])
         self.assertEqual(self.hub.downloads.count("both/one/model.onnx"), 1)
         self.assertEqual([self.value(name, "os.path.exists('/opt/models/models--both--two')") for name in "ab"], [False, True])
+
+    def test_without_offline_mode_the_cache_is_writable_and_has_the_models(self) -> None:
+        self.hub.commit("team/base", {"model.safetensors": "weights"})
+        folder = pathlib.Path(self.project("tune", "{models: [team/base]}", imports=READS + DOWNLOADS))
+        self.deploy(folder, self.mock)
+        self.fails(FAILED, "call", "tune", "--data", '"download()"', says="HF_HUB_OFFLINE: 0")
+        manifest = (folder / "skep.yaml").read_text() + "env: {HF_HUB_OFFLINE: 0}\nscaling: {idle: 1s}\n"
+        for more, cache in ("snapshot: memory", "/tmp/huggingface-hub"), ("resources: {disk: 64Mi}", "/scratch/huggingface-hub"):
+            (folder / "skep.yaml").write_text(manifest + more)
+            self.deploy(folder, self.mock)
+            if "snapshot" in more:
+                self.value("tune", "1")
+                wait_for(lambda: any(row.get("stored_bytes") for row in self.cluster.rows("snapshot", "list")), "the snapshot is stored")
+                wait_for(lambda: not self.cluster.ps("tune"), "the cold instance has ended")
+                self.assertEqual(self.value("tune", "len(restores)"), 1)
+            self.assertEqual(self.value("tune", "download(), files('team/base')"), [cache, {"model.safetensors": "weights", "extra.json": "{}"}])
 
     def shards_downloaded(self):
         """Since the last call."""

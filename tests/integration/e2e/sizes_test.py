@@ -19,9 +19,9 @@ def take(mib):
     return len(kept)
 def size(path):
     return shutil.disk_usage(path).total >> 20
-def load():
+def load(directory='/tmp'):
     library = next(line.split()[-1] for line in open("/proc/self/maps") if "/libc." in line)
-    return ctypes.CDLL(shutil.copyfile(library, "/tmp/copy.so")).abs(-1)
+    return ctypes.CDLL(shutil.copyfile(library, f"{directory}/copy.so")).abs(-1)
 def handle(expression):
     return eval(expression)
 """
@@ -145,3 +145,10 @@ class GpuSizes(SizedNode):
         self.cluster.skep("setting", "set", "namespace.team.cpu", "4")
         self.deploy("team/f", resources="{gpu: {count: 4}}")
         self.assertEqual(self.value("team/f", self.SIZES), [4096, 2048, 2048, 1])
+
+    def test_kernels_are_kept_in_a_cache_and_load_from_there(self) -> None:
+        self.deploy("kernels", resources="{gpu: {count: 1}}", env="{VLLM_CACHE_ROOT: /own}",
+                    volumes="{/cache: {cache: kernels, size: 64Mi}, /data: {cache: data, size: 64Mi, exec: no}}")
+        found = self.value("kernels", "[load('/cache'), os.environ['TRITON_CACHE_DIR'], os.environ['VLLM_CACHE_ROOT']]")
+        self.assertEqual(found, [1, "/cache/triton", "/own"])
+        self.error("kernels", "load('/data')", "add exec: yes")

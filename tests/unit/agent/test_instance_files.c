@@ -187,7 +187,8 @@ static void layers_of_a_kind_form_a_stack(void **state)
     assert_int_equal(cell.layers_count, 2);
     assert_string_equal(cell.layers[0].target, "/app");
     assert_string_equal(cell.layers[1].source, "/a");
-    assert_true(has_env(&cell, "HF_HUB_CACHE=/opt/models"));
+    assert_true(has_env(&cell, "HF_HUB_CACHE=/tmp/huggingface-hub"));
+    assert_string_equal(cell.args[2], "/tmp/huggingface-hub");
     assert_false(has_env(&cell, "HF_HUB_OFFLINE=1"));
     cell_spec_close(&cell);
 }

@@ -1,4 +1,5 @@
 /* How CDI files are compared with the driver, and how their files fit into a cell's root. */
+#include "agent/gpu/cuda_compat.h"
 #include "agent/gpu/inject.h"
 #include "agent/gpu/inject_root.h"
 #include "proto/message.h"
@@ -301,6 +302,43 @@ static void a_file_is_skipped_beyond_the_limit_of_entries(void **state)
     assert_string_equal(target_of("/etc/vulkan/a"), "");
 }
 
+static void the_compat_libcuda_is_found_behind_links_and_in_layers(void **state)
+{
+    (void)state;
+    static struct cell_mount layer;
+    static const char *const directories[] = {
+        "usr", "usr/local", "opt", "opt/compat", "layer", "layer/opt", "layer/opt/compat"};
+    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
+        folder_put(&folder, directories[i]);
+    }
+    link_put(&folder, "usr/local/cuda", "/opt");
+    text_put(&folder, "opt/compat/libcuda.so.1", "");
+    assert_int_equal(inject_root_compat_branch(&cell), 0);
+    text_put(&folder, "opt/compat/libcuda.so.570.124.06", "");
+    assert_int_equal(inject_root_compat_branch(&cell), 570);
+    text_put(&folder, "layer/opt/compat/libcuda.so.580.95.05", "");
+    (void)snprintf(layer.source, sizeof layer.source, "%.1000s/layer", folder.path);
+    cell.root_layers = &layer;
+    cell.root_layers_count = 1;
+    assert_int_equal(inject_root_compat_branch(&cell), 580);
+}
+
+static void forward_compatibility_needs_the_hook_a_card_and_a_branch(void **state)
+{
+    (void)state;
+    common_put("");
+    expect(NULL);
+    assert_false(edits.edits.cuda_compat);
+    common_put(" hooks: [{args: [nvidia-ctk, hook, enable-cuda-compat]}]");
+    expect(NULL);
+    assert_true(edits.edits.cuda_compat);
+    assert_true(cuda_compat_card_accepts("NVIDIA A100-SXM4-80GB"));
+    assert_false(cuda_compat_card_accepts("NVIDIA GeForce RTX 4090"));
+    const struct text env = {"NVIDIA_REQUIRE_CUDA=cuda>=13.0 brand=tesla,driver>=535,driver<536"};
+    assert_true(cuda_compat_image_accepts(&env, 1, 535) && cuda_compat_image_accepts(NULL, 0, 545));
+    assert_false(cuda_compat_image_accepts(&env, 1, 545));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -317,6 +355,8 @@ int main(void)
         TEST(a_file_for_56_mig_instances_loads),
         TEST(links_in_an_image_are_resolved_within_it),
         TEST(links_are_found_in_every_layer),
+        TEST(the_compat_libcuda_is_found_behind_links_and_in_layers),
+        TEST(forward_compatibility_needs_the_hook_a_card_and_a_branch),
         TEST(a_file_is_skipped_beyond_the_limit_of_entries),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
