@@ -42,6 +42,7 @@ enum { RESTORE_STATE_FD = 4, RESTORE_MEMORY_FD = 5 };
 struct restore_tree {
     uint32_t last;     /* the highest number that was given to a thread or process */
     uint32_t arrivals; /* of processes at restore_meet */
+    uint32_t complete; /* processes whose threads are all restored */
     uint32_t failed;   /* a process could not be made */
 };
 
@@ -129,6 +130,8 @@ void restore_lead(const struct restore *r);
 /* Makes the threads and children of this process when it is their turn. Returns when the whole tree
  * is there. */
 void restore_tree(struct restore *r);
+/* Says that all threads of this process are restored, and waits until that is so in all others. */
+void restore_await_processes(const struct restore *r);
 /* Thread `index` of this process: waits until all of its threads are restored. */
 long restore_start_thread(const struct restore *r, uint32_t index);
 /* Uses up the process numbers from..to-1. */

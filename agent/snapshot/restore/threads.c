@@ -136,11 +136,15 @@ __attribute__((noreturn)) static void leave(const struct ucontext *frame)
     __builtin_unreachable();
 }
 
-/* No thread continues the program before all are restored. The CUDA driver, for example, looks for
- * its thread by name as soon as the process runs. */
+/* No thread continues the program before all are restored, in all processes. The CUDA driver, for
+ * example, looks for its thread in each process by name as soon as process 1 runs. */
 static void await_others(const struct restore *r)
 {
     uint32_t pending = __atomic_sub_fetch(&threads_pending, 1, __ATOMIC_ACQ_REL);
+    if (pending == 1 && !restore_is_alone(r)) {
+        restore_await_processes(r);
+        pending = __atomic_sub_fetch(&threads_pending, 1, __ATOMIC_ACQ_REL);
+    }
     if (pending == 0 && restore_count(r, SNAPSHOT_THREADS) > 1) {
         (void)sys3(__NR_futex, address_of(&threads_pending), FUTEX_WAKE_PRIVATE, INT32_MAX);
     }
@@ -301,6 +305,7 @@ void restore_threads(struct restore *r)
         start_threads(r);
         restore_lead(r);
     } else {
+        threads_pending++; /* for the other processes */
         restore_tree(r);
     }
     if (r->header->common_fd != 0) {

@@ -5,7 +5,8 @@
  *     process 1 has its memory and descriptors
  *         -> makes its threads, and forks its children, each in its turn
  *         -> a child becomes what it was, and does the same with its own
- *     all have arrived -> groups are led again -> all are in their groups -> all go on */
+ *     all have arrived -> groups are led again -> all are in their groups
+ *     all threads of all processes are restored -> all go on */
 #include "agent/snapshot/restore/restore.h"
 #include "agent/snapshot/restore/sys.h"
 
@@ -29,6 +30,7 @@ void restore_give_up(struct restore_tree *t)
     __atomic_store_n(&t->failed, 1, __ATOMIC_RELEASE);
     (void)sys3(__NR_futex, address_of(&t->last), FUTEX_WAKE, INT32_MAX);
     (void)sys3(__NR_futex, address_of(&t->arrivals), FUTEX_WAKE, INT32_MAX);
+    (void)sys3(__NR_futex, address_of(&t->complete), FUTEX_WAKE, INT32_MAX);
 }
 
 /* Until the counter has reached `wanted`. */
@@ -59,20 +61,26 @@ static const struct snapshot_header *next_part(const struct snapshot_header *h)
     return (const void *)((const char *)h + h->part_bytes);
 }
 
-/* For the n-th time. */
-static uint32_t arrive(const struct restore *r, uint32_t n)
+/* Counts this process, and wakes those who wait if the counter has reached `wanted`. */
+static void arrive(uint32_t *counter, uint32_t wanted)
 {
-    uint32_t wanted = r->first->processes * n;
-    if (__atomic_add_fetch(&r->tree->arrivals, 1, __ATOMIC_ACQ_REL) == wanted) {
-        (void)sys3(__NR_futex, address_of(&r->tree->arrivals), FUTEX_WAKE, INT32_MAX);
+    if (__atomic_add_fetch(counter, 1, __ATOMIC_ACQ_REL) == wanted) {
+        (void)sys3(__NR_futex, address_of(counter), FUTEX_WAKE, INT32_MAX);
     }
-    return wanted;
 }
 
 /* Returns when all processes have come here for the n-th time. */
 static void meet(const struct restore *r, uint32_t n)
 {
-    await(r->tree, &r->tree->arrivals, arrive(r, n));
+    const uint32_t wanted = r->first->processes * n;
+    arrive(&r->tree->arrivals, wanted);
+    await(r->tree, &r->tree->arrivals, wanted);
+}
+
+void restore_await_processes(const struct restore *r)
+{
+    arrive(&r->tree->complete, r->first->processes);
+    await(r->tree, &r->tree->complete, r->first->processes);
 }
 
 /* ---- Groups ---- */
@@ -115,7 +123,8 @@ __attribute__((noreturn)) static void end_again(const struct restore *r)
     const uint64_t none = 0;
     restore_drop_capability(); /* It has its parent's signal handlers, and unblocks signals. */
     find_groups(r);
-    (void)arrive(r, 4);
+    arrive(&r->tree->arrivals, r->first->processes * 4);
+    arrive(&r->tree->complete, r->first->processes);
     if (signal != 0) {
         if (signal != SIGKILL) {
             set_plain_action(signal, 0);
