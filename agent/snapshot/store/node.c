@@ -20,7 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { SHORT_HEX = 12, PATH_BYTES = 4096, MODULES_MAX = 64, MODULE_PATH_BYTES = 64 + NAME_MAX };
+enum { SHORT_HEX = 12, PATH_BYTES = 4096, MODULES_MAX = 128, MODULE_PATH_BYTES = 64 + NAME_MAX };
 
 static void digest_short(const struct digest *digest, char out[SHORT_HEX + 1])
 {
@@ -58,37 +58,54 @@ static struct status files_sum(const char *folder, const char *const *names,
     return s;
 }
 
-#define MODULES "clients/skep/_runner"
-
 static int is_module(const struct dirent *entry)
 {
     const char *end = strrchr(entry->d_name, '.');
     return end != NULL && strcmp(end, ".py") == 0;
 }
 
-/* The same for the files that the Python runner reads at its start. */
-static struct status python_sum(const char *runners, char out[SHORT_HEX + 1], struct errmsg *msg)
+/* Paths below the runners' directory. */
+struct modules {
+    char paths[MODULES_MAX][MODULE_PATH_BYTES];
+    int count;
+};
+
+static struct status modules_add(struct modules *modules, const char *runners,
+                                 const char *directory, struct errmsg *msg)
 {
     char path[PATH_BYTES];
-    char modules[MODULES_MAX][MODULE_PATH_BYTES];
-    const char *names[MODULES_MAX + 3] = {"skep_runner.py", "clients/skep/__init__.py"};
     struct dirent **entries;
-    (void)snprintf(path, sizeof path, "%s/" MODULES, runners);
+    (void)snprintf(path, sizeof path, "%s/%s", runners, directory);
     const int count = scandir(path, &entries, is_module, alphasort);
     if (count < 0) {
         return file_error(msg, "read", path);
     }
+    const bool fits = count <= MODULES_MAX - modules->count;
     for (int i = 0; i < count; i++) {
-        if (i < MODULES_MAX) {
-            (void)snprintf(modules[i], sizeof modules[i], MODULES "/%s", entries[i]->d_name);
-            names[i + 2] = modules[i];
+        if (fits) {
+            (void)snprintf(modules->paths[modules->count++], MODULE_PATH_BYTES, "%s/%s", directory,
+                           entries[i]->d_name);
         }
         free(entries[i]);
     }
     free(entries);
-    return count <= MODULES_MAX
-               ? files_sum(runners, names, out, msg)
-               : status_fail(msg, STATUS_LIMIT, MODULES ": more than %d modules", MODULES_MAX);
+    if (!fits) {
+        return status_fail(msg, STATUS_LIMIT, "%s: more than %d modules", directory, MODULES_MAX);
+    }
+    return status_ok();
+}
+
+/* As files_sum, for the files that the Python runner reads at its start. */
+static struct status python_sum(const char *runners, char out[SHORT_HEX + 1], struct errmsg *msg)
+{
+    struct modules modules = {.count = 0};
+    const char *names[MODULES_MAX + 3] = {"skep_runner.py", "clients/skep/__init__.py"};
+    TRY(modules_add(&modules, runners, "clients/skep/_runner", msg));
+    TRY(modules_add(&modules, runners, "clients/skep/_caller", msg));
+    for (int i = 0; i < modules.count; i++) {
+        names[i + 2] = modules.paths[i];
+    }
+    return files_sum(runners, names, out, msg);
 }
 
 struct status snapshot_node_look(const char *runners, const char *root, struct snapshot_key *key,

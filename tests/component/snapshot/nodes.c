@@ -29,6 +29,7 @@ void nodes_open(struct nodes *n)
     text_put(&n->folder, "runners/skep_runner.py", "a runner");
     folder_put(&n->folder, "runners/clients");
     folder_put(&n->folder, "runners/clients/skep");
+    folder_put(&n->folder, "runners/clients/skep/_caller");
     folder_put(&n->folder, "runners/clients/skep/_runner");
     text_put(&n->folder, "runners/clients/skep/__init__.py", "its package");
     text_put(&n->folder, "runners/clients/skep/_runner/base.py", "a module");

@@ -52,6 +52,7 @@ static void only_other_programs_make_another_key(void **state)
     text_put(&f, "runners/skep_runner.py", "a runner");
     folder_put(&f, "runners/clients");
     folder_put(&f, "runners/clients/skep");
+    folder_put(&f, "runners/clients/skep/_caller");
     folder_put(&f, "runners/clients/skep/_runner");
     text_put(&f, "runners/clients/skep/__init__.py", "its package");
     text_put(&f, "runners/clients/skep/_runner/base.py", "a module");
@@ -75,6 +76,9 @@ static void only_other_programs_make_another_key(void **state)
     assert_false(snapshot_key_differs(&one, &newer, &msg));
     text_put(&f, "runners/clients/skep/_runner/more.py", "another module");
     newer = key_at(&f, "newer", &image);
+    assert_true(snapshot_key_differs(&one, &newer, &msg));
+    text_put(&f, "runners/clients/skep/_caller/map.py", "a module that the client shares");
+    one = key_at(&f, "newer", &image);
     assert_true(snapshot_key_differs(&one, &newer, &msg));
     folder_close(&f);
 }
