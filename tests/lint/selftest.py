@@ -20,6 +20,7 @@ import folders  # noqa: E402
 import layers  # noqa: E402
 import mkdocs_hooks  # noqa: E402
 import packages  # noqa: E402
+import python_package  # noqa: E402
 import rules  # noqa: E402
 import texts  # noqa: E402
 import words  # noqa: E402
@@ -35,6 +36,30 @@ def findings(path, text):
     else:
         rules.check_python(path, text, found)
     return sorted({rule for rule, _ in found.by_key})
+
+
+class PythonPackage(unittest.TestCase):
+    def test_an_import_goes_only_downward(self):
+        for path, text, is_upward in (
+            ("skep/app/a.py", "from .._client import api\nimport skep\nfrom .. import exception", False),
+            ("skep/app/a.py", "def f():\n    from .._cli import api", True),
+            ("skep/app/a.py", "from .. import _cli", True),
+            ("skep/app/a.py", "importlib.import_module('skep._cli.main')", True),
+            ("skep/_runner/a.py", "from .._client.api import query", True),
+            ("skep/_caller/a.py", "import skep", True),
+            ("skep/_caller/a.py", "if TYPE_CHECKING:\n    from ..app import App", False),
+            ("skep/_caller/a.py", "if TYPE_CHECKING:\n    pass\nelse:\n    from ..app import App", True),
+            ("skep/_caller/a.py", "# lint: allow upward-import: a reason\nfrom skep.app import App", False),
+            ("skep/_caller/a.py", "# lint: allow upward-import:\nfrom skep.app import App", True),
+            ("skep/__main__.py", "from ._cli.main import main", False),
+        ):
+            self.assertEqual(bool(list(python_package.upward_imports(path, text))), is_upward, text)
+
+    def test_only_a_listed_file_may_be_unformatted(self):
+        faults = list(python_package.format_faults({"old.py", "new.py"}, {"old.py", "rewritten.py"}))
+        self.assertEqual(len(faults), 2)
+        self.assertIn("new.py: format", faults[0])
+        self.assertIn("rewritten.py is formatted", faults[1])
 
 
 class Folders(unittest.TestCase):

@@ -74,6 +74,7 @@ def encode(payload: object) -> bytes:
 
 def encode_arrays(payload: object) -> bytes:
     """The message of a call with `arrays=True`."""
+    # lint: allow upward-import: the codec of values needs nothing else of app/.
     from skep.app import value_plain
 
     return value_plain.dumps(payload, _convert, "payload")
@@ -119,6 +120,7 @@ def decode(data: bytes, output: Output, invocation: str | None) -> Any:
 
 def decode_arrays(data: bytes, output: Output, invocation: str | None) -> Any:
     """As `decode`, for a call with `arrays=True`."""
+    # lint: allow upward-import: the codec of values needs nothing else of app/.
     from skep.app import value_plain
 
     if value_plain.is_message(data):

@@ -31,7 +31,7 @@ def caller() -> str:
     frame = sys._getframe()
     while frame.f_back is not None:
         package = frame.f_globals.get("__name__", "").partition(".")[0]
-        if package not in ("skep", "importlib"):
+        if package not in ("skep", "skep_runner", "importlib"):
             break
         frame = frame.f_back
     return f"{os.path.basename(frame.f_code.co_filename)}:{frame.f_lineno}"

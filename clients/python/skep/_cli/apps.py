@@ -16,6 +16,7 @@ from types import ModuleType
 from typing import Any
 
 from .. import _client as skep
+from .._caller.console import printable
 from ..app import application, cluster, deploy_tool, output, place, session
 from ..app.classes import Cls
 from ..app.function import Function
@@ -98,7 +99,7 @@ def _prepared(chosen: Any, title: str, words: list[str]) -> tuple[Any, list[str]
         function = getattr(Cls(unit)(**parameters), member) if member else Function(unit)
         for result in function.remote_gen(*args, **kwargs) if unit.yields(raw) else [function.remote(*args, **kwargs)]:
             if result is not None:
-                print(skep._printable(str(result), sys.stdout))
+                print(printable(str(result), sys.stdout))
 
     return call, rest
 
@@ -152,6 +153,6 @@ def run(words: list[str], at: int) -> int:
         whole = traceback.TracebackException.from_exception(error)
         own = [frame for frame in whole.stack if not frame.filename.startswith((place.LIBRARY + os.sep, "<frozen importlib"))]
         whole.stack[:] = own if own or isinstance(error, SyntaxError) else whole.stack
-        sys.stderr.write(skep._printable("".join(whole.format()), sys.stderr))
+        sys.stderr.write(printable("".join(whole.format()), sys.stderr))
         return 1
     return 0

@@ -12,6 +12,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from .. import _client as skep
+from .._caller import waiting
+from .._client.waiting import BLOCKING
 from . import api, archive, console, manifest
 from .arguments import Arguments
 
@@ -54,7 +56,7 @@ def _hold(client: skep.Client, builder: str) -> skep.Sandbox:
     try:
         while True:
             try:
-                return skep._run(box._open(skep._BLOCKING, "24h", key, _SILENT_WAIT_S, None))
+                return waiting.run(box._open(BLOCKING, "24h", key, _SILENT_WAIT_S, None))
             except (skep.Busy, skep.Timeout) as error:
                 if time.monotonic() >= until:
                     raise

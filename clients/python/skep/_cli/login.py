@@ -23,6 +23,10 @@ from collections.abc import Iterator
 from typing import Any
 
 from .. import _client as skep
+from .._caller import waiting
+from .._client import settings
+from .._client.connection import Deadline
+from .._client.waiting import BLOCKING
 from . import api, console, invitation
 from .arguments import Arguments
 
@@ -36,7 +40,7 @@ class _Client(skep.Client):
     """Sends only the given token. One of the environment may belong to another cluster."""
 
     def __init__(self, url: str, ca: str | None, token: str = "") -> None:
-        self._open(skep._Given(url, token, None, ca), skep._Settings(url, token, ca, "--ca", skep._environment_proxy(url)), 10.0)
+        self._open(settings.Given(url, token, None, ca), settings.Settings(url, token, ca, "--ca", settings.environment_proxy(url)), 10.0)
 
     def _renew_token(self, refused: str) -> bool:
         return False
@@ -51,7 +55,7 @@ class _UnverifiedClient(_Client):
         self._tls.check_hostname, self._tls.verify_mode = False, ssl.CERT_NONE
 
     async def read_ca(self) -> bytes:
-        connection = await self._reach(skep._BLOCKING, skep._Deadline(time.monotonic() + _CA_WAIT_S, 0.0))
+        connection = await self._reach(BLOCKING, Deadline(time.monotonic() + _CA_WAIT_S, 0.0))
         with connection.sock:
             await connection.send(f"GET {self._base.removesuffix('/api/v1')}/ca.crt HTTP/1.1\r\n{self._headers}\r\n".encode())
             _, status, headers = await connection.head()
@@ -62,7 +66,7 @@ class _UnverifiedClient(_Client):
 
 def _saved() -> dict[str, Any]:
     with contextlib.suppress(skep.Invalid, ValueError):
-        if isinstance(saved := json.loads(skep._read_text(skep._web_file())), dict):
+        if isinstance(saved := json.loads(settings.read_text(settings.web_file())), dict):
             return saved
     return {}
 
@@ -74,14 +78,14 @@ def _replace(path: str, data: bytes) -> None:
     os.replace(temporary, path)
 
 
-def _save(settings: dict[str, Any]) -> None:
+def _save(login: dict[str, Any]) -> None:
     """The file may hold the only copy of an API token."""
-    path, before = skep._web_file(), _saved()
+    path, before = settings.web_file(), _saved()
     os.makedirs(os.path.dirname(path) or ".", 0o700, exist_ok=True)
-    if before.get("token") not in (None, "", settings["token"]) and not before.get("personal"):
+    if before.get("token") not in (None, "", login["token"]) and not before.get("personal"):
         os.replace(path, copy := f"{path}.{int(time.time())}")
         console.warn(f"skep: programs on this machine now use your login; the API token that was saved is in {copy}")
-    _replace(path, f"{json.dumps(settings, indent=2)}\n".encode())
+    _replace(path, f"{json.dumps(login, indent=2)}\n".encode())
 
 
 def _answer_of(address: str, state: str) -> dict[str, str] | None:
@@ -138,7 +142,7 @@ def _read_pasted(state: str, answers: queue.Queue[dict[str, str]]) -> None:
 def _provider_code(begun: dict[str, Any], opens_browser: bool, wait_s: float) -> str:
     answers: queue.Queue[dict[str, str]] = queue.Queue()
     parts, until = urllib.parse.urlsplit(begun["url"]), time.monotonic() + wait_s
-    if not re.fullmatch("[!-~]+", begun["url"]) or not (parts.scheme == "https" or (parts.scheme == "http" and skep._is_loopback(parts.hostname or ""))):
+    if not re.fullmatch("[!-~]+", begun["url"]) or not (parts.scheme == "https" or (parts.scheme == "http" and settings.is_loopback(parts.hostname or ""))):
         raise skep.Error("skep-web sent an unusable login address")
     with _listening(begun["port"], begun["state"], answers):
         console.warn(f"Sign in at this address:\n\n{begun['url']}\n\nIf the browser cannot load the last page, paste that page's address here.")
@@ -173,7 +177,7 @@ def _ca_file(given: str | None) -> str | None:
 def _fetch_ca(url: str, digest: bytes, directory: str) -> str:
     """Returns the path of the CA's file. Its name comes from its content, so the CA of another login stays."""
     try:
-        ca = skep._run(_UnverifiedClient(url).read_ca())
+        ca = waiting.run(_UnverifiedClient(url).read_ca())
     except (OSError, ValueError) as error:
         raise skep.Unreachable(f"{url}/ca.crt: {error}") from None
     if hashlib.sha256(ca).digest() != digest:
@@ -186,7 +190,7 @@ def _fetch_ca(url: str, digest: bytes, directory: str) -> str:
 def _with_invitation(args: Arguments) -> str:
     """Returns the URL."""
     invited = invitation.parse(_read_secret("Invitation: ") if args.name == "-" else args.name)
-    directory = os.path.abspath(os.path.dirname(skep._web_file()))
+    directory = os.path.abspath(os.path.dirname(settings.web_file()))
     os.makedirs(directory, 0o700, exist_ok=True)
     if not os.access(directory, os.W_OK):  # The invitation works only once.
         raise skep.Invalid(f"{directory}: the login cannot be saved there")
@@ -238,7 +242,7 @@ def _at_url(args: Arguments) -> str:
     url = (args.name or os.environ.get("SKEP_URL") or saved_url).strip().rstrip("/")
     if not url:
         raise skep.Invalid("name your invitation, or the address of skep-web: python -m skep login https://HOST")
-    ca = _ca_file(args.text("ca")) or _ca_file(skep._saved_ca(skep._web_file(), saved["ca"]) if url == saved_url and saved.get("ca") else None)
+    ca = _ca_file(args.text("ca")) or _ca_file(settings.saved_ca(settings.web_file(), saved["ca"]) if url == saved_url and saved.get("ca") else None)
     if args.has("with-token"):
         _with_token(url, ca)
     else:
@@ -247,7 +251,7 @@ def _at_url(args: Arguments) -> str:
 
 
 def print_token(args: Arguments) -> int:
-    token = skep._saved(skep._web_file()).get("token")
+    token = settings.read_saved(settings.web_file()).get("token")
     if not token:
         raise skep.Denied("no token is saved; run python -m skep login")
     console.say(token)

@@ -14,6 +14,8 @@ import time
 from collections.abc import Iterator
 
 from .. import _client as skep
+from .._caller import waiting
+from .._client.waiting import BLOCKING
 from . import api, console, ids
 from .arguments import Arguments
 
@@ -71,7 +73,7 @@ class _Keyboard:
 
 def _tell(process: skep.Process, fields: dict[str, object]) -> None:
     with contextlib.suppress(skep.Error, OSError):
-        skep._run(process._ask(skep._BLOCKING, fields))
+        waiting.run(process._ask(BLOCKING, fields))
 
 
 def _announce(text: str) -> None:
@@ -156,7 +158,7 @@ def _hang_up(process: skep.Process) -> None:
     """Ends the command of a sandbox that stays open. Nobody reads its further output."""
     if process.code is None:
         with contextlib.suppress(skep.Error, OSError):
-            skep._run(process._sandbox._ask(skep._BLOCKING, [("op", "io"), ("key", process._key), ("signal", 1), ("signals", 0xFFFFFFFF), ("drop", True)]))
+            waiting.run(process._sandbox._ask(BLOCKING, [("op", "io"), ("key", process._key), ("signal", 1), ("signals", 0xFFFFFFFF), ("drop", True)]))
 
 
 def _save(box: skep.Sandbox, name: str, cleanup: contextlib.ExitStack) -> None:
@@ -187,7 +189,7 @@ def _command(words: list[str], args: Arguments, variables: dict[str, str]) -> in
         else:
             cleanup.enter_context(box)
         try:
-            skep._run(process._ask(skep._BLOCKING, {"tty": has_terminal, "attached": True, **_size()}))
+            waiting.run(process._ask(BLOCKING, {"tty": has_terminal, "attached": True, **_size()}))
         except OSError as error:
             console.warn(f"skep: {error.strerror}")
             return 127 if isinstance(error, FileNotFoundError) else 126

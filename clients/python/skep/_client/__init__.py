@@ -38,31 +38,6 @@ from .sandbox import Sandbox
 from .sandboxes import SandboxInfo, Saved
 from .version import __version__
 
-# isort: split
-# The short names by which _cli/ and app/ still know the parts of the client.
-from .._caller.console import explain as _explain, printable as _printable
-from .._caller.options import seconds_of as _seconds
-from .._caller.waiting import run as _run
-from .connection import Connection as _Connection, Deadline as _Deadline
-from .limits import PAYLOAD_BYTES_MAX as _PAYLOAD_BYTES_MAX
-from .request import (
-    Request as _Request,
-    is_transient as _passes,
-    path_part as _path_part,
-    refusal_of as _refusal,
-)
-from .settings import (
-    Given as _Given,
-    Settings as _Settings,
-    environment_proxy as _environment_proxy,
-    is_loopback as _is_loopback,
-    read_saved as _saved,
-    read_text as _read_text,
-    saved_ca as _saved_ca,
-    web_file as _web_file,
-)
-from .waiting import BLOCKING as _BLOCKING, LOOP as _LOOP
-
 __all__ = [
     "AsyncMap",
     "AsyncStream",
@@ -103,25 +78,4 @@ __all__ = [
     "attach",
     "function",
     "invocation",
-    "_explain",
-    "_printable",
-    "_seconds",
-    "_run",
-    "_Connection",
-    "_Deadline",
-    "_PAYLOAD_BYTES_MAX",
-    "_Request",
-    "_passes",
-    "_path_part",
-    "_refusal",
-    "_Given",
-    "_Settings",
-    "_environment_proxy",
-    "_is_loopback",
-    "_saved",
-    "_read_text",
-    "_saved_ca",
-    "_web_file",
-    "_BLOCKING",
-    "_LOOP",
 ]

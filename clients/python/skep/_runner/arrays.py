@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+# lint: allow upward-import: the codec of values needs nothing else of app/.
 from skep.app import value_plain
 
 from . import base, encoding

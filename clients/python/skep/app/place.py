@@ -54,10 +54,10 @@ def allow_pickle() -> None:
 def note(text: str) -> None:
     """Tells the author once."""
     if is_local() and text not in _noted:
-        from .._client import _explain
+        from .._caller.console import explain
 
         _noted.add(text)
-        _explain(text)
+        explain(text)
 
 
 def remote_path(path: str | os.PathLike[str]) -> str:
