@@ -70,10 +70,10 @@ class PackageCase(ClusterCase):
     SCHEDULERS, AGENTS = 1, 1
 
     @classmethod
-    def log_in(cls, token=None, **how):
-        web = json.loads(pathlib.Path(cls.cluster.contexts).with_name("web.json").read_text())
-        cls.over_https = {**cls.cluster.environ, "SKEP_URL": web["url"], "SKEP_TOKEN": token or web["token"], "SKEP_CA": web["ca"]}
-        cls.laptop = Laptop(tempfile.mkdtemp(dir=cls.cluster.folder), **how).log_in(web, token)
+    def log_in(cls, **how):
+        web = cls.web = json.loads(pathlib.Path(cls.cluster.contexts).with_name("web.json").read_text())
+        cls.over_https = {**cls.cluster.environ, "SKEP_URL": web["url"], "SKEP_TOKEN": web["token"], "SKEP_CA": web["ca"]}
+        cls.laptop = Laptop(tempfile.mkdtemp(dir=cls.cluster.folder), **how).log_in(web)
 
     def package(self, line, **options):
         return self.laptop.skep(*shlex.split(line), **options).stdout.decode()
@@ -188,8 +188,10 @@ class Colleague(PackageCase):
         cls.cluster.environ["XDG_CACHE_HOME"] = os.path.join(cls.cluster.folder, "cache")
         cls.cluster.skep("namespace", "create", "shop")
         cls.log_in(like_windows=True)
-        invitation = re.search(r"skepinv_\S+", cls.cluster.skep("invite", "bob", "--in", "shop").stdout.decode())[0]
-        cls.laptop.skep("login", invitation)
+        cls.operator = Laptop(tempfile.mkdtemp(dir=cls.cluster.folder)).log_in(cls.web)
+        cls.owner = Laptop(tempfile.mkdtemp(dir=cls.cluster.folder))
+        for laptop, name, role in ((cls.laptop, "bob", "developer"), (cls.owner, "ann", "owner")):
+            laptop.skep("login", cls.cluster.rows("invite", name, "--role", role, "--in", "shop")[0]["invitation"])
 
     def setUp(self):
         self.folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
@@ -209,6 +211,13 @@ class Colleague(PackageCase):
         self.package("function delete shop/jobs", code=USAGE, stdin=subprocess.DEVNULL)
         self.package("function delete shop/jobs --yes")
         self.assertNotIn("shop/jobs", [row["name"] for row in self.cluster.rows("function", "list")])
+
+    def test_an_owner_grants_a_role_and_creates_a_token(self):
+        self.cluster.deploy_python("shop/open", HANDLER)
+        granted = json.loads(self.owner.skep("access", "grant", "bob", "invoker", "--in", "shop", "--for", "1h", "-o", "json").stdout)[0]
+        self.assertIn((granted["id"], "invoker"), [(row["id"], row["role"]) for row in self.cluster.rows("access", "list", "bob")])
+        token = self.owner.skep("token", "create", "caller", "--in", "shop").stdout.decode().strip()
+        self.assertEqual(self.cluster.call("shop/open", "7", env={**self.over_https, "SKEP_TOKEN": token}), b"7")
 
     def test_a_python_file_takes_the_options_of_any_deploy(self):
         def full(line, **options):
@@ -272,10 +281,8 @@ class Colleague(PackageCase):
         of_operators = {"dev", "invite"}
         advised = advised_commands(messages_of_the_package())
         self.assertEqual(advised - of_operators - arguments.keys(), set(), "add the arguments with which these commands run")
-        operator = Laptop(tempfile.mkdtemp(dir=self.cluster.folder))
-        operator.environ.update({name: value for name, value in self.over_https.items() if name.startswith("SKEP_") and name != "SKEP_CONTEXTS"})
         for name in filter(advised.__contains__, arguments):
-            laptop = operator if name in ("node show", "token create") else self.laptop
+            laptop = {"node show": self.operator, "token create": self.owner}.get(name, self.laptop)
             with self.subTest(name):
                 laptop.skep(*name.split(), *arguments[name].split(), stdin=subprocess.DEVNULL)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import hashlib
+import math
 import os
 import re
 import secrets
@@ -131,16 +132,40 @@ def _keep_output_private() -> None:
             os.fchmod(sys.stdout.fileno(), mode & stat.S_IRWXU)
 
 
+def _lifetime_ms(args: Arguments, default_s: float) -> str:
+    seconds = args.seconds("for")
+    if seconds == 0:  # It would mean no end.
+        raise skep.Invalid("--for: must be above 0")
+    return str(math.ceil((seconds or default_s) * 1000))
+
+
+def grant_role(args: Arguments) -> int:
+    user, role = args.words
+    scope = args.text("in")
+    if scope is None:
+        raise skep.Invalid("--in is required: cluster, NAMESPACE or NAMESPACE/FUNCTION")
+    sent = {
+        "role": role,
+        "in": scope,
+        "for_ms": _lifetime_ms(args, 0),
+        "reason": args.text("reason") or "",
+    }
+    reply = api.act("access.grant", user, sent)
+    if reply["message"]:
+        console.tell(reply["message"])
+    binding = reply["index"]
+    fields = {"id": binding, "user": user, "role": role, "scope": scope}
+    tables.print_done(args, fields, f"{user} has the role {role} in {scope}: binding {binding}")
+    return 0
+
+
 def create_token(args: Arguments) -> int:
     """The token is made here. The cluster gets only its hash."""
-    seconds = args.seconds("for")
-    if seconds == 0:
-        raise skep.Invalid("--for: must be above 0")
     token = "skep_" + secrets.token_hex(32)
     sent = {
         "role": args.text("role") or "invoker",
         "in": args.text("in") or "default",
-        "for_ms": str(max(1, round((seconds or _TOKEN_DEFAULT_S) * 1000))),
+        "for_ms": _lifetime_ms(args, _TOKEN_DEFAULT_S),
         "hash": hashlib.sha256(token.encode()).hexdigest(),
     }
     if message := api.act("api_token.create", args.name, sent)["message"]:

@@ -45,6 +45,7 @@ def _needs_python_file(args: Arguments) -> int:
 
 
 _FUNCTIONS: dict[str, Callable[[Arguments], int]] = {
+    "access grant": actions.grant_role,
     "call": call.run,
     "cancel": invocations.act,
     "dead list": invocations.list_all,

@@ -13,10 +13,13 @@ import shutil
 import stat
 import sys
 import time
-from typing import IO, Any, cast
+from collections.abc import Iterator
+from typing import IO, cast
 
 from ..app import volume_command
-from ..app.volume import Upload, Volume
+from ..app.volume import Volume
+from ..app.volume_files import PIECE_BYTES
+from ..app.volume_upload import Upload
 from . import api, console
 from .api import Row
 
@@ -24,17 +27,22 @@ _DEPTH_MAX = 64
 _PROGRESS_S = 10.0
 
 
-class _CountedInput(io.RawIOBase):
-    """Standard input, whose size is known only at its end."""
+class _Source(io.RawIOBase):
+    """A file to upload, whose bytes are counted. It is open only while it is read."""
 
-    def __init__(self, copy: Copy) -> None:
-        self._copy = copy
+    def __init__(self, copy: Copy, path: str) -> None:
+        self._pieces = self._read(copy, path)
 
-    def readinto(self, buffer: Any) -> int:
-        data = sys.stdin.buffer.read(len(buffer))
-        buffer[: len(data)] = data
-        self._copy.count(len(data))
-        return len(data)
+    @staticmethod
+    def _read(copy: Copy, path: str) -> Iterator[bytes]:
+        with contextlib.nullcontext(sys.stdin.buffer) if path == "-" else open(path, "rb") as file:
+            while piece := file.read(PIECE_BYTES):
+                copy.count(len(piece))
+                yield piece
+
+    def read(self, size: int = -1) -> bytes:
+        assert size == PIECE_BYTES
+        return next(self._pieces, b"")
 
 
 class Copy:
@@ -61,10 +69,7 @@ class Copy:
         """`local` may be -, for standard input."""
         directories: list[str] = []
         with self.volume.batch_upload(force=True) as upload:
-            if local == "-":
-                upload.put_file(cast(IO[bytes], _CountedInput(self)), remote)
-                self.files += 1
-            elif os.path.isdir(local):
+            if local != "-" and os.path.isdir(local):
                 directories = self._put_directory(upload, local, remote, depth=0)
             else:
                 self._put_file(upload, local, remote)
@@ -72,10 +77,10 @@ class Copy:
             volume_command.make_directories(self.volume, directories)
 
     def _put_file(self, upload: Upload, local: str, remote: str) -> None:
-        status = os.stat(local)
-        upload.put_file(local, remote, mode=0o755 if status.st_mode & stat.S_IXUSR else 0o644)
+        is_executable = local != "-" and os.stat(local).st_mode & stat.S_IXUSR
+        source = cast(IO[bytes], _Source(self, local))
+        upload.put_file(source, remote, mode=0o755 if is_executable else 0o644)
         self.files += 1
-        self.size += status.st_size
 
     def _put_directory(self, upload: Upload, local: str, remote: str, depth: int) -> list[str]:
         """Returns the directories, since the upload does not create empty directories."""
