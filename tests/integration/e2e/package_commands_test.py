@@ -212,6 +212,16 @@ class Colleague(PackageCase):
         self.package("function delete shop/jobs --yes")
         self.assertNotIn("shop/jobs", [row["name"] for row in self.cluster.rows("function", "list")])
 
+    def test_a_large_payload_and_many_lines_come_back(self):
+        self.cluster.deploy_python("shop/echo", HANDLER, resources="{memory: 256Mi}")
+        large = b'"' + b"x" * (5 << 20) + b'"'
+        job = self.package("spawn shop/echo --file -", input=large).strip()
+        self.assertTrue(self.package(f"result {job} --wait").encode() == large)
+        lines = "".join(f"{number}\n" for number in range(300))
+        jobs = self.package("spawn shop/echo --each --key many", input=lines.encode())
+        self.assertEqual(self.package("spawn shop/echo --each --key many", input=lines.encode()), jobs)
+        self.assertEqual(self.package("result - --wait", input=jobs.encode()), lines)
+
     def test_an_owner_grants_a_role_and_creates_a_token(self):
         self.cluster.deploy_python("shop/open", HANDLER)
         granted = json.loads(self.owner.skep("access", "grant", "bob", "invoker", "--in", "shop", "--for", "1h", "-o", "json").stdout)[0]
