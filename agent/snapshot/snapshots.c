@@ -345,7 +345,6 @@ void snapshots_move_failed(struct snapshots *t, const struct digest *revision, c
     if (e == NULL || e->state != SNAPSHOT_OFFERED || e->unmovable[0] != '\0') {
         return;
     }
-    t->failed++;
     t->changed = true;
     e->moved = false;
     (void)snprintf(e->unmovable, sizeof e->unmovable,

@@ -76,9 +76,10 @@ static void failure_count(struct core *c, struct core_time now, struct instance 
     unproven_close(c, now, i);
 }
 
-static void cold_failure_count(struct core *c, struct core_time now, const struct instance *i)
+static void cold_failure_count(struct core *c, struct core_time now, struct instance *i)
 {
     struct restore_health *h = &i->side->restores;
+    i->restore.has_failed = true;
     if (!h->quarantined) {
         return;
     }
@@ -128,7 +129,12 @@ void restore_health_note_failure(struct core *c, struct core_time now, struct in
 
 void restore_health_note_broken(struct core *c, struct core_time now, struct instance *i)
 {
-    if (is_restored(i) && i->restore.successes < PROVING_SUCCESSES && !i->restore.has_failed) {
+    if (i->restore.has_failed) {
+        return; /* The failure of its invocation has been counted. */
+    }
+    if (!is_restored(i)) {
+        cold_failure_count(c, now, i);
+    } else if (i->restore.successes < PROVING_SUCCESSES) {
         failure_count(c, now, i);
     }
 }

@@ -91,7 +91,7 @@ static void the_leaders_order_blames_a_move_before_the_snapshot(void **state)
 
     snapshots_resumed(t->n.snapshots, revision, false);
     quarantine_order(t);
-    node_expect(&t->n, -1, "failed their first invocations");
+    node_expect(&t->n, -1, "restored instances failed their first invocations");
     assert_true(snapshots_is_rejected(t->n.snapshots, revision));
     assert_true(snapshots_inventory(t->n.snapshots, true)->snapshots[0].faulty);
 }

@@ -157,7 +157,8 @@ class ServerSnapshots(ServerCase):
     def test_a_web_server_sleeps_in_its_snapshot(self) -> None:
         program = pathlib.Path(self.cluster.folder, "recipe", "recipe.py")
         program.parent.mkdir()
-        program.write_text(RECIPE % SERVER.encode().hex())  # A program that names no path needs no image.
+        engine = "__file__ = '/tmp/engine'" + SERVER
+        program.write_text(RECIPE % engine.encode().hex())  # A program that names no path needs no image.
         self.cluster.environ["XDG_CACHE_HOME"] = f"{self.cluster.folder}/cache"
         self.cluster.skep("deploy", "recipe.py", cwd=program.parent)
         (name,) = [row["name"] for row in self.cluster.rows("function", "list") if row["name"].startswith("recipe")]
