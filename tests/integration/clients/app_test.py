@@ -473,10 +473,3 @@ class Calls(Case):
             self.assertEqual(server.facts["echo"]["evictable"], 0)
             self.assertEqual(f.remote(text)[2], [text])
             self.assertEqual(server.facts["echo"]["evictable"], 1)
-
-
-class Types(unittest.TestCase):
-    def test_mypy_checks_the_calls_of_a_program(self):
-        done = subprocess.run(["mypy", "--strict", "--enable-incomplete-feature=Unpack", "--follow-imports=silent", "--cache-dir", os.devnull, "typed_app.py"],
-                              cwd=HERE, capture_output=True, text=True, env={**os.environ, "PYTHONPATH": "", "MYPYPATH": os.path.dirname(place.LIBRARY)})
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

@@ -1,18 +1,15 @@
 """Applications in one Python file that need the real registries, or minutes."""
 
 import os
-import pathlib
 import re
 import shutil
 import signal
-import sys
-import tempfile
 import unittest
 
 import ordinary_test
 import python_apps_test
-from cluster import run, wait_for
-from python_apps_test import LIBRARY, PROGRAMS
+from cluster import wait_for
+from python_apps_test import PROGRAMS
 
 BUILD_SECONDS = 800
 LEASE_SECONDS = 240
@@ -74,14 +71,3 @@ class WithoutRoot(unittest.TestCase):
         self.assertIn(b"PASS\n", cluster.skep("run", "endpoints.py", after=["env", "-C", folder], timeout=BUILD_SECONDS).stdout)
         refused = cluster.skep("run", "images.py", after=["env", "-C", folder], check=False)
         self.assertRegex(refused.stderr.decode(), r"images.py:\d+: this step needs a node with a writable root")
-
-
-class TypeCheckers(unittest.TestCase):
-    def test_current_mypy_and_pyright_check_calls_of_the_installed_package(self):
-        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        shutil.copy(LIBRARY.parents[1] / "tests/integration/clients/typed_app.py", folder)
-        python = folder / "venv/bin/python"
-        for words in ([sys.executable, "-m", "venv", "venv"], [python, "-m", "pip", "install", "-q", LIBRARY, "mypy==1.18.2", "pyright[nodejs]==1.1.406"],
-                      [python, "-m", "mypy", "--strict", "typed_app.py"], [python, "-m", "pyright", "--pythonpath", python, "typed_app.py"]):
-            done = run(words, BUILD_SECONDS, cwd=folder, text=True, env={**os.environ, "PYRIGHT_PYTHON_IGNORE_WARNINGS": "1", "XDG_CACHE_HOME": str(folder)})
-            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

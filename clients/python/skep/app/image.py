@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, NoReturn, Union
 
 import skep
 
+from .._caller.refusals import Refused
 from . import place
-from .refused import Refused
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -192,9 +192,9 @@ class VolumeSandbox:
         box, self._box = self._box, None
         if box is None or self._pid != os.getpid():
             return
-        client = copy.copy(cluster.client())
-        client._patience = _CLOSE_S
         with contextlib.suppress(skep.Error):
+            client = copy.copy(cluster.client())
+            client._patience = _CLOSE_S
             client.invocation(box.id).cancel("its client has finished")
 
     def delete_function(self) -> None:

@@ -1,3 +1,0 @@
-"""Moved to _caller/aio.py."""
-
-from .._caller.aio import *  # noqa: F403

@@ -1,3 +1,0 @@
-"""Moved to _caller/refusals.py."""
-
-from .._caller.refusals import Refused as Refused
