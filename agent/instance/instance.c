@@ -5,6 +5,7 @@
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/common/id_range.h"
 #include "agent/cell/common/logring.h"
+#include "agent/cell/common/program_search.h"
 #include "agent/cell/common/refusal_line.h"
 #include "agent/instance/log_class.h"
 #include "agent/snapshot/format/layout.h"
@@ -182,9 +183,13 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
         if (of_log == NULL && !was_ready && i->root_fell_back) {
             of_log = REMEDY_WRITABLE_ROOT;
         }
-        /* A failed setup is the node's error, which no key of the function cures. */
+        /* Any other failed setup is the node's error, which no key of the function cures. */
+        const bool program_failed = strncmp(e->message, "step exec", strlen("step exec")) == 0 ||
+                                    strstr(e->message, PROGRAM_NOT_FOUND_TEXT) != NULL;
         if (e->end != CELL_END_SETUP) {
             remedy_add(text, REMEDY_END_BYTES, remedy != NULL ? remedy : of_log);
+        } else if (program_failed) {
+            remedy_add(text, REMEDY_END_BYTES, remedy);
         }
     }
     if (i->phase != PHASE_ENDING && strlen(text) > plain_bytes && text[plain_bytes] == ':') {

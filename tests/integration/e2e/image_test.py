@@ -217,8 +217,11 @@ class Images(ImageCase):
             self.take("accounts", write_image(f"{self.work}/{number}", None, {**files, **accounts}))
             self.cluster.deploy_files("accounts", {}, image="accounts", command="[cat, /etc/passwd, /etc/group]")
             self.assertEqual(self.cluster.call("accounts").decode(), expected)
-        self.cluster.deploy_files("accounts", {}, image="accounts", command="[/root/python]")
-        self.fails(FAILED, "call", "accounts", says="set root: writable")
+        handler = dict(runtime="python", handler="main.py:handle")
+        for keys in dict(command="[/root/python]"), dict(handler, python="/root/python"), dict(handler, env="{PATH: /root}"):
+            self.delete("accounts")
+            self.cluster.deploy_files("accounts", {"main.py": ""}, image="accounts", **keys)
+            self.fails(FAILED, "call", "accounts", "--data", "1", says="set root: writable")
         self.delete("accounts")
 
     def test_an_entry_point_runs_with_the_settings_of_its_image(self) -> None:
