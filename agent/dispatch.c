@@ -7,6 +7,7 @@
  * After each event of the core the timer is set to the core's next deadline. */
 #include "agent/agent_internal.h"
 
+#include "agent/instance/instance_scrapes.h"
 #include "agent/save/saver.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -484,6 +485,47 @@ static bool is_leaders(const struct agent *a, uint64_t peer, const struct messag
     return m->term == a->term && peer == agent_core_leader(a->core);
 }
 
+/* Heartbeats share the link's queue, and must come in time for the lease. */
+static void on_scraped(void *data, uint64_t peer, const struct message *answer)
+{
+    enum { QUEUED_BYTES_MAX = 2 << 20 };
+    struct agent *a = data;
+    if (a->stopping) {
+        return;
+    }
+    struct message m = *answer;
+    if (m.metrics_text.text.size > 0 && uplink_queued(a->uplink, peer) > QUEUED_BYTES_MAX) {
+        m.metrics_text = (struct metrics_text){.code = STATUS_UNAVAILABLE,
+                                               .message = "the node's link to the leader is busy"};
+    }
+    (void)uplink_send(a->uplink, peer, &m);
+}
+
+static struct status scrape_begin(struct agent *a, uint64_t peer, const struct message *m,
+                                  struct errmsg *msg)
+{
+    if (!is_leaders(a, peer, m) || a->instances == NULL) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the node does not follow this leader");
+    }
+    return instance_scrape_request(a->instances, peer, m, msg);
+}
+
+static void metrics_query_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (m->metrics_query.function[0] == '\0') {
+        metrics_answer(a, peer, m);
+        return;
+    }
+    struct errmsg msg = {.text = ""};
+    const struct status s = scrape_begin(a, peer, m, &msg);
+    if (!status_is_ok(s)) {
+        const struct message refusal = {.type = MESSAGE_METRICS_TEXT,
+                                        .request = m->request,
+                                        .metrics_text = {.code = s.code, .message = msg.text}};
+        on_scraped(a, peer, &refusal);
+    }
+}
+
 static void logs_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     log_server_receive(a->logs, peer, m);
@@ -699,7 +741,7 @@ static const struct route {
     {MESSAGE_CACHE_DELETE, cache_delete_take},
     {MESSAGE_STORED_OWNERS, stored_owners_take},
     {MESSAGE_RETENTION_CHECK, retention_check_take},
-    {MESSAGE_METRICS_QUERY, metrics_answer},
+    {MESSAGE_METRICS_QUERY, metrics_query_take},
     {MESSAGE_INVENTORY_HELD, inventory_held_take},
     {MESSAGE_GATEWAY_LIST, gateway_list_take},
     {MESSAGE_DRILL, drill_take},
@@ -765,8 +807,8 @@ struct agent_env dispatch_core(struct agent *a)
 struct instance_table_events dispatch_instances(struct agent *a)
 {
     return (struct instance_table_events){
-        a,       on_ready,  on_parked,      on_ended,          on_result, on_ask,
-        on_item, on_credit, on_stream_lost, stream_is_settled, on_busy,   on_probed};
+        a,         on_ready,       on_parked,         on_ended, on_result, on_ask,    on_item,
+        on_credit, on_stream_lost, stream_is_settled, on_busy,  on_probed, on_scraped};
 }
 
 struct uplink_events dispatch_uplink(struct agent *a)

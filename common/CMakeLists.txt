@@ -28,6 +28,7 @@ skep_library(skep_common
     metrics.c
     metrics_merge.c
     metrics_text.c
+    tenant_metrics.c
     namespace_hash.c
     nearest.c
     parts.c

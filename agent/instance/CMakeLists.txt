@@ -21,6 +21,7 @@ skep_library(agent_instance
     instance_parts.c
     instance_root.c
     instance_runner.c
+    instance_scrapes.c
     instance_secrets.c
     instance_spans.c
     instance_standby.c

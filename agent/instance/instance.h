@@ -13,6 +13,7 @@
 #include "agent/gpu/parked.h"
 #include "agent/instance/attempt_file.h"
 #include "agent/instance/instance_files.h"
+#include "agent/instance/instance_scrapes.h"
 #include "agent/instance/instance_table.h"
 #include "agent/instance/log_keys.h"
 #include "agent/instance/log_spans.h"
@@ -150,6 +151,7 @@ struct instance {
     bool client_polled, process_polled, timer_open, channel_open;
     unsigned handles; /* of libuv that are open or closing */
     struct attempt_file attempts;
+    struct instance_scrape scrape;
     struct log_spans spans;
     struct loggauge gauge;
     uint64_t begun_us;

@@ -228,7 +228,7 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
     }
     made.memory_bytes = cell_usage_own_memory(&i->table->mounts, i->meta.cgroup, i->runner_pid);
     instance_turn_end(i);
-    attempt_file_set_features(&i->attempts, features & RUNNER_KNOWN_FEATURES);
+    attempt_file_set_features(&i->attempts, (uint8_t)(features & RUNNER_KNOWN_FEATURES));
     attempt_file_set_ready(&i->attempts, made.concurrency, made.startup_us,
                            version < RUNNER_VERSION ? (uint32_t)version : RUNNER_VERSION);
     i->table->events.ready(i->table->events.data, i->id, &made);
@@ -410,6 +410,8 @@ static void on_frame(void *data, const struct runner_frame *frame)
         parked_take(data, frame);
     } else if (frame->type == RUNNER_WARM) {
         instance_gpus_warm(data);
+    } else if (frame->type == RUNNER_SCRAPE) {
+        instance_scrape_take(i, frame);
     } else if (frame->type == RUNNER_BUSY) {
         if (i->meta.hold != HOLD_NONE) {
             i->table->events.busy(i->table->events.data, i->id);

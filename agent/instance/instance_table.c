@@ -197,6 +197,7 @@ static void on_soon(uv_timer_t *timer)
         DL_DELETE2(t->ends, i, end_prev, end_next);
         i->end_listed = false;
         i->end_told = true;
+        instance_scrape_fail(i, STATUS_NOT_FOUND, "the instance has ended");
         if (!i->own) {
             end_log(i);
         }
@@ -437,6 +438,7 @@ void instance_table_tick(struct instance_table *t)
 {
     instance_images_tick(t);
     instance_logs_look(t);
+    instance_scrapes_tick(t);
 }
 
 void instance_table_cells(const struct instance_table *t,

@@ -309,6 +309,7 @@ int verb_exercise_shadow(struct cli *cli);
 int verb_exercise_stop(struct cli *cli);
 int verb_function_delete(struct cli *cli);
 int verb_function_rollback(struct cli *cli);
+int verb_function_metrics(struct cli *cli);
 int verb_function_restart(struct cli *cli);
 int verb_lease(struct cli *cli);
 int verb_release_promote(struct cli *cli);

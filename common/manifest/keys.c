@@ -221,6 +221,11 @@ static bool has_gpus(const struct function_spec *spec)
     return spec->gpu_count > 0;
 }
 
+static bool has_web_metrics(const struct function_spec *spec)
+{
+    return spec->web_metrics != NULL && spec->web_metrics[0] != '\0';
+}
+
 static bool is_web(const struct function_spec *spec)
 {
     return spec->web;
@@ -792,6 +797,11 @@ const struct manifest_key manifest_keys[] = {
              "`/health`: a GET of that path gets 2xx, and a server whose path "
              "[keeps failing](../guides/web-apps.md#health) later is replaced. `port`: the server "
              "accepts a connection."},
+    {TEXT("web.metrics", web_metrics), .check = web_metrics_check, .bytes_max = WEB_PATH_BYTES_MAX,
+     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL, .shown_if = has_web_metrics,
+     .help = "The path at which a `server` has Prometheus metrics, such as `/metrics`. Skep "
+             "[offers them for each instance](../operate/monitoring.md#a-servers-own-metrics) to "
+             "those who may view the function."},
     {SWITCH("web.affinity", web_affinity), .shown_if = is_web,
      .help = "Sends all requests of a client to [the same instance]"
 "(../guides/web-apps.md#sessions)."},

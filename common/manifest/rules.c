@@ -253,6 +253,9 @@ static struct status web_rules(const struct manifest_checker *c, const struct fu
         return REFUSE(c, "web.ready",
                       "applies only to a server; a handler is ready once it has loaded");
     }
+    if (!is(s->web_metrics, "") && !is(s->runtime, "server")) {
+        return REFUSE(c, "web.metrics", "applies only to a server");
+    }
     if (s->web_connections != 0 && s->web_connections + s->concurrency > WEB_OPEN_MAX) {
         return REFUSE(c, "web.connections", "and scaling.concurrency add up to more than %d",
                       WEB_OPEN_MAX);

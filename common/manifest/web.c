@@ -42,13 +42,31 @@ void spec_web_defaults_add(struct function_spec *spec, bool concurrency_implied)
     }
 }
 
+/* Whether the text can stand in a request line as it is. */
+static bool is_request_path(const char *text)
+{
+    for (const char *at = text; *at != '\0'; at++) {
+        if (*at <= ' ' || *at > '~' || *at == '#') {
+            return false;
+        }
+    }
+    return text[0] == '/';
+}
+
+struct status web_metrics_check(const char *text, struct errmsg *msg)
+{
+    if (is_request_path(text)) {
+        return status_ok();
+    }
+    char quoted[QUOTE_STRING_BYTES];
+    text_quote(text, strlen(text), quoted);
+    return status_fail(msg, STATUS_INVALID, "\"%s\" is not a percent-encoded path such as /metrics",
+                       quoted);
+}
+
 struct status web_ready_check(const char *text, struct errmsg *msg)
 {
-    bool is_path = text[0] == '/';
-    for (const char *at = text; *at != '\0'; at++) {
-        is_path = is_path && *at > ' ' && *at <= '~' && *at != '#';
-    }
-    if (is_path || strcmp(text, "http") == 0 || strcmp(text, "port") == 0) {
+    if (is_request_path(text) || strcmp(text, "http") == 0 || strcmp(text, "port") == 0) {
         return status_ok();
     }
     char quoted[QUOTE_STRING_BYTES];

@@ -59,6 +59,9 @@
  *     durable attempt that has not begun is not charged with a crash, and a RESULT with UNKNOWN
  *     hands it back
  *     BUSY      runner -> agent   a held instance works, although it may have no call
+ *     SCRAPE    agent -> runner   with RUNNER_HAS_SCRAPES; data: the path of web.metrics. It ends
+ *     the scrape before. Answered by SCRAPE with the same id; data: the body, or status: FAILED
+ *     with the HTTP status in arg, LIMIT for too large a body, or another error
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_PROTOCOL_H
@@ -104,6 +107,7 @@ enum runner_frame_type {
     RUNNER_NOT_READY = 13,
     RUNNER_BEGUN = 14,
     RUNNER_BUSY = 15,
+    RUNNER_SCRAPE = 16,
 };
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };
@@ -130,9 +134,11 @@ enum {
     /* With RUNNER_FLAG_INPUT_IN_PARTS and no data, it takes a call's input as items (upload.h). */
     RUNNER_HAS_CALL_UPLOADS = 32,
     RUNNER_HAS_SCHEDULED_TIME = 64,
+    RUNNER_HAS_SCRAPES = 128,
     RUNNER_FEATURES =
         RUNNER_HAS_ITEMS | RUNNER_HAS_PARTS | RUNNER_HAS_TRACE | RUNNER_HAS_SCHEDULED_TIME,
-    RUNNER_WEB_FEATURES = RUNNER_FEATURES | RUNNER_HAS_UPLOADS | RUNNER_HAS_EXTRA,
+    RUNNER_WEB_FEATURES =
+        RUNNER_FEATURES | RUNNER_HAS_UPLOADS | RUNNER_HAS_EXTRA | RUNNER_HAS_SCRAPES,
     RUNNER_KNOWN_FEATURES = RUNNER_WEB_FEATURES | RUNNER_HAS_CALL_UPLOADS,
 };
 /* In place of the kind of a RESULT without data: the offset is the size of an output in parts. */

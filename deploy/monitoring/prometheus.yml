@@ -19,3 +19,20 @@ scrape_configs:
     static_configs:
       # One address per cluster: every skep-web returns the same series.
       - targets: ["skep.example.com:8443"]
+
+  # The servers of functions that set web.metrics, with one target for each ready instance.
+  - job_name: skep-instances
+    scrape_interval: 15s
+    scrape_timeout: 10s
+    scheme: https
+    authorization:
+      credentials_file: skep.token
+    tls_config:
+      ca_file: ca.crt
+    http_sd_configs:
+      - url: https://skep.example.com:8443/api/v1/metrics/targets
+        refresh_interval: 15s
+        authorization:
+          credentials_file: skep.token
+        tls_config:
+          ca_file: ca.crt

@@ -329,6 +329,21 @@ void core_alerts(struct core *c, struct core_time now,
  * edge, which relays logs and metrics. */
 uint64_t core_node_peer(const struct core *c, const char *node);
 uint64_t core_instance_peer(const struct core *c, struct id128 instance, const char **node);
+/* Whether the message asks for the metrics of an instance's server, instead of a daemon's. */
+static inline bool message_is_scrape(const struct message *m)
+{
+    return m->type == MESSAGE_METRICS_QUERY && m->metrics_query.function != NULL &&
+           m->metrics_query.function[0] != '\0';
+}
+struct scrape_target {
+    uint64_t peer;    /* the instance's agent */
+    uint64_t term;    /* of this leader */
+    const char *path; /* web.metrics; borrowed until the next event */
+};
+/* Finds where such a request goes. NOT_FOUND, UNAVAILABLE; UNSUPPORTED for an older agent. */
+NODISCARD struct status core_scrape_target(const struct core *c, struct core_time now,
+                                           const struct metrics_query *q, struct scrape_target *out,
+                                           struct errmsg *msg);
 /* Lists up to max instances of the function, newest first; returns how many. */
 size_t core_function_instances(const struct core *c, const char *function, struct id128 *out,
                                size_t max);

@@ -1,9 +1,11 @@
 /* Requests for metrics: answered with this scheduler's own, relayed to the named scheduler or
- * agent, or handed to metrics_gather.c for the whole cluster. */
+ * agent or to the agent of an instance, or handed to metrics_gather.c for the whole cluster. */
 #include "scheduler/server/base/server_internal.h"
 
 #include <stdio.h>
 #include <string.h>
+
+enum { SCRAPES_OF_NAMESPACE_MAX = 64 };
 
 static void metrics_failure(struct server *s, struct session *to, uint64_t request,
                             enum status_code code, const char *text)
@@ -43,8 +45,59 @@ static struct session *metrics_target(struct server *s, const char *name)
     return peer == 0 ? NULL : session_find(s, peer);
 }
 
+static size_t scrapes_count(const struct server *s, const struct pending_share *space)
+{
+    size_t count = 0;
+    for (const struct relay *r = s->relays; r != NULL; r = r->hh.next) {
+        if (r->share == space && r->logs == NULL) {
+            count++;
+        }
+    }
+    return count;
+}
+
+/* The path is the revision's, whatever the request says. The agent answers within its time
+ * limit. */
+static struct status scrape_relay(struct server *s, struct session *from, const struct message *m,
+                                  struct errmsg *msg)
+{
+    const struct metrics_query *q = &m->metrics_query;
+    struct scrape_target target;
+    struct name function;
+    TRY(qname_parse("function", q->function, strlen(q->function), &function, msg));
+    TRY(core_scrape_target(s->core, server_now(s), q, &target, msg));
+    struct session *to = session_find(s, target.peer);
+    if (to == NULL) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the instance's node is not connected");
+    }
+    struct relay *r = relay_new(s, from, m->request, to->handle, &function);
+    if (r == NULL) {
+        return status_fail(msg, STATUS_LIMIT, "the namespace reads too many logs and metrics");
+    }
+    if (scrapes_count(s, r->share) > SCRAPES_OF_NAMESPACE_MAX) {
+        relay_free(s, r);
+        return status_fail(msg, STATUS_LIMIT, "the namespace has %d open scrapes of instances",
+                           SCRAPES_OF_NAMESPACE_MAX);
+    }
+    const struct message ask = {
+        .type = MESSAGE_METRICS_QUERY,
+        .request = r->id,
+        .term = target.term,
+        .metrics_query = {.function = q->function, .instance = q->instance, .path = target.path}};
+    session_send(s, to, &ask);
+    return status_ok();
+}
+
 void metrics_receive(struct server *s, struct session *from, const struct message *m)
 {
+    if (message_is_scrape(m)) {
+        struct errmsg msg = {.text = ""};
+        const struct status relayed = scrape_relay(s, from, m, &msg);
+        if (!status_is_ok(relayed)) {
+            metrics_failure(s, from, m->request, relayed.code, msg.text);
+        }
+        return;
+    }
     const char *target = m->metrics_query.target;
     if (target[0] == METRICS_TARGET_ALL[0]) {
         struct errmsg msg = {.text = ""};

@@ -49,6 +49,7 @@ skep_program(skep-web
     api/serve_pools.c
     api/serve_questions.c
     api/serve_requests.c
+    api/serve_scrapes.c
     api/serve_status.c
     api/serve_stream.c
     api/serve_work.c

@@ -15,6 +15,7 @@ add_executable(skep-server-runner
   hook.c
   main.c
   readiness.c
+  scrape.c
   start_file.c)
 target_link_libraries(skep-server-runner
   PRIVATE project_options project_warnings agent_runners agent_runners_api agent_runners_relays)

@@ -22,6 +22,7 @@
 #include "agent/runners/http/hook.h"
 #include "agent/runners/http/readiness.h"
 #include "agent/runners/http/relays.h"
+#include "agent/runners/http/scrape.h"
 #include "agent/runners/http/start_file.h"
 #include "agent/runners/runner_args.h"
 #include "agent/runners/variables.h"
@@ -48,6 +49,7 @@ enum {
     EVENTS_MAX = 128,
     EVENT_CHANNEL = CONCURRENCY_MAX, /* lower numbers are relays */
     EVENT_SIGNAL,
+    EVENT_SCRAPE,
     EVENT_BEFORE_SNAPSHOT,
     EVENT_AFTER_RESTORE,
     WAITING_LOG_MS = 3000,
@@ -69,6 +71,7 @@ struct runner {
     struct backend backend;
     struct readiness readiness;
     struct relays relays;
+    struct scrape scrape;
     struct api_socket api;
     int api_wait_ms;      /* as api_socket_advance has returned it */
     uint64_t tick_ms;     /* when relays_tick is due */
@@ -156,6 +159,8 @@ static bool events_take(struct runner *r, int wait_ms)
             hook_output_take(r, &r->before_snapshot);
         } else if (events[i].data.u32 == EVENT_AFTER_RESTORE) {
             hook_output_take(r, &r->after_restore);
+        } else if (events[i].data.u32 == EVENT_SCRAPE) {
+            scrape_on_event(&r->scrape);
         } else if (events[i].data.u32 >= API_EVENT_FIRST) {
             api_socket_on_event(&r->api, events[i].data.u32, events[i].events);
         } else {
@@ -376,6 +381,9 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
     case RUNNER_WARM:
         frame_send(r, &(struct runner_frame){.type = RUNNER_WARM, .id = frame->id});
         break;
+    case RUNNER_SCRAPE:
+        scrape_begin(&r->scrape, frame);
+        break;
     case RUNNER_STOP:
         r->stopping = true;
         break;
@@ -403,6 +411,7 @@ static void server_tell(struct runner *r)
     if (!r->told_server) {
         r->told_server = r->stopping = true;
         relays_rest(&r->relays);
+        scrape_close(&r->scrape);
         backend_terminate(&r->backend);
     }
 }
@@ -668,6 +677,8 @@ int main(int argc, char **argv)
     r.relays = (struct relays){
         .channel = &r.channel, .backend = &r.backend, .epoll_fd = epoll_fd, .count = concurrency()};
     relays_open(&r.relays);
+    r.scrape = (struct scrape){
+        .channel = &r.channel, .backend = &r.backend, .epoll_fd = epoll_fd, .event = EVENT_SCRAPE};
     api_open(&r, argv + 2);
     int code = EXIT_SERVER;
     if (status_is_ok(events_open(epoll_fd, &msg)) &&
@@ -684,6 +695,7 @@ int main(int argc, char **argv)
     hook_close(&r.before_snapshot);
     hook_close(&r.after_restore);
     api_socket_close(&r.api);
+    scrape_close(&r.scrape);
     relays_close(&r.relays);
     channel_close(&r.channel);
     return code;

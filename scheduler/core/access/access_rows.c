@@ -11,6 +11,7 @@ enum {
         MAY(FUNCTION_DEPLOY) | MAY(IMAGE_CHANGE) | MAY(BACKUP_RESTORE),
     RIGHTS_EXERCISES = MAY(EXERCISE_RUN) | MAY(FUNCTION_DEPLOY),
     RIGHTS_AUDITS = MAY(ACCESS_READ) | MAY(AUDIT_READ),
+    RIGHTS_SCRAPES = MAY(FUNCTION_READ) | MAY(METRICS_READ),
     RIGHTS_SOME = RIGHTS_ALL,
     RIGHTS_ANYBODY = 0,
 };
@@ -22,6 +23,8 @@ enum {
 static const struct access_row messages[MESSAGE_TYPE_COUNT_] = {USER_MESSAGES(MESSAGE_ROW)};
 static const struct access_row queries[] = {QUERIES(ROW){0}};
 static const struct access_row actions[] = {ACTIONS(ROW){0}};
+static const struct access_row scrape = {"instance_metrics", RIGHTS_SCRAPES, OBJECT_SCRAPE,
+                                         AUDITED_COUNTED};
 
 /* Not inlined: every call passes access_row_of, and would save the registers of this loop. */
 __attribute__((noinline)) static const struct access_row *row_named(const struct message *m)
@@ -39,6 +42,9 @@ const struct access_row *access_row_of(const struct message *m)
 {
     if (m->type == MESSAGE_QUERY || m->type == MESSAGE_ADMIN) {
         return row_named(m);
+    }
+    if (message_is_scrape(m)) {
+        return &scrape;
     }
     return messages[m->type].name != NULL ? &messages[m->type] : NULL;
 }

@@ -8,7 +8,7 @@
  *
  * permission: one of scheduler/state/access.h; UPLOAD: any that brings code or images; SOME: any at
  *     all, or to be an emergency user; EXERCISES: exercise.run or function.deploy; AUDITS:
- *     access.read or audit.read; ANYBODY: none.
+ *     access.read or audit.read; SCRAPES: function.read or metrics.read; ANYBODY: none.
  * object, where the permission is needed:
  *     CLUSTER      in the cluster
  *     SOMEWHERE    in any scope. The receiver lists only what gate_sees, or the command is judged
@@ -29,6 +29,8 @@
  *     OWN          the same; for who spawned it, invocation.spawn is enough
  *     REDRIVE      as INVOCATION; giving another user's input to new code takes payload.read, too
  *     LOGS         at the function, or at that of the instance
+ *     SCRAPE       at the function; in a private namespace, by a role within it. A metrics_query
+ *                  that names a function has this row, instance_metrics
  *     JOINER       in the cluster; the role that is to join chooses the permission
  *     SETTING      in the cluster; how long data and records are kept takes access.change, too
  *     RETENTION    in the cluster, and access.change, too
@@ -99,6 +101,7 @@
     A("outages", FUNCTION_READ, NAMED, NONE, QUERY(ask_outages))                                   \
     A("stranded", FUNCTION_READ, NAMED, NONE, QUERY(ask_stranded))                                 \
     A("instances", FUNCTION_READ, NAMED, NONE, QUERY(ask_instances))                               \
+    A("metrics_targets", SCRAPES, NAMED, NONE, QUERY(ask_metrics_targets))                         \
     A("snapshots", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshots))                               \
     A("snapshot", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot))                                 \
     A("snapshot_why", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot_why))                         \
@@ -322,6 +325,7 @@ enum access_object {
     OBJECT_OWN,
     OBJECT_REDRIVE,
     OBJECT_LOGS,
+    OBJECT_SCRAPE,
     OBJECT_JOINER,
     OBJECT_SETTING,
     OBJECT_RETENTION,

@@ -31,6 +31,18 @@ bool asker_has_somewhere(const struct asker *k, uint32_t rights)
            access_somewhere(k->user, rights, k->now_ms);
 }
 
+bool asker_views_within(const struct asker *k, const struct access_scope *scope)
+{
+    const uint32_t views = MAY(FUNCTION_READ) | MAY(FUNCTION_DEPLOY);
+    if (!access_is_private(k->access, scope)) {
+        return true;
+    }
+    if (k->token == NULL) {
+        return (access_rights_within(k->user, scope, k->now_ms) & views) != 0;
+    }
+    return !access_scope_is_cluster(&k->token->scope) && (rights_in(k, scope) & views) != 0;
+}
+
 /* Whether the user spawned the invocation while the user's login was still an API token. */
 static bool is_of_former_token(const struct access_user *u, const struct job *j)
 {
@@ -614,6 +626,10 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         break;
     case OBJECT_LOGS:
         demand_logs(c, k, &m->logs, r);
+        break;
+    case OBJECT_SCRAPE:
+        demand_named(r, rights, m->metrics_query.function);
+        r->outsider = !asker_views_within(k, &r->demands[0].scope);
         break;
     case OBJECT_EXERCISE:
         demand_exercise(c, &m->admin, r);

@@ -45,14 +45,18 @@ struct request {
     struct name named;     /* room for it */
     const struct job *job; /* that it is about; NULL: none, or none that is there */
     bool own;
-    bool lookup;  /* it reads nothing yet, and is authorized again before it does */
-    bool absent;  /* what it would read does not exist */
-    bool deleted; /* a log of a namespace that does not exist any more */
-    bool unowned; /* a log that may be of a private namespace */
+    bool lookup;   /* it reads nothing yet, and is authorized again before it does */
+    bool absent;   /* what it would read does not exist */
+    bool deleted;  /* a log of a namespace that does not exist any more */
+    bool unowned;  /* a log that may be of a private namespace */
+    bool outsider; /* a scrape in a private namespace, without a role within it */
 };
 
 /* Whether the asker has one of those rights in any scope. */
 bool asker_has_somewhere(const struct asker *k, uint32_t rights);
+/* Whether the scope is open to the asker's function.read: a private namespace is so only to a role
+ * within it. */
+bool asker_views_within(const struct asker *k, const struct access_scope *scope);
 /* The invocations of a revoked former holder of the name are not the user's own. Those of a
  * restored backup are, although the user has joined this cluster after they were spawned. */
 bool invocation_is_own(const struct core *c, const struct peer *p, const struct job *j);

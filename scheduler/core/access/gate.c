@@ -101,10 +101,14 @@ bool gate_reads_code(const struct core *c, const struct access_scope *scope)
         return true;
     }
     const struct asker k = asker_of(c, c->gate.asker);
-    const uint32_t within = k.token == NULL ? access_rights_within(k.user, scope, k.now_ms)
-                            : access_scope_is_cluster(&k.token->scope) ? 0
-                                                                       : rights_in(&k, scope);
-    return (within & (MAY(FUNCTION_READ) | MAY(FUNCTION_DEPLOY))) != 0;
+    return asker_views_within(&k, scope);
+}
+
+bool gate_reads_server_metrics(const struct core *c, const char *function)
+{
+    const struct access_scope scope = access_scope_of(function);
+    return gate_may(c, MAY(FUNCTION_READ) | MAY(METRICS_READ), &scope) &&
+           gate_reads_code(c, &scope);
 }
 
 bool gate_deploys_within(const struct core *c, const char *space)
@@ -499,7 +503,7 @@ static bool followers_answer(const struct message *m)
     return m->type != MESSAGE_CALL && m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT &&
            m->type != MESSAGE_OUTCOME_QUERY && m->type != MESSAGE_LOGS &&
            m->type != MESSAGE_DEPLOY && m->type != MESSAGE_AUDIT_GET &&
-           m->type != MESSAGE_HOLD_SAVE &&
+           m->type != MESSAGE_HOLD_SAVE && !message_is_scrape(m) &&
            (m->type != MESSAGE_BACKUP_GET || m->backup_get.stale || m->backup_get.offset != 0);
 }
 
@@ -624,6 +628,13 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
         request_count(c, p, &r, STATUS_NOT_FOUND);
         gate_refuse(c, peer, m, STATUS_NOT_FOUND,
                     "no such log: its namespace does not exist, or was deleted");
+        return false;
+    }
+    if (r.outsider) {
+        request_count(c, p, &r, STATUS_DENIED);
+        gate_refuse(c, peer, m, STATUS_DENIED,
+                    "the namespace is private, so its servers' metrics need a role in it, such as "
+                    "viewer; its owner can give that");
         return false;
     }
     if (r.unowned) {

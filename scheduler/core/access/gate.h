@@ -36,6 +36,8 @@ bool gate_sees(const struct core *c, const char *name);
 /* The same: whether he may read the commands, environment and images of that namespace or
  * function, given that he sees it. In a private namespace, only its members may. */
 bool gate_reads_code(const struct core *c, const struct access_scope *scope);
+/* The same for the metrics of the function's own server. */
+bool gate_reads_server_metrics(const struct core *c, const char *function);
 /* The same: whether that user may deploy some function of the namespace. */
 bool gate_deploys_within(const struct core *c, const char *space);
 /* Whether the peer may read the audit records of that namespace. */

@@ -132,7 +132,7 @@ struct relay {
     uint64_t client, request;
     uint64_t target;             /* 0 for logs */
     struct log_relay *logs;      /* NULL: a request for metrics */
-    struct name function;        /* whose log it is; empty: not known */
+    struct name function;        /* whose log or metrics; empty: not known */
     struct pending_share *share; /* of the function's namespace */
     UT_hash_handle hh;
 };
@@ -424,7 +424,8 @@ bool names_known(const struct server *s, enum role role, const char *name);
 struct status own_certificate_open(struct server *s, struct errmsg *msg);
 void own_certificate_renew(struct server *s);
 
-/* relays.c. log_of: the function whose log is relayed, empty if it is not known; NULL for metrics.
+/* relays.c. log_of: the function whose log or metrics are relayed, empty if it is not known; NULL
+ * for a daemon's metrics.
  * relay_new returns NULL when the namespace has its share of RELAYS_MAX, or without memory. */
 struct relay *relay_new(struct server *s, struct session *client, uint64_t request, uint64_t target,
                         const struct name *log_of);

@@ -176,16 +176,17 @@ static void message_content_write(struct json_out *o, bool answer)
 static void content_write(struct json_out *o, const char *type, enum route_form form,
                           enum shape shape)
 {
-    static const char *const types[] = {[ROUTE_OBJECT] = "application/json",
-                                        [ROUTE_LIST] = "application/json",
-                                        [ROUTE_BYTES] = "application/octet-stream",
-                                        [ROUTE_OUTPUT] = "application/octet-stream",
-                                        [ROUTE_TEXT] = "text/plain",
-                                        [ROUTE_EVENTS] = "text/event-stream"};
+    static const char *const types[] = {
+        [ROUTE_OBJECT] = "application/json",         [ROUTE_LIST] = "application/json",
+        [ROUTE_ARRAY] = "application/json",          [ROUTE_BYTES] = "application/octet-stream",
+        [ROUTE_OUTPUT] = "application/octet-stream", [ROUTE_TEXT] = "text/plain",
+        [ROUTE_EVENTS] = "text/event-stream"};
     json_out_begin(o, "content", '{');
     json_out_begin(o, type != NULL ? type : types[form], '{');
     if (form == ROUTE_OBJECT) {
         reference_write(o, "schema", shape);
+    } else if (form == ROUTE_ARRAY) {
+        list_write(o, "schema", shape);
     } else if (form == ROUTE_LIST) {
         json_out_begin(o, "schema", '{');
         json_out_text(o, "type", "object");

@@ -121,7 +121,7 @@ const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_SANDBOX] = {"sandbox", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
                        "The invocation that holds the instance. Required.", NULL},
     [PARAM_INSTANCE] = {"instance", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
-                        "The instance that it holds. Required.", NULL},
+                        "The ID of the instance. Required.", NULL},
     [PARAM_SAVED] = {"saved", PARAM_IS_TEXT, 1, NAME_BYTES_MAX, "The name of your saved sandbox.",
                      NULL},
     [PARAM_SUBDIRECTORY] = {"subdirectory", PARAM_IS_TEXT, 1, NAME_BYTES_MAX,

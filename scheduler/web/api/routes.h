@@ -22,6 +22,7 @@ enum route_form {
     ROUTE_NOTHING,
     ROUTE_OBJECT, /* of the shape */
     ROUTE_LIST,   /* of objects of the shape */
+    ROUTE_ARRAY,  /* the same without an enclosing object, for a foreign format */
     ROUTE_BYTES,
     ROUTE_OUTPUT, /* bytes, or a stream of the type that Accept asks for */
     ROUTE_TEXT,

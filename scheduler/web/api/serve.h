@@ -47,6 +47,10 @@ enum { SERVE_FRAMES_PATIENCE_MS = 500 };
 bool serve_has_frames(const struct http_request *r);
 void serve_frames(struct exchange *x);
 
+/* serve_scrapes.c */
+void serve_metrics_targets(struct exchange *x);
+void serve_instance_metrics(struct exchange *x);
+
 /* serve_pools.c */
 void serve_pool_set(struct exchange *x);
 

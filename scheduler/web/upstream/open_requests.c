@@ -8,6 +8,9 @@
 /* "": the message names none. */
 static const char *function_of(const struct message *m)
 {
+    if (m->type == MESSAGE_METRICS_QUERY && m->metrics_query.function != NULL) {
+        return m->metrics_query.function;
+    }
     const char *name = m->type == MESSAGE_CALL        ? m->call.function
                        : m->type == MESSAGE_SPAWN     ? m->spawn.function
                        : m->type == MESSAGE_PART_PUT  ? m->part_put.function

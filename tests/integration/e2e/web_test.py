@@ -260,7 +260,8 @@ class WebTest(WebCase):
         api.ok("DELETE", "/domains/a.test")
         self.each_query_and_any_action_or_message_has_a_route()
         self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served,
-                         {"listBackups", "getBackupSchedule", "beginLogin", "finishLogin"})  # sso_gateway_test.py checks the logins.
+                         {"listBackups", "getBackupSchedule", "beginLogin", "finishLogin",  # sso_gateway_test.py checks the logins,
+                          "listMetricsTargets", "getInstanceMetrics", "getInstanceMetricsInNamespace"})  # and instance_metrics_test.py these.
 
     def each_query_and_any_action_or_message_has_a_route(self):
         api = self.api
