@@ -69,16 +69,13 @@ _RUNNER_NAMES = {
 _RUNNER_HOMES: dict[str, str] = {}
 if _IN_RUNNER:
     _RUNNER_HOMES = {
-        **{
-            name: f"_caller.{home}"
-            for home in _RUNNER_NAMES
-            for name in _RUNNER_NAMES[home].split()
-        },
         **dict.fromkeys(("Function", "Invocation", "function", "invocation"), "_runner.api"),
         "Context": "_runner.handler",
         "Final": "_runner.base",
         "Progress": "_runner.map_children",
     }
+    for _module, _names in _RUNNER_NAMES.items():
+        _RUNNER_HOMES.update(dict.fromkeys(_names.split(), f"_caller.{_module}"))
     globals()["__all__"] = sorted(_RUNNER_HOMES)  # The client takes long to load.
 
 

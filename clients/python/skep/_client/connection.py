@@ -33,6 +33,9 @@ HEAD_BYTES_MAX = 64 << 10
 INTERIM_ANSWERS_MAX = 100
 IDLE_S = 30.0  # skep-web closes a connection after 75 s, many proxies after 60
 WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+# A call may be silent for hours. With these options, the loss of the server's machine is noticed
+# within a minute. macOS has the second name instead of the first.
+KEEPALIVE = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 3}
 T = TypeVar("T")
 LateCheck = Callable[[Waiter], Coroutine[Any, Any, None]]
 
@@ -49,8 +52,9 @@ class Answer:
     leave: Callable[[], None] = lambda: None  # gives that connection back to the pool
 
     def fields(self, *needed: str) -> dict[str, Any]:
-        """The body as a JSON object with these keys. What else a proxy or another server says tells
-        nothing of what was done.
+        """The body as a JSON object with these keys.
+
+        Any other body is from a proxy or another server, and says nothing of the request's effect.
         """
         with contextlib.suppress(ValueError, RecursionError):
             found = json.loads(self.body)
@@ -68,45 +72,51 @@ class Deadline(NamedTuple):
 
 
 def silence_s(limit: float, deadline: Deadline, due: float = 0.0) -> float:
-    """How long the server may stay silent: `limit` beyond the time when its answer is due, but only
-    the grace beyond the caller's time.
+    """How long the server may stay silent.
+
+    That is `limit` beyond the time when its answer is due, but only the grace beyond the deadline.
     """
+    if due == math.inf:
+        return math.inf
     now = time.monotonic()
-    return (
-        math.inf
-        if due == math.inf
-        else max(0.0, due - now)
-        + min(limit, max(0.0, deadline.until - max(now, due)) + deadline.grace)
-    )
+    until_due = max(0.0, due - now)
+    left_then = max(0.0, deadline.until - max(now, due))
+    return until_due + min(limit, left_then + deadline.grace)
 
 
 class Connection:
-    """Raises OSError when it breaks or stays silent too long, and ValueError over an answer that is
-    no HTTP. A slow transfer is not cut off.
+    """A connection to the server, for one request at a time.
+
+    Its methods raise OSError when it breaks or stays silent too long, and ValueError for an answer
+    that is not HTTP. A slow transfer is not cut off.
     """
 
     def __init__(
         self, sock: socket.socket, owner: object, waiter: Waiter, deadline: Deadline
     ) -> None:
-        self.sock, self.owner, self.waiter = sock, owner, waiter
-        self.limit, self.deadline, self.due = CONNECT_S, deadline, 0.0  # for silence_s
+        self.sock = sock
+        self.owner = owner
+        self.waiter = waiter
+        # The arguments of silence_s.
+        self.limit = CONNECT_S
+        self.deadline = deadline
+        self.due = 0.0
         self.unread = bytearray()
         self.pid = os.getpid()
         self.idle_since: float | None = None  # None: it cannot be used again
         # runs once, if the answer has not begun after FIRST_WAIT_S
         self.when_late: LateCheck | None = None
 
+    def silence_s(self) -> float:
+        return silence_s(self.limit, self.deadline, self.due)
+
     async def wait(self, write: bool) -> None:
-        if (
-            self.when_late
-            and not write
-            and silence_s(self.limit, self.deadline, self.due) > FIRST_WAIT_S
-        ):
+        if self.when_late and not write and self.silence_s() > FIRST_WAIT_S:
             if await self.waiter.ready(self.sock, write, FIRST_WAIT_S):
                 return
             check, self.when_late = self.when_late, None
             await check(self.waiter)
-        left = silence_s(self.limit, self.deadline, self.due)
+        left = self.silence_s()
         if not await self.waiter.ready(self.sock, write, left if left < TIMER_S_MAX else None):
             raise TimeoutError("no answer in time")
 
@@ -128,16 +138,8 @@ class Connection:
             self.sock.connect(address)
             return
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        # A call may be silent for hours. These notice within a minute that the server's machine has
-        # gone.
         self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        # macOS has the second name.
-        for name, value in (
-            ("TCP_KEEPIDLE", 30),
-            ("TCP_KEEPALIVE", 30),
-            ("TCP_KEEPINTVL", 10),
-            ("TCP_KEEPCNT", 3),
-        ):
+        for name, value in KEEPALIVE.items():
             if hasattr(socket, name):
                 self.sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
         with contextlib.suppress(BlockingIOError):
@@ -147,21 +149,16 @@ class Connection:
         if number:
             raise OSError(number, os.strerror(number))
 
-    async def tunnel(self, proxy: Proxy, authority: str) -> None:
-        await self.send(
-            f"CONNECT {authority} HTTP/1.1\r\nHost: {authority}\r\n{proxy.header}\r\n".encode()
-        )
+    async def tunnel(self, proxy: Proxy, host: str, port: int) -> None:
+        authority = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        head = f"CONNECT {authority} HTTP/1.1\r\nHost: {authority}\r\n{proxy.header}\r\n"
+        await self.send(head.encode())
         _, status, _ = await self.head()
+        refusal = f"the proxy {proxy.name} refuses to connect to {authority} (status {status})"
+        if status == 407:
+            raise Invalid(f"{refusal}; check the user and password in its URL")
         if 300 <= status < 500 and status not in (408, 429):
-            hint = (
-                "check the user and password in its URL"
-                if status == 407
-                else "to connect directly, add the host to NO_PROXY"
-            )
-            raise Invalid(
-                f"the proxy {proxy.name} refuses to connect to {authority} "
-                f"(status {status}); {hint}"
-            )
+            raise Invalid(f"{refusal}; to connect directly, add the host to NO_PROXY")
         if status >= 300 or self.unread:
             raise ConnectionError(f"no tunnel (status {status})")
 
@@ -173,11 +170,9 @@ class Connection:
 
     def usable(self) -> bool:
         """A server that has closed the connection, or is about to, has sent something."""
-        if (
-            self.pid != os.getpid()
-            or self.idle_since is None
-            or time.monotonic() - self.idle_since > IDLE_S
-        ):
+        if self.pid != os.getpid() or self.idle_since is None:
+            return False
+        if time.monotonic() - self.idle_since > IDLE_S:
             return False
         try:
             self.sock.recv(1)
@@ -245,25 +240,17 @@ class Connection:
             found = re.match(r"HTTP/(1\.[01]) ([1-5]\d\d)\b", first)
             if not found:
                 raise ValueError(f"not an HTTP answer: {first[:80]!r}")
-            if int(found[2]) >= 200:
-                return (
-                    found[1],
-                    int(found[2]),
-                    {
-                        name.lower(): value.strip()
-                        for name, _, value in (line.partition(":") for line in lines)
-                    },
-                )
+            version, status = found[1], int(found[2])
+            if status >= 200:
+                fields = (line.partition(":") for line in lines)
+                return version, status, {name.lower(): value.strip() for name, _, value in fields}
         raise ValueError(f"over {INTERIM_ANSWERS_MAX} interim answers")
 
     async def answer(self, stream: bool) -> Answer:
         version, status, headers = await self.head()
         self.when_late = None
-        if (
-            stream
-            and status == 200
-            and headers.get("content-type", "").startswith((ITEMS_TYPE, "text/event-stream"))
-        ):
+        has_items = headers.get("content-type", "").startswith((ITEMS_TYPE, "text/event-stream"))
+        if stream and status == 200 and has_items:
             return Answer(status, headers, b"", source=self)
         self.due = 0.0
         if headers.get("transfer-encoding", "").lower() == "chunked":
@@ -272,18 +259,13 @@ class Connection:
             body = await self.take(int(headers["content-length"]))
         else:
             raise ValueError("the answer has no length, so it may be incomplete")
-        if (
-            version == "1.1"
-            and "close" not in headers.get("connection", "").lower()
-            and not self.unread
-        ):
+        stays_open = version == "1.1" and "close" not in headers.get("connection", "").lower()
+        if stays_open and not self.unread:
             self.idle_since = time.monotonic()
         return Answer(status, headers, body)
 
     async def send(self, data: bytes) -> bool:
-        """Returns whether the peer took all of it. A server that refuses a request before its end
-        has said why.
-        """
+        """Returns whether the peer took all of it. A server that stops reading has answered."""
         rest = memoryview(data)
         with contextlib.suppress(ConnectionError, ssl.SSLError):
             while rest:
@@ -291,8 +273,9 @@ class Connection:
         return not rest
 
     async def upload(self, data: bytes) -> bool:
-        """As `send`, for the input of a call, which the function reads when it likes. It may answer
-        before it reads on, so that is read too.
+        """As `send`, for the input of a call, which the function reads at its own pace.
+
+        The function may answer before it reads on, so its answer is received meanwhile.
         """
         rest, silent_at = memoryview(data), math.inf
         with contextlib.suppress(ConnectionError, ssl.SSLError):
@@ -301,9 +284,7 @@ class Connection:
                     rest, silent_at = rest[self.sock.send(rest) :], math.inf
                     continue
                 except WOULD_BLOCK:
-                    silent_at = min(
-                        silent_at, time.monotonic() + silence_s(self.limit, self.deadline, self.due)
-                    )
+                    silent_at = min(silent_at, time.monotonic() + self.silence_s())
                 with contextlib.suppress(*WOULD_BLOCK):
                     while len(self.unread) < BODY_BYTES_MAX:
                         if not (answered := self.sock.recv(1 << 16)):
@@ -311,10 +292,8 @@ class Connection:
                         self.unread += answered
                 if re.match(rb"HTTP/1\.. [345]", self.unread):
                     return False
-                if (
-                    not await self.waiter.ready(self.sock, True, SHORT_WAIT_S)
-                    and time.monotonic() > silent_at
-                ):
+                is_writable = await self.waiter.ready(self.sock, True, SHORT_WAIT_S)
+                if not is_writable and time.monotonic() > silent_at:
                     raise TimeoutError("no answer in time")
         return not rest
 
@@ -324,11 +303,10 @@ class Connection:
             self.due = time.monotonic() + waits
             whole = await self.send(head) and await self.upload(body)
         else:
-            whole = (
-                await self.send(head + body)
-                if len(body) < 1 << 16
-                else await self.send(head) and await self.send(body)
-            )
+            if len(body) < 1 << 16:  # One write is worth a copy.
+                whole = await self.send(head + body)
+            else:
+                whole = await self.send(head) and await self.send(body)
             self.due = time.monotonic() + waits
         answer = await self.answer(stream)
         if not whole:

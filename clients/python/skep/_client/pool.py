@@ -17,12 +17,11 @@ from .waiting import Waiter
 CONNECTIONS_MAX = 4096
 HANDSHAKES_MAX = 64
 IDLE_CONNECTIONS_MAX = 64
+
 # Each kind of request has a lane with its own queue, so that slow kinds cannot hold up the others.
-# These are the most connections of a lane.
-# Like HANDSHAKES_MAX they count per event loop, since a loop that is stopped or blocked gives none
-# back.
-# A "wait" for outcomes moves to the lane "long" if that has room; otherwise it lasts only
-# SHARED_WAIT_S.
+# These are the most connections of a lane. Like HANDSHAKES_MAX, they count for each event loop,
+# since a loop that is stopped or blocked returns no connection. A "wait" for outcomes moves to the
+# lane "long" if that has room; otherwise it lasts only SHARED_WAIT_S.
 LANES = {"cancel": 16, "poll": 32, "spawn": 64, "wait": 16, "call": CONNECTIONS_MAX}
 LONG_WAITS_MAX = 64
 LANE_RESERVE = 4  # connections that a lane gets however busy the others are
@@ -44,8 +43,10 @@ def lacks_descriptors(error: Exception) -> bool:
 class Ticket:
     """A request's place in the pool.
 
-    queued -> admitted -> left queued <-> riding -> left an admitted wait asks for this ticket's
-    outcome along with its own
+        queued -> admitted -> left
+        queued <-> riding -> left
+
+    A wait for an outcome can ride with an admitted wait, which then asks for both outcomes.
     """
 
     def __init__(self, owner: object, lane: str, waiter: Waiter, awaited: str | None) -> None:
@@ -61,9 +62,7 @@ class Ticket:
 
 
 class Pool:
-    """Bounds the connections of all clients, threads and event loops, since they share the
-    process's descriptors.
-    """
+    """Bounds the connections of all clients, threads and event loops of the process."""
 
     def __init__(self) -> None:
         self.lock = threading.RLock()  # Finalizers and signal handlers may enter it again.
@@ -112,9 +111,7 @@ class Pool:
             self.connected(ticket)
 
     def shrink(self) -> bool:
-        """For a process that is out of descriptors. Returns whether another request will give one
-        back.
-        """
+        """For a process that is out of descriptors. Returns whether one will be given back."""
         with self.lock:
             self.limit = min(self.limit, self.admitted - 1)
             return self.admitted > 1 or bool(self.idle)
@@ -149,9 +146,10 @@ class Pool:
                 del self.held[key]
 
     def idle_for(self, ticket: Ticket) -> Connection | None:
-        return next(
-            (each for each in reversed(list(self.idle)) if each.owner is ticket.owner), None
-        )
+        for connection in reversed(list(self.idle)):
+            if connection.owner is ticket.owner:
+                return connection
+        return None
 
     def reserve(self) -> int:
         return min(LANE_RESERVE, self.limit // 16)
@@ -160,11 +158,8 @@ class Pool:
         return self.admitted < self.limit - (len(LANES) - 1) * self.reserve()
 
     def may_wait_long(self, ticket: Ticket) -> bool:
-        return (
-            ticket.lane == "wait"
-            and self.has_spare()
-            and self.held["long"] < min(LONG_WAITS_MAX, self.limit // 8)
-        )
+        has_room = self.held["long"] < min(LONG_WAITS_MAX, self.limit // 8)
+        return ticket.lane == "wait" and has_room and self.has_spare()
 
     def may_admit(self, ticket: Ticket) -> bool:
         # The lane's connections may all belong to an event loop that is stopped, or that is blocked
@@ -172,23 +167,16 @@ class Pool:
         if not self.held[ticket.lane, ticket.loop]:
             return True
         within_lane = self.held[ticket.lane, ticket.loop] < LANES[ticket.lane]
-        has_room = (
-            self.may_wait_long(ticket)
-            or self.held[ticket.lane] < self.reserve()
-            or (within_lane and self.has_spare())
-        )
-        return has_room and (
-            self.connecting[ticket.loop] < HANDSHAKES_MAX or self.idle_for(ticket) is not None
-        )
+        within_reserve = self.held[ticket.lane] < self.reserve()
+        if not (self.may_wait_long(ticket) or within_reserve or (within_lane and self.has_spare())):
+            return False
+        return self.connecting[ticket.loop] < HANDSHAKES_MAX or self.idle_for(ticket) is not None
 
     def admit(self, ticket: Ticket) -> None:
         self.dequeue(ticket)
         if ticket.awaited:
-            behind = list(
-                itertools.islice(
-                    self.queues.get((ticket.lane, ticket.loop), ()), BATCH_ITEMS_MAX - 1
-                )
-            )
+            queue = self.queues.get((ticket.lane, ticket.loop), ())
+            behind = list(itertools.islice(queue, BATCH_ITEMS_MAX - 1))
             ticket.riders = [each for each in behind if each.awaited and each.owner is ticket.owner]
         for rider in ticket.riders:
             self.dequeue(rider)
@@ -204,13 +192,14 @@ class Pool:
             self.idle.pop(ticket.connection, None)
         ticket.ring()
 
+    def next_admissible(self) -> Ticket | None:
+        heads = [next(iter(queue)) for queue in list(self.queues.values()) if queue]
+        admissible = [head for head in heads if self.may_admit(head)]
+        return min(admissible, key=lambda ticket: ticket.queued_at) if admissible else None
+
     def dispatch(self) -> None:
-        while heads := [
-            head
-            for queue in list(self.queues.values())
-            if queue and self.may_admit(head := next(iter(queue)))
-        ]:
-            self.admit(min(heads, key=lambda ticket: ticket.queued_at))
+        while (ticket := self.next_admissible()) is not None:
+            self.admit(ticket)
         while self.idle and len(self.idle) > min(IDLE_CONNECTIONS_MAX, self.limit - self.admitted):
             self.drop(next(iter(self.idle)))
 

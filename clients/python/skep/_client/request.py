@@ -26,8 +26,8 @@ from .._caller.errors import (
 )
 from .._caller.options import milliseconds_of
 from .._caller.transport import Outcome
-from .connection import LateCheck
-from .limits import GRACE_S
+from .connection import Deadline, LateCheck
+from .limits import ANSWER_S, GRACE_S, TIMER_S_MAX
 from .pool import Ticket
 
 SHARED_WAIT_S = 1.0  # on a connection that other waits may need
@@ -37,6 +37,8 @@ INVOCATION_ID = re.compile(r"v-[0-7][0-9A-HJKMNP-TV-Z]{25}")
 
 @dataclasses.dataclass
 class Request:
+    """`path` follows /api/v1, and `lane` is one of pool.LANES."""
+
     method: str
     path: str
     lane: str
@@ -56,40 +58,53 @@ class Request:
     trace: str = ""  # header lines
     when_late: LateCheck | None = None
 
+    @property
+    def deadline(self) -> Deadline:
+        return Deadline(self.until, self.grace)
+
+    @property
+    def awaited(self) -> str | None:
+        """The ID in a wait for one outcome, which can share its connection with other waits."""
+        is_single_wait = self.lane == "wait" and self.method == "GET"
+        if is_single_wait and INVOCATION_ID.fullmatch(self.ids[0]):
+            return self.ids[0]
+        return None
+
+    def queue_s(self) -> float | None:
+        """For how long the request may wait for a connection. None: without a limit."""
+        left = self.until - time.monotonic()
+        if self.lane == "poll":
+            left += ANSWER_S  # A poll has no time of its own, but is still worth its turn.
+        return max(0.0, left) if left < TIMER_S_MAX else None
+
     def fitted(self, ticket: Ticket) -> Request:
-        """What to send now: the server gets the time that is left, and the ids of the riders."""
-        waits = max(
-            0.0,
-            min(
-                self.waits,
-                self.until - time.monotonic(),
-                SHARED_WAIT_S if ticket.lane == "wait" else math.inf,
-            ),
-        )
-        if self.method == "GET" and self.ids and not ticket.riders:
-            return dataclasses.replace(
-                self, waits=waits, parameters={"wait_ms": math.ceil(waits * 1000)}
-            )
+        """What to send now: the server gets the time that is left, and the IDs of the riders."""
+        waits = max(0.0, min(self.waits, self.until - time.monotonic()))
+        if ticket.lane == "wait":
+            waits = min(waits, SHARED_WAIT_S)
         if self.ids:
-            ids = list(dict.fromkeys([*self.ids, *(rider.awaited for rider in ticket.riders)]))
-            body = json.dumps({"ids": ids, "wait_ms": math.ceil(waits * 1000)}).encode()
-            return Request(
-                "POST",
-                "/outcomes",
-                self.lane,
-                body=body,
-                waits=waits,
-                until=self.until,
-                grace=self.grace,
-                needs=("items", "errors"),
-            )
-        if self.delayed and "timeout_ms" in self.parameters and self.lane == "call":
-            return dataclasses.replace(
-                self,
-                waits=waits,
-                parameters={**self.parameters, "timeout_ms": milliseconds_of("timeout", waits)},
-            )
+            return self._for_outcomes(ticket.riders, waits)
+        if self.delayed and self.lane == "call" and "timeout_ms" in self.parameters:
+            parameters = {**self.parameters, "timeout_ms": milliseconds_of("timeout", waits)}
+            return dataclasses.replace(self, waits=waits, parameters=parameters)
         return self
+
+    def _for_outcomes(self, riders: list[Ticket], waits: float) -> Request:
+        wait_ms = math.ceil(waits * 1000)
+        if self.method == "GET" and not riders:
+            return dataclasses.replace(self, waits=waits, parameters={"wait_ms": wait_ms})
+        ids = list(dict.fromkeys([*self.ids, *(rider.awaited for rider in riders)]))
+        body = json.dumps({"ids": ids, "wait_ms": wait_ms}).encode()
+        return Request(
+            "POST",
+            "/outcomes",
+            self.lane,
+            body=body,
+            waits=waits,
+            until=self.until,
+            grace=self.grace,
+            needs=("items", "errors"),
+        )
 
 
 def path_part(what: str, text: str) -> str:
@@ -119,15 +134,13 @@ def refusal_of(fields: dict[str, Any], not_found: type[Error] = Invalid) -> Erro
 
 def is_transient(error: Error) -> bool:
     """Whether the same request may fare better later."""
-    return isinstance(error, (Unreachable, Unknown)) or (
-        isinstance(error, Busy) and error.retry_after is not None
-    )
+    if isinstance(error, Busy):
+        return error.retry_after is not None
+    return isinstance(error, (Unreachable, Unknown))
 
 
 def in_doubt(error: Error) -> Error:
-    """What to raise when an earlier try may have been done: an error that says "nothing was done"
-    would be wrong.
-    """
+    """What to raise when an earlier try may have had its effect, which `error` would deny."""
     if not isinstance(error, (Unreachable, Busy, Denied)):
         return error
     doubt = Unknown(f"an answer was lost, and then: {error}")

@@ -14,11 +14,12 @@ import weakref
 from collections.abc import Sequence
 from typing import Any
 
+from .._caller import errors
 from .._caller.errors import Error, Gone, Invalid, Timeout, Unknown, Unreachable
 from .connection import Answer, Connection, Deadline, silence_s
-from .limits import ANSWER_S, CONNECT_S, ITEMS_TYPE, TIMER_S_MAX
+from .limits import CONNECT_S, ITEMS_TYPE
 from .pool import Pool, Ticket, close_idle, lacks_descriptors, shared_pool
-from .request import INVOCATION_ID, Request, in_doubt, is_transient, refusal_of
+from .request import Request, in_doubt, is_transient, refusal_of
 from .settings import Given, Proxy, Settings, find_settings, is_loopback, parse_address, parse_proxy
 from .version import __version__
 from .waiting import Waiter
@@ -27,37 +28,44 @@ OPTIONAL_PROXY_S = 2.0  # for a tunnel to loopback, before a direct connection i
 RECONNECT_S = 10.0  # for a server that restarts, where `patience` does not apply
 # the same for a server that was reached before: it gives running calls 20 s before it restarts
 RESTART_S = 30.0
+PAUSE_S, PAUSE_S_MAX = 0.02, 2.0  # between the tries of a request; it doubles
+
+
+def _tls_context(settings: Settings) -> ssl.SSLContext:
+    if not ssl.HAS_TLSv1_3:
+        raise Invalid(
+            f"Skep needs TLS 1.3, which this Python lacks ({ssl.OPENSSL_VERSION}); "
+            "use a Python from python.org, Homebrew or uv"
+        )
+    try:
+        return ssl.create_default_context(cafile=settings.ca)
+    except ssl.SSLError:
+        reason: str | None = "the file has no certificate in PEM form"
+    except OSError as error:
+        reason = error.strerror
+    raise Invalid(f"{settings.ca_source}: {settings.ca}: {reason}")
+
+
+def _last_error(request: Request, error: Error, doubt: bool) -> Error:
+    """What to raise when a request is not tried again. doubt: an earlier answer was lost."""
+    if not request.ids:
+        return in_doubt(error) if doubt else error
+    if isinstance(error, Unknown) and not error._expired:
+        return Unreachable(str(error))  # A request for outcomes changes nothing.
+    return error
 
 
 class Session:
     """The part of a Client that knows HTTP, but no functions."""
 
     def _open(self, given: Given, settings: Settings, patience: float) -> None:
-        self._given, self._settings, self._patience, self.url = (
-            given,
-            settings,
-            patience,
-            settings.url,
-        )
-        parts, self._host, self._port = parse_address(
-            "http://localhost" if settings.local else self.url
-        )
-        if parts.scheme == "https" and not ssl.HAS_TLSv1_3:
-            raise Invalid(
-                f"Skep needs TLS 1.3, which this Python lacks ({ssl.OPENSSL_VERSION}); "
-                "use a Python from python.org, Homebrew or uv"
-            )
-        try:
-            self._tls = (
-                ssl.create_default_context(cafile=settings.ca) if parts.scheme == "https" else None
-            )
-        except OSError as error:
-            reason = (
-                "the file has no certificate in PEM form"
-                if isinstance(error, ssl.SSLError)
-                else error.strerror
-            )
-            raise Invalid(f"{settings.ca_source}: {settings.ca}: {reason}") from None
+        self._given = given
+        self._settings = settings
+        self._patience = patience
+        self.url = settings.url
+        address = "http://localhost" if settings.local else self.url
+        parts, self._host, self._port = parse_address(address)
+        self._tls = _tls_context(settings) if parts.scheme == "https" else None
         self._proxy = parse_proxy(settings.proxy) if settings.proxy else None
         if self._proxy and not self._tls:
             raise Invalid(f"proxy: {self.url} would show the token to the proxy: use https")
@@ -84,19 +92,13 @@ class Session:
         for family, kind, protocol, _, address in addresses:
             with contextlib.ExitStack() as undo:
                 try:
-                    connection = Connection(
-                        socket.socket(family, kind, protocol), self._owner, waiter, deadline
-                    )
+                    sock = socket.socket(family, kind, protocol)
+                    connection = Connection(sock, self._owner, waiter, deadline)
                     undo.callback(lambda: connection.sock.close())
                     connection.limit = limit
                     await connection.connect(address)
                     if proxy:
-                        await connection.tunnel(
-                            proxy,
-                            f"[{self._host}]:{self._port}"
-                            if ":" in self._host
-                            else f"{self._host}:{self._port}",
-                        )
+                        await connection.tunnel(proxy, self._host, self._port)
                     connection.limit = CONNECT_S
                     if self._tls:
                         await connection.secure(self._tls, self._host)
@@ -114,8 +116,10 @@ class Session:
         raise failure
 
     async def _reach(self, waiter: Waiter, deadline: Deadline) -> Connection:
-        """The environment's proxy is often on another machine, where loopback is not ours. A direct
-        connection then takes its place for good.
+        """Connects through the proxy, if there is one.
+
+        The environment's proxy is often on another machine, which has another loopback. A direct
+        connection then replaces that proxy permanently.
         """
         proxy = self._proxy
         if not (proxy and self._given.proxy is None and is_loopback(self._host)):
@@ -178,11 +182,9 @@ class Session:
             f"{self._headers}{authorization}{key}{accept}"
             f"{request.trace}Content-Length: {len(request.body)}\r\n\r\n"
         )
-        connection.waiter, connection.deadline, connection.when_late = (
-            waiter,
-            Deadline(request.until, request.grace),
-            request.when_late,
-        )
+        connection.waiter = waiter
+        connection.deadline = request.deadline
+        connection.when_late = request.when_late
         try:
             answer = await connection.exchange(
                 head.encode(), request.body, request.waits, request.stream
@@ -203,53 +205,37 @@ class Session:
         return answer
 
     async def _once(self, waiter: Waiter, request: Request, token: str) -> Answer | None:
-        """Queues for a connection and sends the request. None: nothing was sent, and it should
-        queue again.
-        """
-        awaited = (
-            request.ids[0]
-            if request.lane == "wait"
-            and request.method == "GET"
-            and INVOCATION_ID.fullmatch(request.ids[0])
-            else None
-        )
-        pool, ticket = shared_pool(), Ticket(self._owner, request.lane, waiter, awaited)
-        outcomes: dict[str, dict[str, Any]] = {}
-        streams = False
+        """Queues for a connection and sends the request. None: it should queue again."""
+        pool = shared_pool()
+        ticket = Ticket(self._owner, request.lane, waiter, request.awaited)
+        outcomes: dict[str, dict[str, Any]] = {}  # for the ticket's riders
+        keeps_connection = False
         try:
             pool.enter(ticket)
             if ticket.state != "admitted":
                 request.delayed = True
-                # A poll has no time of its own, but is still worth its turn.
-                left = (
-                    request.until - time.monotonic() + (ANSWER_S if request.lane == "poll" else 0)
-                )
-                await ticket.wait(max(0.0, left) if left < TIMER_S_MAX else None)
+                await ticket.wait(request.queue_s())
             if ticket.state == "admitted":
-                connection = await self._connect(
-                    waiter, pool, ticket, Deadline(request.until, request.grace)
-                )
+                connection = await self._connect(waiter, pool, ticket, request.deadline)
                 if connection is None:
                     return None
                 answer = await self._exchange(waiter, connection, request.fitted(ticket), token)
                 if answer.source:
-                    answer.leave, streams = functools.partial(pool.leave, ticket, outcomes), True
+                    answer.leave = functools.partial(pool.leave, ticket, outcomes)
+                    keeps_connection = True
                 if not ticket.riders:
                     return answer
-                outcomes = {
-                    each["invocation"]: each
-                    for each in answer.json["items"] + answer.json["errors"]
-                }
+                items = answer.json["items"] + answer.json["errors"]
+                outcomes = {item["invocation"]: item for item in items}
                 ticket.outcome = outcomes.get(request.ids[0], {"state": "queued"})
         finally:
-            if not streams:
+            if not keeps_connection:
                 pool.leave(ticket, outcomes)
         if ticket.outcome is None:
-            late = Timeout(
+            message = (
                 "the timeout passed while the request waited for a connection; it was not sent"
             )
-            late._unsent = late._expired = True
-            raise late
+            raise errors.make(Timeout, message, _unsent=True, _expired=True)
         if "state" not in ticket.outcome:
             raise refusal_of(ticket.outcome, Gone)
         return Answer(200, {}, b"", json=ticket.outcome)
@@ -263,50 +249,42 @@ class Session:
         return self._settings.token != refused
 
     def _retry_s(self, request: Request, error: Error, doubt: bool) -> float:
-        """For how long after its first failure a request is tried again. A server that was never
-        reached may be a wrong address.
-        """
+        """For how long after its first failure a request is tried again."""
         if not is_transient(error):
             return 0.0
-        if request.repeatable and (doubt or self._reached_at > -math.inf):
+        was_reached = self._reached_at > -math.inf  # Otherwise the address may be wrong.
+        if request.repeatable and (doubt or was_reached):
             return self._patience
-        return (
-            min(self._patience, RESTART_S if self._reached_at > -math.inf else RECONNECT_S)
-            if error._unsent
-            else 0.0
-        )
+        if not error._unsent:
+            return 0.0
+        return min(self._patience, RESTART_S if was_reached else RECONNECT_S)
 
     async def _request(self, waiter: Waiter, request: Request) -> Answer:
         """Sends the request, and again while that is safe and may help."""
-        doubt, renewed, pause, failed_at = False, False, 0.02, None
+        doubt = False  # An answer was lost, so the request may have had its effect.
+        has_renewed = False
+        pause = PAUSE_S
+        failed_at: float | None = None
         while True:
-            token, seconds = self._settings.token, pause * random.uniform(0.5, 1)
+            token = self._settings.token
+            seconds = pause * random.uniform(0.5, 1)
             try:
                 if answer := await self._once(waiter, request, token):
                     answer.doubted = doubt
                     return answer
             except Error as error:
-                if (
-                    error._status == 401
-                    and not error.invocation
-                    and not renewed
-                    and self._renew_token(token)
-                ):
-                    renewed = request.delayed = True
+                is_token_refused = error._status == 401 and not error.invocation
+                if is_token_refused and not has_renewed and self._renew_token(token):
+                    has_renewed = request.delayed = True
                     continue
                 doubt = doubt or isinstance(error, Unknown)
                 now = time.monotonic()
                 failed_at = failed_at or now
                 left = min(request.until, failed_at + self._retry_s(request, error, doubt)) - now
                 seconds = min(left, error.retry_after or seconds)
-                if left <= 0 or (request.lane == "call" and seconds >= request.until - now):
-                    if request.ids:
-                        raise (
-                            Unreachable(str(error))
-                            if isinstance(error, Unknown) and not error._expired
-                            else error
-                        )
-                    raise in_doubt(error) if doubt else error
+                has_no_time_to_run = request.lane == "call" and seconds >= request.until - now
+                if left <= 0 or has_no_time_to_run:
+                    raise _last_error(request, error, doubt)
             request.delayed = True
             await waiter.sleep(seconds)
-            pause = min(2 * pause, 2.0)
+            pause = min(2 * pause, PAUSE_S_MAX)

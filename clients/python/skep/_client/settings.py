@@ -42,32 +42,26 @@ class Proxy(NamedTuple):
 
 
 def web_file() -> str:
-    contexts = os.environ.get("SKEP_CONTEXTS")
-    folder = (
-        os.path.dirname(contexts)
-        if contexts
-        else os.path.join(
-            os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config"), "skep"
-        )
-    )
-    return os.path.join(folder, "web.json")
+    if contexts := os.environ.get("SKEP_CONTEXTS"):
+        return os.path.join(os.path.dirname(contexts), "web.json")
+    config = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
+    return os.path.join(config, "skep", "web.json")
+
+
+def _encoding_of(data: bytes) -> str:
+    """Editors and PowerShell write UTF-8 or UTF-16, with or without a byte order mark."""
+    if data[:2] == b"\xff\xfe" or data[1:2] == b"\0":
+        return "utf-16-le"
+    if data[:2] == b"\xfe\xff" or data[:1] == b"\0":
+        return "utf-16-be"
+    return "utf-8"
 
 
 def read_text(path: str) -> str:
-    """Accepts what editors and PowerShell write: UTF-8 or UTF-16, with or without a byte order
-    mark.
-    """
     try:
         with open(path, "rb") as f:
             data = f.read()
-        encoding = (
-            "utf-16-le"
-            if data[:2] == b"\xff\xfe" or data[1:2] == b"\0"
-            else "utf-16-be"
-            if data[:2] == b"\xfe\xff" or data[:1] == b"\0"
-            else "utf-8"
-        )
-        return data.decode(encoding).removeprefix("\ufeff")
+        return data.decode(_encoding_of(data)).removeprefix("\ufeff")
     except OSError as error:
         raise Invalid(f"{path}: {error.strerror}") from error
     except UnicodeError:
@@ -102,20 +96,19 @@ def saved_ca(path: str, ca: str) -> str:
 
 
 def _token_in(path: str | None) -> str | None:
-    if path and not (token := read_text(os.path.expanduser(path)).strip()):
+    if not path:
+        return None
+    token = read_text(os.path.expanduser(path)).strip()
+    if not token:
         raise Invalid(f"{path}: the token file is empty")
-    return token if path else None
+    return token
 
 
 def find_settings(given: Given) -> Settings:
-    """Arguments come first, then the environment, then web.json, then the socket of a `server`
-    function.
-    """
-    url, ca, ca_source = (
-        given.url or os.environ.get("SKEP_URL"),
-        given.ca or os.environ.get("SKEP_CA"),
-        "ca",
-    )
+    """From the arguments, else the environment, else web.json, else a server's socket."""
+    url = given.url or os.environ.get("SKEP_URL")
+    ca = given.ca or os.environ.get("SKEP_CA")
+    ca_source = "ca"
     token = (
         given.token
         or _token_in(given.token_file)
@@ -147,13 +140,8 @@ def find_settings(given: Given) -> Settings:
     if not re.fullmatch(r"[!-~]+", token.strip()):
         raise Invalid("the token has spaces or characters that are not ASCII")
     proxy = environment_proxy(url) if given.proxy is None else given.proxy
-    return Settings(
-        url,
-        token.strip(),
-        os.path.abspath(os.path.expanduser(ca)) if ca else None,
-        ca_source,
-        proxy or None,
-    )
+    ca_path = os.path.abspath(os.path.expanduser(ca)) if ca else None
+    return Settings(url, token.strip(), ca_path, ca_source, proxy or None)
 
 
 def parse_address(url: str) -> tuple[urllib.parse.SplitResult, str, int]:
@@ -163,12 +151,8 @@ def parse_address(url: str) -> tuple[urllib.parse.SplitResult, str, int]:
         host, port = parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80)
     except ValueError as error:
         raise Invalid(f"url: {url!r}: {error}") from None
-    if (
-        parts.scheme not in ("https", "http")
-        or not host
-        or not re.fullmatch(r"[!-~]+", url)
-        or re.search("[?#@]", url)
-    ):
+    is_plain = re.fullmatch(r"[!-~]+", url) and not re.search("[?#@]", url)
+    if parts.scheme not in ("https", "http") or not host or not is_plain:
         raise Invalid(f"url: {url!r} is not an address such as https://HOST:PORT")
     if parts.scheme == "http" and not is_loopback(host):
         raise Invalid(
@@ -185,8 +169,9 @@ def is_loopback(host: str) -> bool:
 
 
 def _bypasses(entry: str, host: str, port: int) -> bool:
-    """Whether an entry of NO_PROXY covers the server: *, a domain, an IP address or a CIDR range,
-    with an optional port.
+    """Whether an entry of NO_PROXY covers the server.
+
+    An entry is *, a domain, an IP address or a CIDR range, with an optional port.
     """
     if found := re.fullmatch(r"(\[.*\]|[^:]*):([0-9]+)", entry):
         return int(found[2]) == port and _bypasses(found[1], host, port)
@@ -203,17 +188,10 @@ def _bypasses(entry: str, host: str, port: int) -> bool:
 def environment_proxy(url: str) -> str | None:
     parts, host, port = parse_address(url)
     proxy = (os.environ.get("https_proxy") or os.environ.get("HTTPS_PROXY") or "").strip()
-    entries = (
-        (os.environ.get("no_proxy") or os.environ.get("NO_PROXY") or "")
-        .lower()
-        .replace(",", " ")
-        .split()
-    )
-    if (
-        not proxy
-        or parts.scheme != "https"
-        or any(_bypasses(entry, host, port) for entry in entries)
-    ):
+    if not proxy or parts.scheme != "https":
+        return None
+    no_proxy = os.environ.get("no_proxy") or os.environ.get("NO_PROXY") or ""
+    if any(_bypasses(entry, host, port) for entry in no_proxy.lower().replace(",", " ").split()):
         return None
     try:
         parse_proxy(proxy)
@@ -226,19 +204,18 @@ def environment_proxy(url: str) -> str | None:
     return proxy
 
 
+def _proxy_authorization(parts: urllib.parse.SplitResult) -> str:
+    if parts.username is None:
+        return ""
+    login = urllib.parse.unquote_to_bytes(f"{parts.username}:{parts.password or ''}")
+    return f"Proxy-Authorization: Basic {base64.b64encode(login).decode()}\r\n"
+
+
 def parse_proxy(url: str) -> Proxy:
     with contextlib.suppress(ValueError, TypeError):
         parts = urllib.parse.urlsplit(url if "://" in url else f"http://{url}")
-        if (
-            parts.scheme == "http"
-            and parts.hostname
-            and "@" not in parts.path + parts.query + parts.fragment
-        ):
-            credentials = base64.b64encode(
-                urllib.parse.unquote_to_bytes(f"{parts.username}:{parts.password or ''}")
-            ).decode()
-            header = (
-                "" if parts.username is None else f"Proxy-Authorization: Basic {credentials}\r\n"
-            )
-            return Proxy(parts.netloc.rpartition("@")[2], parts.hostname, parts.port or 80, header)
+        has_stray_login = "@" in parts.path + parts.query + parts.fragment
+        if parts.scheme == "http" and parts.hostname and not has_stray_login:
+            name = parts.netloc.rpartition("@")[2]
+            return Proxy(name, parts.hostname, parts.port or 80, _proxy_authorization(parts))
     raise Invalid("proxy: not an address such as http://USER:PASSWORD@HOST:PORT")

@@ -11,12 +11,14 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Coroutine, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Optional
 
 if TYPE_CHECKING:
     import asyncio  # Loading it takes longer than all the rest, so each use imports it.
 
     from .._caller.aio import Waits
+
+    Alarm = tuple[Callable[[], None], Callable[[Optional[float]], Coroutine[Any, Any, None]]]
 
 
 class Waiter:
@@ -26,9 +28,7 @@ class Waiter:
         """The event loop that has to run for this waiter's requests to advance."""
         return None
 
-    def alarm(
-        self,
-    ) -> tuple[Callable[[], None], Callable[[float | None], Coroutine[Any, Any, None]]]:
+    def alarm(self) -> Alarm:
         """A function that any thread may call, and a wait that this call ends."""
         event = threading.Event()
 
@@ -48,7 +48,7 @@ class Waiter:
         with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
             selector.register(sock, selectors.EVENT_WRITE if write else selectors.EVENT_READ)
             until = time.monotonic() + (math.inf if seconds is None else seconds)
-            # There, Ctrl-C does not end a wait.
+            # On Windows, Ctrl-C does not end a wait.
             while os.name == "nt" and until - time.monotonic() > 0.5:
                 if selector.select(0.5):
                     return True
@@ -65,9 +65,7 @@ class LoopWaiter(Waiter):
 
         return asyncio.get_running_loop()
 
-    def alarm(
-        self,
-    ) -> tuple[Callable[[], None], Callable[[float | None], Coroutine[Any, Any, None]]]:
+    def alarm(self) -> Alarm:
         import asyncio
 
         loop = self.loop()
