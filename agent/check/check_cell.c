@@ -75,6 +75,7 @@ void check_cell_start(struct check_cell *c, struct instance_table *table,
                              .timeout_ms = order->timeout_ms,
                              .deadline_us = now_us + order->timeout_ms * UINT64_C(1000)};
     struct text never_run = {RUNNER_FILES_FOLDER "/" CHECK_PROGRAM};
+    struct pair children = {.key = CHECK_CHILDREN_VARIABLE, .value = "1"};
     const bool has_steps = order->steps != NULL;
     struct function_spec spec = {
         .name = INSTANCE_CHECK_NAME,
@@ -83,6 +84,8 @@ void check_cell_start(struct check_cell *c, struct instance_table *table,
         .root = order->writable_root ? "writable" : "",
         .command = &never_run,
         .command_count = has_steps ? 0 : 1,
+        .env = &children,
+        .env_count = order->with_children ? 1 : 0,
         .cpu_millis = CPU_MILLIS,
         .memory_bytes = MEMORY_BYTES + order->gpus_count * GPU_MEMORY_BYTES,
         .processes_max = order->gpus_count > 0 ? GPU_PROCESSES_MAX : 0,

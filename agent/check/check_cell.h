@@ -21,6 +21,7 @@ struct check_order {
     const char *steps;
     struct instance_own own; /* its code is the directory of the runners */
     bool writable_root;      /* on own.root */
+    bool with_children;      /* see CHECK_CHILDREN_VARIABLE */
     struct text *gpus;
     size_t gpus_count;
     uint32_t timeout_ms;

@@ -56,7 +56,7 @@ static bool snapshot_check(struct host_rig *rig)
         return false;
     }
     struct check_result r;
-    host_rig_snapshot(rig, NULL, &r);
+    host_rig_snapshot(rig, (struct snapshot_check){.gpu = NULL}, &r);
     if (strstr(r.text, "XSAVE") != NULL) {
         check_result_suggest(&r, "give the virtual machine a CPU model with XSAVE, such as QEMU's "
                                  "-cpu host, and boot without noxsave");

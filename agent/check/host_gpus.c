@@ -209,22 +209,83 @@ static bool device_check(struct host_rig *rig, const struct gpu_report *r,
     return host && cell;
 }
 
-static void snapshot_check(struct host_rig *rig, const struct gpu_inventory *all, struct text gpu)
+/* ---- Snapshots ---- */
+
+/* Tries several processes, and else a single one. False: neither works. Sets
+ * order->with_children to what works. */
+static bool processes_check(struct host_rig *rig, struct snapshot_check *order, const char *label)
+{
+    struct check_result several;
+    order->with_children = true;
+    host_rig_snapshot(rig, *order, &several);
+    if (several.passed) {
+        host_rig_report(rig, "cuda-snapshot", label, HOST_WARNING, &several);
+        return true;
+    }
+    struct check_result single;
+    order->with_children = false;
+    host_rig_snapshot(rig, *order, &single);
+    if (!single.passed) {
+        check_result_suggest(&single, "GPU snapshots are experimental, and functions start cold "
+                                      "without them; " HOST_RIG_FIX_REPORT);
+        host_rig_report(rig, "cuda-snapshot", label, HOST_WARNING, &single);
+        return false;
+    }
+    char text[CHECK_TEXT_BYTES];
+    (void)snprintf(text, sizeof text, "snapshots of one process work, but not of several: %.400s",
+                   several.text);
+    memcpy(several.text, text, sizeof text);
+    check_result_suggest(&several,
+                         "servers with workers, such as vLLM, start cold; " HOST_RIG_FIX_REPORT);
+    host_rig_report(rig, "cuda-snapshot", label, HOST_WARNING, &several);
+    return true;
+}
+
+/* Restores a snapshot of the first free GPU to the next that an agent would move it to. */
+static void move_check(struct host_rig *rig, const struct gpu_inventory *all,
+                       struct snapshot_check order, struct group *free_gpus)
 {
     struct group g = {.count = 0};
-    char key[PARKED_TEXT_BYTES];
+    group_add(&g, gpu_report_find(all, order.gpu->text));
+    for (size_t k = 1; k < free_gpus->count && order.moves_to == NULL; k++) {
+        if (parked_fits(order.gpus_made, all, &free_gpus->gpus[k], 1, NULL) == PARKED_MOVES) {
+            order.moves_to = &free_gpus->gpus[k];
+        }
+    }
+    if (order.moves_to == NULL) {
+        host_rig_note(rig, "cuda-move", g.label, HOST_SKIPPED,
+                      "a move to another GPU needs driver 580, and two free GPUs of one model");
+        return;
+    }
+    group_add(&g, gpu_report_find(all, order.moves_to->text));
+    struct check_result r;
+    host_rig_snapshot(rig, order, &r);
+    if (r.passed) {
+        check_result_set(&r, true, "a snapshot moves to another GPU");
+    }
+    check_result_suggest(&r, "instances on other GPUs than their snapshot's start "
+                             "cold; " HOST_RIG_FIX_REPORT);
+    host_rig_report(rig, "cuda-move", g.label, HOST_WARNING, &r);
+}
+
+static void snapshots_check(struct host_rig *rig, const struct gpu_inventory *all,
+                            struct group *free_gpus)
+{
+    struct group g = {.count = 0};
+    char made[PARKED_TEXT_BYTES];
     struct errmsg msg = {"skep-gpu is not installed"};
-    group_add(&g, gpu_report_find(all, gpu.text));
-    if (rig->options->gpu == NULL || !status_is_ok(parked_write(all, &gpu, 1, key, &msg))) {
+    struct snapshot_check order = {.gpu = &free_gpus->gpus[0], .gpus_made = made};
+    group_add(&g, gpu_report_find(all, order.gpu->text));
+    if (rig->options->gpu == NULL || !status_is_ok(parked_write(all, order.gpu, 1, made, &msg))) {
         host_rig_note(rig, "cuda-snapshot", g.label, HOST_SKIPPED, msg.text);
         return;
     }
-    struct check_result r;
-    host_rig_snapshot(rig, &gpu, &r);
-    check_result_suggest(&r, "GPU snapshots are experimental, and functions start cold without "
-                             "them; " HOST_RIG_FIX_REPORT);
-    host_rig_report(rig, "cuda-snapshot", g.label, HOST_WARNING, &r);
+    if (processes_check(rig, &order, g.label) && all->gpus_count > 1) {
+        move_check(rig, all, order, free_gpus);
+    }
 }
+
+/* ---- All devices ---- */
 
 /* MIG instances have neither peers nor snapshots. */
 static void devices_check(struct host_rig *rig, const struct gpu_inventory *all,
@@ -255,7 +316,7 @@ static void devices_check(struct host_rig *rig, const struct gpu_inventory *all,
                       &whole);
     }
     if (whole.count > 0 && can.snapshots) {
-        snapshot_check(rig, all, whole.gpus[0]);
+        snapshots_check(rig, all, &whole);
     }
 }
 

@@ -240,19 +240,20 @@ static void checkpoint(struct host_rig *rig, const struct text *gpu,
     }
 }
 
-void host_rig_snapshot(struct host_rig *rig, struct text *gpu, struct check_result *out)
+void host_rig_snapshot(struct host_rig *rig, struct snapshot_check wanted, struct check_result *out)
 {
     AUTO_CLOSE int state_fd = memfd_create("skep-state", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     AUTO_CLOSE int memory_fd = memfd_create("skep-memory", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     const struct cell_restore files = {state_fd, memory_fd};
     struct check_order order = {.steps = CHECK_STEPS_RESTORED,
                                 .own = {.root = "", .park = true},
-                                .gpus = gpu,
-                                .gpus_count = gpu != NULL ? 1 : 0};
+                                .with_children = wanted.with_children,
+                                .gpus = wanted.gpu,
+                                .gpus_count = wanted.gpu != NULL ? 1 : 0};
     cell_begin(rig, order);
     const bool parked = !rig->cell.decided;
     if (parked) {
-        checkpoint(rig, gpu, &files, out);
+        checkpoint(rig, wanted.gpu, &files, out);
         check_cell_decide(&rig->cell, true, "");
     }
     cell_await_exit(rig);
@@ -260,6 +261,10 @@ void host_rig_snapshot(struct host_rig *rig, struct text *gpu, struct check_resu
         *out = rig->cell.result;
     } else if (out->passed) {
         order.own = (struct instance_own){.root = "", .files = &files};
+        if (wanted.moves_to != NULL) {
+            order.gpus = wanted.moves_to;
+            order.own.gpus_made = wanted.gpus_made;
+        }
         host_rig_cell(rig, order, out);
     }
 }

@@ -42,9 +42,17 @@ uint64_t host_rig_turn(struct host_rig *rig);
 
 /* Runs a check in a cell. The rig fills in the order's code and timeout. */
 void host_rig_cell(struct host_rig *rig, struct check_order order, struct check_result *out);
-/* Takes a snapshot of skep-check, restores it in another cell, and compares its memory. gpu: the
- * device whose memory it includes, or NULL. */
-void host_rig_snapshot(struct host_rig *rig, struct text *gpu, struct check_result *out);
+/* All zeros: a snapshot without a GPU. */
+struct snapshot_check {
+    struct text *gpu;   /* the device whose memory the snapshot includes */
+    bool with_children; /* as in struct check_order */
+    /* Another device to restore to, and the first as parked_write describes it. */
+    struct text *moves_to;
+    const char *gpus_made;
+};
+/* Takes a snapshot of skep-check, restores it in another cell, and compares its memory. */
+void host_rig_snapshot(struct host_rig *rig, struct snapshot_check wanted,
+                       struct check_result *out);
 /* Runs a program from PATH on the host. It passes with exit code 0, and the result is its last
  * line. variables: KEY=VALUE texts that override our environment. Both lists end with NULL. files:
  * its descriptors 3 and 4. The last two may be NULL. */

@@ -1,5 +1,5 @@
 # Linked dynamically, because it loads NVIDIA's driver. It has no sanitizers, because it also runs in an image that has only libc.
-add_executable(skep-check driver.c main.c steps.c $<TARGET_OBJECTS:probe_runner>)
+add_executable(skep-check child.c driver.c main.c steps.c $<TARGET_OBJECTS:probe_runner>)
 probe_plain(skep-check)
 target_link_libraries(skep-check PRIVATE Threads::Threads ${CMAKE_DL_LIBS})
 target_link_options(skep-check PRIVATE LINKER:-z,relro,-z,now)

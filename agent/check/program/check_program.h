@@ -24,5 +24,7 @@
 #define CHECK_STEPS_PEERS "init,uuid,peer,ipc"
 /* Compares the memory, also a GPU's, with what the program wrote before its snapshot. */
 #define CHECK_STEPS_RESTORED "restored"
+/* With this variable, a snapshot with a GPU also holds a child with CUDA and one with only NVML. */
+#define CHECK_CHILDREN_VARIABLE "CHECK_CHILDREN"
 
 #endif

@@ -4,6 +4,7 @@
 #include "agent/check/program/kernel.h"
 #include "proto/gpu_cdi.h"
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -283,24 +284,76 @@ static struct status step_ipc(struct steps *s, struct errmsg *msg)
 
 /* ---- Snapshots ---- */
 
+static struct status device_save(struct steps *s, struct errmsg *msg)
+{
+    TRY(step_init(s, msg));
+    return device_fill(s, 0, &s->saved, msg);
+}
+
+/* A driver may report a good restore, and fail only at the next kernel. */
+static struct status device_verify(struct steps *s, struct errmsg *msg)
+{
+    TRY(device_compare(s, s->saved, AS_WRITTEN, "the restore of device memory", msg));
+    TRY(kernel_run(s, s->saved, msg));
+    return device_compare(s, s->saved, AS_COMPUTED, "a kernel on restored device memory", msg);
+}
+
+/* Like the front end of a model server, which asks about the GPUs and computes nothing. */
+static struct status nvml_begin(struct steps *s, struct errmsg *msg)
+{
+    (void)s;
+    void *library = dlopen("libnvidia-ml.so.1", RTLD_NOW);
+    void *found = library != NULL ? dlsym(library, "nvmlInit_v2") : NULL;
+    if (found == NULL) {
+        return status_fail(msg, STATUS_FAILED, "%.200s" FIX_CDI, dlerror());
+    }
+    int (*init)(void);
+    memcpy(&init, &found, sizeof found);
+    driver_announce("nvmlInit_v2");
+    const int code = init();
+    if (code != 0) {
+        return status_fail(msg, STATUS_FAILED, "nvmlInit_v2: error (%d)", code);
+    }
+    return status_ok();
+}
+
 struct status steps_before_snapshot(struct steps *s, struct errmsg *msg)
 {
     words_fill(s->words);
     if (getenv("SKEP_GPUS") == NULL) {
         return status_ok();
     }
+    s->has_children = getenv(CHECK_CHILDREN_VARIABLE) != NULL;
+    if (!s->has_children) {
+        return device_save(s, msg);
+    }
+    s->cuda_child =
+        (struct child){.name = "a child with CUDA", .before = device_save, .after = device_verify};
+    s->nvml_child = (struct child){.name = "a child with only NVML", .before = nvml_begin};
+    TRY(child_start(&s->cuda_child, s, msg));
+    TRY(child_start(&s->nvml_child, s, msg));
     TRY(step_init(s, msg));
+    if (s->exclusive) {
+        return status_ok(); /* The child has the only context. */
+    }
     return device_fill(s, 0, &s->saved, msg);
 }
 
 static struct status step_restored(struct steps *s, struct errmsg *msg)
 {
     TRY(words_compare(s->words, AS_WRITTEN, "the restore", msg));
-    if (s->saved == 0) {
+    if (s->saved == 0 && !s->has_children) {
         return pass(s, "the restored memory is intact");
     }
-    TRY(device_compare(s, s->saved, AS_WRITTEN, "the restore of device memory", msg));
-    return pass(s, "the restored device memory is intact");
+    if (s->saved != 0) {
+        TRY(device_verify(s, msg));
+    }
+    if (!s->has_children) {
+        return pass(s, "the restored device memory is intact");
+    }
+    TRY(child_ask(&s->cuda_child, msg));
+    TRY(child_ask(&s->nvml_child, msg));
+    return pass(s, "the restored device memory is intact, with several processes");
 }
 
 static struct status step_run(struct steps *s, const char *name, size_t size, struct errmsg *msg)

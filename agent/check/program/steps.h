@@ -4,6 +4,7 @@
 #ifndef AGENT_CHECK_PROGRAM_STEPS_H
 #define AGENT_CHECK_PROGRAM_STEPS_H
 
+#include "agent/check/program/child.h"
 #include "agent/check/program/driver.h"
 
 enum { STEPS_DEVICES_MAX = 64, STEPS_WORDS = 4096 };
@@ -18,6 +19,8 @@ struct steps {
     bool exclusive; /* a device admits only one process */
     int second_fd;  /* the socket to the second process of the step ipc */
     uint64_t saved; /* device memory that was written before the snapshot; 0: none */
+    bool has_children;
+    struct child cuda_child, nvml_child;
     uint32_t words[STEPS_WORDS];
     char passed[256]; /* what has passed, for people */
 };

@@ -52,7 +52,7 @@ class HostCheck(unittest.TestCase):
         self.with_gpus(2)
         rows = self.check()
         names = ["cell", "image", "snapshot", "writable-root", "python", "fscrypt", "firewall", "driver"]
-        names += ["peers-host 0,1", "peers-cell 0,1", "cuda-snapshot 0"]
+        names += ["peers-host 0,1", "peers-cell 0,1", "cuda-snapshot 0", "cuda-move 0,1"]
         names += [f"cuda-{place} {n}" for n in (0, 1) for place in ("host", "cell", "image")]
         self.assertEqual({name: row["result"] for name, row in rows.items()}, dict.fromkeys(names, "passed"), rows)
         self.assertEqual((self.report["gpu"]["driver"], self.report["system"]["kernel"]), ("580.95.05", os.uname().release))
@@ -107,6 +107,26 @@ class HostCheck(unittest.TestCase):
         self.fails_everywhere("cuInit=hang", "no answer within 3 s, at cuInit", "", "--timeout", "3s")
         self.driver.describe("cuCheckpointProcessRestore=0")
         self.expect(self.check()["cuda-snapshot 0"], "warning", "wrong data after the restore of device memory", "experimental")
+
+    def test_it_says_which_snapshots_work(self):
+        self.with_gpus(2)
+        self.driver.describe("move=801")
+        rows = self.check()
+        self.expect(rows["cuda-snapshot 0"], "passed", "with several processes")
+        self.expect(rows["cuda-move 0,1"], "warning", "cuCheckpointProcessRestore: error (801)", "other GPUs")
+        self.driver.describe("child=801")
+        rows = self.check()
+        self.expect(rows["cuda-snapshot 0"], "warning", "one process work, but not of several: process 2 (skep-check): cuCheckpoint", "vLLM")
+        self.expect(rows["cuda-move 0,1"], "passed", "moves to another GPU")
+        self.driver.describe("restored=719")
+        rows = self.check()
+        self.expect(rows["cuda-snapshot 0"], "warning", "cuMemcpyDtoH_v2: error (719)")
+        self.assertNotIn("cuda-move 0,1", rows)
+        self.driver.describe("mode=3")
+        self.driver.report("driver=570.86.10", "cuda=12080")
+        rows = self.check()
+        self.expect(rows["cuda-snapshot 0"], "passed", "with several processes")
+        self.expect(rows["cuda-move 0"], "skipped", "needs driver 580")
 
     def test_a_failure_in_the_cell_alone_points_at_skep(self):
         self.driver.describe("cuInit=304")
