@@ -5,7 +5,7 @@ import os
 import unittest
 
 from cluster import cmdline, descendants, pid_alive, wait_for
-from gpus import GpuCase
+from gpus import FakeDriver, GpuCase, gpu_uuid
 from projects import write_wheel
 
 NVML, CUDA = os.environ["SKEP_FAKE_NVML"], os.environ["SKEP_FAKE_CUDA"]
@@ -31,6 +31,38 @@ def handle(p):
     ok(cuda.cuDeviceGetUuid(uuid, 0))
     return {"text": text.raw.decode(), "device": uuid[15], "gpus": os.environ["SKEP_GPUS"],
             "visible": os.environ["NVIDIA_VISIBLE_DEVICES"]}
+"""
+
+# Like a model server: the first process has only NVML, and reaches a rank on each GPU over TCP. The second rank is an orphan.
+RANKS = """
+import ctypes, os, socket
+assert ctypes.CDLL("libnvidia-ml.so.1").nvmlInit_v2() == 0
+door = socket.create_server(("127.0.0.1", 0))
+
+def rank(number):
+    cuda, context, memory = ctypes.CDLL("libcuda.so.1"), ctypes.c_void_p(), ctypes.c_uint64()
+    word, uuid = ctypes.create_string_buffer(b"rank %d" % number), (ctypes.c_ubyte * 16)()
+    assert cuda.cuInit(0) == cuda.cuDevicePrimaryCtxRetain(ctypes.byref(context), number) == cuda.cuCtxSetCurrent(context) == 0
+    assert cuda.cuMemAlloc_v2(ctypes.byref(memory), ctypes.c_size_t(64)) == cuda.cuMemcpyHtoD_v2(memory, word, ctypes.c_size_t(6)) == 0
+    assert cuda.fakeCudaRank(b"/dev/shm/ranks") == 0
+    link = socket.create_connection(door.getsockname())
+    while link.recv(1):
+        word = ctypes.create_string_buffer(7)
+        assert cuda.cuMemcpyDtoH_v2(word, memory, ctypes.c_size_t(6)) == cuda.cuDeviceGetUuid(uuid, number) == 0
+        link.sendall(b"%s on %d" % (word.value, uuid[15]))
+
+links = []
+for number in 0, 1:
+    if os.fork() == 0:
+        if number == 0 or os.fork() == 0:
+            rank(number)
+        os._exit(0)
+    links.append(door.accept()[0])
+
+def handle(p):
+    for link in links:
+        link.sendall(b"?")
+    return [link.recv(64).decode() for link in links]
 """
 
 # Its import ends only where no snapshot is made of it.
@@ -71,17 +103,17 @@ class GpuSnapshots(GpuCase):
             json.dump(content, f)
         return folder
 
-    def node(self, driver="580.95.05", cuda=13000):
+    def node(self, driver="580.95.05", cuda=13000, more=""):
         """The agent finds the first device and that driver."""
         folder = self.write_cdi(cdi())
         self.cluster.environ["FAKE_NVML_FILE"] = self.says(nvml(0, driver, cuda))
-        self.configure("n1", f"gpu: {{library: {NVML}, cdi: [{folder}]}}\n")
+        self.configure("n1", f"gpu: {{library: {NVML}, cdi: [{folder}]}}\n{more}")
         self.showing("n1", lambda r: r["gpu_count"] == 1 and r["gpu_driver"] == driver, "the driver's GPU")
 
     def deploy(self, name, code, **more):
         settings = {"snapshot": "memory", "resources": "{gpu: {model: H100}, cpu: 1, memory: 128Mi}", "scaling": "{idle: 300ms}"}
         with self.cluster.first_start_by_call(name):
-            self.cluster.deploy_python(name, code, **settings, **more)
+            self.cluster.deploy_python(name, code, **{**settings, **more})
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
 
     def why(self, name):
@@ -95,9 +127,9 @@ class GpuSnapshots(GpuCase):
     def wait_gone(self, name):
         wait_for(lambda: not self.cluster.ps(name), f"{name} has no instance", DEADLINE)
 
-    def made(self, name, **more):
+    def made(self, name, code=PROGRAM, **more):
         """A function with an offered snapshot and no instance; returns its first, cold answer."""
-        self.deploy(name, PROGRAM, **more)
+        self.deploy(name, code, **more)
         answer = self.cluster.call_json(name)
         self.assertEqual(answer["origin"], "cold")
         wait_for(lambda: self.why(name) == "from memory", f"{name} has a snapshot", DEADLINE)
@@ -135,6 +167,40 @@ class GpuSnapshots(GpuCase):
         wanted = {**cold, "device": 1, "gpus": GPUS[1], "visible": GPUS[1]}
         self.assertEqual((answer["origin"], json.loads(answer["output"])), ("restored", wanted))
 
+    def test_ranks_on_two_gpus_come_back_and_move(self):
+        driver = FakeDriver(f"{self.cluster.folder}/driver", 4)
+        driver.report("count=2")
+        self.cluster.environ.update(driver.environ)
+        self.configure("n1", driver.config)
+        self.showing("n1", lambda r: r["gpu_count"] == 2, "the driver's GPUs")
+        cold = self.made("ranks", RANKS, resources="{gpu: {count: 2}, cpu: 1, memory: 128Mi}")
+        self.assertEqual(cold, ["rank 0 on 0", "rank 1 on 1"])
+        answer = self.cluster.call_json("ranks")
+        self.assertEqual((answer["origin"], json.loads(answer["output"])), ("restored", cold))
+        self.wait_gone("ranks")
+
+        others = [gpu_uuid(2), gpu_uuid(3)]
+        driver.report("count=2", f"0.uuid={others[0]}", "0.minor=2", f"1.uuid={others[1]}", "1.minor=3")
+        self.showing("n1", lambda r: [g["uuid"] for g in r["gpus"]] == others, "the devices are others")
+        answer = self.cluster.call_json("ranks")
+        self.assertEqual((answer["origin"], json.loads(answer["output"])), ("restored", ["rank 0 on 2", "rank 1 on 3"]))
+
+    def refusal(self, name, code, **more):
+        """Why a function that answers gets no snapshot."""
+        self.deploy(name, code, **more)
+        self.assertEqual(json.loads(self.cluster.call(name))["text"], "what a model has learnt")
+        return wait_for(lambda: "refused" in self.why(name) and self.why(name), "it is refused", DEADLINE)
+
+    def test_device_memory_that_the_driver_does_not_park_is_refused(self):
+        self.node()
+        mapped = 'import mmap\nheld = mmap.mmap(os.open("/dev/nvidia0", os.O_RDWR), 4096, mmap.MAP_PRIVATE)\n'
+        self.assertIn("memory of a device (/dev/nvidia0", self.refusal("mapped", PROGRAM + mapped))
+
+    def test_device_memory_counts_against_the_size_of_a_snapshot(self):
+        self.node(more="limits: {snapshot_memory: 64Mi}\n")
+        large = "ok(cuda.cuMemAlloc_v2(ctypes.byref(ctypes.c_uint64()), ctypes.c_size_t(64 << 20)))\n"
+        self.assertIn("limits.snapshot_memory allows 64 MiB", self.refusal("large", PROGRAM + large))
+
     def test_a_function_with_a_secret_and_a_layer_gets_a_snapshot(self):
         """The first instance's end unmounts the layer, so the snapshot's instance waits for it and is specified twice."""
         cluster, wheels = self.cluster, f"{self.cluster.folder}/wheels"
@@ -157,9 +223,7 @@ class GpuSnapshots(GpuCase):
 
     def test_a_driver_that_cannot_do_it_is_named(self):
         self.node(driver="535.54.03", cuda=12020)
-        self.deploy("old", PROGRAM)
-        self.assertEqual(json.loads(self.cluster.call("old"))["text"], "what a model has learnt")
-        why = wait_for(lambda: "refused" in self.why("old") and self.why("old"), "it is refused", DEADLINE)
+        why = self.refusal("old", PROGRAM)
         self.assertIn("the driver 535.54.03 cannot park GPU memory: it has CUDA 12.2, not 12.8", why)
 
     def test_a_driver_that_hangs_ends_with_the_agent(self):
