@@ -10,6 +10,7 @@ import ast
 import functools
 import os
 import re
+import sys
 import warnings
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
@@ -84,7 +85,7 @@ def _harmless_children(node: ast.AST) -> Iterable[ast.AST]:
         return _routes_of(node)
     if isinstance(node, ast.Compare):
         return [node.left, *node.comparators]
-    if isinstance(node, ast.MatchValue):
+    if sys.version_info >= (3, 10) and isinstance(node, ast.MatchValue):
         return [node.value]
     if isinstance(node, ast.JoinedStr):  # Its whole text is read instead.
         return node.values
