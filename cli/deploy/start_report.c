@@ -41,8 +41,18 @@ static void snapshot_suggest(const struct deployment *d, const struct record *f)
     struct errmsg ignored = {.text = ""};
     char key[MANIFEST_KEY_BYTES];
     with.snapshot = "memory";
-    if (us > SLOW_LOAD_US && status_is_ok(manifest_check(&with, MANIFEST_NEW, key, &ignored))) {
+    if (us <= SLOW_LOAD_US || !status_is_ok(manifest_check(&with, MANIFEST_NEW, key, &ignored))) {
+        return;
+    }
+    /* With several GPUs, that key alone may hang the driver. */
+    if (spec->gpu_count == 0) {
         start_wait_tell(spec->name, "it took %.1fs to load; with %s, later instances skip that",
+                        (double)us / 1e6, how);
+    } else if (spec->gpu_count == 1) {
+        start_wait_tell(spec->name,
+                        "it took %.1fs to load; with %s, later instances on its node may skip "
+                        "that; GPU snapshots are experimental, and need a free GPU and memory for "
+                        "the device's data; skep host check tests them",
                         (double)us / 1e6, how);
     }
 }

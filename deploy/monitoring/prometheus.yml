@@ -33,6 +33,7 @@ scrape_configs:
       - url: https://skep.example.com:8443/api/v1/metrics/targets
         refresh_interval: 15s
         authorization:
+          type: Bearer  # Prometheus 2.42 has no default for the type here.
           credentials_file: skep.token
         tls_config:
           ca_file: ca.crt

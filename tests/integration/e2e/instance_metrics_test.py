@@ -20,7 +20,7 @@ SECRET = "a-secret-of-the-server"
 SERVER = r"""
 import http.server, os, threading
 
-seen, mode, released = [], ["good"], threading.Event()
+seen, mode, released = [], [os.environ["MODE"]], threading.Event()
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -63,7 +63,8 @@ http.server.ThreadingHTTPServer(("", int(os.environ["PORT"])), Handler).serve_fo
 MANIFEST = """name: {name}
 server: [python3, serve.py]
 secrets: [key]
-resources: {{cpu: 100m, memory: 128Mi}}
+env: {{MODE: {mode}}}
+resources: {{cpu: 10m, memory: 128Mi}}
 web: {web}
 scaling: {scaling}
 """
@@ -93,9 +94,10 @@ class InstanceMetrics(ClusterCase):
         wait_for(lambda: len(cls.instances("shop/llm")) == 2, "two instances")
 
     @classmethod
-    def deploy(cls, name: str, scaling: str, web: str = "{ready: port, metrics: /stats}") -> None:
+    def deploy(cls, name: str, scaling: str, web: str = "{ready: port, metrics: /stats}",
+               mode: str = "good") -> None:
         folder = os.path.join(cls.cluster.folder, "code", name)
-        manifest = MANIFEST.format(name=name, web=web, scaling=scaling)
+        manifest = MANIFEST.format(name=name, web=web, scaling=scaling, mode=mode)
         write_files(folder, {"skep.yaml": manifest, "serve.py": SERVER})
         cls.cluster.skep("deploy", folder)
 
@@ -220,6 +222,22 @@ class InstanceMetrics(ClusterCase):
             self.assertEqual((answer.status, text in answer.body), (status, True), mode)
         self.assertNotIn(b"/admin", self.cluster.call("moody", "seen"))
         self.assertEqual(self.instances("moody"), [instance])
+
+    def test_open_scrapes_are_bounded_for_an_instance_and_for_a_namespace(self) -> None:
+        self.cluster.skep("namespace", "create", "slow")
+        self.cluster.skep("secret", "set", "slow/key", "--file", "-", input=SECRET.encode())
+        self.deploy("slow/llm", "{min: 17, max: 17}", mode="hang")
+        self.addCleanup(self.cluster.skep, "function", "delete", "slow/llm", "--yes")
+        wait_for(lambda: len(self.instances("slow/llm")) == 17, "all instances", 120)
+        paths = [f"/api/v1/namespaces/slow/functions/llm/metrics?instance={instance}"
+                 for instance in self.instances("slow/llm")]
+        other = self.instances("shop/llm")[0]
+        for asked, refusal in ((paths[:1] * 5, b"4 scrapes at once"), (paths * 4, b"64 open scrapes")):
+            sent = [(self.api.send("GET", path), path) for path in asked]
+            self.assertEqual(self.scrape("shop/llm", other).status, 200)
+            answers = [self.api.receive(connection, "GET", path) for connection, path in sent]
+            self.assertEqual({answer.status for answer in answers}, {429, 504})
+            self.assertTrue(any(refusal in answer.body for answer in answers))
 
     def test_scrapes_keep_no_instance_and_start_none(self) -> None:
         self.deploy("idle", "{idle: 10s}")
