@@ -221,6 +221,26 @@ class GpuSnapshots(GpuCase):
         why = wait_for(lambda: "quarantined" in self.why("lost") and self.why("lost"), "it is in quarantine")
         self.assertIn("its GPU memory cannot be restored: cuCheckpointProcessRestore: error (304)", why)
 
+    def test_a_failed_move_ends_only_moves(self):
+        self.node()
+        cold = self.made("stays", env="{FAKE_CUDA_FAULT: move=801}")
+        for gpu, origin in (1, "cold"), (1, "cold"), (0, "restored"):
+            self.says(nvml(gpu, "580.95.05", 13000))
+            self.showing("n1", lambda r, gpu=gpu: [g["uuid"] for g in r["gpus"]] == [GPUS[gpu]], "the node has that device")
+            answer = self.cluster.call_json("stays")
+            self.assertEqual((answer["origin"], json.loads(answer["output"])["text"]), (origin, cold["text"]))
+            self.wait_gone("stays")
+        (row,) = self.cluster.rows("snapshot", "list", "stays")
+        self.assertEqual((row["state"], row["uses"]), ("offered", 2))
+        self.assertRegex(row["why"], r"a move has failed: .*\(801\)")
+
+    def test_a_restore_after_which_the_device_fails_costs_three_calls(self):
+        self.node()
+        self.made("broken", env="{FAKE_CUDA_FAULT: restored=719}")
+        failed = [self.cluster.skep("call", "broken", check=False).returncode != 0 for _ in range(6)]
+        self.assertEqual(failed, [True] * 3 + [False] * 3)
+        self.assertIn("quarantined: restored instances failed their first invocations", self.why("broken"))
+
     def test_a_driver_that_cannot_do_it_is_named(self):
         self.node(driver="535.54.03", cuda=12020)
         why = self.refusal("old", PROGRAM)

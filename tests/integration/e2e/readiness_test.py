@@ -56,7 +56,7 @@ class Readiness(ClusterCase):
             self.assertEqual(self.cluster.call(isolation), b"4")
             wait_for(lambda: b"offered" in self.cluster.skep("snapshot", "list", isolation).stdout and not self.cluster.ps(isolation), "a snapshot", 120)
             answer = self.cluster.call_json(isolation)
-            self.assertEqual((answer["output"], answer["origin"] != "cold"), ("4", True))
+            self.assertEqual((answer["output"], answer["origin"] != "cold"), ("5", True), "one more probe after the restore")
 
     def test_the_test_of_the_port_sends_no_request_and_has_a_snapshot(self) -> None:
         self.serve("plain", 0, web="{ready: port}", snapshot="memory")
