@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import skep
 
-from ._caller.sandbox_errors import (
-    SandboxTerminatedError as SandboxTerminatedError,
-    SandboxTimeoutError as SandboxTimeoutError,
-)
+from ._caller import sandbox_errors as _sandbox_errors
 
 Error = skep.Error
 InvalidError = ConflictError = SerializationError = DeserializationError = RequestSizeError = ImageBuildError = skep.Invalid
@@ -19,6 +16,8 @@ ConnectionError = skep.Unreachable
 ExecutionError = RemoteError = skep.Failed
 InternalFailure = skep.Crashed
 InternalError = ServiceError = skep.Unknown
+SandboxTimeoutError = _sandbox_errors.SandboxTimeoutError
+SandboxTerminatedError = _sandbox_errors.SandboxTerminatedError
 SandboxFilesystemError = OSError
 SandboxFilesystemNotFoundError = FileNotFoundError
 SandboxFilesystemIsADirectoryError = IsADirectoryError
@@ -35,4 +34,6 @@ class NotFoundError(skep.Invalid):
 
 
 class AlreadyExistsError(skep.Invalid):
+    """An object of that name exists already."""
+
     code = "EXISTS"

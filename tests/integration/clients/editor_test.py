@@ -50,6 +50,7 @@ def public_names() -> dict[str, Any]:
         found.update(
             {f"skep.{module_name}.{name}": getattr(module, name) for name in module.__all__}
         )
+    found.update({f"skep.exception.{name}": value for name, value in vars(skep.exception).items()})
     for module_name, names in UNNAMED.items():
         module = importlib.import_module(module_name)
         found.update({name: getattr(module, name) for name in names.split()})

@@ -10,7 +10,7 @@ import posixpath
 import re
 from typing import TYPE_CHECKING, Any
 
-from .._caller.refusals import caller as caller, refuse as refuse, refuse_keywords as refuse_keywords
+from .._caller import refusals
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -20,6 +20,9 @@ INSTANCE: dict[str, Any] = json.loads(os.environ.get(VARIABLE) or "{}")
 LIBRARY = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 NAME_CHARS_MAX = 63  # with the namespace
 CONTEXT: contextvars.ContextVar[object] = contextvars.ContextVar("skep context", default=None)  # the runner's, of the call that is running
+caller = refusals.caller
+refuse = refusals.refuse
+refuse_keywords = refusals.refuse_keywords
 _pickle = bool(INSTANCE.get("pickle"))
 _noted: set[str] = set()
 
