@@ -369,6 +369,33 @@ static struct status snapshot_env_fill(struct spec_parts *p, const struct functi
                          msg);
 }
 
+/* Names the instance's GPUs. */
+static struct status devices_env_fill(struct spec_parts *p, const struct start *s,
+                                      struct errmsg *msg)
+{
+    char gpus[MANIFEST_ENV_VALUE_BYTES_MAX + 1] = "";
+    size_t used = 0;
+    for (size_t i = 0; i < s->gpus_count && used < sizeof gpus; i++) {
+        used += (size_t)snprintf(gpus + used, sizeof gpus - used, "%s%s", i == 0 ? "" : ",",
+                                 s->gpus[i].text);
+    }
+    if (used >= sizeof gpus) {
+        return status_fail(msg, STATUS_LIMIT, "env: the names of the GPUs are too long");
+    }
+    if (s->gpus_count > 0) {
+        TRY(env_add(p, "SKEP_GPUS", gpus, msg));
+        if (!env_has(p, "NVIDIA_VISIBLE_DEVICES")) {
+            TRY(env_add(p, "NVIDIA_VISIBLE_DEVICES", gpus, msg));
+        }
+    }
+    if (s->spec->gpu_share_millis != 0) {
+        char share[UNIT_STRING_BYTES];
+        unit_format(UNIT_FACTOR, s->spec->gpu_share_millis, share);
+        TRY(env_add(p, "SKEP_GPU_SHARE", share, msg));
+    }
+    return status_ok();
+}
+
 static struct status env_fill(struct spec_parts *p, const struct start *s,
                               const struct instance_place *place, struct errmsg *msg)
 {
@@ -380,15 +407,6 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     char revision[DIGEST_STRING_BYTES];
     (void)snprintf(concurrency, sizeof concurrency, "%u", f->concurrency);
     digest_format(&s->revision, revision);
-    char gpus[MANIFEST_ENV_VALUE_BYTES_MAX + 1] = "";
-    size_t used = 0;
-    for (size_t i = 0; i < s->gpus_count && used < sizeof gpus; i++) {
-        used += (size_t)snprintf(gpus + used, sizeof gpus - used, "%s%s", i == 0 ? "" : ",",
-                                 s->gpus[i].text);
-    }
-    if (used >= sizeof gpus) {
-        return status_fail(msg, STATUS_LIMIT, "env: the names of the GPUs are too long");
-    }
     char memory[24];
     char node[48];
     const uint64_t limit = spec_memory_limit_on(f, place->node_size);
@@ -451,17 +469,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     if (serves_calls(s) && !is_step && s->hold != HOLD_EXEC) {
         TRY(calls_env_fill(p, f, msg));
     }
-    if (s->gpus_count > 0) {
-        TRY(env_add(p, "SKEP_GPUS", gpus, msg));
-        if (!env_has(p, "NVIDIA_VISIBLE_DEVICES")) {
-            TRY(env_add(p, "NVIDIA_VISIBLE_DEVICES", gpus, msg));
-        }
-    }
-    if (f->gpu_share_millis != 0) {
-        char share[UNIT_STRING_BYTES];
-        unit_format(UNIT_FACTOR, f->gpu_share_millis, share);
-        TRY(env_add(p, "SKEP_GPU_SHARE", share, msg));
-    }
+    TRY(devices_env_fill(p, s, msg));
     TRY(is_step ? env_add_missing(p, of_step, sizeof of_step / sizeof of_step[0], msg)
                 : env_add_missing(p, ours, sizeof ours / sizeof ours[0], msg));
     TRY(image_and_hub_env_fill(p, s, place, msg));

@@ -470,7 +470,8 @@ static const struct manifest_key volume_keys[] = {
      .help = "Name of a volume that the namespace's functions share on all nodes."},
     {SWITCH("write", write), .default_help = "`yes` with `shared`, otherwise `no`",
      .help = "Mounts the directory or shared volume writable."},
-    {SWITCH("exec", exec), .default_help = "as `resources.tmp_exec` for a cache or shared volume with GPUs, else `no`",
+    {SWITCH("exec", exec),
+     .default_help = "as `resources.tmp_exec` for a cache or shared volume with GPUs, else `no`",
      .help = "Lets the function run programs and load libraries from it."},
     {TEXT("subdirectory", subdirectory), WORDS("required", "owner"),
      .help = "Only sandboxes mount the volume, each "
