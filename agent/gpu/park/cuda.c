@@ -114,8 +114,6 @@ static struct status users_find(struct job *j, struct errmsg *msg)
 
 /* ---- Stages ---- */
 
-typedef struct status stage_fn(const struct job *j, int pid, struct errmsg *msg);
-
 static struct status lock(const struct job *j, int pid, struct errmsg *msg)
 {
     struct cuda_lock_args args = {.timeout_ms = j->lock_ms};
@@ -151,7 +149,7 @@ static struct status unlock(const struct job *j, int pid, struct errmsg *msg)
 /* One stage for one process, on a thread of its own. */
 struct call {
     pthread_t thread;
-    stage_fn *stage;
+    struct status (*stage)(const struct job *j, int pid, struct errmsg *msg);
     const struct job *job;
     int pid;
     struct status result;
@@ -165,9 +163,11 @@ static void *call_run(void *data)
     return NULL;
 }
 
-/* Runs a stage for all processes at once, and returns the first process's failure. The calls may
+/* Runs a stage for all processes at once, and returns the first failure. The calls may
  * wait for each other, and each GPU copies its memory over a link of its own. */
-static struct status stage_run(const struct job *j, stage_fn *stage, struct errmsg *msg)
+static struct status stage_run(const struct job *j,
+                               struct status (*stage)(const struct job *, int, struct errmsg *),
+                               struct errmsg *msg)
 {
     struct call calls[PROCESSES_MAX];
     size_t started = 0;
