@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 class Option(NamedTuple):
     name: str
-    arg: str = ""  # the value's placeholder in help; empty for a flag
+    arg: str = ""  # the value's name in help; empty for a flag
     help: str = ""
     letter: str = ""
     other_name: str = ""  # works, but appears in no help

@@ -13,7 +13,7 @@ _SCREEN_COLUMNS = 80
 _EVERYDAY_COLUMN = 27
 _OPTION_COLUMN = 26
 _GROUP_COLUMN = 34
-_SECTION_COLUMN = 15
+_SECTION_COLUMN = 16
 
 
 def needs_full_program(what: str) -> str:

@@ -35,7 +35,8 @@ class _Source(io.RawIOBase):
 
     @staticmethod
     def _read(copy: Copy, path: str) -> Iterator[bytes]:
-        with contextlib.nullcontext(sys.stdin.buffer) if path == "-" else open(path, "rb") as file:
+        is_stdin = path == "-"
+        with open(sys.stdin.fileno() if is_stdin else path, "rb", closefd=not is_stdin) as file:
             while piece := file.read(PIECE_BYTES):
                 copy.count(len(piece))
                 yield piece
