@@ -55,7 +55,7 @@ class _Search:
     def __init__(self, text: str, namespace: str | None) -> None:
         self.text = text
         self.namespace = namespace
-        self.found: set[str] = set()
+        self.found: list[str] = []
         self.has_more = False
         self.is_elsewhere = False  # A match is in another namespace.
 
@@ -76,12 +76,12 @@ class _Search:
                 continue
             function = row.get("function")
             if self.namespace is None or (function and namespace_of(function) == self.namespace):
-                self.found.add(row[field])
+                self.found.append(row[field])
             elif function:
                 self.is_elsewhere = True
 
     def only_match(self) -> str:
-        found = sorted(self.found)
+        found = list(dict.fromkeys(self.found))
         if self.has_more or len(found) > 1:
             shown = ", ".join(found[:_SHOWN_MAX])
             if self.has_more or len(found) > _SHOWN_MAX:

@@ -62,11 +62,12 @@ def _output(outcome: Row) -> bytes | None:
     return str(outcome["output"]).encode()
 
 
-def _as_json(outcome: Row) -> Row:
+def _as_json(outcome: Row, empty_output: str | None) -> Row:
+    """The full program prints an empty output as null for one ID, and as "" for several."""
     output, text = _output(outcome), None
     with contextlib.suppress(UnicodeDecodeError):
-        if output:
-            text = output.decode()
+        if output is not None:
+            text = output.decode() or empty_output
     fields = {key: outcome.get(key, "") for key in _JSON_KEYS}
     return fields | {"output": text, "output_bytes": outcome["output_bytes"]}
 
@@ -91,7 +92,7 @@ def _explain_missing_output(outcome: Row) -> None:
 def print_one(args: Arguments, invocation: skep.Invocation, until: float) -> int:
     outcome = _outcome(invocation.id, until)
     if args.wants_json:
-        console.print_json(_as_json(outcome), indent=2)
+        console.print_json(_as_json(outcome, empty_output=None), indent=2)
     elif outcome["state"] == "done":
         invocation.save(cast(IO[bytes], console.Output(sys.stdout, "data")))
     else:
@@ -126,7 +127,7 @@ def _print_line(args: Arguments, outcome: Row | None) -> int:
         console.say("null" if args.wants_json else "-")
         return console.FAILED
     if args.wants_json:
-        console.print_json(_as_json(outcome), separators=(",", ":"))
+        console.print_json(_as_json(outcome, empty_output=""), separators=(",", ":"))
         return _exit_code(outcome)
     if outcome["state"] != "done":
         _explain_missing_output(outcome)
