@@ -162,7 +162,8 @@ class ImagePlans(Case):
         for text in ("# its /cart page; pip install x", '"""See /cart."""', 'def g():\n    "Serves /cart."', "x = lambda a, b: a /b",
                      'def g(web):\n    @web.get("/cart")\n    def h(): pass', 'g = lambda web: web.add_api_route(path="/cart")',
                      'g = lambda url: (url + "/cart", f"{url}/cart")', 'g = lambda path: path in ("/cart", "/pay") or path.startswith("/api")',
-                     'g = lambda: APIRouter(prefix="/v1", docs_url="/docs")', 'PAGE = \'<a href="/cart">x</a>\'', 'OUT = "/tmp/out"'):
+                     'g = lambda: APIRouter(prefix="/v1", docs_url="/docs")', 'PAGE = \'<a href="/cart">x</a>\'', 'OUT = "/tmp/out"',
+                     'KEYS = {"web": {"metrics": "/metrics", "ready": "/health"}}'):
             self.assertNotIn("image", self.keys("", text + "\n"), text)
 
     def test_the_line_that_needs_a_writable_root_is_named(self):

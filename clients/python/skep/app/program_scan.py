@@ -27,6 +27,7 @@ _TAKE_A_ROUTE = frozenset(
 )
 _TAKE_A_PREFIX = {"APIRouter", "include_router"}
 _ROUTE_KEYWORD = re.compile(r"url|url_prefix|rule|route|root_path|tokenUrl|href|\w+_url")
+_MANIFEST_ROUTES = {"metrics", "ready"}  # the keys below `web` that have the path of a URL
 _ONLY_COMPARE = {"startswith", "endswith", "removeprefix", "removesuffix"}
 _LINK = re.compile(r"""(\b(href|src|action|hx-\w+)=|\bfetch\()["']/[^"']*""")
 _ABSOLUTE_PATH = re.compile(r"""(?:^|(?<=["' >]))/[A-Za-z][\w./-]*""", re.ASCII)
@@ -77,12 +78,22 @@ def _routes_of(call: ast.Call) -> Iterator[ast.expr]:
             yield keyword.value
 
 
+def _manifest_routes_of(node: ast.Dict) -> Iterator[ast.expr]:
+    for key, section in zip(node.keys, node.values):
+        if key is not None and _text_of(key) == "web" and isinstance(section, ast.Dict):
+            for name, value in zip(section.keys, section.values):
+                if name is not None and _text_of(name) in _MANIFEST_ROUTES:
+                    yield value
+
+
 def _harmless_children(node: ast.AST) -> Iterable[ast.AST]:
     """The children whose texts are never opened or run."""
     if isinstance(node, ast.Expr):  # a docstring
         return [node.value]
     if isinstance(node, ast.Call):
         return _routes_of(node)
+    if isinstance(node, ast.Dict):
+        return _manifest_routes_of(node)
     if isinstance(node, ast.Compare):
         return [node.left, *node.comparators]
     if sys.version_info >= (3, 10) and isinstance(node, ast.MatchValue):
