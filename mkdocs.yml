@@ -40,6 +40,7 @@ nav:
           - Other languages: guides/other-languages.md
           - guides/web-apps.md
           - guides/model-servers.md
+          - guides/vllm.md
           - guides/streaming.md
           - guides/calling-functions.md
       - Dependencies:

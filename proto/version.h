@@ -55,7 +55,8 @@
  * journal. 17: the keys of layers, install scripts, images in registries, shared volumes, the
  * leases of attempts. 18: holds, resources.terminal. 19: deploys and builds in the cluster.
  * 20: limits above requests, stacks of layers, models as packages. 21: invited users, lanes,
- * layers that their lists name, images over 32 GiB, prefetches, quotas that follow the disks. */
+ * layers that their lists name, images over 32 GiB, prefetches, quotas that follow the disks, a
+ * server's snapshot hooks and metrics, sizes by GPUs, a step's lock file, a sandbox's end. */
 enum { VERSION_LATEST = 21 };
 
 struct version_range {
