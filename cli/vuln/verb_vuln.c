@@ -124,12 +124,17 @@ static int scan_end(struct scan *s, struct arena *a)
     struct message answer;
     struct records status;
     int code = CLI_DONE;
-    if (!cli_ask(s->cli, s->client, &end, CLIENT_REQUEST_MS, a, &answer, &code) ||
-        !cli_records(s->cli, s->client, "vuln_status", "", a, &status, &code)) {
+    if (!cli_ask(s->cli, s->client, &end, CLIENT_REQUEST_MS, a, &answer, &code)) {
+        return code;
+    }
+    char closed[ERRMSG_BYTES_MAX] = ""; /* a copy, because the next answer replaces the arena */
+    if (answer.type == MESSAGE_REPLY) {
+        (void)snprintf(closed, sizeof closed, "%s", answer.reply.message);
+    }
+    if (!cli_records(s->cli, s->client, "vuln_status", "", a, &status, &code)) {
         return code;
     }
     const struct record *row = status.rows_count > 0 ? status.rows : &(struct record){0};
-    const char *closed = answer.type == MESSAGE_REPLY ? answer.reply.message : "";
     char scanned[16];
     (void)snprintf(scanned, sizeof scanned, "%u", s->scanned);
     struct pair fields[] = {
