@@ -156,10 +156,17 @@ struct call {
     struct errmsg msg;
 };
 
+/* A cell can delay the driver's calls for long enough that the PID of a process that has exited
+ * goes to a process of another cell. So the PID is checked just before each call. */
 static void *call_run(void *data)
 {
     struct call *call = data;
-    call->result = call->stage(call->job, call->pid, &call->msg);
+    if (!process_descends_from(call->pid, call->job->first_pid)) {
+        call->result = status_fail(&call->msg, STATUS_FAILED, "a process with CUDA has exited");
+        return NULL;
+    }
+    const struct status s = call->stage(call->job, call->pid, &call->msg);
+    call->result = blame(call->job, call->pid, s, &call->msg);
     return NULL;
 }
 
@@ -188,8 +195,7 @@ static struct status stage_run(const struct job *j,
     }
     for (const struct call *call = calls; call < calls + started; call++) {
         if (!status_is_ok(call->result)) {
-            return blame(j, call->pid, status_fail(msg, call->result.code, "%s", call->msg.text),
-                         msg);
+            return status_fail(msg, call->result.code, "%s", call->msg.text);
         }
     }
     return status_ok();

@@ -82,6 +82,37 @@ struct status processes_list(int first_pid, struct processes *out, struct errmsg
     return status_ok();
 }
 
+static bool status_file_read(int pid, char text[STATUS_BYTES])
+{
+    char path[PATH_BYTES];
+    (void)snprintf(path, sizeof path, "/proc/%d/status", pid);
+    return file_read_text(AT_FDCWD, path, 0, text, STATUS_BYTES);
+}
+
+/* 0: the process has no parent, or has exited. The kernel escapes newlines in the process's name,
+ * so the name cannot imitate the line. */
+static int parent_of(int pid)
+{
+    static const char key[] = "\nPPid:\t";
+    char text[STATUS_BYTES];
+    if (!status_file_read(pid, text)) {
+        return 0;
+    }
+    const char *line = strstr(text, key);
+    return line != NULL ? (int)strtol(line + strlen(key), NULL, 10) : 0;
+}
+
+bool process_descends_from(int pid, int first_pid)
+{
+    for (int depth = 0; depth < PROCESSES_MAX && pid != 0; depth++) {
+        if (pid == first_pid) {
+            return true;
+        }
+        pid = parent_of(pid);
+    }
+    return false;
+}
+
 /* Such as "cuda00001400006". */
 static bool is_cuda_thread_name(const char *name)
 {
@@ -108,10 +139,8 @@ bool process_has_cuda_thread(int pid)
 struct status process_blame(int pid, struct status s, struct errmsg *msg)
 {
     static const char name_key[] = "Name:\t";
-    char path[PATH_BYTES];
     char text[STATUS_BYTES];
-    (void)snprintf(path, sizeof path, "/proc/%d/status", pid);
-    if (!file_read_text(AT_FDCWD, path, 0, text, sizeof text)) {
+    if (!status_file_read(pid, text)) {
         return status_prefix(msg, s, "a process that has exited");
     }
     char *pids = strstr(text, "\nNSpid:\t");

@@ -21,6 +21,9 @@ struct processes {
  * that the list is used. UNSUPPORTED: more than PROCESSES_MAX. */
 NODISCARD struct status processes_list(int first_pid, struct processes *out, struct errmsg *msg);
 
+/* Whether the PID now names the first process or one of its descendants. */
+bool process_descends_from(int pid, int first_pid);
+
 /* Whether the process has the thread that libcuda starts in cuInit. */
 bool process_has_cuda_thread(int pid);
 

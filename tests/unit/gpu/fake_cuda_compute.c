@@ -6,10 +6,8 @@
  *     FAKE_CUDA_FAULT=FUNCTION=crash
  *     FAKE_CUDA_FAULT=mode=NUMBER      the devices have that compute mode
  *     FAKE_CUDA_FAULT=move=CODE        a restore to other devices returns that code
- *     FAKE_CUDA_FAULT=restored=CODE    a restore reports success, and each later copy or allocation
- *     returns that code
- *     FAKE_CUDA_FAULT=child=CODE       the checkpoint of any process but process 1 returns that
- *     code
+ *     FAKE_CUDA_FAULT=restored=CODE    copies and allocations after a restore return that code
+ *     FAKE_CUDA_FAULT=child=CODE       checkpoints return that code, except that of process 1
  *
  * It runs no PTX: each launch computes what the kernel of skep-check does. */
 #include "tests/unit/gpu/fake_cuda.h"

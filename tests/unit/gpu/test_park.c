@@ -342,6 +342,33 @@ static void no_rank_is_parked_unless_all_are_locked(void **state)
     close_server(&s, 0);
 }
 
+static struct world before_exit; /* its pid is 0 once the server has exited */
+
+static int restore_thread_after_exit(int pid, int *thread)
+{
+    if (before_exit.pid != 0) {
+        end_other(&before_exit);
+        before_exit.pid = 0;
+    }
+    return before_exit.cuda.restore_thread(pid, thread);
+}
+
+/* The server exits once its ranks are listed. Their PIDs then name processes outside its tree, as
+ * they would if the kernel had given them to another cell. */
+static void a_pid_that_has_left_the_tree_is_not_locked(void **state)
+{
+    struct server s;
+    struct world *w = &s.ranks[0];
+    (void)state;
+    open_server(&s);
+    before_exit = *w;
+    w->cuda.restore_thread = restore_thread_after_exit;
+    assert_int_equal(park(w).code, STATUS_FAILED);
+    assert_string_equal(w->msg.text, "a process with CUDA has exited");
+    ranks_have_their_memory(&s);
+    close_server(&s, 0);
+}
+
 static void an_unknown_error_counts_for_a_process_with_cuda(void **state)
 {
     struct world w;
@@ -495,6 +522,7 @@ int main(void)
         cmocka_unit_test(all_processes_with_cuda_are_parked_together),
         cmocka_unit_test(a_move_needs_a_pair_for_each_device),
         cmocka_unit_test(no_rank_is_parked_unless_all_are_locked),
+        cmocka_unit_test(a_pid_that_has_left_the_tree_is_not_locked),
         cmocka_unit_test(an_unknown_error_counts_for_a_process_with_cuda),
         cmocka_unit_test(the_number_of_processes_is_bounded),
         cmocka_unit_test(a_driver_that_lacks_the_calls_is_named),
