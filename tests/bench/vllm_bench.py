@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """vLLM's first token from a memory snapshot, beside a cold start of the same function. The driver is fake, and the GPU worker is a stand-in.
 
-    tests/bench/vllm_bench.py BUILD [--runs N] [--check]
+    tests/bench/vllm_bench.py BUILD [--runs N] [--check] [--cuda-build]
 
-Prints `name value unit` lines. It downloads 4 GiB and needs 35 GiB of disk.
+Prints `name value unit` lines. It needs micromamba, for the build of PyTorch for CPUs. With --cuda-build, vLLM gets all its packages from PyPI, which
+takes 35 GiB of disk. Their imports make the snapshot larger, so its size then has no bound.
 """
 import argparse
+import json
 import os
 import statistics
 import sys
@@ -13,11 +15,21 @@ import time
 from pathlib import Path
 
 import benchlib
-from vllm_engine import START_SECONDS, Engines, server_manifest
+from vllm_engine import MODEL, REQUIREMENT, START_SECONDS, Engines, server_manifest
 
 MIB = 1 << 20
 RESTORED_CPU_SECONDS_MAX = 0.5
 STORED_MIB_MAX = {1: 300, 2: 500}  # by the number of workers
+CPU_BUILD = {"conda": ["python=3.13", "pytorch-cpu=2.14"], "python": [REQUIREMENT], "models": [MODEL]}
+# vLLM's requirements that need CUDA, or PyPI's build of PyTorch.
+CUDA_PACKAGES = """torch torchaudio torchvision torchcodec triton pynvvideocodec flashinfer-python tilelang nvidia-cudnn-frontend nvidia-cutlass-dsl
+                   quack-kernels tokenspeed-mla humming-kernels fastsafetensors instanttensor""".split()
+
+
+def use_cpu_build(cluster):
+    excluded = Path(cluster.folder, "excluded.txt")
+    excluded.write_text("\n".join(CUDA_PACKAGES))
+    cluster.environ.update(UV_EXCLUDE=str(excluded), MAMBA_ROOT_PREFIX=f"{cluster.folder}/mamba")
 
 
 def tree_cpu_seconds(pid):
@@ -40,14 +52,17 @@ def first_token(engines, client, name, origin):
     return seconds, tree_cpu_seconds(engines.cluster.cell_pid("n1", instance["instance"])), token
 
 
-def measure(engines, workers, runs):
+def measure(engines, workers, options):
     """Yields each figure with its unit, and whether the figure is within its bound."""
     name = f"workers-{workers}"
-    engines.deploy_without_start(server_manifest(name, workers, snapshot=True))
+    keys = server_manifest(name, workers, snapshot=True)
+    if not options.cuda_build:
+        keys["packages"] = " " + json.dumps(CPU_BUILD)
+    engines.deploy_without_start(keys)
     client = engines.client(name)
     cold_seconds, cold_cpu, token = first_token(engines, client, name, "cold")
     snapshot = engines.snapshot(name)
-    seconds, cpu, tokens = zip(*(first_token(engines, client, name, "restored") for _ in range(runs)))
+    seconds, cpu, tokens = zip(*(first_token(engines, client, name, "restored") for _ in range(options.runs)))
     if set(tokens) != {token}:
         sys.exit(f"{name}: a restored instance gave another token")
     yield "cold_s", cold_seconds, "s", True
@@ -55,7 +70,8 @@ def measure(engines, workers, runs):
     yield "restored_s", statistics.median(seconds), "s", True
     yield "restored_cpu_s", statistics.median(cpu), "s", statistics.median(cpu) <= RESTORED_CPU_SECONDS_MAX
     yield "snapshot_mib", snapshot["memory_bytes"] / MIB, "MiB", True
-    yield "stored_mib", snapshot["stored_bytes"] / MIB, "MiB", snapshot["stored_bytes"] / MIB <= STORED_MIB_MAX[workers]
+    stored_mib = snapshot["stored_bytes"] / MIB
+    yield "stored_mib", stored_mib, "MiB", options.cuda_build or stored_mib <= STORED_MIB_MAX[workers]
     engines.cluster.skep("function", "delete", name, "--yes")
     benchlib.wait_for(lambda: not engines.cluster.ps(), "the GPUs are free", START_SECONDS)
 
@@ -65,6 +81,7 @@ def main():
     parser.add_argument("build")
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--check", action="store_true", help="fail if a figure is outside its bound")
+    parser.add_argument("--cuda-build", action="store_true", help="install vLLM as users with GPUs do")
     options = parser.parse_args()
     libraries = Path(options.build, "tests").resolve()
     os.environ.update(SKEP_FAKE_NVML=f"{libraries}/libfake_nvml.so", SKEP_FAKE_CUDA=f"{libraries}/libfake_cuda.so")
@@ -72,8 +89,10 @@ def main():
     with benchlib.Cluster(options.build, schedulers=1) as dev:
         dev.skep("function", "delete", "echo", "--yes")
         engines = Engines(dev, gpus=2)
+        if not options.cuda_build:
+            use_cpu_build(dev)
         for workers in STORED_MIB_MAX:
-            for figure, value, unit, holds in measure(engines, workers, options.runs):
+            for figure, value, unit, holds in measure(engines, workers, options):
                 benchlib.show(f"workers_{workers}_{figure}", value, unit)
                 if not holds:
                     missed.append(f"workers_{workers}_{figure}")
