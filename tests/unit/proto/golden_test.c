@@ -47,6 +47,13 @@ static void gpus_as_released(struct gpu_inventory *inventory)
     }
 }
 
+static void snapshots_as_released(struct snapshot_inventory *inventory)
+{
+    for (size_t i = 0; i < inventory->snapshots_count; i++) {
+        inventory->snapshots[i].faulty = false;
+    }
+}
+
 static void message_is(enum message_type type, const char *hex)
 {
     struct arena a = {0};
@@ -68,6 +75,9 @@ static void message_is(enum message_type type, const char *hex)
         }
         for (size_t i = 0; i < m.node_register.gpu_count; i++) {
             gpus_as_released(&m.node_register.gpu[i]);
+        }
+        for (size_t i = 0; i < m.node_register.snapshots_count; i++) {
+            snapshots_as_released(&m.node_register.snapshots[i]);
         }
         for (size_t i = 0; i < m.node_register.attempts_count; i++) {
             m.node_register.attempts[i].stream = m.node_register.attempts[i].connection = false;
@@ -131,7 +141,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.hold = (struct id128){0};
     }
     if (type == MESSAGE_RESULT) {
-        m.result.kind = 0;
+        m.result.kind = m.result.hold_end = 0;
         m.result.log = m.result.revision = bytes_of(NULL, 0);
         m.result.offset = m.result.upload_bytes = 0;
     }
