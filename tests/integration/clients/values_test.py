@@ -20,17 +20,19 @@ import pickle
 import subprocess
 import sys
 import tempfile
+import threading
 import traceback
 import types
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import numpy
 import skep
 from skep._caller import encoding
 from skep._client import sandbox_end, sandbox_files
-from skep.app import dictionary, place, value_plain, values
-from skep._caller.aio import BLOCKING, complete
+from skep.app import dictionary, place, value_plain, values, volume_sandbox
+from skep._caller.aio import BLOCKING, LOOP, complete
 from skep.app.value_format import DEPTH_MAX, ERROR_BYTES_MAX
 from values_fuzz import check, sweep
 from values_samples import SAMPLES, Jar, TooHeavy, message, tag
@@ -344,6 +346,38 @@ class Dicts(InFolder):
                 f"import enum, skep\nfrom skep.app import dictionary_entries, local_files, values\nclass Color(enum.Enum): RED = 1\n{before}\n"
                 f"first = {encode}((Color.RED,)); local_files.import_name('__main__'); assert first == {encode}((Color.RED,))")
             subprocess.run([sys.executable, "-B", self.folder / "script.py"], check=True)
+
+
+class VolumeRequests(unittest.TestCase):
+    def test_tasks_take_turns_and_do_not_wait_for_threads(self):
+        sandbox = volume_sandbox.VolumeSandbox("notes")
+        limit = volume_sandbox._TOOLS_MAX
+        all_threads = threading.Barrier(limit + 1, timeout=60)
+        running, counts = set(), []
+
+        async def exchange(waits, message):
+            if waits.blocks:
+                all_threads.wait()
+                all_threads.wait()
+            else:
+                running.add(message)
+                await asyncio.sleep(0)
+                counts.append(len(running))
+                running.remove(message)
+            return b"{}\n"
+
+        async def tasks():
+            requests = [sandbox.perform(LOOP, {"op": "read"}, b"%d" % number) for number in range(100)]
+            await asyncio.wait_for(asyncio.gather(*requests), 30)
+
+        with mock.patch.object(sandbox, "_exchange", exchange), ThreadPoolExecutor(limit) as pool:
+            threads = [pool.submit(complete, sandbox.perform(BLOCKING, {"op": "read"}, b"")) for _ in range(limit)]
+            all_threads.wait()
+            for _ in range(2):  # A later loop of the same thread works too.
+                asyncio.run(tasks())
+            all_threads.wait()
+        self.assertEqual([thread.result().fields for thread in threads], [{}] * limit)
+        self.assertEqual((len(counts), max(counts)), (200, limit))
 
 
 class LocalBox:

@@ -15,9 +15,10 @@ import json
 import os
 import posixpath
 import tempfile
+import threading
 import time
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import skep
 
@@ -25,6 +26,9 @@ from .._caller.aio import Waits
 from .._client.waiting import waiter_of
 from . import cluster, leased
 from .volume_files import Answer, Table
+
+if TYPE_CHECKING:
+    import asyncio
 
 ALL_VOLUMES = "*"
 _IDLE_S = 30
@@ -90,9 +94,9 @@ class VolumeSandbox:
         self._opened = 0.0
         self._used = 0.0
         self._pid = os.getpid()
-        # Threads share these lists without a lock, since append and pop are atomic.
+        # Threads share this list without a lock, since append and pop are atomic.
         self._idle_tools: list[tuple[int, _Tool]] = []  # each with the ID of its own process
-        self._busy: list[None] = []
+        self._of_thread = threading.local()  # its event loop, and that loop's semaphore
 
     def locate(self, path: str) -> str:
         return path if self._volume == ALL_VOLUMES else posixpath.join(self._volume, path)
@@ -169,12 +173,25 @@ class VolumeSandbox:
                 self._idle_tools.append((os.getpid(), tool))
                 return answer
 
+    def _semaphore_of_loop(self) -> asyncio.Semaphore:
+        """Each loop has its own, so that no task waits for other threads or for a stopped loop."""
+        import asyncio
+
+        loop = asyncio.get_running_loop()
+        if getattr(self._of_thread, "loop", None) is not loop:
+            self._of_thread.loop = loop
+            self._of_thread.semaphore = asyncio.Semaphore(_TOOLS_MAX)
+        semaphore: asyncio.Semaphore = self._of_thread.semaphore
+        return semaphore
+
     async def perform(self, waits: Waits, request: Table, data: bytes) -> Answer:
-        # A blocking caller does not wait, since it could keep the loop from finishing the others.
-        while not waits.blocks and len(self._busy) >= _TOOLS_MAX:
-            await waits.sleep(0.01)
+        if waits.blocks:
+            return await self._perform(waits, request, data)
+        async with self._semaphore_of_loop():
+            return await self._perform(waits, request, data)
+
+    async def _perform(self, waits: Waits, request: Table, data: bytes) -> Answer:
         message = json.dumps(request).encode() + b"\n" + data
-        self._busy.append(None)
         try:
             answer = await self._exchange(waits, message)
         except skep.Gone:
@@ -182,8 +199,6 @@ class VolumeSandbox:
             if not _only_reads(request):
                 raise
             answer = await self._exchange(waits, message)
-        finally:
-            self._busy.pop()
         line, _, data = answer.partition(b"\n")
         return Answer(json.loads(line), data)
 
