@@ -37,10 +37,8 @@ def flags_of(raw: Any) -> int:
     """A plain wrapper of a coroutine or a generator returns what the wrapped function does."""
     flags = 0
     while raw is not None:
-        flags, raw = (
-            flags | getattr(getattr(raw, "__code__", None), "co_flags", 0),
-            getattr(raw, "__wrapped__", None),
-        )
+        flags |= getattr(getattr(raw, "__code__", None), "co_flags", 0)
+        raw = getattr(raw, "__wrapped__", None)
     return flags
 
 
@@ -56,11 +54,10 @@ class Unit:
         self.options = given or {}
         self.at = place.caller()
         self.is_class = isinstance(raw, type)
-        found = (
-            {name: value for kind in reversed(raw.__mro__) for name, value in vars(kind).items()}
-            if self.is_class
-            else {}
-        )
+        found: dict[str, Any] = {}
+        if self.is_class:
+            for kind in reversed(raw.__mro__):
+                found.update(vars(kind))
         self.members = {name: value for name, value in found.items() if marks.of(value)}
         self.parameters = {
             name: value.default
@@ -75,11 +72,9 @@ class Unit:
 
     @property
     def pickle(self) -> bool:
-        return (
-            place.pickle_allowed()
-            if self.raw is None
-            else self.app._top().pickle and self.options.get("allow_pickle", True)
-        )
+        if self.raw is None:
+            return place.pickle_allowed()
+        return self.app._top().pickle and self.options.get("allow_pickle", True)
 
     @property
     def unpickles(self) -> bool:
@@ -109,19 +104,14 @@ class Unit:
         if not self.is_class:
             return {"": [""]}
         found = {name: marks.of(raw) for name, raw in self.members.items()}
-        methods, web = (
-            [name for name, mark in found.items() if "method" in mark],
-            [name for name, mark in found.items() if "web" in mark],
-        )
+        methods = [name for name, mark in found.items() if "method" in mark]
+        web = [name for name, mark in found.items() if "web" in mark]
         # One URL has one kind of login, and one application at its root.
         web.sort(key=lambda name: ("asgi", "endpoint", "wsgi", "server").index(found[name]["web"]))
-        shares = bool(web) and not (
-            methods
-            and (
-                found[web[0]]["web"] == "server" or any("batch" in found[name] for name in methods)
-            )
-        )
-        own = web[:1] if shares else []
+        is_server = bool(web) and found[web[0]]["web"] == "server"
+        has_batches = any("batch" in found[name] for name in methods)
+        web_is_apart = bool(methods) and (is_server or has_batches)
+        own = [] if web_is_apart else web[:1]
         if own and found[own[0]]["web"] in ("asgi", "endpoint"):
             own += [
                 name
@@ -146,9 +136,9 @@ class Unit:
         try:
             return cluster.query("function", name=name)[0]
         except skep.Invalid as error:
-            raise (
-                exception.NotFoundError(str(error)) if error.code == "NOT_FOUND" else error
-            ) from None
+            if error.code == "NOT_FOUND":
+                raise exception.NotFoundError(str(error)) from None
+            raise
 
     def _base_url(self, name: str) -> str | None:
         if place.is_local():
@@ -170,9 +160,9 @@ class Unit:
             return None
         groups = self.groups()
         base = self._base_url(self.name(member if member in groups else ""))
-        return base and base + (
-            "" if member in groups or groups[""][0] == member else ANY_ENDPOINT + member
-        )
+        if not base or member in groups or groups[""][0] == member:
+            return base
+        return base + ANY_ENDPOINT + member
 
 
 class App:

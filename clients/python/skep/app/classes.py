@@ -87,18 +87,15 @@ class Obj:
         if self._object is None:
             self._object = made = self._unit.raw()
             vars(made).update(self._parameters)
-            vars(made).update(
-                {
-                    name: Function(self._unit, name, self)
-                    for name, raw in self._unit.members.items()
-                    if "hook" not in marks.of(raw)
-                }
-            )
+            for name, raw in self._unit.members.items():
+                if "hook" not in marks.of(raw):
+                    vars(made)[name] = Function(self._unit, name, self)
         for stage in stages:
             for raw in self._unit.members.values():
-                if marks.of(raw).get("hook") == stage and hasattr(
-                    result := raw(self._object), "__await__"
-                ):
+                if marks.of(raw).get("hook") != stage:
+                    continue
+                result = raw(self._object)
+                if hasattr(result, "__await__"):
                     yield result
 
     def _run_hooks(self, *stages: str) -> None:
@@ -151,9 +148,8 @@ class Obj:
         if name.startswith("__") or name in ("_unit", "_parameters", "_object"):
             raise AttributeError(name)
         unit = self._unit
-        if unit.raw is None or (
-            name in unit.members and "hook" not in marks.of(unit.members[name])
-        ):
+        is_method = name in unit.members and "hook" not in marks.of(unit.members[name])
+        if unit.raw is None or is_method:
             return Function(unit, name, self)
         return self._parameters[name] if name in self._parameters else getattr(self._local(), name)
 
@@ -206,6 +202,6 @@ class Cls:
         """Class attributes and static methods stay reachable by the class's name."""
         if name.startswith("__") or name == "_unit" or self._unit.raw is None:
             raise AttributeError(name)
-        return (
-            getattr(self(), name) if name in self._unit.members else getattr(self._unit.raw, name)
-        )
+        if name in self._unit.members:
+            return getattr(self(), name)
+        return getattr(self._unit.raw, name)
