@@ -15,7 +15,7 @@ from web_agent import APPS, CANCEL, CANCELED, DEADLINE, HERE, INVOKE, LIMIT, NOT
 
 PYTHON = [sys.executable, "-I", "-B", f"{HERE}/../../../agent/runners/python/skep_runner.py", f"{HERE}/functions"]
 ASK, ANSWER, NAMED, NO_PARENT = 9, 10, 4, 0
-CALL, SPAWN, OUTCOME, _, _, DROP, CHECK = range(1, 8)
+CALL, SPAWN, OUTCOME, _, RELEASE, DROP, CHECK = range(1, 8)
 NOT_FOUND, DENIED, UNAVAILABLE, TIMEOUT, UNKNOWN = 2, 5, 6, 7, 9
 QUEUED, DONE, RAN, OMITTED, SMALL = 1, 2, 2, 4, 2
 SENT_MAX, ASKS_MAX, BATCH_MAX = 1024, 8192, 256
@@ -95,6 +95,20 @@ class Python(WebCase):
         answer(runner, frames[SPAWN], status=CANCELED)
         again = asked(runner, SPAWN)
         self.assertEqual((frames[SPAWN].arg, again.arg, again.data), (ident, NO_PARENT, frames[SPAWN].data))
+
+    def test_a_map_spawns_an_input_before_it_waits_for_the_next(self) -> None:
+        runner = self.python()
+        self.invoke(runner, "stall")
+        self.assertEqual([asked(runner, SPAWN).data[-1:] for _ in range(3)], [b"0", b"1", b"2"])
+
+    def test_a_map_releases_an_output_though_its_reader_stops_there(self) -> None:
+        runner = self.python()
+        ident = self.invoke(runner, "first")
+        answer(runner, asked(runner, SPAWN), b"")
+        answer(runner, asked(runner, OUTCOME), b"", state=DONE, flags=OMITTED)
+        answer(runner, asked(runner, OUTCOME), state=DONE)
+        answer(runner, asked(runner, RELEASE), b"")
+        self.assertEqual(runner.rest(ident).status, OK)
 
     def test_the_task_that_a_failed_invocation_leaves_behind_spawns_nothing(self) -> None:
         runner = self.python("looping", 4)

@@ -176,6 +176,10 @@ class Mapper:
                 self.is_exhausted, self.total = True, self.taken
                 return False
             size += self.add(payload)
+            if not self.children.sends_batches:
+                await self.children.send()  # The next input may block for long.
+                if self.children.unsent:
+                    return False
             if time.monotonic() > until:
                 self.batch = 1
                 return False
@@ -234,10 +238,10 @@ class Mapper:
             return None
         result = self.results[index]
         if isinstance(result, Outcome):
-            result = await self.fetch(index, result)
+            self.results[index] = result = await self.fetch(index, result)
+        await self.children.note_read(index)
         del self.results[index]
         self.given += 1
-        self.children.note_read(index)
         if isinstance(result, Error) and self.raises:
             raise result
         return index, result

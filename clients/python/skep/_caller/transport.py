@@ -152,6 +152,8 @@ class Children(abc.ABC):
     interrupt in any method loses no input.
     """
 
+    sends_batches: bool  # Otherwise each input is sent as soon as it is taken.
+
     def __init__(self, transport: Transport, key: str | None) -> None:
         self.transport = transport  # reads their outputs
         self.key = key  # Input N, from 1, has the key KEY-N.
@@ -181,12 +183,11 @@ class Children(abc.ABC):
         """
 
     @abc.abstractmethod
-    def note_read(self, index: int) -> None:
-        """Says that the reader has got the result of that input."""
+    async def note_read(self, index: int) -> None:
+        """Says that the reader gets that result now. Its output is freed, unless it is kept."""
 
-    @abc.abstractmethod
     async def release(self) -> None:
-        """Frees the large outputs that were read, unless the map keeps them."""
+        """Frees the outputs that `note_read` has left for a batch."""
 
     @abc.abstractmethod
     async def cancel(self, reason: str) -> int:

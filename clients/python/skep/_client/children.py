@@ -41,6 +41,7 @@ class HttpsChildren(Children):
     """An input moves from `unsent` to `pending` to `ended`, each time only after an answer."""
 
     transport: HttpsTransport
+    sends_batches = True
 
     def __init__(
         self,
@@ -219,7 +220,7 @@ class HttpsChildren(Children):
             self.blocked_since = None
             raise Busy(f"{why}; {self.keeps}" if self.keeps else why)
 
-    def note_read(self, index: int) -> None:
+    async def note_read(self, index: int) -> None:
         if index in self.large:
             self.read.append(self.large.pop(index))
 

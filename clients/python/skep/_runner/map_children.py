@@ -27,6 +27,7 @@ class ChannelChildren(Children):
     """An input moves through `unsent`, `spawning`, `queued`, `waiting` and `ended`."""
 
     transport: ChannelTransport
+    sends_batches = False
 
     def __init__(
         self, transport: ChannelTransport, spawner: Spawner, key: str | None, releases: bool
@@ -41,7 +42,6 @@ class ChannelChildren(Children):
         self.queued: dict[int, str] = {}  # IDs
         self.waiting: dict[int, tuple[str, asks.Request]] = {}
         self.large: dict[int, str] = {}  # IDs of the large outputs that are unread
-        self.read: list[str] = []  # IDs of the large outputs that are to be released
 
     def progress(self, ended: int, failed: int, total: int | None) -> Any:
         return Progress(self.spawned, ended, failed, total)
@@ -131,18 +131,14 @@ class ChannelChildren(Children):
         for spawn in self.spawning.values():
             spawn.failing_since = None  # A full queue empties.
 
-    def note_read(self, index: int) -> None:
-        self.derived_keys.pop(index, None)
+    async def note_read(self, index: int) -> None:
         if index in self.large:
-            self.read.append(self.large.pop(index))
-
-    async def release(self) -> None:
-        while self.read:
             try:
-                await self.transport.release(self.read[-1])
+                await self.transport.release(self.large[index])
             except errors.Gone:
                 pass
-            self.read.pop()
+            del self.large[index]
+        self.derived_keys.pop(index, None)
 
     async def cancel(self, reason: str) -> int:
         children = list(self.queued.values())

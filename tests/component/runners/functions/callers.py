@@ -5,6 +5,7 @@ import concurrent.futures
 import os
 import queue
 import threading
+from collections.abc import Iterator
 
 import skep
 
@@ -33,7 +34,16 @@ def after_restore() -> None:
     report(child.call)
 
 
+def stalling_inputs() -> Iterator[int]:
+    yield from range(3)
+    yield child.call()
+
+
 def plain(what: str) -> object:
+    if what == "stall":
+        return list(child.map(stalling_inputs()))
+    if what == "first":
+        return next(child.map([1], release=True))
     if what == "pool":
         return pool.submit(child.call).result()
     if what == "own":
