@@ -10,7 +10,7 @@ import unittest
 from collections.abc import Callable
 from unittest import mock
 
-from cluster import ClusterCase, wait_for
+from cluster import FAILED, ClusterCase, wait_for
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients" / "python"))
 import caller_cases  # noqa: E402
@@ -77,6 +77,11 @@ class Transports(ClusterCase):
         self.assertIn("only a client can choose the revision", refusal)
         advice = b'pass str(path) for the name, or spawn(open(path, "rb")) for the content'
         wait_for(lambda: advice in self.cluster.skep("logs", "paths").stdout, "the log warns")
+
+    def test_from_name_says_what_a_plain_handler_lacks(self) -> None:
+        code = "import skep\ndef handle():\n    skep.Function.from_name('shop', 'price')\n"
+        self.cluster.deploy_python("lookup", code, **SMALL)
+        self.fails(FAILED, "call", "lookup", says=r"skep.Invalid: .* use skep.function\(NAME\)")
 
 
 if __name__ == "__main__":

@@ -467,7 +467,14 @@ class Remote:
 
 def _library_class() -> type[AppFunction[..., Any, Any]]:
     """By its absolute name, since an instance gets the library with the application's code."""
-    # lint: allow upward-import: from_name has always been a member of skep.Function.
-    from skep.app.function import Function
-
+    try:
+        # lint: allow upward-import: from_name has always been a member of skep.Function.
+        from skep.app.function import Function
+    except ModuleNotFoundError as error:
+        if error.name != "skep.app.function":
+            raise
+        raise Invalid(
+            "Function.from_name needs the library for applications, which this function lacks; "
+            "use skep.function(NAME)"
+        ) from None
     return Function

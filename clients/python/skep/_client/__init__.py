@@ -1,9 +1,12 @@
-"""The client of Skep's HTTPS API. docs/guides/clients.md is its manual.
+"""The client of Skep's HTTPS API.
 
-client.py settings.py Client, and where it finds its cluster transport.py items.py children.py the
-transport of _caller/: calls, streams, maps sandboxes.py hold.py held.py sandbox.py instances that a
-client holds session.py request.py pool.py connection.py HTTP/1.1, with repeats and a connection
-pool waiting.py blocks the thread, or waits on an event loop
+    client.py  settings.py                          Client, and where it finds its cluster
+    transport.py  items.py  children.py             the transport of _caller/: calls, streams, maps
+    sandboxes.py  hold.py  held.py  sandbox.py      instances that a client holds
+    session.py  request.py  pool.py  connection.py  HTTP/1.1, with repeats and a connection pool
+    waiting.py                                      blocks the thread, or waits on an event loop
+
+docs/guides/clients.md is the manual.
 
 `skep` finds the public names in this module. So does the runner of an older node.
 """
