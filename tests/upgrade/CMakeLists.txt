@@ -10,3 +10,11 @@ set_tests_properties(upgrade_from_release PROPERTIES
   RUN_SERIAL ON
   LABELS "upgrade;sandbox"
   ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin")
+
+add_test(NAME upgrade_python_library
+  COMMAND ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh ${Python3_EXECUTABLE} -B -m unittest -v python_library_test
+  WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+set_tests_properties(upgrade_python_library PROPERTIES
+  TIMEOUT 600
+  LABELS "upgrade;sandbox"
+  ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin")

@@ -1,0 +1,82 @@
+"""An application carries its library, and the node brings the runner, so their releases may differ.
+
+This test takes only Python files from the previous release, and needs no build of that release.
+"""
+
+import json
+import shlex
+import shutil
+import signal
+import sys
+import unittest
+from pathlib import Path
+
+import previous_release
+from cluster import BIN, DONE, ClusterCase, run
+from previous_release import ROOT, SOURCE
+
+APPLICATION = "tests/integration/e2e/python_apps/calls.py"
+RUN_SECONDS = 240
+
+
+def setUpModule() -> None:
+    if not SOURCE.exists():
+        previous_release.extract()
+
+
+class MixedCase(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 1
+
+    def call_in_every_way(self, tree: Path) -> None:
+        """Runs the application of that source tree, with the library of that tree."""
+        folder = Path(self.cluster.folder, "application")
+        folder.mkdir()
+        shutil.copy(tree / APPLICATION, folder)
+        environ = {
+            **self.cluster.environ,
+            "PYTHONPATH": str(tree / "clients/python"),
+            "XDG_CACHE_HOME": f"{self.cluster.folder}/cache",
+        }
+        words = ["run", "calls.py::main", "--grams", "7", "--loud"]
+        command = [sys.executable, "-B", "-m", "skep", *words]
+        done = run(command, cwd=folder, env=environ, text=True, timeout=RUN_SECONDS)
+        self.assertEqual(done.returncode, DONE, done.stdout + done.stderr)
+        self.assertIn("PASS\n", done.stdout)
+
+
+class NewRunner(MixedCase):
+    def test_it_runs_the_previous_library(self) -> None:
+        self.call_in_every_way(SOURCE)
+
+
+class PreviousRunner(MixedCase):
+    @classmethod
+    def prepare(cls) -> None:
+        """Restarts the agent with a directory of runners that has the previous Python runner."""
+        programs = Path(BIN).resolve()
+        node = Path(cls.cluster.folder, "node")
+        runners = shutil.copytree(programs.parent / "runners", node / "runners")
+        shutil.copy(SOURCE / "agent/runners/python/skep_runner.py", runners)
+        package = runners / "clients/skep"
+        shutil.rmtree(package)
+        shutil.copytree(SOURCE / "clients/python/skep", package)
+        (package / "app/__init__.py").unlink()  # A node has no library of its own.
+
+        agent = shlex.join([str(programs / "skep-agent"), "--runners", str(runners)])
+        (node / "skep-agent").write_text(f'#!/bin/sh\nexec {agent} "$@"\n')
+        (node / "skep-agent").chmod(0o755)
+        cls.cluster.kill("n1", signal.SIGTERM)
+        cls.cluster.programs_of["n1"] = str(node)
+        cls.cluster.restart("n1")
+        cls.cluster.skep("cluster", "status", "--wait")
+
+    def test_it_runs_the_new_library(self) -> None:
+        code = "def handle():\n    return open('/opt/skep/skep_runner.py').read()\n"
+        self.cluster.deploy_python("runner", code)
+        previous = (SOURCE / "agent/runners/python/skep_runner.py").read_text()
+        self.assertEqual(json.loads(self.cluster.call("runner")), previous)
+        self.call_in_every_way(ROOT)
+
+
+if __name__ == "__main__":
+    unittest.main()
