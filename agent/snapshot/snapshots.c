@@ -107,6 +107,7 @@ void snapshots_state_set(struct entry *e, uint32_t state, const char *why)
     e->state = state;
     e->faulty = false;
     e->rejected = false;
+    e->first_resumed_ms = 0;
     (void)snprintf(e->why, sizeof e->why, "%s", why);
     e->why_ms = snapshots_now_ms();
     e->table->changed = true;

@@ -37,9 +37,18 @@ void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t 
 void snapshots_resumed(struct snapshots *t, const struct digest *revision, bool moved)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e != NULL) {
-        e->hook_failures = 0;
-        e->moved = moved;
+    if (e == NULL) {
+        return;
+    }
+    e->hook_failures = 0;
+    e->moved = moved;
+    /* A snapshot that has served for a while ends the backoff. Otherwise, rare bad inputs would
+     * lengthen it for good. */
+    const uint64_t now_ms = snapshots_now_ms();
+    if (e->first_resumed_ms == 0) {
+        e->first_resumed_ms = now_ms;
+    } else if (e->state == SNAPSHOT_OFFERED && now_ms >= e->first_resumed_ms + SNAPSHOT_AGAIN_MS) {
+        e->quarantines = 0;
     }
 }
 

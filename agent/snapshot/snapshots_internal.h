@@ -31,10 +31,11 @@ struct entry {
     bool renew;      /* asked for by an order */
     uint32_t tries;  /* failed ones */
     uint64_t again_ms;
-    bool faulty;          /* as in snapshot_report */
-    bool rejected;        /* it is quarantined by the leader's order */
-    uint32_t quarantines; /* of successive snapshots, each of which has passed its trial */
-    bool moved;           /* its last restore was on other GPUs than its own */
+    bool faulty;               /* as in snapshot_report */
+    bool rejected;             /* it is quarantined by the leader's order */
+    uint32_t quarantines;      /* of successive snapshots, each of which has passed its trial */
+    uint64_t first_resumed_ms; /* when the first instance of this snapshot was restored, or 0 */
+    bool moved;                /* its last restore was on other GPUs than its own */
     char unmovable[SNAPSHOT_TEXT_BYTES]; /* why it is no longer restored on other GPUs, or "" */
     uint32_t hook_failures;              /* in a row */
     uint64_t hook_failed_us;             /* the last that was counted, of uv_hrtime */

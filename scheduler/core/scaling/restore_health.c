@@ -83,13 +83,17 @@ static void cold_failure_count(struct core *c, struct core_time now, struct inst
     if (!h->quarantined) {
         return;
     }
-    h->cold_failures++;
     if (h->cold_failures < RESTORE_FAILURES_MAX) {
+        h->cold_failures++;
+    }
+    /* A renewal ends the nodes' backoff, so bad inputs must not cause one after another. */
+    if (h->cold_failures < RESTORE_FAILURES_MAX || now.mono_us < h->next_renewal_us) {
         return;
     }
     h->quarantined = false;
     h->failures = 0;
     h->excused_until_us = now.mono_us + RESTORE_EXCUSED_MS * UINT64_C(1000);
+    h->next_renewal_us = h->excused_until_us;
     decisions_of(c, now, ABOUT(.function = i->function->name),
                  "the next start takes a new memory snapshot: cold instances fail as well");
     nodes_order(c, &i->side->id, "renew");
@@ -101,7 +105,7 @@ static void snapshot_prove(struct restore_health *h)
     h->quarantined = false;
 }
 
-void restore_health_note_success(struct instance *i)
+void restore_health_note_success(struct core_time now, struct instance *i, uint64_t sent_us)
 {
     struct restore_health *h = &i->side->restores;
     if (!is_restored(i)) { /* The function works, so the snapshot is to blame for failures. */
@@ -109,11 +113,11 @@ void restore_health_note_success(struct instance *i)
         h->excused_until_us = 0;
         return;
     }
-    if (i->restore.successes == PROVING_SUCCESSES) {
-        return;
-    }
-    i->restore.successes++;
-    if (i->restore.successes == PROVING_SUCCESSES) {
+    if (i->restore.successes == 0) {
+        i->restore.successes = 1;
+        i->restore.first_success_us = now.mono_us;
+    } else if (i->restore.successes == 1 && sent_us >= i->restore.first_success_us) {
+        i->restore.successes = PROVING_SUCCESSES;
         snapshot_prove(h);
     }
 }
@@ -132,9 +136,11 @@ void restore_health_note_broken(struct core *c, struct core_time now, struct ins
     if (i->restore.has_failed) {
         return; /* The failure of its invocation has been counted. */
     }
+    /* Such an instance more likely suffers from an outage, or from its node's lack of memory. */
+    const bool is_long_idle = now.mono_us - i->used_us >= RESTORE_IDLE_MS * UINT64_C(1000);
     if (!is_restored(i)) {
         cold_failure_count(c, now, i);
-    } else if (i->restore.successes < PROVING_SUCCESSES) {
+    } else if (i->restore.successes < PROVING_SUCCESSES && !is_long_idle) {
         failure_count(c, now, i);
     }
 }

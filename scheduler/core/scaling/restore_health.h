@@ -5,14 +5,18 @@
  *
  *   - each failed invocation of a restored instance that has never succeeded;
  *   - the crash or the failing probe of a restored instance that has succeeded at most once, since
- *     a server can begin a response before it dies.
+ *     a server can begin a response before it dies. Invocations that ran together succeed once.
+ *     An instance that has been idle for RESTORE_IDLE_MS does not count.
  *
  * After RESTORE_FAILURES_MAX in a row, the nodes quarantine the snapshot, and the restored
  * instances that have never succeeded take no more work. One failure then quarantines the next
  * snapshot.
  *
  * Bad inputs or an outage look the same. If cold instances fail as well, the nodes make a new
- * snapshot, and failures do not count for a while. */
+ * snapshot, at most once in RESTORE_EXCUSED_MS. Failures then do not count for that time, or until
+ * a cold instance succeeds.
+ *
+ * The counts are soft state. To a new leader, no instance has succeeded yet. */
 #ifndef SCHEDULER_CORE_SCALING_RESTORE_HEALTH_H
 #define SCHEDULER_CORE_SCALING_RESTORE_HEALTH_H
 
@@ -21,12 +25,14 @@
 enum {
     RESTORE_FAILURES_MAX = 3,
     RESTORE_EXCUSED_MS = 10 * 60 * 1000,
+    RESTORE_IDLE_MS = 2 * 60 * 1000,
     SNAPSHOT_QUARANTINE_VERSION = 21, /* of the agent */
 };
 
 /* Of an instance. All zeros: no attempt has ended. */
 struct restore_record {
     uint32_t successes; /* up to the number that proves the snapshot */
+    uint64_t first_success_us;
     bool has_failed;
 };
 
@@ -36,10 +42,12 @@ struct restore_health {
     bool quarantined;       /* and no cold instance has confirmed or refuted that yet */
     uint32_t cold_failures; /* since the quarantine */
     uint64_t excused_until_us;
-    struct name faulty_node; /* the last that has reported a faulty snapshot, for the alert */
+    uint64_t next_renewal_us; /* the earliest time for another order to renew the snapshot */
+    struct name faulty_node;  /* the last that has reported a faulty snapshot, for the alert */
 };
 
-void restore_health_note_success(struct instance *i);
+/* sent_us: when the invocation was sent to the instance. */
+void restore_health_note_success(struct core_time now, struct instance *i, uint64_t sent_us);
 void restore_health_note_failure(struct core *c, struct core_time now, struct instance *i);
 /* Notes that the instance has crashed, or keeps failing its probe. */
 void restore_health_note_broken(struct core *c, struct core_time now, struct instance *i);

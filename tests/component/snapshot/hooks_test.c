@@ -1,4 +1,5 @@
 /* What failures of a function's restore hook, and a restart of the function, do to its snapshot. */
+#include "agent/snapshot/snapshots_internal.h"
 #include "tests/component/snapshot/nodes.h"
 
 struct fixture {
@@ -96,6 +97,31 @@ static void the_leaders_order_blames_a_move_before_the_snapshot(void **state)
     assert_true(snapshots_inventory(t->n.snapshots, true)->snapshots[0].faulty);
 }
 
+/* Quarantines a new snapshot that has served for so long. Returns the wait for the next snapshot,
+ * in units of the first wait. */
+static uint64_t wait_after_serving(struct fixture *t, uint64_t served_ms)
+{
+    const struct digest *revision = &t->all.start.revision;
+    node_make(&t->n, t->memory_fd);
+    struct entry *e = snapshots_find(t->n.snapshots, revision);
+    snapshots_resumed(t->n.snapshots, revision, false);
+    e->first_resumed_ms -= served_ms;
+    snapshots_resumed(t->n.snapshots, revision, false);
+    quarantine_order(t);
+    const uint64_t waits = (e->again_ms - e->why_ms) / SNAPSHOT_AGAIN_MS;
+    node_expect(&t->n, -1, "restored instances failed their first invocations");
+    return waits;
+}
+
+static void the_backoff_doubles_until_a_snapshot_has_served(void **state)
+{
+    struct fixture *t = *state;
+    assert_int_equal(wait_after_serving(t, 0), 1);
+    assert_int_equal(wait_after_serving(t, 0), 2);
+    assert_int_equal(wait_after_serving(t, 0), 4);
+    assert_int_equal(wait_after_serving(t, SNAPSHOT_AGAIN_MS), 1);
+}
+
 static void a_rotation_ends_the_quarantine(void **state)
 {
     struct fixture *t = *state;
@@ -168,6 +194,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(instances_that_started_together_count_once, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(the_leaders_order_blames_a_move_before_the_snapshot, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(the_backoff_doubles_until_a_snapshot_has_served, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_rotation_ends_the_quarantine, setup, teardown),
         cmocka_unit_test_setup_teardown(a_rotation_during_a_failing_trial_counts, setup, teardown),

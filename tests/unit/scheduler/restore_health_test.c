@@ -24,6 +24,7 @@ static void event_send(unsigned n, uint32_t state, const char *origin, enum stat
 {
     struct instance_report r = report_n(w, n, state);
     r.origin = origin;
+    r.concurrency = w->spec.concurrency;
     core_receive(w->core, w->now, AGENT_1,
                  &(struct message){.type = MESSAGE_INSTANCE_EVENT, .instance_event = {&r, code}});
     core_check(w->core);
@@ -99,6 +100,78 @@ static void a_crash_after_one_response_counts(void **state)
     assert_true(said(QUARANTINE));
 }
 
+static void concurrent_requests_that_fail_need_only_one_crash(void **state)
+{
+    (void)state;
+    deploy();
+    struct attempt *running[RESTORE_FAILURES_MAX] = {send_to_new("restored")};
+    for (unsigned k = 1; k < RESTORE_FAILURES_MAX; k++) {
+        running[k] = send_get();
+    }
+    for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
+        assert_int_equal(finish(running[k], STATUS_CRASHED), 1);
+    }
+    assert_true(said(QUARANTINE));
+}
+
+static void responses_that_began_together_prove_nothing(void **state)
+{
+    (void)state;
+    deploy();
+    for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
+        struct attempt *first = send_to_new("restored");
+        struct attempt *second = send_get();
+        assert_int_equal(place_of(second), newest);
+        world_run(w, 100);
+        (void)stream_begin(first, EVENTS "data: token\n\n");
+        (void)stream_begin(second, EVENTS "data: token\n\n");
+        newest_end(STATUS_CRASHED);
+    }
+    assert_true(said(QUARANTINE));
+}
+
+static void the_crash_of_a_long_idle_instance_does_not_count(void **state)
+{
+    (void)state;
+    w->spec.idle_ms = 2 * RESTORE_IDLE_MS;
+    deploy();
+    crash_at_first_request(RESTORE_FAILURES_MAX - 1);
+    (void)finish(send_to_new("restored"), STATUS_OK);
+    world_run(w, RESTORE_IDLE_MS);
+    assert_false(said("stop i3"));
+    newest_end(STATUS_CRASHED);
+    assert_false(said(QUARANTINE));
+}
+
+static void an_older_agent_gets_no_order(void **state)
+{
+    (void)state;
+    deploy();
+    node_find(w->core, "n1")->reads = SNAPSHOT_QUARANTINE_VERSION - 1;
+    crash_at_first_request(RESTORE_FAILURES_MAX);
+    assert_false(said("snapshot_order"));
+}
+
+static void a_new_leader_judges_the_instance_that_it_adopts(void **state)
+{
+    (void)state;
+    deploy();
+    (void)finish(send_to_new("restored"), STATUS_FAILED);
+    world_follow(w, "");
+    world_lead(w, WORLD_TERM);
+    struct instance_report r = report_n(w, newest, INSTANCE_READY);
+    r.revision = world_revision(2);
+    r.origin = "restored";
+    agent_register(w, 1, &(struct node_register){.instances = &r, .instances_count = 1});
+    node_find(w->core, "n1")->reads = SNAPSHOT_QUARANTINE_VERSION;
+    snapshot_report(SNAPSHOT_OFFERED, false, "");
+    for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
+        assert_false(said(QUARANTINE));
+        assert_int_equal(finish(send_get(), STATUS_FAILED), newest);
+    }
+    assert_true(said(QUARANTINE));
+}
+
 static void an_instance_that_works_ends_the_count(void **state)
 {
     (void)state;
@@ -145,6 +218,36 @@ static void cold_instances_that_fail_too_excuse_the_snapshot_for_a_while(void **
     assert_true(said(QUARANTINE));
 }
 
+static void first_requests_fail(const char *origin)
+{
+    (void)finish(send_to_new(origin), STATUS_FAILED);
+    for (unsigned k = 1; k < RESTORE_FAILURES_MAX; k++) {
+        (void)finish(send_get(), STATUS_FAILED);
+    }
+}
+
+/* Fails in a restored instance and in its cold replacement, where a good input follows. */
+static void bad_inputs_send(void)
+{
+    first_requests_fail("restored");
+    newest_end(STATUS_OK);
+    first_requests_fail("cold");
+    (void)finish(send_get(), STATUS_OK);
+    newest_end(STATUS_OK);
+}
+
+static void bad_inputs_cause_no_loop_of_new_snapshots(void **state)
+{
+    (void)state;
+    deploy();
+    bad_inputs_send();
+    assert_true(said(RENEW));
+    forget_lines(w);
+    bad_inputs_send();
+    assert_true(said(QUARANTINE));
+    assert_false(said(RENEW));
+}
+
 static void the_alert_is_for_faults_and_does_not_quote_the_function(void **state)
 {
     (void)state;
@@ -165,9 +268,15 @@ int main(void)
         TEST(the_third_crash_quarantines),
         TEST(an_instance_that_only_fails_gets_no_fourth_request),
         TEST(a_crash_after_one_response_counts),
+        TEST(concurrent_requests_that_fail_need_only_one_crash),
+        TEST(responses_that_began_together_prove_nothing),
+        TEST(the_crash_of_a_long_idle_instance_does_not_count),
+        TEST(an_older_agent_gets_no_order),
+        TEST(a_new_leader_judges_the_instance_that_it_adopts),
         TEST(an_instance_that_works_ends_the_count),
         TEST(one_failure_quarantines_the_next_snapshot),
         TEST(cold_instances_that_fail_too_excuse_the_snapshot_for_a_while),
+        TEST(bad_inputs_cause_no_loop_of_new_snapshots),
         TEST(the_alert_is_for_faults_and_does_not_quote_the_function),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
