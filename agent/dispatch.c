@@ -485,20 +485,24 @@ static bool is_leaders(const struct agent *a, uint64_t peer, const struct messag
     return m->term == a->term && peer == agent_core_leader(a->core);
 }
 
-/* Heartbeats share the link's queue, and must come in time for the lease. */
-static void on_scraped(void *data, uint64_t peer, const struct message *answer)
+static void scrape_refuse(struct agent *a, uint64_t peer, uint64_t request, enum status_code code,
+                          const char *why)
 {
-    enum { QUEUED_BYTES_MAX = 2 << 20 };
-    struct agent *a = data;
-    if (a->stopping) {
-        return;
-    }
-    struct message m = *answer;
-    if (m.metrics_text.text.size > 0 && uplink_queued(a->uplink, peer) > QUEUED_BYTES_MAX) {
-        m.metrics_text = (struct metrics_text){.code = STATUS_UNAVAILABLE,
-                                               .message = "the node's link to the leader is busy"};
-    }
+    const struct message m = {.type = MESSAGE_METRICS_TEXT,
+                              .request = request,
+                              .metrics_text = {.code = code, .message = why}};
     (void)uplink_send(a->uplink, peer, &m);
+}
+
+/* The answer takes turns by its namespace, so large metrics delay no other namespace. */
+static void on_scraped(void *data, uint64_t peer, const char *function,
+                       const struct message *answer)
+{
+    struct agent *a = data;
+    if (!a->stopping && !uplink_send_for(a->uplink, peer, function, answer)) {
+        scrape_refuse(a, peer, answer->request, STATUS_UNAVAILABLE,
+                      "too many of the namespace's metrics wait for the node's link to the leader");
+    }
 }
 
 static struct status scrape_begin(struct agent *a, uint64_t peer, const struct message *m,
@@ -519,10 +523,7 @@ static void metrics_query_take(struct agent *a, uint64_t peer, const struct mess
     struct errmsg msg = {.text = ""};
     const struct status s = scrape_begin(a, peer, m, &msg);
     if (!status_is_ok(s)) {
-        const struct message refusal = {.type = MESSAGE_METRICS_TEXT,
-                                        .request = m->request,
-                                        .metrics_text = {.code = s.code, .message = msg.text}};
-        on_scraped(a, peer, &refusal);
+        scrape_refuse(a, peer, m->request, s.code, msg.text);
     }
 }
 

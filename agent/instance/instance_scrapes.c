@@ -19,7 +19,7 @@ static void waiters_answer(struct instance *i, enum status_code code, const char
             .type = MESSAGE_METRICS_TEXT,
             .request = scrape.waiters[k].request,
             .metrics_text = {.code = code, .message = why, .leader = "", .text = text}};
-        events->scraped(events->data, scrape.waiters[k].peer, &answer);
+        events->scraped(events->data, scrape.waiters[k].peer, i->meta.function.text, &answer);
     }
 }
 

@@ -91,7 +91,7 @@ struct instance_table_events {
     /* result: of common/runner/probe_result.h. May be NULL. */
     void (*probed)(void *data, struct id128 instance, uint32_t result);
     /* The answer to a request of instance_scrapes.h. */
-    void (*scraped)(void *data, uint64_t peer, const struct message *answer);
+    void (*scraped)(void *data, uint64_t peer, const char *function, const struct message *answer);
 };
 
 /* Texts are borrowed for the life of the module. */

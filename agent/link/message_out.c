@@ -3,8 +3,8 @@
 #include "proto/call_lane.h"
 #include "proto/codec.h"
 
-/* Of a namespace's results or items, or of uploads. The rest stays with its owner, which can then
- * refuse new work, and survives the loss of the connection. */
+/* Of a namespace's results, items or servers' metrics, or of uploads. The rest stays with its
+ * owner, which can then refuse new work, and survives the loss of the connection. */
 enum { WAITING_BYTES_MAX = 2 << 20 };
 
 /* False: the message takes no turns. *bytes: about its size, where that may be large. */
@@ -18,6 +18,15 @@ static bool lane_find(const struct message *m, const char *function, struct fair
                                          .kind = m->type,
                                          .bytes_max = WAITING_BYTES_MAX};
         *bytes = CHUNK_BYTES_MAX;
+        return true;
+    }
+    if (m->type == MESSAGE_METRICS_TEXT && function != NULL) {
+        *lane = (struct fair_queue_lane){.function = function,
+                                         .holder = CALL_BY_TYPE + m->type,
+                                         .call = m->request,
+                                         .kind = m->type,
+                                         .bytes_max = WAITING_BYTES_MAX};
+        *bytes = m->metrics_text.text.size;
         return true;
     }
     if (!call_lane_of(m, function, lane)) {

@@ -1,6 +1,6 @@
-/* How the agent's messages share a connection to a scheduler or a gateway. Those of calls, and
- * uploads, take turns (common/net/fair_queue.h). Most others overtake them, so that no output
- * delays a heartbeat.
+/* How the agent's messages share a connection to a scheduler or a gateway. Those of calls, uploads,
+ * and the metrics of functions' servers take turns (common/net/fair_queue.h). Most others overtake
+ * them, so that no output delays a heartbeat.
  *
  * Thread: the loop's. */
 #ifndef AGENT_LINK_MESSAGE_OUT_H
@@ -13,8 +13,9 @@
  * flushed. */
 enum { MESSAGE_OUT_POOL_BYTES = 24 << 20 };
 
-/* Sends m, and uses scratch to encode it. function: whose call the message belongs to; may be NULL.
- * False: it is not sent; unless the link is closing or memory is short, on_writable follows. */
+/* Sends m, and uses scratch to encode it. function: whose call or metrics the message carries; may
+ * be NULL. False: it is not sent; unless the link is closing or memory is short, on_writable
+ * follows. */
 bool message_out_send(struct fair_queue *q, const char *function, const struct message *m,
                       struct buffer *scratch);
 

@@ -3,6 +3,7 @@
  * last. */
 #include "common/net/fair_queue.h"
 
+#include "agent/link/message_out.h"
 #include "common/mem.h"
 
 #include <setjmp.h>
@@ -343,6 +344,28 @@ static void a_refused_message_changes_nothing(void **state)
     assert_int_equal(pool.bytes, 0);
 }
 
+/* Whether the agent sends, or queues, so many bytes of the function's own metrics. */
+static bool scrape_answer(const char *function, uint64_t request, size_t size)
+{
+    const struct message m = {.type = MESSAGE_METRICS_TEXT,
+                              .request = request,
+                              .metrics_text = {.text = message_of('x', size)}};
+    struct buffer scratch = {0};
+    const bool taken = message_out_send(&queue, function, &m, &scratch);
+    buffer_close(&scratch);
+    return taken;
+}
+
+static void the_metrics_of_one_namespace_stop_no_other_namespace(void **state)
+{
+    (void)state;
+    assert_true(scrape_answer("a/f", 1, 1 << 20));
+    assert_true(scrape_answer("a/f", 2, 1 << 20));
+    assert_false(scrape_answer("a/g", 3, 1 << 20));
+    assert_true(scrape_answer("b/f", 4, 1 << 20));
+    assert_int_equal(links->queued, BACKED_UP); /* Heartbeats and spawns do not wait for them. */
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -364,6 +387,7 @@ int main(void)
         TEST(a_full_share_stops_neither_a_token_nor_another_link),
         TEST(a_refusal_is_followed_by_one_wake),
         TEST(a_refused_message_changes_nothing),
+        TEST(the_metrics_of_one_namespace_stop_no_other_namespace),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
