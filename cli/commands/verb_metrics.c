@@ -6,6 +6,22 @@
 #include "common/metrics.h"
 #include "common/tenant_metrics.h"
 
+/* Prints what Prometheus would get. Returns the exit code. */
+static int server_text_print(struct bytes text)
+{
+    struct buffer filtered = {0};
+    struct errmsg msg = {.text = ""};
+    const struct status s = tenant_metrics_filter(text, &filtered, &msg);
+    int code = CLI_DONE;
+    if (status_is_ok(s)) {
+        output_safe(stdout, bytes_of(filtered.data, filtered.size));
+    } else {
+        code = cli_fail(status_of(STATUS_FAILED), msg.text);
+    }
+    buffer_close(&filtered);
+    return code;
+}
+
 /* Returns the exit code. */
 static int instance_metrics_print(struct cli *cli, struct client *c, const struct record *target)
 {
@@ -25,7 +41,7 @@ static int instance_metrics_print(struct cli *cli, struct client *c, const struc
     struct message answer;
     if (cli_ask(cli, c, &m, CLIENT_CONNECT_MS + TENANT_METRICS_TIMEOUT_MS, &a, &answer, &code) &&
         answer.type == MESSAGE_METRICS_TEXT) {
-        (void)fwrite(answer.metrics_text.text.data, 1, answer.metrics_text.text.size, stdout);
+        code = server_text_print(answer.metrics_text.text);
     }
     arena_close(&a);
     return code;

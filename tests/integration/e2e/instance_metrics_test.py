@@ -11,7 +11,7 @@ import urllib.parse
 import urllib.request
 from typing import Any
 
-from cluster import DONE, ClusterCase, spawn, wait_for
+from cluster import DONE, FAILED, ClusterCase, spawn, wait_for
 from projects import write_files
 from prometheus_test import MONITORING, UNPACKED
 from web import Answer, Api
@@ -52,6 +52,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             "good": f'vllm:held{{model="m"}} {seen.count("hold")}\nleak{{key="{secret}"}} 1\n'
                     'posing{namespace="other",job="skep"} 1\nskep_posing 1\nup 0\n',
             "html": "<html>",
+            "escapes": '# instance other\nclear{screen="\x1b[2J"} 1\n',
             "largest": "a 1\n" * (1 << 18),
             "too large": "a 1\n" * (1 << 18) + "\n",
         }
@@ -222,6 +223,14 @@ class InstanceMetrics(ClusterCase):
             self.assertEqual((answer.status, text in answer.body), (status, True), mode)
         self.assertNotIn(b"/admin", self.cluster.call("moody", "seen"))
         self.assertEqual(self.instances("moody"), [instance])
+
+    def test_skep_prints_only_what_prometheus_gets_and_no_control_sequence(self) -> None:
+        self.addCleanup(self.cluster.call, "moody", "good")
+        self.cluster.call("moody", "escapes")
+        printed = self.cluster.skep("function", "metrics", "moody").stdout
+        self.assertRegex(printed, rb'\A# instance \S+ on n1\nclear\{screen="[^\x1b]*"\} 1\n\Z')
+        self.cluster.call("moody", "html")
+        self.fails(FAILED, "function", "metrics", "moody", says="not Prometheus text: line 1")
 
     def test_open_scrapes_are_bounded_for_an_instance_and_for_a_namespace(self) -> None:
         self.cluster.skep("namespace", "create", "slow")
