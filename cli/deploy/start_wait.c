@@ -29,6 +29,7 @@ struct waited {
     bool started;                       /* an instance is ready, and the rollout goes on */
     bool restart;
     bool evicted;                   /* for the revision, which a new leader may not know */
+    bool saw_starting;              /* so an eviction is not that of an earlier command */
     const struct deployment *trial; /* that has requested a trial instance, or NULL */
     unsigned trial_requests;
     uint64_t end_ms, told_ms;
@@ -148,6 +149,7 @@ static int lost_capacity(const struct waited *w, const char *why)
  * startup_timeout bounds each try, and the leader the number of tries and the eviction. */
 static void starting_note(struct waited *w, const struct record *f)
 {
+    w->saw_starting = true;
     const char *why = record_value(f, "start_why");
     const bool is_first_start = !record_is(f, "trial", "passed") && !record_is(f, "starting", "0");
     if (is_first_start || record_is(f, "start_evicted", "true")) {
@@ -229,6 +231,9 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
         return false;
     } else if (w->evicted && record_is(f, "trial", "skipped")) {
         *code = lost_capacity(w, record_value(f, "trial_why"));
+    } else if (w->saw_starting && strcmp(start, "idle") == 0 &&
+               record_is(f, "start_evicted", "true")) {
+        *code = lost_capacity(w, "the freed capacity is gone"); /* No trial keeps the reason. */
     } else if (w->trial != NULL && record_is(f, "trial", "skipped")) {
         start_wait_tell(w->function,
                         "it is committed but untested, because there is no free capacity for an "

@@ -139,9 +139,9 @@ class Evictions(ClusterCase):
 
     AGENTS, GPUS = 1, 1
 
-    def deploy(self, code: str) -> subprocess.CompletedProcess[bytes]:
+    def deploy(self, code: str, trial: bool = True) -> subprocess.CompletedProcess[bytes]:
         keys = {"server": "[/usr/bin/python3, main.py]", "resources": "{gpu: {count: 1}, memory: 128Mi}", "scaling": "{max: 1, idle: 1h}"}
-        return self.cluster.deploy_files("llm", {"main.py": code}, check=False, trial=True, **keys)
+        return self.cluster.deploy_files("llm", {"main.py": code}, check=False, trial=trial, **keys)
 
     def ready(self) -> list[str]:
         return [row["revision"] for row in self.cluster.ps("llm") if row["state"] == "ready"]
@@ -157,13 +157,22 @@ class Evictions(ClusterCase):
         self.assertIn(f"back to revision {second[:12]}", broken.stderr.decode())
         wait_for(lambda: self.ready() == [second], "the previous revision serves again")
 
+        self.deploy_fails_without_the_node(trial=True)
+
+    def test_without_a_trial_a_deploy_also_fails_if_the_freed_capacity_is_gone(self) -> None:
+        self.assertEqual(self.deploy(SLOW_TO_STOP + "# without a trial").returncode, DONE)
+        self.deploy_fails_without_the_node(trial=False)
+
+    def deploy_fails_without_the_node(self, trial: bool) -> None:
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            third = pool.submit(self.deploy, SLOW_TO_STOP + "# third")
+            deploy = pool.submit(self.deploy, SLOW_TO_STOP + f"# last, {trial}", trial)
             wait_for(lambda: not self.ready(), "the eviction")
             self.cluster.kill("n1")
-        self.addCleanup(self.cluster.restart, "n1")
-        self.assertEqual(third.result().returncode, FAILED)
-        self.assertIn(b"an instance was evicted for it, but no node has capacity now", third.result().stderr)
+        self.cluster.restart("n1")
+        self.cluster.skep("function", "delete", "llm", "--yes")
+        wait_for(lambda: not self.cluster.rows("ps"), "the GPU is free")
+        self.assertEqual(deploy.result().returncode, FAILED)
+        self.assertIn(b"an instance was evicted for it, but no node has capacity now", deploy.result().stderr)
 
 
 if __name__ == "__main__":
