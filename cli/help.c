@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { SCREEN_COLUMNS = 80, EVERYDAY_COLUMN = 27, OPTION_COLUMN = 26, GROUP_COLUMN = 34 };
+enum { SCREEN_COLUMNS = 80, EVERYDAY_COLUMN = 28, OPTION_COLUMN = 26, GROUP_COLUMN = 34 };
 
 /* Prints a text from column `indent` on, wrapped at spaces. `at` columns of the line are used. */
 static void put_wrapped(FILE *to, int at, int indent, const char *text)
@@ -37,7 +37,7 @@ static void put_command(FILE *to, const struct verb_row *v, int column)
 void help_overview(FILE *to)
 {
     const struct verb_row *v = skep_syntax.verbs, *end = v + skep_syntax.verbs_count;
-    (void)fprintf(to, "Usage: skep COMMAND [OPTION...] [ARGUMENT...]\n\n%s:\n", v->section);
+    (void)fprintf(to, "Usage: skep COMMAND [OPTION...] [ARGUMENT...]\n%s:\n", v->section);
     do {
         if (v == syntax_first(v->noun)) {
             put_command(to, v, EVERYDAY_COLUMN);

@@ -27,8 +27,7 @@
 {"dev", "supervise", "", INTERNAL, "Restart the development cluster's daemons", "--restart",
  .details = "skep dev runs this in the background. A second run replaces the first.",
  .run = verb_dev_supervise, OPTIONS(DEV_DATA, DEV_RESTART)},
-{"run", NULL, "DIR|FILE.py [-]", 0,
- "Run a Python application in your cluster, or a directory on a private cluster",
+{"run", NULL, "DIR|FILE.py [-]", 0, "Run a Python application, or a directory's function",
  "./greet --data '\"Ada\"' --watch", .run = verb_run_folder,
  .details = "FILE.py[::NAME] runs in your current cluster, and has its own options: see skep run "
             "--help FILE.py. The options below are for DIR, whose function is deployed and called "

@@ -10,7 +10,7 @@ from .command_table import EXIT_CODES
 from .syntax import Command, Option
 
 _SCREEN_COLUMNS = 80
-_EVERYDAY_COLUMN = 27
+_EVERYDAY_COLUMN = 28
 _OPTION_COLUMN = 26
 _GROUP_COLUMN = 34
 _SECTION_COLUMN = 16
