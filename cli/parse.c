@@ -50,6 +50,11 @@ static struct words words_find(int argc, char *const *argv)
     return w;
 }
 
+int parse_noun_find(int argc, char *const *argv)
+{
+    return words_find(argc, argv).noun;
+}
+
 static bool wants_help(int argc, char *const *argv)
 {
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {

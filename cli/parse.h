@@ -26,6 +26,8 @@ struct parsed {
     char title[VERB_NAME_BYTES + 8];
 };
 
+/* The place in argv of the command's first word, which options may precede; 0: there is none. */
+int parse_noun_find(int argc, char *const *argv);
 /* Prints help and usage errors, and returns their exit code. Reorders argv, which must outlive *p.
  * Call parse_close whatever the result. */
 int parse_open(struct parsed *p, int argc, char **argv);

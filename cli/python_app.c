@@ -4,6 +4,7 @@
 #include "cli/common/cluster_context.h"
 #include "cli/common/gateway_settings.h"
 #include "cli/dev/dev_web.h"
+#include "cli/parse.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -38,10 +39,10 @@ static bool names_python_file(const char *word)
            !(stat(word, &st) == 0 && S_ISDIR(st.st_mode));
 }
 
-static bool names_manifest(int argc, char *const *argv)
+static bool names_manifest(int argc, char *const *argv, int command)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
-    for (int i = 2; i < argc; i++) {
+    for (int i = command + 1; i < argc; i++) {
         (void)snprintf(path, sizeof path, "%s/skep.yaml", argv[i]);
         if (access(path, F_OK) == 0) {
             return true;
@@ -53,8 +54,8 @@ static bool names_manifest(int argc, char *const *argv)
 /* The position of the file or module; 0: there is none. *command is that of the command. */
 static int target_find(int argc, char *const *argv, int *command)
 {
-    *command = argc > 1 ? 1 + context_words(argc, argv, 1) : argc;
-    if (*command >= argc || !is_command(argv[*command])) {
+    *command = parse_noun_find(argc, argv);
+    if (*command == 0 || !is_command(argv[*command])) {
         return 0;
     }
     for (int i = *command + 1; i < argc; i++) {
@@ -62,7 +63,8 @@ static int target_find(int argc, char *const *argv, int *command)
             return i;
         }
         /* After an option, the word may be that option's value, as in --file x.py DIR. */
-        if (names_python_file(argv[i]) && (argv[i - 1][0] != '-' || !names_manifest(argc, argv))) {
+        if (names_python_file(argv[i]) &&
+            (argv[i - 1][0] != '-' || !names_manifest(argc, argv, *command))) {
             return i;
         }
     }

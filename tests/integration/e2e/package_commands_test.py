@@ -151,11 +151,21 @@ class BothPrograms(PackageCase):
             self.assert_same(f"result - {options}", f"{self.done}\n\n{self.dead}\n{self.later}\n".encode())
             self.assert_same(f"spawn greet --each --key lines --wait {options}", b'1\r\n"fail"\n[2]')
 
+    def test_a_call_is_streamed_timed_or_described(self):
+        self.assert_same("call greet --stream --data 7")
+        full, own = (json.loads(out) for _, out, _ in self.outcomes("call greet --data 7 -o json"))
+        self.assertLessEqual(full.keys() - {"origin", "start_us"}, own.keys())
+        for key in ("code", "node", "output", "output_bytes"):
+            self.assertEqual(own[key], full[key])
+        self.assertRegex(self.outcomes("call greet --time")[1][2], r"^queue .*\nrun .*\nanswer .*\ntotal .* ms\n$")
+        full, own = ((code, json.loads(out)["code"]) for code, out, _ in self.outcomes("""call greet --data '"fail"' -o json"""))
+        self.assertEqual(own, full)
+
     def test_old_spellings_and_the_places_of_options_are_the_same(self):
         for line in ("function ls", "alerts", "function describe greet", "-o json function --namespace default list", "function list -ojson --sort=-name",
                      f"release {self.later}", "role put x", "function rm greet", "ps a b", "ps --sort nothing", "ps shop/a --in other", "ps -o yaml",
                      "function list --in nowhere", "function lst", "ps --wach", "ps --sort", "spawn greet --priority 10", "spawn greet --at 2027-01-31T08:30",
-                     "cancel", "result v-0", "volume delete a /"):
+                     "spawn greet --at @3600", "call greet --stream -o json", "cancel", "result v-0", "volume delete a /"):
             self.assert_same(line)
 
     def test_help_is_the_same_but_for_contexts(self):
@@ -165,7 +175,7 @@ class BothPrograms(PackageCase):
         self.assertRegex(self.package("--help"), r"skep deploy \[DIR\|FILE.py\]")
 
     def test_what_the_package_lacks_names_the_full_program(self):
-        for line in ("cluster up prod", "dev", "status", "ps --context prod", "call greet --stream"):
+        for line in ("cluster up prod", "dev", "status", "ps --context prod", "deploy app.py --context prod"):
             self.assertIn(b"needs the full program skep", self.laptop.skep(*line.split(), code=USAGE).stderr)
 
     def test_no_control_sequence_of_a_function_reaches_a_terminal(self):
@@ -239,7 +249,7 @@ class Colleague(PackageCase):
             self.assertEqual([row["name"] for row in rows], [f"shop/{name}-add", f"shop/{name}-double"])
 
             self.write_app(name, more=1)
-            plan = json.loads(skep(f"deploy --plan -o json {path} --in shop --function add --check-index {rows[0]['index']}"))
+            plan = json.loads(skep(f"-o json deploy --plan {path} --in shop --function add --check-index {rows[0]['index']}"))
             self.assertEqual(plan["name"], f"shop/{name}-add")
             skep(f"deploy {path} --in shop --canary 0% --hold")
             self.assertEqual(self.cluster.rows("release", "status", f"shop/{name}-add")[0]["state"], "held")

@@ -12,7 +12,9 @@ from .._client.api import Row as Row
 from .._client.api import logged_in_client
 from .._client.api import query as query
 from .._client.api import request as request
+from .._client.connection import Answer
 from .._client.request import Request, refusal_of, trace_headers
+from .._client.transport import HttpsTransport
 from .._client.waiting import BLOCKING
 
 
@@ -36,6 +38,13 @@ def act(action: str, name: str, arguments: dict[str, str] | None = None, waits: 
 
 def download(path: str) -> bytes:
     return run(client()._request(BLOCKING, Request("GET", path, "spawn"))).body
+
+
+def call(function: skep.Function, payload: bytes, options: Row) -> Answer:
+    """As Function.call with these options, but also returns the headers that describe the run."""
+    transport = HttpsTransport(client(), BLOCKING)
+    sent = transport.call_request(function._new_call(payload, again=False, **options))
+    return run(transport.send(sent))
 
 
 def spawn_many(function: skep.Function, items: list[dict[str, str]], options: Row) -> list[Row]:

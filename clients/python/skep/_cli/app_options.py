@@ -8,8 +8,10 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+from typing import NoReturn
 
-from ..app import cluster, session
+from .. import _client as skep
+from ..app import cluster, deploy_tool, session
 from .command_table import COMMANDS
 from .syntax import Option
 
@@ -69,6 +71,7 @@ def parser(command: str) -> argparse.ArgumentParser:
         action="store_true",
         help="Let anybody use the URLs that do not state requires_proxy_auth=",
     )
+    add("--context", help=argparse.SUPPRESS)
     for option in _DEPLOY_OPTIONS:
         applies = command == "deploy" or option.name in _OF_ALL_COMMANDS
         if applies and option.name not in _NOT_PASSED:
@@ -114,8 +117,18 @@ def _last(args: argparse.Namespace, option: str) -> str | None:
     return values[-1] if values else None
 
 
+def _refuse_context() -> NoReturn:
+    from . import usage
+
+    if deploy_tool.program():
+        raise skep.Invalid("put --context before the file")
+    raise skep.Invalid(usage.needs_full_program("the option --context"))
+
+
 def choices(args: argparse.Namespace) -> session.Choices:
     """Also makes --in the namespace of the library."""
+    if args.context is not None:
+        _refuse_context()
     if args.namespace:
         os.environ[cluster.NAMESPACE_VARIABLE] = args.namespace
     return session.Choices(

@@ -100,9 +100,7 @@ _FUNCTIONS: dict[str, Callable[[Arguments], int]] = {
 
 # Options that only the full program has, besides --context.
 _MISSING_OPTIONS = {
-    "call": ("stream", "time", "output"),
     "login": ("address", "output"),
-    "logs": ("times",),
     "token create": ("save", "url", "ca"),
     "token print": ("output",),
 }
@@ -134,6 +132,16 @@ _adapt(
     options=(),
 )
 _adapt("deploy", args="[DIR|FILE.py]")
+_adapt(
+    "call",
+    details="With -, the payload is read from stdin. "
+    "With --stream, what a handler yields is printed at once.",
+)
+_adapt(
+    "logs",
+    details="Merges running and exited instances by time, and says on stderr what it leaves out. "
+    "Each line has its timestamp, also without --times. -o json prints one object per line.",
+)
 _adapt(
     "login",
     details="With an invitation of skep invite, or - to read that from stdin, gets an API token. "

@@ -69,6 +69,14 @@ def _tell_failed_start(wait: _Wait, revision: str, row: Row) -> None:
     wait.tell(f"revision {revision[:_REVISION_SHOWN]} did not start: {row['failed_why']}; {then}")
 
 
+def _has_failed_before(function: str, revision: str) -> bool:
+    """Only the history remembers failed starts under an earlier leader."""
+    with contextlib.suppress(skep.Error):
+        history = api.rows("history", name=function)
+        return any(row["revision"] == revision and row.get("state") == "failed" for row in history)
+    return False
+
+
 def _tell_end(wait: _Wait, revision: str, row: Row, has_evicted: bool) -> int:
     """Says how the start of a revision has ended, and returns the exit code."""
     shown, see_why = revision[:_REVISION_SHOWN], f"see skep why {wait.function}"
@@ -78,7 +86,11 @@ def _tell_end(wait: _Wait, revision: str, row: Row, has_evicted: bool) -> int:
         _tell_failed_start(wait, revision, row)
         return console.FAILED
     if not is_current:
-        wait.tell(f"revision {row['revision'][:_REVISION_SHOWN]} has replaced {shown}")
+        current = row["revision"][:_REVISION_SHOWN]
+        if _has_failed_before(wait.function, revision):
+            wait.tell(f"revision {shown} did not start; revision {current} is current")
+            return console.FAILED
+        wait.tell(f"revision {current} has replaced {shown}")
     elif has_evicted and (row["start"] == "waiting" or row.get("trial") == "skipped"):
         why = row["start_why"] if row["start"] == "waiting" else row["trial_why"]
         wait.tell(

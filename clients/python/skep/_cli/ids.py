@@ -43,6 +43,11 @@ def is_meant_as_id(text: str) -> bool:
     return text[2:].startswith("...") or not _NAME.fullmatch(text)
 
 
+def is_whole(text: str) -> bool:
+    """logs, shell and exec of this package have always ignored --in beside such an ID."""
+    return re.fullmatch("[iv]-[0-9A-Z]{26}", text) is not None
+
+
 def _matches(short: str, whole: str) -> bool:
     parts = _ANY_ID.fullmatch(short)
     if parts is None or not _WHOLE_ID.fullmatch(whole):

@@ -119,7 +119,7 @@ def _parameters(args: Arguments) -> dict[str, Any]:
 
 def run(args: Arguments) -> int:
     name, parameters = args.name, _parameters(args)
-    if ids.is_meant_as_id(name):
+    if ids.is_meant_as_id(name) and not ids.is_whole(name):
         name = ids.find_subject(name, args.namespace)
 
     if args.wants_json:

@@ -12,14 +12,29 @@ from .. import _client as skep
 from . import console
 from .arguments import Arguments
 
+_APPLICATION_COMMANDS = ("run", "serve", "deploy")
 _WATCH_S = 2.0
 _INTERRUPTED = 130
 _PIPE_CLOSED = 141
 
 
+def _with_command_first(words: list[str]) -> list[str]:
+    """Moves run, serve or deploy before the options that precede it."""
+    if not words or not words[0].startswith("-"):
+        return words
+
+    from . import parse
+
+    places = parse.name_places(words)
+    if not places or words[places[0]] not in _APPLICATION_COMMANDS:
+        return words
+    at = places[0]
+    return [words[at], *words[:at], *words[at + 1 :]]
+
+
 def _application_at(words: list[str]) -> int | None:
     """The position of a Python file or module among the words of run, serve or deploy."""
-    if words[:1] not in (["run"], ["serve"], ["deploy"]):
+    if not words or words[0] not in _APPLICATION_COMMANDS:
         return None
     has_manifest = any(os.path.exists(os.path.join(word, "skep.yaml")) for word in words[1:])
     for at in range(1, len(words)):
@@ -62,6 +77,7 @@ def _watch(args: Arguments) -> int:
 
 
 def _run(words: list[str]) -> int:
+    words = _with_command_first(words)
     # Each of the two ways needs few of the other's modules, and starts sooner without them.
     if (at := _application_at(words)) is not None:
         from . import apps

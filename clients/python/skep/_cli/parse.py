@@ -12,12 +12,13 @@ from .arguments import Arguments
 from .syntax import Command, Option
 
 _HELP_OPTIONS = ("--help", "-h", "-?", "--usage")
+_NEGATIVE_NUMBER = re.compile(r"-\d*\.?\d+")
 
 
 def parse(words: list[str]) -> Arguments:
     """Prints help and exits, if the words ask for that."""
     words = list(words)
-    while (places := _name_places(words)) and words[places[0]] == "help":
+    while (places := name_places(words)) and words[places[0]] == "help":
         words[places[0]] = "--help"
 
     names = [words[at] for at in places]
@@ -66,7 +67,7 @@ def _suggestion(word: str, known: Iterable[str]) -> str | None:
 # ---- The command's name ----
 
 
-def _name_places(words: list[str]) -> list[int]:
+def name_places(words: list[str]) -> list[int]:
     """The places of the first two words that are not options or their values."""
     all_options = [option for command in commands.ALL.values() for option in command.options]
     places: list[int] = []
@@ -142,11 +143,21 @@ def _read_options(command: Command, words: list[str]) -> Arguments:
             break
         if word in _HELP_OPTIONS:
             raise SystemExit(_show_help(usage.of_command(command), was_asked_for=True))
-        if _is_option(word):
+        if _is_option(word) and not _is_dashed_argument(command, word):
             _read_option(args, word, unread)
         else:
             args.words.append(word)
     return args
+
+
+def _is_dashed_argument(command: Command, word: str) -> bool:
+    """This package has always taken `exec NAME head -5 FILE` and `exec NAME echo "- a"`."""
+    if command.name != "exec":
+        return False
+    spelling = word.partition("=")[0] if word.startswith("--") else word[:2]
+    if _find_option(command.options, spelling):
+        return False
+    return " " in word or _NEGATIVE_NUMBER.fullmatch(word) is not None
 
 
 def _read_option(args: Arguments, word: str, unread: list[str]) -> None:

@@ -145,6 +145,8 @@ def _sandbox(args: Arguments) -> skep.Sandbox:
         raise skep.Invalid("--revision needs a function's name, not an open sandbox")
     if any(map(args.has, ("saved", "subdirectory", "timeout"))):
         raise skep.Invalid("--saved, --subdirectory and --timeout need a function's name, not an open sandbox")
+    if ids.is_whole(args.name):
+        return api.client().attach(args.name)
     return api.client().attach(ids.find_invocation(args.name, args.namespace))
 
 

@@ -11,6 +11,7 @@ import codecs
 import math
 import os
 import pathlib
+import re
 import sys
 import time
 from collections.abc import Iterator
@@ -25,6 +26,7 @@ _KEY_BYTES_MAX = 128
 _LINE_SUFFIX_BYTES = 21  # of a line's key: a hyphen and the line's number
 _TTL_MAX_S = 168 * 3600
 _PAST_S = 60  # Clocks differ, and scripts write the present time.
+_UNIX_TIME_MIN_S = 10**8  # in 1973
 _READ_BYTES = 512 << 10  # A batch stays below the 1 MiB that proxies allow by default.
 _BATCH_MAX = 256
 _DURATIONS = ("delay", "deadline", "ttl", "timeout")
@@ -43,6 +45,11 @@ def _options(args: Arguments) -> dict[str, Any]:
 
     if (at := args.text("at")) is not None:
         options["at"] = dates.parse("at", at)
+        if at.startswith("@") and 0 < options["at"].timestamp() < _UNIX_TIME_MIN_S:
+            raise skep.Invalid(
+                "--at takes a date or Unix time in @SECONDS, not a delay (--delay): the time is "
+                f"{options['at']:%Y-%m-%dT%H:%M:%SZ}, decades ago"
+            )
         if options["at"].timestamp() + _PAST_S < time.time():
             console.tell(f"--at {at} has passed: it runs immediately")
     options["priority"] = args.number("priority")
@@ -118,26 +125,55 @@ def _spawn_one(args: Arguments, options: dict[str, Any]) -> int:
 def _line_batches() -> Iterator[list[bytes]]:
     """The lines of standard input as soon as they arrive, without their line ends."""
     unfinished = b""
+    has_line_feed = False
     while data := os.read(sys.stdin.fileno(), _READ_BYTES):
         *lines, unfinished = (unfinished + data).split(b"\n")
+        has_line_feed = has_line_feed or bool(lines)
         lines = [line.removesuffix(b"\r") for line in lines]
         for start in range(0, len(lines), _BATCH_MAX):
             yield lines[start : start + _BATCH_MAX]
         if len(unfinished) > PAYLOAD_BYTES_MAX:
             raise skep.Invalid("a line of standard input has more than 4 MiB")
+    last = unfinished.removesuffix(b"\r")
+    if b"\r" in last and not has_line_feed:
+        raise skep.Invalid(
+            "the lines of standard input end with CR alone; convert them with tr '\\r' '\\n'"
+        )
     if unfinished:
-        yield [unfinished]
+        yield [last]
 
 
-def _check_first_lines(lines: list[bytes]) -> None:
+def _opens_json(line: bytes) -> bool:
+    """Whether the line begins an array or an object that must go on in the next line."""
+    text = re.sub(rb'"[^"\\]*(?:\\.[^"\\]*)*"?', b'""', line.strip())
+    depth = text.count(b"[") + text.count(b"{") - text.count(b"]") - text.count(b"}")
+    return depth > 0 and text.startswith((b"[", b"{")) and text.endswith((b"[", b"{", b","))
+
+
+def _checked_batches() -> Iterator[list[bytes]]:
+    """Refuses input of the wrong form before any line is spawned, as cli/common/payload_lines.c."""
+    batches = _line_batches()
+    lines = next(batches, None)
+    if lines is None:
+        return
+    lines[0] = lines[0].removeprefix(codecs.BOM_UTF8)
     if lines[0].startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         raise skep.Invalid("standard input is UTF-16; convert it to UTF-8")
-    opens_json = lines[0].strip() in (b"[", b"{", b"[{")
-    if opens_json and len(lines) > 1:
-        raise skep.Invalid(
-            "standard input is JSON that spans several lines, but --each takes one payload per "
-            "line; convert an array with jq -c '.[]', and objects with jq -c ."
-        )
+
+    following: list[bytes] = []
+    if _opens_json(lines[0]):
+        if len(lines) == 1:
+            following = next(batches, [])
+        second = b"".join([*lines, *following][1:2])
+        if len(second) > 1 and second.startswith((b" ", b"\t", b"[", b"{", b'"')):
+            raise skep.Invalid(
+                "standard input is JSON that spans several lines, but --each takes one payload per "
+                "line; convert an array with jq -c '.[]', and objects with jq -c ."
+            )
+    yield lines
+    if following:
+        yield following
+    yield from batches
 
 
 class _Lines:
@@ -176,10 +212,7 @@ class _Lines:
     def __iter__(self) -> Iterator[_Spawned | None]:
         """None stands for a line that was refused."""
         first = 1
-        for lines in _line_batches():
-            if first == 1:
-                lines[0] = lines[0].removeprefix(codecs.BOM_UTF8)
-                _check_first_lines(lines)
+        for lines in _checked_batches():
             for at, spawned in enumerate(self._try_batch(lines, first)):
                 yield spawned or self._spawn_alone(lines[at], first + at)
             first += len(lines)

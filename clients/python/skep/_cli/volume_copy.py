@@ -9,6 +9,7 @@ import contextlib
 import io
 import os
 import posixpath
+import re
 import shutil
 import stat
 import sys
@@ -25,6 +26,21 @@ from .api import Row
 
 _DEPTH_MAX = 64
 _PROGRESS_S = 10.0
+_IS_WINDOWS = os.name == "nt"
+_WINDOWS_SPECIAL = re.compile(r'[\x00-\x1f<>:"\\|?*]')
+_WINDOWS_DEVICE = re.compile(r"CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[0-9\xb9\xb2\xb3]")
+
+
+def _is_local_name(name: str) -> bool:
+    """Whether the name of a volume's entry means an ordinary entry of the local directory."""
+    if name in ("", ".", "..") or "/" in name or "\0" in name:
+        return False
+    if not _IS_WINDOWS:
+        return True
+    # Windows has drives, streams and devices such as the console, and drops a final dot or space.
+    if _WINDOWS_SPECIAL.search(name) or name.endswith((".", " ")):
+        return False
+    return not _WINDOWS_DEVICE.fullmatch(name.partition(".")[0].rstrip(" ").upper())
 
 
 class _Source(io.RawIOBase):
@@ -154,8 +170,7 @@ class Copy:
         for entry in volume_command.entries(self.volume, remote):
             name = entry["name"]
             source, target = posixpath.join(remote, name), os.path.join(local, name)
-            # On Windows, a name with \ or a drive would lead out of the directory.
-            if name in ("", ".", "..") or os.path.basename(name) != name:
+            if not _is_local_name(name):
                 self._leave_out(source, "its name is not valid on this system")
             elif entry["misnamed"]:
                 self._leave_out(source, "its name is not valid UTF-8")
