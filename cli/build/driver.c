@@ -447,14 +447,19 @@ struct status driver_ask(struct step_planning *p, const struct image_spec *image
     if (step->offline && status_is_ok(cached_find(&r, &key, &known)) && known->env_count == 1 &&
         strncmp(known->env->text, STEP_ANSWER, strlen(STEP_ANSWER)) == 0) {
         *output = known->env->text + strlen(STEP_ANSWER);
-        *code = 0;
+        if (code != NULL) {
+            *code = 0;
+        }
         return status_ok();
     }
-    struct step_result result = {.save.key = step->offline ? &key : NULL, .asks = true};
+    struct step_result result = {
+        .save.key = step->offline ? &key : NULL, .asks = true, .may_fail = code != NULL};
     const struct status s = layer_run(&r, &layer, &result);
     const char *text = result.output.size > 0 ? (const char *)result.output.data : "";
     *output = mem_must(arena_text(p->arena, text, result.output.size));
-    *code = result.code;
+    if (code != NULL) {
+        *code = result.code;
+    }
     buffer_close(&result.output);
     return s;
 }

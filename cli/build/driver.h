@@ -13,7 +13,8 @@ NODISCARD struct status driver_check(struct step_planning *p);
  * With --plan nothing runs, and *out has a zero digest if a step would. */
 NODISCARD struct status driver_build(struct step_planning *p, const struct step_list *list,
                                      const struct image_spec **out);
-/* Runs one STEP_RUN on the image, for its standard output. That of an offline step is cached. */
+/* Runs one STEP_RUN on the image, for its standard output. That of an offline step is cached.
+ * If `code` is NULL, the command must succeed, as any step. */
 NODISCARD struct status driver_ask(struct step_planning *p, const struct image_spec *image,
                                    const struct step *step, const char **output, int *code);
 /* Makes the image the function's. */

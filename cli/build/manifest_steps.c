@@ -240,6 +240,7 @@ static struct status lock_get(struct step_writer *w, const char *where, const st
     TRY(configure(w, where, s));
     WORDS_ADD(&w->build, &command, "/bin/sh", "-ec", s->resolve);
     TRY(command_make(w, where, s, command, &resolver));
+    resolver.text = build_text(&w->build, "resolving %s", s->lock);
     TRY(step_lock_get(w, s, image, &resolver, lock));
     step_writer_begin(w, image);
     return status_ok();

@@ -181,7 +181,7 @@ static struct status exit_check(const struct step_sandbox *b, const struct exec_
                            "ran out of memory; raise the limit of resources.memory, or the setting "
                            "builder.memory");
     }
-    if (r->code == 0 || b->result->asks) {
+    if (r->code == 0 || b->result->may_fail) {
         return status_ok();
     }
     const char *advice = b->advice != NULL ? b->advice : "";

@@ -15,10 +15,11 @@ struct step_result {
     bool asks; /* The next two are set. A short output is saved as the variable STEP_ANSWER. */
     struct buffer output; /* the standard output; the caller closes it */
     int code;
-    size_t step; /* that a failure belongs to */
+    bool may_fail; /* An exit code other than 0 is an answer too. */
+    size_t step;   /* that a failure belongs to */
 };
 
-/* FAILED if a step fails without `asks`, CANCELED after a signal, and the leader's refusals. */
+/* FAILED if a step fails without `may_fail`, CANCELED after a signal, and the leader's refusals. */
 NODISCARD struct status step_sandbox_run(struct step_planning *p, struct step_layer *l,
                                          struct step_result *result);
 

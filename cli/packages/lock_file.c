@@ -68,10 +68,14 @@ static void own_use(struct build *b, const char *lock)
     b->lock = b->project->locked || e->tool_locks || (!b->unstable && flaw == NULL) ? lock : NULL;
 }
 
+bool lock_file_is_own(const char *text)
+{
+    return strstr(text, "Written by skep deploy") != NULL;
+}
+
 static bool is_foreign(const struct build *b)
 {
-    return b->on_disk != NULL && !b->ecosystem->tool_locks &&
-           strstr(b->on_disk, "Written by skep deploy") == NULL;
+    return b->on_disk != NULL && !b->ecosystem->tool_locks && !lock_file_is_own(b->on_disk);
 }
 
 bool lock_file_holds(struct build *b)

@@ -8,6 +8,8 @@
 
 /* The first lines of a lock file that Skep writes, which have the digest of the inputs. */
 NODISCARD struct status lock_file_header(struct build *b, struct bytes inputs, const char **out);
+/* Whether Skep has written the lock file with this text. */
+bool lock_file_is_own(const char *text);
 /* After ecosystem.inputs. Sets b->lock if a file holds for the present inputs, and otherwise
  * b->outdated. Clears b->native unless the project's own lock file is used. */
 NODISCARD struct status lock_file_read(struct build *b);

@@ -12,7 +12,7 @@ import subprocess
 import tempfile
 
 from builders import BUILD_SECONDS, BuilderCase
-from cluster import DENIED, FAILED, wait_for
+from cluster import DENIED, FAILED, USAGE, wait_for
 from debian_images import Entry, directory, layer_of, symlink, write_image
 from image_test import write_layout
 from laptop import Laptop
@@ -102,13 +102,34 @@ class Steps(StepCase):
         self.assertTrue(pins.startswith("built\nown\n") and pins in (folder / "tools.lock").read_text(), pins)
         for args in ["--locked"], ["--remote"]:
             self.assertEqual((self.build(folder, *args), self.revision), ([], revision))
-        for resolve, args, says in (("echo new", ["--locked"], "tools.lock is out of date"), ("exit 3", [], "resolving tools.lock failed with exit code 3"),
+        for resolve, args, says in (("echo new", ["--locked"], "tools.lock is out of date"), ("exit 3", [], "resolving tools.lock: failed with exit code 3"),
+                                    ("echo Could not resolve >&2; false", [], "builder.egress"),
                                     ("yes | head -c 32769", [], "more than 32 KiB")):
             write(resolve)
             self.fails(FAILED, "deploy", folder, *args, says=says)
+        write("printf '\\377'")
+        self.fails(USAGE, "deploy", folder, says="is not UTF-8")
         write("yes | head -c 32768")
         self.build(folder, "--remote")
         self.assertEqual((self.shell("locks", "wc -c </pins"), (folder / "tools.lock").read_text()[-4:]), ("32768", "y\ny\n"))
+
+    def test_a_steps_lock_file_is_its_own_and_has_no_secret(self) -> None:
+        def write(lock: str) -> None:
+            step = {"run": 'printf %s "$1" >/pins', "lock": lock, "resolve": 'printf "a\\r\\n$WORD"', "secrets": [{"name": "lock-word", "env": "WORD"}]}
+            write_files(folder, {"skep.yaml": f"name: pins\nimage: ./Dockerfile\ncommand: [sh]\nbuild: {{steps: [{json.dumps(step)}]}}\n"})
+
+        folder = self.app("pins", "RUN echo built >/first\n")
+        write_files(folder, {"Cargo.lock": "of cargo"})
+        (folder / "link").symlink_to(folder.parent)
+        self.cluster.skep("secret", "set", "lock-word", "--file", "-", input=b"swordfish-42")
+        for lock, says in ("Cargo.lock", "Skep did not write Cargo.lock"), ("link/out.lock", "symbolic link"):
+            write(lock)
+            self.fails(USAGE, "deploy", folder, says=says)
+        (folder / "link").unlink()
+        write("own.lock")
+        self.build(folder)
+        self.assertTrue((folder / "own.lock").read_bytes().endswith(b"\na\n***"))
+        self.assertEqual(self.build(folder), [])
 
     def test_a_failed_step_names_its_line_and_changes_nothing(self) -> None:
         self.build(self.app("fails", "RUN echo old > /age\n"))
