@@ -163,13 +163,14 @@ class ImagePlans(Case):
                      'def g(web):\n    @web.get("/cart")\n    def h(): pass', 'g = lambda web: web.add_api_route(path="/cart")',
                      'g = lambda url: (url + "/cart", f"{url}/cart")', 'g = lambda path: path in ("/cart", "/pay") or path.startswith("/api")',
                      'g = lambda: APIRouter(prefix="/v1", docs_url="/docs")', 'PAGE = \'<a href="/cart">x</a>\'', 'OUT = "/tmp/out"',
-                     'KEYS = {"web": {"metrics": "/metrics", "ready": "/health"}}'):
+                     'KEYS = {"web": {"metrics": "/metrics", "ready": "/health"}}', 'g = lambda: FastAPI(root_path="/api")', "g = lambda x: x" + " + x" * 1100):
             self.assertNotIn("image", self.keys("", text + "\n"), text)
 
     def test_the_line_that_needs_a_writable_root_is_named(self):
         for text, found in (('OUT = "/results"', "/results"), ('g = lambda n: f"cp {n} /data/{n}"', "/data/"), ('OUT = b"/raw"', "/raw"),
                             ('OUT = {}.get("OUT", "/default")', "/default"), ('RUN = ["pip", "install", "six"]', "pip install"),
-                            ('g = lambda web: web.mount("/static", open("/assets"))', "/assets"), ('RUN = "apt-get " + "update"', "apt-get")):
+                            ('g = lambda web: web.mount("/static", open("/assets"))', "/assets"), ('RUN = "apt-get " + "update"', "apt-get"),
+                            ('g = lambda names: ["apt-get", "install"] + names', "apt-get"), ('g = lambda: Dataset(root_path="/data")', "/data")):
             self.assertEqual(self.keys("", f"# /first\n{text}\n")["image"][:5], "skep:", text)
             self.assertRegex(self.explained(), f"program.py:3: f runs on skep:.*, because this line names {found}\n$")
 
@@ -199,7 +200,7 @@ class ImagePlans(Case):
         second.failed_layers = self.plan.failed_layers
         second.add(sys.modules["program"].app)
         keys = deploy_tool.manifest_of(second.functions)["functions"]["my-app-f"]
-        self.assertEqual(keys["build"]["steps"][:-1], layered["build"]["steps"])
+        self.assertEqual(keys["build"]["steps"][:-2], layered["build"]["steps"])
         self.assertFalse("packages" in keys or second.give_up_layers())
 
         self.write({f"program.skep-locks/{keys['build']['steps'][-1]['lock']}": ""})
@@ -209,6 +210,51 @@ class ImagePlans(Case):
         keys = self.image('.apt_install("jq").pip_install("six")')
         (self.stage / keys["packages"]["python"]).with_suffix(".lock").touch()
         self.assertFalse(self.plan.give_up_layers())
+
+    def test_only_the_image_at_which_the_deploy_has_stopped_gives_up_its_layers(self):
+        def moved(callee, only=None):
+            self.functions(f"""
+                @app.function(image={self.BASE}.apt_install("jq").pip_install("a"))
+                def caller(): callee.remote()
+                @app.function(image={self.BASE}{callee})
+                def callee(): pass
+                """)
+            self.plan.give_up_layers(only)
+            return [reason.at for reason in self.plan.failed_layers.values()]
+
+        self.assertEqual(moved('.apt_install("jq").pip_install("b")'), ["program.py:4"])
+        self.assertEqual(moved('.pip_install("b")'), [])
+        self.assertEqual(moved('.pip_install("b").run_commands("true")'), [])
+        self.assertEqual(moved('.run_commands("true")'), ["program.py:2"])
+        self.assertEqual(moved('.pip_install("b")', "my-app-caller"), ["program.py:2"])
+
+    def test_the_lock_file_of_another_image_keeps_the_layers(self):
+        (step,) = self.steps_with(self.image('.pip_install("a").run_commands("true")'), '"lock"')
+        self.write({f"program.skep-locks/{step['lock']}": ""})
+        for steps in ('.pip_install("a").pip_install("b")', '.apt_install("jq").pip_install("a")'):
+            self.assertIn("packages", self.image(steps), steps)
+
+    def test_other_settings_of_the_installer_get_another_lock_file(self):
+        names = [self.steps_with(self.image(steps + '.run_commands("true")'), '"lock"')[0]["lock"]
+                 for steps in ('.pip_install("a")', '.env({"A": "b"}).pip_install("a")', '.env({"UV_TORCH_BACKEND": "cpu"}).pip_install("a")',
+                               '.pip_install("a", env={"UV_TORCH_BACKEND": "cu128"})')]
+        self.assertEqual([names.index(name) for name in names], [0, 0, 2, 3])
+
+    def test_earlier_steps_can_name_a_mirror(self):
+        for steps in ('.env({"PIP_INDEX_URL": "mirror"})', '.apt_install("jq").add_local_file("program.py", "/etc/mirror/pip.conf", copy=True)'):
+            texts = [json.dumps(step) for step in self.image(steps + '.pip_install("a")')["build"]["steps"]]
+            needs_index = [text for text in texts if "pip install" in text and "|| echo" not in text]
+            self.assertRegex(" ".join(texts[:texts.index(needs_index[0])]), "mirror")
+            self.assertIn("uv==", needs_index[0])
+
+    def test_a_package_without_a_version_or_with_a_masked_name_gets_no_pin(self):
+        (step,) = self.steps_with(self.image('.pip_install("a").run_commands("true")'), '"lock"')
+        changes = [{"name": "from-git", "action": "installed"}, {"name": "six", "version": "1", "action": "installed"}]
+        self.write({"report.json": json.dumps({"changes": changes})})
+        resolve, write = step["resolve"].splitlines()[-1], step["run"].splitlines()[0]
+        script = f'set -- "***-tools==2\n$({resolve})"\n{write}'.replace("/tmp/", "")
+        subprocess.run(["sh", "-ec", script], check=True, timeout=60)
+        self.assertEqual((self.folder / "pins.txt").read_text(), "six==1")
 
     def test_each_step_that_installs_has_a_lock_file_of_its_inputs(self):
         def locks(first="a", second="b", last="true"):

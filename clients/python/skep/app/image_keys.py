@@ -37,7 +37,7 @@ _TRUST_SYSTEM = (
     "c=/etc/ssl/certs/ca-certificates.crt; mkdir -p /etc/xdg/pip; "
     "[ ! -e $c ] || printf '[global]\\ncert = %s\\n' $c >/etc/xdg/pip/pip.conf"
 )
-_WITHOUT_UV = "echo 'warning: the image gets no uv; deploy with --rebuild to try again'"
+_WITHOUT_UV = "echo 'warning: cannot install uv here; deploy with --rebuild to try again'"
 _APT_INSTALL = "export DEBIAN_FRONTEND=noninteractive; apt-get update -qq\napt-get install -y "
 # The author's own commands are shown as they are, and the library's by these titles.
 _TITLES = {
@@ -79,6 +79,7 @@ class Built:
         self.keys: dict[str, Any] = {"env": {}, "packages": {}}
         self.files: local_files.Files = {}
         self.workdir: str | None = None
+        self.python_locks: list[str] = []  # the lock files of its Python packages
         self._build: list[dict[str, Any]] = []
         self._shell_words: list[str] = []
         self._has_uv = False
@@ -126,8 +127,9 @@ class Built:
         if plan.has_layers and (lines := python_steps.merged(plan.pips)):
             if plan.apts:
                 lines.append("--no-build")
-            name = f"pip-{digest(lines, self.keys)}.txt"
-            packages["python"] = self.deploy.write(name, "\n".join(lines) + "\n")
+            stem = f"pip-{digest(lines, self.keys)}"
+            packages["python"] = self.deploy.write(f"{stem}.txt", "\n".join(lines) + "\n")
+            self.python_locks.append(f"{stem}.lock")
 
     def _add_tools(self) -> None:
         plan, at = self.plan, self.plan.base.at
@@ -142,7 +144,7 @@ class Built:
         if not plan.has_commands:
             return
         if is_debian:
-            self._add_uv(is_needed=bool(plan.installs()))
+            self._add_uv(f"{python_steps.GET_UV} --retries 1 || {_WITHOUT_UV}")
         settings = "mkdir -p /etc/uv; printf '' >>/etc/uv/uv.toml"
         if plan.has_conda:
             prefix = f'[pip]\\nprefix = "{_PREFIX}"\\n'
@@ -157,21 +159,22 @@ class Built:
         commands = [entry for entry in self._build if "run" in entry]
         return self.plan.base.kind == "debian" and "before_packages" in (commands or [{}])[-1]
 
-    def _add_uv(self, *, is_needed: bool) -> None:
-        """An image that only offers uv is also built in a cluster without access to PyPI.
-
-        uv is last on PATH, so that a program's own copy wins.
-        """
-        if self._has_uv:
-            return
-        self._has_uv = True
-        command = python_steps.GET_UV
-        if not is_needed:
-            command += f" --retries 1 || {_WITHOUT_UV}"
+    def _add_uv(self, command: str) -> None:
+        """uv is last on PATH, so that a program's own copy wins."""
         title = f"{self.plan.base.at}: install uv"
         self._append(title, run=command, before_packages=self._is_early() and "yes")
         variables = {"PATH": f"${{PATH:-{_USUAL_PATH}}}:{python_steps.UV_FOLDER}"}
         self._append(title, env={**variables, "UV_SYSTEM_CERTS": "1"})
+
+    def _require_uv(self) -> None:
+        """Without access to PyPI, only the program's earlier steps may tell pip about a mirror."""
+        if self._has_uv:
+            return
+        self._has_uv = True
+        if self.plan.base.kind == "debian":
+            self._append(f"{self.plan.base.at}: check uv", run=python_steps.GET_MISSING_UV)
+        else:
+            self._add_uv(python_steps.GET_UV)
 
     # ---- The program's steps ----
 
@@ -198,11 +201,12 @@ class Built:
             return
         has_conda = bool(self.plan.condas)
         if python_steps.uses_uv(step, has_conda):
-            self._add_uv(is_needed=True)
+            self._require_uv()
         if self.plan.why_no_lock(step) or python_steps.has_hashes(step):
             self._run(step, python_steps.install_command(step, has_conda))
             return
         stem = self.plan.lock_stem(step)
+        self.python_locks.append(f"{stem}.lock")
         self.deploy.write(f"{stem}.txt", "# A lock file is kept while it has such a file.\n")
         self._run(
             step,
@@ -216,7 +220,7 @@ class Built:
         files = {name: path for name, path in paths.items() if os.path.isfile(path)}
         if "pyproject.toml" not in files:
             raise skep.Invalid(f"{step.at}: {step.value} has no pyproject.toml")
-        self._add_uv(is_needed=True)
+        self._require_uv()
         self._append(_place_of(step), copy=self.deploy.put(files), to="/var/tmp/project/")
         self._run(step, python_steps.sync_command(step, "/var/tmp/project"))
 

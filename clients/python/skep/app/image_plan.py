@@ -18,7 +18,7 @@ import json
 import re
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -34,6 +34,7 @@ _MAY_COMPILE = re.compile(
     r"\b(pip3?|uv|make|cmake|gcc|cc|g\+\+|c\+\+|configure|cargo|npm|setup\.py|\w+\.sh)(?![\w-])"
 )
 _FOR_INSTALLERS = re.compile(r"PIP_|UV_|CMAKE|C(XX)?FLAGS|CC$|CXX$|.*BUILD|.*CUDA")
+_INSTALLER_SETTINGS = ("PIP_", "UV_")
 # The kinds of steps that may change installed packages, or that packages may need.
 _COMMANDS = {
     "commands": "this line runs commands",
@@ -45,6 +46,10 @@ _COMMANDS = {
 
 def digest(*value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:12]
+
+
+def _installer_settings(env: Mapping[str, str | None]) -> dict[str, str | None]:
+    return {name: value for name, value in env.items() if name.startswith(_INSTALLER_SETTINGS)}
 
 
 class Reason(NamedTuple):
@@ -60,6 +65,7 @@ class Needs:
     is_sandbox: bool = False  # All local files are part of the image.
     compiler: Reason | None = None
     steps: Reason | None = None  # against package layers
+    failed_layers: Reason | None = None  # from an earlier attempt of this deploy
 
 
 class ImagePlan:
@@ -80,7 +86,10 @@ class ImagePlan:
         self.python: str | None = None
         self.has_conda = False
         self._choose_base(builds_here)
-        self.steps_reason = self._choose_steps(locks)
+        self.steps_reason = self._choose_steps()
+        self._is_fallback = self.has_layers and self.layers_may_fail()  # if steps are used
+        if self._is_fallback:
+            self.steps_reason = needs.failed_layers or self._earlier_fallback(locks)
         self.compiler_reason = self._choose_compiler()
 
     def _of_kind(self, *kinds: str) -> list[Step]:
@@ -122,12 +131,14 @@ class ImagePlan:
         """Whether a step's local files go into the image. Otherwise each instance places them."""
         return self.needs.is_sandbox or bool(step.options["copy"] and self.can_build)
 
+    def _precedes_pip(self, step: Step) -> bool:
+        return bool(self.pips) and self.steps.index(step) < self.steps.index(self.pips[-1])
+
     def _env_obstacle(self, step: Step) -> str | None:
-        precedes_pip = bool(self.pips) and self.steps.index(step) < self.steps.index(self.pips[-1])
         for name, value in step.value.items():
             if "$" in value:
                 return f"the value of {name} uses a variable of the image"
-            if self.can_build and precedes_pip and _FOR_INSTALLERS.match(name):
+            if self.can_build and self._precedes_pip(step) and _FOR_INSTALLERS.match(name):
                 return f"installers may read {name}"
         return None
 
@@ -138,7 +149,8 @@ class ImagePlan:
 
     def _files_obstacle(self, step: Step) -> str | None:
         if self.can_build:
-            return None
+            may_configure_pip = self.apts and step.options["copy"] and self._precedes_pip(step)
+            return "installers may read these files" if may_configure_pip else None
         is_in_home = f"{step.options.get('remote', HOME)}/".startswith(HOME + "/")
         return "this line copies files" if self.copies(step) or not is_in_home else None
 
@@ -168,7 +180,7 @@ class ImagePlan:
             "a node"
         )
 
-    def _choose_steps(self, locks: Path | None) -> Reason | None:
+    def _choose_steps(self) -> Reason | None:
         if not self.can_build:
             return None
         if self.obstacle is not None:
@@ -179,10 +191,13 @@ class ImagePlan:
             return self.needs.steps
         if self.apts and self.pips and not cluster.has_step_locks():
             return Reason(self.apts[0].at, "the cluster's upgrade to 0.3.0 is not finalized")
-        if self.layers_may_fail() and locks is not None:
-            lock = f"{self.lock_stem(self.pips[0])}.lock"
-            if (locks / lock).exists():
-                return Reason(self.pips[0].at, f"an earlier deploy did so, and wrote {lock}")
+        return None
+
+    def _earlier_fallback(self, locks: Path | None) -> Reason | None:
+        for step in self.pips:
+            lock = f"{self.lock_stem(step)}.lock"
+            if locks is not None and (locks / lock).exists():
+                return Reason(step.at, f"an earlier deploy did so, and wrote {lock}")
         return None
 
     @property
@@ -249,15 +264,24 @@ class ImagePlan:
         return [Reason(step.at, text) for step, text in found if text]
 
     def lock_stem(self, step: Step) -> str:
-        """A digest of what can change the resolution of a "pip" step, without local paths."""
+        """A digest of what can change the resolution of a "pip" step, without local paths.
+
+        After failed layers, the lock file also records that failure. So its name differs from that
+        of the same step in another image, and changes with any requirement of this image.
+        """
         inputs: list[object] = [self.base_image, self.python, [each.value for each in self.condas]]
         if self.base.kind == "dockerfile":
             inputs.append(python_steps.read(self.base, self.base.value).splitlines())
             inputs.append(self.base.options["args"])
+        if self._is_fallback:
+            inputs.append([python_steps.merged(self.pips), [each.value for each in self.apts]])
         for each in self.steps[: self.steps.index(step) + 1]:
             if each.kind == "pip":
                 options = [each.options.get(key) for key in ("uv", "extra_options")]
-                inputs.append([python_steps.requirements(each), options])
+                settings = _installer_settings(each.options.get("env", {}))
+                inputs.append([python_steps.requirements(each), options, settings])
+            elif each.kind == "env" and (settings := _installer_settings(each.value)):
+                inputs.append(settings)
             elif each.kind in ("commands", "instructions"):
                 inputs.append(each.value)
         return f"pip-{digest(inputs)}"

@@ -58,8 +58,8 @@ import os, py_compile, sys
 
 sources, result, *paths = sys.argv[1:]
 for path in paths:
-    folder, name = os.path.split(path.removesuffix(".py"))
-    target = os.path.join(result, folder, "_bytecode", f"{name}.{sys.implementation.cache_tag}.pyc")
+    parent, name = os.path.split(path.removesuffix(".py"))
+    target = os.path.join(result, parent, "_bytecode", f"{name}.{sys.implementation.cache_tag}.pyc")
     mode = py_compile.PycInvalidationMode.UNCHECKED_HASH
     py_compile.compile(os.path.join(sources, path), target, path, True, 0, mode)
 """

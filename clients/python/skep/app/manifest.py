@@ -13,7 +13,7 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -130,6 +130,7 @@ class Plan:
         self.wants_urls = False
         self._declared: list[_Declared] = []
         self._images: dict[tuple[int, bool], Built] = {}
+        self._image_of: dict[str, tuple[int, bool]] = {}  # by the function's name
         self._folders: dict[str, str] = {}
         self._modules: set[str] = set()
 
@@ -234,7 +235,7 @@ class Plan:
     def _build_for(self, users: list[_Declared], locks: Path | None) -> None:
         """The functions that share an Image also share its build, with what any of them needs."""
         image = users[0].image
-        needs = Needs(on_node=users[0].on_node, steps=self.failed_layers.get(id(image)))
+        needs = Needs(on_node=users[0].on_node, failed_layers=self.failed_layers.get(id(image)))
         for user in users:
             needs.compiler = needs.compiler or _gpu_reason(user.unit.at, user.given)
             needs.steps = needs.steps or user.pip_reason()
@@ -263,19 +264,38 @@ class Plan:
             for at, cause in built.plan.unlocked():
                 raise skep.Invalid(f"{at}: --locked: these packages have no lock, because {cause}")
 
-    def give_up_layers(self) -> bool:
+    def _in_build_order(self, names: Iterable[str], seen: set[str]) -> Iterator[str]:
+        """A deploy builds a function after its callees: see cli/deploy/deployment.c."""
+        for name in names:
+            if name in seen:
+                continue
+            seen.add(name)
+            calls = self.functions[name].get("calls") or ()
+            callees = [
+                each
+                for each in self.functions
+                if each in calls or self.names.qualified(each) in calls
+            ]
+            yield from self._in_build_order(callees, seen)
+            yield name
+
+    def give_up_layers(self, only_function: str | None = None) -> bool:
         """After a failed deploy: whether build steps may succeed where package layers have not.
 
         If so, a new Plan with this plan's `failed_layers` uses build steps for that image. A layer
-        that was built has a lock file, whose name may begin with a function's.
+        that was built has a lock file, whose name may begin with a function's. The deploy has not
+        got past the first image that lacks a lock file.
         """
-        for (image_id, _), built in self._images.items():
-            if not built.plan.has_layers or not built.plan.layers_may_fail():
+        names = [only_function] if only_function else self._in_build_order(self.functions, set())
+        for name in names:
+            image_id, on_node = self._image_of[name]
+            built = self._images[image_id, on_node]
+            if all(any(self.stage.glob(f"*{lock}")) for lock in built.python_locks):
                 continue
-            requirements = built.keys["packages"].get("python")
-            if requirements and not any(self.stage.glob(f"*{Path(requirements).stem}.lock")):
-                self.failed_layers[image_id] = built.plan.reason_after_failed_layers()
-                return True
+            if not built.plan.has_layers or not built.plan.layers_may_fail():
+                return False
+            self.failed_layers[image_id] = built.plan.reason_after_failed_layers()
+            return True
         return False
 
     def can_keep_layers(self) -> bool:
@@ -381,6 +401,7 @@ class Plan:
                 f"{unit.at}: {title} and {self.titles[name]} would both be the function {name}; "
                 "pass name= to one of them"
             )
+        self._image_of[name] = declared.image_key()
         built = self._images[declared.image_key()]
         keys = self._common_keys(built, given, unit.tag)
         calls = given.get("manifest", {}).get("calls", self._callees(declared.reach))

@@ -26,7 +26,8 @@ _TAKE_A_ROUTE = frozenset(
     "Mount".split()
 )
 _TAKE_A_PREFIX = {"APIRouter", "include_router"}
-_ROUTE_KEYWORD = re.compile(r"url|url_prefix|rule|route|root_path|tokenUrl|href|\w+_url")
+_TAKE_A_ROOT_PATH = {"FastAPI", "run"}
+_ROUTE_KEYWORD = re.compile(r"url|url_prefix|rule|route|tokenUrl|href|\w+_url")
 _MANIFEST_ROUTES = {"metrics", "ready"}  # the keys below `web` that have the path of a URL
 _ONLY_COMPARE = {"startswith", "endswith", "removeprefix", "removesuffix"}
 _LINK = re.compile(r"""(\b(href|src|action|hx-\w+)=|\bfetch\()["']/[^"']*""")
@@ -49,6 +50,20 @@ def _name_of(node: ast.AST) -> str:
     return node.id if isinstance(node, ast.Name) else ""
 
 
+def _is_sum(node: ast.AST) -> bool:
+    return isinstance(node, ast.BinOp) and isinstance(node.op, ast.Add)
+
+
+def _terms_of(node: ast.BinOp) -> list[ast.expr]:
+    """A generated sum can be too long for a recursion."""
+    terms = []
+    rest: ast.expr = node
+    while isinstance(rest, ast.BinOp) and _is_sum(rest):
+        terms.append(rest.right)
+        rest = rest.left
+    return [rest, *reversed(terms)]
+
+
 def _text_of(node: ast.AST) -> str | None:
     """The value of a literal, an f-string or a concatenation. None if it has no string."""
     if isinstance(node, ast.Constant) and isinstance(node.value, bytes):
@@ -57,8 +72,8 @@ def _text_of(node: ast.AST) -> str | None:
         return node.value
     if isinstance(node, ast.JoinedStr):
         parts: list[ast.expr] = node.values
-    elif isinstance(node, ast.BinOp) and isinstance(node.op, ast.Add):
-        parts = [node.left, node.right]
+    elif isinstance(node, ast.BinOp) and _is_sum(node):
+        parts = _terms_of(node)
     else:
         return None
     texts = [_text_of(part) for part in parts]
@@ -74,7 +89,8 @@ def _routes_of(call: ast.Call) -> Iterator[ast.expr]:
     for keyword in call.keywords:
         is_path = keyword.arg == "path" and function in _TAKE_A_ROUTE
         is_prefix = keyword.arg == "prefix" and function in _TAKE_A_PREFIX
-        if is_path or is_prefix or _ROUTE_KEYWORD.fullmatch(keyword.arg or ""):
+        is_root = keyword.arg == "root_path" and function in _TAKE_A_ROOT_PATH
+        if is_path or is_prefix or is_root or _ROUTE_KEYWORD.fullmatch(keyword.arg or ""):
             yield keyword.value
 
 
@@ -100,8 +116,9 @@ def _harmless_children(node: ast.AST) -> Iterable[ast.AST]:
         return [node.value]
     if isinstance(node, ast.JoinedStr):  # Its whole text is read instead.
         return node.values
-    if isinstance(node, ast.BinOp) and isinstance(node.op, ast.Add):  # likewise
-        return [node.left, node.right]
+    if isinstance(node, ast.BinOp) and _is_sum(node):  # likewise, unless it joins lists
+        terms = [node.left, node.right]
+        return [term for term in terms if not isinstance(term, (ast.List, ast.Tuple))]
     return []
 
 

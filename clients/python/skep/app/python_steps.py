@@ -32,11 +32,15 @@ _PIP = (
 )
 # The version is fixed, since uv's variables and reports change between versions.
 GET_UV = f"{_PIP} --quiet --target /opt/uv uv==0.14.0"
+GET_MISSING_UV = f"[ -x {_UV} ] || {GET_UV}"
 _REQUIREMENTS_FILE = "/tmp/requirements.txt"
 _PINS_FILE = "/tmp/pins.txt"
 _REPORT_FILE = "/tmp/report.json"
 # Each prints NAME==VERSION for the packages that a dry run's report would install.
-_UV_PINS = '[each for each in report["changes"] if each["action"] != "uninstalled"]'
+# uv reports no version for source code from a URL.
+_UV_PINS = (
+    '[each for each in report["changes"] if each["action"] != "uninstalled" and "version" in each]'
+)
 _PIP_PINS = '[each["metadata"] for each in report["install"]]'
 _PRINT_PINS = (
     "import json, sys; report = json.load(sys.stdin.buffer); "
@@ -234,9 +238,13 @@ def install_command(step: Step, has_conda: bool) -> str:
 
 
 def locked_install_command(step: Step, has_conda: bool) -> str:
-    """Gets the output of `resolve_command` as $1."""
+    """Gets the output of `resolve_command` as $1.
+
+    A package's name may contain the value of a secret, such as a user name. That line is masked.
+    """
+    write = f"printf %s \"$1\" | sed '/[*]/d' >{_PINS_FILE}"
     install = _command(step, has_conda, f"-c {_PINS_FILE}")
-    return f'printf %s "$1" >{_PINS_FILE}\n{install}\nrm {_REQUIREMENTS_FILE} {_PINS_FILE}'
+    return f"{write}\n{install}\nrm {_REQUIREMENTS_FILE} {_PINS_FILE}"
 
 
 def resolve_command(step: Step, has_conda: bool) -> str:

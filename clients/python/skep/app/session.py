@@ -217,7 +217,8 @@ class _Sender:
                     self.deploy(plan)
                 except deploy_tool.DeployFailed:
                     may_resolve = not self.choices.is_plan and not self.choices.is_locked
-                    if not may_resolve or not plan.give_up_layers():
+                    only = self.choices.function and _function_named(plan, self.choices.function)
+                    if not may_resolve or not plan.give_up_layers(only):
                         raise
                     continue
 
