@@ -135,8 +135,8 @@ class Filesystem:
     A file that cannot be used raises OSError, such as FileNotFoundError.
 
     Example:
-        box.filesystem.copy_from_local("train.py", "/work/train.py")
-        print([info.name for info in box.filesystem.list_files("/work")])
+        box.filesystem.copy_from_local("train.py", "/tmp/train.py")
+        print([info.name for info in box.filesystem.list_files("/tmp")])
     """
 
     def __init__(self, sandbox: Sandbox) -> None:
