@@ -348,6 +348,17 @@ class Dicts(InFolder):
             subprocess.run([sys.executable, "-B", self.folder / "script.py"], check=True)
 
 
+class Volumes(InFolder):
+    def test_a_link_to_a_file_is_listed_as_a_link(self):
+        self.enterContext(mock.patch.object(place, "is_local", lambda: False))
+        self.enterContext(mock.patch.dict(place.INSTANCE, volumes={str(self.folder): "notes"}))
+        (self.folder / "file").write_text("text")
+        (self.folder / "link").symlink_to("file")
+        volume = skep.Volume.from_name("notes")
+        self.assertEqual([entry.type.name for entry in volume.listdir("/")], ["FILE", "SYMLINK"])
+        self.assertEqual([entry.type.name for entry in volume.listdir("link")], ["SYMLINK"])
+
+
 class VolumeRequests(unittest.TestCase):
     def test_tasks_take_turns_and_do_not_wait_for_threads(self):
         sandbox = volume_sandbox.VolumeSandbox("notes")

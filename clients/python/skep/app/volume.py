@@ -214,7 +214,8 @@ class Volume:
         except FileNotFoundError as error:
             raise _missing(error) from None
         if top_entry["type"] != "directory":
-            return [_file_entry(top, top_entry)]
+            own_entry, _ = await files.ask(waits, Request("describe", top, {"follow": False}))
+            return [_file_entry(top, own_entry)]
         found: dict[str, Table] = {}
         directories = [top]
         while directories:

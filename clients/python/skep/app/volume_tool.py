@@ -82,8 +82,8 @@ def entry_of(path: str, status: os.stat_result) -> Table:
     return entry
 
 
-def describe(path: str, _request: Table, _data: bytes) -> Answer:
-    return entry_of(path, os.stat(path)), b""
+def describe(path: str, request: Table, _data: bytes) -> Answer:
+    return entry_of(path, os.stat(path, follow_symlinks=request.get("follow", True))), b""
 
 
 def list_entries(path: str, request: Table, _data: bytes) -> Answer:
