@@ -10,7 +10,7 @@ import unittest
 
 from cluster import wait_for
 from web_agent import (APPS, CANCEL, DEADLINE, FAILED, FEATURES, HERE, HTTP, INPUT_IN_PARTS, KIND_END, KIND_JSON, LIMIT, OK, PARK, RESTORED, RESULT,
-                       OVERFLOWS, STOP, UPLOADS, WebCase, parse, request)
+                       OVERFLOWS, SCRAPES, STOP, UPLOADS, WebCase, parse, request)
 
 PROGRAM = os.environ["SERVER_RUNNER"]
 
@@ -155,7 +155,7 @@ class Servers(WebCase):
         self.assertEqual(runner.frame()[:2], (PARK, OK))
         runner.send(RESTORED, 1, bytes(48), status=1)
         answer = runner.frame()
-        self.assertEqual((*answer[:4], answer.data[8:]), (RESTORED, OK, 1, 8, bytes([FEATURES | UPLOADS, 0])))
+        self.assertEqual((*answer[:4], answer.data[8:]), (RESTORED, OK, 1, 8, bytes([FEATURES | UPLOADS | SCRAPES, 0])))
         self.assertEqual(runner.http("GET", "/").body, b"1")
 
 

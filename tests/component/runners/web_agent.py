@@ -21,6 +21,7 @@ DEADLINE = 30
 READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT, NOT_READY, BEGUN = range(1, 15)
 FIRST, MORE, ITEMS, HTTP, OVERFLOWS, INPUT_IN_PARTS = 1, 2, 8, 16, 32, 128
 FEATURES, UPLOADS, CALL_UPLOADS = 7 | 64, 8 | 16, 32 | 16  # Uploads come with input beyond the credit.
+SCRAPES = 128  # of the server runner alone
 OK, LIMIT, CANCELED, FAILED = 0, 4, 8, 14
 KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_END = 1, 2, 3, 5
 PACKET, OVERHEAD, WINDOW = 32 << 10, 128, 64 << 10
@@ -166,8 +167,9 @@ class WebCase(unittest.TestCase):
             while (frame := runner.frame()).type == NOT_READY:
                 pass
             takes_uploads = "SKEP_WEB" in env or "PORT" in env
+            scrapes = SCRAPES if str(command[0]).endswith("skep-server-runner") else 0
             is_python = any(str(word).endswith("skep_runner.py") for word in command)
-            self.assertEqual((frame.type, frame.status), (READY, FEATURES | (UPLOADS if takes_uploads else 0) | (CALL_UPLOADS if is_python else 0)))
+            self.assertEqual((frame.type, frame.status), (READY, FEATURES | (UPLOADS if takes_uploads else 0) | (CALL_UPLOADS if is_python else scrapes)))
         return runner
 
     def own_port(self):

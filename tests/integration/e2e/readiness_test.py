@@ -54,7 +54,8 @@ class Readiness(ClusterCase):
         for isolation in ("cell", "gvisor"):
             self.assertEqual(self.serve(isolation, 3, isolation=isolation, snapshot="memory").returncode, DONE)
             first = self.cluster.call_json(isolation)  # The deploy's instance may have stopped already.
-            self.assertEqual(first["output"], "4" if first["origin"] == "cold" else "5")
+            is_cold = first.get("origin", "cold") == "cold"  # A call that started no instance has no origin.
+            self.assertEqual(first["output"], "4" if is_cold else "5")
             wait_for(lambda: b"offered" in self.cluster.skep("snapshot", "list", isolation).stdout and not self.cluster.ps(isolation), "a snapshot", 120)
             answer = self.cluster.call_json(isolation)
             self.assertEqual((answer["output"], answer["origin"] != "cold"), ("5", True), "one more probe after the restore")

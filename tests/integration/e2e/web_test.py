@@ -628,6 +628,8 @@ class WebTest(WebCase):
                 path += "?upload=u&number=1" if method == "PUT" else "?upload=u"
             elif path.endswith(("/sandboxes/call", "/sandboxes/save")):
                 path += f"?sandbox={NO_ID}&instance=i{NO_ID[1:]}"
+            elif path.endswith("/hello/metrics"):
+                path += f"?instance=i{NO_ID[1:]}"
             for token in ("", "skep_x", NOBODY):
                 answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]) if method in ("POST", "PUT") else None, token)
                 opened = 400 if "/logins" in path else 200  # A login needs a body.

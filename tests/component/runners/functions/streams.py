@@ -1,6 +1,7 @@
 """Handlers that stream. The payload is a word, as for function.c and command.sh."""
 
-from skep_runner import base, lazy
+from skep_runner._runner import base
+from skep_runner._runner.base import lazy
 
 
 def values(word):
