@@ -25,6 +25,7 @@ NOT_TYPED = {
     "model-servers": "needs a package registry; e2e_model_servers runs its manifest and its client",
     "models": "needs a package registry; e2e_real_models runs its manifests",
     "packages": "needs a package registry",
+    "vllm": "needs a package registry; e2e_vllm runs its examples",
 }
 
 
