@@ -28,9 +28,9 @@ struct waited {
     char revision[DIGEST_STRING_BYTES]; /* empty: not known yet */
     bool started;                       /* an instance is ready, and the rollout goes on */
     bool restart;
-    bool evicted;                   /* for the revision, which a new leader may not know */
-    bool saw_starting;              /* so an eviction is not that of an earlier command */
-    const struct deployment *trial; /* that has requested a trial instance, or NULL */
+    bool evicted;                    /* for the revision, which a new leader may not know */
+    bool saw_starting;               /* so an eviction is not that of an earlier command */
+    const struct deployment *deploy; /* NULL for a rollback or a restart */
     unsigned trial_requests;
     uint64_t end_ms, told_ms;
     bool fetch_told;
@@ -143,6 +143,16 @@ static int lost_capacity(const struct waited *w, const char *why)
     return CLI_FAILED;
 }
 
+/* The same, because the leader that was to start an instance is gone. */
+static int lost_leader(const struct waited *w)
+{
+    start_wait_tell(w->function,
+                    "revision %.*s did not start: an instance was evicted for it, and the leader "
+                    "was lost; the revision stays current, and starts with its next invocation",
+                    REVISION_SHOWN, w->revision);
+    return CLI_FAILED;
+}
+
 /* ---- Waiting ---- */
 
 /* The wait goes on for as long as the revision's first start does, or an eviction for it.
@@ -174,11 +184,29 @@ static void fetch_note(struct waited *w, const struct record *f)
     }
 }
 
-/* Whether the leader has changed, and the new one has yet to learn of the trial. */
+static bool has_requested_trial(const struct waited *w)
+{
+    return w->deploy != NULL && (w->deploy->trial || w->trial_requests > 0);
+}
+
+/* Whether this command has evicted an instance, and no instance has been ready since. */
+static bool has_evicted(const struct waited *w)
+{
+    return w->evicted && w->saw_starting;
+}
+
+/* Whether the leader has changed, and the new leader has yet to learn that an instance must start.
+ * A request for a trial also tells it of an eviction. */
 static bool trial_is_unknown(const struct waited *w, const struct record *f)
 {
-    return w->trial != NULL && w->trial_requests < TRIAL_REQUESTS_MAX &&
-           record_is(f, "trial", "none") &&
+    if (w->deploy == NULL || w->trial_requests == TRIAL_REQUESTS_MAX) {
+        return false;
+    }
+    const bool eviction_is_unknown = has_evicted(w) && !record_is(f, "start_evicted", "true");
+    if (!has_requested_trial(w) && !eviction_is_unknown) {
+        return false;
+    }
+    return record_is(f, "trial", "none") &&
            (record_is(f, "start", "idle") || record_is(f, "start", "starting"));
 }
 
@@ -202,7 +230,7 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     }
     if (mine && trial_is_unknown(w, f)) {
         w->trial_requests++;
-        deployment_trial_request(w->trial);
+        deployment_trial_request(w->deploy);
         return false;
     }
     if ((mine && strcmp(start, "failed") == 0) ||
@@ -231,10 +259,12 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
         return false;
     } else if (w->evicted && record_is(f, "trial", "skipped")) {
         *code = lost_capacity(w, record_value(f, "trial_why"));
-    } else if (w->saw_starting && strcmp(start, "idle") == 0 &&
+    } else if (has_evicted(w) && strcmp(start, "idle") == 0 &&
                record_is(f, "start_evicted", "true")) {
         *code = lost_capacity(w, "the freed capacity is gone"); /* No trial keeps the reason. */
-    } else if (w->trial != NULL && record_is(f, "trial", "skipped")) {
+    } else if (has_evicted(w) && strcmp(start, "idle") == 0 && record_is(f, "trial", "none")) {
+        *code = lost_leader(w);
+    } else if (has_requested_trial(w) && record_is(f, "trial", "skipped")) {
         start_wait_tell(w->function,
                         "it is committed but untested, because there is no free capacity for an "
                         "instance: %s",
@@ -313,7 +343,7 @@ static int poll_until_over(struct waited w)
                     : w.started ? "its rollout is not finished"
                                 : "no instance of it is ready",
                     w.function);
-    return CLI_DONE;
+    return has_evicted(&w) ? CLI_FAILED : CLI_DONE;
 }
 
 int start_wait(struct client *client, const char *function, const char *revision)
@@ -325,7 +355,7 @@ int start_wait(struct client *client, const char *function, const char *revision
 
 int start_wait_for_deploy(const struct deployment *d)
 {
-    struct waited w = {.client = d->client, .function = d->spec.name, .trial = d->trial ? d : NULL};
+    struct waited w = {.client = d->client, .function = d->spec.name, .deploy = d};
     memcpy(w.revision, d->revision, sizeof w.revision);
     const int code = poll_until_over(w);
     if (code == CLI_DONE && d->trial) {

@@ -5,6 +5,7 @@ import fcntl
 import os
 import re
 import subprocess
+import time
 import unittest
 
 from canaries import answers, project
@@ -138,7 +139,7 @@ http.server.HTTPServer(("", int(os.environ["PORT"])), http.server.BaseHTTPReques
 class Evictions(ClusterCase):
     """A server holds the only GPU."""
 
-    AGENTS, GPUS = 1, 1
+    SCHEDULERS, AGENTS, GPUS = 3, 1, 1
 
     def deploy(self, code: str, trial: bool = True) -> subprocess.CompletedProcess[bytes]:
         keys = {"server": "[/usr/bin/python3, main.py]", "resources": "{gpu: {count: 1}, memory: 128Mi}", "scaling": "{max: 1, idle: 1h}"}
@@ -163,6 +164,17 @@ class Evictions(ClusterCase):
     def test_without_a_trial_a_deploy_also_fails_if_the_freed_capacity_is_gone(self) -> None:
         self.assertEqual(self.deploy(SLOW_TO_STOP + "# without a trial").returncode, DONE)
         self.deploy_fails_without_the_node(trial=False)
+
+    def test_without_a_trial_a_new_leader_also_starts_an_instance(self) -> None:
+        self.addCleanup(self.cluster.skep, "function", "delete", "llm", "--yes")
+        self.assertEqual(self.deploy(SLOW_TO_STOP + "# under the first leader").returncode, DONE)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            deploy = pool.submit(self.deploy, SLOW_TO_STOP + "# under the second leader", False)
+            wait_for(lambda: not self.ready(), "the eviction")
+            time.sleep(1)  # The command learns of the eviction by polling, twice a second or more.
+            self.cluster.transfer(self.cluster.followers()[0])
+        self.assertEqual(deploy.result().returncode, DONE, deploy.result().stderr)
+        self.assertEqual(self.ready(), [self.cluster.rows("function", "show", "llm")[0]["revision"]])
 
     def deploy_fails_without_the_node(self, trial: bool) -> None:
         with concurrent.futures.ThreadPoolExecutor() as pool:
