@@ -117,6 +117,7 @@ void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
     a->connection = is_held_call ? instance_connection_add(i) : a->connection;
     rollout_slots(now, i->function);
     keep_warm_entered(now, i, a->job);
+    restore_health_note_attempt(now, i);
 }
 
 void attempt_leave(struct attempt *a)

@@ -132,9 +132,10 @@ static void route_fill(struct core *c, struct core_time now, struct function_sta
         if (!instance_usable(i) || i->side == f->canary) {
             continue;
         }
-        /* Only the leader would reach the others, or knows that this one must come last. */
+        /* Only the leader would reach the others, or knows that this one is in doubt. */
         const bool is_listed = i->key != 0 && out->instances_count < most;
-        out->open = out->open && is_listed && i->health.avoided_until_us == 0;
+        const bool is_in_doubt = i->health.avoided_until_us != 0 || i->restore.on_probation;
+        out->open = out->open && is_listed && !is_in_doubt;
         if (is_listed) {
             route_add(now, i, out);
         }

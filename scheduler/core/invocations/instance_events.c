@@ -200,6 +200,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         instance_limit(i, r->concurrency);
         start_avoid(c, i, 0);
         start_ready(c, now, i, r);
+        restore_health_note_ready(now, i);
         keep_warm_ready(i);
         run_times_note_start(&i->function->times, (int64_t)(now.mono_us - i->created_us));
         i->function->ready_us = now.mono_us;

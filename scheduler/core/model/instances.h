@@ -134,6 +134,9 @@ static inline uint32_t instance_slots_used(const struct instance *i)
 
 static inline bool instance_has_slot(const struct instance *i)
 {
+    if (i->restore.on_probation && i->inflight + i->foreign > 0) {
+        return false;
+    }
     return instance_slots_used(i) + i->withheld < i->concurrency && !i->spent;
 }
 

@@ -203,7 +203,7 @@ void instance_health_note(struct core *c, struct core_time now, const struct att
         r->usual_us = r->usual_us == 0 ? ran_us : (7 * r->usual_us + ran_us) / 8;
         r->succeeded_us = now.mono_us;
         i->health.has_succeeded = true;
-        restore_health_note_success(now, i, a->sent_us);
+        restore_health_note_success(c, now, i, a->sent_us);
         if (i->health.failures > 0) {
             i->health.failures = 0;
             i->health.last_job = (struct id128){0};

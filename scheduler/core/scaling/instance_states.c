@@ -89,6 +89,10 @@ void instance_changed(struct core *c, struct instance *i)
     s->leaving -= i->counted_leaving;
     i->counted_leaving = i->counted == INSTANCE_READY && instance_is_leaving(i);
     s->leaving += i->counted_leaving;
+    s->restores.probations -= i->restore.probation_counted;
+    i->restore.probation_counted =
+        i->restore.on_probation && i->counted == INSTANCE_READY && !i->counted_leaving;
+    s->restores.probations += i->restore.probation_counted;
     fair_share_count(c, i);
     usage_levels_instance(c, i);
     balance_mark(i);

@@ -6,6 +6,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/rollout.h"
 
 #include <stdio.h>
@@ -16,6 +17,37 @@ enum { PROVING_SUCCESSES = 2 };
 static bool is_restored(const struct instance *i)
 {
     return strcmp(i->start.origin, "restored") == 0 || strcmp(i->start.origin, "standby") == 0;
+}
+
+void restore_health_note_ready(struct core_time now, struct instance *i)
+{
+    const struct restore_health *h = &i->side->restores;
+    const bool is_server =
+        instance_is_live(i) && i->side->revision->spec.web && i->function->hold == HOLD_NONE;
+    const bool is_in_doubt = !h->proven && now.mono_us >= h->excused_until_us;
+    i->restore.on_probation = is_server && is_restored(i) && is_in_doubt && i->concurrency > 1;
+}
+
+void restore_health_note_attempt(struct core_time now, struct instance *i)
+{
+    if (i->restore.on_probation && i->restore.probation_end_us == 0) {
+        i->restore.probation_end_us = now.mono_us + RESTORE_PROBATION_MS * UINT64_C(1000);
+    }
+}
+
+static void probation_end(struct core *c, struct instance *i)
+{
+    CHECK(i->restore.on_probation);
+    i->restore.on_probation = false;
+    i->restore.probation_end_us = 0;
+    instance_changed(c, i);
+}
+
+void restore_health_look(struct core *c, struct core_time now, struct instance *i)
+{
+    if (i->restore.probation_end_us != 0 && now.mono_us >= i->restore.probation_end_us) {
+        probation_end(c, i);
+    }
 }
 
 /* Sends the action to each node that has a snapshot of the revision. No order has this request
@@ -60,6 +92,8 @@ static void failure_count(struct core *c, struct core_time now, struct instance 
         i->node->reads < SNAPSHOT_QUARANTINE_VERSION) {
         return;
     }
+    h->proven = false;
+    i->restore.probation_end_us = 0; /* The next request gets the whole time. */
     if (h->failures < RESTORE_FAILURES_MAX) {
         h->failures++;
     }
@@ -99,13 +133,22 @@ static void cold_failure_count(struct core *c, struct core_time now, struct inst
     nodes_order(c, &i->side->id, "renew");
 }
 
-static void snapshot_prove(struct restore_health *h)
+static void snapshot_prove(struct core *c, const struct instance *witness)
 {
+    struct restore_health *h = &witness->side->restores;
+    h->proven = true;
     h->failures = 0;
     h->quarantined = false;
+    for (struct instance *i = witness->function->instances; i != NULL && h->probations > 0;
+         i = i->next) {
+        if (i->side == witness->side && i->restore.on_probation) {
+            probation_end(c, i);
+        }
+    }
 }
 
-void restore_health_note_success(struct core_time now, struct instance *i, uint64_t sent_us)
+void restore_health_note_success(struct core *c, struct core_time now, struct instance *i,
+                                 uint64_t sent_us)
 {
     struct restore_health *h = &i->side->restores;
     if (!is_restored(i)) { /* The function works, so the snapshot is to blame for failures. */
@@ -118,7 +161,7 @@ void restore_health_note_success(struct core_time now, struct instance *i, uint6
         i->restore.first_success_us = now.mono_us;
     } else if (i->restore.successes == 1 && sent_us >= i->restore.first_success_us) {
         i->restore.successes = PROVING_SUCCESSES;
-        snapshot_prove(h);
+        snapshot_prove(c, i);
     }
 }
 
@@ -152,7 +195,7 @@ void restore_health_note_end(struct core *c, struct core_time now, struct instan
     if (code == STATUS_CRASHED && !was_stopped) {
         restore_health_note_broken(c, now, i);
     } else if (was_stopped && i->restore.successes > 0 && !i->restore.has_failed) {
-        snapshot_prove(&i->side->restores);
+        snapshot_prove(c, i);
     }
 }
 

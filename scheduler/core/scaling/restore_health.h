@@ -12,6 +12,10 @@
  * instances that have never succeeded take no more work. One failure then quarantines the next
  * snapshot.
  *
+ * Until a snapshot is proven, a newly restored server is on probation: it takes one request at a
+ * time, so that a server that dies does not fail all requests that have waited for its start. The
+ * probation ends with the proof, or RESTORE_PROBATION_MS after a request that has not failed.
+ *
  * Bad inputs or an outage look the same. If cold instances fail as well, the nodes make a new
  * snapshot, at most once in RESTORE_EXCUSED_MS. Failures then do not count for that time, or until
  * a cold instance succeeds.
@@ -26,6 +30,7 @@ enum {
     RESTORE_FAILURES_MAX = 3,
     RESTORE_EXCUSED_MS = 10 * 60 * 1000,
     RESTORE_IDLE_MS = 2 * 60 * 1000,
+    RESTORE_PROBATION_MS = 1000,
     SNAPSHOT_QUARANTINE_VERSION = 21, /* of the agent */
 };
 
@@ -34,10 +39,15 @@ struct restore_record {
     uint32_t successes; /* up to the number that proves the snapshot */
     uint64_t first_success_us;
     bool has_failed;
+    bool on_probation;
+    bool probation_counted;    /* in restore_health.probations */
+    uint64_t probation_end_us; /* 0: the probation awaits a request, or there is none */
 };
 
 /* Of a revision. */
 struct restore_health {
+    bool proven;            /* and no failure has been counted since */
+    uint32_t probations;    /* the ready instances on probation that are not leaving */
     uint32_t failures;      /* in a row; stays at the maximum until an instance proves a snapshot */
     bool quarantined;       /* and no cold instance has confirmed or refuted that yet */
     uint32_t cold_failures; /* since the quarantine */
@@ -46,8 +56,16 @@ struct restore_health {
     struct name faulty_node;  /* the last that has reported a faulty snapshot, for the alert */
 };
 
+/* Begins the probation of an instance that has just started, if it needs that. The caller calls
+ * instance_changed next. */
+void restore_health_note_ready(struct core_time now, struct instance *i);
+/* Notes that the instance has got an invocation. The caller calls instance_refile next. */
+void restore_health_note_attempt(struct core_time now, struct instance *i);
+/* Ends the probation when its time is over. */
+void restore_health_look(struct core *c, struct core_time now, struct instance *i);
 /* sent_us: when the invocation was sent to the instance. */
-void restore_health_note_success(struct core_time now, struct instance *i, uint64_t sent_us);
+void restore_health_note_success(struct core *c, struct core_time now, struct instance *i,
+                                 uint64_t sent_us);
 void restore_health_note_failure(struct core *c, struct core_time now, struct instance *i);
 /* Notes that the instance has crashed, or keeps failing its probe. */
 void restore_health_note_broken(struct core *c, struct core_time now, struct instance *i);

@@ -1,5 +1,6 @@
 """A server's snapshot: its commands, the proof that a restored server works, and the cold start that replaces a bad snapshot."""
 
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -36,6 +37,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = json.dumps(state).encode()
         self.wfile.write(b"HTTP/1.0 %d X\\r\\nContent-Length: %d\\r\\n\\r\\n%s" % (status, len(body), body))
 
+http.server.HTTPServer.request_queue_size = 64
 http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
 """
 
@@ -153,6 +155,13 @@ class ServerSnapshots(ServerCase):
             self.assertEqual(statuses[3:], [200] * 17, statuses)
             self.assertIn("failed their first invocations", self.snapshot(fault, "quarantined")["why"])
             self.assertIn(f"snapshot_fails/{fault}", self.alerts())
+
+    def test_a_burst_that_has_waited_for_such_a_server_loses_no_more(self) -> None:
+        for fault in ("dies", "errs"):
+            site = self.spoiled(f"burst-{fault}", fault)
+            with concurrent.futures.ThreadPoolExecutor(20) as pool:
+                statuses = list(pool.map(lambda _: site.request("GET", "/").status, range(20)))
+            self.assertGreaterEqual(statuses.count(200), 17, statuses)
 
     def test_a_web_server_sleeps_in_its_snapshot(self) -> None:
         program = pathlib.Path(self.cluster.folder, "recipe", "recipe.py")

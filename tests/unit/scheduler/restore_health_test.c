@@ -5,6 +5,8 @@
 #define QUARANTINE "snapshot_order 0 quarantine r2"
 #define RENEW "snapshot_order 0 renew r2"
 
+enum { BURST = 8 }; /* the function's concurrency */
+
 static unsigned newest; /* the number of the last instance that became ready */
 
 static void snapshot_report(enum snapshot_state state, bool faulty, const char *why)
@@ -46,14 +48,19 @@ static void newest_end(enum status_code code)
     event_send(newest, INSTANCE_ENDED, "", code);
 }
 
-static void deploy(void)
+static void deploy_at_most(uint32_t instances)
 {
     newest = 0;
     node_find(w->core, "n1")->reads = SNAPSHOT_QUARANTINE_VERSION;
     w->spec.snapshot = "memory";
-    w->spec.scale_max = 1;
+    w->spec.scale_max = instances;
     serve(2, 1, 0);
     snapshot_report(SNAPSHOT_OFFERED, false, "");
+}
+
+static void deploy(void)
+{
+    deploy_at_most(1);
 }
 
 static void crash_at_first_request(unsigned times)
@@ -100,11 +107,68 @@ static void a_crash_after_one_response_counts(void **state)
     assert_true(said(QUARANTINE));
 }
 
+/* Lets a burst wait for a restored instance. */
+static void burst_send(struct attempt *burst[BURST])
+{
+    for (unsigned k = 0; k < BURST; k++) {
+        burst[k] = send_get();
+    }
+    world_run(w, 100);
+    event_send(++newest, INSTANCE_READY, "restored", STATUS_OK);
+}
+
+static void a_burst_loses_only_three_requests(void **state)
+{
+    (void)state;
+    deploy();
+    struct attempt *burst[BURST];
+    burst_send(burst);
+    for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
+        world_run(w, RESTORE_PROBATION_MS / 2);
+        assert_int_equal(function()->slots, 1);
+        (void)finish(burst[k], STATUS_FAILED);
+    }
+    assert_true(said(QUARANTINE));
+    assert_int_equal(function()->queued, BURST - RESTORE_FAILURES_MAX);
+}
+
+static void a_proven_snapshot_needs_no_probation(void **state)
+{
+    (void)state;
+    deploy();
+    struct attempt *burst[BURST];
+    burst_send(burst);
+    (void)finish(burst[0], STATUS_OK);
+    assert_int_equal(function()->slots, 1);
+    (void)finish(burst[1], STATUS_OK);
+    assert_int_equal(function()->slots, BURST - 2);
+    for (unsigned k = 2; k < BURST; k++) {
+        (void)finish(burst[k], STATUS_OK);
+    }
+    newest_end(STATUS_OK);
+    burst_send(burst);
+    assert_int_equal(function()->slots, BURST);
+}
+
+static void a_slow_request_ends_the_probation_and_starts_no_instance(void **state)
+{
+    (void)state;
+    deploy_at_most(2);
+    struct attempt *burst[BURST];
+    burst_send(burst);
+    world_run(w, RESTORE_PROBATION_MS / 2);
+    assert_int_equal(function()->slots, 1);
+    world_run(w, RESTORE_PROBATION_MS);
+    assert_int_equal(function()->slots, BURST);
+    assert_int_equal(function()->instances_count, 1);
+}
+
 static void concurrent_requests_that_fail_need_only_one_crash(void **state)
 {
     (void)state;
     deploy();
     struct attempt *running[RESTORE_FAILURES_MAX] = {send_to_new("restored")};
+    world_run(w, 2 * RESTORE_PROBATION_MS);
     for (unsigned k = 1; k < RESTORE_FAILURES_MAX; k++) {
         running[k] = send_get();
     }
@@ -120,6 +184,7 @@ static void responses_that_began_together_prove_nothing(void **state)
     deploy();
     for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
         struct attempt *first = send_to_new("restored");
+        world_run(w, 2 * RESTORE_PROBATION_MS);
         struct attempt *second = send_get();
         assert_int_equal(place_of(second), newest);
         world_run(w, 100);
@@ -268,6 +333,9 @@ int main(void)
         TEST(the_third_crash_quarantines),
         TEST(an_instance_that_only_fails_gets_no_fourth_request),
         TEST(a_crash_after_one_response_counts),
+        TEST(a_burst_loses_only_three_requests),
+        TEST(a_proven_snapshot_needs_no_probation),
+        TEST(a_slow_request_ends_the_probation_and_starts_no_instance),
         TEST(concurrent_requests_that_fail_need_only_one_crash),
         TEST(responses_that_began_together_prove_nothing),
         TEST(the_crash_of_a_long_idle_instance_does_not_count),
