@@ -257,14 +257,16 @@ static void on_late(uv_timer_t *timer)
 static void rules_come_back_as_soon_as_somebody_changes_them(void **state)
 {
     (void)state;
-    uv_timer_t deadline;
-    assert_int_equal(uv_timer_init(&loop, &deadline), 0);
-    assert_int_equal(uv_timer_start(&deadline, on_late, DEADLINE_MS, 0), 0);
     unsigned before = waited;
     uint64_t restored = egress_stats(egress).restored;
     assert_int_equal(restored, 0); /* after all that was made and removed here */
     add(CELLS + 3);
     made_await(before + 1);
+    /* A check that is still on the thread pool would restore the rules without the loop. */
+    assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+    uv_timer_t deadline;
+    assert_int_equal(uv_timer_init(&loop, &deadline), 0);
+    assert_int_equal(uv_timer_start(&deadline, on_late, DEADLINE_MS, 0), 0);
     assert_true(is_in_rules("c_skep"));
     assert_int_equal(system("/usr/sbin/nft flush ruleset"), 0);
     assert_false(is_in_rules("c_skep"));
