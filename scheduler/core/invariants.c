@@ -50,7 +50,7 @@ static void check_instance(const struct instance *i)
 
 static void check_revision_state(const struct function_state *f, const struct revision_state *s)
 {
-    uint32_t instances = 0, starting = 0, ready = 0, slots = 0, pinned = 0;
+    uint32_t instances = 0, starting = 0, ready = 0, slots = 0, pinned = 0, probations = 0;
     for (const struct attempt *a = s->pinned; a != NULL; a = a->next) {
         CHECK(a->state == ATTEMPT_QUEUED && a->pin == s && s->revision != NULL);
         pinned++;
@@ -61,10 +61,12 @@ static void check_revision_state(const struct function_state *f, const struct re
         const bool counts = i->side == s && !i->ending && !i->node->silent;
         starting += counts && i->state == INSTANCE_STARTING;
         ready += counts && i->state == INSTANCE_READY;
+        probations += counts && i->restore.probation_counted;
     }
     CHECK(instances == s->instances);
     CHECK(starting == s->starting);
     CHECK(ready == s->ready);
+    CHECK(probations == s->restores.probations && probations + s->leaving <= ready);
     CHECK(slots == s->slots && pinned == s->pinned_count);
     CHECK(instances > 0 || s == f->side || s == f->canary || s == f->held_canary);
     CHECK((s->revision != NULL) ==

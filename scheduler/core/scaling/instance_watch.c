@@ -46,8 +46,8 @@ uint64_t instance_watch_due_us(const struct instance *i)
     uint64_t life_us = life_due_us(i), secrets_us = secret_updates_due_us(i);
     uint64_t due_us = life_us < secrets_us ? life_us : secrets_us, cpu_us = idle_cpu_due_us(i);
     due_us = cpu_us < due_us ? cpu_us : due_us;
-    const uint64_t probation_us = i->restore.probation_end_us;
-    if (probation_us != 0 && probation_us < due_us) {
+    const uint64_t probation_us = restore_health_due_us(i);
+    if (probation_us < due_us) {
         due_us = probation_us;
     }
     const uint64_t health_us = i->health.avoided_until_us;

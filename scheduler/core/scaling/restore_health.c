@@ -43,9 +43,24 @@ static void probation_end(struct core *c, struct instance *i)
     instance_changed(c, i);
 }
 
+uint64_t restore_health_due_us(const struct instance *i)
+{
+    if (i->restore.probation_end_us != 0) {
+        return i->restore.probation_end_us;
+    }
+    /* A failed response may still be open, or a gateway without a leader has sent a request. */
+    const bool is_blocked = i->restore.on_probation && i->inflight + i->foreign > 0;
+    return is_blocked ? 0 : UINT64_MAX;
+}
+
 void restore_health_look(struct core *c, struct core_time now, struct instance *i)
 {
-    if (i->restore.probation_end_us != 0 && now.mono_us >= i->restore.probation_end_us) {
+    if (now.mono_us < restore_health_due_us(i)) {
+        return;
+    }
+    if (i->restore.probation_end_us == 0) {
+        restore_health_note_attempt(now, i);
+    } else {
         probation_end(c, i);
     }
 }

@@ -14,7 +14,8 @@
  *
  * Until a snapshot is proven, a newly restored server is on probation: it takes one request at a
  * time, so that a server that dies does not fail all requests that have waited for its start. The
- * probation ends with the proof, or RESTORE_PROBATION_MS after a request that has not failed.
+ * probation ends with the proof, or RESTORE_PROBATION_MS after a request, unless that has failed
+ * and ended.
  *
  * Bad inputs or an outage look the same. If cold instances fail as well, the nodes make a new
  * snapshot, at most once in RESTORE_EXCUSED_MS. Failures then do not count for that time, or until
@@ -61,7 +62,9 @@ struct restore_health {
 void restore_health_note_ready(struct core_time now, struct instance *i);
 /* Notes that the instance has got an invocation. The caller calls instance_refile next. */
 void restore_health_note_attempt(struct core_time now, struct instance *i);
-/* Ends the probation when its time is over. */
+/* When restore_health_look has something to do; UINT64_MAX: never. */
+uint64_t restore_health_due_us(const struct instance *i);
+/* Ends the probation when its time is over. That time runs whenever the instance is busy. */
 void restore_health_look(struct core *c, struct core_time now, struct instance *i);
 /* sent_us: when the invocation was sent to the instance. */
 void restore_health_note_success(struct core *c, struct core_time now, struct instance *i,

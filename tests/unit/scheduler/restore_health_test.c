@@ -163,6 +163,17 @@ static void a_slow_request_ends_the_probation_and_starts_no_instance(void **stat
     assert_int_equal(function()->instances_count, 1);
 }
 
+static void a_failed_response_that_stays_open_ends_the_probation(void **state)
+{
+    (void)state;
+    deploy();
+    struct attempt *burst[BURST];
+    burst_send(burst);
+    (void)stream_begin(burst[0], "HTTP/1.1 500 Internal Server Error\r\n\r\n");
+    world_run(w, 2 * RESTORE_PROBATION_MS);
+    assert_int_equal(function()->slots, BURST);
+}
+
 static void concurrent_requests_that_fail_need_only_one_crash(void **state)
 {
     (void)state;
@@ -336,6 +347,7 @@ int main(void)
         TEST(a_burst_loses_only_three_requests),
         TEST(a_proven_snapshot_needs_no_probation),
         TEST(a_slow_request_ends_the_probation_and_starts_no_instance),
+        TEST(a_failed_response_that_stays_open_ends_the_probation),
         TEST(concurrent_requests_that_fail_need_only_one_crash),
         TEST(responses_that_began_together_prove_nothing),
         TEST(the_crash_of_a_long_idle_instance_does_not_count),
