@@ -19,7 +19,8 @@ enum {
     REVISION_SHOWN = 12,
     LOG_LINES = 40,
     LOG_BYTES_MAX = 8 << 10,
-    TRIAL_REQUESTS_MAX = 5, /* one for each new leader */
+    TRIAL_REQUESTS_MAX = 5,  /* one for each new leader */
+    ADOPTION_WAIT_MS = 5000, /* for a new leader to learn of an instance that is starting */
 };
 
 struct waited {
@@ -33,6 +34,7 @@ struct waited {
     const struct deployment *deploy; /* NULL for a rollback or a restart */
     unsigned trial_requests;
     uint64_t end_ms, told_ms;
+    uint64_t forgotten_ms; /* since when a new leader has shown no start after the eviction */
     bool fetch_told;
 };
 
@@ -160,6 +162,7 @@ static int lost_leader(const struct waited *w)
 static void starting_note(struct waited *w, const struct record *f)
 {
     w->saw_starting = true;
+    w->forgotten_ms = 0;
     const char *why = record_value(f, "start_why");
     const bool is_first_start = !record_is(f, "trial", "passed") && !record_is(f, "starting", "0");
     if (is_first_start || record_is(f, "start_evicted", "true")) {
@@ -195,6 +198,12 @@ static bool has_evicted(const struct waited *w)
     return w->evicted && w->saw_starting;
 }
 
+/* Only the leader that has evicted reports start_evicted. */
+static bool eviction_is_unknown(const struct waited *w, const struct record *f)
+{
+    return has_evicted(w) && !record_is(f, "start_evicted", "true");
+}
+
 /* Whether the leader has changed, and the new leader has yet to learn that an instance must start.
  * A request for a trial also tells it of an eviction. */
 static bool trial_is_unknown(const struct waited *w, const struct record *f)
@@ -202,12 +211,22 @@ static bool trial_is_unknown(const struct waited *w, const struct record *f)
     if (w->deploy == NULL || w->trial_requests == TRIAL_REQUESTS_MAX) {
         return false;
     }
-    const bool eviction_is_unknown = has_evicted(w) && !record_is(f, "start_evicted", "true");
-    if (!has_requested_trial(w) && !eviction_is_unknown) {
+    if (!record_is(f, "start", "idle") && !record_is(f, "start", "starting")) {
         return false;
     }
-    return record_is(f, "trial", "none") &&
-           (record_is(f, "start", "idle") || record_is(f, "start", "starting"));
+    if (eviction_is_unknown(w, f)) {
+        return record_is(f, "trial", "none") || record_is(f, "trial", "passed");
+    }
+    return has_requested_trial(w) && record_is(f, "trial", "none");
+}
+
+/* Whether the nodes have had the time to report their instances to a new leader. */
+static bool adoption_is_over(struct waited *w)
+{
+    if (w->forgotten_ms == 0) {
+        w->forgotten_ms = now_ms();
+    }
+    return now_ms() - w->forgotten_ms >= ADOPTION_WAIT_MS;
 }
 
 /* True: it is over, with that exit code. */
@@ -222,7 +241,7 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     *code = CLI_DONE;
     if (mine && record_is(f, "start_evicted", "true")) {
         w->evicted = true;
-    } else if (strcmp(start, "ready") == 0) {
+    } else if (strcmp(start, "ready") == 0 || record_is(f, "start_evicted", "false")) {
         w->evicted = false;
     }
     if (mine && strcmp(start, "failed") == 0 && record_is(f, "trial", "running")) {
@@ -262,7 +281,10 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     } else if (has_evicted(w) && strcmp(start, "idle") == 0 &&
                record_is(f, "start_evicted", "true")) {
         *code = lost_capacity(w, "the freed capacity is gone"); /* No trial keeps the reason. */
-    } else if (has_evicted(w) && strcmp(start, "idle") == 0 && record_is(f, "trial", "none")) {
+    } else if (eviction_is_unknown(w, f) && strcmp(start, "idle") == 0) {
+        if (!adoption_is_over(w)) {
+            return false;
+        }
         *code = lost_leader(w);
     } else if (has_requested_trial(w) && record_is(f, "trial", "skipped")) {
         start_wait_tell(w->function,

@@ -89,8 +89,9 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
     put_fetch(t, f);
-    if (eviction_is_for_current(f)) {
-        put_bool(t, "start_evicted", true);
+    /* An absent field after an eviction tells a waiting command that the leader has changed. */
+    if (eviction_is_for_current(f) || (f->eviction.is_replaced && state == TRIAL_IDLE)) {
+        put_bool(t, "start_evicted", !f->eviction.is_replaced);
     }
     const struct obstacles *o = &f->obstacles;
     if (state == TRIAL_WAITING && f->pending_us != 0) {

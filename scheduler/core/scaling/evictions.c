@@ -67,6 +67,12 @@ void eviction_start_failed(struct core_time now, struct function_state *f)
     }
 }
 
+void eviction_end(struct function_state *f)
+{
+    const bool is_replaced = f->eviction.is_replaced || eviction_is_for_current(f);
+    f->eviction = (struct eviction_wait){.is_replaced = is_replaced};
+}
+
 void eviction_round(struct core_time now, struct function_state *f)
 {
     struct eviction_wait *e = &f->eviction;

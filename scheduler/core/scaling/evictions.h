@@ -15,10 +15,11 @@
 /* Long enough for an agent to reconnect, or to take a GPU back from a memory snapshot. */
 enum { EVICTION_WAIT_US = 30000000 };
 
-/* All zeros: the function has evicted nothing since an instance of it became ready. */
+/* All zeros: the function has evicted nothing under this leader. */
 struct eviction_wait {
-    struct digest revision; /* for which it has evicted */
+    struct digest revision; /* for which it has evicted; zeros once an instance has been ready */
     uint64_t until_us;      /* when the wait for the capacity ends; 0: it has ended */
+    bool is_replaced;       /* an instance has become ready after the eviction */
 };
 
 /* Called before the function evicts instances for its next start. */
@@ -28,6 +29,8 @@ void eviction_begin(struct core_time now, struct function_state *f);
 bool eviction_resume(struct core_time now, struct function_state *f);
 /* Keeps the wait open for the next try, or for the rollback. */
 void eviction_start_failed(struct core_time now, struct function_state *f);
+/* Called when an instance of the current revision is ready. */
+void eviction_end(struct function_state *f);
 /* Renews or ends the wait. */
 void eviction_round(struct core_time now, struct function_state *f);
 

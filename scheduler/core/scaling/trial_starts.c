@@ -81,18 +81,38 @@ bool trial_start_is_unawaited(const struct core *c, const struct function_state 
 
 /* ---- On request ---- */
 
-void trial_start_request(struct core *c, const char *function, const struct digest *revision)
+/* NULL unless this is the leader, and the revision is the function's current one. */
+static struct function_state *current_find(const struct core *c, const char *function,
+                                           const struct digest *revision)
 {
     struct function_state *f = function_state_find(c, function);
-    if (!c->leader || f == NULL || f->current == NULL ||
-        digest_compare(&f->current->id, revision) != 0) {
-        return;
+    if (!c->leader || f == NULL || f->current == NULL) {
+        return NULL;
     }
-    if (!has_served(f) || digest_compare(&f->trial.failed, revision) == 0) {
-        f->trial_start = (struct trial_start){.state = TRIAL_START_REQUESTED,
-                                              .inherited = f->trial_start.inherited};
-        function_wake(c, f);
-        rounds_hasten(c);
+    return digest_compare(&f->current->id, revision) == 0 ? f : NULL;
+}
+
+static void request_note(struct core *c, struct function_state *f)
+{
+    f->trial_start =
+        (struct trial_start){.state = TRIAL_START_REQUESTED, .inherited = f->trial_start.inherited};
+    function_wake(c, f);
+    rounds_hasten(c);
+}
+
+void trial_start_request(struct core *c, const char *function, const struct digest *revision)
+{
+    struct function_state *f = current_find(c, function, revision);
+    if (f != NULL && (!has_served(f) || digest_compare(&f->trial.failed, revision) == 0)) {
+        request_note(c, f);
+    }
+}
+
+void trial_start_resume(struct core *c, const char *function, const struct digest *revision)
+{
+    struct function_state *f = current_find(c, function, revision);
+    if (f != NULL) {
+        request_note(c, f);
     }
 }
 
@@ -182,8 +202,8 @@ const char *trial_start_text(const struct function_state *f)
     if (f->trial_start.state == TRIAL_START_REQUESTED) {
         return "running";
     }
-    if (f->current != NULL && has_served(f)) {
-        return "passed";
+    if (f->trial_start.state == TRIAL_START_SKIPPED) {
+        return "skipped";
     }
-    return f->trial_start.state == TRIAL_START_SKIPPED ? "skipped" : "none";
+    return f->current != NULL && has_served(f) ? "passed" : "none";
 }

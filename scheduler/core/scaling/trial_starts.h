@@ -42,6 +42,9 @@ void trial_start_plan(const struct core *c, struct function_state *f);
 /* Requests a trial start. Does nothing unless the revision is the function's current one, or if it
  * is known to start. */
 void trial_start_request(struct core *c, const char *function, const struct digest *revision);
+/* The same for a deploy that an earlier leader has committed. A revision that is known to start
+ * also gets an instance, since that leader may have evicted one for it. */
+void trial_start_resume(struct core *c, const char *function, const struct digest *revision);
 /* Starts the instance, if that is due. The caller has offered the free capacity to the functions
  * that wait. */
 void trial_start_round(struct core *c, struct core_time now, struct function_state *f);

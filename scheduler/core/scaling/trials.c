@@ -94,7 +94,7 @@ void trial_ready(struct core *c, const struct instance *i)
         uint64_t started_ms = i->id.high >> 16; /* An ID begins with its time. */
         t->started_ms = started_ms > t->started_ms ? started_ms : t->started_ms;
         i->function->trial_start.state = TRIAL_START_NONE;
-        i->function->eviction = (struct eviction_wait){0};
+        eviction_end(i->function);
         failures_forget(t);
     }
     if (digest_compare(&t->failed, &i->side->id) == 0) {

@@ -178,7 +178,7 @@ static void on_proved(void *data, struct status status, const char *message)
             audit_count(s->core, job->by, "deploy", job->spec.name, STATUS_DENIED);
         }
         if (job->trial && status_is_ok(tried)) { /* A new leader is asked again in this way. */
-            trial_start_request(s->core, job->spec.name, &job->revision);
+            trial_start_resume(s->core, job->spec.name, &job->revision);
         }
         session_reply_detail(
             s, job->client, job->request, tried, msg.text, 0,

@@ -7,6 +7,7 @@ import re
 import subprocess
 import time
 import unittest
+from collections.abc import Callable
 
 from canaries import answers, project
 from cluster import COMMAND_SECONDS, DONE, FAILED, ClusterCase, wait_for
@@ -168,12 +169,27 @@ class Evictions(ClusterCase):
     def test_without_a_trial_a_new_leader_also_starts_an_instance(self) -> None:
         self.addCleanup(self.cluster.skep, "function", "delete", "llm", "--yes")
         self.assertEqual(self.deploy(SLOW_TO_STOP + "# under the first leader").returncode, DONE)
+        self.starts_under_a_new_leader(SLOW_TO_STOP + "# under the second leader", trial=False)
+
+    def test_a_revision_that_has_served_starts_under_a_new_leader_or_the_command_fails(self) -> None:
+        self.addCleanup(self.cluster.skep, "function", "delete", "llm", "--yes")
+        for code in ("# served", "# replaces it"):
+            self.assertEqual(self.deploy(SLOW_TO_STOP + code).returncode, DONE)
+        self.starts_under_a_new_leader(SLOW_TO_STOP + "# served", trial=True)
+        rollback = self.across_a_transfer(lambda: self.cluster.skep("function", "rollback", "llm", check=False))
+        self.assertEqual((rollback.returncode, b"the leader was lost" in rollback.stderr), (FAILED, True), rollback.stderr)
+
+    def across_a_transfer(self, command: Callable[[], subprocess.CompletedProcess[bytes]]) -> subprocess.CompletedProcess[bytes]:
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            deploy = pool.submit(self.deploy, SLOW_TO_STOP + "# under the second leader", False)
+            running = pool.submit(command)
             wait_for(lambda: not self.ready(), "the eviction")
             time.sleep(1)  # The command learns of the eviction by polling, twice a second or more.
             self.cluster.transfer(self.cluster.followers()[0])
-        self.assertEqual(deploy.result().returncode, DONE, deploy.result().stderr)
+        return running.result()
+
+    def starts_under_a_new_leader(self, code: str, trial: bool) -> None:
+        deploy = self.across_a_transfer(lambda: self.deploy(code, trial))
+        self.assertEqual(deploy.returncode, DONE, deploy.stderr)
         self.assertEqual(self.ready(), [self.cluster.rows("function", "show", "llm")[0]["revision"]])
 
     def deploy_fails_without_the_node(self, trial: bool) -> None:

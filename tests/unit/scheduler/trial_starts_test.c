@@ -383,6 +383,18 @@ static void a_new_leader_waits_for_the_evicted_instance(void **state)
     expect_start(w, "a2 start i2 g GPU-1\n");
 }
 
+static void an_idle_function_shows_that_its_evicted_instance_was_replaced(void **state)
+{
+    struct world *w = *state;
+    have_evicted(w);
+    world_run(w, 5000);
+    gpu_instance_end(w, 1, STATUS_OK, "");
+    expect_start(w, "a2 start i2 g GPU-1\n");
+    agent_ready(w, 2, 2);
+    gpu_instance_end(w, 2, STATUS_OK, "");
+    expect_function(w, "g", "start=idle start_why= start_evicted=false trial=passed");
+}
+
 static void the_wait_ends_when_the_node_is_lost(void **state)
 {
     struct world *w = *state;
@@ -432,6 +444,7 @@ int main(void)
         TEST(the_trial_waits_for_several_evicted_instances),
         TEST(the_trial_waits_for_an_instance_of_another_function),
         TEST(a_new_leader_waits_for_the_evicted_instance),
+        TEST(an_idle_function_shows_that_its_evicted_instance_was_replaced),
         TEST(the_wait_ends_when_the_node_is_lost),
         TEST(the_trial_waits_for_a_gpu_that_a_snapshot_gives_back),
     };
