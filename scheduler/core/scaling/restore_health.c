@@ -98,6 +98,15 @@ static void unproven_close(struct core *c, struct core_time now, const struct in
     rollout_update(c, now, failed->function);
 }
 
+/* A node that has moved the snapshot to other GPUs blames the move first, and restores it once more
+ * on its own GPUs. One of the failures is kept for that try. */
+static uint32_t failures_allowed(const struct instance *i)
+{
+    const uint32_t gpus = instance_is_live(i) ? i->side->revision->spec.gpu_count : 0;
+    const bool may_have_moved = gpus > 0 && i->node->gpu.gpus_count > gpus;
+    return may_have_moved ? RESTORE_FAILURES_MAX - 1 : RESTORE_FAILURES_MAX;
+}
+
 static void failure_count(struct core *c, struct core_time now, struct instance *i)
 {
     struct restore_health *h = &i->side->restores;
@@ -112,7 +121,7 @@ static void failure_count(struct core *c, struct core_time now, struct instance 
     if (h->failures < RESTORE_FAILURES_MAX) {
         h->failures++;
     }
-    if (h->failures < RESTORE_FAILURES_MAX) {
+    if (h->failures < failures_allowed(i)) {
         return;
     }
     h->quarantined = true;

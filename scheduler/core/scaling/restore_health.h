@@ -10,7 +10,7 @@
  *
  * After RESTORE_FAILURES_MAX in a row, the nodes quarantine the snapshot, and the restored
  * instances that have never succeeded take no more work. One failure then quarantines the next
- * snapshot.
+ * snapshot. An instance that may have moved to other GPUs gets one failure less.
  *
  * Until a snapshot is proven, a newly restored server is on probation: it takes one request at a
  * time, so that a server that dies does not fail all requests that have waited for its start. The

@@ -1,5 +1,6 @@
 """snapshot: memory for functions with GPUs, by a driver of the same ABI that has its devices in /dev/zero."""
 
+import concurrent.futures
 import json
 import os
 import unittest
@@ -240,6 +241,17 @@ class GpuSnapshots(GpuCase):
         failed = [self.cluster.skep("call", "broken", check=False).returncode != 0 for _ in range(6)]
         self.assertEqual(failed, [True] * 3 + [False] * 3)
         self.assertIn("quarantined: restored instances failed their first invocations", self.why("broken"))
+
+    def test_such_a_restore_costs_no_more_calls_after_a_move(self):
+        """The first instance holds one GPU while the snapshot is made on the other."""
+        driver = FakeDriver(f"{self.cluster.folder}/driver", 2)
+        self.cluster.environ.update(driver.environ)
+        self.configure("n1", driver.config)
+        self.showing("n1", lambda r: r["gpu_count"] == 2, "the driver's GPUs")
+        self.made("far", env="{FAKE_CUDA_FAULT: restored=719}", resources="{gpu: {count: 1}, cpu: 1, memory: 128Mi}", scaling="{idle: 3s, max: 1}")
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            codes = list(pool.map(lambda _: self.cluster.skep("call", "far", check=False).returncode, range(8)))
+        self.assertGreaterEqual(codes.count(0), 5, codes)
 
     def test_a_driver_that_cannot_do_it_is_named(self):
         self.node(driver="535.54.03", cuda=12020)
