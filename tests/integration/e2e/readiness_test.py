@@ -183,7 +183,8 @@ class Evictions(ClusterCase):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             running = pool.submit(command)
             wait_for(lambda: not self.ready(), "the eviction")
-            time.sleep(1)  # The command learns of the eviction by polling, twice a second or more.
+            # lint: allow sleep-in-test: nothing shows that the command, which polls twice a second or more, has seen the eviction
+            time.sleep(1)
             self.cluster.transfer(self.cluster.followers()[0])
         return running.result()
 
