@@ -207,7 +207,7 @@ class Calls(Case):
     def test_a_wait_for_a_result_gets_less_grace_than_a_call(self) -> None:
         job, f = self.function().spawn(1), self.function()
         with patch("skep._client.request.Deadline", wraps=skep._client.connection.Deadline) as deadline:
-            for action, timeout, grace in [(job.result, 60, 0.2), (job.result, 0.25, 0.75), (job.result, 0, 1), (f.call, 60, 1)]:
+            for action, timeout, grace in [(job.result, 60, 0.2), (job.result, 0.25, 0.75), (job.result, 0, 1), (f.call, 60, 2.5)]:
                 with contextlib.suppress(skep.NotEnded):
                     action(timeout=timeout)
                 self.assertIn(grace, [call.args[1] for call in deadline.call_args_list])

@@ -30,6 +30,8 @@ from .waiting import BLOCKING, Waiter
 if TYPE_CHECKING:
     from .client import Client
 
+# GRACE_S of a call. Before the leader reports a timeout, it waits up to 1.5 s for the instance.
+CALL_GRACE_S = GRACE_S + 1.5
 WAIT_GRACE_S = 0.2  # GRACE_S of a wait for a result, where a missed answer does no harm
 
 
@@ -68,6 +70,7 @@ class HttpsTransport(Transport):
             body=call.payload,
             waits=call.timeout,
             until=time.monotonic() + call.timeout,
+            grace=CALL_GRACE_S,
             repeatable=call.again,
             trace=trace_headers(call.trace),
         )
