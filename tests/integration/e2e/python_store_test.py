@@ -133,6 +133,33 @@ class Store(ClusterCase):
             tool._process.write(end=True)
         self.assertEqual((made.pop("key"), made.len()), (39, 0))
 
+    def test_a_change_is_made_although_the_last_sandbox_has_ended(self):
+        def end_sandbox():
+            box = volume_sandbox.of(dictionary.VOLUME)._box
+            self.cluster.skep("cancel", box.id)
+
+        made, large = skep.Dict.from_name("interrupted").hydrate(), os.urandom(1 << 20)
+        end_sandbox()
+        self.assertTrue(made.put("key", large, skip_if_exists=True))
+        end_sandbox()
+        self.assertTrue(made.pop("key") == large)
+
+    def test_a_change_that_may_have_been_made_is_not_repeated(self):
+        made = skep.Dict.from_name("doubted")
+        for owner, method, loss in ((skep.Sandbox, "_send", skep.Canceled), (skep.Client, "_once", skep.Unknown)):
+            made["key"] = 1
+            box, real, lost = volume_sandbox.of(dictionary.VOLUME)._box, getattr(owner, method), []
+
+            async def lose_first_answer(*args):
+                answer = await real(*args)
+                if lost:
+                    return answer
+                lost.append(self.cluster.skep("cancel", box.id))
+                raise loss("the sandbox ends before its answer arrives")
+
+            with self.subTest(method), mock.patch.object(owner, method, lose_first_answer):
+                self.assertRaises(skep.Gone, made.pop, "key", None)
+
     def test_the_library_and_the_program_skep_see_the_same_files(self):
         self.cluster.skep("volume", "put", "both", "-", "/from skep", input=b"one")
         with volume_command.access("put", "both") as volume:

@@ -25,6 +25,7 @@ class Error(Exception):
     retry_after: float | None = None  # seconds
     _status = 0  # of the HTTP response
     _unsent = False  # No connection was made.
+    _doubted = False  # An earlier try of the request may have had its effect.
     _expired = False  # The caller's timeout passed without a response.
 
 

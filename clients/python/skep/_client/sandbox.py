@@ -373,14 +373,18 @@ class Sandbox(Hold):
         """Every request is safe to repeat."""
         body = exec_encode([*fields, ("wait_ms", math.ceil(waits * 1000))], data)
 
-        async def send() -> Answer:
-            self._check_open()
-            return await self._send(waiter, Request("POST", "", "call", body=body, waits=waits))
+        async def send(is_repeat: bool) -> Answer:
+            try:
+                self._check_open()
+                return await self._send(waiter, Request("POST", "", "call", body=body, waits=waits))
+            except Gone as error:
+                error._doubted = error._doubted or is_repeat
+                raise
 
-        for _ in range(EXEC_TRIES_MAX - 1):
+        for tries in range(EXEC_TRIES_MAX - 1):
             with contextlib.suppress(Crashed, Timeout, Canceled):
-                return ExecResponse((await send()).body)
-        return ExecResponse((await send()).body)
+                return ExecResponse((await send(is_repeat=tries > 0)).body)
+        return ExecResponse((await send(is_repeat=True)).body)
 
     # ---- Files ----
 

@@ -277,7 +277,7 @@ class Session:
                 if is_token_refused and not has_renewed and self._renew_token(token):
                     has_renewed = request.delayed = True
                     continue
-                doubt = doubt or isinstance(error, Unknown)
+                doubt = error._doubted = doubt or isinstance(error, Unknown)
                 now = time.monotonic()
                 failed_at = failed_at or now
                 left = min(request.until, failed_at + self._retry_s(request, error, doubt)) - now

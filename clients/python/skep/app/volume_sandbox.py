@@ -2,6 +2,7 @@
 
 The tool stays for the next requests. It answers one request at a time, so concurrent callers start
 further copies. A command's input is never delivered twice, so each request is performed once.
+If the sandbox has ended, another gets the request, unless that may repeat a change.
 """
 
 from __future__ import annotations
@@ -48,6 +49,10 @@ def _only_reads(request: Table) -> bool:
     return all(each["op"] in _READING for each in request.get("requests", [request]))
 
 
+class _Undelivered(skep.Gone):
+    """The sandbox had ended before the tool got the whole request."""
+
+
 class _Tool:
     """One running copy of volume_tool.py."""
 
@@ -60,8 +65,14 @@ class _Tool:
         unsent = len(message).to_bytes(_LENGTH_BYTES, "little") + message
         received = bytearray()
         errors = b""
+        message_end = self._process._in + len(unsent)
         while self._process.code is None:
-            stdout, stderr = await self._process._converse(waiter_of(waits), unsent)
+            try:
+                stdout, stderr = await self._process._converse(waiter_of(waits), unsent)
+            except skep.Gone as error:
+                if error._doubted or self._process._in == message_end:
+                    raise
+                raise _Undelivered(error) from None
             unsent = b""
             received += stdout
             errors += stderr
@@ -194,9 +205,9 @@ class VolumeSandbox:
         message = json.dumps(request).encode() + b"\n" + data
         try:
             answer = await self._exchange(waits, message)
-        except skep.Gone:
+        except skep.Gone as error:
             self._box = None
-            if not _only_reads(request):
+            if not isinstance(error, _Undelivered) and not _only_reads(request):
                 raise
             answer = await self._exchange(waits, message)
         line, _, data = answer.partition(b"\n")
