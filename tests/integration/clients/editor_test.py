@@ -12,6 +12,7 @@ import textwrap
 import unittest
 from collections.abc import Iterator
 from typing import Any
+from unittest import mock
 
 import skep
 from skep.app import options
@@ -162,6 +163,11 @@ class Signatures(unittest.TestCase):
                 for routine in (getattr(function, name), getattr(function, name).aio):
                     self.assertEqual(parameters_of(routine), parameters)
                     self.assertIn(getattr(type(function), name).__doc__, pydoc.render_doc(routine))
+
+    def test_a_function_can_be_inspected_while_its_application_is_not_running(self) -> None:
+        self.assertIn("remote", dict(inspect.getmembers(square)))
+        mock.create_autospec(square).remote(7)
+        self.assertRaisesRegex(skep.Invalid, "is not running", getattr, square, "name")
 
     def test_help_shows_the_keywords(self) -> None:
         for routine in (app.function, app.cls, skep.Sandbox.create, skep.Sandbox.create.aio):

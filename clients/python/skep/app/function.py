@@ -304,7 +304,14 @@ class Function(AnyFunction, Generic[P, R, L]):
         @property
         def name(self) -> str:
             """The function's name in the cluster, as the commands of `skep` take it."""
-            return self._unit.name()
+            try:
+                return self._unit.name()
+            except skep.Invalid as error:
+
+                class Unnamed(skep.Invalid, AttributeError):
+                    """Tools that read every member, such as `inspect` and `mock`, skip it."""
+
+                raise Unnamed(error) from None
 
         call, acall = _of_deployed(AnyFunction.call), _of_deployed(AnyFunction.acall)
         stream, astream = _of_deployed(AnyFunction.stream), _of_deployed(AnyFunction.astream)
