@@ -275,6 +275,14 @@ class ImagePlans(Case):
             self.assertRegex(self.explained(), f"program.py:2: these packages are not locked, because .*{why}")
             self.assertRaisesRegex(skep.Invalid, f"program.py:2: --locked: .*{why}", self.plan.require_locks)
 
+    def test_an_option_among_the_packages_reaches_the_installer(self):
+        for flag in ("-U", "--upgrade", "--force-reinstall", "--no-cache-dir"):
+            (step,) = self.steps_with(self.image(f'.pip_install("{flag}", "six")'), '"lock"')
+            self.assertIn(f" {flag} -r /tmp/requirements.txt", step["run"])
+            self.assertIn(f"because this line has the option {flag}", self.explained())
+        keys = self.image('.pip_install("--only-binary", ":all:", "six")')
+        self.assertEqual((self.stage / keys["packages"]["python"]).read_text(), "--only-binary :all:\nsix\n")
+
     def test_an_older_cluster_gets_steps_without_locks(self):
         del self.offers["read_only_steps"]
         keys = self.image('.apt_install("jq").pip_install("six")')

@@ -52,15 +52,17 @@ _FLAGS = {
     "index_url": "--index-url",
     "extra_index_url": "--extra-index-url",
 }
-_TAKE_A_VALUE = (*_FLAGS.values(), "-i", "-f", "-e")
+_TAKE_A_VALUE = (*_FLAGS.values(), "-i", "-f", "-e", "--only-binary", "--no-binary")
 _OPTIONS_OF_A_STEP = ("extra_options", "env", "secrets", "volumes", "gpu", "force_build")
 # The kinds of lines in a requirements file.
 _INCLUDE = re.compile(r"(-r|--requirement)[ =]?\s*(\S+)")
 _NAME = re.compile(r"[A-Za-z0-9][\w.-]*(?=$|[\[<>=~!;@ ])")
 _INDEX = re.compile(r"(--index-url|-i|--no-index)\b")
 _IN_THE_IMAGE = re.compile(r"-e|[./]|\S+ @ file:|(-f|--find-links) [./]")
-_FOR_THE_INSTALLER = re.compile(r"-c|--no-[db]")
-_COMMAND_FLAG = re.compile(r"--(no-deps|no-build-isolation|upgrade|force-reinstall|pre)|-U")
+_FOR_THE_INSTALLER = re.compile(r"-c|--no-[db]|(--no-cache-dir|--upgrade|--force-reinstall|-U)$")
+_COMMAND_FLAG = re.compile(
+    r"--(no-deps|no-build-isolation|no-cache-dir|upgrade|force-reinstall|pre)|-U"
+)
 _REPOSITORY = re.compile(r"\b(git|hg|svn|bzr)\+\w+://")
 _COMMIT = re.compile(r"@[0-9a-f]{7,64}\b")
 _INCLUDES_MAX = 20
