@@ -166,6 +166,15 @@ class ImagePlans(Case):
                      'KEYS = {"web": {"metrics": "/metrics", "ready": "/health"}}', 'g = lambda: FastAPI(root_path="/api")', "g = lambda x: x" + " + x" * 1100):
             self.assertNotIn("image", self.keys("", text + "\n"), text)
 
+    def test_no_other_form_of_a_route_or_its_description_changes_the_root(self):
+        for code in ('web.get("/a", summary="Like /cart", description="See /cart")', 'web.get("/v%d/cart" % 1)', 'web.get("/v{}/cart".format(1))',
+                     'web.get("/new" if web else "/old")', 'router.add_route("GET", "/cart", g)', 'client.stream("POST", "/v1/chat")', 'ui.page("/cart")',
+                     'routes.view("/cart")', 'mount_gradio_app(web, demo, path="/ui")', 'mount_gradio_app(web, demo, "/ui")', 'urljoin(base, "/cart")',
+                     'Flask("a", static_url_path="/static")', 'OAuth2PasswordBearer("/token")', 'None\n__doc__ = "Serves /cart"'):
+            self.assertNotIn("image", self.keys("", f"g = lambda: {code}\n"), code)
+        for code in ('router.add_static("/static", "/assets")', 'open("/data/%d" % 1)', 'open("/data" if g else "x")', 'web.get("/a", help=open("/data"))'):
+            self.assertIn("image", self.keys("", f"g = lambda: {code}\n"), code)
+
     def test_the_line_that_needs_a_writable_root_is_named(self):
         for text, found in (('OUT = "/results"', "/results"), ('g = lambda n: f"cp {n} /data/{n}"', "/data/"), ('OUT = b"/raw"', "/raw"),
                             ('OUT = {}.get("OUT", "/default")', "/default"), ('RUN = ["pip", "install", "six"]', "pip install"),

@@ -23,11 +23,15 @@ _TAKE_A_ROUTE = frozenset(
     "get post put patch delete head options trace route api_route websocket websocket_route mount "
     "add_route add_api_route add_websocket_route add_api_websocket_route add_url_rule add_resource "
     "add_get add_post add_put add_patch add_delete redirect RedirectResponse Route WebSocketRoute "
-    "Mount".split()
+    "Mount add_head add_view add_static view page rt OAuth2PasswordBearer".split()
 )
+# These have it after another argument, or as `path=`.
+_TAKE_A_LATER_ROUTE = {"mount_gradio_app", "add_routes", "urljoin", "set_cookie", "Router"}
+_HTTP_METHODS = {"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "*"}
 _TAKE_A_PREFIX = {"APIRouter", "include_router"}
 _TAKE_A_ROOT_PATH = {"FastAPI", "run"}
-_ROUTE_KEYWORD = re.compile(r"url|url_prefix|rule|route|tokenUrl|href|\w+_url")
+_ROUTE_KEYWORD = re.compile(r"url|url_prefix|rule|route|tokenUrl|href|\w+_url(_path)?")
+_DOCUMENTATION_KEYWORDS = {"summary", "description", "response_description", "help"}
 _MANIFEST_ROUTES = {"metrics", "ready"}  # the keys below `web` that have the path of a URL
 _ONLY_COMPARE = {"startswith", "endswith", "removeprefix", "removesuffix"}
 _LINK = re.compile(r"""(\b(href|src|action|hx-\w+)=|\bfetch\()["']/[^"']*""")
@@ -86,8 +90,11 @@ def _routes_of(call: ast.Call) -> Iterator[ast.expr]:
     function = _name_of(call.func)
     if function in _TAKE_A_ROUTE or function in _ONLY_COMPARE:
         yield from call.args[:1]
+    if function in _TAKE_A_LATER_ROUTE or (call.args and _text_of(call.args[0]) in _HTTP_METHODS):
+        yield from call.args[1:]
     for keyword in call.keywords:
-        is_path = keyword.arg == "path" and function in _TAKE_A_ROUTE
+        takes_a_route = function in _TAKE_A_ROUTE or function in _TAKE_A_LATER_ROUTE
+        is_path = keyword.arg == "path" and takes_a_route
         is_prefix = keyword.arg == "prefix" and function in _TAKE_A_PREFIX
         is_root = keyword.arg == "root_path" and function in _TAKE_A_ROOT_PATH
         if is_path or is_prefix or is_root or _ROUTE_KEYWORD.fullmatch(keyword.arg or ""):
@@ -106,6 +113,10 @@ def _harmless_children(node: ast.AST) -> Iterable[ast.AST]:
     """The children whose texts are never opened or run."""
     if isinstance(node, ast.Expr):  # a docstring
         return [node.value]
+    if isinstance(node, ast.Assign) and _name_of(node.targets[0]) == "__doc__":
+        return [node.value]
+    if isinstance(node, ast.keyword) and node.arg in _DOCUMENTATION_KEYWORDS:
+        return [node.value]
     if isinstance(node, ast.Call):
         return _routes_of(node)
     if isinstance(node, ast.Dict):
@@ -122,6 +133,19 @@ def _harmless_children(node: ast.AST) -> Iterable[ast.AST]:
     return []
 
 
+def _sources_of(node: ast.AST) -> list[ast.expr]:
+    """The children that give a node its texts: members, alternatives, or a template."""
+    if isinstance(node, (ast.List, ast.Tuple, ast.Set)):
+        return node.elts
+    if isinstance(node, ast.IfExp):
+        return [node.body, node.orelse]
+    if isinstance(node, ast.BinOp) and isinstance(node.op, ast.Mod):
+        return [node.left]
+    if isinstance(node, ast.Call) and _name_of(node.func) == "format":
+        return [node.func.value] if isinstance(node.func, ast.Attribute) else []
+    return []
+
+
 def _words_of(node: ast.AST) -> list[ast.expr]:
     """What may be the words of a command."""
     if isinstance(node, (ast.List, ast.Tuple)):
@@ -134,8 +158,8 @@ def _texts(statement: ast.stmt) -> Iterator[tuple[int, str]]:
     harmless: set[ast.AST] = set()
     for node in ast.walk(statement):  # Parents come before their children.
         harmless.update(_harmless_children(node))
-        if node in harmless and isinstance(node, (ast.List, ast.Tuple, ast.Set)):
-            harmless.update(node.elts)
+        if node in harmless:
+            harmless.update(_sources_of(node))
         if isinstance(node, ast.expr) and node not in harmless and (text := _text_of(node)):
             yield node.lineno, text
         words = _words_of(node)
