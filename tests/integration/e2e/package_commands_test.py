@@ -265,6 +265,13 @@ class Colleague(PackageCase):
         self.assertRegex(said, r"(?m)^/root/data/.env may hold secrets .*; leave it out with ignore=")
         self.assertNotRegex(said, "uploaded [0-9]|skep.yaml")
 
+    def test_too_many_functions_are_refused_in_the_terms_of_the_library(self):
+        path = self.write_app("many")
+        path.write_text(path.read_text() + "".join(f"@app.function()\ndef f{number}(): pass\n" for number in range(62)))
+        self.package(f"deploy {path} --plan")
+        path.write_text(path.read_text() + "@app.function()\ndef last(): pass\n")
+        self.assertIn(b"the application many has 65 functions, and at most 64", self.laptop.skep("deploy", path, code=USAGE).stderr)
+
     def test_both_programs_copy_the_files_of_one_volume(self):
         source = self.folder / "tree"
         (source / "empty").mkdir(parents=True)

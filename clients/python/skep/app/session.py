@@ -20,6 +20,7 @@ from . import cluster, deploy_tool, local_files, manifest, output, place
 from .application import App
 from .image_plan import Reason
 
+_FUNCTIONS_MAX = 64  # of a manifest: common/manifest/load.h
 _EXIT_WAIT_S = 35.0  # for exit hooks
 _DETACHED_WAIT_S = 0.3
 
@@ -81,6 +82,14 @@ def tell_urls(plan: manifest.Plan) -> None:
 
 def _plain_name(row: dict[str, str]) -> str:
     return row["name"].rpartition("/")[2]
+
+
+def _check_count(plan: manifest.Plan) -> None:
+    if len(plan.functions) > _FUNCTIONS_MAX:
+        raise skep.Invalid(
+            f"the application {plan.app_name} has {len(plan.functions)} functions, and at most "
+            f"{_FUNCTIONS_MAX} are allowed; split it, or make functions the methods of one class"
+        )
 
 
 def _check_secrets(plan: manifest.Plan) -> None:
@@ -169,6 +178,7 @@ class _Sender:
                 self.last_json = results.read() or self.last_json
 
     def deploy(self, plan: manifest.Plan) -> None:
+        _check_count(plan)
         words = self._words(plan)
         plan.explain(with_node_root=self.choices.is_plan)
         if self.choices.is_locked:
