@@ -110,7 +110,7 @@ class BothPrograms(PackageCase):
             if full == self.outcomes(line, stdin)[0]:
                 break
         else:
-            full, own = ([code, *(re.sub(r"[0-9.]+ *", "9 ", text) for text in texts)] for code, *texts in (full, own))
+            full, own = ([code, *(re.sub(r"[0-9.]+([A-Za-z]*) *", r"9\1 ", text) for text in texts)] for code, *texts in (full, own))
         with self.subTest(line):
             self.assertEqual(own, full)
 
