@@ -168,6 +168,15 @@ class BothPrograms(PackageCase):
                      "spawn greet --at @3600", "call greet --stream -o json", "cancel", "result v-0", "volume delete a /"):
             self.assert_same(line)
 
+    def test_a_missing_file_and_a_search_without_a_match_are_reported_alike(self):
+        for line in ("spawn greet --file /nonexistent", "spawn greet --file /", "deploy /nonexistent", "logs greet --grep nowhere"):
+            self.assert_same(line)
+
+    def test_a_duration_of_zero_is_taken_or_refused_alike(self):
+        for line in ("spawn greet --delay 0 --data 1 --wait", "spawn greet --timeout 0s", "spawn greet --ttl 0", "spawn greet --deadline 0s",
+                     "call greet --timeout 0"):
+            self.assert_same(line)
+
     def test_help_is_the_same_but_for_contexts(self):
         for name in ("ps", "function scale", "alert ack", "cache delete", "spawn", "volume put", "release promote"):
             full, own = self.outcomes(f"{name} --help")
@@ -289,6 +298,7 @@ class Colleague(PackageCase):
         self.assertEqual((self.folder / "back" / "piped").read_bytes(), bytes(range(256)))
         self.assertTrue(os.access(self.folder / "back" / "run.sh", os.X_OK))
 
+        self.assertEqual(self.laptop.skep(*"volume get shop/my.data / -".split(), code=FAILED).stderr, b"skep: /: Is a directory\n")
         self.package("volume delete shop/my.data /tree --yes")
         self.package("volume ls shop/my.data /tree", code=FAILED)
         self.package("volume delete shop/my.data --yes")

@@ -53,12 +53,21 @@ class Arguments:
         text = self.text(option)
         if text is None:
             return None
+        if text == "0":  # No other duration may lack a unit.
+            return 0
         try:
             return seconds_of(option, text)
         except skep.Invalid:
             raise skep.Invalid(
                 f"--{option}: {text} is not a duration such as 30s or 1h30m"
             ) from None
+
+    def positive_seconds(self, option: str) -> float | None:
+        seconds = self.seconds(option)
+        if seconds == 0:
+            default = "the function's timeout" if option == "timeout" else "the default"
+            raise skep.Invalid(f"--{option}: must be above 0; omit it for {default}")
+        return seconds
 
     def option_words(self, without: tuple[str, ...]) -> list[str]:
         """The given options as a command line for the full program."""

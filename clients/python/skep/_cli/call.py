@@ -134,7 +134,7 @@ def run(args: Arguments) -> int:
     if args.has("stream") and args.wants_json:
         raise skep.Invalid("--stream prints the output as it is; leave out -o json")
     options = {
-        "timeout": args.seconds("timeout"),
+        "timeout": args.positive_seconds("timeout"),
         "revision": args.text("revision"),
         "trace": trace(args),
     }

@@ -117,16 +117,26 @@ def _parameters(args: Arguments) -> dict[str, Any]:
     return {name: value for name, value in parameters.items() if value is not None}
 
 
+def _matches(name: str, parameters: dict[str, Any]) -> Iterator[Row]:
+    """As `_lines`, but says so if a search finds nothing."""
+    has_lines = False
+    for line in _lines(name, parameters):
+        has_lines = True
+        yield line
+    if parameters.get("grep") and not has_lines:
+        console.tell("no line contains that text")
+
+
 def run(args: Arguments) -> int:
     name, parameters = args.name, _parameters(args)
     if ids.is_meant_as_id(name) and not ids.is_whole(name):
         name = ids.find_subject(name, args.namespace)
 
     if args.wants_json:
-        for line in _lines(name, parameters):
+        for line in _matches(name, parameters):
             console.say(json.dumps(line))
         return 0
     with contextlib.closing(_Screen()) as screen:
-        for line in _lines(name, parameters):
+        for line in _matches(name, parameters):
             screen.show(line)
     return 0

@@ -29,15 +29,13 @@ _PAST_S = 60  # Clocks differ, and scripts write the present time.
 _UNIX_TIME_MIN_S = 10**8  # in 1973
 _READ_BYTES = 512 << 10  # A batch stays below the 1 MiB that proxies allow by default.
 _BATCH_MAX = 256
-_DURATIONS = ("delay", "deadline", "ttl", "timeout")
+_DURATIONS = ("deadline", "ttl", "timeout")
 
 
 def _options(args: Arguments) -> dict[str, Any]:
     """The keywords of Function.spawn, without the key."""
-    options: dict[str, Any] = {name: args.seconds(name) for name in _DURATIONS}
-    for name in ("ttl", "deadline"):
-        if options[name] == 0:
-            raise skep.Invalid(f"--{name}: must be above 0; omit it for the default")
+    options: dict[str, Any] = {name: args.positive_seconds(name) for name in _DURATIONS}
+    options["delay"] = args.seconds("delay")
     if (options["ttl"] or 0) > _TTL_MAX_S:
         raise skep.Invalid("--ttl: at most 168h, 7 days, is allowed")
     if args.has("at") and args.has("delay"):
@@ -102,6 +100,10 @@ def _spawn_one(args: Arguments, options: dict[str, Any]) -> int:
         invocation = (
             api.client().function(args.name).spawn(payload, key=args.text("key"), **options)
         )
+    except skep.Invalid as error:
+        if isinstance(error.__cause__, OSError):  # An unreadable file is no usage error.
+            raise error.__cause__ from None
+        raise
     except skep.Unknown as error:
         console.tell(str(error))
         console.tell(

@@ -139,7 +139,7 @@ class Files:
     @staticmethod
     def _check(request: Request, answer: Table) -> None:
         if "error" in answer:
-            raise OSError(answer["errno"], answer["error"], request.path)
+            raise OSError(answer["errno"], answer["error"], request.path or "/")
 
     async def ask(self, waits: Waits, request: Request) -> Answer:
         answer = await self._server.perform(waits, self._table(request), request.data)
