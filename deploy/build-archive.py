@@ -95,6 +95,18 @@ def describe(stage: Path, found: sbom.Found, version: str) -> None:
         shutil.copy(ROOT / "deploy/container" / name, stage / place)
 
 
+def link_copies(stage: Path) -> None:
+    """Lets tar store equal files once, such as the runners' copy of the Python package."""
+    first: dict[tuple[int, bytes], Path] = {}
+    for file in sorted(stage.rglob("*")):
+        if file.is_symlink() or not file.is_file():
+            continue
+        original = first.setdefault((file.stat().st_mode, hashlib.sha256(file.read_bytes()).digest()), file)
+        if original != file:
+            file.unlink()
+            os.link(original, file)
+
+
 def pack(stage: Path, version: str, out: Path) -> Path:
     archive = out / f"skep-{version}-linux-x86_64.tar.gz"
     unfinished = archive.with_suffix(".new")
@@ -153,6 +165,7 @@ def main() -> None:
         if wrong:
             sys.exit("build-archive: these would not load on all supported hosts:\n  " + "\n  ".join(wrong))
         describe(stage, found, version)
+        link_copies(stage)
         print(pack(stage, version, args.out.resolve()))
 
 

@@ -15,9 +15,9 @@ set(is_test_code $<BOOL:$<TARGET_PROPERTY:SKEP_TEST_CODE>>)
 target_compile_options(project_options INTERFACE "$<${is_test_code}:-O0;-g1>")
 
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  # With a section for each function, the release archive leaves out the functions that a program does not use.
-  target_compile_options(project_options INTERFACE "$<$<NOT:${is_test_code}>:-O2;-g;-ffunction-sections;-fstack-protector-strong;-D_FORTIFY_SOURCE=2>")
-  target_link_options(project_options INTERFACE -Wl,-z,relro,-z,now)
+  # With a section for each function and variable, the linker leaves out what a program does not use.
+  target_compile_options(project_options INTERFACE "$<$<NOT:${is_test_code}>:-O2;-g;-ffunction-sections;-fdata-sections;-fstack-protector-strong;-D_FORTIFY_SOURCE=2>")
+  target_link_options(project_options INTERFACE -Wl,-z,relro,-z,now,--gc-sections)
 else()
   target_compile_definitions(project_options INTERFACE SKEP_CHECK_SLOW)
 endif()
