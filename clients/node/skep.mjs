@@ -49,6 +49,7 @@ const CONNECT_MS = 10_000;
 const OPTIONAL_PROXY_MS = 2000; // for a tunnel to loopback, before a direct connection is tried
 const ANSWER_MS = 30_000; // beyond the time that a request asks the server to wait
 const GRACE_MS = 1000; // the silence that ends a request once the caller's timeout has passed
+const CALL_GRACE_MS = GRACE_MS + 1500; // the same for a call: the leader waits up to 1.5 s for the instance before it reports a timeout
 const WAIT_GRACE_MS = 200; // the same for a wait for a result, where a missed answer does no harm
 const RECONNECT_MS = 10_000; // for a server that restarts, where `patience` does not apply
 const RESTART_MS = 30_000; // the same for a server that was reached before: it gives running calls 20 s before it restarts
@@ -1311,7 +1312,8 @@ class SkepFunction {
     if (revision !== undefined) parameters.revision = revision;
     const until = now() + waits;
     const body = await bodyOf(payload, until, signal);
-    return { method: "POST", path: `${this.#path}/call`, lane: "call", parameters, body, waits, until, repeatable: again, signal, stream, trace };
+    const path = `${this.#path}/call`;
+    return { method: "POST", path, lane: "call", parameters, body, waits, until, grace: CALL_GRACE_MS, repeatable: again, signal, stream, trace };
   }
 
   async #call(payload, options, stream) {

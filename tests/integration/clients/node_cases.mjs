@@ -466,6 +466,15 @@ test("a silent server is left at the caller's time", async () => {
   await thrown(skep.Unknown, () => hang.call(1, { timeout: 50 }));
 });
 
+test("a call waits for the leader to report its timeout", async (t) => {
+  const echo = own("echo");
+  await echo.call(1); // The connection is open.
+  const timers = t.mock.method(globalThis, "setTimeout");
+  await echo.call(1, { timeout: 60_000 });
+  const delays = timers.mock.calls.map((call) => call.arguments[1]);
+  assert.ok(delays.some((ms) => ms > 61_100), `${delays}`);
+});
+
 test("a proxy comes from the environment or an option", async () => {
   const { PROXY_URL: proxy, CLOSED_URL: url } = process.env;
   const call = (options) => own("echo", { url, patience: 0, ...options }).call(1);
