@@ -55,6 +55,14 @@ class WaitForRevision(unittest.TestCase):
         self.assert_ends([evicted, {"start": "ready"}], 0, "^$")
         self.assert_ends([evicted, {"start": "ready", "rollout": "running"}, {"start": "waiting"}], 0, "starts when a node has capacity")
 
+    def test_an_eviction_without_a_new_instance_fails(self) -> None:
+        evicted, idle = {"start_evicted": True}, {"start": "idle", "trial": "passed"}
+        self.assert_ends([evicted, idle | evicted], 1, "the freed capacity is gone")
+        self.assert_ends([evicted, idle | {"start_evicted": False}], 0, "^$")
+        self.assert_ends([evicted, idle, {}, {"start": "ready"}], 0, "^$")
+        with mock.patch.object(functions, "_ADOPTION_S", 0):
+            self.assert_ends([evicted, idle], 1, "the leader was lost")
+
     def test_a_revision_that_was_rolled_back_fails_also_under_a_new_leader(self) -> None:
         self.assert_ends([{"start": "failed", "trial": "running"}, {"revision": "old", "failed_revision": "new"}], 1, "back to revision old")
         self.assert_ends([{}, {"revision": "old"}], 1, "did not start", state_in_history="failed")

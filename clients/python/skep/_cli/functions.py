@@ -18,6 +18,7 @@ from .arguments import Arguments
 _WAIT_S = 60.0
 _POLL_S = 0.1
 _TELL_S = 30.0  # Some CI systems end a job that prints nothing.
+_ADOPTION_S = 5.0  # for a new leader to learn of an instance that is starting
 _REVISION_SHOWN = 12
 _LOG_LINES = 40
 
@@ -53,6 +54,41 @@ class _Wait:
         console.tell(console.one_line(f"{self.function}: {text}"))
 
 
+class _Eviction:
+    """Whether this command has evicted an instance, and no instance has been ready since."""
+
+    def __init__(self) -> None:
+        self.is_reported = False
+        self._saw_starting = False  # so the eviction is not that of an earlier command
+        self._forgotten_at: float | None = None
+
+    def note(self, row: Row) -> None:
+        if row.get("start_evicted"):
+            self.is_reported = True
+        elif row["start"] == "ready" or "start_evicted" in row:
+            self.is_reported = False
+        if row["start"] == "starting":
+            self._saw_starting = True
+
+        # Only the leader that has evicted reports start_evicted.
+        is_forgotten = self.is_open and "start_evicted" not in row
+        is_undecided = row["start"] == "idle" and row.get("trial") != "skipped"
+        if not (is_forgotten and is_undecided):
+            self._forgotten_at = None
+        elif self._forgotten_at is None:
+            self._forgotten_at = time.monotonic()
+
+    @property
+    def is_open(self) -> bool:
+        return self.is_reported and self._saw_starting
+
+    @property
+    def awaits_adoption(self) -> bool:
+        if self._forgotten_at is None:
+            return False
+        return time.monotonic() - self._forgotten_at < _ADOPTION_S
+
+
 def _tell_failed_start(wait: _Wait, revision: str, row: Row) -> None:
     if instance := row.get("failed_instance"):
         with contextlib.suppress(skep.Error):
@@ -77,7 +113,7 @@ def _has_failed_before(function: str, revision: str) -> bool:
     return False
 
 
-def _tell_end(wait: _Wait, revision: str, row: Row, has_evicted: bool) -> int:
+def _tell_end(wait: _Wait, revision: str, row: Row, eviction: _Eviction) -> int:
     """Says how the start of a revision has ended, and returns the exit code."""
     shown, see_why = revision[:_REVISION_SHOWN], f"see skep why {wait.function}"
     is_current = row["revision"] == revision
@@ -91,11 +127,18 @@ def _tell_end(wait: _Wait, revision: str, row: Row, has_evicted: bool) -> int:
             wait.tell(f"revision {shown} did not start; revision {current} is current")
             return console.FAILED
         wait.tell(f"revision {current} has replaced {shown}")
-    elif has_evicted and (row["start"] == "waiting" or row.get("trial") == "skipped"):
+    elif eviction.is_reported and (row["start"] == "waiting" or row.get("trial") == "skipped"):
         why = row["start_why"] if row["start"] == "waiting" else row["trial_why"]
         wait.tell(
             f"revision {shown} did not start: an instance was evicted for it, but no node has "
             f"capacity now: {why}; the revision stays current, {see_why}"
+        )
+        return console.FAILED
+    elif eviction.is_open and row["start"] == "idle":
+        loss = "the freed capacity is gone" if "start_evicted" in row else "the leader was lost"
+        wait.tell(
+            f"revision {shown} did not start: an instance was evicted for it, and {loss}; "
+            "the revision stays current, and starts with its next invocation"
         )
         return console.FAILED
     elif row["start"] == "waiting":
@@ -127,12 +170,13 @@ def _makes_progress(row: Row) -> bool:
 
 def _await_revision(function: str) -> int:
     wait = _Wait(function)
-    revision, has_evicted, told_at = "", False, time.monotonic()
+    revision, eviction, told_at = "", _Eviction(), time.monotonic()
     for row in wait:
         revision = revision or row["revision"]
-        has_evicted = (has_evicted or row.get("start_evicted", False)) and row["start"] != "ready"
-        if row["revision"] != revision or not _is_starting(row):
-            return _tell_end(wait, revision, row, has_evicted)
+        eviction.note(row)
+        goes_on = _is_starting(row) or eviction.awaits_adoption
+        if row["revision"] != revision or not goes_on:
+            return _tell_end(wait, revision, row, eviction)
         if _makes_progress(row):
             wait.extend()
         if time.monotonic() - told_at >= _TELL_S:
@@ -141,6 +185,8 @@ def _await_revision(function: str) -> int:
             wait.tell(f"waiting for an instance to become ready; {why}")
     if wait.has_timed_out:
         wait.tell(f"it is committed, and its rollout is not finished yet; see skep why {function}")
+        if eviction.is_open:
+            return console.FAILED
     return 0
 
 
