@@ -467,11 +467,14 @@ test("a silent server is left at the caller's time", async () => {
 });
 
 test("a call waits for the leader to report its timeout", async (t) => {
-  const echo = own("echo");
-  await echo.call(1); // The connection is open.
+  const [hang, controller] = [own("hang"), new AbortController()];
+  await hang.spawn(); // The connection is open before the timeout starts.
   const timers = t.mock.method(globalThis, "setTimeout");
-  await echo.call(1, { timeout: 60_000 });
-  const delays = timers.mock.calls.map((call) => call.arguments[1]);
+  const call = thrown(RangeError, () => hang.call(1, { timeout: 60_000, signal: controller.signal }));
+  await control("await", `${hang.name} calls`);
+  controller.abort(new RangeError("enough"));
+  await call;
+  const delays = timers.mock.calls.map((timer) => timer.arguments[1]);
   assert.ok(delays.some((ms) => ms > 61_100), `${delays}`);
 });
 
