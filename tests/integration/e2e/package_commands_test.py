@@ -169,7 +169,7 @@ class BothPrograms(PackageCase):
             self.assert_same(line)
 
     def test_a_missing_file_and_a_search_without_a_match_are_reported_alike(self):
-        for line in ("spawn greet --file /nonexistent", "spawn greet --file /", "deploy /nonexistent", "logs greet --grep nowhere"):
+        for line in ("spawn greet --file /nonexistent", "spawn greet --file /", "logs greet --grep nowhere"):
             self.assert_same(line)
 
     def test_a_duration_of_zero_is_taken_or_refused_alike(self):

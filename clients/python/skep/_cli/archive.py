@@ -84,7 +84,8 @@ class Archive:
         self._lacks_modules, self._with_modules = False, with_modules
         self._root = os.path.realpath(directory)
         self._entries = self._bytes = 0
-        os.stat(os.path.join(directory, "skep.yaml"))  # Its error names the directory as it was given.
+        if not os.path.isfile(os.path.join(self._root, "skep.yaml")):
+            raise skep.Invalid(f"{os.path.join(directory, 'skep.yaml')}: no such file")
         self._contexts = [ignore.DockerRules(self._root, name) for name in manifest.only_dockerfiles(self._root)]
         self._originals: dict[str, int | str] = {}  # the permissions and link targets that the archive does not keep
         data = io.BytesIO()
