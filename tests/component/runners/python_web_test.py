@@ -191,6 +191,15 @@ class Asgi(Case):
         runner.wait_log("http.disconnect")
         self.assertEqual(runner.http("GET", "/background").status, 200)
 
+    def test_a_cancel_passes_a_late_chunk_but_ends_a_loop_that_only_sends(self):
+        runner = self.app("asgi")
+        ident = runner.invoke(request("GET", "/late"))
+        runner.until(ident, b"x")
+        runner.send(CANCEL, ident)
+        self.assertEqual(runner.rest(ident).status, CANCELED)
+        runner.wait_log("a late chunk was dropped")
+        runner.wait_log("the loop was canceled")
+
     def test_an_event_stream_opens_before_its_first_event(self):
         runner = self.app("asgi")
         ident = runner.invoke(request("GET", "/events"))

@@ -24,6 +24,7 @@ if base.TYPE_CHECKING:
     from .web_upload import Upload
 
 DISCONNECT_GRACE_S = 2.0
+DROPS_PER_PAUSE = 256
 VERSION = {"version": "3.0", "spec_version": "2.3"}
 
 
@@ -117,6 +118,7 @@ class Connection:
 
 class HttpConnection(Connection):
     received = False
+    dropped = 0  # messages that were sent after the end
 
     async def receive(self) -> dict[str, Any]:
         if not self.received and not self.over.is_set():
@@ -138,7 +140,7 @@ class HttpConnection(Connection):
     async def send(self, message: dict[str, Any]) -> None:
         kind, reply = message["type"], self.reply
         if self.over.is_set():
-            await asyncio.sleep(0)  # A loop that only sends must not keep its cancel out.
+            await self.drop_message()
         elif kind == "http.response.start" and reply.status is None:
             reply.start(message["status"], message.get("headers", ()))
             if reply.has_type(b"text/event-stream"):  # A browser's EventSource opens with the head, and the first event may be far off.
@@ -147,6 +149,15 @@ class HttpConnection(Connection):
             await self.send_body(bytes(message.get("body", b"")), message.get("more_body", False))
         else:
             raise RuntimeError(f"unexpected ASGI message {kind!r}")
+
+    async def drop_message(self) -> None:
+        """A cancel that arrives in `send` leaves the response's generator open until the next garbage collection.
+
+        So this method suspends rarely, and only because a loop that does nothing but send must not keep its cancel out.
+        """
+        self.dropped += 1
+        if self.dropped % DROPS_PER_PAUSE == 0:
+            await asyncio.sleep(0)
 
     async def send_body(self, data: bytes, more: bool) -> None:
         try:

@@ -98,10 +98,12 @@ async def page(scope, body, receive, send):
         await receive()
         return
     await send({"type": "http.response.start", "status": 404 if body == b"missing" else 200, "headers": [(b"content-type", b"application/json")]})
-    for data in endless() if path == "/endless" else [b"x"] if path in ("/cut", "/wait") else ():
+    for data in endless() if path == "/endless" else [b"x"] if path in ("/cut", "/wait", "/late") else ():
         await send({"type": "http.response.body", "body": data, "more_body": True})
     if path == "/wait":
         print((await receive())["type"])
+    if path == "/late":
+        await send_after_disconnect(receive, send)
     if path == "/cut":
         raise KeyError("late")
     name = dict(scope["headers"]).get(b"x-name", b"").decode() or None
@@ -109,6 +111,21 @@ async def page(scope, body, receive, send):
     await send({"type": "http.response.body", "body": b"x" * BIG if path == "/big" else json.dumps(facts).encode()})
     if path == "/background":
         await asyncio.sleep(3600)
+
+
+async def send_after_disconnect(receive, send):
+    """Cancels its own task at the disconnect, as Starlette does, and says where the cancel arrives."""
+    await receive()
+    chunk = {"type": "http.response.body", "body": b"x", "more_body": True}
+    asyncio.current_task().cancel()
+    await send(chunk)
+    print("a late chunk was dropped")
+    try:
+        for _ in range(100_000):
+            await send(chunk)
+    except asyncio.CancelledError:
+        print("the loop was canceled")
+        raise
 
 
 async def chat(scope, receive, send):
