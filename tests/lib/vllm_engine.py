@@ -91,6 +91,8 @@ class Engines:
     def snapshot(self, name):
         """Waits until the function's snapshot is offered and on the disk, and returns its row."""
         def stored():
+            if not self.cluster.rows("snapshot", "list", name):  # `show` fails until a node has begun the snapshot.
+                return None
             rows = self.cluster.rows("snapshot", "show", name)
             failed = [row for row in rows if row["state"] in ("refused", "quarantined")]
             assert not failed, failed
