@@ -269,6 +269,16 @@ static const char *change_word(const struct plan *p, const struct manifest_chang
     return c->before == NULL ? "added" : c->after == NULL ? "removed" : "changed";
 }
 
+/* The Python package stores the secrets that a program defines just before a real deploy. For a
+ * plan, it lists their names in this variable, with a space before and after each. */
+static bool secret_is_of_program(const struct deployment *d, const char *name)
+{
+    const char *names = getenv("_SKEP_OWN_SECRETS");
+    char word[sizeof(struct name) + 2];
+    (void)snprintf(word, sizeof word, " %s ", name);
+    return d->of_python && names != NULL && strstr(names, word) != NULL;
+}
+
 /* Warns of each secret that the deploy would be refused for, and returns their names. */
 static json_t *secrets_check(const struct deployment *d)
 {
@@ -276,7 +286,7 @@ static json_t *secrets_check(const struct deployment *d)
     for (size_t i = 0; i < d->spec.secrets_count; i++) {
         const struct secret_use *use = &d->spec.secrets[i];
         struct name name;
-        if (!deployment_lacks_secret(d, use, &name)) {
+        if (secret_is_of_program(d, use->name) || !deployment_lacks_secret(d, use, &name)) {
             continue;
         }
         (void)json_array_append_new(missing, json_string(name.text));

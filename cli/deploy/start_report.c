@@ -101,8 +101,15 @@ static void snapshot_await(const struct deployment *d, const struct record *f, s
         waited_ms = clock_now_ms(clock_real()) - begun_ms;
         f = started_ask(d, a);
     }
-    if (f != NULL) {
-        snapshot_tell(d->spec.name, f);
+    if (f == NULL) {
+        return;
+    }
+    snapshot_tell(d->spec.name, f);
+    /* The node advises in the terms of a handler's module. */
+    if (d->of_python && strstr(record_value(f, "snapshot_why"), "after_restore") != NULL) {
+        start_wait_tell(d->spec.name,
+                        "in an application, after_restore means a method with @enter(); the "
+                        "snapshot has the imports and the methods with @enter(snap=True)");
     }
 }
 

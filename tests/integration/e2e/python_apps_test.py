@@ -127,6 +127,19 @@ class Apps(AppCase):
         [second] = self.names("secret", "own-")
         self.assertNotEqual(first, second)
 
+    def test_a_plan_misses_only_the_secrets_that_the_deploy_does_not_store(self):
+        secrets = "[skep.Secret.from_dict({'A': 'b'}), skep.Secret.from_name('absent')]"
+        (self.folder / "planned.py").write_text(f"import skep\napp = skep.App()\n@app.function(secrets={secrets})\ndef f(): pass\n")
+        warnings = [line for line in self.skep("deploy", "planned.py", "--plan").stderr.splitlines() if "would fail" in line]
+        self.assertEqual(len(warnings), 1, warnings)
+        self.assertIn("no secret absent", warnings[0])
+
+    def test_a_refused_snapshot_is_explained_with_the_decorators(self):
+        (self.folder / "early.py").write_text(
+            "import os, skep\napp = skep.App()\n@app.cls(cpu=0.1, enable_memory_snapshot=True, secrets=[skep.Secret.from_dict({'KEY': 'v'})])\n"
+            "class Early:\n    @skep.enter(snap=True)\n    def load(self): os.environ.get('KEY')\n    @skep.method()\n    def f(self): pass\n")
+        self.assertRegex(self.skep("deploy", "early.py").stderr, r"(?s)reads the variable KEY.*after_restore means a method with @enter\(\)")
+
     def test_a_context_with_only_a_certificate_runs(self):
         user = shutil.copytree(os.path.join(self.cluster.data, "user"), self.folder / "certificate")
         done = self.skep("run", "calls.py::work", "--what", "echo", "--value", "far", env=self.cluster.context("far", user))

@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
@@ -27,6 +27,7 @@ from . import cluster, output, place
 PROGRAM_VARIABLE = "SKEP_PROGRAM"
 # Set if SKEP_URL is a plain HTTP server on loopback, which the full program would refuse.
 CONTEXT_VARIABLE = "_SKEP_CONTEXT"
+_OWN_SECRETS_VARIABLE = "_SKEP_OWN_SECRETS"  # cli/deploy/deploy_plan.c
 PLACE = "_at"  # in the keys of a function or a step: "FILE:LINE", and perhaps ": " and a title
 RENEW_S = 15.0
 
@@ -213,11 +214,13 @@ def run(
     locks: Path | None = None,
     *,
     stdout: IO[bytes] | int | None = subprocess.DEVNULL,
+    own_secrets: Iterable[str] = (),
 ) -> None:
     """Deploys the functions, whose code is in `stage`. `words` are options of `skep deploy`.
 
     `locks` is the directory for an application's lock files. The deploy's results go to `stdout`,
-    as for subprocess. Its progress and warnings are always shown.
+    as for subprocess. Its progress and warnings are always shown. `own_secrets` names the secrets
+    that the library stores itself, so that a plan does not report them as missing.
     """
     manifest = [_Line(_MARK), *_manifest_lines(functions)]
     (stage / "skep.yaml").write_bytes("".join(line.text + "\n" for line in manifest).encode())
@@ -227,7 +230,11 @@ def run(
 
     sys.stdout.flush()
     with subprocess.Popen(
-        _command(stage, words), stdin=subprocess.DEVNULL, stdout=stdout, stderr=subprocess.PIPE
+        _command(stage, words),
+        stdin=subprocess.DEVNULL,
+        stdout=stdout,
+        stderr=subprocess.PIPE,
+        env={**os.environ, _OWN_SECRETS_VARIABLE: f" {' '.join(own_secrets)} "},
     ) as process:
         try:
             assert process.stderr is not None

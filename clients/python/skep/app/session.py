@@ -165,7 +165,9 @@ class _Sender:
         locks = local_files.locks_of(self.app._file)
 
         def run(words: list[str], stdout: IO[bytes] | int | None) -> None:
-            deploy_tool.run(plan.functions, plan.stage, words, locks, stdout=stdout)
+            deploy_tool.run(
+                plan.functions, plan.stage, words, locks, stdout=stdout, own_secrets=plan.secrets
+            )
 
         if self.choices.json_to is None:
             run(words, subprocess.DEVNULL if self.run_lease else None)
