@@ -261,7 +261,7 @@ class Errors(unittest.TestCase):
     def test_a_group_arrives_whole_or_as_a_remote_error(self):
         group = builtins.ExceptionGroup
         self.assertEqual(repr(self.trip(group("all", [ValueError(1)]))), repr(group("all", [ValueError(1)])))
-        self.assertIs(type(self.trip(group("all", [ValueError("x" * 3000)]))), values.RemoteError)
+        self.assertIs(type(self.trip(group("all", [ValueError("x" * 10_000)]))), values.RemoteError)
         self.assertEqual(self.trip(SyntaxError("bad", ("a.py", 1, 2, "x"))).filename, "a.py")
 
     def test_the_traceback_is_the_cause_without_hidden_frames(self):
@@ -280,6 +280,11 @@ class Errors(unittest.TestCase):
         self.assertIs(type(self.trip(SystemExit(1))), values.RemoteError)
         self.assertIs(type(values.loads(message(tag("error", __name__, "Plain", "object", "", [], [], [])))), values.RemoteError)
         self.assertRaises(skep.Invalid, values.load_error, values.dumps([1, 2, 3]))
+
+    def test_an_attribute_may_fill_the_space_of_an_exception(self):
+        self.assertEqual(self.trip(subprocess.CalledProcessError(3, ["ls"], stderr="e" * 13_000)).stderr, "e" * 13_000)
+        cut = self.trip(subprocess.CalledProcessError(3, ["ls"], stderr="e" * 20_000 + "the cause")).stderr
+        self.assertRegex(cut, r"^e{2000,} \[\.\.\.\] e{7000,}the cause$")
 
     def test_a_large_exception_is_cut_and_keeps_its_class(self):
         back = self.trip(subprocess.CalledProcessError(3, ["ls"], bytes(1 << 20), list(range(10_000))))

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _TEXT_BYTES_MAX = 2 << 10
 _TRACEBACK_BYTES_MAX = 6 << 10
-_MEMBER_BYTES = (4096, 512, 64)  # the sizes to which arguments and attributes are cut, until the exception fits
+_MEMBER_BYTES = (13 << 10, 10 << 10, 6 << 10, 4096, 512, 64)  # the sizes to which arguments and attributes are cut, until the exception fits
 _SECRET_CHARS_MIN = 8  # The agent masks no shorter value.
 _SLOTS = ((ImportError, "name"), (ImportError, "path"), (AttributeError, "name"), (NameError, "name"))  # attributes that vars() lacks
 
