@@ -19,7 +19,7 @@ from unittest import mock
 import mock_api
 import skep
 from skep._cli import entry_options
-from skep.app import cluster, deploy_tool, handlers, library_files, local_files, manifest, output, place, values
+from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, values
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -348,6 +348,16 @@ class LocalFiles(Case):
         for ignore, kept in (([], "a.env a.py d/b.env d/b.py"), (["*.env"], "a.py d/b.env d/b.py"), (["**/*.env"], "a.py d/b.py"), (["**.env"], "a.py d/b.py"),
                              (["d", "!d/b.py"], "a.env a.py d/b.py"), (~skep.FilePatternMatcher("**/*.py"), "a.py d/b.py")):
             self.assertEqual(list(local_files.walk(str(self.folder), ignore)), kept.split(), ignore)
+
+    def test_a_large_file_is_a_link_unless_it_is_a_database_that_fits(self):
+        size = 9 << 20
+        self.write({"shipped/small": "x", "shipped/weights": "x" * size, "shipped/index": "SQLite format 3\0".ljust(size),
+                    "shipped/table": "checksumDUCK".ljust(size)})
+        for free, links in ((2 * size, ["weights"]), (2 * size - 1, ["index", "table", "weights"])):
+            with mock.patch.object(os, "statvfs", return_value=mock.Mock(f_bavail=free, f_frsize=1)):
+                instance._place_files(str(self.folder / "shipped"), "placed", set())
+            self.assertEqual(sorted(path.name for path in (self.folder / "placed").iterdir() if path.is_symlink()), links)
+            self.assertEqual(os.path.getsize("placed/index"), size)
 
     def test_each_dockerfile_gets_what_it_copies_from_its_own_context(self):
         self.write({"Dockerfile": "FROM alpine\nRUN apk \\\n  add curl git\nCOPY src /src\n", "Dockerfile.dockerignore": "**/*.key",

@@ -11,6 +11,19 @@ from .place import INSTANCE, set_modal_variables
 
 _HOME = "/root"
 _COPY_BYTES_MAX = 8 << 20  # A larger file gets a link, so that it takes no memory.
+_PIECE_BYTES = 1 << 20
+
+
+def _needs_copy(source: str, size: int, folder: str) -> bool:
+    """A link leads to a read-only layer, and programs open a database for writing even to read it. Half of the space stays for the program."""
+    if size < _COPY_BYTES_MAX:
+        return True
+    with open(source, "rb") as file:
+        head = file.read(16)
+    if head != b"SQLite format 3\0" and head[8:12] != b"DUCK":
+        return False
+    space = os.statvfs(folder)
+    return size <= space.f_bavail * space.f_frsize // 2
 
 
 def _place_files(source: str, target: str, is_mounted: set[str]) -> None:
@@ -24,11 +37,12 @@ def _place_files(source: str, target: str, is_mounted: set[str]) -> None:
             continue
         if os.path.lexists(path):
             os.unlink(path)
-        if (status := entry.stat()).st_size >= _COPY_BYTES_MAX:
+        if not _needs_copy(entry.path, (status := entry.stat()).st_size, target):
             os.symlink(entry.path, path)
             continue
         with open(entry.path, "rb") as reader, open(os.open(path, os.O_WRONLY | os.O_CREAT, status.st_mode & 0o777 | 0o200), "wb") as writer:
-            writer.write(reader.read())
+            while piece := reader.read(_PIECE_BYTES):
+                writer.write(piece)
 
 
 def _link_volume(path: str, mount: str) -> None:
