@@ -4,6 +4,8 @@
 #include "common/manifest/root.h"
 #include "proto/volume_command.h"
 
+#include <string.h>
+
 bool instance_root_is_offered(const struct instance_table *t)
 {
     const char *why = t->config.no_writable_root;
@@ -27,13 +29,22 @@ struct status instance_root_choose(struct instance *i, const struct function_spe
                              why != NULL ? why : "it has no ID ranges");
 }
 
+/* The functions of `skep volume` and of the Python class Volume run as user 0, so that they can
+ * read and delete the files of every user. Any deployer gets the same with a writable root. */
+static bool is_volume_tool(const struct function_spec *f)
+{
+    static const char of_library[] = "skep-files-";
+    const char *slash = strchr(f->name, '/');
+    const char *name = slash != NULL ? slash + 1 : f->name;
+    const bool is_of_library = strncmp(name, of_library, sizeof of_library - 1) == 0;
+    return f->volumes_count > 0 && (is_of_library || volume_command_is_temporary(f->name));
+}
+
 void instance_root_place(const struct instance *i, const struct function_spec *f,
                          struct instance_place *place)
 {
     const struct instance_table *t = i->table;
-    /* `skep volume` runs as user 0, so that it can read and delete the files of every user. */
-    const bool is_tool = volume_command_is_temporary(f->name) && f->volumes_count > 0;
-    if (i->writable_root || (is_tool && instance_root_is_offered(t))) {
+    if (i->writable_root || (is_volume_tool(f) && instance_root_is_offered(t))) {
         place->id_ranges_first = t->config.id_ranges_first;
         place->id_ranges_count = t->config.id_ranges_count;
     }
