@@ -5,6 +5,7 @@ import io
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import urllib.request
@@ -44,6 +45,27 @@ if __name__ == "__main__":
         assert "inside a function" in work.remote(given)
         assert given["answer"] == (b"value", ["a"], "text"), given["answer"]
 """
+TYPO_PROGRAM = f"""
+import contextlib, io
+import skep
+app = skep.App("typo")
+new, filled = skep.Volume.from_name("new", create_if_missing=True), skep.Volume.from_name("filled")
+
+@app.function(volumes={{"/a": skep.Volume.from_name("mounted-typo").read_only(), "/b": new, "/c": filled}})
+def work(): pass
+
+if __name__ == "__main__":
+    {NODE_ROOT}
+    with filled.batch_upload() as batch:
+        batch.put_file(io.BytesIO(), "a")
+    skep.Volume.from_name("listed-typo").listdir("/")
+    for volume in (skep.Volume.from_name("read-typo"), filled):
+        with contextlib.suppress(FileNotFoundError):
+            list(volume.read_file("none"))
+    with skep.enable_output(), app.run():
+        work.remote()
+"""
+OTHER_USER = 2147352576 + 501  # how a volume stores the user 501 of a writable root
 
 
 def ending(box):
@@ -83,6 +105,24 @@ class Store(ClusterCase):
             self.assertRaisesRegex(skep.Invalid, "not a path in the volume", volume.listdir, "d/../../etc")
             self.assertRaisesRegex(skep.Invalid, "read-only", volume.read_only().remove_file, "d/large")
         self.assertEqual(list(pathlib.Path(self.cluster.data).glob(f"shared-volumes/*/{volume.name}")), [])
+
+    def test_a_client_reads_and_deletes_the_files_of_other_users(self):
+        volume = skep.Volume.from_name("unpacked", create_if_missing=True).hydrate()
+        [top] = pathlib.Path(self.cluster.data).glob("shared-volumes/default.*/unpacked")
+        (top / "private").mkdir(0o750)
+        (top / "private/file").write_text("text")
+        for path in (top / "private", top / "private/file"):
+            os.chown(path, OTHER_USER, OTHER_USER)
+        self.assertEqual([entry.path for entry in volume.listdir("private")], ["private/file"])
+        volume.remove_file("private", recursive=True)
+        self.assertEqual(volume.listdir("/"), [])
+
+    def test_a_volume_that_should_exist_and_is_empty_draws_a_warning(self):
+        program = pathlib.Path(self.cluster.folder, "typo/typo.py")
+        program.parent.mkdir()
+        program.write_text(TYPO_PROGRAM)
+        done = subprocess.run([sys.executable, "-B", program], check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.assertEqual(sorted(set(re.findall(r"the volume (\S+) is empty", done.stdout))), ["listed-typo", "mounted-typo", "read-typo"], done.stdout)
 
     def test_an_invoker_cannot_use_the_tools_for_volumes_and_dicts(self):
         def tools(prefix):

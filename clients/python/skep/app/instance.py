@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import os
 import sys
 from typing import Any
 
-from .place import INSTANCE, set_modal_variables
+from .place import EMPTY_VOLUME, INSTANCE, set_modal_variables
 
 _HOME = "/root"
 _COPY_BYTES_MAX = 8 << 20  # A larger file gets a link, so that it takes no memory.
@@ -53,6 +54,14 @@ def _link_volume(path: str, mount: str) -> None:
     os.symlink(mount, path)
 
 
+def _warn_of_empty_volumes() -> None:
+    """The first use creates a volume, also if its name is misspelled."""
+    for path in INSTANCE.get("should_exist", ()):
+        with contextlib.suppress(OSError), os.scandir(path) as entries:
+            if next(entries, None) is None:
+                print("skep:", EMPTY_VOLUME.format(INSTANCE["volumes"][path]), file=sys.stderr)
+
+
 def _enter(code: str) -> None:
     files, workdir = os.path.join(code, INSTANCE["files"]), INSTANCE.get("workdir", _HOME)
     home = _HOME
@@ -66,6 +75,7 @@ def _enter(code: str) -> None:
         _place_files(files, "/tmp", set())
     for path, mount in INSTANCE.get("links", {}).items():
         _link_volume(path, mount)
+    _warn_of_empty_volumes()
     os.makedirs(workdir := os.path.expandvars(workdir), exist_ok=True)
     os.chdir(workdir)
     sys.path[:] = [*dict.fromkeys((workdir, home)), *(path for path in sys.path if path != code)]

@@ -433,7 +433,7 @@ class Plan:
         wants_urls = bool(declared.reach.names & {"get_web_url", "web_url"})
         if wants_urls:
             self.wants_urls = True
-        secrets = declared.given["secrets"]
+        secrets, mounts = declared.given["secrets"], declared.given["volumes"]
         calls_others = any(self._is_of_other_namespace(name) for name in calls or ())
         return {
             "namespace": self.names.namespace,
@@ -447,6 +447,9 @@ class Plan:
             "urls": wants_urls and self.urls,
             "pickle": unit.pickle,
             "required": [name for secret in secrets for name in secret.required_keys],
+            "should_exist": [
+                place.remote_path(path) for path in mounts if mounts[path]._should_exist
+            ],
             "calls_other_namespaces": unit.pickle and calls_others,
         }
 

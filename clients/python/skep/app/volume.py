@@ -92,7 +92,7 @@ class Volume:
     file that cannot be used raises OSError. `name` is the volume's name for `skep volume`.
 
     Example:
-        models = skep.Volume.from_name("models")
+        models = skep.Volume.from_name("models", create_if_missing=True)
 
         with models.batch_upload() as batch:
             batch.put_directory("weights", "/v1")
@@ -105,6 +105,7 @@ class Volume:
     def __init__(self, name: str, read_only: bool = False) -> None:
         self.name = stored_name("Volume", name)
         self.read_only_mount = bool(read_only)
+        self._should_exist = False  # from_name without create_if_missing
         self._server: Server | None = None  # None chooses it by where the code runs.
 
     def __repr__(self) -> str:
@@ -122,14 +123,17 @@ class Volume:
     ) -> Volume:
         """Returns the volume of that name, without a request to the cluster.
 
-        A volume is created at its first use, whatever `create_if_missing` says. `version` may be 1
-        or 2, and makes no difference. `environment_name` must be the current namespace.
+        A volume is created at its first use. Without `create_if_missing`, an empty volume draws a
+        warning. `version` may be 1 or 2, and makes no difference. `environment_name` must be the
+        current namespace.
         """
         place.refuse_keywords("Volume.from_name", rest)
         check_environment("Volume", environment_name)
         if version not in (None, 1, 2):
             place.refuse(f"version={version!r} in Volume.from_name")
-        return Volume(name)
+        volume = Volume(name)
+        volume._should_exist = not create_if_missing
+        return volume
 
     @staticmethod
     def from_id(volume_id: str) -> Volume:
@@ -148,7 +152,9 @@ class Volume:
         if not place.is_local():
             place.refuse("Volume.ephemeral inside a function", "use a temporary directory")
         name = "ephemeral-" + os.urandom(8).hex()
-        volume = Volume.from_name(name, environment_name=environment_name, version=version)
+        volume = Volume.from_name(
+            name, environment_name=environment_name, create_if_missing=True, version=version
+        )
         place.refuse_keywords("Volume.ephemeral", rest)
 
         async def steps(waits: Waits) -> AsyncGenerator[Volume, None]:
@@ -171,12 +177,19 @@ class Volume:
 
     def read_only(self) -> Volume:
         """Returns the same volume for a mount that cannot be written."""
-        return Volume(self.name, read_only=True)
+        return self.with_mount_options(read_only=True)
 
     def with_mount_options(self, *, read_only: bool | None = None, **rest: object) -> Volume:
         """Returns the same volume with other options for its mount. None keeps an option."""
         place.refuse_keywords("Volume.with_mount_options", rest)
-        return Volume(self.name, self.read_only_mount if read_only is None else read_only)
+        volume = Volume(self.name, self.read_only_mount if read_only is None else read_only)
+        volume._should_exist = self._should_exist
+        return volume
+
+    async def _warn_if_empty(self, waits: Waits) -> None:
+        """Explains why a client has found nothing. An instance checks its mounts when it starts."""
+        if self._should_exist and place.is_local() and not await self._files().names(waits, ""):
+            place.note(place.EMPTY_VOLUME.format(self.name))
 
     def _files(self, writes: bool = False) -> Files:
         if writes and self.read_only_mount:
@@ -212,6 +225,7 @@ class Volume:
         try:
             top_entry = await files.describe(waits, top)
         except FileNotFoundError as error:
+            await self._warn_if_empty(waits)
             raise _missing(error) from None
         if top_entry["type"] != "directory":
             own_entry, _ = await files.ask(waits, Request("describe", top, {"follow": False}))
@@ -224,6 +238,8 @@ class Volume:
             if not recursive:
                 break
             directories = [name for name, entry in level.items() if entry["type"] == "directory"]
+        if not found and not top:
+            await self._warn_if_empty(waits)
         in_order = sorted(found, key=lambda name: name.split("/"))
         return [_file_entry(name, found[name]) for name in in_order]
 
@@ -242,7 +258,11 @@ class Volume:
         first_version = None
         while True:
             request = Request("read", inner, {"offset": offset, "size": PIECE_BYTES})
-            entry, data = await files.ask(waits, request)
+            try:
+                entry, data = await files.ask(waits, request)
+            except FileNotFoundError:
+                await self._warn_if_empty(waits)
+                raise
             version = entry["inode"], entry["version"]
             if offset == 0:
                 first_version = version
