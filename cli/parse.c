@@ -17,8 +17,7 @@ struct words {
     int noun, verb;
 };
 
-/* Whether the word is an option whose value is the next word. */
-static bool wants_next(const char *word)
+bool parse_wants_next(const char *word)
 {
     const struct verb_option *o;
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
@@ -38,7 +37,7 @@ static struct words words_find(int argc, char *const *argv)
     struct words w = {0};
     for (int i = 1; i < argc && w.verb == 0 && strcmp(argv[i], "--") != 0; i++) {
         if (argv[i][0] == '-' && argv[i][1] != '\0') {
-            i += wants_next(argv[i]);
+            i += parse_wants_next(argv[i]);
         } else {
             *(w.noun == 0 ? &w.noun : &w.verb) = i;
         }

@@ -28,6 +28,8 @@ struct parsed {
 
 /* The place in argv of the command's first word, which options may precede; 0: there is none. */
 int parse_noun_find(int argc, char *const *argv);
+/* Whether the word, a dash and more, is an option whose value is the next word. */
+bool parse_wants_next(const char *word);
 /* Prints help and usage errors, and returns their exit code. Reorders argv, which must outlive *p.
  * Call parse_close whatever the result. */
 int parse_open(struct parsed *p, int argc, char **argv);

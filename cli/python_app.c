@@ -15,6 +15,8 @@
 #include <unistd.h>
 
 #define CONTEXT_OPTION "--context"
+#define AS_MODAL "as-modal"
+#define PACKAGE_FROM_BIN "../lib/skep/python/skep"
 
 static bool is_command(const char *word)
 {
@@ -51,10 +53,25 @@ static bool names_manifest(int argc, char *const *argv, int command)
     return false;
 }
 
-/* The position of the file or module; 0: there is none. *command is that of the command. */
+/* The position of the program that as-modal runs; 0: there is none. */
+static int program_find(int argc, char *const *argv, int command)
+{
+    int at = command + 1;
+    while (at < argc && argv[at][0] == '-' && strcmp(argv[at], "--") != 0) {
+        at += argv[at][1] != '\0' && parse_wants_next(argv[at]) ? 2 : 1;
+    }
+    at += at < argc && strcmp(argv[at], "--") == 0;
+    return at < argc ? at : 0;
+}
+
+/* The position of the file, module or program; 0: there is none. *command is that of the command.
+ */
 static int target_find(int argc, char *const *argv, int *command)
 {
     *command = parse_noun_find(argc, argv);
+    if (*command != 0 && strcmp(argv[*command], AS_MODAL) == 0) {
+        return program_find(argc, argv, *command);
+    }
     if (*command == 0 || !is_command(argv[*command])) {
         return 0;
     }
@@ -107,8 +124,9 @@ int python_app_exec(int argc, char **argv)
 {
     int command = 0, count = 2;
     const int target = target_find(argc, argv, &command);
-    /* The words after the file of `run` belong to the program. */
-    const int end = strcmp(argv[command], "run") == 0 ? target : argc;
+    const bool has_own_words =
+        strcmp(argv[command], "run") == 0 || strcmp(argv[command], AS_MODAL) == 0;
+    const int end = has_own_words ? target : argc; /* Later words belong to the program. */
     char launcher[CONFIG_PATH_BYTES_MAX + 1], program[CONFIG_PATH_BYTES_MAX + 1];
     const char **words = (const char **)mem_must(mem_zalloc((size_t)argc + 2, sizeof *words));
     struct cli cli = {.options = {.context = NULL}};
@@ -128,8 +146,7 @@ int python_app_exec(int argc, char **argv)
     }
     if (status_is_ok(s)) {
         (void)snprintf(program, sizeof program, "%s/skep", d.bin);
-        (void)snprintf(launcher, sizeof launcher, "%s/../lib/skep/python/skep/_cli/launch.py",
-                       d.bin);
+        (void)snprintf(launcher, sizeof launcher, "%s/" PACKAGE_FROM_BIN "/_cli/launch.py", d.bin);
         (void)setenv("SKEP_PROGRAM", program, 1);
         (void)signal(SIGPIPE, SIG_DFL);
         words[0] = "python3";
@@ -140,6 +157,19 @@ int python_app_exec(int argc, char **argv)
     }
     mem_free((void *)words);
     return cli_fail(s, msg.text);
+}
+
+int verb_as_modal(struct cli *cli)
+{
+    (void)cli;
+    struct dev d = {.count = 0};
+    struct errmsg msg = {.text = ""};
+    const struct status s = dev_find_programs(&d, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    (void)printf("%s/" PACKAGE_FROM_BIN "/_as_modal\n", d.bin);
+    return 0;
 }
 
 int verb_serve(struct cli *cli)

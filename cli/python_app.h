@@ -1,5 +1,6 @@
-/* skep run, serve and deploy of a Python file. The file imports the user's packages, so the python3
- * on PATH runs it, with this installation's copy of the Python package (clients/python/skep/_cli).
+/* skep run, serve and deploy of a Python file, and skep as-modal. The file imports the user's
+ * packages, so the python3 on PATH runs it, with this installation's copy of the Python package
+ * (clients/python/skep/_cli).
  *
  * Thread: one. */
 #ifndef CLI_PYTHON_APP_H

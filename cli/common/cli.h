@@ -348,6 +348,7 @@ int verb_retention_status(struct cli *cli);
 int verb_retention_verify(struct cli *cli);
 int verb_run_folder(struct cli *cli);
 int verb_serve(struct cli *cli);
+int verb_as_modal(struct cli *cli);
 int verb_secret_set(struct cli *cli);
 int verb_setting_get(struct cli *cli);
 int verb_setting_list(struct cli *cli);

@@ -175,7 +175,12 @@ if TYPE_CHECKING:
     )
     from .app.options import Cron as Cron, Period as Period, Retries as Retries
     from .app.output import enable_output as enable_output
-    from .app.place import is_local as is_local, scheduled_time as scheduled_time
+    from .app.place import (
+        current_function_call_id as current_function_call_id,
+        current_input_id as current_input_id,
+        is_local as is_local,
+        scheduled_time as scheduled_time,
+    )
     from .app.secret import Secret as Secret
     from .app.volume import Volume as Volume
 else:

@@ -7,7 +7,7 @@ import skep
 from ._caller import sandbox_errors as _sandbox_errors
 
 Error = skep.Error
-InvalidError = ConflictError = SerializationError = DeserializationError = RequestSizeError = ImageBuildError = skep.Invalid
+InvalidError = ConflictError = SerializationError = DeserializationError = RequestSizeError = skep.Invalid
 TimeoutError = FunctionTimeoutError = ExecTimeoutError = skep.Timeout
 OutputExpiredError = skep.Gone
 AuthError = PermissionDeniedError = skep.Denied
@@ -20,6 +20,7 @@ SandboxTimeoutError = _sandbox_errors.SandboxTimeoutError
 SandboxTerminatedError = _sandbox_errors.SandboxTerminatedError
 SandboxFilesystemError = OSError
 SandboxFilesystemNotFoundError = FileNotFoundError
+SandboxFilesystemDirectoryNotEmptyError = _sandbox_errors.SandboxFilesystemDirectoryNotEmptyError
 SandboxFilesystemIsADirectoryError = IsADirectoryError
 SandboxFilesystemNotADirectoryError = NotADirectoryError
 SandboxFilesystemPermissionError = PermissionError
@@ -37,3 +38,9 @@ class AlreadyExistsError(skep.Invalid):
     """An object of that name exists already."""
 
     code = "EXISTS"
+
+
+class ImageBuildError(skep.Invalid, skep.Failed):
+    """A deploy has failed, usually in the build of an image."""
+
+    image_id = ""  # A failed build leaves no image.

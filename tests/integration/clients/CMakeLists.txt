@@ -2,7 +2,7 @@
 if(SKEP_SANITIZE)
   return()
 endif()
-foreach(theme python app compat node installed editor manual_types)
+foreach(theme python app alias compat node installed editor manual_types)
   add_test(NAME clients_${theme}
     COMMAND ${Python3_EXECUTABLE} -B -X dev -m unittest -v ${theme}_test
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})

@@ -58,6 +58,22 @@ class Apps(AppCase):
             self.assertIn(line, out)
         self.assertEqual(self.names("function", "calls-") + self.names("secret", "calls-"), [])
 
+    def test_the_alias_wins_over_another_modal_but_only_on_request(self):
+        (self.folder / "installed").mkdir()
+        (self.folder / "installed/modal.py").write_text("raise SystemExit('another modal')")
+        installed = f"{self.folder}/installed:{LIBRARY}"
+        self.assertEqual(self.python("-m", "skep", "run", "for_modal.py", PYTHONPATH=installed).stderr.splitlines()[-1], "another modal")
+        self.assertIn("PASS\n", self.python("-m", "skep", "run", "--as-modal", "for_modal.py", PYTHONPATH=installed).stdout)
+        self.assertIn("PASS\n", self.skep("as-modal", sys.executable, "for_modal.py", "--in", "unread").stdout)
+        self.assertRegex(self.skep("run", "for_modal.py", check=False).stderr, "with --as-modal")
+
+    def test_the_directory_of_the_alias_serves_a_deploy(self):
+        done = self.python("-m", "modal", "deploy", "for_modal.py", PYTHONPATH=self.skep("as-modal").stdout.strip())
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.addCleanup(self.skep, "function", "delete", "for-modal-look", "--yes")
+        call = "import modal; print(*modal.Function.from_name('for_modal', 'look', client=modal.Client.from_env()).remote())"
+        self.assertEqual(self.python("-m", "skep", "as-modal", sys.executable, "-c", call).stdout, "skep skep skep\n")
+
     def test_an_interrupt_ends_the_run(self):
         process = self.started("run", "calls.py::wait")
         self.assertIn("waiting\n", process.stdout)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Mapping
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from .errors import Invalid
 
@@ -42,9 +42,15 @@ def refuse(what: str, advice: str = "", at: str = "") -> NoReturn:
     raise Invalid(f"{message}; {advice}" if advice else message)
 
 
+class IgnoredClient:
+    """The base of `modal.Client`. Unlike a skep.Client, it names no cluster."""
+
+
 def refuse_keywords(what: str, rest: Mapping[str, object]) -> None:
     """Refuses the first keyword whose value is not None, False or empty."""
     for key, value in rest.items():
+        if key == "client" and isinstance(value, IgnoredClient):
+            continue
         asks_for_nothing = value is None or value is False or value in ("", (), [], {})
         if not asks_for_nothing:
             refuse(f"{key}= in {what}", _ADVICE.get(key, ""))
@@ -67,3 +73,26 @@ class Refused:
         if name.startswith("_"):
             raise AttributeError(name)
         return self
+
+
+class RefusedClass(type):
+    """The type of a class or function that Skep lacks.
+
+    Imports, annotations, isinstance and subclasses work. A call refuses, also of an attribute.
+    """
+
+    _what: str
+    _advice: str
+
+    def __call__(cls, *_: object, **__: object) -> NoReturn:
+        refuse(cls._what, cls._advice)
+
+    def __getattr__(cls, name: str) -> RefusedClass:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        member = RefusedClass(name, (), {"_what": cls._what, "_advice": cls._advice})
+        setattr(cls, name, member)
+        return member
+
+    def __getitem__(cls, _: object) -> Any:
+        return cls

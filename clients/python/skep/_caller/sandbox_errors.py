@@ -1,4 +1,4 @@
-"""The errors of `Sandbox.wait`. Their public names are in skep.exception."""
+"""The errors of `Sandbox.wait` and of its files. Their public names are in skep.exception."""
 
 from __future__ import annotations
 
@@ -7,6 +7,12 @@ from .errors import Gone, Timeout
 
 class SandboxTimeoutError(Timeout):
     """The sandbox has ended by its timeout."""
+
+    __module__ = "skep.exception"
+
+
+class SandboxFilesystemDirectoryNotEmptyError(OSError):
+    """The directory has entries, and so is removed only with `recursive=True`."""
 
     __module__ = "skep.exception"
 

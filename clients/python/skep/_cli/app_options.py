@@ -71,6 +71,11 @@ def parser(command: str) -> argparse.ArgumentParser:
         action="store_true",
         help="Let anybody use the URLs that do not state requires_proxy_auth=",
     )
+    add(
+        "--as-modal",
+        action="store_true",
+        help="Make `import modal` give Skep, here and in the instances",
+    )
     add("--context", help=argparse.SUPPRESS)
     for option in _DEPLOY_OPTIONS:
         applies = command == "deploy" or option.name in _OF_ALL_COMMANDS

@@ -25,7 +25,7 @@ from . import app_options, entry_options, serve
 _PR_SET_PDEATHSIG = 1
 
 
-def _connect() -> None:
+def connect() -> None:
     """The program skep has named a context. Without a URL, a skep-web on loopback uses its certificate, and ends with this process."""
     context = os.environ.pop("SKEP_APP_CONTEXT", "")
     if context and "SKEP_URL" not in os.environ:
@@ -59,6 +59,10 @@ def _import(target: str, is_module: bool) -> ModuleType:
     return module
 
 
+def _alias_advice(imports_modal: bool) -> str:
+    return "; with --as-modal, `import modal` gives Skep" if imports_modal and not place.has_alias() else ""
+
+
 def _app_of(module: ModuleType, name: str) -> application.App:
     apps = {key: value for key, value in vars(module).items() if isinstance(value, application.App)}
     if (tag := name.partition(".")[0]) in apps:
@@ -67,7 +71,9 @@ def _app_of(module: ModuleType, name: str) -> application.App:
     found = {app for app in found if tag in app._units or tag in app.registered_entrypoints} or found
     if len(found) == 1 or "app" in apps:
         return found.pop() if len(found) == 1 else apps["app"]._top()
-    raise skep.Invalid(f"{module.__file__} has " + (f"several applications; choose one with ::NAME: {', '.join(apps)}" if found else "no skep.App"))
+    if not found:
+        raise skep.Invalid(f"{module.__file__} has no skep.App" + _alias_advice("modal" in sys.modules))
+    raise skep.Invalid(f"{module.__file__} has several applications; choose one with ::NAME: {', '.join(apps)}")
 
 
 def _runnable(app: application.App, target: str, name: str) -> Any:
@@ -117,7 +123,9 @@ def _act(words: list[str], at: int) -> None:
     args = parser.parse_args(words[1:at] + (after if command != "run" else []))
     app_options.choices(args)  # The import may already use the namespace.
     if not getattr(args, "reload_to", None):
-        _connect()
+        connect()
+    if args.as_modal or "--as-modal" in after:
+        place.enable_alias()
     sys.argv = [target, *after]
     output.enable_output()
     if command == "deploy":
@@ -154,5 +162,7 @@ def run(words: list[str], at: int) -> int:
         own = [frame for frame in whole.stack if not frame.filename.startswith((place.LIBRARY + os.sep, "<frozen importlib"))]
         whole.stack[:] = own if own or isinstance(error, SyntaxError) else whole.stack
         sys.stderr.write(printable("".join(whole.format()), sys.stderr))
+        if isinstance(error, ModuleNotFoundError) and (advice := _alias_advice(error.name == "modal")):
+            print(f"skep: the program is written for Modal{advice}", file=sys.stderr)
         return 1
     return 0

@@ -42,6 +42,8 @@ COMMANDS = (
         Option("port", arg="N", help="Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port"),
         Option("idle", arg="TIME", help="Stop the cluster after this idle time (default 10m)"),)),
     Command("serve", args="FILE.py", summary="Serve a Python application, and reload its edits", example="app.py", details="Its functions get temporary names in your current cluster, and end with this command. skep serve --help FILE.py lists the options.", section="Everyday commands", has_code=True, options=(COMMON["context"],)),
+    Command("as-modal", args="[COMMAND...]", summary="Run a program whose import modal gives Skep", example="python3 evaluate.py", details="Without COMMAND, prints the directory that does the same in PYTHONPATH. For run, serve and deploy of a Python file, pass --as-modal instead.", section="Everyday commands", has_code=True, options=(
+        Option("in", arg="NAMESPACE", help="Namespace of the program's functions and sandboxes", other_name="namespace"), COMMON["context"],)),
     Command("deploy", args="DIR|FILE.py", summary="Deploy the functions of a directory or a Python file", example="./greet --in shop", details="Prints the function's index and URL, starts an instance if there is capacity, and waits until the revision serves calls, or fails to start (exit code 1). A canary release is followed to 100%, a held step, or its rollback (exit code 1). A Python file takes these options, and more: see skep deploy --help FILE.py.", section="Everyday commands", has_code=True, options=(
         Option("in", arg="NAMESPACE", help="Namespace to use if the manifest names none", other_name="namespace"),
         Option("function", arg="NAME", help="Deploy only this function of the manifest"),

@@ -39,6 +39,12 @@ def _volume(args: Arguments) -> int:
     return volume.BY_VERB[args.command.verb](args)
 
 
+def _as_modal(args: Arguments) -> int:
+    from . import as_modal
+
+    return as_modal.run(args)
+
+
 def _needs_python_file(args: Arguments) -> int:
     """main.py has taken the command lines that name a Python file."""
     raise skep.Invalid(f"{args.name} is not a Python file; to deploy a directory, use skep deploy")
@@ -46,6 +52,7 @@ def _needs_python_file(args: Arguments) -> int:
 
 _FUNCTIONS: dict[str, Callable[[Arguments], int]] = {
     "access grant": actions.grant_role,
+    "as-modal": _as_modal,
     "call": call.run,
     "cancel": invocations.act,
     "dead list": invocations.list_all,

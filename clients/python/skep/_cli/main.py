@@ -19,14 +19,14 @@ _PIPE_CLOSED = 141
 
 
 def _with_command_first(words: list[str]) -> list[str]:
-    """Moves run, serve or deploy before the options that precede it."""
+    """Moves run, serve, deploy or as-modal before the options that precede it."""
     if not words or not words[0].startswith("-"):
         return words
 
     from . import parse
 
     places = parse.name_places(words)
-    if not places or words[places[0]] not in _APPLICATION_COMMANDS:
+    if not places or words[places[0]] not in (*_APPLICATION_COMMANDS, "as-modal"):
         return words
     at = places[0]
     return [words[at], *words[:at], *words[at + 1 :]]
@@ -84,8 +84,11 @@ def _run(words: list[str]) -> int:
 
         return apps.run(words, at)
 
-    from . import parse
+    from . import as_modal, parse
 
+    if words[:1] == ["as-modal"]:
+        own, program = as_modal.split(words)
+        return as_modal.run(parse.parse(own), program)
     args = parse.parse(words)
     if args.has("watch"):
         return _watch(args)

@@ -67,17 +67,22 @@ def _suggestion(word: str, known: Iterable[str]) -> str | None:
 # ---- The command's name ----
 
 
+def takes_value(word: str) -> bool:
+    """Whether the word is an option of any command whose value is the next word."""
+    all_options = (option for command in commands.ALL.values() for option in command.options)
+    option = _find_option(all_options, word)
+    return option is not None and bool(option.arg)
+
+
 def name_places(words: list[str]) -> list[int]:
     """The places of the first two words that are not options or their values."""
-    all_options = [option for command in commands.ALL.values() for option in command.options]
     places: list[int] = []
     is_value = False
     for at, word in enumerate(_before_end_of_options(words)):
         if is_value:
             is_value = False
         elif _is_option(word):
-            option = _find_option(all_options, word)
-            is_value = option is not None and bool(option.arg)
+            is_value = takes_value(word)
         else:
             places.append(at)
         if len(places) == 2:

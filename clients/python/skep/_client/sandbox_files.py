@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from .._caller.aio import Waits, dual
 from .._caller.errors import Invalid
 from .._caller.refusals import Refused, caller
+from .._caller.sandbox_errors import SandboxFilesystemDirectoryNotEmptyError
 
 if TYPE_CHECKING:
     from .sandbox import Sandbox
@@ -152,7 +153,10 @@ class Filesystem:
         done = await self._sandbox._run_tool(waits, words, {"LC_ALL": "C"}, data)
         if done.code != 0:
             text = done.stderr[-500:].decode(errors="replace").strip()
-            raise OSError(_error_number(text), text, path)
+            number = _error_number(text)
+            if number == errno.ENOTEMPTY:  # Python has no class for it.
+                raise SandboxFilesystemDirectoryNotEmptyError(number, text, path)
+            raise OSError(number, text, path)
         return done.stdout
 
     @dual

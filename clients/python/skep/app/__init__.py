@@ -8,6 +8,7 @@
     local_files.py  library_files.py  dockerfile_context.py       choose the files of that directory
     deploy_tool.py  session.py  output.py                         deploy that directory, and keep a run alive
     instance.py  handlers.py  web.py                              run inside an instance
+    alias.py  alias_names.py  alias_client.py  alias_runner.py    are the package `modal`, on request
 
 A deploy adds this library to the revision's code, because an instance imports the program again. So it uses only the public names of the runner.
 Names are loaded at their first use.
@@ -29,7 +30,7 @@ _HOMES = {
     "marks": "asgi_app batched concurrent enter exit fastapi_endpoint method web_endpoint web_server wsgi_app",
     "options": "Cron Period Retries",
     "output": "enable_output",
-    "place": "is_local scheduled_time",
+    "place": "current_function_call_id current_input_id is_local scheduled_time",
     "sandbox": "Sandbox",
     "secret": "Secret",
     "volume": "Volume",
@@ -46,7 +47,10 @@ _REFUSED = {
     "build": "use Image.run_function",
     "gpu": 'name the GPU in a string, as in gpu="A100"',
     "clustered": "an instance cannot span machines",
-    "experimental": "an instance cannot span machines",
+    "experimental": "",
+    "get_cluster_info": "an instance cannot span machines",
+    "OutboundPolicy": "use block_network=, or network.egress in manifest=",
+    "OutboundRoute": "use block_network=, or network.egress in manifest=",
     "Cluster": "an instance cannot span machines",
     "Server": "use web_server",
     "Probe": "poll with exec",
@@ -54,9 +58,19 @@ _REFUSED = {
     "SchedulerPlacement": "use placement labels in manifest=",
     "Environment": "use --in NAMESPACE",
     "interact": "use skep shell",
-    "current_input_id": "pass an ID as an argument",
-    "current_function_call_id": "pass an ID as an argument",
 }
+_unsupported_classes: dict[str, type] = {}
+
+
+def _unsupported(name: str, module: str = "") -> type:
+    """Stands for a name of that module of Modal's client, and refuses when it is used."""
+    if name not in _unsupported_classes:
+        from .._caller.refusals import RefusedClass
+
+        what = name if name in _REFUSED or not module else f"{module}.{name}"
+        advice = _REFUSED.get(name) or _REFUSED.get(module, "")
+        _unsupported_classes[name] = RefusedClass(name, (), {"__module__": "skep", "_what": what, "_advice": advice})
+    return _unsupported_classes[name]
 
 
 def _find(name: str) -> object:
@@ -64,9 +78,7 @@ def _find(name: str) -> object:
         if name in names.split():
             return globals().setdefault(name, getattr(importlib.import_module(f"skep.app.{home}"), name))
     if name in _REFUSED:
-        place = importlib.import_module("skep.app.place")
-        # `from skep import Queue` would replace the message of an AttributeError, and inspection calls hasattr only for other names.
-        place.refuse(name, _REFUSED[name])
+        return _unsupported(name)
     raise AttributeError(f"module 'skep' has no attribute {name!r}")
 
 

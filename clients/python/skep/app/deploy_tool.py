@@ -22,6 +22,7 @@ from typing import IO, Any, NamedTuple
 
 import skep
 
+from .. import exception
 from . import cluster, output, place
 
 PROGRAM_VARIABLE = "SKEP_PROGRAM"
@@ -37,7 +38,7 @@ _MANIFEST_PLACE = re.compile(r"\S*skep\.yaml:(?P<line>\d+)(?P<step>: (?:RUN|COPY
 _STAGED_FOLDER = re.compile(r"(?<![\w/])_skep_files/[^/\s]+(?=/)")
 
 
-class DeployFailed(skep.Invalid):
+class DeployFailed(exception.ImageBuildError):
     def __init__(self, exit_code: int) -> None:
         super().__init__("the deploy has failed")
         self.exit_code = exit_code

@@ -8,7 +8,7 @@ import os
 import sys
 from typing import Any
 
-from .place import EMPTY_VOLUME, INSTANCE, set_modal_variables
+from .place import ALIAS, EMPTY_VOLUME, INSTANCE, enable_alias, set_modal_variables
 
 _HOME = "/root"
 _COPY_BYTES_MAX = 8 << 20  # A larger file gets a link, so that it takes no memory.
@@ -126,6 +126,8 @@ def _run_step(folder: str) -> None:
 
 def start(code: str) -> dict[str, Any]:
     """Returns the handler and the hooks of _skep_start.py. A web_server does not return."""
+    if os.path.isdir(ALIAS):  # A deploy adds it only on request.
+        enable_alias()
     if "step" in INSTANCE:
         _run_step(code)
         return {}

@@ -67,8 +67,14 @@ _COMPILE_S = 300
 
 
 def _sources() -> local_files.Files:
-    """Without the commands and the runner, which comes from the agent."""
-    return local_files.walk(place.LIBRARY, ["_runner", "_cli", "__main__.py", "py.typed"])
+    """Without the commands and the runner, which comes from the agent.
+
+    The alias comes along if this process has it, and its directory then turns it on in an instance.
+    """
+    left_out = ["_runner", "_cli", "__main__.py", "py.typed"]
+    if not place.has_alias():
+        left_out += [os.path.basename(place.ALIAS), "app/alias*.py"]
+    return local_files.walk(place.LIBRARY, left_out)
 
 
 def _interpreter(version: str) -> str | None:

@@ -168,7 +168,8 @@ class Plan:
         reach = Reach(raw, self._modules)
         module = local_files.import_name(raw.__module__)
         call = values.dumps([raw.__qualname__, step.options["args"], step.options["kwargs"]])
-        name = digest(module, call.hex(), reach.sources(), reach.constants, skep.__version__)
+        library = skep.__version__ + (" as modal" if place.has_alias() else "")
+        name = digest(module, call.hex(), reach.sources(), reach.constants, library)
         frozen = deploy_tool.cache() / "steps" / name
         if not frozen.exists():
             partial = frozen.with_name(f"{name}.{os.getpid()}")

@@ -8,6 +8,7 @@ import json
 import os
 import posixpath
 import re
+import sys
 from typing import TYPE_CHECKING, Any
 
 from .._caller import refusals
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 VARIABLE = "_SKEP_APP"  # In an instance or a build step: the JSON that manifest.py has written for it.
 INSTANCE: dict[str, Any] = json.loads(os.environ.get(VARIABLE) or "{}")
 LIBRARY = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ALIAS = os.path.join(LIBRARY, "_as_modal")  # has modal.py
 NAME_CHARS_MAX = 63  # with the namespace
 EMPTY_VOLUME = "the volume {} is empty; check its name with `skep volume list`, or pass create_if_missing=True if it is new"
 CONTEXT: contextvars.ContextVar[object] = contextvars.ContextVar("skep context", default=None)  # the runner's, of the call that is running
@@ -38,11 +40,40 @@ def scheduled_time() -> datetime | None:
     return getattr(CONTEXT.get(), "scheduled_time", None)  # The context of an older runner lacks it.
 
 
+def current_function_call_id() -> str | None:
+    """Inside a call: its invocation's ID, which is the same in all attempts. Otherwise None."""
+    return getattr(CONTEXT.get(), "invocation_id", None)
+
+
+def current_input_id() -> str | None:
+    """The same as `current_function_call_id`, since each input of a map is an invocation."""
+    return current_function_call_id()
+
+
 def set_modal_variables() -> None:
     """Sets the variables by which programs for Modal recognize an instance. A restore changes the ID."""
     os.environ.setdefault("MODAL_IS_REMOTE", "1")
     os.environ.setdefault("MODAL_ENVIRONMENT", INSTANCE["namespace"])
     os.environ["MODAL_TASK_ID"] = os.environ.get("SKEP_INSTANCE", "")
+
+
+def set_modal_tokens() -> None:
+    """Libraries refuse to start without these variables. Skep never reads them."""
+    for name in ("MODAL_TOKEN_ID", "MODAL_TOKEN_SECRET"):
+        os.environ[name] = os.environ.get(name) or "not-used-by-skep"
+
+
+def has_alias() -> bool:
+    """Whether `import modal` gives Skep. The directory may be that of another copy of this package."""
+    return any(os.path.basename(os.path.normpath(path)) == os.path.basename(ALIAS) for path in sys.path)
+
+
+def enable_alias() -> None:
+    """Makes `import modal` give Skep, also in the processes that this process starts."""
+    sys.path.insert(0, ALIAS)
+    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, (ALIAS, os.environ.get("PYTHONPATH"))))
+    if is_local():
+        set_modal_tokens()
 
 
 def pickle_allowed() -> bool:
