@@ -326,7 +326,7 @@
 {"sandbox", "list", "[NAME]", LISTS | QUALIFIED, "List open sandboxes and shells", "tools",
  .details = "NAME selects a function.",
  LIST("sandboxes", "no sandboxes", "invocation", "function", "owner=tenant", "state", "node",
-      "created=created_ms", "left=left_ms", "?saved", "?subdirectory", "?notice")},
+      "created=created_ms", "left=left_ms", "?saved", "?subdirectory", "?ports", "?notice")},
 {"sandbox", "renew", "ID", ASKS | OF_IDS, "Set a new timeout for a sandbox",
  "v-01MAMNY8 --timeout 2h", ACTION("sandbox.renew", "renewed"), .run = verb_sandbox_renew,
  OPTIONS(OPT("timeout", "TIME", "End the sandbox this long from now (default 1h)"))},

@@ -38,6 +38,7 @@ struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_c
                     .version = s->protocol->version,
                     .secure = s->secure && !s->forwarded,
                     .forwarded = s->forwarded,
+                    .forward_note = s->forward_note,
                     .side_port = s->side_port,
                     .length = -1,
                     .body_bytes_max = s->shared->config.limits.body_bytes_max},
@@ -250,11 +251,12 @@ void http_respond(struct http_request *r, const struct http_answer *answer)
     http_body_drop(r);
 }
 
-void http_forward_begin(struct http_request *r)
+void http_forward_begin(struct http_request *r, const char *note)
 {
     static const struct http_header upgrade = {"upgrade", "websocket"};
     struct http_exchange *x = exchange_of(r);
-    CHECK(r->version == 1 && !r->old);
+    CHECK(r->version == 1 && !r->old && strlen(note) < HTTP_FORWARD_NOTE_BYTES);
+    memcpy(x->session->forward_note, note, strlen(note) + 1);
     x->tunnel = x->session->forwarded = true;
     http_respond(r, &(struct http_answer){.status = 101, .headers = &upgrade, .headers_count = 1});
 }

@@ -85,17 +85,18 @@ struct http_request {
     const char *address; /* the client's: "192.0.2.1:51234", "[2001:db8::1]:51234" */
     const struct http_header *headers;
     size_t headers_count;
-    unsigned version;      /* 1 or 2 */
-    uint16_t side_port;    /* of http_server_side_open, if the request came there; otherwise 0 */
-    bool old;              /* HTTP/1.0 */
-    bool secure;           /* it came over TLS */
-    bool forwarded;        /* it came after http_forward_begin */
-    int64_t length;        /* of the body, as announced; -1: not known before its end */
-    struct bytes body;     /* whole, from on_request until the answer or http_body_drop */
-    size_t body_bytes_max; /* on_head may lower it for this request */
-    uint64_t body_holder;  /* on_head may set it: a hash of whom the body's memory counts for */
-    bool strict_transport; /* on_head may set it: the answer tells browsers to use only HTTPS */
-    void *data;            /* the owner's; NULL at first */
+    unsigned version;         /* 1 or 2 */
+    uint16_t side_port;       /* of http_server_side_open, if the request came there; otherwise 0 */
+    bool old;                 /* HTTP/1.0 */
+    bool secure;              /* it came over TLS */
+    bool forwarded;           /* it came after http_forward_begin */
+    const char *forward_note; /* of http_forward_begin; otherwise "" */
+    int64_t length;           /* of the body, as announced; -1: not known before its end */
+    struct bytes body;        /* whole, from on_request until the answer or http_body_drop */
+    size_t body_bytes_max;    /* on_head may lower it for this request */
+    uint64_t body_holder;     /* on_head may set it: a hash of whom the body's memory counts for */
+    bool strict_transport;    /* on_head may set it: the answer tells browsers to use only HTTPS */
+    void *data;               /* the owner's; NULL at first */
     const struct http_handler *handler; /* the owner's; NULL at first */
     const struct http_refusal *refusal; /* only in on_gone: the library refuses the body */
 
@@ -109,8 +110,10 @@ struct http_request {
 const char *http_header_find(const struct http_request *r, const char *name);
 
 /* Answers a WebSocket handshake without a body with 101, and goes on to read HTTP/1.1 from the
- * connection, which proxies now pass unchanged. Those requests are forwarded, and not secure. */
-void http_forward_begin(struct http_request *r);
+ * connection, which proxies now pass unchanged. Those requests are forwarded, and not secure.
+ * Each has the note, which is copied. */
+enum { HTTP_FORWARD_NOTE_BYTES = 64 }; /* with the NUL */
+void http_forward_begin(struct http_request *r, const char *note);
 
 /* Has on_request come, with the whole body? */
 bool http_body_is_whole(const struct http_request *r);

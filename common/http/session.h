@@ -138,6 +138,7 @@ struct http_session {
     void *state;                          /* the protocol's */
     const char *address;
     bool secure, forwarded;
+    char forward_note[HTTP_FORWARD_NOTE_BYTES];
     uint16_t side_port; /* as in struct http_request */
     struct http_exchange *exchanges;
     struct buffer out;    /* for the wire; the connection takes it */

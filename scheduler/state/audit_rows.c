@@ -224,6 +224,7 @@ static void tell_hold(struct audit_record *t, const struct catalog *c,
         }
         with(t, "saved", m->options_count > 0 ? m->options->saved : "");
         with(t, "subdirectory", m->options_count > 0 ? m->options->subdirectory : "");
+        with(t, "ports", m->options_count > 0 ? m->options->ports : "");
     }
 }
 

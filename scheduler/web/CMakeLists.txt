@@ -64,6 +64,7 @@ skep_program(skep-web
     proxy/request_records.c
     proxy/route_follower.c
     proxy/sandbox_visits.c
+    proxy/tunnel_lookup.c
     proxy/signed_certificates.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
   LINK skep_build_stamp scheduler_web_upstream scheduler_web_formats scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common

@@ -190,6 +190,7 @@
     A("cache.delete", FUNCTION_DEPLOY, NAMESPACE, NOTED, CORE(node_volumes_delete))                \
     A("invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_cancel))                    \
     A("sandbox.url", INVOCATION_CHANGE, OWN, NONE, CORE(sandbox_links_create))                     \
+    A("sandbox.tunnels", INVOCATION_CHANGE, OWN, NONE, CORE(sandbox_links_list_tunnels))           \
     A("sandbox.renew", INVOCATION_CHANGE, OWN, COUNTED, CORE(admin_sandbox_renew))                 \
     A("dead.redrive", INVOCATION_CHANGE, REDRIVE, APPLIED, CORE(admin_redrive))                    \
     A("invocation.release", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_release))                  \

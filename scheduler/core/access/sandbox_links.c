@@ -1,11 +1,13 @@
 #include "scheduler/core/access/sandbox_links.h"
 
+#include "common/check.h"
 #include "common/function/web_address.h"
 #include "common/runner/item_kind.h"
 #include "common/runner/visit_port.h"
 #include "common/store/hmac.h"
 #include "common/units.h"
 #include "proto/holds.h"
+#include "proto/sandbox_tunnel.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
@@ -23,28 +25,56 @@
 enum { HTTPS_PORT = 443, URL_BYTES = 512, OBJECT_BYTES = NAME_BYTES_MAX + 1 + ID_STRING_BYTES };
 
 /* False: the hold is too old to have a key. */
-static bool link_sign(const struct core *c, const struct job *j, struct sandbox_link *l)
+static bool text_sign(const struct core *c, const struct job *j, const char *text, uint8_t *out,
+                      size_t size)
 {
     struct arena a = {0};
     struct state_job content;
-    char key[ID_STRING_BYTES], text[SANDBOX_LINK_BYTES];
+    char key[ID_STRING_BYTES];
     jobs_content(&c->catalog.jobs, j, &a, &content);
     const struct id128 secret =
         content.opener_count > 0 ? content.opener->link_key : (struct id128){0};
     arena_close(&a);
     id_format(secret, INVOCATION_PREFIX, key);
-    memset(l->signature, 0, sizeof l->signature);
-    sandbox_link_format(l, text);
     const struct digest mac = hmac_of(key, text);
-    memcpy(l->signature, mac.v, sizeof l->signature);
+    memcpy(out, mac.v, size);
     return !id_is_zero(secret);
 }
 
-static const char *object_of(const struct sandbox_link *l, char out[OBJECT_BYTES])
+static bool link_sign(const struct core *c, const struct job *j, struct sandbox_link *l)
+{
+    char text[SANDBOX_LINK_BYTES];
+    memset(l->signature, 0, sizeof l->signature);
+    sandbox_link_format(l, text);
+    return text_sign(c, j, text, l->signature, sizeof l->signature);
+}
+
+/* A label has no dot, so it is never the text of a link. */
+static bool tunnel_sign(const struct core *c, const struct job *j, struct sandbox_tunnel *t)
+{
+    char text[SANDBOX_TUNNEL_BYTES];
+    memset(t->secret, 0, sizeof t->secret);
+    sandbox_tunnel_format(t, text);
+    return text_sign(c, j, text, t->secret, sizeof t->secret);
+}
+
+static struct sandbox_ports declared_ports(const struct core *c, const struct job *j)
+{
+    struct arena a = {0};
+    struct state_job content;
+    struct sandbox_ports ports = {.count = 0};
+    jobs_content(&c->catalog.jobs, j, &a, &content);
+    const char *text = content.options_count > 0 ? content.options->ports : "";
+    const bool is_valid = status_is_ok(sandbox_ports_parse(text, &ports, NULL));
+    arena_close(&a);
+    return is_valid ? ports : (struct sandbox_ports){.count = 0};
+}
+
+static const char *object_of(const struct job *j, char out[OBJECT_BYTES])
 {
     char id[ID_STRING_BYTES];
-    id_format(l->hold, INVOCATION_PREFIX, id);
-    (void)snprintf(out, OBJECT_BYTES, "%s %s", l->function.text, id);
+    id_format(j->id, INVOCATION_PREFIX, id);
+    (void)snprintf(out, OBJECT_BYTES, "%s %s", j->function->name, id);
     return out;
 }
 
@@ -70,33 +100,86 @@ static bool link_opens(const struct core *c, const struct job *j, const struct s
            m->stream == STREAM_ALL && m->caller_count == 0 && id_is_zero(m->claims);
 }
 
+/* j: the sandbox, or NULL if the visit names none. */
+static void visit_count(struct core *c, const struct peer *p, const struct job *j,
+                        enum status_code code)
+{
+    char object[OBJECT_BYTES];
+    const struct access_scope scope = access_scope_of(j != NULL ? j->function->name : "");
+    audit_count_in(c, j != NULL ? &scope : NULL,
+                   &(struct audit_entry){.who = p->by,
+                                         .action = "sandbox.visit",
+                                         .object = j != NULL ? object_of(j, object) : "",
+                                         .code = code});
+}
+
+static void visit_refuse(struct core *c, const struct peer *p, const struct job *j,
+                         const struct message *m)
+{
+    visit_count(c, p, j, STATUS_DENIED);
+    c->stats.access_denied[PERMISSION_FUNCTION_CALL]++;
+    gate_refuse(c, p->handle, m, STATUS_DENIED, SANDBOX_LINK_REFUSAL);
+}
+
+static const struct job *sandbox_find(const struct core *c, struct id128 hold)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, hold);
+    return j != NULL && j->function->hold == HOLD_EXEC ? j : NULL;
+}
+
+static bool tunnel_opens(const struct core *c, const struct job *j, const struct sandbox_tunnel *t)
+{
+    struct sandbox_tunnel expected = *t;
+    const struct sandbox_ports ports = declared_ports(c, j);
+    return tunnel_sign(c, j, &expected) &&
+           hmac_equal(expected.secret, t->secret, sizeof t->secret) &&
+           sandbox_ports_has(&ports, t->port) && j->state == INVOCATION_QUEUED;
+}
+
+/* Answers with a link that lasts as long as the sandbox. The visit with that link is counted. */
+static void tunnel_exchange(struct core *c, const struct peer *p, const struct sandbox_tunnel *t,
+                            const struct message *m)
+{
+    const struct job *j = sandbox_find(c, t->hold);
+    if (j == NULL || !tunnel_opens(c, j, t)) {
+        visit_refuse(c, p, j, m);
+        return;
+    }
+    struct sandbox_link l = {.port = t->port, .hold = t->hold, .until_ms = UINT64_MAX};
+    char link[SANDBOX_LINK_BYTES];
+    (void)snprintf(l.function.text, sizeof l.function.text, "%s", j->function->name);
+    CHECK(link_sign(c, j, &l));
+    sandbox_link_format(&l, link);
+    const struct message reply = {
+        .type = MESSAGE_CALL_REPLY,
+        .request = m->request,
+        .call_reply = {.message = "", .leader = "", .output = bytes_of(link, strlen(link))}};
+    c->env.send(c->env.data, p->handle, &reply);
+}
+
 bool sandbox_links_admit(struct core *c, const struct peer *p, const struct message *m)
 {
     if (!c->leader) {
         send_not_leader(c, p->handle, m);
         return false;
     }
-    struct sandbox_link l = {0};
-    char object[OBJECT_BYTES];
-    const struct job *j =
-        sandbox_link_parse(m->call.link, &l) ? jobs_find(&c->catalog.jobs, l.hold) : NULL;
-    const bool known = j != NULL && j->function->hold == HOLD_EXEC &&
-                       strcmp(j->function->name, l.function.text) == 0;
-    const bool opens = known && link_opens(c, j, &l, &m->call);
-    const struct access_scope scope = access_scope_of(l.function.text);
-    audit_count_in(c, known ? &scope : NULL,
-                   &(struct audit_entry){.who = p->by,
-                                         .action = "sandbox.visit",
-                                         .object = known ? object_of(&l, object) : "",
-                                         .code = opens ? STATUS_OK : STATUS_DENIED});
-    if (!opens) {
-        c->stats.access_denied[PERMISSION_FUNCTION_CALL]++;
-        gate_refuse(c, p->handle, m, STATUS_DENIED, SANDBOX_LINK_REFUSAL);
+    struct sandbox_tunnel tunnel;
+    if (sandbox_tunnel_parse(m->call.link, &tunnel)) {
+        tunnel_exchange(c, p, &tunnel, m);
+        return false;
     }
-    return opens;
+    struct sandbox_link l = {0};
+    const struct job *j = sandbox_link_parse(m->call.link, &l) ? sandbox_find(c, l.hold) : NULL;
+    const bool known = j != NULL && strcmp(j->function->name, l.function.text) == 0;
+    if (!known || !link_opens(c, j, &l, &m->call)) {
+        visit_refuse(c, p, known ? j : NULL, m);
+        return false;
+    }
+    visit_count(c, p, j, STATUS_OK);
+    return true;
 }
 
-/* ---- New links ---- */
+/* ---- New links and tunnels ---- */
 
 /* An empty argument leaves *out as it is. */
 static struct status amount_take(const struct admin *a, const char *key, enum unit unit,
@@ -108,15 +191,32 @@ static struct status amount_take(const struct admin *a, const char *key, enum un
                : status_prefix(msg, status_of(STATUS_INVALID), "%s", key);
 }
 
-static struct status link_make(struct core *c, const struct peer *p, const struct admin *a,
+static struct status own_sandbox_find(struct core *c, const struct peer *p, const char *id,
+                                      const struct job **out, struct errmsg *msg)
+{
+    struct id128 hold;
+    TRY(id_parse(id, INVOCATION_PREFIX, &hold, msg));
+    const struct job *j = jobs_find(&c->catalog.jobs, hold);
+    if (j == NULL) { /* The gate gives another namespace's invocation the same answer. */
+        return jobs_unknown(hold, msg);
+    }
+    if (j->function->hold == HOLD_NONE || !invocation_is_own(c, p, j)) {
+        return status_fail(msg, STATUS_NOT_FOUND, "you have no sandbox %s", id);
+    }
+    if (j->state != INVOCATION_QUEUED) {
+        return status_fail(msg, STATUS_NOT_FOUND, "the sandbox has ended");
+    }
+    if (j->function->hold != HOLD_EXEC || invocation_is_own_builder(c, p, j)) {
+        return status_fail(msg, STATUS_INVALID, "a held handler or a builder has no URL");
+    }
+    *out = j;
+    return status_ok();
+}
+
+static struct status link_make(struct core *c, const struct job *j, const struct admin *a,
                                struct sandbox_link *l, struct errmsg *msg)
 {
     uint64_t port = 0, for_ms = SANDBOX_LINK_MS_DEFAULT;
-    TRY(id_parse(a->name, INVOCATION_PREFIX, &l->hold, msg));
-    const struct job *j = jobs_find(&c->catalog.jobs, l->hold);
-    if (j == NULL) { /* The gate gives another namespace's invocation the same answer. */
-        return jobs_unknown(l->hold, msg);
-    }
     TRY(amount_take(a, "port", UNIT_COUNT, &port, msg));
     TRY(amount_take(a, "for", UNIT_DURATION, &for_ms, msg));
     if (port == 0 || port > UINT16_MAX) {
@@ -125,15 +225,7 @@ static struct status link_make(struct core *c, const struct peer *p, const struc
     if (for_ms == 0 || for_ms > SANDBOX_LINK_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "a link lasts from 1ms to 24h");
     }
-    if (j->function->hold == HOLD_NONE || !invocation_is_own(c, p, j)) {
-        return status_fail(msg, STATUS_NOT_FOUND, "you have no sandbox %s", a->name);
-    }
-    if (j->state != INVOCATION_QUEUED) {
-        return status_fail(msg, STATUS_NOT_FOUND, "the sandbox has ended");
-    }
-    if (j->function->hold != HOLD_EXEC || invocation_is_own_builder(c, p, j)) {
-        return status_fail(msg, STATUS_INVALID, "a held handler or a builder has no URL");
-    }
+    l->hold = j->id;
     l->port = (uint16_t)port;
     l->until_ms = core_wall_ms(c, c->gate.now) + for_ms;
     (void)snprintf(l->function.text, sizeof l->function.text, "%s", j->function->name);
@@ -141,6 +233,12 @@ static struct status link_make(struct core *c, const struct peer *p, const struc
                ? status_ok()
                : status_fail(msg, STATUS_UNSUPPORTED,
                              "a URL needs a sandbox that was created at cluster version 20");
+}
+
+static struct status no_gateway(struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_UNAVAILABLE,
+                       "no skep-web is connected to the leader; try again");
 }
 
 /* Leaves `out` empty without a domain, except on a development cluster. Its URL has an address,
@@ -151,9 +249,7 @@ static struct status url_format(const struct core *c, const char *link, char out
     const char *domain = catalog_setting_find(&c->catalog, SANDBOXES_DOMAIN_SETTING, "");
     const struct gateway *g = c->gateways;
     if (g == NULL) {
-        return domain[0] == '\0' ? status_ok()
-                                 : status_fail(msg, STATUS_UNAVAILABLE,
-                                               "no skep-web is connected to the leader; try again");
+        return domain[0] == '\0' ? status_ok() : no_gateway(msg);
     }
     char port[16] = "";
     if (g->said.port != HTTPS_PORT) {
@@ -169,37 +265,103 @@ static struct status url_format(const struct core *c, const char *link, char out
     return status_ok();
 }
 
-void sandbox_links_create(struct core *c, struct core_time now, uint64_t peer,
-                          const struct message *m)
+/* detail: it must have no secret. */
+static void request_record(struct core *c, const struct peer *p, const struct job *j,
+                           const struct message *m, const char *detail)
+{
+    char object[OBJECT_BYTES];
+    const struct access_scope scope = access_scope_of(j->function->name);
+    audit_note_request(c, &scope,
+                       &(struct audit_entry){.who = p->by,
+                                             .action = m->admin.action,
+                                             .object = object_of(j, object),
+                                             .detail = detail},
+                       m);
+}
+
+static void request_answer(struct core *c, const struct peer *p, const struct message *m,
+                           const char *place, const char *secret)
+{
+    const struct message reply = {
+        .type = MESSAGE_REPLY,
+        .request = m->request,
+        .reply = {.message = place, .leader = "", .detail = bytes_of(secret, strlen(secret))}};
+    c->env.send(c->env.data, p->handle, &reply);
+}
+
+static struct status link_answer(struct core *c, const struct peer *p, const struct message *m,
+                                 struct errmsg *msg)
+{
+    const struct job *j = NULL;
+    struct sandbox_link l = {0};
+    char link[SANDBOX_LINK_BYTES], url[URL_BYTES] = "", detail[64];
+    TRY(own_sandbox_find(c, p, m->admin.name, &j, msg));
+    TRY(link_make(c, j, &m->admin, &l, msg));
+    sandbox_link_format(&l, link);
+    TRY(url_format(c, link, url, msg));
+    (void)snprintf(detail, sizeof detail, "port=%u until_ms=%" PRIu64, l.port, l.until_ms);
+    request_record(c, p, j, m, detail);
+    request_answer(c, p, m, url, link);
+    return status_ok();
+}
+
+/* Answers with DOMAIN:PORT, or nothing without a domain, and with the labels between blanks. */
+static struct status tunnels_answer(struct core *c, const struct peer *p, const struct message *m,
+                                    struct errmsg *msg)
+{
+    const struct job *j = NULL;
+    const char *domain = catalog_setting_find(&c->catalog, SANDBOXES_DOMAIN_SETTING, "");
+    char authority[URL_BYTES] = "", labels[SANDBOX_PORTS_MAX * SANDBOX_TUNNEL_BYTES] = "";
+    TRY(own_sandbox_find(c, p, m->admin.name, &j, msg));
+    if (domain[0] != '\0' && c->gateways == NULL) {
+        return no_gateway(msg);
+    }
+    if (domain[0] != '\0') {
+        (void)snprintf(authority, sizeof authority, "%s:%u", domain, c->gateways->said.port);
+    }
+    const struct sandbox_ports ports = declared_ports(c, j);
+    size_t size = 0;
+    for (size_t i = 0; i < ports.count; i++) {
+        struct sandbox_tunnel t = {.port = ports.items[i], .hold = j->id};
+        char label[SANDBOX_TUNNEL_BYTES];
+        if (!tunnel_sign(c, j, &t)) {
+            return status_fail(msg, STATUS_UNSUPPORTED, "the sandbox has no key for tunnels");
+        }
+        sandbox_tunnel_format(&t, label);
+        size += (size_t)snprintf(labels + size, sizeof labels - size, i > 0 ? " %s" : "%s", label);
+    }
+    request_record(c, p, j, m, "");
+    request_answer(c, p, m, authority, labels);
+    return status_ok();
+}
+
+static void request_serve(struct core *c, struct core_time now, uint64_t peer,
+                          const struct message *m,
+                          struct status (*answer)(struct core *, const struct peer *,
+                                                  const struct message *, struct errmsg *))
 {
     const struct peer *p = peer_find(c, peer);
-    struct sandbox_link l = {0};
     struct errmsg msg = {.text = ""};
-    char link[SANDBOX_LINK_BYTES], url[URL_BYTES] = "", object[OBJECT_BYTES], detail[64];
     if (p == NULL) {
         return;
     }
     c->gate.now = now;
-    struct status s = link_make(c, p, &m->admin, &l, &msg);
-    sandbox_link_format(&l, link);
-    s = status_is_ok(s) ? url_format(c, link, url, &msg) : s;
+    const struct status s = answer(c, p, m, &msg);
     if (!status_is_ok(s)) {
         send_reply(c, peer, m->request, s.code, msg.text);
-        return;
     }
-    const struct access_scope scope = access_scope_of(l.function.text);
-    (void)snprintf(detail, sizeof detail, "port=%u until_ms=%" PRIu64, l.port, l.until_ms);
-    audit_note_request(c, &scope,
-                       &(struct audit_entry){.who = p->by,
-                                             .action = m->admin.action,
-                                             .object = object_of(&l, object),
-                                             .detail = detail},
-                       m);
-    const struct message reply = {
-        .type = MESSAGE_REPLY,
-        .request = m->request,
-        .reply = {.message = url, .leader = "", .detail = bytes_of(link, strlen(link))}};
-    c->env.send(c->env.data, peer, &reply);
+}
+
+void sandbox_links_create(struct core *c, struct core_time now, uint64_t peer,
+                          const struct message *m)
+{
+    request_serve(c, now, peer, m, link_answer);
+}
+
+void sandbox_links_list_tunnels(struct core *c, struct core_time now, uint64_t peer,
+                                const struct message *m)
+{
+    request_serve(c, now, peer, m, tunnels_answer);
 }
 
 /* ---- The domain ---- */

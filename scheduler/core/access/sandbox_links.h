@@ -1,5 +1,6 @@
 /* Signs links to the ports of sandboxes (proto/sandbox_link.h), which is the action sandbox.url,
- * and authorizes visits. A visit is a call that shows a link, whoever sends it. */
+ * and the labels of tunnels (proto/sandbox_tunnel.h), which is sandbox.tunnels. Also authorizes
+ * visits. A visit is a call that shows a link, whoever sends it. */
 #ifndef SCHEDULER_CORE_ACCESS_SANDBOX_LINKS_H
 #define SCHEDULER_CORE_ACCESS_SANDBOX_LINKS_H
 

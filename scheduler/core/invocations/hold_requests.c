@@ -4,6 +4,7 @@
 #include "common/units.h"
 #include "proto/builders.h"
 #include "proto/hold_mounts.h"
+#include "proto/sandbox_tunnel.h"
 #include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/image_rights.h"
@@ -165,6 +166,11 @@ struct status hold_requests_fill(struct core *c, const struct peer *p, const str
     if (k.spec->builder != BUILDER_NONE && is_set(o->revision)) {
         return status_fail(msg, STATUS_INVALID, "a builder takes no revision");
     }
+    if (is_set(o->ports) && (m->hold != HOLD_EXEC || k.spec->builder != BUILDER_NONE)) {
+        return status_fail(msg, STATUS_INVALID, "a held handler or a builder has no ports");
+    }
+    struct sandbox_ports ports;
+    TRY(sandbox_ports_parse(o->ports, &ports, msg));
     TRY(is_set(o->revision) ? revision_resolve(&k, m, o) : status_ok());
     bool per_owner = false;
     TRY(subdirectory_check(&k, o->subdirectory, &per_owner));

@@ -25,6 +25,7 @@ static void choices_put(const struct core *c, struct table *t, const struct job 
     put(t, "key", VALUE_TEXT, own ? content.key : "");
     put(t, "saved", VALUE_TEXT, own && j->has_options ? content.options->saved : "");
     put(t, "subdirectory", VALUE_TEXT, own && j->has_options ? content.options->subdirectory : "");
+    put(t, "ports", VALUE_TEXT, j->has_options ? content.options->ports : "");
     put_number(t, "left_ms",
                j->running == NULL
                    ? content.timeout_ms

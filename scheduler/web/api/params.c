@@ -126,6 +126,8 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                      NULL},
     [PARAM_SUBDIRECTORY] = {"subdirectory", PARAM_IS_TEXT, 1, NAME_BYTES_MAX,
                             "Mount only this subdirectory of the function's volumes.", NULL},
+    [PARAM_PORTS] = {"ports", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                     "The ports that get a tunnel, such as 8000,8080.", NULL},
     [PARAM_MONTH] = {"month", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
                      "YYYY-MM in UTC, or all. Default: the current month, or all by month.", NULL},
     [PARAM_BY] = {"by", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,

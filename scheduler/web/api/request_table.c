@@ -44,6 +44,7 @@ static const struct pair arguments[] = {
     {.key = "invocation.cancel", .value = "function all=yes reason exit_code"},
     {.key = "invocation.release", .value = "function all=yes lazy=yes"},
     {.key = "sandbox.url", .value = "port for"},
+    {.key = "sandbox.tunnels", .value = ""},
     {.key = "sandbox.renew", .value = "timeout"},
     {.key = "dead.redrive", .value = "function all=yes"},
     {.key = "dead.purge", .value = "function all=yes"},

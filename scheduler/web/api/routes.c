@@ -49,7 +49,7 @@ const struct route routes[] = {
           "Spawn an invocation that holds a new instance", serve_sandbox,
           .params = PARAM_BIT(HANDLER) | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) |
                     PARAM_BIT(SAVED) | PARAM_BIT(SUBDIRECTORY) | PARAM_BIT(KEY) |
-                    PARAM_BIT(ON_REVISION),
+                    PARAM_BIT(ON_REVISION) | PARAM_BIT(PORTS),
           ONE(SPAWNED), .status = 202, .headers = "Location"),
     ROUTE("GET", ROUTE_ROOT "/sandboxes", "listSandboxes", "List open sandboxes and shells",
           serve_sorted, .what = "sandboxes", .params = PAGED | OF_FUNCTIONS, LIST(SANDBOX)),

@@ -182,11 +182,12 @@ void serve_sandbox(struct exchange *x)
         .spawn.hold = params_number(&x->params, PARAM_HANDLER, 0) != 0 ? HOLD_HANDLER : HOLD_EXEC};
     struct hold_options options = {.saved = params_text(&x->params, PARAM_SAVED),
                                    .subdirectory = params_text(&x->params, PARAM_SUBDIRECTORY),
+                                   .ports = params_text(&x->params, PARAM_PORTS),
                                    .revision = params_text(&x->params, PARAM_ON_REVISION)};
     m.spawn.options = &options;
     m.spawn.options_count = hold_options_are_set(&options);
     const struct status s =
-        leader != 0 && leader < (m.spawn.options_count > 0 ? HOLD_OPTIONS_VERSION : HOLD_VERSION)
+        leader != 0 && leader < hold_spawn_version(&m.spawn)
             ? status_fail(&msg, STATUS_UNSUPPORTED,
                           "the leader is too old for %s: upgrade the schedulers first",
                           leader < HOLD_VERSION ? "sandboxes" : "these options")

@@ -69,7 +69,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "deadline_ms ended_ms expires_ms children_count? ends_in_ms? scheduled_ms?"},
     [SHAPE_SANDBOX] = {.name = "Sandbox", .states = "waiting running ending",
         TEXTS = "invocation function tenant sandbox state instance node key saved subdirectory "
-                "notice?",
+                "ports? notice?",
         NUMBERS = "created_ms memory_bytes left_ms ends_in_ms?",
         BOOLS = "own"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",

@@ -3,6 +3,7 @@
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "proto/sandbox_link.h"
+#include "proto/sandbox_tunnel.h"
 #include "scheduler/web/base/page_login.h"
 #include "scheduler/web/base/problem.h"
 #include "scheduler/web/proxy/function_login.h"
@@ -195,9 +196,11 @@ void endpoints_direct_host(const struct endpoints *e, const struct http_request 
 bool endpoints_serves_host(const struct endpoints *e, const char *host)
 {
     char plain[WEB_HOST_BYTES_MAX + 1], label[WEB_LABEL_BYTES_MAX + 1];
+    struct sandbox_tunnel tunnel;
     return host[strspn(host, "abcdefghijklmnopqrstuvwxyz0123456789.-")] == '\0' &&
            web_host_of(host, plain) && strcmp(host, plain) == 0 &&
-           sandbox_link_label_size(host) == 0 && !is_api_name(e, host) &&
+           sandbox_link_label_size(host) == 0 && !sandbox_tunnel_parse(host, &tunnel) &&
+           !is_api_name(e, host) &&
            (is_default_host(e, host) ? label_take(e, host, label)
                                      : route_follower_knows(&e->follower, host));
 }

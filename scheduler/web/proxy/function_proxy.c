@@ -688,8 +688,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     r->handler = &handler;
     r->body_bytes_max = target->link != NULL ? SANDBOX_BODY_BYTES_MAX : PAYLOAD_BYTES_MAX;
     function_upload_allow(r, f->upstream, p->target.idle_ms);
-    /* Anonymous clients count apart, so that they cannot stop the namespace's own users. */
-    r->body_holder = function_namespace_hash(target->function) + target->anonymous;
+    r->body_holder = function_body_holder(target->function, target->anonymous);
     if (!load_add(p)) {
         refuse(p, STATUS_LIMIT, 0,
                "the function has reached its limit of open HTTP requests in skep-web");
@@ -699,7 +698,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
                (r->length < 0 || r->length > UNJUDGED_BODY_BYTES_MAX) &&
                !upstream_permits(f->upstream, target->credential, target->function)) {
         token_doubt(p);
-    } else if (http_body_is_whole(r)) {
+    } else if (http_body_is_whole(r) || r->upload) {
         call_start(p);
     }
 }

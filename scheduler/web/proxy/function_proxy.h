@@ -57,6 +57,12 @@ struct function_target {
 /* The same for all functions of a namespace. A text without '/' counts as one of `default`. */
 uint64_t function_namespace_hash(const char *function);
 
+/* Anonymous clients count apart, so that they cannot stop the namespace's own users. */
+static inline uint64_t function_body_holder(const char *function, bool anonymous)
+{
+    return function_namespace_hash(function) + anonymous;
+}
+
 /* Takes the request over, from on_head or at any later time: it sets r->data and r->handler, so no
  * callback of http_config comes for the request any more. From on_head, the body's memory counts
  * for the function's namespace, or a large one by its token (body_holders.h). Every failure is

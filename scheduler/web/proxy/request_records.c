@@ -5,6 +5,7 @@
 #include "common/mem.h"
 #include "common/share.h"
 #include "common/units.h"
+#include "proto/sandbox_tunnel.h"
 #include "scheduler/web/base/request_trace.h"
 
 #include <stdio.h>
@@ -95,6 +96,7 @@ void request_records_log(const struct function_report *report, bool with_path)
     const struct http_request *r = report->http;
     char host[WEB_HOST_BYTES_MAX + 8], path[LOGGED_PATH_BYTES], invocation[ID_STRING_BYTES] = "";
     text_mask(r->host, host, sizeof host);
+    sandbox_tunnel_mask(host);
     text_mask(with_path ? r->path : "", path, sizeof path);
     if (id_compare(report->invocation, (struct id128){0}) != 0) {
         id_format(report->invocation, INVOCATION_PREFIX, invocation);

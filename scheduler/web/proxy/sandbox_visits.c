@@ -1,11 +1,13 @@
 #include "scheduler/web/proxy/sandbox_visits.h"
 
+#include "common/check.h"
 #include "proto/public_caller.h"
 #include "proto/sandbox_link.h"
 #include "scheduler/web/base/page_login.h"
 #include "scheduler/web/base/problem.h"
 #include "scheduler/web/proxy/function_login.h"
 #include "scheduler/web/proxy/function_proxy.h"
+#include "scheduler/web/proxy/tunnel_lookup.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -13,6 +15,7 @@
 /* No other host can set the first. Not all clients keep such a cookie for localhost. */
 #define SECURE_COOKIE PAGE_COOKIE_PREFIX "-link"
 #define LOCAL_COOKIE SANDBOX_LINK_NAME
+#define WORKER_REFUSAL "the pages of a sandbox cannot install a service worker"
 
 enum { IDLE_MS = 3600 * 1000 }; /* A terminal's WebSocket may be quiet for long. */
 
@@ -21,7 +24,7 @@ struct visit {
     char host[WEB_HOST_BYTES_MAX + 1];
     size_t label; /* its size; 0: the host is not a port's own */
     bool local;
-    enum { LINK_IN_QUERY, LINK_IN_HEADER, LINK_IN_COOKIE } place;
+    enum { LINK_IN_QUERY, LINK_IN_HEADER, LINK_IN_COOKIE, LINK_IN_TUNNEL } place;
     char text[SANDBOX_LINK_BYTES];
     struct sandbox_link link;
 };
@@ -37,6 +40,11 @@ static bool header_begins(const struct http_request *r, const char *name, const 
     return value != NULL && strncmp(value, prefix, strlen(prefix)) == 0;
 }
 
+static bool is_loopback_address(const char *host)
+{
+    return strcmp(host, "127.0.0.1") == 0 || strcmp(host, "localhost") == 0;
+}
+
 /* Whether a browser would show the response, in a window or a frame. */
 static bool is_shown(const struct http_request *r)
 {
@@ -50,6 +58,12 @@ static bool is_foreign(const struct http_request *r)
 {
     return login_is_cross_origin(r) || header_begins(r, "sec-fetch-site", "same-site") ||
            header_begins(r, "sec-fetch-site", "cross-site");
+}
+
+/* A service worker would see the links of later visits, and outlive the sandbox. */
+static bool installs_worker(const struct http_request *r)
+{
+    return http_header_find(r, "service-worker") != NULL;
 }
 
 static bool link_find(struct visit *v)
@@ -77,8 +91,9 @@ static bool needs_own_host(const struct http_request *r)
 static struct status own_host_redirect(const struct visit *v, struct buffer *to)
 {
     struct http_request *r = v->http;
-    TRY(buffer_printf(to, "http://%.*s.localhost%s%s?%s%c", (int)sandbox_link_label_size(v->text),
-                      v->text, strchrnul(r->host, ':'), r->path, r->query, '\0'));
+    TRY(buffer_printf(to, "http://%.*s.localhost%s%s%s%s%c", (int)sandbox_link_label_size(v->text),
+                      v->text, strchrnul(r->host, ':'), r->path, r->query[0] != '\0' ? "?" : "",
+                      r->query, '\0'));
     const struct http_header location = {"location", (const char *)to->data};
     http_respond(r, &(struct http_answer){.status = 307, .headers = &location, .headers_count = 1});
     return status_ok();
@@ -145,9 +160,8 @@ static void serve(struct front *f, struct visit *v, bool behind_proxy)
         s = own_host_redirect(v, &to);
     } else if (v->place == LINK_IN_COOKIE && is_foreign(r)) {
         refuse(r, STATUS_DENIED, "a page of another origin must send the sandbox's link itself");
-    } else if (http_header_find(r, "service-worker") != NULL) {
-        /* It would see the links of later visits, and outlive the sandbox. */
-        refuse(r, STATUS_DENIED, "the pages of a sandbox cannot install a service worker");
+    } else if (installs_worker(r)) {
+        refuse(r, STATUS_DENIED, WORKER_REFUSAL);
     } else if (v->place == LINK_IN_QUERY && is_shown(r)) {
         s = cookie_redirect(v, &to);
     } else {
@@ -158,6 +172,59 @@ static void serve(struct front *f, struct visit *v, bool behind_proxy)
         refuse(r, s.code, "out of memory");
     }
 }
+
+/* ---- Tunnels ---- */
+
+static void on_tunnel_found(struct front *f, struct http_request *r, const char *link,
+                            bool behind_proxy)
+{
+    struct visit v = {.http = r, .place = LINK_IN_TUNNEL};
+    struct buffer to = {0};
+    (void)snprintf(v.text, sizeof v.text, "%s", link);
+    CHECK(sandbox_link_parse(v.text, &v.link) && web_host_of(r->host, v.host));
+    const bool is_address = is_loopback_address(v.host);
+    v.label = is_address ? 0 : strcspn(v.host, ".");
+    if (!http_body_move(r, function_body_holder(v.link.function.text, true))) {
+        refuse(r, STATUS_UNAVAILABLE, "the namespace has used its share of skep-web's memory");
+    } else if (!is_address || !is_shown(r)) {
+        proxy(f, &v, behind_proxy);
+    } else if (!status_is_ok(own_host_redirect(&v, &to))) {
+        refuse(r, STATUS_NOMEM, "out of memory");
+    }
+    buffer_close(&to);
+}
+
+/* Whether the host is the address, or PORT-HOLD.localhost of this tunnel. */
+static bool is_forwarded_host(const char *host, const char *tunnel_label)
+{
+    const size_t size = sandbox_link_label_size(host);
+    return is_loopback_address(host) || (size > 0 && strncmp(host, tunnel_label, size) == 0 &&
+                                         strcmp(host + size, ".localhost") == 0);
+}
+
+/* The host of a forwarded port is no secret, so the pages of other origins must stay out. */
+static void tunnel_serve(struct front *f, const struct visit *v, const struct sandbox_tunnel *t,
+                         const char *domain, bool behind_proxy)
+{
+    struct http_request *r = v->http;
+    const bool is_local = r->forward_note[0] != '\0';
+    const char *parent = strchr(v->host, '.');
+    if (is_local && (!is_forwarded_host(v->host, r->forward_note) || is_foreign(r))) {
+        refuse(r, STATUS_DENIED,
+               "a tunnel on loopback serves no other host or origin; use a link to the port");
+    } else if (!is_local && domain == NULL) {
+        refuse(r, STATUS_UNAVAILABLE, "the routes have not arrived from the leader");
+    } else if (!is_local && (!r->secure || parent == NULL || domain[0] == '\0' ||
+                             strcmp(parent + 1, domain) != 0)) {
+        refuse(r, STATUS_NOT_FOUND, "sandboxes are not served on this domain");
+    } else if (installs_worker(r)) {
+        refuse(r, STATUS_DENIED, WORKER_REFUSAL);
+    } else {
+        tunnel_lookup_start(f, r, t, behind_proxy, on_tunnel_found);
+    }
+}
+
+/* ---- Requests ---- */
 
 /* skep dashboard has its own page on the loopback address. A gateway has none without TLS. */
 static bool is_by_address(const struct front *f, const struct visit *v)
@@ -172,13 +239,18 @@ bool sandbox_visits_take(struct front *f, struct http_request *r, const char *do
                          bool behind_proxy)
 {
     struct visit v = {.http = r};
+    struct sandbox_tunnel tunnel;
     v.label = web_host_of(r->host, v.host) ? sandbox_link_label_size(v.host) : 0;
+    if (sandbox_tunnel_parse(r->forward_note[0] != '\0' ? r->forward_note : v.host, &tunnel)) {
+        tunnel_serve(f, &v, &tunnel, domain, behind_proxy);
+        return true;
+    }
     if (v.label == 0 && !r->forwarded && !is_by_address(f, &v)) {
         return false;
     }
     const char *parent = v.host + v.label + 1;
-    v.local = v.label > 0 ? !r->secure && strcmp(parent, "localhost") == 0
-                          : strcmp(v.host, "127.0.0.1") == 0 || strcmp(v.host, "localhost") == 0;
+    v.local =
+        v.label > 0 ? !r->secure && strcmp(parent, "localhost") == 0 : is_loopback_address(v.host);
     if (!v.local && domain == NULL) {
         refuse(r, STATUS_UNAVAILABLE, "the routes have not arrived from the leader");
     } else if (!v.local && (r->forwarded || domain[0] == '\0' || strcmp(parent, domain) != 0)) {
@@ -191,11 +263,21 @@ bool sandbox_visits_take(struct front *f, struct http_request *r, const char *do
 
 bool sandbox_visits_forward(struct http_request *r)
 {
-    const bool asks = strcmp(r->path, SANDBOX_FORWARD_PATH) == 0;
-    if (asks && r->length == 0 && function_request_upgrades(r)) {
-        http_forward_begin(r);
-    } else if (asks) {
-        refuse(r, STATUS_INVALID, "this path needs Upgrade: websocket, also through a proxy");
+    if (strcmp(r->path, SANDBOX_FORWARD_PATH) != 0) {
+        return false;
     }
-    return asks;
+    struct sandbox_tunnel tunnel;
+    char label[SANDBOX_TUNNEL_BYTES] = "";
+    const char *given = http_header_find(r, SANDBOX_TUNNEL_HEADER);
+    if (given != NULL && sandbox_tunnel_parse(given, &tunnel)) {
+        sandbox_tunnel_format(&tunnel, label);
+    }
+    if (r->length != 0 || !function_request_upgrades(r)) {
+        refuse(r, STATUS_INVALID, "this path needs Upgrade: websocket, also through a proxy");
+    } else if (given != NULL && label[0] == '\0') {
+        refuse(r, STATUS_INVALID, "Skep-Tunnel: give a label from the action sandbox.tunnels");
+    } else {
+        http_forward_begin(r, label);
+    }
+    return true;
 }

@@ -6,6 +6,11 @@
  *     PORT-HOLD.localhost     without TLS: skep dev, skep dashboard, and forwarded connections
  *     127.0.0.1               skep dev and forwarded connections; pages are redirected
  *
+ * A tunnel (proto/sandbox_tunnel.h) needs no link, since its host or its connection has the secret:
+ *
+ *     PORT-HOLD-SECRET.DOMAIN
+ *     either loopback host, on a forwarded connection whose handshake had that label
+ *
  * Thread: the loop's. */
 #ifndef SCHEDULER_WEB_PROXY_SANDBOX_VISITS_H
 #define SCHEDULER_WEB_PROXY_SANDBOX_VISITS_H

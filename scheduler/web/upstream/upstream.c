@@ -259,7 +259,8 @@ static void request_begin(struct upstream *u, struct upstream_request *r, const 
     r->visits = m->type == MESSAGE_CALL && m->call.link != NULL && m->call.link[0] != '\0';
     r->version_min = r->visits ? SANDBOX_LINK_VERSION : r->version_min;
     if (m->type == MESSAGE_SPAWN && m->spawn.options_count > 0) {
-        r->version_min = HOLD_OPTIONS_VERSION; /* An older leader would mount the whole volume. */
+        /* An older leader would mount the whole volume, or ignore the ports. */
+        r->version_min = hold_spawn_version(&m->spawn);
     }
     r->asks = m->type == MESSAGE_CALL && m->call.routing != ROUTING_NONE;
     r->repeatable =

@@ -23,6 +23,7 @@
 #include "scheduler/web/base/problem.h"
 #include "scheduler/web/proxy/endpoints.h"
 #include "scheduler/web/proxy/function_login.h"
+#include "scheduler/web/proxy/tunnel_lookup.h"
 #include "tests/lib/fuzz_folder.h"
 
 #include <ctype.h>
@@ -373,6 +374,25 @@ static void on_gone(struct http_request *r)
     (void)r;
 }
 
+uint64_t function_namespace_hash(const char *function)
+{
+    (void)function;
+    return 0;
+}
+
+void tunnel_lookup_start(struct front *f, struct http_request *r, const struct sandbox_tunnel *t,
+                         bool behind_proxy, tunnel_found *found)
+{
+    char label[SANDBOX_TUNNEL_BYTES];
+    (void)f;
+    (void)behind_proxy;
+    (void)found;
+    sandbox_tunnel_format(t, label);
+    CHECK(r->secure && strncasecmp(r->host, label, strlen(label)) == 0);
+    CHECK(strncasecmp(r->host + strlen(label), ".boxes.test", strlen(".boxes.test")) == 0);
+    http_respond(r, &(struct http_answer){.status = 403});
+}
+
 void function_proxy_serve(struct front *f, struct http_request *r,
                           const struct function_target *target)
 {
@@ -406,6 +426,9 @@ static void on_head(void *endpoints, struct http_request *r)
     CHECK(has(FROM_PROXY) || strcmp(caller, r->address) == 0);
     CHECK(caller[strspn(caller, "0123456789abcdefABCDEF.:[]")] == '\0');
     CHECK(endpoints_certificate(endpoints, r->host) == NULL);
+    struct sandbox_ports ports;
+    CHECK(!status_is_ok(sandbox_ports_parse(r->query, &ports, NULL)) ||
+          ports.count <= SANDBOX_PORTS_MAX);
     const bool of_function = web_host_of(r->host, host) && endpoints_serves_host(endpoints, host);
     if (!endpoints_take(endpoints, r)) {
         CHECK(r->secure && !of_function);

@@ -8,6 +8,7 @@
 
 #include "common/runner/item_kind.h"
 #include "proto/holds.h"
+#include "proto/sandbox_tunnel.h"
 #include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/base/core_internal.h"
 #include "tests/unit/scheduler/durable_kit.h"
@@ -19,10 +20,11 @@
 
 enum { OWNER = 1, STRANGER = 2, AGENT = 101 };
 
-static char link_text[SANDBOX_LINK_BYTES];
+static char link_text[SANDBOX_LINK_BYTES]; /* the last link or list of labels */
 static struct {
     unsigned invokes;
     uint32_t code; /* of the last answer to a call */
+    uint32_t reply_code;
 } seen;
 
 static void on_send(void *data, uint64_t peer, const struct message *m)
@@ -31,9 +33,13 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     (void)peer;
     seen.invokes += m->type == MESSAGE_INVOKE;
     seen.code = m->type == MESSAGE_CALL_REPLY ? m->call_reply.code : seen.code;
-    if (m->type == MESSAGE_REPLY && m->reply.detail.size > 0) {
-        (void)snprintf(link_text, sizeof link_text, "%.*s", (int)m->reply.detail.size,
-                       (const char *)m->reply.detail.data);
+    seen.reply_code = m->type == MESSAGE_REPLY ? m->reply.code : seen.reply_code;
+    const struct bytes given = m->type == MESSAGE_REPLY        ? m->reply.detail
+                               : m->type == MESSAGE_CALL_REPLY ? m->call_reply.output
+                                                               : bytes_of(NULL, 0);
+    if (given.size > 0) {
+        (void)snprintf(link_text, sizeof link_text, "%.*s", (int)given.size,
+                       (const char *)given.data);
     }
 }
 
@@ -42,11 +48,13 @@ static int setup(void **state)
     const int failed = world_setup_led(state);
     struct world *w = *state;
     const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = SANDBOX_LINK_VERSION}};
+                                  .command_cluster_version = {.version = HOLD_PORTS_VERSION}};
     assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     w->alive[1] = true;
     core_agent_speaks(w->core, AGENT, SANDBOX_LINK_VERSION);
-    user_spawn(w, OWNER, 7, &(struct spawn){.hold = HOLD_EXEC});
+    struct hold_options options = {.ports = "80"};
+    user_spawn(w, OWNER, 7,
+               &(struct spawn){.hold = HOLD_EXEC, .options = &options, .options_count = 1});
     world_run(w, 100);
     struct instance_report r = report_n(w, 1, INSTANCE_READY);
     const struct message event = {
@@ -123,6 +131,79 @@ static void a_command_overtakes_a_full_queue_of_visits(void **state)
     assert_int_equal(seen.invokes, RUNNING + 1);
 }
 
+static void label_get(struct world *w, char out[SANDBOX_TUNNEL_BYTES])
+{
+    char id[ID_STRING_BYTES];
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
+    user_admin(w, 8, "sandbox.tunnels", id, "", "");
+    assert_int_equal(seen.reply_code, STATUS_OK);
+    (void)snprintf(out, SANDBOX_TUNNEL_BYTES, "%s", link_text);
+}
+
+static uint32_t exchanged(struct world *w, const char *label)
+{
+    return sent(w, STRANGER, (struct call){.function = "", .link = label});
+}
+
+static void only_the_exact_label_of_a_tunnel_gives_a_link(void **state)
+{
+    struct world *w = *state;
+    char label[SANDBOX_TUNNEL_BYTES];
+    label_get(w, label);
+    for (char *at = label; *at != '\0'; at++) {
+        *at ^= 1;
+        assert_int_equal(exchanged(w, label), STATUS_DENIED);
+        *at ^= 1;
+    }
+    assert_int_equal(exchanged(w, label), STATUS_OK);
+    assert_int_equal(seen.invokes, 0);
+    struct call elsewhere = visit_of(w);
+    elsewhere.payload = bytes_of(REQUEST("81"), strlen(REQUEST("81")));
+    assert_int_equal(sent(w, STRANGER, elsewhere), STATUS_DENIED);
+    assert_int_equal(sent(w, STRANGER, visit_of(w)), STATUS_OK);
+    assert_int_equal(seen.invokes, 1);
+}
+
+static void a_tunnel_ends_with_its_sandbox(void **state)
+{
+    struct world *w = *state;
+    char label[SANDBOX_TUNNEL_BYTES];
+    label_get(w, label);
+    const struct command cancel = {
+        .type = COMMAND_INVOCATION_CANCEL,
+        .by = "",
+        .command_invocation_cancel = {.invocation = invocation_n(w, 1), .reason = ""}};
+    assert_int_equal(world_apply(w, &cancel).code, STATUS_OK);
+    assert_int_equal(exchanged(w, label), STATUS_DENIED);
+}
+
+static void a_mask_hides_the_secret_in_either_case(void **state)
+{
+    (void)state;
+    char host[] = "65535-V-01J8ZK3V7Q9W5X2M4N6P8R0T1A-ABABABABABABABABABABABABABAB.boxes.test:443";
+    sandbox_tunnel_mask(host);
+    assert_string_equal(
+        host, "65535-V-01J8ZK3V7Q9W5X2M4N6P8R0T1A-****************************.boxes.test:443");
+}
+
+static void ports_are_distinct_numbers_up_to_a_limit(void **state)
+{
+    (void)state;
+    static const char *const wrong[] = {"0", "65536", "080", "80,", ",80", "80,80", "80 ", "-1"};
+    struct sandbox_ports ports;
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+        assert_int_equal(sandbox_ports_parse(wrong[i], &ports, NULL).code, STATUS_INVALID);
+    }
+    char list[(SANDBOX_PORTS_MAX + 1) * sizeof "65535,"] = "65535";
+    for (unsigned count = 2; count <= SANDBOX_PORTS_MAX + 1; count++) {
+        (void)snprintf(list + strlen(list), sizeof list - strlen(list), ",%u", count);
+        assert_int_equal(sandbox_ports_parse(list, &ports, NULL).code,
+                         count <= SANDBOX_PORTS_MAX ? STATUS_OK : STATUS_INVALID);
+    }
+    assert_int_equal(ports.count, SANDBOX_PORTS_MAX);
+    assert_true(sandbox_ports_has(&ports, 65535) && !sandbox_ports_has(&ports, 1));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -130,6 +211,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_link_allows_only_http_requests_to_its_port),
         TEST(a_command_overtakes_a_full_queue_of_visits),
+        TEST(only_the_exact_label_of_a_tunnel_gives_a_link),
+        TEST(a_tunnel_ends_with_its_sandbox),
+        cmocka_unit_test(a_mask_hides_the_secret_in_either_case),
+        cmocka_unit_test(ports_are_distinct_numbers_up_to_a_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

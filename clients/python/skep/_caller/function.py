@@ -12,7 +12,7 @@ from .waiting import run
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterable, Callable, Iterable
+    from collections.abc import AsyncIterable, Callable, Iterable, Sequence
     from datetime import datetime
     from typing import Any, Literal, NoReturn
 
@@ -316,6 +316,7 @@ class Function(abc.ABC):
         saved: str | None = None,
         subdirectory: str | None = None,
         revision: str | None = None,
+        ports: Sequence[int] = (),
     ) -> Sandbox:
         """A new instance of the function for your commands and files.
 
@@ -325,10 +326,12 @@ class Function(abc.ABC):
 
         A new sandbox starts with the files that you have `saved` under that name, and sees only its
         `subdirectory` of the function's volumes. `revision` is the first digits of the current
-        revision, which is the default, or of the canary revision.
+        revision, which is the default, or of the canary revision. `tunnels` opens the `ports`.
         """
         sandboxes = self._sandboxes(blocks=True)
-        return run(sandboxes.open(timeout, key, wait, priority, saved, subdirectory, revision))
+        return run(
+            sandboxes.open(timeout, key, wait, priority, saved, subdirectory, revision, ports)
+        )
 
     async def asandbox(
         self,
@@ -340,10 +343,13 @@ class Function(abc.ABC):
         saved: str | None = None,
         subdirectory: str | None = None,
         revision: str | None = None,
+        ports: Sequence[int] = (),
     ) -> Sandbox:
         """`sandbox` for asyncio."""
         sandboxes = self._sandboxes(blocks=False)
-        return await sandboxes.open(timeout, key, wait, priority, saved, subdirectory, revision)
+        return await sandboxes.open(
+            timeout, key, wait, priority, saved, subdirectory, revision, ports
+        )
 
     def hold(
         self,

@@ -39,6 +39,7 @@ from .hold import Notice
 from .process import Completed, Process
 from .sandbox import Sandbox
 from .sandboxes import SandboxInfo, Saved
+from .tunnels import Tunnel
 from .version import __version__
 
 __all__ = [
@@ -75,6 +76,7 @@ __all__ = [
     "Stream",
     "Timeout",
     "Trace",
+    "Tunnel",
     "Unknown",
     "Unreachable",
     "__version__",

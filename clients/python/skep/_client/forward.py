@@ -27,11 +27,12 @@ FORWARDED_MAX = 256  # connections to a forwarded port; more wait
 class Forwarder:
     """Joins each connection to a local port with a connection to skep-web, on a thread of its own.
 
-    The gateway checks the link of each request.
+    The gateway checks the link of each request, or the `label` of a tunnel in place of links.
     """
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, label: str = "") -> None:
         self.client = client
+        self.label = label
         self.places = threading.Semaphore(FORWARDED_MAX)
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=socket.SOMAXCONN)
         self.port: int = self.listener.getsockname()[1]
@@ -43,13 +44,14 @@ class Forwarder:
             self.listener.shutdown(socket.SHUT_RDWR)
 
     @staticmethod
-    async def connect(client: Client, waiter: Waiter) -> socket.socket:
+    async def connect(client: Client, waiter: Waiter, label: str = "") -> socket.socket:
+        headers = client._headers + (f"Skep-Tunnel: {label}\r\n" if label else "")
         with contextlib.ExitStack() as undo:
             try:
                 connection = await client._reach(waiter, Deadline(math.inf, GRACE_S))
                 undo.enter_context(connection.sock)
                 await connection.send(
-                    f"GET {client._base}/forward HTTP/1.1\r\n{client._headers}"
+                    f"GET {client._base}/forward HTTP/1.1\r\n{headers}"
                     "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n".encode()
                 )
                 head = await connection.line(b"\r\n\r\n")
@@ -80,7 +82,7 @@ class Forwarder:
         with (
             local,
             contextlib.suppress(OSError, Error),
-            run(self.connect(self.client, BLOCKING)) as remote,
+            run(self.connect(self.client, BLOCKING, self.label)) as remote,
         ):
             local.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             local.setblocking(False)

@@ -33,6 +33,7 @@ from .limits import EXEC_DATA_BYTES, LONG_WAIT_S
 from .process import Completed, Process, bytes_of
 from .request import Request, error_of
 from .sandbox_files import FileIO, Filesystem
+from .tunnels import Tunnel, on_domain, on_loopback, ports_of, stop_forwarding
 from .waiting import BLOCKING, LOOP, Waiter, waiter_of
 
 if TYPE_CHECKING:
@@ -159,6 +160,9 @@ class Sandbox(Hold):
         memory: int | tuple[int, int] | None = None,
         block_network: bool = False,
         pty: bool = False,
+        encrypted_ports: Sequence[int] = (),
+        unencrypted_ports: Sequence[int] = (),
+        h2_ports: Sequence[int] = (),
         saved: str | None = None,
         manifest: Mapping[str, Any] | None = None,
         **rest: None,
@@ -188,11 +192,17 @@ class Sandbox(Hold):
             memory: The same for memory, in MiB.
             block_network: Allows no outbound connection.
             pty: Gives the entry point a terminal.
+            encrypted_ports: The ports of HTTP servers that `tunnels` opens.
+            unencrypted_ports: The same. A tunnel carries no other protocol than HTTP.
+            h2_ports: The same. The server gets HTTP/1.1.
             saved: Starts with the files that `save` has stored under this name.
             manifest: Any other keys of skep.yaml.
         """
         maker = _maker(waits)
         maker.check(args, rest, timeout, idle_timeout, workdir, pty)
+        ports = ports_of(
+            encrypted_ports=encrypted_ports, unencrypted_ports=unencrypted_ports, h2_ports=h2_ports
+        )
         variables = variables_of(secrets, env)
         options = {
             "image": image,
@@ -205,7 +215,7 @@ class Sandbox(Hold):
         }
         idle_seconds = maker.idle_seconds(args, idle_timeout)
         box = await maker.open(
-            app, options, manifest or {}, idle_seconds, timeout=timeout, saved=saved
+            app, options, manifest or {}, idle_seconds, timeout=timeout, saved=saved, ports=ports
         )
         box._env = variables
         box._workdir = workdir
@@ -518,6 +528,20 @@ class Sandbox(Hold):
         separator = "&" if "?" in target else "?"
         return f"{origin}{target}{separator}skep-link={answer['detail']}{mark}{fragment}"
 
+    @dual
+    async def tunnels(self, waits: Waits, timeout: float = 50) -> dict[int, Tunnel]:
+        """Returns a Tunnel for each port that was declared when the sandbox was created.
+
+        If the cluster has no domain for sandboxes, a tunnel is a local port that this process
+        serves. The sandbox is running already, so nothing waits for `timeout`.
+        """
+        self._check_open()
+        answer = await self._act(waiter_of(waits), "sandbox.tunnels", {}, needs=("message",))
+        labels = answer.get("detail", "").split()
+        if answer["message"]:
+            return on_domain(labels, answer["message"])
+        return await on_loopback(self._client, waiter_of(waits), self.id, labels)
+
     async def _forwarded_port(self, waiter: Waiter) -> int:
         if self._forwarder is None:
             (await Forwarder.connect(self._client, waiter)).close()  # It may be refused.
@@ -660,6 +684,7 @@ class Sandbox(Hold):
         """Returns at once, since a client keeps no connection for a sandbox."""
 
     def _stop_forwarding(self) -> None:
+        stop_forwarding(self.id)
         forwarder, self._forwarder = self._forwarder, None
         if forwarder is not None:
             forwarder.close()
@@ -668,7 +693,6 @@ class Sandbox(Hold):
         self._stop_forwarding()
         await super()._close(waiter)
 
-    tunnels = Refused(USE_URL)
     create_connect_token = Refused(USE_URL)
     snapshot_filesystem = Refused("use save(NAME), and Sandbox.create(saved=NAME)")
     snapshot_directory = Refused("keep the files in a Volume")

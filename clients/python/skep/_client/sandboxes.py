@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .._caller.aliases import Duration
@@ -11,6 +12,7 @@ from .._caller.function import Function
 from .held import Held
 from .request import Request
 from .sandbox import Sandbox
+from .tunnels import ports_of
 from .waiting import Waiter
 
 if TYPE_CHECKING:
@@ -87,8 +89,10 @@ class Sandboxes:
         saved: str | None,
         subdirectory: str | None,
         revision: str | None,
+        ports: Sequence[int] = (),
     ) -> Sandbox:
         chosen = {"saved": saved, "subdirectory": subdirectory, "revision": revision}
+        chosen["ports"] = ",".join(map(str, ports_of(ports=ports))) or None
         sandbox = Sandbox(self.function)
         return await sandbox._open(self.waiter, timeout, key, wait, priority, **chosen)
 

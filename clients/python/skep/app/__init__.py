@@ -38,7 +38,6 @@ _HOMES = {
 _REFUSED = {
     "Queue": "use spawn or map",
     "forward": "use web_server",
-    "Tunnel": "use web_server",
     "CloudBucketMount": "use a Volume",
     "NetworkFileSystem": "use a Volume",
     "Mount": "use Image.add_local_dir",

@@ -22,7 +22,7 @@ from .._client import sandbox_end
 from .._client.exec_arguments import check_command
 from .._client.process import Process
 from .._client.request import path_part
-from .._client.sandbox import USE_URL, Sandbox
+from .._client.sandbox import Sandbox
 from .._client.waiting import waiter_of
 from . import cluster, deploy_tool, leased, manifest, place
 
@@ -93,9 +93,6 @@ class SandboxMaker:
     ) -> None:
         """Checks the arguments of Sandbox.create."""
         _check_local("Sandbox.create")
-        for key in ("encrypted_ports", "unencrypted_ports", "h2_ports"):
-            if rest.get(key):
-                place.refuse(f"{key}= in Sandbox.create", USE_URL)
         place.refuse_keywords("Sandbox.create", rest)
         check_command(args, workdir)
         idle_is_valid = idle_timeout is None or _IDLE_SECONDS_MIN <= idle_timeout <= _SECONDS_MAX
