@@ -34,6 +34,7 @@ enum child_change_kind {
     /* The caller waits for a call that a former leader runs. Nothing is answered, and a call_cancel
      * of this request ends the wait. */
     CHILD_AWAITED = 3,
+    CHILD_FORGET = 4, /* Deletes a finished child of the caller's own function. */
 };
 
 /* The caller of a request; NULL: it has none, or is of another type. */

@@ -131,6 +131,14 @@ static struct caller caller_of(struct asker k)
 
 /* ---- From the runner ---- */
 
+static enum child_change_kind change_of(const struct runner_ask *ask)
+{
+    if (ask->kind == RUNNER_ASK_CANCEL) {
+        return CHILD_CANCEL;
+    }
+    return (ask->flags & RUNNER_ASK_FORGET) != 0 ? CHILD_FORGET : CHILD_RELEASE;
+}
+
 /* a: NULL without a parent. */
 static struct message message_of(const struct core_attempt *a, const struct runner_ask *ask,
                                  const char *function, struct caller *caller,
@@ -185,6 +193,7 @@ static struct message message_of(const struct core_attempt *a, const struct runn
                                           .deadline_ms = ask->deadline_ms,
                                           .ttl_ms = ask->ttl_ms,
                                           .timeout_ms = ask->timeout_ms,
+                                          .once = (ask->flags & RUNNER_ASK_ONCE) != 0,
                                           .trace = trace,
                                           .caller = caller,
                                           .caller_count = 1}};
@@ -200,9 +209,7 @@ static struct message message_of(const struct core_attempt *a, const struct runn
                 .caller_count = 1}};
     default:
         return (struct message){.type = MESSAGE_CHILD_CHANGE,
-                                .child_change = {.change = ask->kind == RUNNER_ASK_CANCEL
-                                                               ? CHILD_CANCEL
-                                                               : CHILD_RELEASE,
+                                .child_change = {.change = change_of(ask),
                                                  .invocation = ask->invocation,
                                                  .reason = ask->text,
                                                  .caller = caller,

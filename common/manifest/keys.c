@@ -638,6 +638,9 @@ const struct manifest_key manifest_keys[] = {
      .help = "Calls that may wait for an instance. Further calls are rejected."},
     {NUMBER("scaling.buffer", scale_buffer, COUNT, 0, 1000), .flags = KEY_FIELD_OPTIONAL,
      .help = "Idle instances to keep ready while the function has work."},
+    {SWITCH("scaling.ignore_errors", ignore_errors),
+     .help = "Errors and HTTP statuses from 500 on never get an instance "
+             "[replaced](../guides/scaling.md#when-an-instance-keeps-failing). Timeouts still do."},
 
     {NUMBER("timeout", timeout_ms, DURATION, 100, DAY), .stored = {1, DAY},
      .default_number = 300 * SECOND,

@@ -45,6 +45,8 @@ enum {
     RUNNER_ANSWER_HEAD_BYTES = 20,
     RUNNER_ASK_TEXT_BYTES = 256,
     RUNNER_ASK_DETACH = 1, /* of a spawn */
+    RUNNER_ASK_ONCE = 2,   /* of a spawn: CommandSpawn.once */
+    RUNNER_ASK_FORGET = 1, /* of a release: CommandRelease.forget */
     RUNNER_ASK_SMALL = 2,  /* of a result: leave out an output over RUNNER_SMALL_OUTPUT_BYTES */
     /* Of a spawn: the payload is the size (8 bytes) and the name of an upload. Of a result: the
      * runner takes an output in parts. Of a call: it takes an output over 4 MiB as items. */

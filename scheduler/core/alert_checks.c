@@ -390,7 +390,7 @@ void alert_check_function(struct core *c, struct core_time now, const struct fun
 
 void alert_check_jobs(struct core *c, struct core_time now, const struct job_function *jobs)
 {
-    if (jobs->dead == 0) {
+    if (jobs->dead == jobs->dead_once) { /* Their callers get the errors. */
         return;
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, jobs->name);

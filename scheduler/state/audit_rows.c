@@ -494,8 +494,9 @@ ROW(command_redrive, tell(t, "dead.redrive", id(t, m->invocation)),
     with_function(t, c, m->invocation))
 ROW(command_purge, tell(t, "dead.purge", id(t, m->invocation)),
     with_function(t, c, m->invocation))
-ROW(command_release, /* A map releases each large output lazily. */
-    tell(t, by_user(t) && !m->lazy ? "invocation.release" : NULL, id(t, m->invocation)),
+ROW(command_release, /* A map releases each large output lazily, and `remote` forgets each call. */
+    tell(t, by_user(t) && !m->lazy && !m->forget ? "invocation.release" : NULL,
+         id(t, m->invocation)),
     with_function(t, c, m->invocation), t->redundant = is_released(c, m->invocation))
 ROW(command_key_put,
     tell(t, m->rewrap ? "key.rewrap" : m->reencrypts ? "key.reencrypt" : "key.rotate",

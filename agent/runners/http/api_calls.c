@@ -129,6 +129,11 @@ static bool step_repeat(struct api_step *s, const struct runner_answer *a)
           (a->code == STATUS_UNKNOWN && reads))) {
         return false;
     }
+    /* Its client calls the function instead, which needs no leader. */
+    const bool is_once = s->ask->kind == RUNNER_ASK_SPAWN && (s->ask->flags & RUNNER_ASK_ONCE) != 0;
+    if (is_once && a->code == STATUS_UNAVAILABLE) {
+        return false;
+    }
     s->failed_ms = s->failed_ms != 0 ? s->failed_ms : now_ms;
     const uint64_t failing_ms = now_ms - s->failed_ms, pause_ms = BACKOFF_MS_MIN + failing_ms;
     if (failing_ms >= API_PATIENCE_MS) {

@@ -34,6 +34,8 @@ enum option {
     REASON,
     UPLOAD,
     LAZY,
+    ONCE,
+    FORGET,
     OPTIONS_COUNT,
 };
 
@@ -58,6 +60,8 @@ static const struct {
     [REASON] = {"reason", 0, 200},
     [UPLOAD] = {"upload", 1, 128},
     [LAZY] = {"lazy", 4, 5}, /* Accepted for the clients' maps. An ASK releases at once. */
+    [ONCE] = {"once", 4, 5},
+    [FORGET] = {"forget", 4, 5},
 };
 
 struct options {
@@ -169,6 +173,21 @@ static void text_fill(char out[RUNNER_ASK_TEXT_BYTES], const char *text)
     }
 }
 
+static struct status flag_fill(const struct options *all, enum option o, uint8_t flag,
+                               struct runner_ask *ask, struct errmsg *msg)
+{
+    const char *text = all->texts[o];
+    if (text == NULL || strcmp(text, "false") == 0) {
+        return status_ok();
+    }
+    if (strcmp(text, "true") != 0) {
+        return status_fail(msg, STATUS_INVALID, "%s: true or false is expected",
+                           option_rows[o].name);
+    }
+    ask->flags |= flag;
+    return status_ok();
+}
+
 static struct status ask_fill(const struct options *o, struct runner_ask *ask, struct errmsg *msg)
 {
     if ((o->given & BIT(DELAY_MS)) != 0 && (o->given & BIT(AT_MS)) != 0) {
@@ -184,6 +203,8 @@ static struct status ask_fill(const struct options *o, struct runner_ask *ask, s
     if (ask->payload.size > RUNNER_FRAME_BYTES_MAX) {
         return status_fail(msg, STATUS_INVALID, "the payload is larger than 4 MiB");
     }
+    TRY(flag_fill(o, ONCE, RUNNER_ASK_ONCE, ask, msg));
+    TRY(flag_fill(o, FORGET, RUNNER_ASK_FORGET, ask, msg));
     /* No route takes more than one of these three. */
     ask->timeout_ms = (uint32_t)(o->numbers[TIMEOUT_MS] | o->numbers[WAIT_MS] | o->numbers[NUMBER]);
     ask->priority = (uint8_t)o->numbers[PRIORITY];
@@ -326,16 +347,17 @@ static const struct route_row {
 } route_rows[] = {
     [API_CALL] = {"POST", "functions", "call", RUNNER_ASK_CALL, BIT(TIMEOUT_MS), 0},
     [API_SPAWN] = {"POST", "functions", "spawn", RUNNER_ASK_SPAWN,
-                   OF_SPAWN | BIT(UPLOAD) | BIT(UPLOAD_BYTES), 0},
+                   OF_SPAWN | BIT(ONCE) | BIT(UPLOAD) | BIT(UPLOAD_BYTES), 0},
     [API_PART_PUT] = {"PUT", "functions", "parts", RUNNER_ASK_PART_PUT, BIT(UPLOAD) | BIT(NUMBER),
                       BIT(UPLOAD) | BIT(NUMBER)},
     [API_RESULT] = {"GET", "invocations", "result", RUNNER_ASK_RESULT, BIT(WAIT_MS), 0},
     [API_OUTPUT] = {"GET", "invocations", "output", RUNNER_ASK_PART_GET, BIT(NUMBER), BIT(NUMBER)},
     [API_CANCEL] = {"DELETE", "invocations", "", RUNNER_ASK_CANCEL, BIT(REASON), 0},
-    [API_RELEASE] = {"DELETE", "invocations", "result", RUNNER_ASK_RELEASE, BIT(LAZY), 0},
+    [API_RELEASE] = {"DELETE", "invocations", "result", RUNNER_ASK_RELEASE, BIT(LAZY) | BIT(FORGET),
+                     0},
     [API_SPAWNS] = {"POST", "functions", "spawns", RUNNER_ASK_SPAWN, 0, 0},
     [API_OUTCOMES] = {"POST", "outcomes", NULL, RUNNER_ASK_RESULT, 0, 0},
-    [API_RELEASES] = {"POST", "releases", NULL, RUNNER_ASK_RELEASE, BIT(LAZY), 0},
+    [API_RELEASES] = {"POST", "releases", NULL, RUNNER_ASK_RELEASE, BIT(LAZY) | BIT(FORGET), 0},
 };
 
 struct path {

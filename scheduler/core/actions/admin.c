@@ -4,6 +4,7 @@
 #include "proto/builders.h"
 #include "proto/hold_ends.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/access/sandbox_links.h"
@@ -359,8 +360,9 @@ static struct command work_command(enum command_type type, const struct peer *fr
     } else if (type == COMMAND_REDRIVE) {
         cmd.command_redrive.invocation = id;
     } else if (type == COMMAND_RELEASE) {
-        cmd.command_release =
-            (struct command_release){.invocation = id, .lazy = arg_find(a, "lazy")[0] != '\0'};
+        cmd.command_release = (struct command_release){.invocation = id,
+                                                       .lazy = arg_find(a, "lazy")[0] != '\0',
+                                                       .forget = arg_find(a, "forget")[0] != '\0'};
     } else {
         cmd.command_purge.invocation = id;
     }
@@ -389,6 +391,24 @@ static struct status exit_code_add(const struct core *c, const struct admin *a,
     return status_ok();
 }
 
+/* No audit record names a forgotten invocation, so only its spawner may delete it in this way. */
+static struct status forget_check(const struct core *c, const struct peer *p, struct id128 id,
+                                  struct errmsg *msg)
+{
+    if (id_is_zero(id)) {
+        return status_fail(msg, STATUS_INVALID, "forget takes one invocation, and no function");
+    }
+    const struct job *j = jobs_find(&c->catalog.jobs, id);
+    if (j == NULL) {
+        return jobs_unknown(id, msg);
+    }
+    if (!invocation_is_own(c, p, j)) {
+        return status_fail(msg, STATUS_DENIED,
+                           "only its spawner can forget an invocation; see skep dead purge");
+    }
+    return status_ok();
+}
+
 static void work_change(struct core *c, struct core_time now, uint64_t peer,
                         const struct message *m, enum command_type type)
 {
@@ -405,6 +425,9 @@ static void work_change(struct core *c, struct core_time now, uint64_t peer,
     struct command cmd = work_command(type, p, &m->admin, id);
     if (status_is_ok(s) && type == COMMAND_INVOCATION_CANCEL) {
         s = exit_code_add(c, &m->admin, &cmd.command_invocation_cancel, &msg);
+    }
+    if (status_is_ok(s) && type == COMMAND_RELEASE && cmd.command_release.forget) {
+        s = forget_check(c, p, id, &msg);
     }
     if (status_is_ok(s) && !status_is_ok(upgrade_allows(c, &cmd, &msg))) {
         /* The gate answers the same for an invocation that the user may not see. */

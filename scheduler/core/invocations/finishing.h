@@ -17,6 +17,10 @@ void durable_late(struct core *c, struct core_time now, uint64_t peer, const str
  * share of TOO_OLD_PENDING_MAX in flight; each of those dispatches the function when it commits. */
 bool finishing_unstarted(struct core *c, struct core_time now, const struct job *j,
                          enum status_code code, const char *message);
+/* No instance of f can start. If f has no retries, ends its waiting jobs with `once`, as its
+ * waiting calls end. Jobs beyond TOO_OLD_PENDING_MAX end after the next failed start. */
+void finishing_start_failed(struct core *c, struct core_time now, const struct function_state *f,
+                            enum status_code code, const char *message);
 /* Leadership is lost. What was on its way into the log may get there: its job waits again until it
  * does. */
 void finishing_role_lost(struct core *c, struct core_time now);

@@ -3,6 +3,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/finishing.h"
 #include "scheduler/core/invocations/function_sync.h"
 #include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/pinned_calls.h"
@@ -35,32 +36,6 @@
 
 enum { FAILED_AVOID_US = 300000000 }; /* a node on which a start failed comes last for so long */
 
-/* After a failed start, fails the calls that no other instance can serve. */
-static void waiting_calls_fail(struct core *c, struct core_time now, struct function_state *f,
-                               struct revision_state *s, enum status_code code, const char *message)
-{
-    if (s != f->side || s->ready + s->starting > 0) {
-        return;
-    }
-    char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "an instance could not start: %s", message);
-    code = code == STATUS_OK ? STATUS_CRASHED : code;
-    if (s == f->canary || f->handover.old_serves) {
-        calls_unpin(c, s);
-    }
-    pinned_calls_fail(c, now, s, code, text);
-    if (!f->handover.old_serves && !trial_goes_on(c, f) &&
-        (f->canary == NULL || !release_split_overflows(f))) {
-        calls_fail_queue(c, now, f, code, text);
-    }
-}
-
-static bool start_is_awaited(struct core *c, const struct instance *i)
-{
-    const struct function_state *f = i->function;
-    return instance_is_live(i) && (i->side == f->canary || !trial_start_is_unawaited(c, f));
-}
-
 struct failed_start {
     struct function_state *function;
     struct revision_state *side;
@@ -71,6 +46,37 @@ struct failed_start {
     const char *message;
     struct id128 dedicated;
 };
+
+/* After a failed start, fails the calls that no other instance can serve. */
+static void waiting_calls_fail(struct core *c, struct core_time now,
+                               const struct failed_start *start)
+{
+    struct function_state *f = start->function;
+    struct revision_state *s = start->side;
+    if (s != f->side || s->ready + s->starting > 0) {
+        return;
+    }
+    char text[REASON_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "an instance could not start: %s", start->message);
+    const enum status_code code = start->code == STATUS_OK ? STATUS_CRASHED : start->code;
+    if (s == f->canary || f->handover.old_serves) {
+        calls_unpin(c, s);
+    }
+    pinned_calls_fail(c, now, s, code, text);
+    if (!f->handover.old_serves && !trial_goes_on(c, f) &&
+        (f->canary == NULL || !release_split_overflows(f))) {
+        calls_fail_queue(c, now, f, code, text);
+        if (start_is_own_fault(start->cause) || code == STATUS_TIMEOUT) {
+            finishing_start_failed(c, now, f, code, text);
+        }
+    }
+}
+
+static bool start_is_awaited(struct core *c, const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    return instance_is_live(i) && (i->side == f->canary || !trial_start_is_unawaited(c, f));
+}
 
 static void start_fail(struct core *c, struct core_time now, const struct failed_start *s)
 {
@@ -89,7 +95,7 @@ static void start_fail(struct core *c, struct core_time now, const struct failed
         release_run_start_failed(c, now, f, s->instance, s->message);
     }
     start_failed(c, now, s->side);
-    waiting_calls_fail(c, now, f, s->side, s->code, s->message);
+    waiting_calls_fail(c, now, s);
     if (f->hold != HOLD_NONE && start_is_own_fault(s->cause) && !f->trial.elsewhere) {
         holds_start_failed(c, now, f, s->code, s->message);
     }

@@ -145,12 +145,18 @@ static struct status child_check(const struct core *c, struct asker *k, const ch
                            "given up",
                            k->function, callee);
     }
-    if (k->depth >= NESTED_DEPTH_MAX) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "%s cannot call %s: calls between functions nest at most %d deep",
-                           k->function, callee, NESTED_DEPTH_MAX);
-    }
     return status_ok();
+}
+
+static struct status depth_check(const struct asker *k, const char *callee, struct errmsg *msg)
+{
+    if (k->depth < NESTED_DEPTH_MAX) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_LIMIT,
+                       "%s cannot call %s: calls between functions nest at most %d deep; a "
+                       "detached spawn may continue a chain without end",
+                       k->function, callee, NESTED_DEPTH_MAX);
 }
 
 static struct status own_check(const struct core *c, struct asker *k, struct id128 id,
@@ -247,6 +253,13 @@ static void inherit(const struct core *c, const struct asker *k, const struct sp
     }
 }
 
+/* Whether the child is the root of a new tree, as the successor in a chain of jobs is. The spawner
+ * of a child with `once` waits for that child, also where it has no parent. */
+static bool begins_tree(const struct spawn *m)
+{
+    return m->caller->detach && !m->once;
+}
+
 /* A spawn without a parent counts as a child of its instance. */
 static void spawn_fill(const struct core *c, const struct asker *k, const struct spawn *m,
                        struct nested_spawn *n, struct command_spawn *s)
@@ -254,7 +267,7 @@ static void spawn_fill(const struct core *c, const struct asker *k, const struct
     const bool has_parent = !id_is_zero(k->invocation);
     n->lineage = (struct lineage){.parent = has_parent ? k->invocation : k->instance->id,
                                   .function = k->function,
-                                  .depth = k->depth + 1,
+                                  .depth = begins_tree(m) ? 1 : k->depth + 1,
                                   .detached = m->caller->detach || !has_parent};
     inherit(c, k, m, &n->lineage, s);
     n->tenant = access_caller_name(k->function);
@@ -290,6 +303,9 @@ static struct status spawn_check(const struct core *c, struct asker *k, const st
     struct nested_spawn n;
     struct command_spawn s = {.function = m->function, .key = m->key};
     TRY(child_check(c, k, m->function, MAY(INVOCATION_SPAWN), msg));
+    if (!begins_tree(m)) {
+        TRY(depth_check(k, m->function, msg));
+    }
     spawn_fill(c, k, m, &n, &s);
     if (t->families == NULL || jobs_spawned_before(t, &s) != NULL) {
         return status_ok();
@@ -332,6 +348,7 @@ static struct status request_check(const struct core *c, struct asker *k, const 
         return spawn_check(c, k, &m->spawn, msg);
     case MESSAGE_CALL:
         TRY(child_check(c, k, m->call.function, MAY(FUNCTION_CALL), msg));
+        TRY(depth_check(k, m->call.function, msg));
         TRY(kind_check(c, &m->call, msg));
         return nested_waits_check(c, k->instance, msg);
     case MESSAGE_PART_PUT: /* Without a function, it is of the caller's own output. */
@@ -485,6 +502,14 @@ static void change_take(struct core *c, struct core_time now, uint64_t peer, con
         cmd.command_invocation_cancel = (struct command_invocation_cancel){
             .invocation = x->invocation,
             .reason = spec_is_sensitive(&k->revision->spec) ? "" : x->reason};
+    } else if (x->change == CHILD_FORGET) {
+        const struct job *j = jobs_find(&c->catalog.jobs, x->invocation);
+        if (j == NULL || strcmp(j->tenant->name, tenant.text) != 0) {
+            send_reply(c, peer, m->request, STATUS_DENIED,
+                       "only its spawner can forget an invocation");
+            return;
+        }
+        cmd.command_release.forget = true;
     } else if (x->change != CHILD_RELEASE) {
         send_reply(c, peer, m->request, STATUS_UNSUPPORTED, "the leader does not know this change");
         return;

@@ -145,6 +145,7 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
         .deadline_at_ms = deadline < last ? deadline : last,
         .ttl_ms = ttl,
         .timeout_ms = m->timeout_ms,
+        .once = m->once,
         .schedule = ""};
     /* Tracing libraries add a context unasked, so an older cluster drops it and takes the spawn. */
     if (core_cluster_version(c) >= TRACE_VERSION) {

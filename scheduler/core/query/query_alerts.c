@@ -104,7 +104,7 @@ static const char *health_of(const struct core *c, struct core_time now,
     if (f->queued + f->named + f->jobs->waiting > 0 && function_serving(f) >= f->bounds.max) {
         return "at_limit";
     }
-    if (f->jobs->dead > 0) {
+    if (f->jobs->dead > f->jobs->dead_once) {
         return alert_kind_name(ALERT_DEAD_LETTERS);
     }
     if (f->side->starting > 0 && function_serving(f) == 0) {

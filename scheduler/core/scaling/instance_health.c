@@ -185,6 +185,13 @@ static void recovery_note(struct core *c, struct core_time now, struct instance 
     }
 }
 
+/* With scaling.ignore_errors, an error is the input's. A timeout or a crash is no such error. */
+static bool is_ignored(const struct instance *i, enum status_code code)
+{
+    const bool is_error = code == STATUS_FAILED || code == STATUS_OK;
+    return is_error && i->side->revision != NULL && i->side->revision->spec.ignore_errors;
+}
+
 void instance_health_note(struct core *c, struct core_time now, const struct attempt *a,
                           enum status_code code, bool final)
 {
@@ -193,8 +200,14 @@ void instance_health_note(struct core *c, struct core_time now, const struct att
         /* The members of a batch fail together, and a retry says nothing new about its input. */
         const bool repeated = (i->batches && a->sent_us < i->health.last_us) ||
                               (a->job != NULL && id_compare(a->id, i->health.last_job) == 0);
-        if (!final && !repeated && !i->forced) {
-            i->health.last_job = a->id;
+        if (final || repeated || i->forced) {
+            return;
+        }
+        i->health.last_job = a->id;
+        if (is_ignored(i, code)) {
+            i->health.last_us = now.mono_us;
+            restore_health_note_failure(c, now, i); /* A memory snapshot may still be at fault. */
+        } else {
             failure_note(c, now, i, code == STATUS_TIMEOUT && a->stream.kind == ITEM_KIND_HTTP);
         }
     } else if (code == STATUS_OK) {

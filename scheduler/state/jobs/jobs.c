@@ -500,11 +500,13 @@ static void count(struct job_table *t, struct job *j, bool in)
     }
     if (j->state == INVOCATION_QUEUED) {
         j->function->queued += one;
+        j->function->queued_once += j->once ? one : 0;
         j->function->space->queued += one;
         j->tenant->queued += one;
     }
     if (j->state == INVOCATION_DEAD) {
         j->function->dead += one;
+        j->function->dead_once += j->once ? one : 0;
     }
 }
 
@@ -546,6 +548,7 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     jobs_payload_ref(t, j->function->space, &s->output_ref, s->output_bytes, false);
     jobs_parts_ref(t, j->function->space, s->payload_parts, true);
     jobs_parts_ref(t, j->function->space, s->output_parts, false);
+    j->once = s->once;
     j->has_options = s->options_count > 0;
     j->large = s->payload_parts.size > 0;
     if (s->lineage_count > 0) {

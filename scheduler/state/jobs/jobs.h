@@ -131,6 +131,7 @@ struct job_function {
     struct job_function *base;              /* of an entry for holds: the function's own */
     struct job_function *holds[HOLD_KINDS]; /* NULL: there is no such entry */
     uint64_t jobs, queued, waiting, dead;   /* all; QUEUED; in lanes; DEAD */
+    uint64_t queued_once, dead_once;        /* those with job.once */
     uint64_t tagged[2]; /* QUEUED children on the old side of any release, and on the canary's */
     uint32_t uploads;
     struct job_namespace *space;
@@ -181,6 +182,7 @@ struct job {
     bool delayed; /* in the tree of those that wait for their time */
     bool busy;    /* an attempt runs, or its end is being committed */
     bool marker;
+    bool once;        /* Its spawner waits for it, and then deletes it. */
     bool has_options; /* it is a hold that needs a dedicated instance */
     bool large;       /* its input has come in parts */
     bool uploads;     /* an attempt may have an upload */
@@ -290,7 +292,8 @@ struct bytes jobs_function_list(const struct job_table *t, const char *function,
 bool jobs_function_discard(struct job_table *t, uint64_t time_ms, const char *function,
                            struct bytes ids);
 /* The invocation and its key stay until their time is over, so a repeated spawn does not run it
- * again. A repeated release is OK. CONFLICT: the invocation is not DONE. */
+ * again. A repeated release is OK. CONFLICT: the invocation is not DONE. With r->forget, as
+ * jobs_purge. */
 struct status jobs_release_output(struct job_table *t, const struct command_release *r,
                                   struct errmsg *msg);
 /* Ends invocations whose deadline has passed and forgets those whose time is over, oldest first, at

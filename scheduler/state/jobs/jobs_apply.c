@@ -242,6 +242,7 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
         .deadline_at_ms = s->deadline_at_ms,
         .ttl_ms = s->ttl_ms,
         .timeout_ms = s->timeout_ms,
+        .once = s->once,
         .lineage = s->lineage,
         .lineage_count = s->lineage_count,
         .payload_parts = w->parts,
@@ -470,14 +471,18 @@ static void failed(struct change *c, uint64_t time_ms, const struct command_fini
     s->code = f->code;
     s->message = f->message;
     job_uploads_forget(c->table, c->job, f->attempt);
+    const bool may_repeat = !s->once || (spec != NULL && spec->retries_max > 0);
     if (f->attempt >= JOB_ATTEMPTS_MAX) {
         (void)snprintf(text, sizeof text, "%u attempts were made or lost; the last one: %.200s",
                        f->attempt, f->message);
         end(c, time_ms, INVOCATION_DEAD, f->code, text);
     } else if (spec == NULL) {
         end(c, time_ms, INVOCATION_DEAD, STATUS_NOT_FOUND, "the function was deleted");
-    } else if (f->code == STATUS_UNKNOWN || f->canary) {
+    } else if (f->code == STATUS_UNKNOWN || (f->canary && may_repeat)) {
         again(c, time_ms, 0); /* Lost with its node, or the canary's failure: not its own. */
+    } else if (f->crashed && !may_repeat) {
+        s->crashes++;
+        end(c, time_ms, INVOCATION_DEAD, f->code, f->message);
     } else if (f->crashed) {
         uint32_t max = spec->poison_max == 0 ? JOB_POISON_DEFAULT : spec->poison_max;
         if (++s->crashes >= max) {
@@ -883,6 +888,9 @@ struct status jobs_release_output(struct job_table *t, const struct command_rele
     TRY(find(t, r->invocation, &j, msg));
     if (j->marker) {
         return jobs_unknown(j->id, msg);
+    }
+    if (r->forget && j->function->hold == HOLD_NONE) {
+        return jobs_purge(t, &(struct command_purge){j->id}, msg);
     }
     if (j->state != INVOCATION_DONE) {
         return status_fail(msg, STATUS_CONFLICT, "the invocation has no output: it %s",

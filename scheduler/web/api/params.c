@@ -72,6 +72,12 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                            "Undo the last deploy of the function's manifest, in all its functions.",
                            NULL},
     [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "A human-readable reason.", NULL},
+    [PARAM_FORGET] = {"forget", PARAM_IS_BOOL, 0, 1,
+                      "Delete your own finished invocation with its key, also a dead letter.",
+                      NULL},
+    [PARAM_ONCE] = {"once", PARAM_IS_BOOL, 0, 1,
+                    "If the function has no retries, do not repeat the invocation after a crash.",
+                    NULL},
     [PARAM_LAZY] = {"lazy", PARAM_IS_BOOL, 0, 1, "Keep the output until its space is needed.",
                     NULL},
     [PARAM_FORCE] = {"force", PARAM_IS_BOOL, 0, 1,
@@ -193,7 +199,7 @@ struct status params_text_put(struct params *p, enum param which, const char *te
     return given_note(p, which, msg);
 }
 
-enum param param_find(uint64_t allowed, const char *name)
+enum param param_find(param_set allowed, const char *name)
 {
     unsigned i = 0;
     while (i < PARAMS_COUNT &&
@@ -246,7 +252,7 @@ static struct status value_put(struct params *p, enum param which, char *text, s
                                                        : number_refuse(row, msg);
 }
 
-static struct status unknown_refuse(uint64_t allowed, const char *name, struct errmsg *msg)
+static struct status unknown_refuse(param_set allowed, const char *name, struct errmsg *msg)
 {
     char quoted[QUOTE_STRING_BYTES], known[ERRMSG_BYTES_MAX / 2] = "none";
     size_t used = 0;
@@ -261,14 +267,14 @@ static struct status unknown_refuse(uint64_t allowed, const char *name, struct e
                        known);
 }
 
-struct status params_read(struct params *p, uint64_t allowed, const char *query, struct arena *a,
+struct status params_read(struct params *p, param_set allowed, const char *query, struct arena *a,
                           struct errmsg *msg)
 {
     if (query[0] == '\0') {
         return status_ok();
     }
     for (unsigned i = 0; i < PARAMS_COUNT; i++) {
-        allowed &= param_rows[i].header != NULL ? ~PARAM_AT(i) : UINT64_MAX;
+        allowed &= param_rows[i].header != NULL ? ~PARAM_AT(i) : ~(param_set)0;
     }
     char *copy = arena_text(a, query, strlen(query)), *rest = NULL;
     if (copy == NULL) {

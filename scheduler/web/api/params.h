@@ -38,6 +38,8 @@ enum param {
     PARAM_APPLICATION,
     PARAM_REASON,
     PARAM_LAZY,
+    PARAM_FORGET,
+    PARAM_ONCE,
     PARAM_FORCE,
     PARAM_FOLLOW,
     PARAM_TAIL_BYTES,
@@ -80,8 +82,9 @@ enum param {
     PARAM_IF_NONE_MATCH,
     PARAMS_COUNT
 };
-_Static_assert(PARAMS_COUNT <= 64, "a set of parameters has 64 bits");
-#define PARAM_AT(param) (UINT64_C(1) << (param))
+typedef __uint128_t param_set; /* bits of enum param */
+_Static_assert(PARAMS_COUNT <= 128, "a set of parameters has 128 bits");
+#define PARAM_AT(param) ((param_set)1 << (param))
 #define PARAM_BIT(name) PARAM_AT(PARAM_##name)
 #define PARAMS_OF_SPAWN                                                                            \
     (PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) | PARAM_BIT(DELAY_MS) | PARAM_BIT(AT_MS) |        \
@@ -101,7 +104,7 @@ struct param_row {
 extern const struct param_row param_rows[PARAMS_COUNT];
 
 struct params {
-    uint64_t given;
+    param_set given;
     uint64_t numbers[PARAMS_COUNT]; /* 1 for true */
     const char *texts[PARAMS_COUNT];
 };
@@ -112,11 +115,11 @@ NODISCARD struct status params_number_put(struct params *p, enum param which, ui
 NODISCARD struct status params_text_put(struct params *p, enum param which, const char *text,
                                         size_t size, struct errmsg *msg);
 /* The one of that name among those whose bits are set; PARAMS_COUNT: none. */
-enum param param_find(uint64_t allowed, const char *name);
+enum param param_find(param_set allowed, const char *name);
 
 /* Reads the query of an address; texts lie in the arena. INVALID for a parameter that is not
  * allowed, is given twice or is out of bounds; NOMEM. */
-NODISCARD struct status params_read(struct params *p, uint64_t allowed, const char *query,
+NODISCARD struct status params_read(struct params *p, param_set allowed, const char *query,
                                     struct arena *a, struct errmsg *msg);
 /* In place; *size receives the new size. False for a '%' without two digits. */
 bool params_percent_decode(char *text, size_t *size);

@@ -42,7 +42,7 @@ static const struct pair arguments[] = {
     {.key = "snapshot.renew", .value = "node"},
     {.key = "cache.delete", .value = "node"},
     {.key = "invocation.cancel", .value = "function all=yes reason exit_code"},
-    {.key = "invocation.release", .value = "function all=yes lazy=yes"},
+    {.key = "invocation.release", .value = "function all=yes lazy=yes forget=yes"},
     {.key = "sandbox.url", .value = "port for"},
     {.key = "sandbox.tunnels", .value = ""},
     {.key = "sandbox.renew", .value = "timeout"},

@@ -36,7 +36,8 @@ const struct route routes[] = {
           .headers = CALL_HEADERS),
     ROUTE("POST", FUNCTION "/spawn", "spawn", "Spawn a durable invocation",
           serve_spawn,
-          .params = PARAMS_OF_TRACE | PARAMS_OF_SPAWN | PARAM_BIT(UPLOAD) | PARAM_BIT(UPLOAD_BYTES),
+          .params = PARAMS_OF_TRACE | PARAMS_OF_SPAWN | PARAM_BIT(ONCE) | PARAM_BIT(UPLOAD) |
+                    PARAM_BIT(UPLOAD_BYTES),
           .body = ROUTE_BYTES, ONE(SPAWNED), .status = 202, .headers = "Location"),
     ROUTE("PUT", FUNCTION "/parts", "putPart", "Upload a part of a payload over 4 MiB",
           serve_part_put, .params = PARAM_BIT(UPLOAD) | PARAM_BIT(NUMBER), .body = ROUTE_BYTES,
@@ -70,7 +71,7 @@ const struct route routes[] = {
           serve_outcomes, .params = PARAM_BIT(TAKES_PARTS), BODY(OUTCOMES), ONE(OUTCOMES_ANSWER)),
     ROUTE("POST", ROUTE_ROOT "/releases", "releaseMany", "Release up to 256 outputs",
           serve_releases, .what = "invocation.release", BODY(RELEASES), ONE(RELEASES_ANSWER),
-          .params = PARAM_BIT(LAZY)),
+          .params = PARAM_BIT(LAZY) | PARAM_BIT(FORGET)),
 
     ROUTE("GET", ROUTE_FUNCTIONS, "listFunctions", "List functions",
           serve_sorted, .what = "functions", .params = PAGED, LIST(FUNCTION)),
@@ -147,7 +148,8 @@ const struct route routes[] = {
     ROUTE("GET", INVOCATION "/input", "getInput", "Download an input of any size, or one part",
           serve_payload, .what = "input", .params = PARAM_BIT(NUMBER), .answer = ROUTE_BYTES),
     ROUTE("DELETE", INVOCATION "/result", "release", "Release an output",
-          serve_action, .what = "invocation.release", .params = PARAM_BIT(LAZY), ONE(CHANGE)),
+          serve_action, .what = "invocation.release", ONE(CHANGE),
+          .params = PARAM_BIT(LAZY) | PARAM_BIT(FORGET)),
     ROUTE("GET", INVOCATION "/logs", "getInvocationLog", "Read the log lines of an invocation",
           serve_logs, .params = OF_LOGS | PARAM_BIT(ATTEMPT), EVENTS(LINE)),
     ROUTE("GET", INVOCATION "/logs/download", "downloadInvocationLog",

@@ -37,7 +37,7 @@ struct route {
     const char *summary;
     void (*serve)(struct exchange *x); /* answers, now or later */
     const char *what;                  /* the question or action that it is */
-    uint64_t params;                   /* bits of enum param */
+    param_set params;
     enum route_form answer;
     enum shape shape;
     enum route_form body;

@@ -462,14 +462,16 @@ static void on_released(struct upstream_request *e, const struct message *m)
 
 static struct status releases_send(struct exchange *x, struct gathering *g, struct errmsg *msg)
 {
-    struct pair lazy = {.key = "lazy", .value = x->params.numbers[PARAM_LAZY] != 0 ? "yes" : ""};
+    struct pair args[] = {
+        {.key = "lazy", .value = x->params.numbers[PARAM_LAZY] != 0 ? "yes" : ""},
+        {.key = "forget", .value = x->params.numbers[PARAM_FORGET] != 0 ? "yes" : ""}};
     for (; g->open < g->count; g->open++) {
         struct wanted *w = &g->wanted[g->open];
         char id[ID_STRING_BYTES];
         id_format(w->id, INVOCATION_PREFIX, id);
         const struct message m = {
             .type = MESSAGE_ADMIN,
-            .admin = {.action = x->route->what, .name = id, .args = &lazy, .args_count = 1}};
+            .admin = {.action = x->route->what, .name = id, .args = args, .args_count = 2}};
         w->exchange = x;
         w->upstream_request = (struct upstream_request){
             .credential = exchange_credential(x), .answered = on_released, .data = w};

@@ -394,6 +394,7 @@ static void action_send(struct exchange *x, const char *index)
         {.key = "application", .value = x->params.numbers[PARAM_APPLICATION] != 0 ? "true" : ""},
         {.key = "reason", .value = params_text(&x->params, PARAM_REASON)},
         {.key = "lazy", .value = x->params.numbers[PARAM_LAZY] != 0 ? "yes" : ""},
+        {.key = "forget", .value = x->params.numbers[PARAM_FORGET] != 0 ? "yes" : ""},
         {.key = "force", .value = x->params.numbers[PARAM_FORCE] != 0 ? "yes" : ""},
         {.key = "if_index", .value = index}};
     struct pair args[sizeof all / sizeof all[0]];

@@ -125,6 +125,7 @@ static struct status spawn_fill(struct exchange *x, const struct params *p, stru
     s->deadline_ms = params_number(p, PARAM_DEADLINE_MS, 0);
     s->ttl_ms = params_number(p, PARAM_TTL_MS, 0);
     s->timeout_ms = (uint32_t)params_number(p, PARAM_TIMEOUT_MS, 0);
+    s->once = params_number(p, PARAM_ONCE, 0) != 0;
     return s->key[0] != '\0' ? status_ok() : key_make(x, &s->key, msg);
 }
 

@@ -5,6 +5,8 @@
 #ifndef SCHEDULER_WEB_API_SHAPES_H
 #define SCHEDULER_WEB_API_SHAPES_H
 
+#include "scheduler/web/api/params.h"
+
 #include <stdint.h>
 
 #include <stdbool.h>
@@ -112,7 +114,7 @@ struct shape_row {
         const char *name;
         enum shape of;
     } lists[SHAPE_LISTS_MAX];
-    uint64_t params;    /* bits of enum param: further fields, which may be missing */
+    param_set params;   /* further fields, which may be missing */
     bool manifest_keys; /* it also has the fields that common/manifest/keys.c names */
 };
 extern const struct shape_row shape_rows[SHAPES_COUNT];

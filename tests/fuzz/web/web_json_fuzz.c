@@ -83,7 +83,7 @@ static void query_read(const char *query, struct arena *a)
 {
     struct params p = {0};
     struct errmsg msg = {.text = ""};
-    CHECK(status_is_ok(params_read(&p, UINT64_MAX, query, a, &msg)) || msg.text[0] != '\0');
+    CHECK(status_is_ok(params_read(&p, ~(param_set)0, query, a, &msg)) || msg.text[0] != '\0');
     for (unsigned i = 0; i < PARAMS_COUNT; i++) {
         uint64_t value = p.texts[i] != NULL ? strlen(p.texts[i]) : p.numbers[i];
         CHECK((p.given & PARAM_AT(i)) == 0 ||

@@ -55,6 +55,7 @@ skep_test(scheduler_reserved_nodes_test SOURCES reserved_nodes_test.c pool_kit.c
 skep_test(scheduler_pool_removal_test SOURCES pool_removal_test.c pool_kit.c workload.c LINK scheduler_world)
 skep_test(scheduler_backlog_test SOURCES backlog_test.c LINK scheduler_world)
 skep_test(scheduler_outputs_test SOURCES outputs_test.c LINK scheduler_world)
+skep_test(scheduler_once_test SOURCES once_test.c LINK scheduler_world)
 skep_test(scheduler_parts_test SOURCES parts_test.c LINK scheduler_world)
 skep_test(scheduler_decisions_test SOURCES decisions_test.c LINK scheduler_world)
 skep_test(scheduler_alerts_test SOURCES alerts_test.c LINK scheduler_world)

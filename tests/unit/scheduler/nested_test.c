@@ -513,6 +513,56 @@ static void a_new_leader_takes_the_depth_of_a_call_from_its_agent(void **state)
     said(w, "nest at most 8 deep");
 }
 
+static void a_detached_spawn_begins_a_new_tree(void **state)
+{
+    struct world *w = *state;
+    call_outlives_its_leader(w, false);
+    struct caller deepest = {
+        .invocation = invocation_n(w, 1), .instance = instance_n(w, 1), .depth = NESTED_DEPTH_MAX};
+    struct message m = {
+        .type = MESSAGE_SPAWN,
+        .spawn = {.function = "child", .key = "next", .caller = &deepest, .caller_count = 1}};
+    ask(w, AGENT, m);
+    said(w, "nest at most 8 deep");
+    deepest.detach = m.spawn.once = true;
+    ask(w, AGENT, m);
+    said(w, "nest at most 8 deep");
+    m.spawn.once = false;
+    ask(w, AGENT, m);
+    assert_int_equal(jobs_find(&core_catalog(w->core)->jobs, invocation_n(w, 3))->child->depth, 1);
+}
+
+static void a_function_forgets_only_its_own_children(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    SPAWN(1, "child", "own");
+    const struct lineage sibling = {.parent = {9, 9}, .function = "child", .depth = 1};
+    apply(w, (struct command){.type = COMMAND_SPAWN,
+                              .command_spawn = {.invocation = {8, 8},
+                                                .function = "child",
+                                                .tenant = "function.default.child",
+                                                .key = "",
+                                                .schedule = "",
+                                                .priority = SPAWN_PRIORITY_DEFAULT,
+                                                .deadline_at_ms = w->now.unix_ms + 60000,
+                                                .ttl_ms = 60000,
+                                                .lineage = (struct lineage[]){sibling},
+                                                .lineage_count = 1}});
+    const struct id128 ids[] = {invocation_n(w, 2), {8, 8}};
+    for (size_t i = 0; i < 2; i++) {
+        apply(w,
+              (struct command){.type = COMMAND_INVOCATION_CANCEL,
+                               .command_invocation_cancel = {.invocation = ids[i], .reason = ""}});
+        ask(w, AGENT,
+            (struct message){
+                .type = MESSAGE_CHILD_CHANGE,
+                .child_change = {.change = CHILD_FORGET, .invocation = ids[i], FROM(1)}});
+    }
+    assert_null(jobs_find(&core_catalog(w->core)->jobs, ids[0]));
+    assert_non_null(jobs_find(&core_catalog(w->core)->jobs, ids[1]));
+}
+
 static void the_children_of_a_parent_are_bounded(void **state)
 {
     struct world *w = *state;
@@ -896,6 +946,8 @@ int main(void)
         TEST(a_new_leader_cancels_the_spawns_of_a_stopped_call),
         TEST(a_new_leader_takes_the_depth_of_a_call_from_its_agent),
         TEST(the_children_of_a_parent_are_bounded),
+        TEST(a_detached_spawn_begins_a_new_tree),
+        TEST(a_function_forgets_only_its_own_children),
         TEST(an_application_admits_only_its_functions_in_its_namespace),
         TEST(an_application_reserves_nothing_and_its_stuck_trees_end),
         TEST(the_calls_of_a_batch_can_be_a_deadlock),
