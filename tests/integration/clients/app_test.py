@@ -535,15 +535,14 @@ class Calls(Case):
         with mock.patch.object(cluster, "caller", lambda: mock.Mock(function=lambda *_, **__: target)):
             self.assertEqual((list(f.map(f.map([1, 2]))), asyncio.run(looped())), ([4, 8], [4, 8]))
 
-    def test_only_the_output_of_a_durable_remote_call_is_evictable_once_read(self):
+    def test_only_the_invocation_of_a_remote_call_is_forgotten_once_read(self):
         server = mock_api.Mock(None)
         self.addCleanup(server.stop)
         os.environ.update(mock_api.NO_PROXIES)
-        client, text = skep.Client(url=server.url, token=mock_api.TOKEN), "x" * 20000
+        client, text = skep.Client(url=server.url, token=mock_api.TOKEN), "x" * (2 << 20)
         f = skep.Function.from_name("a", "f")
-        f._unit.has_retries = True
         with mock.patch.object(cluster, "caller", lambda: client), mock.patch.object(f._unit, "name", lambda: "echo"):
             self.assertEqual(f.spawn(text).get()[2], [text])
-            self.assertEqual(server.facts["echo"]["evictable"], 0)
+            self.assertEqual(server.facts["echo"]["forgotten"], 0)
             self.assertEqual(f.remote(text)[2], [text])
-            self.assertEqual(server.facts["echo"]["evictable"], 1)
+            self.assertEqual(server.facts["echo"]["forgotten"], 1)

@@ -116,7 +116,7 @@ class Mock(http.server.ThreadingHTTPServer):
 
     def spawn(self, name: str, payload: bytes, key: str, options: dict[str, Any]) -> dict[str, Any]:
         facts = self.facts[name]
-        facts["options"], facts["key"] = {option: int(value) for option, value in options.items()}, key
+        facts["options"], facts["key"] = {option: value == "true" or int(value) for option, value in options.items()}, key
         known = self.keys.get((name, key))
         if known:
             return {"code": "OK", "invocation": known, "existing": True}
@@ -308,6 +308,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             ids = json.loads(body)["ids"]
             name = mock.jobs[ids[0]].function
             mock.facts[name]["releases"] += 1
+            if query == {"forget": "true"}:
+                mock.facts[name]["forgotten"] += len(ids)
+                return name, {"errors": []}
             if name.startswith("old") or query != {"lazy": "true"}:
                 raise Problem(404, "NOT_FOUND")
             if name.startswith("sealed"):

@@ -6,7 +6,7 @@ import abc
 
 from . import payloads
 from .errors import Invalid
-from .options import SpawnOptions, checked_output, timeout_of
+from .options import SpawnOptions, checked_output, key_or_random, timeout_of
 from .transport import Call
 from .waiting import run
 
@@ -402,6 +402,15 @@ class Function(abc.ABC):
     async def adelete_saved(self, name: str) -> None:
         """`delete_saved` for asyncio."""
         await self._sandboxes(blocks=False).delete_saved(name)
+
+    async def _spawn_once(self, blocks: bool, payload: bytes, is_hasty: bool) -> Invocation:
+        """The spawn of an application's `remote`, which may wait as long as the cluster allows."""
+        options = SpawnOptions(
+            priority=None, deadline="7d", ttl=None, timeout=None, detach=False, trace=None
+        )
+        options.once, options.is_hasty = True, is_hasty
+        transport = self._blocking if blocks else self._looping
+        return await transport.spawn(self, payload, key_or_random(None), options)
 
     @property
     def _blocking(self) -> Transport:

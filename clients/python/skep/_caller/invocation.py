@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 
 from . import payloads
+from .errors import Error
 from .options import checked_output, timeout_of
 from .waiting import run
 
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
 
     from .aliases import Duration, Output
     from .transport import Caller, Outcome, Transport
+
+LARGE_BYTES = 1 << 20  # of an output whose space the caller's next spawn may need
 
 
 class Invocation:
@@ -35,6 +38,8 @@ class Invocation:
         self.key: str | None = None
         self.existing = False
         self._has_private_key = False  # Then no other spawn expects its output.
+        self._was_resent = False  # An earlier try of its spawn may still arrive.
+        self._output_bytes = 0
         # From its outcome. The library decides by these two whether it loads pickles.
         self._function: str | None = None
         self._in_own_namespace = False
@@ -85,9 +90,21 @@ class Invocation:
         """`release` for asyncio."""
         await self._client._transport(blocks=False).release(self.id)
 
+    async def _forget(self, blocks: bool, waits_for_it: bool) -> None:
+        """Deletes the finished invocation, if the cluster takes the request now."""
+        transport = self._client._transport(blocks)
+        try:
+            if self._was_resent:  # Without its key, the late try would run the function again.
+                await transport.release(self.id)
+            else:
+                await transport.forget(self.id, waits_for_it or self._output_bytes > LARGE_BYTES)
+        except Error:
+            pass  # It also expires.
+
     async def _success(self, transport: Transport, timeout: Duration | None) -> Outcome:
         outcome = await transport.outcome(self.id, timeout_of(timeout))
         self._function = outcome.function
+        self._output_bytes = outcome.size
         self._in_own_namespace = outcome.in_own_namespace
         if outcome.error is not None:
             raise outcome.error

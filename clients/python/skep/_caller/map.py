@@ -116,6 +116,7 @@ class Mapper:
         self.taken = self.given = self.failed = 0
         self.total: int | None = self.inputs.total
         self.has_begun = self.is_exhausted = False
+        self.forgets_failures = False  # A failure that the reader gets leaves no dead letter.
         self.batch = 1  # grows while inputs come without delay
 
     def progress(self) -> Progress:
@@ -231,6 +232,15 @@ class Mapper:
         except (Failed, Gone) as error:
             return self.label(error, index)
 
+    async def forget(self, failure: Error) -> None:
+        """Without its key, a late try of the spawn would run the function again."""
+        if not self.forgets_failures or self.children.has_resent or not failure.invocation:
+            return
+        try:
+            await self.children.transport.forget(failure.invocation, waits_for_it=False)
+        except Error:
+            pass  # It also expires.
+
     async def next(self) -> tuple[int, Any] | None:
         self.has_begun = True
         index = await self.wait()
@@ -240,6 +250,8 @@ class Mapper:
         if isinstance(result, Outcome):
             self.results[index] = result = await self.fetch(index, result)
         await self.children.note_read(index)
+        if isinstance(result, Error):
+            await self.forget(result)
         del self.results[index]
         self.given += 1
         if isinstance(result, Error) and self.raises:
@@ -283,6 +295,9 @@ class _Outputs:
     def progress(self) -> Progress:
         """How many invocations are spawned, have ended and have failed."""
         return self._mapper.progress()
+
+    def _forget_failures(self) -> None:
+        self._mapper.forgets_failures = True
 
     def __del__(self) -> None:
         self._mapper.inputs.close()

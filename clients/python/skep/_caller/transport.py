@@ -115,6 +115,10 @@ class Transport(abc.ABC):
         """Deletes the invocation's output."""
 
     @abc.abstractmethod
+    async def forget(self, invocation: str, waits_for_it: bool) -> None:
+        """Deletes a finished invocation with its key. The request may get lost."""
+
+    @abc.abstractmethod
     async def note_read(self, outcome: Outcome) -> None:
         """Says that the only client that knows the invocation's key has read the output."""
 
@@ -160,6 +164,7 @@ class Children(abc.ABC):
         self.spawned = 0
         self.unsent: dict[int, bytes] = {}  # payloads by index
         self.ended: dict[int, Outcome | Error] = {}
+        self.has_resent = False  # An earlier try of a spawn may still arrive.
 
     def key_of(self, index: int) -> str | None:
         return None if self.key is None else f"{self.key}-{index + 1}"

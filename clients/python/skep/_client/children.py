@@ -122,6 +122,7 @@ class HttpsChildren(Children):
         payload, key = self.unsent[index], self.key_of(index)
         try:
             spawned = await self.transport.spawn(self.function, payload, key, self.options)
+            self.has_resent |= spawned._was_resent
             self.pending[spawned.id] = index
             self.spawned += 1
         except (Busy, Invalid) as error:
@@ -135,6 +136,7 @@ class HttpsChildren(Children):
         items: list[dict[str, Any]] = answer.json["items"]
         if len(items) != len(indexes):
             raise Unknown(f"{len(indexes)} spawns got {len(items)} answers")
+        self.has_resent |= answer.doubted or any(item["code"] == "UNKNOWN" for item in items)
         now = time.monotonic()
         # A queue that is full of this map's own work empties.
         is_moving = bool(self.pending) or any(item["code"] == "OK" for item in items)

@@ -14,6 +14,7 @@ from .._caller.invocation import Invocation
 from .._caller.options import seconds_of
 from .._caller.transport import Caller
 from .._caller.waiting import run
+from .forgetting import Forgetter
 from .held import Held
 from .pool import close_idle
 from .request import function_path, path_part
@@ -64,6 +65,7 @@ class Client(Session, Caller):
 
     def _open(self, given: Given, settings: Settings, patience: float) -> None:
         super()._open(given, settings, patience)
+        self._forgetter = Forgetter()
         self._printed: dict[str, str] = {}  # the last kind of stall, by function
 
     def __reduce__(self) -> tuple[object, ...]:

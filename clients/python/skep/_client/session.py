@@ -278,6 +278,9 @@ class Session:
                     has_renewed = request.delayed = True
                     continue
                 doubt = error._doubted = doubt or isinstance(error, Unknown)
+                if request.is_hasty and error._status and not doubt:
+                    error._refused_at_once = True
+                    raise
                 now = time.monotonic()
                 failed_at = failed_at or now
                 left = min(request.until, failed_at + self._retry_s(request, error, doubt)) - now

@@ -22,6 +22,7 @@ from .._caller.source import Source
 from .._caller.transport import Call, Outcome, Transport
 from .children import HttpsChildren
 from .connection import Answer
+from .forgetting import forget_request
 from .items import HttpsItems
 from .limits import FIRST_WAIT_S, GRACE_S, INLINE_BYTES_MAX, LONG_WAIT_S, PAYLOAD_BYTES_MAX
 from .request import Request, outcome_of, trace_headers
@@ -108,18 +109,23 @@ class HttpsTransport(Transport):
             key=key_or_random(key),
             needs=("invocation",),
             trace=trace_headers(options.trace),
+            is_hasty=options.is_hasty,
         )
+        if options.once:
+            request.parameters["once"] = "true"
         try:
             if not payloads.is_stream(payload):
                 payload = payloads.encode(payload)
             with contextlib.closing(Source(payload, blocks=self.waiter is BLOCKING)) as source:
-                fields = (await self.send_with_payload(function, request, source)).json
+                answer = await self.send_with_payload(function, request, source)
         except Error as error:
             error.key = request.key
             raise
+        fields = answer.json
         spawned = Invocation(self.client, fields["invocation"], function._output)
         spawned.key = request.key
         spawned.existing = bool(fields.get("existing"))
+        spawned._was_resent = answer.doubted
         spawned._has_private_key = key is None
         return spawned
 
@@ -139,7 +145,9 @@ class HttpsTransport(Transport):
         path, upload = function._path + "/parts", {"upload": os.urandom(16).hex()}
         try:
             for number in itertools.count(1):
-                await self.send(Request("PUT", path, "spawn", {**upload, "number": number}, part))
+                put = Request("PUT", path, "spawn", {**upload, "number": number}, part)
+                put.is_hasty = request.is_hasty
+                await self.send(put)
                 part = await source.part(PAYLOAD_BYTES_MAX)
                 if not part:
                     break
@@ -247,6 +255,12 @@ class HttpsTransport(Transport):
 
     async def release(self, invocation: str) -> None:
         await self.ask(invocation, Request("DELETE", f"/invocations/{invocation}/result", "cancel"))
+
+    async def forget(self, invocation: str, waits_for_it: bool) -> None:
+        if waits_for_it:
+            await self.send(forget_request([invocation]))
+        else:
+            self.client._forgetter.add(self.client, invocation)
 
     async def note_read(self, outcome: Outcome) -> None:
         """Lets a full store evict the output. The result does not depend on that request."""

@@ -25,6 +25,7 @@ if base.TYPE_CHECKING:
 
 CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT, _, CREDIT, INPUT = range(1, 13)
 DETACH, SMALL, IN_PARTS, TRACED, STREAM, UPLOAD = 1, 2, 4, 8, 16, 64
+ONCE, FORGET = 2, 1  # flags of a spawn, and of a release
 EXISTING, RAN, OMITTED, OUTPUT_IN_PARTS, ITEM, INPUT_CREDIT, MORE, OWN_NAMESPACE = 1, 2, 4, 8, 16, 32, 64, 128
 ANSWER_FLAGS_AT = 17
 TAKES_FAILURE_OUTPUT = 1  # in place of a priority
@@ -247,7 +248,7 @@ class Request:
 
     def __init__(self, parent: Asker, kind: int, *, function: str = "", text: str = "", payload: bytes = b"", invocation: str | None = None,
                  flags: int = 0, repeatable: bool = True, timeout_ms: int = 0, priority: int = 0, delay_ms: int = 0, at_ms: int = 0,
-                 deadline_ms: int = 0, ttl_ms: int = 0, trace: bytes = b"") -> None:
+                 deadline_ms: int = 0, ttl_ms: int = 0, trace: bytes = b"", is_hasty: bool = False) -> None:
         parent.check()
         drop_abandoned()
         priority = TAKES_FAILURE_OUTPUT if kind in (CALL, RESULT) else priority
@@ -265,6 +266,7 @@ class Request:
         self.parent, self.kind, self.data = parent, kind, b"".join((front, trace, payload))
         self.trace = slice(len(front), len(front) + len(trace)) if trace else None  # its place in the data
         self.repeatable, self.waits = repeatable, kind == RESULT and timeout_ms > 0
+        self.is_hasty = is_hasty  # as in SpawnOptions
         self.number = 0  # while it is not sent
         self.frame: Frame | None = None
         self.answer: Answer | None = None
@@ -326,7 +328,10 @@ class Request:
             self.failing_since = None  # An output waits for space until the attempt's timeout.
         self.failing_since = self.failing_since or now
         self.in_doubt |= kind is errors.Unknown and self.kind != RESULT
-        if passes and not self.has_streamed and now - self.failing_since < PATIENCE_S:
+        if self.is_hasty and not self.in_doubt and kind is not errors.Canceled:
+            self.error = answer.error(kind, answer.code)
+            self.error._refused_at_once = True
+        elif passes and not self.has_streamed and now - self.failing_since < PATIENCE_S:
             self.repeat(now, answer.retry_after or 0.0)
         elif self.in_doubt and kind in (errors.Unreachable, errors.Busy, errors.Denied):
             self.error = errors.Unknown(f"an answer was lost, and then: {answer.error(kind, answer.code)}")

@@ -78,7 +78,8 @@ class Spawner:
         self.name = name
         self.how = transport.how
         self.parent = asks.parent_of(transport.made_in, spawns=True)
-        self.flags = asks.DETACH if options.detach else 0
+        self.flags = (asks.DETACH if options.detach else 0) | (asks.ONCE if options.once else 0)
+        self.is_hasty = options.is_hasty
         self.fields: dict[str, Any] = {
             **options.fields,
             "trace": encode_trace(options.trace, self.parent),
@@ -92,6 +93,7 @@ class Spawner:
             text=key,
             payload=payload,
             flags=self.flags | flags,
+            is_hasty=self.is_hasty,
             **self.fields,
         )
 
@@ -105,7 +107,9 @@ class Spawner:
             if is_derived and is_retry and (earlier := await self.find_large(key, len(data))):
                 return earlier
             large = lazy.large
-            upload = await large.waiting(self.how, large.upload, self.parent, self.name, data)
+            upload = await large.waiting(
+                self.how, large.upload, self.parent, self.name, data, self.is_hasty
+            )
             return await asks.answer_of(self.how, self.request(upload, key, asks.IN_PARTS))
         except errors.Error as error:
             error.key = key
@@ -283,6 +287,11 @@ class ChannelTransport(Transport):
     async def release(self, invocation: str) -> None:
         with _Concerning(invocation):
             await asks.answer_of(self.how, self.request(invocation, asks.RELEASE))
+
+    async def forget(self, invocation: str, waits_for_it: bool) -> None:
+        """The leader gets this request before the parent's next request, or its result."""
+        request = self.request(invocation, asks.RELEASE, flags=asks.FORGET)
+        asks.sent.pop(request.number, None)
 
     async def note_read(self, outcome: Outcome) -> None:
         """The output stays, because a retry of the parent reads it again."""

@@ -65,6 +65,7 @@ class Unit:
             if isinstance(value, classes.Parameter) and value.init
         }
         self.has_retries = getattr(self.options.get("retries"), "max_retries", 0) > 0
+        self.is_spawn_denied = False  # This process may only call the function.
 
     @staticmethod
     def deployed(app_name: str, tag: str, environment: str | None) -> Unit:

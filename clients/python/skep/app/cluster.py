@@ -105,6 +105,11 @@ def has_step_locks() -> bool:
     return has_read_only_steps()
 
 
+def has_ignore_errors() -> bool:
+    """So did the key scaling.ignore_errors."""
+    return has_read_only_steps()
+
+
 def has_gvisor() -> bool:
     return bool(offers()["gvisor"])
 

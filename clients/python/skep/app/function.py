@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import os
 import types
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, Protocol, TypeVar, overload
@@ -19,8 +18,9 @@ from .._caller import signatures
 from .._caller.aio import END, Both, BothIter, M, P, R, Waits, dual, dual_items
 from .._caller.function import Function as AnyFunction
 from .._caller.refusals import Refused
-from . import cluster, marks, place, values
+from . import cluster, marks, place, remote_call, values
 from .function_call import FunctionCall as FunctionCall, load_result, revive
+from .remote_call import ITEMS, SPAWN, RemoteCall
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate
@@ -29,8 +29,6 @@ if TYPE_CHECKING:
     from .classes import Obj
 
 L = TypeVar("L")  # what a local call returns
-CALL, ITEMS, SPAWN = "call", "items", "spawn"
-WANTS_SPAWN = b"spawn"  # The reply to a call of a function with retries, which has not run.
 RESULT_TTL = "168h"
 
 if TYPE_CHECKING:
@@ -50,11 +48,6 @@ if TYPE_CHECKING:
         ) -> Function[P, R, Coroutine[Any, Any, R]]: ...
         @overload
         def __call__(self, raw: Callable[Concatenate[Any, P], R], /) -> Function[P, R, R]: ...
-
-
-def _fits_a_call(payload: bytes) -> bool:
-    """The socket of a server's instance takes a larger input only in a spawn."""
-    return len(payload) <= 4 << 20 or "SKEP_API_SOCKET" not in os.environ
 
 
 def _is_async(waits: Waits, source: object) -> bool:
@@ -342,15 +335,17 @@ class Function(AnyFunction, Generic[P, R, L]):
 
     @signatures.parameters_of(_as_called)
     async def _remote(self, waits: Waits, /, *args: Any, **kwargs: Any) -> R:
-        unit, target = self._unit, self._target()
-        # A call is fastest. Retries, a detached run and a full queue need a durable invocation.
-        output = None
-        if not unit.has_retries and not unit.is_detached:
-            output = await self._try_call(waits, target, self._payload(args, kwargs, CALL))
-        if output is None:
-            output = await self._durably(waits, target, self._payload(args, kwargs, SPAWN))
-        result: R = load_result(output, unit.unpickles)
-        return result
+        call = RemoteCall(
+            waits, self._unit, self._target(), functools.partial(self._payload, args, kwargs)
+        )
+        try:
+            output = await call.output()
+        except skep.Error as error:
+            failure = revive(error, self._unit.unpickles)
+        else:
+            result: R = load_result(output, self._unit.unpickles)
+            return result
+        raise failure  # Outside `except`, so that the traceback shows only this exception.
 
     @signatures.parameters_of(_as_called)
     async def _remote_gen(
@@ -359,7 +354,7 @@ class Function(AnyFunction, Generic[P, R, L]):
         target = self._target(wants_items=True)
         payload = self._payload(args, kwargs, ITEMS)
         reader = values.Reader(pickle=self._unit.unpickles)
-        receive = self._pieces if _fits_a_call(payload) else self._one_piece
+        receive = remote_call.pieces if remote_call.fits_a_call(payload) else self._one_piece
         pieces = receive(waits, target, payload)
         try:
             async for piece in pieces:
@@ -373,61 +368,21 @@ class Function(AnyFunction, Generic[P, R, L]):
             await pieces.aclose()
         raise failure
 
-    async def _try_call(self, waits: Waits, target: Any, payload: bytes) -> bytes | None:
-        """The output, or None if the function has not run and needs a spawn."""
-        if not _fits_a_call(payload):
-            return None
-        try:
-            output = b"".join([piece async for piece in self._pieces(waits, target, payload)])
-        except skep.Error as error:
-            if isinstance(error, skep.Busy) and error.retry_after:
-                return None
-            failure = revive(error, self._unit.unpickles)
-        else:
-            self._unit.has_retries = output == WANTS_SPAWN
-            return None if self._unit.has_retries else output
-        raise failure
-
-    async def _pieces(
-        self, waits: Waits, target: Any, payload: bytes
-    ) -> AsyncGenerator[bytes, None]:
-        stream = target.stream(payload) if waits.blocks else target.astream(payload)
-        try:
-            while (piece := await waits.next(stream)) is not END:
-                yield piece
-        finally:
-            stream.close()
-
     async def _one_piece(
         self, waits: Waits, target: Any, payload: bytes
     ) -> AsyncGenerator[bytes, None]:
-        yield await self._durably(waits, target, payload)
-
-    async def _submit(self, waits: Waits, target: Any, payload: bytes, **options: Any) -> Any:
-        try:
-            return await waits.call(target, "spawn", payload, **options)
-        except skep.Error as error:
-            raise revive(error, pickle=False) from None
+        yield await RemoteCall(waits, self._unit, target, lambda _: payload).durably(payload)
 
     @signatures.parameters_of(_as_called)
     async def _spawn(self, waits: Waits, /, *args: Any, **kwargs: Any) -> FunctionCall[Any]:
         target, payload = self._target(), self._payload(args, kwargs, SPAWN)
-        spawned = await self._submit(waits, target, payload, ttl=RESULT_TTL, detach=True)
-        return FunctionCall(spawned.id, self._unit.unpickles)
-
-    async def _durably(self, waits: Waits, target: Any, payload: bytes) -> bytes:
-        """Spawns the call and waits for its output."""
-        spawned = await self._submit(waits, target, payload)
-        call: FunctionCall[Any] = FunctionCall(spawned.id, self._unit.unpickles)
-        call._private = spawned
         try:
-            return await call._output(waits)
-        except BaseException as error:
-            is_interrupt = not isinstance(error, Exception)  # or the cancel of a task
-            if is_interrupt and not self._unit.is_detached:
-                with contextlib.suppress(skep.Error):
-                    await waits.run(call.cancel)
-            raise
+            spawned = await waits.call(
+                target, "spawn", payload, key=remote_call.new_key(), ttl=RESULT_TTL, detach=True
+            )
+        except skep.Error as error:
+            raise revive(error, pickle=False) from None
+        return FunctionCall(spawned.id, self._unit.unpickles)
 
     def _outputs(self, waits: Waits, rows: Any, kwargs: dict[str, Any], ordered: bool) -> Any:
         """The map of the client or of the runner, which yields bytes and errors."""
@@ -439,7 +394,17 @@ class Function(AnyFunction, Generic[P, R, L]):
         else:
             payloads = (self._payload(row, kwargs, SPAWN) async for row in rows)
         start = target.map if waits.blocks else target.amap
-        return start(payloads, ordered=ordered, errors="return")
+        outputs = start(
+            payloads,
+            ordered=ordered,
+            errors="return",
+            key=remote_call.new_key(),
+            release=True,
+            deadline="7d",
+        )
+        if hasattr(outputs, "_forget_failures"):  # The runner of release 0.2.0 cannot.
+            outputs._forget_failures()
+        return outputs
 
     async def _map(
         self,

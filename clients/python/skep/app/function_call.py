@@ -57,8 +57,6 @@ class FunctionCall(Generic[R]):
         self.object_id = object_id
         # Whether its pickles are loaded; None until the outcome has shown whose function it is.
         self._pickle = pickle
-        # The invocation of a `remote`. Nobody else reads its output, so a full store may evict it.
-        self._private: Any = None
 
     def __repr__(self) -> str:
         return f"<FunctionCall {self.object_id}>"
@@ -108,7 +106,7 @@ class FunctionCall(Generic[R]):
         raise failure  # Outside `except`, so that the traceback shows only this exception.
 
     async def _result(self, waits: Waits, timeout: float | None) -> bytes:
-        invocation = self._private or cluster.caller().invocation(self.object_id, output="bytes")
+        invocation = cluster.caller().invocation(self.object_id, output="bytes")
         try:
             output: bytes = await waits.call(invocation, "result", timeout)
         except skep.Failed:

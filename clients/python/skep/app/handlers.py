@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 import skep
 
-from . import function, place, values
+from . import place, remote_call, values
 from .._caller.aio import BLOCKING, END, LOOP, Waits, complete, iterate
 from .application import Unit, flags_of
 from .classes import Obj, settle
@@ -28,7 +28,7 @@ class Call(NamedTuple):
     parameters: dict[str, Any]
     args: list[Any]
     kwargs: dict[str, Any]
-    way: str  # of function.py; "json" for any other caller, and "schedule"
+    way: str  # of remote_call.py; "json" for any other caller, and "schedule"
 
     def encode(self, value: object) -> Any:
         if self.way in ("json", "schedule"):
@@ -169,16 +169,16 @@ class Served:
                         given if isinstance(given, dict) else {}, "json")
         if call.member not in self.methods:
             raise skep.Invalid(f"{self.unit.tag} has no method {call.member}; it has {', '.join(self.methods) or 'none'}")
-        if call.way in (function.CALL, function.ITEMS, function.SPAWN) and (call.way == function.ITEMS) != self.unit.yields(self.methods[call.member]):
-            advice = "not a generator: use remote" if call.way == function.ITEMS else "a generator: use remote_gen"
+        if call.way in (remote_call.CALL, remote_call.ITEMS, remote_call.SPAWN) and (call.way == remote_call.ITEMS) != self.unit.yields(self.methods[call.member]):
+            advice = "not a generator: use remote" if call.way == remote_call.ITEMS else "a generator: use remote_gen"
             raise skep.Invalid(f"{call.member or self.unit.tag} is {advice}")
         return call
 
     async def _run(self, waits: Waits, payload: bytes) -> Any:
         with _as_value():
             call = self._decode(payload)
-            if call.way == function.CALL and self.unit.has_retries:
-                return function.WANTS_SPAWN
+            if call.way == remote_call.CALL and self.unit.has_retries:
+                return remote_call.WANTS_SPAWN
             raw = self.methods[call.member]
             if self.unit.yields(raw):
                 items = self._items(waits, call)
@@ -224,8 +224,8 @@ class Served:
                 results[at] = error
                 continue
             bound.apply_defaults()
-            if call.way == function.CALL and self.unit.has_retries:
-                results[at] = function.WANTS_SPAWN
+            if call.way == remote_call.CALL and self.unit.has_retries:
+                results[at] = remote_call.WANTS_SPAWN
             else:
                 groups.setdefault(repr(call.parameters), []).append((at, call, dict(list(bound.arguments.items())[self.unit.is_class:])))
         for rows in groups.values():

@@ -1,0 +1,145 @@
+"""How `remote` runs a function: as a durable invocation, or else as a call.
+
+    a spawn that is tried once -> the outcome, after which the invocation is deleted
+      | refused, and nothing is stored: there is no leader, no right to spawn, or no space
+    a call -> the output
+      | refused before the function has run
+    a spawn that is repeated for a while -> the outcome
+
+`target` is the function of the client or of the node's runner, and takes and returns bytes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import AsyncGenerator, Callable
+from typing import TYPE_CHECKING, Any
+
+import skep
+
+from .._caller.aio import END, Waits
+from .._caller.console import explain
+from . import place
+
+if TYPE_CHECKING:
+    from .application import Unit
+
+# The last member of a payload, which tells the instance how the caller waits.
+CALL, ITEMS, SPAWN = "call", "items", "spawn"
+WANTS_SPAWN = b"spawn"  # The reply to a call of a function with retries, which has not run.
+_OUTAGE_MINUTES = 10  # for which a caller waits for the cluster, while its call runs
+
+
+def new_key() -> str | None:
+    """A runner would derive the key from the input, so that a retried parent gets old outcomes.
+
+    A client draws a random key itself.
+    """
+    return None if place.is_local() else os.urandom(16).hex()
+
+
+def fits_a_call(payload: bytes) -> bool:
+    """The socket of a server's instance takes a larger input only in a spawn."""
+    return len(payload) <= 4 << 20 or "SKEP_API_SOCKET" not in os.environ
+
+
+async def pieces(waits: Waits, target: Any, payload: bytes) -> AsyncGenerator[bytes, None]:
+    """The output of a call, as it arrives."""
+    stream = target.stream(payload) if waits.blocks else target.astream(payload)
+    try:
+        while (piece := await waits.next(stream)) is not END:
+            yield piece
+    finally:
+        stream.close()
+
+
+class RemoteCall:
+    """One `remote`. `payload_for` encodes the arguments for CALL or SPAWN."""
+
+    def __init__(
+        self, waits: Waits, unit: Unit, target: Any, payload_for: Callable[[str], bytes]
+    ) -> None:
+        self._waits = waits
+        self._unit = unit
+        self._target = target
+        self._payload_for = payload_for
+        # The runner of release 0.2.0 lacks the option, and a cluster may still be of that version.
+        self._has_once = hasattr(target, "_spawn_once")
+
+    async def output(self) -> bytes:
+        """Raises the errors of the client or the runner."""
+        unit, is_denied = self._unit, False
+        if self._has_once and not unit.is_spawn_denied:
+            try:
+                spawned = await self._spawn_once(self._payload_for(SPAWN), is_hasty=True)
+            except skep.Error as error:
+                if not getattr(error, "_refused_at_once", False):
+                    raise
+                is_denied = isinstance(error, skep.Denied)
+                self._has_once = not isinstance(error, skep.Invalid)
+            else:
+                return await self._outcome(spawned)
+
+        if not unit.has_retries and not unit.is_detached:
+            output = await self._try_call()
+            if output is not None:
+                unit.is_spawn_denied |= is_denied  # Each denial would go into the audit log.
+                return output
+        return await self.durably(self._payload_for(SPAWN))
+
+    async def durably(self, payload: bytes) -> bytes:
+        """Spawns the payload, also if that takes several tries, and waits for its output."""
+        if self._has_once:
+            spawned = await self._spawn_once(payload, is_hasty=False)
+        else:
+            spawned = await self._waits.call(self._target, "spawn", payload, key=new_key())
+        return await self._outcome(spawned)
+
+    async def _spawn_once(self, payload: bytes, is_hasty: bool) -> Any:
+        return await self._target._spawn_once(self._waits.blocks, payload, is_hasty)
+
+    async def _try_call(self) -> bytes | None:
+        """The output, or None if the function has not run and needs a spawn."""
+        payload = self._payload_for(CALL)
+        if not fits_a_call(payload):
+            return None
+        try:
+            output = b"".join([piece async for piece in pieces(self._waits, self._target, payload)])
+        except skep.Busy as error:
+            if error.retry_after:
+                return None
+            raise
+        self._unit.has_retries = output == WANTS_SPAWN
+        return None if self._unit.has_retries else output
+
+    async def _result(self, spawned: Any) -> bytes:
+        output: bytes
+        for _ in range(_OUTAGE_MINUTES - 1):
+            try:
+                output = await self._waits.call(spawned, "result")
+                return output
+            except skep.Unreachable as error:  # after a minute of tries
+                explain(f"still waiting for {spawned.id}: {error}")
+        output = await self._waits.call(spawned, "result")
+        return output
+
+    async def _outcome(self, spawned: Any) -> bytes:
+        try:
+            output = await self._result(spawned)
+        except skep.Unreachable:
+            raise  # The invocation continues, and the error names it.
+        except BaseException as error:
+            if isinstance(error, (skep.Failed, skep.Timeout, skep.Canceled)) and error.invocation:
+                await self._forget(spawned, waits_for_it=True)
+            elif not self._unit.is_detached:  # an interrupt, a task's cancel, or a deadlock
+                with contextlib.suppress(skep.Error):
+                    await self._waits.call(spawned, "cancel")
+                    await self._forget(spawned, waits_for_it=True)
+            raise
+        await self._forget(spawned, waits_for_it=False)
+        return output
+
+    async def _forget(self, spawned: Any, waits_for_it: bool) -> None:
+        if self._has_once:
+            await spawned._forget(self._waits.blocks, waits_for_it)
