@@ -450,6 +450,18 @@ class Locks(Case):
         self.assertEqual(self.deploy("--locked"), ["pip-old.lock"])
         self.assertEqual(self.deploy(), [])
 
+    def test_all_runs_share_the_lock_file_of_one_function(self):
+        locks, tool = self.folder / "program.skep-locks", self.folder / "tool"
+        self.write({tool: '#!/bin/sh\nlock="$2/app-f$SUFFIX.conda-a.lock"\n[ -e "$lock" ] || echo "resolved by $SUFFIX" >"$lock"\n',
+                    locks / "app-f.conda-old.lock": ""})
+        tool.chmod(0o755)
+        for suffix in ("-r1", "-r2", ""):
+            stage = pathlib.Path(tempfile.mkdtemp(dir=self.folder))
+            self.write({stage / "conda-a.yml": ""})
+            with mock.patch.dict(os.environ, SKEP_PROGRAM=str(tool), SUFFIX=suffix):
+                deploy_tool.run({"app-f" + suffix: {}}, stage, [], locks, suffix=suffix)
+            self.assertEqual({path.name: path.read_text() for path in locks.iterdir()}, {"app-f.conda-a.lock": "resolved by -r1\n"})
+
 
 class Calls(Case):
     def test_a_programs_own_stream_needs_only_write_and_flush(self):

@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
@@ -184,14 +184,25 @@ def _relay(messages: IO[bytes], manifest: list[_Line]) -> None:
         output.show(sys.stderr, _STAGED_FOLDER.sub("", text))
 
 
+def _rename_locks(stage: Path, names: Mapping[str, str]) -> None:
+    """Where functions need different lock files of one name, a deploy writes FUNCTION.NAME.lock.
+
+    `names` has the new name for each function's name.
+    """
+    for lock in list(stage.glob("*.*.lock")):
+        function, _, rest = lock.name.partition(".")
+        if function in names:
+            lock.replace(stage / f"{names[function]}.{rest}")
+
+
 def _keep_locks(stage: Path, locks: Path, prunes: bool) -> None:
     """A lock file's name has the digest of its input, so one without its input is out of date."""
     inputs = {path.stem for path in stage.iterdir() if path.suffix != ".lock"}
     with contextlib.suppress(OSError):  # The program's directory may be read-only.
         for lock in stage.glob("*.lock"):
             kept = locks / lock.name
-            has_input = lock.name.partition(".")[0] in inputs
-            if prunes and lock.name.startswith(("pip-", "conda-")) and not has_input:
+            stem = lock.stem.rpartition(".")[2]
+            if prunes and stem.startswith(("pip-", "conda-")) and stem not in inputs:
                 kept.unlink()
             elif not kept.exists() or kept.read_bytes() != lock.read_bytes():
                 locks.mkdir(exist_ok=True)
@@ -216,18 +227,21 @@ def run(
     *,
     stdout: IO[bytes] | int | None = subprocess.DEVNULL,
     own_secrets: Iterable[str] = (),
+    suffix: str = "",
 ) -> None:
     """Deploys the functions, whose code is in `stage`. `words` are options of `skep deploy`.
 
     `locks` is the directory for an application's lock files. The deploy's results go to `stdout`,
     as for subprocess. Its progress and warnings are always shown. `own_secrets` names the secrets
-    that the library stores itself, so that a plan does not report them as missing.
+    that the library stores itself, so that a plan does not report them as missing. `suffix` ends the
+    names of a run's functions, and stays out of the names of lock files.
     """
     manifest = [_Line(_MARK), *_manifest_lines(functions)]
     (stage / "skep.yaml").write_bytes("".join(line.text + "\n" for line in manifest).encode())
     lock_folder = locks or cache() / "locks"
     for lock in lock_folder.glob("*.lock"):
         shutil.copyfile(lock, stage / lock.name)
+    _rename_locks(stage, {name.removesuffix(suffix): name for name in functions})
 
     sys.stdout.flush()
     with subprocess.Popen(
@@ -246,6 +260,7 @@ def run(
             process.communicate()
             raise
 
+    _rename_locks(stage, {name: name.removesuffix(suffix) for name in functions})
     # After a plan or a failure, the author may undo the edit that outdated a lock file.
     may_change_locks = "--plan" not in words and "--locked" not in words
     is_final = process.returncode == 0 and may_change_locks

@@ -166,7 +166,13 @@ class _Sender:
 
         def run(words: list[str], stdout: IO[bytes] | int | None) -> None:
             deploy_tool.run(
-                plan.functions, plan.stage, words, locks, stdout=stdout, own_secrets=plan.secrets
+                plan.functions,
+                plan.stage,
+                words,
+                locks,
+                stdout=stdout,
+                own_secrets=plan.secrets,
+                suffix=plan.names.suffix,
             )
 
         if self.choices.json_to is None:
