@@ -382,6 +382,14 @@ class Declarations(Case):
         self.assertEqual(keys["resources"], {"cpu": ["500m", "2000m"], "memory": ["512Mi", "auto"], "gpu": {"count": 2, "model": "H100"}})
         self.assertEqual((keys["timeout"], keys["retries"]["max"], keys["network"], keys["schedules"][0]["cron"]), ("5000ms", 2, {"egress": "none"}, "@every 3600s"))
 
+    def test_any_cloud_is_no_constraint(self):
+        self.assertEqual(self.keys('cloud="auto"'), self.keys(""))
+
+    def test_an_image_has_terminals_and_network_interfaces_unless_the_manifest_says_otherwise(self):
+        keys = self.keys('image=Image.debian_slim("3.11")')
+        self.assertEqual((keys["resources"]["terminal"], keys["network"]["interfaces"]), ("yes", "yes"))
+        self.assertEqual(self.keys('image=Image.debian_slim("3.11"), manifest={"network": {"interfaces": "no"}}')["network"]["interfaces"], "no")
+
     def test_a_url_needs_a_token_unless_the_program_says_otherwise(self):
         for options, login in (("", "token"), ("requires_proxy_auth=False", "none")):
             self.assertEqual(self.functions(f"@app.function()\n@skep.asgi_app({options})\ndef f(): pass")["my-app-f"]["web"]["login"], login)

@@ -156,6 +156,12 @@ class Apps(AppCase):
             "class Early:\n    @skep.enter(snap=True)\n    def load(self): os.environ.get('KEY')\n    @skep.method()\n    def f(self): pass\n")
         self.assertRegex(self.skep("deploy", "early.py").stderr, r"(?s)reads the variable KEY.*after_restore means a method with @enter\(\)")
 
+    def test_an_instance_has_many_open_files_and_the_variables_that_programs_log(self):
+        (self.folder / "limits.py").write_text(
+            "import os, skep\napp = skep.App()\n@app.function()\n"
+            "def f(): return len([os.dup(1) for _ in range(2000)]), os.environ['MODAL_REGION']\n")
+        self.assertEqual(self.skep("run", "limits.py").stdout, "(2000, 'unspecified')\n")
+
     def test_a_context_with_only_a_certificate_runs(self):
         user = shutil.copytree(os.path.join(self.cluster.data, "user"), self.folder / "certificate")
         done = self.skep("run", "calls.py::work", "--what", "echo", "--value", "far", env=self.cluster.context("far", user))

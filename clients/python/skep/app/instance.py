@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import importlib
 import os
+import resource
 import sys
 from typing import Any
 
@@ -60,6 +61,12 @@ def _warn_of_empty_volumes() -> None:
         with contextlib.suppress(OSError), os.scandir(path) as entries:
             if next(entries, None) is None:
                 print("skep:", EMPTY_VOLUME.format(INSTANCE["volumes"][path]), file=sys.stderr)
+
+
+def _allow_many_files() -> None:
+    """Crawlers and data loaders exceed the usual 1,024, which containers do not have."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
 
 def _enter(code: str) -> None:
@@ -136,6 +143,7 @@ def start(code: str) -> dict[str, Any]:
         from . import server_start
 
         server_start.begin()
+    _allow_many_files()
     _enter(code)
     set_modal_variables()
     try:

@@ -419,6 +419,9 @@ class Plan:
         keys["calls"] = calls
         if "image" in keys:
             keys["code"] = CODE_FOLDER
+            # The programs of an image expect these of a container, as a sandbox's commands do.
+            keys["network"]["interfaces"] = "yes"
+            keys["resources"]["terminal"] = "yes"
         rules = function_rules.Rules(unit, given, members, self.names, self.is_public)
         rules.add_to(keys)
         keys[deploy_tool.PLACE] = unit.at

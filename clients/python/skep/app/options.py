@@ -97,6 +97,8 @@ class Options(TypedDict, total=False):
 
 def checked(what: str, given: Mapping[str, Any]) -> dict[str, Any]:
     """The keywords that have a value."""
+    if given.get("cloud") == "auto":  # asks for no particular cloud
+        given = {**given, "cloud": None}
     place.refuse_keywords(what, {key: value for key, value in given.items() if key not in Options.__annotations__})
     options = {key: value for key, value in given.items() if value is not None and key in Options.__annotations__}
     # A memory snapshot of a function with a GPU always includes the device's memory.

@@ -54,6 +54,8 @@ def set_modal_variables() -> None:
     """Sets the variables by which programs for Modal recognize an instance. A restore changes the ID."""
     os.environ.setdefault("MODAL_IS_REMOTE", "1")
     os.environ.setdefault("MODAL_ENVIRONMENT", INSTANCE["namespace"])
+    for name in ("MODAL_CLOUD_PROVIDER", "MODAL_REGION", "MODAL_IMAGE_ID"):  # Programs log these without a default.
+        os.environ.setdefault(name, "unspecified")
     os.environ["MODAL_TASK_ID"] = os.environ.get("SKEP_INSTANCE", "")
 
 
