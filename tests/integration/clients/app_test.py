@@ -314,6 +314,18 @@ class ImagePlans(Case):
             keys = self.image(steps, more)
             self.assertEqual([tool for tool in ("build-essential", "/opt/uv/bin") if self.steps_with(keys, tool)], wanted, (steps, more))
 
+    def test_a_path_of_python_below_usr_local_gets_links_and_keeps_the_lock_file(self):
+        packages = "/usr/local/lib/python3.11/site-packages"
+        plain = self.image('.pip_install("six")')
+        self.assertEqual(self.steps_with(plain, packages), [])
+        layered = self.keys(f'image={self.BASE}.pip_install("six")', before=f"SIX = '{packages}/six.py'\n")
+        self.assertEqual((layered["packages"], len(self.steps_with(layered, "ln -s /opt/packages/"))), (plain["packages"], 1))
+        self.assertIn("program.py:2: the image gets links", self.explained())
+        patched = self.image(f'.pip_install("six").run_commands("sed -i s/a/b/ {packages}/six.py")')
+        self.assertEqual(["ln -s dist-packages" in step["run"] for step in self.steps_with(patched, packages)], [True, False])
+        self.assertNotIn("packages", self.image(f'.pip_install("six").add_local_file("program.py", "{packages}/six.py")'))
+        self.assertEqual(self.steps_with(self.image('.run_commands("ln -s /usr/bin/python3 /usr/local/bin/python")'), packages), [])
+
 
 class Bytecode(Case):
     COMPILES_LIBRARY = True

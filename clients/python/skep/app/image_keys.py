@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from .volume import Volume
 
 _PREFIX = "/usr/local"  # for what pip adds to conda's Python, whose layer is read-only
+_LAYERS = "/opt/packages"  # where package layers are mounted
 _USUAL_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _PREPARE = "rm -f /usr/lib/python3*/EXTERNALLY-MANAGED; ln -sf python3 /usr/bin/python"
 # The pip of conda's Python has its own certificates, which lack a mirror's private CA.
@@ -86,8 +87,12 @@ class Built:
         self._add_base()
         self._add_layers()
         self._add_tools()
+        if not plan.has_layers:
+            self._add_links()
         for step in plan.steps:
             getattr(self, f"_on_{step.kind}")(step)
+        if plan.has_layers:  # An earlier place would put the Debian packages after the layers.
+            self._add_links()
         if self._build:
             self.keys.setdefault("build", {})["steps"] = self._build
         if plan.obstacle is not None or plan.apts:
@@ -153,6 +158,25 @@ class Built:
         self._append(title, run=settings, user="root", before_packages=self._is_early() and "yes")
         if plan.has_conda:
             self._append(title, env={"PYTHONUSERBASE": _PREFIX})
+
+    def _add_links(self) -> None:
+        """Puts Python and its packages where Docker's `python` images have them."""
+        plan = self.plan
+        if plan.links_reason is None:
+            return
+        name = f"python{plan.python}"
+        commands = [
+            f"for name in python python3 {name} pip pip3; do",
+            f'  [ -e {_PREFIX}/bin/$name ] || ln -s "$(command -v $name)" {_PREFIX}/bin/$name',
+            "done",
+            f"mkdir -p {_PREFIX}/lib/{name}",
+        ]
+        usual = f"{_PREFIX}/lib/{name}/site-packages"
+        if "python" in self.keys["packages"]:
+            commands.append(f"ln -s {_LAYERS}/lib/{name}/site-packages {usual}")
+        elif not plan.has_conda:
+            commands.append(f"ln -s dist-packages {usual}")
+        self._append(f"{plan.links_reason.at}: link to Python's files", run="\n".join(commands))
 
     def _is_early(self) -> bool:
         """Whether a command can still run before the package layers are built."""

@@ -24,7 +24,7 @@ from typing import NamedTuple
 
 import skep
 
-from . import cluster, place, python_steps
+from . import cluster, place, program_scan, python_steps
 from .image import Image, Step
 
 HOME = "/root"
@@ -34,6 +34,7 @@ _MAY_COMPILE = re.compile(
     r"\b(pip3?|uv|make|cmake|gcc|cc|g\+\+|c\+\+|configure|cargo|npm|setup\.py|\w+\.sh)(?![\w-])"
 )
 _FOR_INSTALLERS = re.compile(r"PIP_|UV_|CMAKE|C(XX)?FLAGS|CC$|CXX$|.*BUILD|.*CUDA")
+_OWN_LINK = re.compile(r"\bln -s \S+ /usr/local/bin/(python|pip)")  # fails if the link exists
 _INSTALLER_SETTINGS = ("PIP_", "UV_")
 # The kinds of steps that may change installed packages, or that packages may need.
 _COMMANDS = {
@@ -65,6 +66,7 @@ class Needs:
     is_sandbox: bool = False  # All local files are part of the image.
     compiler: Reason | None = None
     steps: Reason | None = None  # against package layers
+    links: Reason | None = None  # to Python and its packages, below /usr/local
     failed_layers: Reason | None = None  # from an earlier attempt of this deploy
 
 
@@ -91,6 +93,7 @@ class ImagePlan:
         if self._is_fallback:
             self.steps_reason = needs.failed_layers or self._earlier_fallback(locks)
         self.compiler_reason = self._choose_compiler()
+        self.links_reason = self._choose_links()
 
     def _of_kind(self, *kinds: str) -> list[Step]:
         return [step for step in self.steps if step.kind in kinds]
@@ -148,6 +151,8 @@ class ImagePlan:
         return python_steps.why_no_layer(step, self.pips[0])
 
     def _files_obstacle(self, step: Step) -> str | None:
+        if self.can_build and step.options.get("remote", "").startswith("/usr/local/lib/python"):
+            return "this line adds files to the Python packages"
         if self.can_build:
             may_configure_pip = self.apts and step.options["copy"] and self._precedes_pip(step)
             return "installers may read these files" if may_configure_pip else None
@@ -242,6 +247,19 @@ class ImagePlan:
                 return Reason(step.at, f"this line names {tool[0]}")
         return None
 
+    def _choose_links(self) -> Reason | None:
+        """Programs for Modal patch packages, and find their libraries, by paths below /usr/local."""
+        if self.base.kind != "debian" or not self.can_build:
+            return None
+        steps = self._of_kind("commands", "instructions", "env", "files")
+        texts = [str(step.options.get("remote", step.value)) for step in steps]
+        if any(_OWN_LINK.search(text) for text in texts):
+            return None
+        for step, text in zip(steps, texts):
+            if path := program_scan.PYTHON_IN_USR_LOCAL.search(text):
+                return Reason(step.at, f"this line names {path[0]}")
+        return self.needs.links
+
     # ---- Lock files of steps ----
 
     def why_no_lock(self, step: Step) -> str | None:
@@ -303,3 +321,5 @@ class ImagePlan:
             yield f"{reason.at}: these packages are not locked, because {reason.text}"
         if reason := self.compiler_reason:
             yield f"{reason.at}: the image gets a C compiler, because {reason.text}"
+        if reason := self.links_reason:
+            yield f"{reason.at}: the image gets links to Python's files, because {reason.text}"

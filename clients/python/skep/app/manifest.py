@@ -100,6 +100,10 @@ class _Declared:
             return Reason(found.at, "this line runs pip in an instance")
         return None
 
+    def links_reason(self) -> Reason | None:
+        found = program_scan.python_in_usr_local(_python_files(self.sources.values()))
+        return found and Reason(found.at, f"this line names {found.text}")
+
     def image_key(self) -> tuple[int, bool]:
         return id(self.image), self.on_node
 
@@ -240,6 +244,7 @@ class Plan:
         for user in users:
             needs.compiler = needs.compiler or _gpu_reason(user.unit.at, user.given)
             needs.steps = needs.steps or user.pip_reason()
+            needs.links = needs.links or user.links_reason()
         self._build(image, needs, locks)
 
     def explain(self, *, with_node_root: bool = False) -> None:

@@ -38,6 +38,7 @@ _LINK = re.compile(r"""(\b(href|src|action|hx-\w+)=|\bfetch\()["']/[^"']*""")
 _ABSOLUTE_PATH = re.compile(r"""(?:^|(?<=["' >]))/[A-Za-z][\w./-]*""", re.ASCII)
 _INSTALLER = re.compile(r"\bapt-get\b|\bpip3?\W+install\b")
 _PIP_COMMAND = re.compile(r"(^|[;&|(/]|-m |\buv |\bsudo )\s*pip3? +(-\S+ +)*(un)?install\b", re.M)
+PYTHON_IN_USR_LOCAL = re.compile(r"/usr/local/(bin/(python|pip)|lib/python)")
 _UNKNOWN = "\0"  # stands for a part of a text that is not a constant
 
 
@@ -220,6 +221,14 @@ def pip_command(files: Iterable[str], names: Collection[str]) -> Mention | None:
     for mention in _mentions(files, b"pip"):
         if not mention.owners.isdisjoint(names) and _PIP_COMMAND.search(mention.text):
             return mention
+    return None
+
+
+def python_in_usr_local(files: Iterable[str]) -> Mention | None:
+    """The first path at which Docker's `python` images have the interpreter or its packages."""
+    for mention in _mentions(files, b"/usr/local/"):
+        if path := PYTHON_IN_USR_LOCAL.search(mention.text):
+            return mention._replace(text=path[0])
     return None
 
 

@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import socket
 import subprocess
 import sys
 
@@ -48,7 +49,9 @@ def look():
 def versions():
     import six
 
-    return sys.version_info[1], six.__version__, subprocess.check_output(["python", "-c", "import six; print(six.__version__)"], text=True).strip()
+    assert os.path.samefile(six.__file__, f"/usr/local/lib/python3.{sys.version_info[1]}/site-packages/six.py")
+    assert os.openpty() and socket.if_nameindex()
+    return sys.version_info[1], six.__version__, subprocess.check_output(["/usr/local/bin/python", "-c", "import six; print(six.__version__)"], text=True).strip()
 
 
 in_order, with_conda = app.function(image=layered, name="in-order")(versions), app.function(image=other_python, name="with-conda")(versions)
