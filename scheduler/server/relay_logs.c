@@ -432,7 +432,9 @@ void logs_receive(struct server *s, struct session *from, const struct message *
         return;
     }
     const struct log_subject subject = log_subject_of(s->core, &m->logs);
-    if (id_is_zero(subject.instance) && id_is_zero(subject.invocation) &&
+    /* A reader that had fallen behind still gets the rest once the function is deleted. */
+    const bool resumes = m->logs.positions_count > 0;
+    if (!resumes && id_is_zero(subject.instance) && id_is_zero(subject.invocation) &&
         catalog_function_find(core_catalog(s->core), m->logs.selector) == NULL) {
         char text[ERRMSG_BYTES_MAX];
         (void)snprintf(text, sizeof text, "no function or instance is named %.80s%s",

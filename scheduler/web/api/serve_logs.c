@@ -3,7 +3,7 @@
  * none, and the stream begins when no refusal has come for a while.
  *
  * The request to the leader is sent again with the cursor's positions after a leader change, and
- * after a pause for a client that reads slowly. */
+ * after a pause for a client that reads slowly or for a burst of short lines. */
 #include "scheduler/web/api/serve.h"
 
 #include "common/dates.h"
@@ -25,7 +25,8 @@ enum {
     PAUSE_MS = 100,
     SILENCE_MS = 1000,
     /* An event has some hundred bytes beside its text. So a stream earns its lines, by the log's
-     * bytes and by time, and what it has not earned is `missed`. */
+     * bytes and by time. A stream that follows waits for the lines that it has not earned. Any
+     * other stream must end, so those lines are `missed`. */
     LINES_SAVED_MAX = 32768,
     BYTES_A_LINE = 16,
     LINES_A_MS = 10,
@@ -43,6 +44,7 @@ struct tail {
     bool begun;
     bool answered; /* since the request was last sent */
     uint64_t lines_left, earned_ms;
+    bool outpaced; /* the cursor is before lines that the stream has not earned yet */
     struct buffer events;
     enum status_code code; /* of the last instance that failed */
     struct errmsg why;
@@ -181,6 +183,11 @@ static void lines_add(struct exchange *x, struct log_place *s, const struct log_
     lines_earn(t, d->data.size, uv_now(x->front->loop));
     for (size_t at = 0; at < d->data.size;) {
         const uint8_t *from = d->data.data + at, *end = memchr(from, '\n', d->data.size - at);
+        if (end != NULL && t->lines_left == 0 && t->request.follow) {
+            s->offset = d->offset + at;
+            t->outpaced = true;
+            return;
+        }
         if (end != NULL && t->lines_left == 0) {
             const uint8_t *last = memrchr(from, '\n', d->data.size - at);
             missed_add(x, d->instance, (size_t)(last + 1 - from), NULL);
@@ -258,7 +265,7 @@ static void data_add(struct exchange *x, struct log_data d)
     if (d.data.size > 0) {
         lines_add(x, s, &d);
     }
-    if (d.ended || t->partial_bytes > PARTIAL_BYTES_MAX) {
+    if ((d.ended && !t->outpaced) || t->partial_bytes > PARTIAL_BYTES_MAX) {
         partial_end(x, s, s->offset);
     }
 }
@@ -316,7 +323,7 @@ static void resume(struct exchange *x)
         exchange_after(x, PAUSE_MS, resume);
         return;
     }
-    t->answered = false;
+    t->answered = t->outpaced = false;
     struct status s = log_cursor_resume(&t->cursor, &m.logs);
     if (status_is_ok(s)) {
         s = upstream_request_start(x->front->upstream, &x->upstream_request, &m, &t->why);
@@ -364,7 +371,7 @@ static void on_log(struct upstream_request *e, const struct message *m)
         resume(x);
     } else if (last) {
         tail_end(x);
-    } else if (t->begun && http_stream_queued(x->http) > PAUSE_BYTES) {
+    } else if (t->outpaced || (t->begun && http_stream_queued(x->http) > PAUSE_BYTES)) {
         upstream_request_cancel(e);
         exchange_after(x, PAUSE_MS, resume);
     }

@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -57,6 +58,20 @@ class Apps(AppCase):
         for line in ("PASS\n", "remote line ***\n", "left at 2\n", "left at 42\n"):
             self.assertIn(line, out)
         self.assertEqual(self.names("function", "calls-") + self.names("secret", "calls-"), [])
+
+    def test_a_slow_reader_gets_a_whole_burst_of_lines_after_the_run_has_ended(self) -> None:
+        for lines, width in ((100_000, 9), (80_000, 1)):
+            with self.subTest(width=width):
+                process = self.started("run", "burst.py", "--lines", str(lines), "--width", str(width))
+                next(line for line in process.stdout if line[:1].isdigit())
+                wait_for(lambda: not self.names("function", "burst-"), "the run has ended")
+                self.assertEqual([int(line) for line in process.stdout if line[:1].isdigit()], list(range(1, lines)))
+
+    def test_a_run_counts_what_the_log_has_overwritten(self) -> None:
+        done = self.skep("run", "burst.py", "--lines", "5000", "--width", "3999")
+        gaps = [int(size) for size in re.findall(r"skep: (\d+) bytes of the output of burst-", done.stderr)]
+        newlines_at_gaps = sum(gaps) + len(done.stdout) - 5000 * 4000
+        self.assertIn(newlines_at_gaps, range(len(gaps) + 1), done.stderr)
 
     def test_the_alias_wins_over_another_modal_but_only_on_request(self):
         (self.folder / "installed").mkdir()

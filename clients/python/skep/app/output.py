@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 import sys
 import threading
 import time
 from collections.abc import Iterable
+from typing import Any
 
 import skep
 
@@ -16,6 +18,8 @@ from . import cluster, place
 
 _BREAKS_MAX = 30
 _EXPLAIN_S = 2.0
+_LOOK_S = 0.1
+_WHOLE_LOG = {"follow": "true", "tail_bytes": 0}
 _PASSING_CODES = ("UNAVAILABLE", "NOT_LEADER", "UNKNOWN")
 is_enabled = False
 
@@ -43,34 +47,64 @@ class enable_output:
         is_enabled = self._before
 
 
-def _print_log(name: str) -> None:
-    """Prints a function's log until it ends, and resumes it after a lost connection."""
-    from .._client.events import events
-    from .._client.request import function_path
+class _Follower(threading.Thread):
+    """Prints a function's log until it ends, and says what it leaves out."""
 
-    path, parameters = function_path(name) + "/logs", {"follow": "true", "tail_bytes": 0}
-    last_id, breaks = "", 0
-    while breaks < _BREAKS_MAX:
-        for event in events(cluster.client(), path, parameters, last_id):
-            last_id, breaks = event.get("id", last_id), 0
-            kind, fields = event.get("event"), json.loads(event.get("data", "{}"))
-            if kind == "line":
-                show(sys.stdout, fields["text"] + fields.get("end", "\n"))
-            elif kind == "missed":
-                show(sys.stderr, f"skep: some output of {name} is no longer available\n")
-            elif kind == "end" and fields["code"] not in _PASSING_CODES:
-                return
-        breaks += 1
-        time.sleep(min(0.1 * breaks, 2))
+    def __init__(self, function: str) -> None:
+        super().__init__(name="skep-output", daemon=True)
+        self.function = function
+        self._lines = 0
+        self._printed_at = -math.inf  # Infinite while a slow reader blocks the standard output.
 
+    def run(self) -> None:
+        try:
+            with contextlib.suppress(OSError, ValueError):  # The standard output is closed.
+                self._print_log()
+        except skep.Error as error:
+            if error.code != "NOT_FOUND" or self._lines:
+                self.tell_cut(str(error))
 
-def _follow(name: str) -> None:
-    try:
-        with contextlib.suppress(OSError, ValueError):  # The standard output is closed.
-            _print_log(name)
-    except skep.Error as error:
-        if error.code != "NOT_FOUND":
-            place.note(f"the output of {name} is not shown: {error}")
+    def quiet_seconds(self) -> float:
+        return max(0.0, time.monotonic() - self._printed_at)
+
+    def tell_cut(self, why: str) -> None:
+        place.note(f"the output of {self.function} is cut after {self._lines} lines: {why}")
+
+    def _print_log(self) -> None:
+        """Resumes after a lost connection."""
+        from .._client.events import events
+        from .._client.request import function_path
+
+        path = function_path(self.function) + "/logs"
+        last_id, breaks = "", 0
+        while breaks < _BREAKS_MAX:
+            for event in events(cluster.client(), path, _WHOLE_LOG, last_id):
+                last_id, breaks = event.get("id", last_id), 0
+                kind, fields = event.get("event"), json.loads(event.get("data", "{}"))
+                if kind == "line":
+                    self._print_line(fields["text"] + fields.get("end", "\n"))
+                elif kind == "missed":
+                    self._tell_missed(fields)
+                elif kind == "end" and fields["code"] not in _PASSING_CODES:
+                    if fields["code"] != "OK":
+                        self.tell_cut(fields["message"])
+                    return
+            breaks += 1
+            time.sleep(min(0.1 * breaks, 2))
+        self.tell_cut("the connection keeps breaking")
+
+    def _print_line(self, text: str) -> None:
+        self._printed_at = math.inf
+        show(sys.stdout, text)
+        self._printed_at = time.monotonic()
+        self._lines += 1
+
+    def _tell_missed(self, fields: dict[str, Any]) -> None:
+        if "message" in fields:
+            text = f"the output of {self.function}: {fields['message']}"
+        else:
+            text = f"{fields['bytes']} bytes of the output of {self.function} are lost"
+        show(sys.stderr, f"skep: {text}\n")
 
 
 def _explain_wait(name: str) -> None:
@@ -83,12 +117,12 @@ class Followers:
     """A thread for each function of a run, which prints that function's log."""
 
     def __init__(self) -> None:
-        self._threads: dict[str, threading.Thread] = {}
+        self._threads: dict[str, _Follower] = {}
 
     def follow(self, names: Iterable[str]) -> None:
         for name in names:
             if name not in self._threads or not self._threads[name].is_alive():
-                self._threads[name] = threading.Thread(target=_follow, args=(name,), daemon=True)
+                self._threads[name] = _Follower(name)
                 self._threads[name].start()
 
     def _waiting(self, namespace: str) -> set[str]:
@@ -109,8 +143,23 @@ class Followers:
                 for name in waited & waiting:
                     _explain_wait(name)
 
-    def wait(self, seconds: float) -> None:
-        """A log ends once its function is deleted and the instances have stopped."""
+    def wait(self, quiet_seconds: float) -> None:
+        """A log ends once its function is deleted and the instances have stopped.
+
+        However long the rest takes to print, only `quiet_seconds` without a line end the wait.
+        """
+        until = time.monotonic() + quiet_seconds
+        for thread in self._threads.values():
+            thread.join(max(0.0, until - time.monotonic()))
+            while thread.is_alive() and thread.quiet_seconds() < quiet_seconds:
+                thread.join(_LOOK_S)
+            if thread.is_alive():
+                thread.tell_cut("its log has not ended")
+
+    def leave(self, seconds: float) -> None:
+        """Waits briefly for the logs of functions that go on running."""
         until = time.monotonic() + seconds
         for thread in self._threads.values():
             thread.join(max(0.0, until - time.monotonic()))
+            if thread.is_alive() and thread.quiet_seconds() < _LOOK_S:
+                thread.tell_cut(f"see the rest with skep logs {thread.function} --follow")

@@ -317,7 +317,7 @@ class Run:
 
         if self.is_detached:
             self.renewer.stop()
-            self.followers.wait(_DETACHED_WAIT_S)
+            self.followers.leave(_DETACHED_WAIT_S)
             pattern = f"{self.names.qualified(self.names.app.lower())}-*{self.names.suffix}"
             place.note(f"the functions {pattern} stay until their calls have finished")
             return
