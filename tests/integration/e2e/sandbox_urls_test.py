@@ -110,6 +110,23 @@ class Links(SandboxCase):
             self.assertEqual(visit(url).status, 403)
             wait_for(lambda: not echoes(sock), "the WebSocket ends")
 
+    def test_tunnels_carry_load_and_survive_the_leader(self) -> None:
+        large = os.urandom(40 << 20)
+        with self.tools.sandbox(ports=range(8000, 8032)) as box, ThreadPoolExecutor(200) as threads:
+            serve(box)
+            local = box.tunnels()[8000].url + "/main.py"
+            self.use_domain(box, "boxes.test")
+            tunnels = box.tunnels()
+            self.assertEqual(len({each.host for each in tunnels.values()}), 32)
+            urls = [local, tunnels[8000].url + "/main.py"]
+            self.assertEqual({answer.status for answer in threads.map(visit, urls * 200)}, {200})
+            self.assertEqual(visit(urls[1], large).json["md5"], hashlib.md5(large).hexdigest())
+            leader = self.cluster.leader()
+            self.cluster.kill(leader)
+            self.assertEqual([visit(url).status for url in urls], [200, 200])
+            self.cluster.restart(leader)
+            self.assertEqual(box.tunnels(), tunnels)
+
     def test_the_domain_of_functions_serves_sandboxes_only_by_force(self) -> None:
         self.cluster.skep("setting", "set", "functions.domain", "apps.test")
         for key in ("functions.domain", "sandboxes.domain"):

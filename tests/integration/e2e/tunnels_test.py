@@ -86,6 +86,9 @@ class Tunnels(SandboxCase):
         self.assertEqual(visit(url + "/", Origin="https://other.test", Sec_Fetch_Mode="navigate").status, 200)
         self.assertEqual([row["ports"] for row in cluster.rows("sandbox", "list", "shop/box")], ["8000", "8000"])
 
+        of_another_user = skep.Sandbox(self.tools)
+        of_another_user.id = box.id
+        self.assertRaisesRegex(skep.Gone, "you have no sandbox", of_another_user.tunnels)
         ended.close()
         for wrong in (url.replace("8000-", "8001-"), url.replace(secret, "0" * len(secret)), url.replace("-" + secret, ""), closed.url):
             self.assertEqual(visit(wrong + "/").status, 403, wrong)
