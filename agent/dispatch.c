@@ -384,6 +384,13 @@ static void on_busy(void *data, struct id128 instance)
     agent_core_instance_busy(((struct agent *)data)->core, agent_now_us(), instance);
 }
 
+static void on_exited(void *data, struct id128 instance, uint32_t code, struct bytes output)
+{
+    struct agent *a = data;
+    agent_core_entry_exited(a->core, instance, code, output);
+    dispatch_arm(a);
+}
+
 static void on_probed(void *data, struct id128 instance, uint32_t result)
 {
     agent_core_instance_probed(((struct agent *)data)->core, instance, result);
@@ -808,8 +815,8 @@ struct agent_env dispatch_core(struct agent *a)
 struct instance_table_events dispatch_instances(struct agent *a)
 {
     return (struct instance_table_events){
-        a,         on_ready,       on_parked,         on_ended, on_result, on_ask,    on_item,
-        on_credit, on_stream_lost, stream_is_settled, on_busy,  on_probed, on_scraped};
+        a,         on_ready,       on_parked,         on_ended, on_result, on_ask,     on_item,
+        on_credit, on_stream_lost, stream_is_settled, on_busy,  on_probed, on_scraped, on_exited};
 }
 
 struct uplink_events dispatch_uplink(struct agent *a)

@@ -13,7 +13,7 @@ target_link_libraries(skep_proto_generated PUBLIC project_options PkgConfig::lib
 
 # The structs alone: all that the cores may see.
 skep_library(skep_message
-  SOURCES cluster_id.c gpu_part.c hold_mounts.c http_caller.c image_run.c log_cursor.c log_search.c message.c nested.c need.c part_list.c
+  SOURCES cluster_id.c gpu_part.c hold_labels.c hold_mounts.c http_caller.c image_run.c log_cursor.c log_search.c message.c nested.c need.c part_list.c
     sandbox_link.c sandbox_tunnel.c version.c version_own.c volumes.c
   LINK skep_common)
 

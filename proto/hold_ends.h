@@ -10,7 +10,7 @@ enum hold_end {
     HOLD_END_OTHER,   /* also any end that an older agent or cluster version has recorded */
     HOLD_END_TIMEOUT, /* with the status TIMEOUT */
     HOLD_END_IDLE,    /* with the status TIMEOUT */
-    HOLD_END_EXIT,    /* with the status CANCELED, whose sender has seen the entry point exit */
+    HOLD_END_EXIT,    /* of the entry point, which its runner or a client has seen */
 };
 
 enum {

@@ -6,6 +6,7 @@
 #ifndef PROTO_HOLDS_H
 #define PROTO_HOLDS_H
 
+#include "proto/hold_labels.h"
 #include "proto/message.h"
 
 /* What runs in the instance. The numbers are stored and sent. */
@@ -48,6 +49,9 @@ static inline bool hold_options_are_set(const struct hold_options *o)
 /* The version of the oldest leader that would ignore nothing of a hold's spawn. */
 static inline uint32_t hold_spawn_version(const struct spawn *s)
 {
+    if (s->labels_count > 0) {
+        return HOLD_LABELS_VERSION;
+    }
     if (s->options_count == 0) {
         return HOLD_VERSION;
     }

@@ -11,12 +11,16 @@
 #ifndef PROTO_SAVES_H
 #define PROTO_SAVES_H
 
+#include <stdint.h>
+
 enum {
-    SAVE_VERSION = 20, /* of the cluster, and of the agents */
+    SAVE_VERSION = 20,        /* of the cluster, and of the agents */
+    SAVE_EXPIRY_VERSION = 21, /* of the cluster */
     SAVE_ID_BYTES_MAX = 64,
     SAVE_WAIT_MS_MAX = 20 * 1000,
     SAVE_ABANDONED_MS = 60 * 1000, /* without a request, a save is canceled */
     SAVE_STACK_MAX = 32,           /* images in a root; a save merges layers to stay within it */
 };
+#define SAVE_FOR_MS_MAX (UINT64_C(365) * 24 * 3600 * 1000)
 
 #endif

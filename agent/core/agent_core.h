@@ -229,6 +229,10 @@ void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id1
                                uint64_t done_bytes, uint64_t bytes, const char *source);
 /* A command runs in a held instance, which therefore is not idle. */
 void agent_core_instance_busy(struct agent_core *c, uint64_t now_us, struct id128 instance);
+/* The entry point of a held instance has exited. Ends the hold, whose result has a copy of the
+ * output. */
+void agent_core_entry_exited(struct agent_core *c, struct id128 instance, uint32_t code,
+                             struct bytes output);
 /* Passes a result of common/runner/probe_result.h on to the leader. */
 void agent_core_instance_probed(struct agent_core *c, struct id128 instance, uint32_t result);
 /* Stops a ready instance after its attempts, as a leader's stop does. Others are ignored. */

@@ -86,6 +86,7 @@ static void attempt_free(struct agent_core *c, struct core_attempt *a)
     if (a->durable) {
         HASH_DELETE(hh_durable, c->durable, a);
     }
+    buffer_close(&a->exit_output);
     mem_free(a);
 }
 
@@ -477,6 +478,13 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
         r->output = (struct bytes){0};
         r->upload_bytes = 0;
     }
+    struct buffer exit_output = a->exit_output;
+    a->exit_output = (struct buffer){0};
+    if (a->hold_end == HOLD_END_EXIT) { /* Schedulers store only the output of a success. */
+        r->code = STATUS_OK;
+        r->exit_code = a->exit_code;
+        r->output = bytes_of(exit_output.data, exit_output.size);
+    }
     const char *function = a->instance->function.text;
     const uint64_t origin = a->origin;
     struct core_stream *unsent = a->stream == NULL ? NULL : core_stream_take_unsent(c, a);
@@ -507,6 +515,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
         result_count(c, r);
         core_held_put_behind(c, now_us, r, function, origin, unsent);
     }
+    buffer_close(&exit_output);
 }
 
 static void attempt_time_out(struct agent_core *c, uint64_t now_us, struct core_attempt *a)

@@ -128,6 +128,20 @@ void agent_core_instance_busy(struct agent_core *c, uint64_t now_us, struct id12
     }
 }
 
+void agent_core_entry_exited(struct agent_core *c, struct id128 instance, uint32_t code,
+                             struct bytes output)
+{
+    struct core_instance *i = core_instance_find(c, instance);
+    struct core_attempt *a = i != NULL && !i->killed ? hold_find(i) : NULL;
+    if (a == NULL || !status_is_ok(buffer_append(&a->exit_output, output.data, output.size))) {
+        return; /* Without memory, the output stays in the instance for a client to read. */
+    }
+    char text[VERDICT_BYTES]; /* Clients of release 0.2.0 read the code from this text. */
+    (void)snprintf(text, sizeof text, "canceled: its entry point exited with %u", code);
+    a->exit_code = code;
+    core_hold_end(c, a, STATUS_CANCELED, HOLD_END_EXIT, text);
+}
+
 void agent_core_instance_idle_limit(struct agent_core *c, struct id128 instance, uint64_t idle_ms)
 {
     struct core_instance *i = core_instance_find(c, instance);

@@ -139,7 +139,9 @@ struct core_attempt {
     /* Why it is given up, with verdict_text; OK before. */
     enum status_code verdict;
     char verdict_text[VERDICT_BYTES];
-    enum hold_end hold_end; /* of a hold with a verdict */
+    enum hold_end hold_end;    /* of a hold with a verdict */
+    uint32_t exit_code;        /* with HOLD_END_EXIT */
+    struct buffer exit_output; /* the same */
     struct core_requests requests;
     uint32_t waits;
     struct id128 parent, parent_instance; /* of a function's call that a gateway has tried */

@@ -6,6 +6,7 @@
 #include "common/function/remedy.h"
 #include "common/manifest/sizes.h"
 #include "common/runner/probe_result.h"
+#include "proto/hold_ends.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -416,6 +417,9 @@ static void on_frame(void *data, const struct runner_frame *frame)
         if (i->meta.hold != HOLD_NONE) {
             i->table->events.busy(i->table->events.data, i->id);
         }
+    } else if (frame->type == RUNNER_EXITED && i->meta.hold == HOLD_EXEC &&
+               frame->arg <= HOLD_EXIT_CODE_MAX) {
+        i->table->events.exited(i->table->events.data, i->id, (uint32_t)frame->arg, frame->data);
     }
 }
 

@@ -92,6 +92,8 @@ struct instance_table_events {
     void (*probed)(void *data, struct id128 instance, uint32_t result);
     /* The answer to a request of instance_scrapes.h. */
     void (*scraped)(void *data, uint64_t peer, const char *function, const struct message *answer);
+    /* As agent_core_entry_exited. */
+    void (*exited)(void *data, struct id128 instance, uint32_t code, struct bytes output);
 };
 
 /* Texts are borrowed for the life of the module. */

@@ -35,6 +35,7 @@ static const struct field {
     FIELD(WORDS, exclude),     FIELD(NUMBER, has_mode),
     FIELD(NUMBER, single),     FIELD(NUMBER, seconds),
     FIELD(WORDS, secret),      FIELD(NUMBER, until_output),
+    FIELD(NUMBER, entry),
 };
 enum { FIELDS_COUNT = sizeof fields / sizeof fields[0] };
 

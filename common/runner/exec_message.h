@@ -38,6 +38,7 @@ struct exec_message {
     uint64_t tty, timeout_ms;
     uint64_t drop;     /* drop the oldest output, instead of blocking the process; also in io */
     uint64_t attached; /* the process does not keep its sandbox from becoming idle */
+    uint64_t entry;    /* the process is the entry point, whose exit ends the sandbox */
 
     /* start and io */
     uint64_t in;              /* the offset of the data; in a response, the input taken so far */

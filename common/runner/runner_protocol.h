@@ -62,6 +62,8 @@
  *     SCRAPE    agent -> runner   with RUNNER_HAS_SCRAPES; data: the path of web.metrics. It ends
  *     the scrape before. Answered by SCRAPE with the same id; data: the body, or status: FAILED
  *     with the HTTP status in arg, LIMIT for too large a body, or another error
+ *     EXITED    runner -> agent   the entry point of a held instance has exited, which ends the
+ *     hold; arg: its exit code; data: the hold's output
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_PROTOCOL_H
@@ -108,6 +110,7 @@ enum runner_frame_type {
     RUNNER_BEGUN = 14,
     RUNNER_BUSY = 15,
     RUNNER_SCRAPE = 16,
+    RUNNER_EXITED = 17,
 };
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };

@@ -18,6 +18,7 @@
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/cluster/quotes.h"
+#include "scheduler/core/cluster/save_expiry.h"
 #include "scheduler/core/cluster/step_builders.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/cluster/webhook_posts.h"
@@ -591,6 +592,7 @@ void core_tick(struct core *c, struct core_time now)
     function_ports_step(c, now);
     gateway_routes_tick(c, now);
     uploads_tick(c, now);
+    save_expiry_tick(c, now);
     step_builders_tick(c, now);
     deploy_leases_tick(c, now);
 }

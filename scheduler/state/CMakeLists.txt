@@ -57,6 +57,7 @@ skep_library(scheduler_state
     jobs/jobs.c
     jobs/jobs_apply.c
     jobs/jobs_family.c
+    jobs/jobs_labels.c
     jobs/jobs_retention.c
     jobs/jobs_schedules.c
     jobs/jobs_snapshot.c

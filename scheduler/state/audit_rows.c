@@ -485,6 +485,7 @@ ROW(command_part, NO_RECORD)
 ROW(command_expire, NO_RECORD)
 ROW(command_lease_term, NO_RECORD)
 ROW(command_hold_renew, NO_RECORD) /* A program may renew at each request that it serves. */
+ROW(command_hold_tags, NO_RECORD)  /* Tags may name customers, and give no access. */
 ROW(command_clock, NO_RECORD)
 ROW(command_usage, NO_RECORD)
 ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires. */
@@ -517,11 +518,11 @@ ROW(command_image_put,
                             : tell(t, "image.put", m->spec->name),
     with(t, "digest", image_is_saved(m->spec) ? "" : digest(t, &m->spec->digest)),
     with(t, "namespace", m->spec->space), with(t, "user", m->spec->saved_by),
-    with(t, "function", m->spec->saved_from))
+    with(t, "function", m->spec->saved_from), with_number(t, "for_ms", m->spec->saved_for_ms))
 ROW(command_image_delete,
     tell(t, m->saved_by != NULL && m->saved_by[0] != '\0' ? "saved.delete" : "image.delete",
          m->name),
-    with(t, "user", m->saved_by))
+    with(t, "user", m->saved_by), with(t, "expired", m->if_expired ? "yes" : ""))
 ROW(command_image_gc, tell(t, "image.gc", ""), with_number(t, "evict_bytes", m->evict_bytes),
     with(t, "namespace", m->evict_space))
 ROW(command_image_use, NO_RECORD)

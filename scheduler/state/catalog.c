@@ -437,6 +437,12 @@ static struct status apply_hold_renew(struct catalog *c, const struct command *c
     return jobs_renew(&c->jobs, c->time_ms, &cmd->command_hold_renew, msg);
 }
 
+static struct status apply_hold_tags(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg)
+{
+    return jobs_tags_set(&c->jobs, &cmd->command_hold_tags, msg);
+}
+
 static struct status apply_spawn(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     const struct command_spawn *s = &cmd->command_spawn;
@@ -553,6 +559,7 @@ static bool keeps_rights(enum command_type type)
                                                     [COMMAND_FINISH] = true,
                                                     [COMMAND_INVOCATION_CANCEL] = true,
                                                     [COMMAND_HOLD_RENEW] = true,
+                                                    [COMMAND_HOLD_TAGS] = true,
                                                     [COMMAND_REDRIVE] = true,
                                                     [COMMAND_PURGE] = true,
                                                     [COMMAND_EXPIRE] = true,
@@ -623,6 +630,7 @@ static struct status (*const appliers[COMMAND_TYPE_COUNT_])(struct catalog *,
     [COMMAND_FINISH] = apply_finish,
     [COMMAND_INVOCATION_CANCEL] = apply_cancel,
     [COMMAND_HOLD_RENEW] = apply_hold_renew,
+    [COMMAND_HOLD_TAGS] = apply_hold_tags,
     [COMMAND_REDRIVE] = apply_redrive,
     [COMMAND_PURGE] = apply_purge,
     [COMMAND_RELEASE] = apply_release,

@@ -71,10 +71,20 @@ static void mark(const struct catalog *c, struct catalog_image *i, uint64_t need
     }
 }
 
+/* A saved sandbox may also need package layers. */
+static void root_mark(const struct catalog *c, struct catalog_image *root)
+{
+    mark(c, root, IMAGE_NEEDED_NOW);
+    for (size_t k = 0; k < root->spec.saved_layers_count; k++) {
+        const char *pin = root->spec.saved_layers[k].value;
+        mark(c, images_find_pinned(&c->images, root->spec.saved_from, pin), IMAGE_NEEDED_NOW);
+    }
+}
+
 static bool chosen_mark(const struct catalog *c, struct catalog_image *chosen, const void *data)
 {
     (void)data;
-    mark(c, chosen, IMAGE_NEEDED_NOW);
+    root_mark(c, chosen);
     return false;
 }
 
@@ -131,7 +141,7 @@ static void all_mark(const struct catalog *c, const struct image_spec *incoming,
         if (!image_is_saved(&i->spec)) {
             mark(c, i, catalog_image_used_ms(i));
         } else if (i->spec.saved_name[0] != '\0' && i != replaced) {
-            mark(c, i, IMAGE_NEEDED_NOW);
+            root_mark(c, i);
         }
     }
 }

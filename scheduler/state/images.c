@@ -38,6 +38,16 @@ bool image_is_saved(const struct image_spec *spec)
     return spec->saved_by != NULL && spec->saved_by[0] != '\0';
 }
 
+uint64_t catalog_image_expires_ms(const struct catalog_image *image)
+{
+    return image->spec.saved_for_ms == 0 ? 0 : image->time_ms + image->spec.saved_for_ms;
+}
+
+bool catalog_image_has_expired(const struct catalog_image *image, uint64_t now_ms)
+{
+    return image->spec.saved_for_ms != 0 && now_ms >= catalog_image_expires_ms(image);
+}
+
 bool catalog_image_is_layer(const struct catalog_image *image)
 {
     return image_is_owned(&image->spec) && layer_name_is(image->spec.name);
@@ -98,7 +108,8 @@ static struct status kind_check(const struct image_spec *s, struct errmsg *msg)
     }
     if (!image_is_saved(s)) {
         const bool step = image_is_owned(s) && strcmp(s->name, LAYER_STEP_NAME) == 0;
-        const bool from = s->saved_from != NULL && s->saved_from[0] != '\0';
+        const bool from = (s->saved_from != NULL && s->saved_from[0] != '\0') ||
+                          s->saved_for_ms != 0 || s->saved_layers_count > 0;
         return named || from || (!step && (s->below_count > 0 || s->with_secrets))
                    ? status_fail(msg, STATUS_INVALID,
                                  "image %s has fields of a build step or a saved sandbox", s->name)
@@ -108,6 +119,9 @@ static struct status kind_check(const struct image_spec *s, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID,
                            "saved_by: needs a namespace, the name " LAYER_SAVED_NAME
                            ", and no build key");
+    }
+    if (s->saved_layers_count > LAYERS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "saved_layers: at most %d are allowed", LAYERS_MAX);
     }
     return named ? name_parse("the name of the saved sandbox", s->saved_name, strlen(s->saved_name),
                               &name, msg)
@@ -336,12 +350,23 @@ size_t images_stack(const struct image_table *t, const struct catalog_image *top
     return count + 1;
 }
 
+static bool keeps_layer(const struct image_table *t, const struct image_spec *saved,
+                        const struct catalog_image *layer)
+{
+    for (size_t k = 0; k < saved->saved_layers_count; k++) {
+        if (pin_find(t, saved->space, saved->saved_layers[k].value) == layer) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* An image has the same position in every stack. */
 bool image_needs(const struct image_table *t, const struct catalog_image *top,
                  const struct catalog_image *image)
 {
     const size_t at = image->spec.below_count;
-    return top == image ||
+    return top == image || keeps_layer(t, &top->spec, image) ||
            (at < top->spec.below_count && strcmp(top->spec.below[at].text, image->pin) == 0 &&
             pin_find(t, top->spec.space, image->pin) == image);
 }
@@ -621,6 +646,9 @@ static struct status saved_delete(struct catalog *c, const struct command_image_
     struct catalog_image *i = images_find_saved(&c->images, &key);
     if (i == NULL) {
         return images_unknown_saved(&key, msg);
+    }
+    if (m->if_expired && !catalog_image_has_expired(i, c->time_ms)) {
+        return status_fail(msg, STATUS_CONFLICT, "the saved sandbox has not expired");
     }
     i->spec.saved_name = "";
     (void)image_uses_evict(c, "", 0);

@@ -53,6 +53,9 @@ NODISCARD struct status image_spec_check(const struct image_spec *spec, struct e
 
 bool image_is_owned(const struct image_spec *spec);
 bool image_is_saved(const struct image_spec *spec);
+/* The cluster time at which a saved sandbox expires; 0: never. */
+uint64_t catalog_image_expires_ms(const struct catalog_image *image);
+bool catalog_image_has_expired(const struct catalog_image *image, uint64_t now_ms);
 void image_spec_ref(const struct image_spec *spec, char out[CATALOG_IMAGE_REF_BYTES]);
 bool catalog_image_is_layer(const struct catalog_image *image);
 bool catalog_image_is_step(const struct catalog_image *image);

@@ -334,6 +334,20 @@ static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
     return a_ms < b_ms ? a_ms : b_ms;
 }
 
+/* The agent then ends the sandbox. Without memory for the output, a client ends it after
+ * reading. */
+static void entry_report(struct runner *r, struct process *p)
+{
+    struct buffer last = {0};
+    p->is_entry = false;
+    if (status_is_ok(process_respond_last(p, RUNNER_FRAME_BYTES_MAX, &last))) {
+        frame_send(r, &(struct runner_frame){.type = RUNNER_EXITED,
+                                             .arg = p->code,
+                                             .data = bytes_of(last.data, last.size)});
+    }
+    buffer_close(&last);
+}
+
 /* Answers the calls that need not wait longer, and enforces timeouts. Returns when to look again;
  * UINT64_MAX: only after an event. */
 static uint64_t look(struct runner *r, uint64_t at_ms)
@@ -354,6 +368,9 @@ static uint64_t look(struct runner *r, uint64_t at_ms)
     for (struct process *p = r->processes; p != NULL; p = p->next) {
         next_ms = earlier(next_ms, process_tick(p, at_ms));
         busy = busy || (!p->exited && !p->attached);
+        if (p->exited && p->is_entry) {
+            entry_report(r, p);
+        }
     }
     if (busy && at_ms >= r->busy_ms + BUSY_EVERY_MS) {
         r->busy_ms = at_ms;

@@ -16,6 +16,7 @@ enum {
     BATCH_BYTES = 1 << 20,     /* of output, for a caller that waits for the exit */
     END_OF_FILE = 4,           /* Ctrl-D */
     END_OF_FILE_EVERY_MS = 200,
+    LAST_FIELDS_BYTES_MAX = 1024, /* of process_respond_last, before its data */
 };
 
 struct process *process_new(const struct exec_message *m, const struct launch *l, uint64_t now_ms)
@@ -32,7 +33,8 @@ struct process *process_new(const struct exec_message *m, const struct launch *l
                           .deadline_ms = m->timeout_ms == 0 ? UINT64_MAX : now_ms + m->timeout_ms,
                           .output_bytes_max = PROCESS_OUTPUT_BYTES_MAX,
                           .drops = m->drop != 0,
-                          .attached = m->attached != 0};
+                          .attached = m->attached != 0,
+                          .is_entry = m->entry != 0};
     (void)snprintf(p->key, sizeof p->key, "%s", m->key);
     if (!status_is_ok(output_mask_fill(&p->out.mask, m->secret)) ||
         !status_is_ok(output_mask_fill(&p->err.mask, m->secret))) {
@@ -243,6 +245,30 @@ struct status process_respond(struct process *p, const struct exec_message *m, s
     TRY(buffer_append(out, p->err.bytes.data, err_size));
     p->delivered = p->delivered || (p->exited && is_all);
     return status_ok();
+}
+
+static struct bytes stream_tail(const struct process_stream *s, size_t size)
+{
+    return bytes_of(size == 0 ? NULL : s->bytes.data + (s->bytes.size - size), size);
+}
+
+struct status process_respond_last(const struct process *p, size_t bytes_max, struct buffer *out)
+{
+    const size_t data_max = bytes_max - LAST_FIELDS_BYTES_MAX;
+    const size_t out_size =
+        at_most(p->out.bytes.size, data_max - at_most(p->err.bytes.size, data_max / 2));
+    const struct bytes err = stream_tail(&p->err, at_most(p->err.bytes.size, data_max - out_size));
+    const struct exec_message response = {.out = stream_end(&p->out) - out_size,
+                                          .err = stream_end(&p->err) - err.size,
+                                          .out_size = out_size,
+                                          .exited = true,
+                                          .code = p->code,
+                                          .signal = p->signal,
+                                          .timed_out = p->timed_out,
+                                          .out_of_memory = p->out_of_memory,
+                                          .data = stream_tail(&p->out, out_size)};
+    TRY(exec_message_encode(&response, out));
+    return buffer_append(out, err.data, err.size);
 }
 
 /* ---- Events ---- */

@@ -41,7 +41,8 @@ struct process {
     char out_of_memory[WORKSTATION_REASON_BYTES];
     bool killed; /* by its caller or its timeout */
     bool drops, attached;
-    bool eof; /* all input has arrived */
+    bool is_entry; /* its exit is still to be reported to the agent */
+    bool eof;      /* all input has arrived */
     bool exited, timed_out, delivered;
     struct process *prev, *next;
 };
@@ -58,6 +59,10 @@ bool process_has_news(const struct process *p, const struct exec_message *m);
 /* Appends the response to the request. NOMEM. */
 NODISCARD struct status process_respond(struct process *p, const struct exec_message *m,
                                         struct buffer *out);
+/* Appends the last response of a process that has exited: the end of its unacknowledged output, in
+ * at most bytes_max bytes. NOMEM. */
+NODISCARD struct status process_respond_last(const struct process *p, size_t bytes_max,
+                                             struct buffer *out);
 
 /* Fills in what to wait for, and then handles what has happened. */
 void process_poll(const struct process *p, struct pollfd fds[LAUNCH_FDS]);

@@ -191,6 +191,7 @@
     A("invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_cancel))                    \
     A("sandbox.url", INVOCATION_CHANGE, OWN, NONE, CORE(sandbox_links_create))                     \
     A("sandbox.tunnels", INVOCATION_CHANGE, OWN, NONE, CORE(sandbox_links_list_tunnels))           \
+    A("sandbox.tag", INVOCATION_CHANGE, OWN, COUNTED, CORE(admin_sandbox_tag))                     \
     A("sandbox.renew", INVOCATION_CHANGE, OWN, COUNTED, CORE(admin_sandbox_renew))                 \
     A("dead.redrive", INVOCATION_CHANGE, REDRIVE, APPLIED, CORE(admin_redrive))                    \
     A("invocation.release", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_release))                  \

@@ -1,5 +1,6 @@
 #include "scheduler/core/access/image_rights.h"
 
+#include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/values/function_spec.h"
@@ -25,6 +26,22 @@ static struct status stack_check(const struct core *c, const struct catalog_imag
     return status_ok();
 }
 
+static struct status saved_layers_check(const struct core *c, const struct catalog_image *saved,
+                                        struct errmsg *msg)
+{
+    for (size_t k = 0; k < saved->spec.saved_layers_count; k++) {
+        const char *pin = saved->spec.saved_layers[k].value;
+        const struct catalog_image *layer =
+            images_find_pinned(&c->catalog.images, saved->spec.saved_from, pin);
+        if (layer == NULL) {
+            return status_fail(msg, STATUS_NOT_FOUND, "%s needs the layer %.150s, which is gone",
+                               saved->spec.saved_name, pin);
+        }
+        TRY(stack_check(c, layer, msg));
+    }
+    return status_ok();
+}
+
 bool image_rights_owns(const struct core *c, const struct peer *p, const struct catalog_image *i)
 {
     return p != NULL && strcmp(i->spec.saved_by, p->who.name.text) == 0 &&
@@ -41,7 +58,8 @@ struct status image_rights_saved(const struct core *c, const struct peer *p, con
     const struct image_spec key = {
         .space = space.text, .saved_by = p->who.name.text, .saved_name = plain.text};
     const struct catalog_image *i = images_find_saved(&c->catalog.images, &key);
-    if (i == NULL || !image_rights_owns(c, p, i)) {
+    if (i == NULL || !image_rights_owns(c, p, i) ||
+        catalog_image_has_expired(i, durable_wall_ms(c, c->gate.now))) {
         return images_unknown_saved(&key, msg);
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
@@ -52,6 +70,7 @@ struct status image_rights_saved(const struct core *c, const struct peer *p, con
                            name, function);
     }
     TRY(stack_check(c, i, msg));
+    TRY(saved_layers_check(c, i, msg));
     *out = i;
     return status_ok();
 }

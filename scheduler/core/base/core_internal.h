@@ -117,6 +117,7 @@ struct core {
     bool holds_checked;       /* no hold of theirs waits any more */
     bool holds_run;           /* or did at the last check of their quotas */
     uint64_t hold_quotas_us;  /* when that check is due */
+    uint64_t save_expiry_us;  /* when the next look for expired saves is due */
     uint64_t settle_until_us, settle_last_us; /* the second bounds the first */
     char leader_name[NAME_BYTES_MAX + 1];
     char leader_address[CATALOG_TEXT_BYTES_MAX];

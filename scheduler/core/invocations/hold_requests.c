@@ -3,10 +3,12 @@
 #include "common/manifest/root.h"
 #include "common/units.h"
 #include "proto/builders.h"
+#include "proto/hold_labels.h"
 #include "proto/hold_mounts.h"
 #include "proto/sandbox_tunnel.h"
 #include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/image_rights.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
@@ -173,6 +175,7 @@ struct status hold_requests_fill(struct core *c, const struct peer *p, const str
     TRY(sandbox_ports_parse(o->ports, &ports, msg));
     TRY(is_set(o->revision) ? revision_resolve(&k, m, o) : status_ok());
     bool per_owner = false;
+    TRY(hold_labels_check(m->labels, m->labels_count, msg));
     TRY(subdirectory_check(&k, o->subdirectory, &per_owner));
     TRY(step_resolve(&k, o));
     const struct status found = is_set(o->saved) ? saved_resolve(&k, o) : status_ok();
@@ -180,12 +183,49 @@ struct status hold_requests_fill(struct core *c, const struct peer *p, const str
     TRY(open != NULL && found.code == STATUS_NOT_FOUND && strlen(o->saved) <= NAME_BYTES_MAX
             ? status_ok()
             : found);
+    out->labels = m->labels;
+    out->labels_count = m->labels_count;
     out->options = o;
     out->options_count = per_owner || hold_options_are_set(o);
     out->extends = m->timeout_ms != 0 && agent_renews(open) &&
                    core_cluster_version(c) >= HOLD_OPTIONS_VERSION &&
                    (open == NULL || !outlasts(&k, open, m->timeout_ms));
     return status_ok();
+}
+
+/* ---- Tags ---- */
+
+/* Programs end the sandboxes that they find by tags, so only the owner may change those. */
+static struct status tags_read(const struct core *c, const struct peer *p, const struct admin *a,
+                               struct command_hold_tags *out, struct errmsg *msg)
+{
+    out->tags = arg_find(a, "tags");
+    TRY(hold_labels_check(&(struct hold_labels){.tags = out->tags}, 1, msg));
+    TRY(id_parse(a->name, INVOCATION_PREFIX, &out->invocation, msg));
+    const struct job *j = jobs_find(&c->catalog.jobs, out->invocation);
+    if (j == NULL) {
+        return jobs_unknown(out->invocation, msg);
+    }
+    return invocation_is_own(c, p, j)
+               ? status_ok()
+               : status_fail(msg, STATUS_DENIED, "only its owner can set the tags of a sandbox");
+}
+
+void admin_sandbox_tag(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return;
+    }
+    struct errmsg msg = {.text = ""};
+    struct command cmd = {.type = COMMAND_HOLD_TAGS, .by = p->by};
+    const struct status s = tags_read(c, p, &m->admin, &cmd.command_hold_tags, &msg);
+    if (status_is_ok(s)) {
+        core_submit_work(c, now, &cmd, p->who.name.text, pending_reply_send,
+                         pending_reply_new(c, peer, m->request));
+    } else {
+        send_reply(c, peer, m->request, s.code, msg.text);
+    }
 }
 
 /* ---- Renewal ---- */

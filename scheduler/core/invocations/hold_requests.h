@@ -1,5 +1,5 @@
-/* What an owner may ask of a hold: its options at the spawn, and the renewal of its timeout (the
- * action sandbox.renew, or a spawn that repeats its key).
+/* What an owner may ask of a hold: its options and labels at the spawn, new tags (the action
+ * sandbox.tag), and the renewal of its timeout (sandbox.renew, or a spawn that repeats its key).
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_HOLD_REQUESTS_H

@@ -151,6 +151,14 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
                                     .blocked = blocked}};
     const struct peer *asker = s.hold != HOLD_NONE ? peer_find(c, to->peer) : NULL;
     m.outcome.hold = asker != NULL && invocation_is_own(c, asker, j) ? s.hold : HOLD_NONE;
+    if (m.outcome.hold != HOLD_NONE) {
+        m.outcome.labels = s.labels;
+        m.outcome.labels_count = s.labels_count;
+    } else if (s.hold != HOLD_NONE) { /* Only its owner may read what a sandbox has printed. */
+        m.outcome.output = bytes_of(NULL, 0);
+        m.outcome.output_ref = (struct digest){{0}};
+        m.outcome.output_bytes = 0;
+    }
     char obstacle[REASON_BYTES_MAX];
     if (hold_instance(j) != NULL) {
         const struct hold_ending ending = hold_ending_of(c, hold_instance(j));

@@ -49,6 +49,10 @@ static struct status request_check(const struct hold_save *m, const struct funct
         return status_fail(msg, STATUS_INVALID, "a save needs an idempotency key of 1 to %d bytes",
                            SAVE_ID_BYTES_MAX);
     }
+    if (m->for_ms > SAVE_FOR_MS_MAX || (m->for_ms != 0 && spec->builder != BUILDER_NONE)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "only a saved sandbox can expire, and after at most 365 days");
+    }
     if (spec->builder == BUILDER_NONE && m->build_key.size == 0 && m->config_count == 0) {
         return name_parse("the name of a saved sandbox", m->name, strlen(m->name), &name, msg);
     }
@@ -129,6 +133,9 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
                                      .saved_name = m->name,
                                      .saved_from = is_step ? "" : spec->name,
                                      .saved_phi = !is_step && spec_is_sensitive(spec),
+                                     .saved_for_ms = m->for_ms,
+                                     .saved_layers = chosen.layers,
+                                     .saved_layers_count = m->for_ms != 0 ? chosen.layers_count : 0,
                                      .env = config->env,
                                      .env_count = config->env_count,
                                      .workdir = config->workdir,
@@ -149,6 +156,12 @@ struct status save_plan_make(const struct core *c, uint64_t peer, const struct h
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "saving a sandbox needs cluster version %d; see skep cluster finalize",
                            SAVE_VERSION);
+    }
+    if (m->for_ms != 0 && core_cluster_version(c) < SAVE_EXPIRY_VERSION) {
+        return status_fail(
+            msg, STATUS_UNSUPPORTED,
+            "a save that expires needs cluster version %d; see skep cluster finalize",
+            SAVE_EXPIRY_VERSION);
     }
     TRY(holds_call_find(c, peer_find(c, peer), &call, &i, msg));
     const struct catalog_function *f = catalog_function_find(&c->catalog, m->function);
@@ -202,6 +215,7 @@ struct image_spec save_plan_image(const struct save_plan *p, const struct image_
     *run = *p->image.run;
     if (packed->run_count == 0) {
         image.below_count = image.run_count = image.env_count = image.entrypoint_count = 0;
+        image.saved_layers_count = 0;
         image.workdir = "";
     } else if (image_is_saved(&image)) { /* It starts as the sandbox did. */
         run->saved_app = run->saved_app || packed->run->saved_app;

@@ -26,9 +26,13 @@ struct hold_choice hold_choice_of(const struct core *c, struct id128 hold, struc
     const struct catalog_image *saved =
         o->saved[0] == '\0' ? NULL
                             : images_find_pinned(&c->catalog.images, content.function, o->image);
-    struct hold_choice choice = {*o, content.tenant,
-                                 saved != NULL && saved->spec.run_count == 0 ? saved : NULL,
-                                 holder_since_ms(&c->catalog.access, content.tenant)};
+    const bool is_root = saved != NULL && saved->spec.run_count > 0;
+    struct hold_choice choice = {.options = *o,
+                                 .owner = content.tenant,
+                                 .workdir = is_root ? NULL : saved,
+                                 .saved_root = is_root ? saved : NULL,
+                                 .owner_since_ms =
+                                     holder_since_ms(&c->catalog.access, content.tenant)};
     /* A user whose login was an API token keeps that token's directories. */
     const struct access_user *u = access_user_find(&c->catalog.access, content.tenant);
     if (u != NULL && u->token_user[0] != '\0') {
@@ -104,5 +108,9 @@ void hold_choice_apply(const struct hold_choice *h, struct arena *a, struct func
     if (h->options.image[0] != '\0' && h->workdir == NULL) {
         spec->image = h->options.image;
         spec->root = "writable";
+    }
+    if (h->saved_root != NULL && h->saved_root->spec.saved_layers_count > 0) {
+        spec->layers = h->saved_root->spec.saved_layers;
+        spec->layers_count = h->saved_root->spec.saved_layers_count;
     }
 }

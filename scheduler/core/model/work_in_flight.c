@@ -17,6 +17,8 @@ static const struct job *job_of(const struct core *c, const struct command *cmd)
         return jobs_find(t, cmd->command_invocation_cancel.invocation);
     case COMMAND_HOLD_RENEW:
         return jobs_find(t, cmd->command_hold_renew.invocation);
+    case COMMAND_HOLD_TAGS:
+        return jobs_find(t, cmd->command_hold_tags.invocation);
     case COMMAND_REDRIVE:
         return jobs_find(t, cmd->command_redrive.invocation);
     case COMMAND_PURGE:

@@ -6,6 +6,7 @@
 #include "common/hex.h"
 #include "common/manifest/step_needs.h"
 #include "proto/codec.h"
+#include "proto/hold_labels.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/model/functions.h"
@@ -326,5 +327,6 @@ struct status ask_offers(const struct core *c, const struct query *q, struct tab
     put(t, "python", VALUE_TEXT, nodes_usual_python(c));
     put_gateway(c, t);
     put_bool(t, "read_only_steps", core_cluster_version(c) >= STEP_READ_ONLY_VERSION);
+    put_bool(t, "sandbox_labels", core_cluster_version(c) >= HOLD_LABELS_VERSION);
     return status_ok();
 }

@@ -26,6 +26,10 @@ static void choices_put(const struct core *c, struct table *t, const struct job 
     put(t, "saved", VALUE_TEXT, own && j->has_options ? content.options->saved : "");
     put(t, "subdirectory", VALUE_TEXT, own && j->has_options ? content.options->subdirectory : "");
     put(t, "ports", VALUE_TEXT, j->has_options ? content.options->ports : "");
+    const bool has_labels = own && content.labels_count > 0;
+    put(t, "application", VALUE_TEXT, has_labels ? content.labels->application : "");
+    put(t, "name", VALUE_TEXT, has_labels ? content.labels->name : "");
+    put(t, "tags", VALUE_TEXT, has_labels ? content.labels->tags : "");
     put_number(t, "left_ms",
                j->running == NULL
                    ? content.timeout_ms

@@ -1,6 +1,7 @@
 /* skep saved list and skep saved delete. Those who deploy a whole namespace manage its quota, so
  * they may list and delete others' saved sandboxes, but cannot start them. */
 #include "scheduler/core/access/image_rights.h"
+#include "scheduler/core/base/clock.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <stdio.h>
@@ -25,6 +26,7 @@ static void put_stack(const struct core *c, struct table *t, const struct catalo
         bytes += image_is_saved(s) ? s->bytes : 0;
         incomplete = incomplete || (lost != NULL && digests_find(lost, &s->digest) != NULL);
     }
+    put(t, "base", VALUE_TEXT, top->spec.below_count > 0 ? top->spec.below[0].text : "");
     put_number(t, "bytes", bytes);
     put_bool(t, "incomplete", incomplete);
 }
@@ -35,6 +37,7 @@ struct status ask_saved(const struct core *c, const struct query *q, struct tabl
     (void)msg;
     for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
         if (i->spec.saved_name[0] == '\0' || !is_managed(c, i) ||
+            catalog_image_has_expired(i, durable_wall_ms(c, c->gate.now)) ||
             (query_has(q->space) && strcmp(q->space, i->spec.space) != 0)) {
             continue;
         }
@@ -46,6 +49,7 @@ struct status ask_saved(const struct core *c, const struct query *q, struct tabl
         put(t, "function", VALUE_TEXT, i->spec.saved_from);
         put_stack(c, t, i);
         put_number(t, "saved_ms", i->time_ms);
+        put_number(t, "expires_ms", catalog_image_expires_ms(i));
     }
     return status_ok();
 }

@@ -273,6 +273,8 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
                           const struct command_invocation_cancel *k, struct errmsg *msg);
 struct status jobs_renew(struct job_table *t, uint64_t time_ms, const struct command_hold_renew *r,
                          struct errmsg *msg);
+struct status jobs_tags_set(struct job_table *t, const struct command_hold_tags *m,
+                            struct errmsg *msg);
 struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct command_redrive *r,
                            const struct function_spec *spec, struct errmsg *msg);
 struct status jobs_purge(struct job_table *t, const struct command_purge *p, struct errmsg *msg);

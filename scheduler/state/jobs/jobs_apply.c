@@ -1,5 +1,6 @@
 /* The commands on jobs. Everything here is deterministic: it reads the command, its time, the
  * function's specification and the replicated part of the table, nothing else. */
+#include "proto/hold_ends.h"
 #include "scheduler/state/jobs/jobs_internal.h"
 
 #include "common/store/digest.h"
@@ -115,6 +116,7 @@ static struct status spawn_check(const struct job_table *t, const struct command
         s->trace.size > TRACE_CONTEXT_BYTES_MAX || s->hold >= HOLD_KINDS) {
         return status_fail(msg, STATUS_INVALID, "a spawn command is out of range");
     }
+    TRY(jobs_name_check(t, s, msg));
     TRY((s->hold != HOLD_NONE ? jobs_holds_check : jobs_queue_check)(t, s->function, spec, msg));
     if (HASH_COUNT(t->jobs) >= JOBS_MAX || t->bytes >= JOBS_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
@@ -252,6 +254,8 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
         .opener_count = s->opener_count,
         .options = s->options,
         .options_count = s->options_count,
+        .labels = s->labels,
+        .labels_count = s->labels_count,
         .index = w->index,
         .created_ms = time_ms,
         .patience_ms = s->deadline_at_ms > from_ms ? s->deadline_at_ms - from_ms : 1,
@@ -583,6 +587,10 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
     attempt_records_add(s, &c.arena, f, time_ms, spec, bytes);
     if (s->hold != HOLD_NONE) {
         s->hold_end = f->hold_end;
+        s->exit_code = f->exit_code;
+        if (f->hold_end == HOLD_END_EXIT) {
+            output_put(&c, f, bytes_of(NULL, 0));
+        }
         end(&c, time_ms, INVOCATION_CANCELED, f->code != STATUS_OK ? f->code : STATUS_CANCELED,
             f->message);
         return status_ok();

@@ -294,7 +294,7 @@ static void operation_write(struct json_out *o, const struct route *r, const cha
     params_write(o, r, path);
     if (r->body != ROUTE_NOTHING) {
         json_out_begin(o, "requestBody", '{');
-        json_out_bool(o, "required", r->body != ROUTE_BYTES);
+        json_out_bool(o, "required", r->body != ROUTE_BYTES && !r->body_is_optional);
         if (r->body == ROUTE_MESSAGE) {
             message_content_write(o, false);
         } else {

@@ -109,8 +109,9 @@ const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_MIN] = {"min", PARAM_IS_NUMBER, 0, 1000, "Overrides `scaling.min`.", NULL},
     [PARAM_MAX] = {"max", PARAM_IS_NUMBER, 1, 10000, "Overrides `scaling.max`.", NULL},
     [PARAM_BUFFER] = {"buffer", PARAM_IS_NUMBER, 0, 1000, "Overrides `scaling.buffer`.", NULL},
-    [PARAM_FOR_MS] = {"for_ms", PARAM_IS_NUMBER, 1000, UINT64_C(365) * DAY_MS,
-                      "When the change ends, from now. Default of overrides: never.", NULL},
+    [PARAM_FOR_MS] =
+        {"for_ms", PARAM_IS_NUMBER, 1000, UINT64_C(365) * DAY_MS,
+         "When the change or save ends, from now. Default of overrides and saves: never.", NULL},
     [PARAM_ALL] = {"all", PARAM_IS_BOOL, 0, 1, "Include closed findings.", NULL},
     [PARAM_SEVERITY] = {"severity", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
                         "critical, high, medium, low, or scanner to remove the rating.", NULL},

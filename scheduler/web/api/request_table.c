@@ -45,6 +45,7 @@ static const struct pair arguments[] = {
     {.key = "invocation.release", .value = "function all=yes lazy=yes forget=yes"},
     {.key = "sandbox.url", .value = "port for"},
     {.key = "sandbox.tunnels", .value = ""},
+    {.key = "sandbox.tag", .value = "tags"},
     {.key = "sandbox.renew", .value = "timeout"},
     {.key = "dead.redrive", .value = "function all=yes"},
     {.key = "dead.purge", .value = "function all=yes"},

@@ -317,7 +317,8 @@ static void token_doubt(struct exchange *x)
     bool costly =
         x->route->body == ROUTE_OBJECT || x->route->body == ROUTE_MESSAGE ||
         (x->route->body == ROUTE_BYTES && (length < 0 || length > UNJUDGED_BODY_BYTES_MAX));
-    if (!costly || exchange_credential(x) == NULL || x->route->open) {
+    if (!costly || (x->route->body_is_optional && length == 0) || exchange_credential(x) == NULL ||
+        x->route->open) {
         return;
     }
     struct errmsg msg;

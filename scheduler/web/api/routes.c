@@ -51,6 +51,7 @@ const struct route routes[] = {
           .params = PARAM_BIT(HANDLER) | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) |
                     PARAM_BIT(SAVED) | PARAM_BIT(SUBDIRECTORY) | PARAM_BIT(KEY) |
                     PARAM_BIT(ON_REVISION) | PARAM_BIT(PORTS),
+          BODY(SANDBOX_LABELS), .body_is_optional = true,
           ONE(SPAWNED), .status = 202, .headers = "Location"),
     ROUTE("GET", ROUTE_ROOT "/sandboxes", "listSandboxes", "List open sandboxes and shells",
           serve_sorted, .what = "sandboxes", .params = PAGED | OF_FUNCTIONS, LIST(SANDBOX)),
@@ -66,7 +67,8 @@ const struct route routes[] = {
           .headers = CALL_HEADERS " Skep-Notice? Skep-Ends-In-Ms?"),
     ROUTE("POST", FUNCTION "/sandboxes/save", "saveSandbox", "Save the files of your sandbox",
           serve_sandbox_save, ONE(SAVE_STATE),
-          .params = PARAM_BIT(SANDBOX) | PARAM_BIT(INSTANCE) | PARAM_BIT(SAVED) | PARAM_BIT(KEY)),
+          .params = PARAM_BIT(SANDBOX) | PARAM_BIT(INSTANCE) | PARAM_BIT(SAVED) | PARAM_BIT(KEY) |
+                    PARAM_BIT(FOR_MS)),
     ROUTE("POST", ROUTE_ROOT "/outcomes", "getOutcomes", "Wait for the first of several outcomes",
           serve_outcomes, .params = PARAM_BIT(TAKES_PARTS), BODY(OUTCOMES), ONE(OUTCOMES_ANSWER)),
     ROUTE("POST", ROUTE_ROOT "/releases", "releaseMany", "Release up to 256 outputs",

@@ -42,6 +42,7 @@ struct route {
     enum shape shape;
     enum route_form body;
     enum shape body_shape;
+    bool body_is_optional;
     unsigned status;     /* of a success; 0: 200 */
     const char *headers; /* of a success, as a list of names (shapes.h); may be NULL */
     bool open;           /* it needs no token */

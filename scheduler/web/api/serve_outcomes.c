@@ -75,6 +75,11 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     if (r->hold != HOLD_NONE) {
         json_out_text(o, "sandbox", hold_kind_name(r->hold));
     }
+    if (r->labels_count > 0) {
+        json_out_text(o, "application", r->labels->application);
+        json_out_text(o, "name", r->labels->name);
+        json_out_text(o, "tags", r->labels->tags);
+    }
     if (hold_end_name(r->hold_end)[0] != '\0') {
         json_out_text(o, "ended_by", hold_end_name(r->hold_end));
     }

@@ -4,6 +4,7 @@
 
 #include "common/dates.h"
 #include "common/hex.h"
+#include "proto/hold_labels.h"
 #include "proto/holds.h"
 #include "proto/saves.h"
 #include "scheduler/web/base/request_trace.h"
@@ -80,7 +81,8 @@ void serve_sandbox_save(struct exchange *x)
     struct hold_save save = {.function = x->name.text,
                              .id = params_text(&x->params, PARAM_KEY),
                              .name = params_text(&x->params, PARAM_SAVED),
-                             .wait_ms = SAVE_WAIT_MS_MAX};
+                             .wait_ms = SAVE_WAIT_MS_MAX,
+                             .for_ms = params_number(&x->params, PARAM_FOR_MS, 0)};
     struct status s = id_param(x, PARAM_SANDBOX, INVOCATION_PREFIX, &save.hold, &msg);
     s = status_is_ok(s) ? id_param(x, PARAM_INSTANCE, INSTANCE_PREFIX, &save.instance, &msg) : s;
     if (status_is_ok(s)) {
@@ -174,6 +176,35 @@ void serve_spawn(struct exchange *x)
     exchange_ask(x, &m, on_spawn);
 }
 
+static const char **label_of(const struct json_in *member, struct hold_labels *labels)
+{
+    if (json_in_is(member, "application")) {
+        return &labels->application;
+    }
+    if (json_in_is(member, "name")) {
+        return &labels->name;
+    }
+    return json_in_is(member, "tags") ? &labels->tags : NULL;
+}
+
+static struct status labels_read(struct exchange *x, struct hold_labels *out, struct errmsg *msg)
+{
+    const struct json_in *body = NULL;
+    TRY(exchange_body(x, &body, msg));
+    for (const struct json_in *k = body->first; k != NULL; k = k->next) {
+        const char **text = label_of(k, out);
+        if (text == NULL || *text != NULL) {
+            return exchange_member_refuse(k, "application, name, tags", msg);
+        }
+        if (k->kind != JSON_IN_STRING || strlen((const char *)k->text.data) != k->text.size) {
+            return status_fail(msg, STATUS_INVALID, "%s: a string is expected",
+                               (const char *)k->key.data);
+        }
+        *text = (const char *)k->text.data;
+    }
+    return hold_labels_check(out, 1, msg);
+}
+
 void serve_sandbox(struct exchange *x)
 {
     struct errmsg msg;
@@ -187,12 +218,18 @@ void serve_sandbox(struct exchange *x)
                                    .revision = params_text(&x->params, PARAM_ON_REVISION)};
     m.spawn.options = &options;
     m.spawn.options_count = hold_options_are_set(&options);
-    const struct status s =
+    struct hold_labels labels = {.name = NULL};
+    m.spawn.labels = &labels;
+    m.spawn.labels_count = x->http->body.size > 0;
+    struct status s =
         leader != 0 && leader < hold_spawn_version(&m.spawn)
             ? status_fail(&msg, STATUS_UNSUPPORTED,
                           "the leader is too old for %s: upgrade the schedulers first",
                           leader < HOLD_VERSION ? "sandboxes" : "these options")
             : spawn_fill(x, &x->params, &m.spawn, &msg);
+    if (status_is_ok(s) && m.spawn.labels_count > 0) {
+        s = labels_read(x, &labels, &msg);
+    }
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
         return;

@@ -69,16 +69,17 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "deadline_ms ended_ms expires_ms children_count? ends_in_ms? scheduled_ms?"},
     [SHAPE_SANDBOX] = {.name = "Sandbox", .states = "waiting running ending",
         TEXTS = "invocation function tenant sandbox state instance node key saved subdirectory "
-                "ports? notice?",
+                "ports? notice? application? name? tags?",
         NUMBERS = "created_ms memory_bytes left_ms ends_in_ms?",
         BOOLS = "own"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
                 "output_base64? sandbox? instance? notice? stalled? stalled_why? revision? canary? "
-                "ended_by?",
+                "ended_by? application? name? tags?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
                   "expires_ms run_us output_bytes output_parts? ends_in_ms? exit_code?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},
+    [SHAPE_SANDBOX_LABELS] = {.name = "SandboxLabels", TEXTS = "application? name? tags?"},
     [SHAPE_SAVE_STATE] = {.name = "SaveState", BOOLS = "done"},
     [SHAPE_SPAWNED] = {.name = "Spawned", TEXTS = "invocation", BOOLS = "existing"},
     [SHAPE_SPAWN_ITEM] = {.name = "SpawnItem",

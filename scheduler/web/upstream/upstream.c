@@ -258,9 +258,12 @@ static void request_begin(struct upstream *u, struct upstream_request *r, const 
     }
     r->visits = m->type == MESSAGE_CALL && m->call.link != NULL && m->call.link[0] != '\0';
     r->version_min = r->visits ? SANDBOX_LINK_VERSION : r->version_min;
-    if (m->type == MESSAGE_SPAWN && m->spawn.options_count > 0) {
-        /* An older leader would mount the whole volume, or ignore the ports. */
+    if (m->type == MESSAGE_SPAWN && (m->spawn.options_count > 0 || m->spawn.labels_count > 0)) {
+        /* An older leader would mount the whole volume, or ignore the ports or labels. */
         r->version_min = hold_spawn_version(&m->spawn);
+    }
+    if (m->type == MESSAGE_HOLD_SAVE && m->hold_save.for_ms != 0) {
+        r->version_min = SAVE_EXPIRY_VERSION; /* An older leader would keep the save for ever. */
     }
     r->asks = m->type == MESSAGE_CALL && m->call.routing != ROUTING_NONE;
     r->repeatable =

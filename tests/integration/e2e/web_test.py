@@ -344,7 +344,9 @@ class WebTest(WebCase):
             self.assertEqual(self.api.ask("POST", f"/api/v1{call}", b"x").body, b"x")
             self.api.ok("DELETE", f"/invocations/{sandbox}")
             self.refused(404, "NOT_FOUND", "the sandbox has ended", "POST", call)
-            sandbox = self.api.ok("POST", f"{path}/sandboxes")["invocation"]
+            self.refused(400, "INVALID", "application, name, tags", "POST", f"{path}/sandboxes", {"tag": "a=1"})
+            sandbox = self.api.ok("POST", f"{path}/sandboxes", {"tags": "a=1"})["invocation"]
+            self.assertEqual(self.api.ok("GET", f"/invocations/{sandbox}/sandbox")["tags"], "a=1")
             instance = wait_for(lambda: self.api.ok("GET", f"/invocations/{sandbox}/sandbox?wait_ms=5000").get("instance"), "its instance")
             save = f"{path}/sandboxes/save?sandbox={sandbox}&instance={instance}&saved=draft"
             self.refused(400, "INVALID", "idempotency key", "POST", save)

@@ -87,6 +87,16 @@ static void a_running_command_postpones_the_idle_end(void **state)
     has(r, "it was idle for 5s");
 }
 
+static void the_exit_of_the_entry_point_ends_the_hold_with_its_output(void **state)
+{
+    struct recording *r = held(state, 60000);
+    agent_core_entry_exited(r->core, instance_n(1), 3, bytes_of(" first", 6));
+    has(r, "kill i1");
+    agent_core_entry_exited(r->core, instance_n(1), 4, bytes_of(" second", 7));
+    agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "killed");
+    has(r, "OK canceled: its entry point exited with 3 first\n");
+}
+
 static void a_sandbox_is_not_idle_while_no_leader_can_call_it(void **state)
 {
     struct recording *r = held(state, 1000);
@@ -143,6 +153,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_held_instance_takes_only_the_calls_of_its_hold),
         TEST(a_running_command_postpones_the_idle_end),
+        TEST(the_exit_of_the_entry_point_ends_the_hold_with_its_output),
         TEST(a_sandbox_is_not_idle_while_no_leader_can_call_it),
         TEST(the_idle_time_begins_anew_when_the_leader_is_heard_again),
         TEST(a_registration_announces_the_end_of_a_hold),

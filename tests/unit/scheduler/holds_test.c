@@ -8,6 +8,7 @@
 
 #include "common/silence.h"
 #include "proto/hold_ends.h"
+#include "proto/hold_labels.h"
 #include "proto/holds.h"
 #include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
@@ -160,6 +161,70 @@ static void an_exit_code_is_stored_once_the_cluster_version_allows_it(void **sta
     has(w, "exit_code must be a number from 0 to 255");
     cancel_with_exit_code(w, 2, "255");
     end_expect(w, 2, HOLD_END_EXIT, 255);
+}
+
+static void labeled_spawn(struct world *w, const char *key, struct hold_labels labels)
+{
+    user_spawn(
+        w, 1, 7,
+        &(struct spawn){.hold = HOLD_HANDLER, .key = key, .labels = &labels, .labels_count = 1});
+}
+
+static void labels_allow(struct world *w)
+{
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = HOLD_LABELS_VERSION}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+}
+
+static void a_name_belongs_to_one_open_hold_of_an_application(void **state)
+{
+    struct world *w = *state;
+    const struct hold_labels one = {.application = "a", .name = "one", .tags = ""};
+    labels_allow(w);
+    labeled_spawn(w, "k1", one);
+    labeled_spawn(w, "k1", one); /* a repeated request */
+    has(w, "OK v1 existing");
+    labeled_spawn(w, "k2", one);
+    has(w, "CONFLICT");
+    labeled_spawn(w, "k3", (struct hold_labels){.application = "b", .name = "one", .tags = ""});
+    has(w, "spawn_reply 7 OK");
+    user_on_invocation(w, 8, "invocation.cancel", 1);
+    labeled_spawn(w, "k4", one);
+    has(w, "spawn_reply 7 OK");
+}
+
+static void tags_are_bounded_and_wait_for_their_cluster_version(void **state)
+{
+    struct world *w = *state;
+    char id[ID_STRING_BYTES], tags[HOLD_TAGS_BYTES_MAX + 2] = "";
+    have_held(w, 1, NULL);
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
+    user_admin(w, 1, "sandbox.tag", id, "tags", "a=1");
+    has(w, "needs cluster version 21");
+    labeled_spawn(w, "k", (struct hold_labels){.application = "a", .name = "", .tags = ""});
+    has(w, "needs cluster version 21");
+    labels_allow(w);
+    memset(tags, 'x', HOLD_TAGS_BYTES_MAX + 1);
+    user_admin(w, 1, "sandbox.tag", id, "tags", tags);
+    has(w, "at most 4096 bytes");
+    user_admin(w, 1, "sandbox.tag", id, "tags", tags + 1);
+    has(w, "reply 1 OK");
+    user_admin(w, 1, "sandbox.tag", id, "tags", "a=\n");
+    has(w, "only printable ASCII");
+    user_admin(w, 1, "sandbox.tag", id, "tags", "a=1");
+    user_query(w, 2, "sandboxes", "f");
+    expect_records(w, "tags=a=1 ");
+
+    struct arena a = {0};
+    struct state exported;
+    struct catalog copy = {0};
+    struct errmsg msg;
+    assert_int_equal(catalog_export(&w->core->catalog, &a, &exported).code, STATUS_OK);
+    assert_int_equal(catalog_import(&copy, &exported, &msg).code, STATUS_OK);
+    assert_int_equal(catalog_digest(&copy), catalog_digest(&w->core->catalog));
+    catalog_close(&copy);
+    arena_close(&a);
 }
 
 static void an_ended_hold_frees_its_key_but_not_from_the_limit(void **state)
@@ -881,6 +946,8 @@ int main(void)
         TEST(a_hold_names_only_the_current_or_the_canary_revision),
         TEST(a_waiting_hold_ends_with_its_revision),
         TEST(an_exit_code_is_stored_once_the_cluster_version_allows_it),
+        TEST(a_name_belongs_to_one_open_hold_of_an_application),
+        TEST(tags_are_bounded_and_wait_for_their_cluster_version),
         TEST(a_hold_of_the_canary_outlasts_its_promotion),
         TEST(an_older_agent_gets_no_hold_of_a_revision),
         TEST(a_hold_is_told_of_a_canary),

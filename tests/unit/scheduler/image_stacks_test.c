@@ -7,7 +7,9 @@
 #include "proto/version.h"
 #include "scheduler/core/access/image_rights.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/save_expiry.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/model/hold_options.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/inventories.h"
@@ -613,6 +615,65 @@ static void a_replaced_save_stays_only_while_something_needs_it(void **state)
     assert_string_equal(stored(), "15");
 }
 
+static void expiry_look(uint64_t after_ms)
+{
+    w->now.unix_ms += after_ms;
+    w->now.mono_us += after_ms * 1000;
+    w->core->gate.now = w->now;
+    save_expiry_tick(w->core, w->now);
+}
+
+static void a_save_keeps_its_package_layers_until_it_expires(void **state)
+{
+    (void)state;
+    enum { FOR_MS = 3 * LAYER_GRACE_MS };
+    const struct image_spec conda = {
+        .name = LAYER_NAME_PREFIX "conda", .space = "a", .built = true};
+    world_deploy(w, "a/f", 1);
+    assert_int_equal(put_on(conda, 2, 0), STATUS_OK);
+    struct image_spec spec = saved_spec("ivy", "x");
+    spec.saved_for_ms = FOR_MS;
+    spec.saved_layers = &(struct pair){.key = "conda", .value = image_n(2)->pin};
+    spec.saved_layers_count = 1;
+    spec.run = &(struct image_run){.user = "", .user_error = "unknown"};
+    spec.run_count = 1;
+    assert_int_equal(put_on(spec, 3, BASE), STATUS_OK);
+    expiry_look(FOR_MS - 1000);
+    world_commit(w);
+    collect();
+    assert_int_equal(image_delete(image_n(2)->ref), STATUS_CONFLICT);
+    assert_int_equal(starts_from(IVY, "a/f", "x"), 3);
+
+    struct arena a = {0};
+    struct function_spec started = {.name = "a/f"};
+    hold_open("a/f", (struct hold_options){.image = image_n(3)->pin, .saved = "x"});
+    const struct hold_choice choice = hold_choice_of(w->core, (struct id128){1, 1}, &a);
+    hold_choice_apply(&choice, &a, &started);
+    assert_int_equal(started.layers_count, 1);
+    assert_string_equal(started.layers->value, image_n(2)->pin);
+    arena_close(&a);
+
+    expiry_look(SAVE_EXPIRY_EVERY_US / 1000);
+    assert_int_equal(starts_from(IVY, "a/f", "x"), 0);
+    world_commit(w);
+    collect();
+    assert_string_equal(stored(), "123"); /* Its sandbox is still open. */
+    hold_close();
+    collect();
+    assert_string_equal(stored(), "1");
+}
+
+static void an_expiry_spares_the_save_that_has_taken_the_name(void **state)
+{
+    (void)state;
+    save("ivy", "x", 2, BASE);
+    const struct command late = {
+        .type = COMMAND_IMAGE_DELETE,
+        .command_image_delete = {.name = "a/x", .saved_by = "ivy", .if_expired = true}};
+    assert_int_equal(apply(late), STATUS_CONFLICT);
+    assert_int_equal(starts_from(IVY, "a/f", "x"), 2);
+}
+
 static void saves_leave_space_for_other_owners_and_for_deploys(void **state)
 {
     (void)state;
@@ -745,6 +806,8 @@ int main(void)
         WITH(setup_stacks, only_its_owner_reaches_the_files_of_a_saved_sandbox),
         WITH(setup_stacks, owners_and_deployers_list_and_delete_saved_sandboxes),
         WITH(setup_stacks, a_replaced_save_stays_only_while_something_needs_it),
+        WITH(setup_stacks, a_save_keeps_its_package_layers_until_it_expires),
+        WITH(setup_stacks, an_expiry_spares_the_save_that_has_taken_the_name),
         WITH(setup_stacks, saves_leave_space_for_other_owners_and_for_deploys),
         WITH(setup_stacks, a_later_user_or_namespace_of_that_name_inherits_nothing),
         WITH(setup_stacks, a_restore_brings_back_stacks_and_keeps_the_clusters_own_names),
