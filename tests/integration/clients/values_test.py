@@ -415,6 +415,13 @@ class LocalBox:
     def write(self, path, data):
         pathlib.Path(path).write_bytes(data.encode() if isinstance(data, str) else data)
 
+    async def _load(self, waiter):
+        pass
+
+    async def _write_at(self, waiter, path, data, start):
+        await waiter.sleep(0)
+        self.write(path, pathlib.Path(path).read_bytes()[:start] + data)
+
     async def arun(self, *args, **kwargs):
         await asyncio.sleep(0)
         return self.run(*args, **kwargs)
@@ -458,9 +465,21 @@ class SandboxFiles(InFolder):
     def test_a_failed_flush_keeps_its_data(self):
         for mode, call in (("a", "run"), ("w", "write")):
             with self.open(mode, mode) as file, mock.patch.object(LocalBox, call, side_effect=OSError):
-                file.write("1")
+                self.assertRaises(OSError, file.write, "1")
                 self.assertRaises(OSError, file.flush)
             self.assertEqual((self.folder / mode).read_text(), "1")
+
+    def test_a_write_sends_only_its_piece_without_close(self):
+        file = self.open("notes", "w+")
+        with mock.patch.object(LocalBox, "_write_at", autospec=True, side_effect=LocalBox._write_at) as sent:
+            file.write("é")
+            file.write("tude")
+        self.assertEqual([(call.args[3], call.kwargs["start"]) for call in sent.call_args_list], [("é".encode(), 0), (b"tude", 2)])
+        file.seek(0)
+        file.write("e")
+        self.assertEqual(file.read(), "tude")
+        file.write("s")
+        self.assertEqual((self.folder / "notes").read_bytes(), b"etudes")
 
     def test_appending_reads_nothing(self):
         (self.folder / "log").write_bytes(b"\xff")

@@ -282,6 +282,11 @@ def dual_iter(function: Callable[Concatenate[Any, Waits, P], AsyncIterator[R]]) 
     return BothIter(function, needs_self=True)
 
 
+def dual_iter_static(function: Callable[Concatenate[Waits, P], AsyncIterator[R]]) -> BothIter[P, R]:
+    """Decorates `@staticmethod async def method(waits: Waits, ...)` that yields."""
+    return BothIter(_plain(function))
+
+
 def dual_items(
     function: Callable[Concatenate[Any, Waits, P], AsyncIterator[R]],
 ) -> EitherIter[P, R]:

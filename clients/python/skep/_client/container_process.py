@@ -112,6 +112,9 @@ class StreamReader(Generic[T]):
         rest: T = self._take(False)
         return rest
 
+    async def aclose(self) -> None:
+        """Returns at once, since a stream keeps no connection."""
+
     @dual_iter
     async def _pieces(self, waits: Waits) -> AsyncIterator[T]:
         self._check()
@@ -186,7 +189,15 @@ class StreamWriter:
         seconds = _WAIT_S if piece and not closes else 0
         # The request also fetches output, since a command that cannot write stops reading.
         fields: dict[str, object] = {"in": self._sent, "eof": closes}
-        answer = await self._process._exchange(waits, fields, piece, seconds)
+        try:
+            answer = await self._process._exchange(waits, fields, piece, seconds)
+        except Gone as gone:
+            if not await self._process._end_with_sandbox(waits, gone):
+                raise
+            if piece:
+                raise BrokenPipeError(errno.EPIPE, "the command takes no more input") from None
+            self._close_sent = closes
+            return
         taken = answer["in"] - self._sent
         self._sent = answer["in"]
         del self._unsent[:taken]
@@ -216,8 +227,9 @@ class ContainerProcess(Generic[T]):
         stderr: StreamType,
         text: bool,
         by_line: bool,
-        on_end: Callable[[Waits, int | Gone], Awaitable[None]] | None = None,
+        on_end: Callable[[Waits, int | Gone], Awaitable[bytes]] | None = None,
     ) -> None:
+        # `on_end` is for an entry point. After Gone, it returns the last response, or nothing.
         self._started = started  # It allows only one reader, so this class has its own offsets.
         self._on_end = on_end
         self._lock = threading.Lock()
@@ -229,6 +241,24 @@ class ContainerProcess(Generic[T]):
 
     attach = Refused("use `skep shell ID` with the sandbox's object_id")
 
+    def _take_in(self, answer: ExecResponse) -> None:
+        with self._lock:
+            self.stdout._add(answer["out"], answer.data[: answer["out_size"]])
+            self.stderr._add(answer["err"], answer.data[answer["out_size"] :])
+        if not answer["exited"]:
+            return
+        self._code = TIMED_OUT if answer["timed_out"] else answer["code"]
+        if reason := answer.fields.get("out_of_memory"):
+            _explain_once(f"a sandbox's command ran out of memory: {reason}")
+
+    async def _end_with_sandbox(self, waits: Waits, gone: Gone) -> bool:
+        """Returns whether the command has exited by itself, as the sandbox's entry point."""
+        last = await self._on_end(waits, gone) if self._on_end else b""
+        if last:
+            self._take_in(ExecResponse(last))
+        self._ended = True
+        return bool(last)
+
     async def _exchange(
         self, waits: Waits, fields: dict[str, object], data: bytes, seconds: float
     ) -> ExecResponse:
@@ -239,13 +269,8 @@ class ContainerProcess(Generic[T]):
             **fields,
         }
         answer = await self._started._ask(waiter_of(waits), wanted, data, seconds)
-        with self._lock:
-            self.stdout._add(answer["out"], answer.data[: answer["out_size"]])
-            self.stderr._add(answer["err"], answer.data[answer["out_size"] :])
+        self._take_in(answer)
         if answer["exited"] and not self._ended:
-            self._code = TIMED_OUT if answer["timed_out"] else answer["code"]
-            if reason := answer.fields.get("out_of_memory"):
-                _explain_once(f"a sandbox's command ran out of memory: {reason}")
             if self._on_end:
                 await self._on_end(waits, answer["code"])
             self._ended = True
@@ -258,9 +283,7 @@ class ContainerProcess(Generic[T]):
         try:
             return bool((await self._exchange(waits, {}, b"", seconds)).data)
         except Gone as gone:
-            if self._on_end:
-                await self._on_end(waits, gone)
-            self._ended = True
+            await self._end_with_sandbox(waits, gone)
             return False
 
     @property

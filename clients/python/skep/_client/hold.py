@@ -70,6 +70,7 @@ class Hold:
         self.existing = False
         self.on_notice: Callable[[Notice | None], object] | None = None
         self._told: tuple[str, bool] | None = None
+        self._labels = b""  # the body of the request that creates it
 
     def __repr__(self) -> str:
         return f"<skep.{type(self).__name__} {self.id} of {self._function.name}>"
@@ -249,6 +250,7 @@ class Hold:
             self._function._path + "/sandboxes",
             "spawn",
             options,
+            body=self._labels,
             key=key_or_random(key),
             until=max(until, time.monotonic() + GRACE_S),
             needs=("invocation",),

@@ -179,9 +179,10 @@ class Process:
         self._first = []
         return response
 
-    async def _start(self, waiter: Waiter, tty: bool, drop: bool) -> Process:
+    async def _start(self, waiter: Waiter, tty: bool, drop: bool, **more: object) -> Process:
         self._drops = drop
-        await self._ask(waiter, {"tty": bool(tty), "drop": bool(drop), "rows": 24, "cols": 80})
+        fields: dict[str, object] = {"tty": bool(tty), "drop": bool(drop), "rows": 24, "cols": 80}
+        await self._ask(waiter, {**fields, **more})
         return self
 
     async def _collect(

@@ -11,10 +11,12 @@ import json
 import math
 import os
 import posixpath
-from collections.abc import Collection, Iterable, Mapping, Sequence
+import time
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, Protocol, cast, overload
 
-from .._caller.aio import Waits, dual, dual_static
+from .._caller import aio
+from .._caller.aio import Waits, dual, dual_iter_static, dual_static
 from .._caller.aliases import Command, Duration
 from .._caller.errors import Canceled, Crashed, Failed, Gone, Invalid, Timeout
 from .._caller.function import Function
@@ -22,7 +24,7 @@ from .._caller.options import key_or_random, milliseconds_of
 from .._caller.refusals import Refused, caller, refuse, refuse_keywords
 from .._caller.sandbox_errors import SandboxTerminatedError, SandboxTimeoutError
 from .._caller.waiting import run
-from . import sandbox_end
+from . import sandbox_end, sandbox_labels, sandbox_settings
 from .connection import Answer
 from .container_process import ContainerProcess, StreamReader, StreamType, StreamWriter
 from .exec_arguments import check_command, variables_of
@@ -40,11 +42,15 @@ if TYPE_CHECKING:
     from ..app.application import App
     from ..app.image import Image
     from ..app.sandbox import SandboxMaker
+    from ..app.sandbox_lookup import SandboxFinder
     from ..app.secret import Secret
     from ..app.volume import Volume
 
 EXEC_TRIES_MAX = 5  # after a crash; one more try learns why the sandbox has ended
 USE_URL = "use url(PORT)"
+ENTRY_KEY = "entry-point"
+_ATTACH_WAIT = "10m"  # for a sandbox that has no instance yet
+_SNAPSHOT_SECONDS = 30 * 24 * 3600
 
 
 class _Exec(Protocol):
@@ -108,6 +114,13 @@ def _maker(waits: Waits) -> SandboxMaker:
     return SandboxMaker(waits)
 
 
+def _finder(waits: Waits) -> SandboxFinder:
+    # lint: allow upward-import: The library knows the namespace, and the names of applications.
+    from skep.app.sandbox_lookup import SandboxFinder
+
+    return SandboxFinder(waits)
+
+
 class Sandbox(Hold):
     """A private instance for commands and files.
 
@@ -138,6 +151,7 @@ class Sandbox(Hold):
         self._env: dict[str, str] = {}
         self._workdir: str | None = None
         self._entry: ContainerProcess[str] | None = None
+        self._is_loaded = True  # False until a sandbox of `list` has its instance and those three.
 
     # ---- Getting a sandbox ----
 
@@ -148,17 +162,20 @@ class Sandbox(Hold):
         /,
         *args: str,
         app: App | None = None,
+        name: str | None = None,
+        tags: Mapping[str, str] | None = None,
         image: Image | None = None,
         env: Mapping[str, str | None] | None = None,
         secrets: Collection[Secret] | None = None,
         volumes: Mapping[Any, Volume] | None = None,
-        timeout: float = 300,
+        timeout: float | None = 300,
         idle_timeout: float | None = None,
         workdir: str | None = None,
         gpu: str | None = None,
         cpu: float | tuple[float, float] | None = None,
         memory: int | tuple[int, int] | None = None,
         block_network: bool = False,
+        outbound_cidr_allowlist: Sequence[str] | None = None,
         pty: bool = False,
         encrypted_ports: Sequence[int] = (),
         unencrypted_ports: Sequence[int] = (),
@@ -177,20 +194,25 @@ class Sandbox(Hold):
             print(box.url(8000))
 
         Args:
-            args: The words of an entry point, whose exit ends the sandbox. Without any, the
-                sandbox waits for commands.
-            app: Its name begins the name of the sandbox's function.
+            args: The words of an entry point, whose exit ends the sandbox. The default is the
+                image's `cmd`. Without any, the sandbox waits for commands.
+            app: The application for `list` and `from_name`. Its name begins the name of the
+                sandbox's function.
+            name: For `from_name`. Raises AlreadyExistsError while you have an open sandbox of that
+                name in the application.
+            tags: Strings by which `list` selects sandboxes.
             image: The files. The default is `Image.debian_slim()`.
             env: Environment variables of all commands.
             secrets: Secrets, which become such variables.
             volumes: A Volume for each path to mount.
-            timeout: The seconds after which the sandbox ends, at most 24 hours.
+            timeout: The seconds after which the sandbox ends. None and 0 give the most, 24 hours.
             idle_timeout: The seconds without a command after which it ends, at least 5.
             workdir: The absolute path in which commands and relative paths begin. It is created.
             gpu: A model such as "L4", with a count as in "H100:2", or "any".
             cpu: The CPUs to reserve, or a pair of that request and a limit.
             memory: The same for memory, in MiB.
             block_network: Allows no outbound connection.
+            outbound_cidr_allowlist: Allows connections only to these ranges, such as "10.1.0.0/16".
             pty: Gives the entry point a terminal.
             encrypted_ports: The ports of HTTP servers that `tunnels` opens.
             unencrypted_ports: The same. A tunnel carries no other protocol than HTTP.
@@ -199,10 +221,15 @@ class Sandbox(Hold):
             manifest: Any other keys of skep.yaml.
         """
         maker = _maker(waits)
+        args = args or maker.default_command(image)
+        timeout, idle_timeout = timeout or maker.SECONDS_MAX, idle_timeout or None
+        more = maker.more_keys(manifest, block_network, outbound_cidr_allowlist, rest)
         maker.check(args, rest, timeout, idle_timeout, workdir, pty)
         ports = ports_of(
             encrypted_ports=encrypted_ports, unencrypted_ports=unencrypted_ports, h2_ports=h2_ports
         )
+        labels = await maker.labels(app, name, tags)
+        image, saved = await waits.thread(maker.root, image, saved)
         variables = variables_of(secrets, env)
         options = {
             "image": image,
@@ -215,7 +242,7 @@ class Sandbox(Hold):
         }
         idle_seconds = maker.idle_seconds(args, idle_timeout)
         box = await maker.open(
-            app, options, manifest or {}, idle_seconds, timeout=timeout, saved=saved, ports=ports
+            app, options, more, idle_seconds, labels, timeout=timeout, saved=saved, ports=ports
         )
         box._env = variables
         box._workdir = workdir
@@ -224,30 +251,119 @@ class Sandbox(Hold):
 
     @dual_static
     @staticmethod
-    async def from_id(waits: Waits, /, sandbox_id: str, **rest: None) -> Sandbox:
+    async def from_id(
+        waits: Waits, /, sandbox_id: str, client: object = None, **rest: None
+    ) -> Sandbox:
         """Returns a sandbox that you have created, also in another process.
 
         Unlike `skep.attach`, it knows the variables, the working directory and the entry point of
-        `create`, and also returns a sandbox that has ended, for its `returncode`.
+        `create`, and also returns a sandbox that has ended, for its `returncode` and the entry
+        point's unread output.
         """
-        refuse_keywords("Sandbox.from_id", rest)
-        return await _maker(waits).find(sandbox_id)
+        refuse_keywords("Sandbox.from_id", {"client": client, **rest})
+        return await _finder(waits).by_id(sandbox_id)
+
+    @dual_static
+    @staticmethod
+    async def from_name(
+        waits: Waits,
+        /,
+        app_name: str,
+        name: str,
+        *,
+        environment_name: str | None = None,
+        **rest: None,
+    ) -> Sandbox:
+        """Returns your open sandbox of that application and name, or raises NotFoundError.
+
+        `environment_name` is the namespace.
+        """
+        refuse_keywords("Sandbox.from_name", rest)
+        return await _finder(waits).by_name(app_name, name, environment_name)
+
+    @dual_iter_static
+    @staticmethod
+    async def list(
+        waits: Waits,
+        /,
+        *,
+        app_id: str | None = None,
+        tags: Mapping[str, str] | None = None,
+        **rest: None,
+    ) -> AsyncIterator[Sandbox]:
+        """Yields the open sandboxes that you have made with `create`, the newest first.
+
+        Listing does not keep a sandbox from becoming idle.
+
+        Example:
+            for box in skep.Sandbox.list(tags={"run": "7"}):
+                box.terminate()
+
+        Args:
+            app_id: Only those of the App with this `app_id`.
+            tags: Only those that have all of these tags.
+        """
+        refuse_keywords("Sandbox.list", rest)
+        for box in await _finder(waits).select(app_id, tags):
+            yield box
+
+    async def _load(self, waiter: Waiter) -> None:
+        """Learns the instance, and what `create` was given. Raises Gone."""
+        if self._is_loaded:
+            return
+        if not self.instance:
+            attached = await Sandbox._attach(self._client, waiter, self.id, _ATTACH_WAIT)
+            self.instance, self.revision = attached.instance, attached.revision
+        self._env, self._workdir, has_entry = await sandbox_settings.read(self, waiter)
+        if has_entry and self._entry is None:
+            self._follow(Process._started(self, ENTRY_KEY))
+        self._is_loaded = True
+
+    @dual
+    async def hydrate(self, waits: Waits, client: object = None) -> Sandbox:
+        """Returns the sandbox itself, which needs no further lookup."""
+        refuse_keywords("Sandbox.hydrate", {"client": client})
+        return self
+
+    @dual
+    async def wait_until_ready(self, waits: Waits, *, timeout: float = 300) -> None:
+        """Waits at most `timeout` seconds until the sandbox runs. Raises Gone if it has ended."""
+        await Sandbox._attach(self._client, waiter_of(waits), self.id, timeout)
+
+    @dual
+    async def _get_task_id(self, waits: Waits) -> str:
+        """SWE-ReX calls this private method of Modal's client at each start."""
+        return self.instance
 
     @property
     def object_id(self) -> str:
         """The same as `id`."""
         return self.id
 
+    @dual
+    async def get_tags(self, waits: Waits) -> dict[str, str]:
+        """Returns the sandbox's tags, also after its end."""
+        outcome = await self._outcome(self._client, waiter_of(waits), self.id)
+        return sandbox_labels.decode_tags(outcome.get("tags", ""))
+
+    @dual
+    async def set_tags(self, waits: Waits, /, tags: Mapping[str, str], **rest: None) -> None:
+        """Replaces all tags of an open sandbox."""
+        refuse_keywords("Sandbox.set_tags", rest)
+        await self._act(waiter_of(waits), "sandbox.tag", {"tags": sandbox_labels.encode_tags(tags)})
+
     # ---- Commands ----
 
-    def _process(
+    async def _process(
         self,
+        waiter: Waiter,
         command: Command,
         env: Mapping[str, str] | None,
         cwd: str | None,
         timeout: Duration | None,
     ) -> Process:
-        directory = self._path(cwd) if cwd else self._workdir
+        await self._load(waiter)
+        directory = await self._path(waiter, cwd) if cwd else self._workdir
         return Process(self, command, {**self._env, **(env or {})}, directory, timeout)
 
     def run(
@@ -269,7 +385,7 @@ class Sandbox(Hold):
             done = box.run(["wc", "-w"], stdin="two words", check=True)
             print(done.stdout)
         """
-        process = self._process(command, env, cwd, timeout)
+        process = run(self._process(BLOCKING, command, env, cwd, timeout))
         return run(process._run(BLOCKING, bytes_of("stdin", stdin), check))
 
     async def arun(
@@ -283,7 +399,7 @@ class Sandbox(Hold):
         check: bool = False,
     ) -> Completed:
         """`run` for asyncio."""
-        process = self._process(command, env, cwd, timeout)
+        process = await self._process(LOOP, command, env, cwd, timeout)
         return await process._run(LOOP, bytes_of("stdin", stdin), check)
 
     def start(
@@ -301,7 +417,8 @@ class Sandbox(Hold):
         The command blocks once 4 MiB of its output are unread, unless `drop` lets the oldest output
         go. So start a server with `drop=True`.
         """
-        return run(self._process(command, env, cwd, timeout)._start(BLOCKING, tty, drop))
+        process = run(self._process(BLOCKING, command, env, cwd, timeout))
+        return run(process._start(BLOCKING, tty, drop))
 
     async def astart(
         self,
@@ -314,7 +431,8 @@ class Sandbox(Hold):
         drop: bool = False,
     ) -> Process:
         """`start` for asyncio."""
-        return await self._process(command, env, cwd, timeout)._start(LOOP, tty, drop)
+        process = await self._process(LOOP, command, env, cwd, timeout)
+        return await process._start(LOOP, tty, drop)
 
     @_typed_by_text
     @dual
@@ -347,6 +465,7 @@ class Sandbox(Hold):
             stdout: PIPE keeps the output for you to read, STDOUT prints it, and DEVNULL drops it.
             stderr: The same for standard error.
             timeout: The seconds after which the command is killed. Its return code is then -1.
+                0 is no limit.
             workdir: An absolute path that replaces the sandbox's working directory.
             env: Further environment variables.
             secrets: Further secrets, except those of `Secret.from_name`.
@@ -363,7 +482,8 @@ class Sandbox(Hold):
             raise Invalid(f"{caller()}: bufsize= is -1, or 1 for lines of text")
         stdout, stderr = StreamType(stdout), StreamType(stderr)
         is_unread = StreamType.PIPE not in (stdout, stderr)
-        process = self._process(args, variables_of(secrets, env), workdir, timeout)
+        variables = variables_of(secrets, env)
+        process = await self._process(waiter_of(waits), args, variables, workdir, timeout or None)
         await process._start(waiter_of(waits), tty=pty, drop=is_unread)
         return ContainerProcess(process, stdout, stderr, text, by_line)
 
@@ -398,7 +518,8 @@ class Sandbox(Hold):
 
     # ---- Files ----
 
-    def _path(self, path: str) -> str:
+    async def _path(self, waiter: Waiter, path: str) -> str:
+        await self._load(waiter)
         return posixpath.join(self._workdir, path) if self._workdir else path
 
     def read(self, path: str) -> bytes:
@@ -410,9 +531,12 @@ class Sandbox(Hold):
         return await self._read(LOOP, path)
 
     async def _read(self, waiter: Waiter, path: str) -> bytes:
+        return await self._read_at(waiter, await self._path(waiter, path))
+
+    async def _read_at(self, waiter: Waiter, path: str) -> bytes:
         content = bytearray()
         while True:
-            fields = [("op", "read"), ("path", self._path(path)), ("offset", len(content))]
+            fields = [("op", "read"), ("path", path), ("offset", len(content))]
             part = await self._ask(waiter, fields)
             content += part.data
             if part["eof"] or not part.data:
@@ -427,12 +551,18 @@ class Sandbox(Hold):
         await self._write(LOOP, path, bytes_of("data", data), mode)
 
     async def _write(self, waiter: Waiter, path: str, data: bytes, mode: int) -> None:
+        await self._write_at(waiter, await self._path(waiter, path), data, mode)
+
+    async def _write_at(
+        self, waiter: Waiter, path: str, data: bytes, mode: int = 0, start: int = 0
+    ) -> None:
+        """A `start` of 0 replaces the file."""
         for offset in range(0, max(len(data), 1), EXEC_DATA_BYTES):
             end = offset + EXEC_DATA_BYTES
             part_mode = mode
             if mode and end < len(data):
                 part_mode |= 0o200  # A mode without write permission would refuse further parts.
-            fields = {"op": "write", "path": self._path(path), "offset": offset, "mode": part_mode}
+            fields = {"op": "write", "path": path, "offset": start + offset, "mode": part_mode}
             await self._ask(waiter, fields.items(), data[offset:end])
 
     @property
@@ -461,8 +591,8 @@ class Sandbox(Hold):
         await waits.run(self.filesystem.remove, path, recursive=recursive)
 
     @dual
-    async def reload_volumes(self, waits: Waits) -> None:
-        """Returns at once, since a mounted volume is always current."""
+    async def reload_volumes(self, waits: Waits, *, timeout: float = 55) -> None:
+        """Returns at once, within any `timeout`, since a mounted volume is always current."""
 
     def save(self, name: str) -> None:
         """Saves the files outside volumes, and replaces your earlier save of that name.
@@ -480,20 +610,43 @@ class Sandbox(Hold):
         """`save` for asyncio."""
         await self._save(LOOP, name)
 
-    async def _save(self, waiter: Waiter, name: str) -> None:
+    @dual
+    async def snapshot_filesystem(
+        self, waits: Waits, timeout: float | None = None, *, ttl: float | None = _SNAPSHOT_SECONDS
+    ) -> Image:
+        """Saves the files outside volumes, and returns an image for `Sandbox.create`.
+
+        The sandbox goes on. `Image.from_id` finds the image by its `object_id`, for you alone.
+
+        Example:
+            image = box.snapshot_filesystem()
+            other = skep.Sandbox.create(image=skep.Image.from_id(image.object_id))
+
+        Args:
+            timeout: The seconds after which it gives up, and raises Timeout.
+            ttl: The seconds for which the image is kept. None gives the most, 365 days.
+        """
+        return await _maker(waits).snapshot(self, timeout, ttl)
+
+    async def _save(
+        self, waiter: Waiter, name: str, timeout: float | None = None, **more: int
+    ) -> None:
         self._check_open()
+        await self._load(waiter)
+        until = time.monotonic() + (timeout or math.inf)
         request = Request(
             "POST",
             self._function._path + "/sandboxes/save",
             "call",
-            {"sandbox": self.id, "instance": self.instance, "saved": name},
+            {"sandbox": self.id, "instance": self.instance, "saved": name, **more},
             key=key_or_random(None),  # It makes each repetition wait for the same save.
             waits=LONG_WAIT_S,
             needs=("done",),
             not_found=Gone,
         )
         while not (await self._client._request(waiter, request)).json["done"]:
-            pass
+            if time.monotonic() >= until:
+                raise Timeout(f"the sandbox's files were not saved within {timeout} s")
 
     # ---- Ports ----
 
@@ -570,17 +723,18 @@ class Sandbox(Hold):
             on_end=self._entry_ended,
         )
 
-    async def _entry_ended(self, waits: Waits, end: int | Gone) -> None:
+    async def _entry_ended(self, waits: Waits, end: int | Gone) -> bytes:
         if isinstance(end, Gone):
             await self._look(waits)
             self._set_end(sandbox_end.unexplained(str(end)))  # The outcome may not be there yet.
-            return
-        with contextlib.suppress(Gone):
-            await self._record_exit(waits, end)
-        self._set_end(sandbox_end.exited(end))
+        else:
+            with contextlib.suppress(Gone):
+                await self._record_exit(waits, end)
+            self._set_end(sandbox_end.exited(end))
+        return self._end.output if self._end else b""
 
     async def _record_exit(self, waits: Waits, code: int) -> None:
-        """Ends the sandbox so that other clients learn the code."""
+        """Ends the sandbox with that code. Only nodes after release 0.2.0 also do so themselves."""
         reason = sandbox_end.exit_reason(code)
         arguments = {"reason": reason, "exit_code": str(code)}
         try:
@@ -589,6 +743,12 @@ class Sandbox(Hold):
             await waits.call(self._client.invocation(self.id), "cancel", reason)
 
     def _entry_point(self) -> ContainerProcess[str]:
+        try:
+            run(self._load(BLOCKING))
+        except Gone:
+            run(self._look(aio.BLOCKING))
+        if self._entry is None and self._end is not None and self._end.cause == sandbox_end.EXIT:
+            self._follow(Process._started(self, ENTRY_KEY))
         if self._entry is None:
             self._check_open()
             raise Invalid(
@@ -694,10 +854,5 @@ class Sandbox(Hold):
         await super()._close(waiter)
 
     create_connect_token = Refused(USE_URL)
-    snapshot_filesystem = Refused("use save(NAME), and Sandbox.create(saved=NAME)")
     snapshot_directory = Refused("keep the files in a Volume")
-    from_name = Refused("keep its object_id, for example in a Dict, and use from_id")
-    set_tags = Refused("keep its object_id in a Dict")
-    get_tags = Refused("keep its object_id in a Dict")
     watch = Refused("poll with ls")
-    list = Refused("use `skep sandbox list`")

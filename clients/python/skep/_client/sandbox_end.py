@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -21,6 +22,7 @@ class End(NamedTuple):
     cause: str
     returncode: int
     message: str
+    output: bytes = b""  # after EXIT: the last response of the entry point, if its node kept that
 
 
 def exited(code: int) -> End:
@@ -49,12 +51,18 @@ def _fields_of_release_0_2(outcome: Mapping[str, Any]) -> dict[str, Any]:
     return {"ended_by": OTHER}
 
 
+def _output_of(outcome: Mapping[str, Any]) -> bytes:
+    if outcome.get("output") is not None:
+        return str(outcome["output"]).encode()
+    return base64.b64decode(outcome.get("output_base64", ""))
+
+
 def of(outcome: Mapping[str, Any]) -> End:
     """For an outcome whose state is not `queued`."""
     fields = outcome if "ended_by" in outcome else _fields_of_release_0_2(outcome)
     message = f"the sandbox has ended: {outcome['message']}"
     if fields["ended_by"] == EXIT:
-        return End(EXIT, fields["exit_code"], message)
+        return End(EXIT, fields["exit_code"], message, _output_of(outcome))
     if fields["ended_by"] in (TIMEOUT, IDLE):
         return End(fields["ended_by"], _TIMED_OUT, message)
     return unexplained(message)

@@ -17,6 +17,7 @@ from .._caller.aio import Waits, dual
 from .._caller.errors import Invalid
 from .._caller.refusals import Refused, caller
 from .._caller.sandbox_errors import SandboxFilesystemDirectoryNotEmptyError
+from .waiting import waiter_of
 
 if TYPE_CHECKING:
     from .sandbox import Sandbox
@@ -145,11 +146,12 @@ class Filesystem:
 
     watch = Refused("poll with list_files")
 
-    def _path(self, path: str) -> str:
+    async def _path(self, waits: Waits, path: str) -> str:
+        await self._sandbox._load(waiter_of(waits))
         return posixpath.join(self._sandbox._workdir or ".", path)
 
     async def _shell(self, waits: Waits, script: str, path: str, data: bytes = b"") -> bytes:
-        words = ["sh", "-c", script, "sh", self._path(path)]
+        words = ["sh", "-c", script, "sh", await self._path(waits, path)]
         done = await self._sandbox._run_tool(waits, words, {"LC_ALL": "C"}, data)
         if done.code != 0:
             text = done.stderr[-500:].decode(errors="replace").strip()
@@ -159,10 +161,14 @@ class Filesystem:
             raise OSError(number, text, path)
         return done.stdout
 
+    async def _write_at(self, waits: Waits, path: str, data: bytes, start: int) -> None:
+        whole_path = await self._path(waits, path)
+        await self._sandbox._write_at(waiter_of(waits), whole_path, data, start=start)
+
     @dual
     async def read_bytes(self, waits: Waits, remote_path: str) -> bytes:
         """Returns the content of a file."""
-        data: bytes = await waits.call(self._sandbox, "read", self._path(remote_path))
+        data: bytes = await waits.call(self._sandbox, "read", await self._path(waits, remote_path))
         return data
 
     @dual
@@ -176,7 +182,7 @@ class Filesystem:
     ) -> None:
         """Creates or replaces a file, and creates its directories."""
         content = data if isinstance(data, str) else bytes(data)
-        await waits.call(self._sandbox, "write", self._path(remote_path), content)
+        await waits.call(self._sandbox, "write", await self._path(waits, remote_path), content)
 
     @dual
     async def write_text(
@@ -232,8 +238,7 @@ class Filesystem:
 class FileIO:
     """The file of `Sandbox.open`.
 
-    Its content is in your process's memory. `flush` and `close` replace the whole file, or append
-    to it.
+    Its content is in your process's memory. Each `write` reaches the sandbox before it returns.
 
     Example:
         with box.open("notes.txt", "a") as file:
@@ -246,8 +251,11 @@ class FileIO:
         self._files = files
         self._path = path
         self._mode = mode
-        self._changed = False
+        self._length = 0  # of the content, in characters or bytes
+        self._size = 0  # of the sandbox's file, in bytes
+        # What the sandbox lacks: pieces at the end, or any other change.
         self._appended: list[bytes] = []
+        self._changed = False
         self._flushing = threading.Lock()
         self._flusher: int | None = None  # the thread that holds the lock
         self._content: Any = io.BytesIO() if "b" in mode else io.StringIO(newline="\n")
@@ -269,7 +277,8 @@ class FileIO:
         elif "x" in self._mode:
             raise FileExistsError(errno.EEXIST, "the file exists", self._path)
         else:
-            self._content.write(data if "b" in self._mode else data.decode())
+            self._length = self._content.write(data if "b" in self._mode else data.decode())
+            self._size = len(data)
             self._content.seek(0, os.SEEK_END if "a" in self._mode else os.SEEK_SET)
         return self
 
@@ -300,39 +309,58 @@ class FileIO:
 
     @dual
     async def write(self, waits: Waits, data: bytes | str) -> None:
-        """Writes at the position. The sandbox gets the data at `flush` or `close`."""
+        """Writes at the position. A write before the end sends the whole file again."""
         if not set(self._mode) & set("wax+"):
             raise io.UnsupportedOperation("not writable")
         if "a" in self._mode:
             self._content.seek(0, os.SEEK_END)
+        is_at_end = self._content.tell() == self._length
         self._content.write(data)
-        if "a" in self._mode:
+        self._length = max(self._length, self._content.tell()) if data else self._length
+        if is_at_end:
             self._appended.append(data.encode() if isinstance(data, str) else bytes(data))
-        self._changed = True
+        else:
+            self._changed = True
+        await waits.run(self.flush)
+
+    async def _send_content(self, waits: Waits) -> None:
+        content = self._content.getvalue()
+        data = content.encode() if isinstance(content, str) else content
+        self._changed = False  # A write in the meantime sets it again.
+        self._appended.clear()
+        try:
+            await waits.run(self._files.write_bytes, data, self._path)
+        except BaseException:
+            self._changed = True
+            raise
+        self._size = len(data)
+
+    async def _send_appended(self, waits: Waits) -> None:
+        count, data = len(self._appended), b"".join(self._appended)
+        if "a" in self._mode:  # A process of the sandbox may append to the same file.
+            await self._files._shell(waits, 'cat >>"$1"', self._path, data)
+        else:
+            await self._files._write_at(waits, self._path, data, self._size)
+        self._size += len(data)
+        del self._appended[:count]
 
     @dual
     async def flush(self, waits: Waits) -> None:
-        """Sends what was written to the sandbox."""
+        """Waits for the writes of other tasks and threads, and repeats a write that has failed."""
         # Threads and tasks share the lock, so waiting for it must not block an event loop.
         while not self._flushing.acquire(blocking=False):
             if waits.blocks and self._flusher == threading.get_ident():
                 raise Invalid(
                     f"{caller()}: a task of this thread is flushing the file; "
-                    "use flush.aio() or close.aio()"
+                    "use write.aio(), flush.aio() or close.aio()"
                 )
             await waits.sleep(_FLUSH_POLL_SECONDS)
         try:
             self._flusher = threading.get_ident()
-            changed = self._changed
-            self._changed = False  # A write during the flush sets it again.
-            if pieces := self._appended[:]:  # A process of the sandbox may append to the same file.
-                await self._files._shell(waits, 'cat >>"$1"', self._path, b"".join(pieces))
-                del self._appended[: len(pieces)]
-            elif changed and "a" not in self._mode:
-                await waits.run(self._files.write_bytes, self._content.getvalue(), self._path)
-        except BaseException:
-            self._changed = True
-            raise
+            if self._changed:
+                await self._send_content(waits)
+            elif self._appended:
+                await self._send_appended(waits)
         finally:
             self._flusher = None
             self._flushing.release()
@@ -341,7 +369,7 @@ class FileIO:
     async def close(self, waits: Waits) -> None:
         """Flushes and closes the file, as the end of a `with` block does."""
         await waits.run(self.flush)
-        while self._changed:
+        while self._changed or self._appended:
             await waits.run(self.flush)
         self._content.close()
 

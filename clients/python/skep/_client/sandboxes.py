@@ -74,7 +74,8 @@ def _saved_of(row: dict[str, Any]) -> Saved:
 class Sandboxes:
     """Does the work of the methods of Function that concern sandboxes."""
 
-    def __init__(self, function: Function, waiter: Waiter) -> None:
+    def __init__(self, function: Function, waiter: Waiter, labels: bytes = b"") -> None:
+        self.labels = labels  # of a sandbox that it opens
         self.function = function
         self.client: Client = function._client
         self.waiter = waiter
@@ -94,6 +95,7 @@ class Sandboxes:
         chosen = {"saved": saved, "subdirectory": subdirectory, "revision": revision}
         chosen["ports"] = ",".join(map(str, ports_of(ports=ports))) or None
         sandbox = Sandbox(self.function)
+        sandbox._labels = self.labels
         return await sandbox._open(self.waiter, timeout, key, wait, priority, **chosen)
 
     async def hold(

@@ -110,6 +110,11 @@ def has_ignore_errors() -> bool:
     return has_read_only_steps()
 
 
+def has_sandbox_labels() -> bool:
+    """They came with the same cluster version as saves that expire, and as the output of a sandbox that has ended."""
+    return bool(offers().get("sandbox_labels"))
+
+
 def has_gvisor() -> bool:
     return bool(offers()["gvisor"])
 

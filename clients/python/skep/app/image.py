@@ -26,6 +26,7 @@ Words = Union[str, Sequence[str]]
 FilePath = Union[str, "os.PathLike[str]"]
 Ignore = Union[Sequence[str], Callable[["Path"], bool]]
 FAILED_IMPORTS: list[tuple[Image, Exception]] = []
+SNAPSHOT_PREFIX = "im-"  # of the name of a saved sandbox
 _LOG_IN = "use from_registry, after a login with skopeo or docker"
 _CACHED = "state the image's steps again; they are cached"
 
@@ -79,6 +80,11 @@ class Image:
         self.steps = steps
 
     def _with(self, kind: str, value: Any, **options: Any) -> Image:
+        if self.steps and self.steps[0].kind == "snapshot" and kind != "cmd":
+            place.refuse(
+                "build steps on the snapshot of a sandbox",
+                "make the change in a sandbox of that image, and call snapshot_filesystem again",
+            )
         return Image((*self.steps, Step(kind, value, options)))
 
     # ---- Bases ----
@@ -168,6 +174,25 @@ class Image:
             python=add_python,
             force_build=force_build,
         )
+
+    @staticmethod
+    def from_id(image_id: str, client: object = None, **rest: None) -> Image:
+        """Returns an image of `Sandbox.snapshot_filesystem`, by its `object_id`.
+
+        It serves only sandboxes, and takes no build steps. `Sandbox.create` raises NotFoundError
+        if the image has expired.
+        """
+        place.refuse_keywords("Image.from_id", {"client": client, **rest})
+        if not isinstance(image_id, str):
+            raise skep.Invalid(f"{place.caller()}: an image's ID is a string, and not {image_id!r}")
+        return Image(())._with("snapshot", image_id)
+
+    @property
+    def object_id(self) -> str:
+        """The ID for `from_id`. Only an image of `Sandbox.snapshot_filesystem` has an ID."""
+        if self.steps[0].kind != "snapshot":
+            raise AttributeError("only an image of Sandbox.snapshot_filesystem has an object_id")
+        return str(self.steps[0].value)
 
     # ---- Packages ----
 
@@ -523,6 +548,12 @@ class Image:
         """Sets the program that runs later commands, such as ["/bin/bash", "-c"]."""
         return self._with("shell", list(shell_commands))
 
+    def cmd(self, cmd: Sequence[str]) -> Image:
+        """Sets the words of the entry point for a `Sandbox.create` that has none."""
+        if isinstance(cmd, str):
+            raise skep.Invalid(f"{place.caller()}: cmd takes a list of words")
+        return self._with("cmd", _flat("cmd", cmd))
+
     def entrypoint(self, entrypoint_commands: Sequence[str]) -> Image:
         """Accepts only an empty list, since Skep runs no entry point around a function."""
         if entrypoint_commands:
@@ -617,13 +648,8 @@ class Image:
     from_aws_ecr = Refused(_LOG_IN)
     from_gcp_artifact_registry = Refused(_LOG_IN)
     from_scratch = Refused("use debian_slim")
-    from_id = Refused(_CACHED)
     from_name = Refused(_CACHED)
     build = Refused("an image is built when a function or a sandbox first needs it")
-
-    def cmd(self, *_: object) -> NoReturn:
-        """Not supported. Pass the command to `Sandbox.create`."""
-        place.refuse("Image.cmd", "pass the command to Sandbox.create")
 
     def poetry_install_from_file(self, *_: object, **__: object) -> NoReturn:
         """Not supported. Use `pip_install_from_requirements` with the output of `poetry export`."""

@@ -138,7 +138,7 @@ class Built:
 
     def _add_tools(self) -> None:
         plan, at = self.plan, self.plan.base.at
-        if not plan.can_build:
+        if not plan.can_build or plan.base.kind == "stored":
             return
         is_debian = plan.base.kind == "debian"
         if is_debian:
@@ -264,6 +264,9 @@ class Built:
             elif re.search(r"[;\n]", command):
                 command = "set +e; " + command  # As in a Dockerfile, only the last code counts.
             self._run(step, command)
+
+    def _on_cmd(self, _: Step) -> None:
+        """Sandbox.create reads this step."""
 
     def _on_shell(self, step: Step) -> None:
         self._shell_words = step.value

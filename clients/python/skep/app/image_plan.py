@@ -74,6 +74,12 @@ class ImagePlan:
     def __init__(self, image: Image, needs: Needs, builds_here: bool, locks: Path | None) -> None:
         """`builds_here`: this machine builds the layers. `locks` has the program's lock files."""
         self.base, self.steps = image.steps[0], image.steps[1:]
+        if self.base.kind == "snapshot":
+            place.refuse(
+                "the snapshot of a sandbox as a function's image",
+                "pass it to Sandbox.create",
+                self.base.at,
+            )
         self.needs = needs
         self.pips = self._of_kind("pip")
         self.condas = self._of_kind("conda")
@@ -109,6 +115,8 @@ class ImagePlan:
             self.python = wanted if self.has_conda else None
             if self.base.kind == "registry":
                 self.base_image = "docker://" + self.base.value
+            elif self.base.kind == "stored":
+                self.base_image = self.base.value
             return
         if self.can_build:
             own_versions = list(_BASES)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 import skep
@@ -30,19 +30,21 @@ def _provide(name: str, deploy: Callable[[], None], always: bool) -> None:
             deploy()
 
 
-async def open_sandbox(waits: Waits, name: str, deploy: Callable[[], None], **options: object) -> skep.Sandbox:
-    """`deploy` runs unless the function exists. Its name must therefore depend on its whole content."""
+async def open_with(waits: Waits, name: str, deploy: Callable[[], None], opener: Callable[[Any], Awaitable[skep.Sandbox]]) -> skep.Sandbox:
+    """`deploy` runs unless the function exists. Its name must therefore depend on its whole content. `opener` gets the function."""
     await waits.thread(_provide, name, deploy, False)
     function = cluster.client().function(cluster.qualified(name))
-    box: skep.Sandbox
     try:
-        box = await waits.call(function, "sandbox", **options)
+        return await opener(function)
     except skep.Invalid as error:
         if error.code != "NOT_FOUND":
             raise
-        await waits.thread(_provide, name, deploy, True)  # The lease has outlived the function, or precedes it.
-        box = await waits.call(function, "sandbox", **options)
-    return box
+    await waits.thread(_provide, name, deploy, True)  # The lease has outlived the function, or precedes it.
+    return await opener(function)
+
+
+async def open_sandbox(waits: Waits, name: str, deploy: Callable[[], None], **options: object) -> skep.Sandbox:
+    return await open_with(waits, name, deploy, lambda function: waits.call(function, "sandbox", **options))
 
 
 def end(name: str) -> None:

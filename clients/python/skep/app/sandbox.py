@@ -1,4 +1,4 @@
-"""The work of `Sandbox.create` and `Sandbox.from_id`.
+"""The work of `Sandbox.create` and `snapshot_filesystem`.
 
 A sandbox belongs to a function, which is deployed on demand. Sandboxes with the same image,
 resources, volumes and stored secrets share that function.
@@ -8,7 +8,10 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import ipaddress
 import json
+import math
+import os
 import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -18,35 +21,57 @@ import skep
 
 from .. import exception
 from .._caller.aio import Waits
-from .._client import sandbox_end
+from .._client import sandbox_labels, sandbox_settings
 from .._client.exec_arguments import check_command
 from .._client.process import Process
-from .._client.request import path_part
-from .._client.sandbox import Sandbox
+from .._client.sandbox import ENTRY_KEY, Sandbox
+from .._client.sandbox_settings import Settings
+from .._client.sandboxes import Sandboxes
 from .._client.waiting import waiter_of
 from . import cluster, deploy_tool, leased, manifest, place
+from .image import SNAPSHOT_PREFIX, Image
 
 if TYPE_CHECKING:
     from .application import App
 
 _SECONDS_MAX = 24 * 3600
 _IDLE_SECONDS_MIN = 5
-_UNREAD_SECONDS = 300  # A sandbox keeps the output of an entry point that has exited for this long.
-# Tells from_id the variables, the working directory and whether there is an entry point. It has
-# secrets, and /dev/shm is neither saved nor on a disk.
-_SETTINGS_FILE = "/dev/shm/.skep-sandbox"
-# Clients of release 0.2.0 use only this file. Newer clients write no secret to it.
-_OLD_SETTINGS_FILE = "/tmp/.skep-sandbox"
-_ENTRY_KEY = "entry-point"
+# Under release 0.2.0, a sandbox whose entry point has exited waits this long for a reader.
+_UNREAD_SECONDS = 300
+_INSTANCE_WAIT = "10m"
+_SNAPSHOT_SECONDS_MAX = 365 * 24 * 3600
+# `verbose` asks for more logs in Modal's dashboard, and `cidr_allowlist` is an older name.
+_HANDLED_KEYWORDS = ("verbose", "environment_name", "cidr_allowlist")
 
 
-def _check_local(what: str) -> None:
+def check_local(what: str) -> None:
     if not place.is_local():
         place.refuse(
             f"{what} inside a function",
             "create the sandbox in a local entrypoint, "
             "or run the command in the function with subprocess",
         )
+
+
+async def require_labels(waits: Waits, what: str) -> None:
+    if not await waits.thread(cluster.has_sandbox_labels):
+        raise skep.Invalid(
+            f"{place.caller()}: {what} needs cluster version 21; see skep cluster finalize"
+        )
+
+
+def _egress_rules(ranges: Sequence[str]) -> list[str]:
+    rules = []
+    for text in ranges:
+        try:
+            network = ipaddress.ip_network(text, strict=False)
+        except ValueError:
+            raise skep.Invalid(f"{place.caller()}: {text!r} is not a range of addresses") from None
+        address = (
+            f"[{network.network_address}]" if network.version == 6 else network.network_address
+        )
+        rules += [f"{address}/{network.prefixlen}:1-65535/{kind}" for kind in ("tcp", "udp")]
+    return rules
 
 
 def _digest(keys: dict[str, Any], stage: Path) -> str:
@@ -79,6 +104,8 @@ def _function_keys(
 
 
 class SandboxMaker:
+    SECONDS_MAX = _SECONDS_MAX
+
     def __init__(self, waits: Waits) -> None:
         self._waits = waits
 
@@ -92,8 +119,10 @@ class SandboxMaker:
         pty: bool,
     ) -> None:
         """Checks the arguments of Sandbox.create."""
-        _check_local("Sandbox.create")
-        place.refuse_keywords("Sandbox.create", rest)
+        check_local("Sandbox.create")
+        place.refuse_keywords("Sandbox.create", {**rest, **dict.fromkeys(_HANDLED_KEYWORDS)})
+        if rest.get("environment_name"):
+            cluster.check_environment("sandbox", str(rest["environment_name"]))
         check_command(args, workdir)
         idle_is_valid = idle_timeout is None or _IDLE_SECONDS_MIN <= idle_timeout <= _SECONDS_MAX
         if not (0 < timeout <= _SECONDS_MAX and idle_is_valid):
@@ -107,6 +136,69 @@ class SandboxMaker:
             place.note(f"{place.caller()}: a sandbox is not idle while its entry point runs")
 
     @staticmethod
+    def default_command(image: Image | None) -> tuple[str, ...]:
+        commands = [step.value for step in (image.steps if image else ()) if step.kind == "cmd"]
+        return tuple(commands[-1]) if commands else ()
+
+    @staticmethod
+    def more_keys(
+        given: Mapping[str, Any] | None,
+        block_network: bool,
+        ranges: Sequence[str] | None,
+        rest: Mapping[str, Any],
+    ) -> Mapping[str, Any]:
+        """The keys of `manifest=`, and those for an allowlist. An empty list allows nothing."""
+        if ranges is None:
+            ranges = rest.get("cidr_allowlist")
+        if ranges is None and rest.get("outbound_domain_allowlist") is not None:
+            ranges = []  # `check` refuses a list that names any domain.
+        if ranges is None:
+            return given or {}
+        if ranges and block_network:
+            raise skep.Invalid(f"{place.caller()}: pass block_network= or an allowlist, not both")
+        keys: dict[str, Any] = {"network": {"egress": _egress_rules(ranges) or "none"}}
+        manifest._merge(keys, given or {})
+        return keys
+
+    async def labels(
+        self, app: App | None, name: str | None, tags: Mapping[str, str] | None
+    ) -> bytes:
+        """Empty for a cluster that has no labels yet."""
+        if name is not None or tags:
+            await require_labels(self._waits, "a sandbox with name= or tags=")
+        if not await self._waits.thread(cluster.has_sandbox_labels):
+            return b""
+        if name is not None and app is not None:
+            cluster.check_environment("named sandbox", app._environment)
+        names = place.Names(cluster.namespace(), app._title() if app else "skep")
+        return sandbox_labels.encode((app.app_id if app else None) or names.of(), name, tags)
+
+    @staticmethod
+    def root(image: Image | None, saved: str | None) -> tuple[Image | None, str | None]:
+        """The function's image, and the save that replaces it.
+
+        The function for a snapshot names the snapshot's lowest image, which needs no build.
+        """
+        if image is None or image.steps[0].kind != "snapshot":
+            return image, saved
+        step = image.steps[0]
+        if saved is not None:
+            raise skep.Invalid(f"{place.caller()}: pass a snapshot as image=, or saved=, not both")
+        for row in cluster.query("saved", space=cluster.namespace()):
+            if not row["own"] or row["name"] != step.value:
+                continue
+            if not row.get("base"):
+                raise skep.Invalid(
+                    f"{step.at}: {step.value} has only /app, because its sandbox had no writable "
+                    f"root; pass it as saved= to a sandbox of {row['function']}"
+                )
+            return Image(())._with("stored", row["base"], python=None), step.value
+        raise exception.NotFoundError(
+            f"{step.at}: you have no image {step.value} in the namespace {cluster.namespace()}; "
+            "it may have expired"
+        )
+
+    @staticmethod
     def idle_seconds(args: Sequence[str], idle_timeout: float | None) -> float:
         if idle_timeout:
             return idle_timeout
@@ -118,7 +210,8 @@ class SandboxMaker:
         options: dict[str, Any],
         more: Mapping[str, Any],
         idle_seconds: float,
-        **chosen: object,
+        labels: bytes,
+        **chosen: Any,
     ) -> Sandbox:
         """`options` and `more` describe the function. `chosen` goes to Function.sandbox."""
         app_name = app._title() if app else "skep"
@@ -129,7 +222,7 @@ class SandboxMaker:
                 plan.keeps_layers = keeps_layers
                 keys = await self._waits.thread(_function_keys, plan, options, more, idle_seconds)
                 try:
-                    return await self._open_planned(plan, keys, chosen)
+                    return await self._open_planned(plan, keys, labels, chosen)
                 except deploy_tool.DeployFailed:
                     if keeps_layers or not plan.can_keep_layers():
                         raise
@@ -137,7 +230,7 @@ class SandboxMaker:
             keeps_layers = True
 
     async def _open_planned(
-        self, plan: manifest.Plan, keys: dict[str, Any], chosen: Mapping[str, object]
+        self, plan: manifest.Plan, keys: dict[str, Any], labels: bytes, chosen: Mapping[str, Any]
     ) -> Sandbox:
         digest = await self._waits.thread(_digest, keys, plan.stage)
         name = leased.function_name(digest, plan.app_name, "sandbox")
@@ -147,75 +240,68 @@ class SandboxMaker:
             plan.put_secrets(name)
             cluster.deploy({name: keys}, plan.stage, lease=name, detached=True)
 
-        return await leased.open_sandbox(self._waits, name, deploy, **chosen)
+        async def opener(function: Any) -> Sandbox:
+            sandboxes = Sandboxes(function, waiter_of(self._waits), labels)
+            return await sandboxes.open(
+                key=None,
+                wait=_INSTANCE_WAIT,
+                priority=None,
+                subdirectory=None,
+                revision=None,
+                **chosen,
+            )
+
+        try:
+            return await leased.open_with(self._waits, name, deploy, opener)
+        except skep.Invalid as error:
+            is_name_taken = error.code == "CONFLICT" and error.invocation is None
+            if is_name_taken:
+                raise exception.AlreadyExistsError(f"{place.caller()}: {error}") from None
+            raise
 
     async def prepare(
         self, box: Sandbox, args: Sequence[str], plain: dict[str, str], pty: bool, is_saved: bool
     ) -> None:
         """Starts the entry point. A failure ends the sandbox. `plain` is `env` without secrets."""
+        waiter = waiter_of(self._waits)
         try:
             if box._workdir:
                 await self._waits.run(box.filesystem.make_directory, box._workdir)
-            # A save may have brought the old file with the settings of another sandbox.
-            if args or box._env or box._workdir or is_saved:
-                await self._write_settings(box, _SETTINGS_FILE, box._env, bool(args))
-            if args or plain or box._workdir or is_saved:
-                await self._write_settings(box, _OLD_SETTINGS_FILE, plain, bool(args))
+            files = ((sandbox_settings.FILE, box._env), (sandbox_settings.OLD_FILE, plain))
+            for path, variables in files:
+                settings = Settings(variables, box._workdir, bool(args))
+                # A save may have brought the old file with the settings of another sandbox.
+                if any(settings) or is_saved:
+                    await sandbox_settings.write(box, waiter, path, settings)
             if args:
-                entry = box._process(args, None, None, None)
-                entry._key = _ENTRY_KEY
-                # Nobody may ever read the output, so the oldest output is dropped.
-                box._follow(await entry._start(waiter_of(self._waits), tty=pty, drop=True))
+                await self._start_entry(box, args, pty)
         except BaseException:
             with contextlib.suppress(skep.Error):
                 await self._waits.call(box, "close")
             raise
 
-    async def _write_settings(
-        self, box: Sandbox, path: str, variables: dict[str, str], has_entry: bool
-    ) -> None:
-        settings = json.dumps([variables, box._workdir, has_entry])
-        await self._waits.call(box, "write", path, settings, mode=0o600)
+    async def _start_entry(self, box: Sandbox, args: Sequence[str], pty: bool) -> None:
+        waiter = waiter_of(self._waits)
+        entry = await box._process(waiter, args, None, None, None)
+        entry._key = ENTRY_KEY
+        # The command may exit before a lost response is repeated. Its streams then tell the end.
+        with contextlib.suppress(skep.Gone):
+            # Nobody may ever read the output, so the oldest output is dropped.
+            await entry._start(waiter, tty=pty, drop=True, entry=cluster.has_sandbox_labels())
+        box._follow(Process._started(box, ENTRY_KEY))
 
-    async def _read_settings(self, box: Sandbox) -> None:
-        for path in (_SETTINGS_FILE, _OLD_SETTINGS_FILE):
-            with contextlib.suppress(FileNotFoundError):
-                settings = await self._waits.call(box, "read", path)
-                break
-        else:
-            return
-        try:
-            variables, workdir, has_entry = json.loads(settings)
-            box._env = {str(name): str(value) for name, value in dict(variables).items()}
-        except (ValueError, TypeError, RecursionError):
-            raise skep.Invalid(
-                f"a command of the sandbox has changed {path}; use skep.attach"
-            ) from None
-        box._workdir = str(workdir) if workdir else None
-        if has_entry:
-            box._follow(Process._started(box, _ENTRY_KEY))
-
-    async def find(self, sandbox_id: str) -> Sandbox:
-        _check_local("Sandbox.from_id")
-        try:
-            box: Sandbox = await self._waits.call(cluster.client(), "attach", sandbox_id)
-            await self._read_settings(box)
-        except skep.Gone as gone:
-            return await self._find_ended(sandbox_id, gone)
-        return box
-
-    async def _find_ended(self, sandbox_id: str, gone: skep.Gone) -> Sandbox:
-        client = cluster.client()
-        try:
-            outcome = await Sandbox._outcome(
-                client, waiter_of(self._waits), path_part("sandbox id", sandbox_id)
+    async def snapshot(self, box: Sandbox, timeout: float | None, ttl: float | None) -> Image:
+        if ttl is None:
+            place.note(f"{place.caller()}: with ttl=None, the image is kept for 365 days")
+        elif not 1 <= ttl <= _SNAPSHOT_SECONDS_MAX:
+            raise skep.Invalid(f"{place.caller()}: ttl= is 1 to {_SNAPSHOT_SECONDS_MAX} s")
+        await require_labels(self._waits, "Sandbox.snapshot_filesystem")
+        if not cluster.has_writable_root():
+            place.refuse(
+                "snapshot_filesystem without a node that has a writable root",
+                "save(NAME) keeps /app, and `skep dev --sudo` has such a node",
             )
-        except skep.Gone:
-            raise exception.NotFoundError(f"the cluster knows no sandbox {sandbox_id}") from None
-        box = Sandbox(client.function(outcome["function"]))
-        box.id = sandbox_id
-        if outcome["state"] == "queued":  # Its instance was lost, and its end is not recorded yet.
-            box._set_end(sandbox_end.unexplained(str(gone)))
-        else:
-            box._set_end(sandbox_end.of(outcome))
-        return box
+        name = SNAPSHOT_PREFIX + os.urandom(12).hex()
+        for_ms = math.ceil((ttl or _SNAPSHOT_SECONDS_MAX) * 1000)
+        await box._save(waiter_of(self._waits), name, timeout, for_ms=for_ms)
+        return Image.from_id(name)

@@ -1,0 +1,44 @@
+"""The settings of `Sandbox.create` that other processes need. They are files in the sandbox."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from typing import TYPE_CHECKING, NamedTuple
+
+from .._caller.errors import Invalid
+from .waiting import Waiter
+
+if TYPE_CHECKING:
+    from .sandbox import Sandbox
+
+# It has secrets, and /dev/shm is neither saved nor on a disk.
+FILE = "/dev/shm/.skep-sandbox"
+# Clients of release 0.2.0 use only this file. Newer clients write no secret to it.
+OLD_FILE = "/tmp/.skep-sandbox"
+
+
+class Settings(NamedTuple):
+    variables: dict[str, str]
+    workdir: str | None
+    has_entry: bool
+
+
+async def write(box: Sandbox, waiter: Waiter, path: str, settings: Settings) -> None:
+    await box._write_at(waiter, path, json.dumps(settings).encode(), mode=0o600)
+
+
+def _parse(path: str, content: bytes) -> Settings:
+    try:
+        given, workdir, has_entry = json.loads(content)
+        variables = {str(name): str(value) for name, value in dict(given).items()}
+    except (ValueError, TypeError, RecursionError):
+        raise Invalid(f"a command of the sandbox has changed {path}; use skep.attach") from None
+    return Settings(variables, str(workdir) if workdir else None, bool(has_entry))
+
+
+async def read(box: Sandbox, waiter: Waiter) -> Settings:
+    for path in (FILE, OLD_FILE):
+        with contextlib.suppress(FileNotFoundError):
+            return _parse(path, await box._read_at(waiter, path))
+    return Settings({}, None, False)
