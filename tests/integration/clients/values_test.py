@@ -3,6 +3,7 @@
 values_libraries_test.py has the kinds that need other packages than numpy.
 """
 
+import argparse
 import asyncio
 import builtins
 import collections
@@ -132,6 +133,10 @@ class Values(unittest.TestCase):
     def test_other_containers_arrive_as_built_in_types(self):
         sent = [{"a": 1}.items(), collections.ChainMap({"a": 1}), collections.defaultdict(lambda: 0, a=1), os.terminal_size((1, 2))]
         self.assertEqual(repr(trip(sent)), "[[('a', 1)], {'a': 1}, {'a': 1}, (1, 2)]")
+
+    def test_parsed_options_and_a_finished_command_keep_their_attributes(self):
+        for value in (argparse.Namespace(rate=0.1, names=["a"]), subprocess.CompletedProcess(["ls"], 2, b"out", None)):
+            self.assertEqual(trip(value), types.SimpleNamespace(**vars(value)))
 
     def test_a_receiver_without_numpy_gets_scalars_as_numbers(self):
         scalars = [numpy.bool_(True), *(numpy.dtype(code).type(-1.5) for code in "f2 f4 f8".split()),

@@ -235,6 +235,8 @@ def write(writer: Writer, value: Any) -> object:
     for base, convert in _BASES:
         if isinstance(value, base):
             return writer.walk(convert(value))
+    if is_a(value, "argparse", "Namespace") or is_a(value, "subprocess", "CompletedProcess"):
+        return writer.walk(types.SimpleNamespace(**vars(value)))  # Older receivers know this kind.
     raise Unfit(ADVICE)
 
 
