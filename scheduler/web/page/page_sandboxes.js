@@ -24,7 +24,7 @@ export function sandboxList() {
     heading,
     parts.toolbar(parts.field("q", "Function or owner")),
     parts.listCard("Sandboxes", [
-      { title: "Sandbox", cell: (s) => [parts.invocationLink(s.invocation), h("small.wide", ` ${s.sandbox}`)] },
+      { title: "Sandbox", cell: (s) => [parts.invocationLink(s.invocation), h("small.wide", ` ${s.name || s.sandbox}`)] },
       { title: "Function", cell: (s) => parts.functionLink(s.function) },
       { title: "Owner", class: "text", cell: (s) => s.tenant },
       { title: "State", cell: state },

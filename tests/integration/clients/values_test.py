@@ -452,11 +452,11 @@ class SandboxFiles(InFolder):
         async def steps(file):
             await asyncio.gather(log(file, "1"), log(file, "2"))
             await asyncio.gather(log(file, "3"), file.write.aio("4"))
-            await asyncio.gather(file.close.aio(), file.write.aio("5"))
+            await asyncio.gather(file.write.aio("5"), file.close.aio(), file.write.aio("6"))
 
         for mode in "aw":
             asyncio.run(steps(self.open(mode, mode)))
-            self.assertEqual((self.folder / mode).read_text(), "12345")
+            self.assertEqual((self.folder / mode).read_text(), "123456")
 
     def test_a_blocking_flush_does_not_wait_for_its_own_loop(self):
         async def block(file):

@@ -548,11 +548,14 @@ class Image:
         """Sets the program that runs later commands, such as ["/bin/bash", "-c"]."""
         return self._with("shell", list(shell_commands))
 
-    def cmd(self, cmd: Sequence[str]) -> Image:
-        """Sets the words of the entry point for a `Sandbox.create` that has none."""
-        if isinstance(cmd, str):
-            raise skep.Invalid(f"{place.caller()}: cmd takes a list of words")
-        return self._with("cmd", _flat("cmd", cmd))
+    def cmd(self, *words: Words, cmd: Sequence[str] = ()) -> Image:
+        """Sets the entry point of a `Sandbox.create` that has none.
+
+        Args:
+            words: The command's words, or a list of them.
+            cmd: The same list, as a keyword.
+        """
+        return self._with("cmd", _flat("cmd", [*words, cmd]))
 
     def entrypoint(self, entrypoint_commands: Sequence[str]) -> Image:
         """Accepts only an empty list, since Skep runs no entry point around a function."""
