@@ -162,4 +162,4 @@ class Followers:
         for thread in self._threads.values():
             thread.join(max(0.0, until - time.monotonic()))
             if thread.is_alive() and thread.quiet_seconds() < _LOOK_S:
-                thread.tell_cut(f"see the rest with skep logs {thread.function} --follow")
+                thread.tell_cut(f"see the rest with skep logs {thread.function} --since 1h")
