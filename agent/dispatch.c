@@ -391,6 +391,13 @@ static void on_exited(void *data, struct id128 instance, uint32_t code, struct b
     dispatch_arm(a);
 }
 
+static void on_background(void *data, struct id128 instance, uint64_t left_ms)
+{
+    struct agent *a = data;
+    agent_core_instance_background(a->core, agent_now_us(), instance, left_ms);
+    dispatch_arm(a);
+}
+
 static void on_probed(void *data, struct id128 instance, uint32_t result)
 {
     agent_core_instance_probed(((struct agent *)data)->core, instance, result);
@@ -815,8 +822,9 @@ struct agent_env dispatch_core(struct agent *a)
 struct instance_table_events dispatch_instances(struct agent *a)
 {
     return (struct instance_table_events){
-        a,         on_ready,       on_parked,         on_ended, on_result, on_ask,     on_item,
-        on_credit, on_stream_lost, stream_is_settled, on_busy,  on_probed, on_scraped, on_exited};
+        a,       on_ready,  on_parked,  on_ended,       on_result,
+        on_ask,  on_item,   on_credit,  on_stream_lost, stream_is_settled,
+        on_busy, on_probed, on_scraped, on_exited,      on_background};
 }
 
 struct uplink_events dispatch_uplink(struct agent *a)

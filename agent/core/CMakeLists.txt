@@ -10,6 +10,7 @@ skep_library(agent_core
     snapshot_cache.c
     start_line.c
     stopped_calls.c
+    core_background.c
     core_builders.c
     core_exit.c
     core_gateways.c

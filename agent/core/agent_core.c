@@ -613,6 +613,7 @@ static void tick_pass(struct agent_core *c, uint64_t now_us)
     core_gateways_tick(c, now_us);
     core_due(c, core_attempts_tick(c, now_us));
     core_due(c, core_holds_tick(c, now_us));
+    core_background_tick(c, now_us);
     core_due(c, core_instances_tick(c, now_us));
     core_results_flush(c, now_us);
 }

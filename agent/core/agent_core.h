@@ -233,6 +233,10 @@ void agent_core_instance_busy(struct agent_core *c, uint64_t now_us, struct id12
  * output. */
 void agent_core_entry_exited(struct agent_core *c, struct id128 instance, uint32_t code,
                              struct bytes output);
+/* The instance works for at most so long for requests that it has answered, or is about to answer.
+ * 0: that work has ended. */
+void agent_core_instance_background(struct agent_core *c, uint64_t now_us, struct id128 instance,
+                                    uint64_t left_ms);
 /* Passes a result of common/runner/probe_result.h on to the leader. */
 void agent_core_instance_probed(struct agent_core *c, struct id128 instance, uint32_t result);
 /* Stops a ready instance after its attempts, as a leader's stop does. Others are ignored. */

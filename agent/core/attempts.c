@@ -232,12 +232,6 @@ static bool invoke_is_known(struct agent_core *c, uint64_t from, const struct in
     return false;
 }
 
-static uint32_t timeout_of(const struct core_instance *i, uint64_t asked_ms)
-{
-    uint64_t ms = asked_ms != 0 ? asked_ms : i->timeout_ms;
-    return ms == 0 || ms > ATTEMPT_TIMEOUT_MS_MAX ? ATTEMPT_TIMEOUT_MS_MAX : (uint32_t)ms;
-}
-
 void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const struct invoke *i)
 {
     if (from == c->leader) {
@@ -263,7 +257,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
         return;
     }
     struct invoke filled = *i;
-    filled.timeout_ms = timeout_of(to, i->timeout_ms);
+    filled.timeout_ms = core_instance_timeout_ms(to, i->timeout_ms);
     filled.key = from != c->leader; /* The environment notes that the call is routed. */
     struct errmsg msg = {{0}};
     s = a->lease_us != 0 && !status_is_ok(core_lease_pass(c, to))
@@ -301,7 +295,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     a->is_get = a->is_http && http_head_is_get(i->payload);
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, filled.timeout_ms);
-    a->spared_us = i->durable ? 0 : after_ms(now_us, timeout_of(to, 0));
+    a->spared_us = i->durable ? 0 : after_ms(now_us, core_instance_timeout_ms(to, 0));
     core_due(c, a->due_us);
     if (a->routed) {
         core_record_begin(c, now_us, a, i);
@@ -495,6 +489,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     struct core_instance *i = a->instance;
     const bool is_hold = core_attempt_is_hold(a);
     attempt_remove(c, a);
+    i->background.answered_us = now_us;
     if (i->hold != HOLD_NONE && i->state != INSTANCE_ENDED) {
         core_hold_active(c, now_us, i);
     }
@@ -607,7 +602,7 @@ bool core_attempts_go_on(const struct core_instance *i)
             return true;
         }
     }
-    return false;
+    return i->background.until_us != 0;
 }
 
 /* One attempt is due: first it is given up, then its instance is to end, for which the others in it

@@ -57,6 +57,14 @@ struct core_requests {
     uint32_t count;
 };
 
+struct core_background {
+    uint64_t until_us;    /* 0: there is no background work */
+    uint64_t report_us;   /* when the leader learns of the work */
+    uint64_t answered_us; /* when the instance's last attempt ended, or its adoption */
+    bool is_reported;     /* as in instance_report */
+    bool is_unsent;       /* the leader has missed the last change of is_reported */
+};
+
 struct core_instance {
     struct id128 id;
     struct digest revision;
@@ -92,6 +100,7 @@ struct core_instance {
     enum status_code end_code; /* why the core ended it, with message; OK when it did not */
     char message[INSTANCE_MESSAGE_BYTES];
     struct core_attempt *attempts;
+    struct core_background background;
     struct surge surge;
     struct core_requests requests; /* those without a parent */
     uint64_t key;                  /* as in instance_report */
@@ -271,6 +280,13 @@ void core_instance_kill(struct agent_core *c, struct core_instance *i, enum stat
 /* Kills instances that are overdue; returns when the next is due. */
 uint64_t core_instances_tick(struct agent_core *c, uint64_t now_us);
 void core_instances_free(struct agent_core *c);
+/* The time limit of an attempt that asks for so much; 0 asks for the function's timeout. */
+uint32_t core_instance_timeout_ms(const struct core_instance *i, uint64_t asked_ms);
+
+/* core_background.c */
+/* Ends or reports the instance's background work, if that is due. */
+void core_background_advance(struct agent_core *c, uint64_t now_us, struct core_instance *i);
+void core_background_tick(struct agent_core *c, uint64_t now_us);
 
 /* gpus.c: devices that instances hold. */
 /* Whether a start may have the devices that it names. CONFLICT and LIMIT say why not; the leader

@@ -16,6 +16,12 @@ struct core_instance *core_instance_find(const struct agent_core *c, struct id12
     return i;
 }
 
+uint32_t core_instance_timeout_ms(const struct core_instance *i, uint64_t asked_ms)
+{
+    uint64_t ms = asked_ms != 0 ? asked_ms : i->timeout_ms;
+    return ms == 0 || ms > ATTEMPT_TIMEOUT_MS_MAX ? ATTEMPT_TIMEOUT_MS_MAX : (uint32_t)ms;
+}
+
 void core_instance_report(const struct core_instance *i, struct instance_report *out)
 {
     *out = (struct instance_report){
@@ -40,6 +46,7 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .key = i->key,
         .hold = i->hold,
         .holder = i->holder,
+        .background = i->background.is_reported,
     };
     if (i->start != NULL) {
         out->origin = i->start->origin;
@@ -102,7 +109,8 @@ uint64_t core_cpu_reserved(const struct agent_core *c)
     uint64_t cpu_millis = 0;
     for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
         const bool starts = i->state == INSTANCE_STARTING && i->requests.count == 0;
-        cpu_millis += starts || i->inflight > i->waiting ? i->cpu_millis : 0;
+        const bool works = i->inflight > i->waiting || i->background.is_reported;
+        cpu_millis += starts || works ? i->cpu_millis : 0;
     }
     return cpu_millis;
 }
@@ -306,6 +314,7 @@ struct status agent_core_adopt(struct agent_core *c, uint64_t now_us,
     TRY(instance_new(c, r, 0, &i, NULL)); /* The leader corrects an overbooked node. */
     start_keep(i, r);
     i->timeout_ms = timeout_ms;
+    i->background.answered_us = now_us;
     if (i->state == INSTANCE_STARTING) {
         instance_startup_due(c, now_us, i, STARTUP_TIMEOUT_MS_DEFAULT);
     }
@@ -402,7 +411,8 @@ void core_instance_idle(struct agent_core *c, uint64_t now_us, struct core_insta
         }
         return;
     }
-    if (i->state != INSTANCE_STOPPING || i->stop_passed || i->killed || i->inflight > 0) {
+    const bool works = i->inflight > 0 || i->background.until_us != 0;
+    if (i->state != INSTANCE_STOPPING || i->stop_passed || i->killed || works) {
         return;
     }
     i->stop_passed = true;
@@ -431,6 +441,7 @@ void core_stop(struct agent_core *c, uint64_t now_us, const struct stop *s)
         i->due_us = NEVER_US;
         instance_event(c, i, STATUS_OK);
     }
+    core_background_advance(c, now_us, i);
     core_attempts_hurry(c, now_us, i);
     core_instance_idle(c, now_us, i);
 }

@@ -261,6 +261,16 @@ static void not_ready_take(struct instance *i, const struct runner_frame *f)
     }
 }
 
+static void busy_take(struct instance *i, const struct runner_frame *f)
+{
+    const struct instance_table_events *events = &i->table->events;
+    if (i->meta.hold != HOLD_NONE) {
+        events->busy(events->data, i->id);
+    } else if (events->background != NULL) {
+        events->background(events->data, i->id, f->arg);
+    }
+}
+
 /* ---- Restored runners ---- */
 
 enum { RESTORE_REQUEST = 1, ENTROPY_BYTES = 48 };
@@ -414,9 +424,7 @@ static void on_frame(void *data, const struct runner_frame *frame)
     } else if (frame->type == RUNNER_SCRAPE) {
         instance_scrape_take(i, frame);
     } else if (frame->type == RUNNER_BUSY) {
-        if (i->meta.hold != HOLD_NONE) {
-            i->table->events.busy(i->table->events.data, i->id);
-        }
+        busy_take(i, frame);
     } else if (frame->type == RUNNER_EXITED && i->meta.hold == HOLD_EXEC &&
                frame->arg <= HOLD_EXIT_CODE_MAX) {
         i->table->events.exited(i->table->events.data, i->id, (uint32_t)frame->arg, frame->data);

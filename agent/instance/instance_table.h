@@ -94,6 +94,8 @@ struct instance_table_events {
     void (*scraped)(void *data, uint64_t peer, const char *function, const struct message *answer);
     /* As agent_core_entry_exited. */
     void (*exited)(void *data, struct id128 instance, uint32_t code, struct bytes output);
+    /* As agent_core_instance_background. May be NULL. */
+    void (*background)(void *data, struct id128 instance, uint64_t left_ms);
 };
 
 /* Texts are borrowed for the life of the module. */

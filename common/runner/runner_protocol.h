@@ -58,7 +58,8 @@
  *     ids, 8 bytes each, of those that its handler gets now. While one of them is unanswered, a
  *     durable attempt that has not begun is not charged with a crash, and a RESULT with UNKNOWN
  *     hands it back
- *     BUSY      runner -> agent   a held instance works, although it may have no call
+ *     BUSY      runner -> agent   a held instance works, although it may have no call. Of any other
+ *     instance, arg: for how many ms at most it works on after its RESULTs; 0: that work has ended
  *     SCRAPE    agent -> runner   with RUNNER_HAS_SCRAPES; data: the path of web.metrics. It ends
  *     the scrape before. Answered by SCRAPE with the same id; data: the body, or status: FAILED
  *     with the HTTP status in arg, LIMIT for too large a body, or another error

@@ -15,7 +15,7 @@
 
 static void check_slots(const struct instance *i)
 {
-    uint32_t running = 0, foreign = 0;
+    uint32_t running = 0, foreign = i->background;
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
         CHECK(a->instance == i);
         CHECK(a->state == ATTEMPT_RUNNING);

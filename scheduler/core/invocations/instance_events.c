@@ -196,6 +196,9 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         i->ending = ending;
         instance_changed(c, i);
     }
+    if (i->state != INSTANCE_STARTING) {
+        instance_background_set(c, now, i, r->background);
+    }
     instance_health_note_probe(c, now, i, r->probe);
     if (r->state == INSTANCE_STARTING && i->state == INSTANCE_STARTING) {
         i->start_seen_us = now.mono_us;

@@ -118,19 +118,6 @@ static void tries_count(struct core *c, const char *function, const struct call_
     c->stats.calls_tried += e.count;
 }
 
-/* The stop was decided before the record came. The agent lets the call finish, and the stop must
- * not be repeated by force. It is sent again, since it may have been lost with a connection. */
-static void stop_put_off(struct core *c, struct instance *i)
-{
-    if (i->state == INSTANCE_STOPPING && !i->forced && i->function->current != NULL) {
-        i->state = INSTANCE_READY;
-        i->ending = true;
-        i->node->stopping--;
-        instance_send_stop(c, i->node->peer, i->id, false, "its stop was put off for a call");
-        instance_changed(c, i);
-    }
-}
-
 static uint64_t due_us_of(struct core_time now, const struct call_record *r)
 {
     const uint64_t timeout_us =
@@ -161,7 +148,7 @@ static struct attempt *try_enter(struct core *c, struct core_time now, struct in
         a->depth = r->parent->depth + 1;
         nested_wait_adopt(c, now, a, r->parent);
     }
-    stop_put_off(c, i);
+    instance_stop_put_off(c, i);
     attempt_enter(now, a, i);
     a->arrived_us = a->sent_us = now.mono_us - (r->age_us < now.mono_us ? r->age_us : 0);
     a->due_us = due_us_of(now, r);
@@ -260,7 +247,7 @@ static bool is_other_work(const struct core *c, const struct attempt *a, const s
  * that. */
 static bool may_run_more(const struct instance *i)
 {
-    return i->inflight + i->foreign < 2 * (i->concurrency + i->connections_max);
+    return i->inflight + i->foreign - i->background < 2 * (i->concurrency + i->connections_max);
 }
 
 void routed_calls_record(struct core *c, struct core_time now, struct node *n,
@@ -326,7 +313,7 @@ static void call_adopt(struct core *c, struct instance *i, const struct attempt_
         return;
     }
     if (!r->canceled) {
-        stop_put_off(c, i);
+        instance_stop_put_off(c, i);
     }
     instance_foreign_add(i, r);
     instance_refile(c, i);

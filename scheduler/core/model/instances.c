@@ -108,6 +108,9 @@ bool instance_runs_calls(const struct instance *i)
     if (i->function->hold != HOLD_NONE) {
         return false;
     }
+    if (i->background) {
+        return true;
+    }
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
         if (a->job == NULL) {
             return true;

@@ -46,7 +46,8 @@ struct instance {
     uint32_t counted; /* the state that its side counts it in; 0: none */
     uint32_t concurrency;
     uint32_t inflight;                     /* calls of this leader that run here */
-    uint32_t foreign;                      /* how many foreigners there are */
+    uint32_t foreign;                      /* how many foreigners there are, plus `background` */
+    bool background;                       /* as in instance_report; that work takes no slot */
     uint32_t connections, connections_max; /* of both kinds, those that take no slot */
     uint32_t waiting;      /* of both kinds, those that wait for children: nested_waits.h */
     uint32_t stuck;        /* of those; 0 outside of nested_deadlocks.c */
@@ -129,7 +130,7 @@ struct instance {
 
 static inline uint32_t instance_slots_used(const struct instance *i)
 {
-    return i->inflight + i->foreign - i->connections;
+    return i->inflight + i->foreign - i->connections - i->background;
 }
 
 static inline bool instance_has_slot(const struct instance *i)

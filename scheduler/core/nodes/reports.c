@@ -25,6 +25,11 @@
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/trials.h"
 
+static bool has_work(const struct instance_report *r)
+{
+    return r->inflight > 0 || r->background;
+}
+
 /* Why the leader does not take the instance over, although its function wants it; NULL: it does.
  * What works for somebody may end on a node that was given less than runs there; what is idle
  * stops. */
@@ -38,7 +43,7 @@ static const char *no_room(const struct core *c, const struct node *n,
     const struct fleet_use use = fleet_node_use(n->placed);
     bool full = (!n->idle_frees_cpu && use.cpu_millis >= n->cpu_millis) ||
                 use.memory_bytes >= n->memory_bytes;
-    return full && r->inflight == 0 ? "more instances than the node has capacity for" : NULL;
+    return full && !has_work(r) ? "more instances than the node has capacity for" : NULL;
 }
 
 /* An instance takes what its revision says, even when its agent says less. of: NULL for another
@@ -73,7 +78,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     const struct catalog_revision *live = side == NULL ? NULL : side->revision;
     const bool current = live != NULL; /* or the canary */
     /* It takes nothing new, but what runs there goes on. */
-    bool ending = r->state == INSTANCE_STOPPING && r->inflight > 0;
+    bool ending = r->state == INSTANCE_STOPPING && has_work(r);
     bool alive = r->state == INSTANCE_READY || r->state == INSTANCE_STARTING || ending;
     /* One of another revision serves until the current one is ready, or ends what runs there; the
      * tick stops it once nobody needs it. */
@@ -81,7 +86,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
         known && !current && r->state == INSTANCE_READY && rollout_adopt(c, f, &r->revision);
     /* A held instance that is not ready may have the options of a hold that is not known here. */
     const bool unknown_hold = r->hold != HOLD_NONE && r->state == INSTANCE_STARTING;
-    bool wanted = (current && !unknown_hold) || needed || (known && r->inflight > 0);
+    bool wanted = (current && !unknown_hold) || needed || (known && has_work(r));
     const char *refused = unknown_hold ? "the leader does not know its sandbox"
                           : !wanted || !alive || r->concurrency == 0 ? "its revision is not current"
                                                                      : no_room(c, n, r);
@@ -108,8 +113,9 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     instance_fetch_note(i, now, r);
     instance_start_keep(&i->start, r);
     secret_updates_adopt(c, i);
-    idle_cpu_adopt(c, i, r->state == INSTANCE_READY && r->inflight == 0);
+    idle_cpu_adopt(c, i, r->state == INSTANCE_READY && !has_work(r));
     instance_changed(c, i);
+    instance_background_set(c, now, i, r->background && i->state == INSTANCE_READY);
     instance_size_learn(c, i, r);
     if (r->state == INSTANCE_READY) {
         trial_ready(c, i);

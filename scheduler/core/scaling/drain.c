@@ -87,7 +87,8 @@ static uint64_t work_until_us(struct core_time now, const struct instance *i)
         until_us = end_us > until_us ? end_us : until_us;
     }
     if (i->foreign > 0 && f->current != NULL) {
-        uint64_t end_us = (instance_has_streams(i) ? closed_us : i->node->drain.since_us) +
+        const bool may_be_recent = instance_has_streams(i) || i->background;
+        uint64_t end_us = (may_be_recent ? closed_us : i->node->drain.since_us) +
                           (uint64_t)successor(i)->revision->spec.timeout_ms * 1000;
         until_us = end_us > until_us ? end_us : until_us;
     }

@@ -165,6 +165,33 @@ void instance_retire(struct core *c, struct core_time now, struct instance *i, c
     instance_send_stop(c, i->node->peer, i->id, false, reason);
 }
 
+void instance_stop_put_off(struct core *c, struct instance *i)
+{
+    if (i->state == INSTANCE_STOPPING && !i->forced && i->function->current != NULL) {
+        i->state = INSTANCE_READY;
+        i->ending = true;
+        i->node->stopping--;
+        instance_send_stop(c, i->node->peer, i->id, false, "its stop was put off for a call");
+        instance_changed(c, i);
+    }
+}
+
+void instance_background_set(struct core *c, struct core_time now, struct instance *i, bool works)
+{
+    if (works == i->background || i->function->hold != HOLD_NONE) {
+        return;
+    }
+    i->background = works;
+    i->used_us = now.mono_us;
+    if (works) {
+        i->foreign++;
+        instance_stop_put_off(c, i);
+    } else {
+        i->foreign--;
+    }
+    instance_changed(c, i);
+}
+
 bool instance_stop_hangs(struct core_time now, const struct instance *i)
 {
     enum { STOP_US_MAX = 330000000 }; /* more than the longest stop_grace */

@@ -21,6 +21,12 @@ void instance_send_stop(struct core *c, uint64_t peer, struct id128 id, bool kil
 void instance_finish(struct core *c, struct core_time now, struct instance *i, const char *reason);
 /* Stops an instance on which nothing runs; it is killed if it takes too long. */
 void instance_retire(struct core *c, struct core_time now, struct instance *i, const char *reason);
+/* For work of which the leader learns after it has decided the stop. The agent lets that work
+ * finish, so the stop must not be repeated by force. It is sent again, since it may have been lost
+ * with a connection. */
+void instance_stop_put_off(struct core *c, struct instance *i);
+/* Takes the agent's report of whether the instance works for requests that it has answered. */
+void instance_background_set(struct core *c, struct core_time now, struct instance *i, bool works);
 /* Ends it with all that runs there. */
 void instance_kill(struct core *c, struct core_time now, struct instance *i, const char *reason);
 /* Forgets all instances; nothing runs on them. */

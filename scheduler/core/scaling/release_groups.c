@@ -230,7 +230,7 @@ static bool runs_loser(const struct release_group *g, const struct instance *i, 
             return true;
         }
     }
-    return i->foreign > i->connections;
+    return i->foreign > i->connections + i->background;
 }
 
 static bool has_losers(const struct release_group *g, const struct function_state *f, bool canary)

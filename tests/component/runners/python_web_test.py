@@ -1,8 +1,10 @@
 """The Python runner of web functions, as an agent sees it."""
 
 import json
+import os
 import struct
 import sys
+import tempfile
 import unittest
 
 from web_agent import APPS, CANCEL, CANCELED, DEADLINE, FAILED, HERE, KIND_END, KIND_JSON, OK, PARK, RESULT, STOP, Runner, WebCase, parse, request
@@ -20,6 +22,11 @@ def frame(first, data=b"", mask=b"\1\2\3\4"):
 class Case(WebCase):
     def app(self, name, ready=True, **env):
         return self.start([sys.executable, "-I", "-B", RUNNER, APPS, f"apps.py:{name}"], ready, **{"SKEP_WEB": "request", **env})
+
+    def fifo(self):
+        path = self.enterContext(tempfile.TemporaryDirectory()) + "/gate"
+        os.mkfifo(path)
+        return path
 
 
 class Handlers(Case):
@@ -126,6 +133,17 @@ class Handlers(Case):
         runner = self.app("unnamed")
         self.assertIn(b"set web.as to wsgi", runner.rest(runner.invoke(request("GET", "/"))).data)
 
+    def test_a_wsgi_response_does_not_wait_for_close(self):
+        for concurrency, size in (("1", 10), ("8", 10), ("1", 40_000)):
+            runner = self.app("slow_close", SKEP_CONCURRENCY=concurrency)
+            gate = self.fifo()
+            ident = runner.invoke(request("GET", f"/{size}?{gate}"))
+            self.assertEqual(parse(runner.until(ident, b"xend")).body, b"x" * size + b"end")
+            open(gate, "w").close()
+            result = runner.next(ident)
+            self.assertEqual((result.type, result.status, result.data), (RESULT, OK, b""))
+            self.assertEqual(runner.http("GET", "/1?/dev/null").body, b"xend")
+
     def test_the_kind_is_checked_at_load(self):
         self.assertEqual(self.app("unnamed", SKEP_WEB="wsgi").http("GET", "/").status, 200)
         for name, kind, text in (("asgi", "wsgi", "asgi is an ASGI application, but web.as is wsgi"),
@@ -190,6 +208,24 @@ class Asgi(Case):
         self.assertEqual(runner.rest(ident).status, CANCELED)
         runner.wait_log("http.disconnect")
         self.assertEqual(runner.http("GET", "/background").status, 200)
+
+    def test_work_that_blocks_the_loop_is_announced_before_the_result(self):
+        runner = self.app("asgi")
+        gate = self.fifo()
+        ident = runner.invoke(request("GET", f"/blocking?{gate}"), left_ms=600_000)
+        self.assertEqual(runner.rest(ident).status, OK)
+        self.assertGreater(runner.busy_ms, 500_000)
+        runner.send(CANCEL, ident)
+        open(gate, "w").close()
+        runner.wait_idle()
+        self.assertEqual(runner.log(), "started\n")
+
+    def test_background_work_is_withdrawn_at_the_timeout(self):
+        runner = self.app("asgi")
+        self.addCleanup(runner.process.kill)
+        self.assertEqual(runner.rest(runner.invoke(request("GET", "/background"), left_ms=100)).status, OK)
+        runner.wait_idle()
+        runner.wait_log("has passed the function's timeout")
 
     def test_a_cancel_passes_a_late_chunk_but_ends_a_loop_that_only_sends(self):
         runner = self.app("asgi")

@@ -18,7 +18,7 @@ from cluster import wait_for
 HERE = os.path.dirname(os.path.abspath(__file__))
 APPS = os.path.join(HERE, "web")
 DEADLINE = 30
-READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT, NOT_READY, BEGUN = range(1, 15)
+READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT, NOT_READY, BEGUN, BUSY = range(1, 16)
 FIRST, MORE, ITEMS, HTTP, OVERFLOWS, INPUT_IN_PARTS = 1, 2, 8, 16, 32, 128
 FEATURES, UPLOADS, CALL_UPLOADS = 7 | 64, 8 | 16, 32 | 16  # Uploads come with input beyond the credit.
 SCRAPES = 128  # of the server runner alone
@@ -56,6 +56,7 @@ class Runner:
         far.close()
         self.ident, self.waiting = 0, collections.defaultdict(collections.deque)
         self.received, self.sent = collections.Counter(), collections.Counter()  # offsets by id
+        self.busy_ms = 0  # of the last BUSY
 
     def close(self):
         if self.process.poll() is None:
@@ -86,10 +87,18 @@ class Runner:
             assert packet, f"the runner has closed the channel:\n{self.log()}"
             kind, flags, status, _, ident, arg = HEADER.unpack_from(packet)
             first, data = first or (kind, status, ident, arg), data + packet[HEADER.size :]
-            if kind == BEGUN:
+            if kind == BUSY:
+                self.busy_ms = arg
+            if kind in (BEGUN, BUSY):
                 data, first = b"", None
             elif not flags & MORE:
                 return Frame(*first, data)
+
+    def wait_idle(self) -> None:
+        """Reads until the runner withdraws its background work. No invocation may be open."""
+        while self.busy_ms:
+            kind, *_, self.busy_ms = HEADER.unpack(self.sock.recv(HEADER.size))
+            assert kind == BUSY, kind
 
     def next(self, ident):
         """The invocation's next ITEM or RESULT, checked against the rules of flow control."""
@@ -105,9 +114,9 @@ class Runner:
             assert frame.arg >> 8 == self.received[ident], frame[:4]
         return frame
 
-    def invoke(self, data, flags=ITEMS | HTTP):
+    def invoke(self, data, flags=ITEMS | HTTP, left_ms=0):
         self.ident += 1
-        self.send(INVOKE, self.ident, data, flags=flags, status=1)
+        self.send(INVOKE, self.ident, data, left_ms, flags=flags, status=1)
         return self.ident
 
     def credit(self, ident):

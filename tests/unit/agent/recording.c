@@ -107,9 +107,10 @@ static bool on_send(void *data, uint64_t peer, const struct message *m)
              m->result.output.size > 0 ? (const char *)m->result.output.data : "");
         break;
     case MESSAGE_INSTANCE_EVENT:
-        note(r, "event i%llu %s %s %s\n",
+        note(r, "event i%llu %s%s %s %s\n",
              (unsigned long long)m->instance_event.report->instance.low,
              state_text(m->instance_event.report->state),
+             m->instance_event.report->background ? "+background" : "",
              status_name((enum status_code)m->instance_event.code),
              m->instance_event.report->message);
         break;

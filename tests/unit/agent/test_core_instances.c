@@ -233,6 +233,57 @@ static void a_stop_waits_for_what_runs(void **state)
     recording_expect(r, "send 1 result v1.1 OK out\nstop i1\n");
 }
 
+/* The function's timeout is 700 ms. */
+static void answer_with_background(struct recording *r, uint64_t left_ms)
+{
+    have_ready(r, 1, 1);
+    receive_invoke(r, 1, 5, 1, 1, 0);
+    agent_core_instance_background(r->core, r->now_us, instance_n(1), left_ms);
+    result_of(r, 1, STATUS_OK, "out");
+    recording_expect(r, "invoke v1.1 i1 700\nsend 1 result v1.1 OK out\n");
+}
+
+static void background_work_takes_no_slot_and_is_reported_if_it_lasts(void **state)
+{
+    struct recording *r = *state;
+    answer_with_background(r, 600);
+    agent_core_instance_background(r->core, r->now_us, instance_n(1), 0);
+    agent_core_instance_background(r->core, r->now_us, instance_n(1), 600);
+    receive_invoke(r, 1, 5, 2, 1, 0);
+    recording_expect(r, "invoke v2.1 i1 700\n");
+    tick_at(r, r->now_us + 300000);
+    assert_non_null(strstr(r->text, "event i1 READY+background OK"));
+    r->send_fails = true;
+    agent_core_instance_background(r->core, r->now_us, instance_n(1), 0);
+    r->send_fails = false;
+    recording_clear(r);
+    tick_at(r, r->now_us + 100000);
+    assert_non_null(strstr(r->text, "event i1 READY OK"));
+}
+
+static void a_stop_waits_for_background_work(void **state)
+{
+    struct recording *r = *state;
+    answer_with_background(r, 600);
+    receive_stop(r, 1, 5, 1, false);
+    recording_expect(r, "send 1 event i1 STOPPING OK stopped: scaled in\n"
+                        "send 1 event i1 STOPPING+background OK stopped: scaled in\n");
+    agent_core_instance_background(r->core, r->now_us, instance_n(1), 0);
+    recording_expect(r, "send 1 event i1 STOPPING OK stopped: scaled in\nstop i1\n");
+}
+
+static void a_runner_cannot_prolong_background_work_beyond_the_timeout(void **state)
+{
+    struct recording *r = *state;
+    answer_with_background(r, UINT64_MAX);
+    receive_stop(r, 1, 5, 1, false);
+    tick_at(r, r->now_us + 699000);
+    agent_core_instance_background(r->core, r->now_us, instance_n(1), UINT64_MAX);
+    assert_null(strstr(r->text, "stop i1"));
+    tick_at(r, r->now_us + 1000);
+    assert_non_null(strstr(r->text, "stop i1"));
+}
+
 static void a_kill_does_not_wait(void **state)
 {
     struct recording *r = *state;
@@ -532,6 +583,9 @@ int main(void)
         LED(a_namespace_leaves_instances_and_id_ranges_to_others),
         LED(a_stop_of_an_unknown_instance_says_so),
         LED(a_stop_waits_for_what_runs),
+        LED(background_work_takes_no_slot_and_is_reported_if_it_lasts),
+        LED(a_stop_waits_for_background_work),
+        LED(a_runner_cannot_prolong_background_work_beyond_the_timeout),
         LED(a_kill_does_not_wait),
         LED(what_ends_as_it_was_told_to_has_not_failed),
         LED(a_stop_that_is_not_followed_becomes_a_kill),

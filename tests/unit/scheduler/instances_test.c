@@ -350,6 +350,59 @@ static void a_busy_instance_does_not_stop(void **state)
     expect(w, "");
 }
 
+static void background_tell(struct world *w, uint32_t instance_state, bool works)
+{
+    w->background = works;
+    agent_event(w, 1, 1, instance_state, STATUS_OK, "");
+}
+
+static void background_work_keeps_an_instance_but_takes_no_slot(void **state)
+{
+    struct world *w = *state;
+    have_warm(w);
+    background_tell(w, INSTANCE_READY, true);
+    world_run(w, 3000);
+    user_call(w, 1, 2, "f", "x", 0);
+    expect(w, "a1 invoke v2.1 i1 x\n");
+    agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
+    forget_lines(w);
+    world_run(w, 3000);
+    background_tell(w, INSTANCE_READY, false);
+    world_run(w, 950);
+    expect(w, "");
+    world_run(w, 100);
+    expect(w, "a1 stop i1 idle for scaling.idle\n");
+}
+
+static void a_stop_that_meets_background_work_does_not_become_a_kill(void **state)
+{
+    struct world *w = *state;
+    have_warm(w);
+    world_run(w, 1000);
+    expect(w, "a1 stop i1 idle for scaling.idle\n");
+    background_tell(w, INSTANCE_STOPPING, true);
+    world_run(w, 5000);
+    expect(w, "a1 stop i1 its stop was put off for a call\n");
+}
+
+static void a_drain_waits_for_the_background_work_of_a_registration(void **state)
+{
+    struct world *w = *state;
+    struct instance_report report = report_n(w, 1, INSTANCE_READY);
+    report.revision = world_revision(9);
+    report.background = true;
+    agent_close(w, 1);
+    agent_open(w, 1);
+    agent_register(w, 1, &(struct node_register){.instances = &report, .instances_count = 1});
+    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
+    world_run(w, 3000);
+    assert_null(strstr(w->text, " i1"));
+    background_tell(w, INSTANCE_READY, false);
+    world_run(w, 10000);
+    assert_non_null(strstr(w->text, "a1 stop i1"));
+    forget_lines(w);
+}
+
 static void a_stop_that_is_not_heard_is_repeated(void **state)
 {
     struct world *w = *state;
@@ -623,6 +676,9 @@ int main(void)
         LED(an_idle_instance_stops_after_its_time),
         LED(idle_instances_stop_down_to_scale_min),
         LED(a_busy_instance_does_not_stop),
+        LED(background_work_keeps_an_instance_but_takes_no_slot),
+        LED(a_stop_that_meets_background_work_does_not_become_a_kill),
+        LED(a_drain_waits_for_the_background_work_of_a_registration),
         LED(a_stop_that_is_not_heard_is_repeated),
         LED(the_longest_idle_instance_makes_room_for_calls_that_wait),
         LED(room_that_was_made_is_taken_at_once),

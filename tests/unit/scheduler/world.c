@@ -664,6 +664,7 @@ void agent_event(struct world *w, unsigned n, unsigned instance, uint32_t instan
     r.concurrency = w->offered != 0 ? w->offered : w->spec.concurrency;
     r.message = message;
     r.startup_us = 777;
+    r.background = w->background;
     const struct message m = {.type = MESSAGE_INSTANCE_EVENT,
                               .term = WORLD_TERM,
                               .instance_event = {.report = &r, .code = code}};

@@ -75,6 +75,7 @@ struct world {
     int64_t clocks_ahead_ms;          /* of the leader's */
     struct function_spec spec;        /* what world_deploy deploys */
     uint32_t offered; /* how many invocations at once instances take; 0: as the spec says */
+    bool background;  /* in the report of agent_event */
 };
 
 /* cmocka fixtures; *state is the world. A follower without anything; a leader of term 5 with

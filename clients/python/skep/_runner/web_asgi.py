@@ -1,7 +1,7 @@
 """ASGI 3. One event loop runs the lifespan and all requests.
 
 An invocation ends with its response, or at once when it is canceled. The application's task may go on: for background work
-after a response, and for DISCONNECT_GRACE_S after a cancel, so that it can act on `http.disconnect`.
+after a response (web_background.py), and for DISCONNECT_GRACE_S after a cancel, so that it can act on `http.disconnect`.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from . import base, lazy, web_http as http
 from .async_runner import AsyncRunner
 from .current import invocation as current
 from .web import Application
+from .web_background import Background
 
 if base.TYPE_CHECKING:
     from typing import Any
@@ -100,10 +101,13 @@ class Connection:
     def __init__(self, runner: AsgiRunner, request: http.Request, context: Context) -> None:
         self.runner, self.context, self.reply = runner, context, http.Reply(request, context)
         self.over = asyncio.Event()  # the invocation has its result
+        self.has_returned = False  # the application
 
     def finish(self, value: Any = None, error: BaseException | None = None) -> None:
         if not self.over.is_set():
             self.over.set()
+            if not self.has_returned:
+                self.runner.background.begin(self.context)
             self.runner.finish(self.context._ident, self.context, value, error)
 
     def disconnect(self) -> None:
@@ -187,6 +191,7 @@ class AsgiRunner(AsyncRunner):
     def __init__(self, channel: Channel, handler: AsgiHandler, concurrency: int) -> None:
         super().__init__(channel, handler, concurrency)
         self.connections: dict[int, Connection] = {}
+        self.background = Background(channel)
 
     def connect(self, context: Context, data: bytes) -> tuple[HttpConnection | lazy.web_socket.WebSocket, dict[str, Any]]:
         request = context._http = http.Request(data, context)
@@ -217,11 +222,13 @@ class AsgiRunner(AsyncRunner):
             elif connection is None:
                 self.finish(ident, context, error=error)
             elif not connection.over.is_set():
+                connection.has_returned = True
                 await connection.end(error)
             elif error is not None and not isinstance(error, (asyncio.CancelledError, lazy.stream.Closed)):
                 lazy.failure.print_error(error)
         finally:
             self.connections.pop(ident, None)
+            self.background.end(context)
 
     def abandon(self, ident: int) -> None:
         """Nobody takes the rest of the response."""

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable
 from urllib.parse import unquote_to_bytes
 
-from . import base, web_http as http
+from . import base, lazy, web_closing, web_http as http
 from .web import Application
 
 if base.TYPE_CHECKING:
@@ -73,17 +73,36 @@ class Exchange:
         elif data and self.whole is None:
             self.reply.send(self.context, bytes(data))
 
+    def send_whole(self) -> None:
+        data, self.whole = self.reply.last(self.whole or b""), None
+        lazy.stream.of(self.context).send(data, self.reply.kind)
+
+    def close(self, body: Any, is_complete: bool) -> None:
+        """The client of a complete response does not wait for the application's close()."""
+        if not is_complete or not self.reply.is_http or self.reply.begun:
+            body.close()
+        elif len(self.whole or b"") + sum(map(len, self.reply.lines)) <= http.RESULT_BYTES_MAX:
+            with web_closing.if_slow(self.send_whole):
+                body.close()
+        else:
+            try:
+                self.send_whole()
+            finally:
+                body.close()
+
     def run(self, application: Callable[..., Any], environ: dict[str, Any]) -> Any:
         body = application(environ, self.start_response)
+        is_complete = False
         try:
             self.is_single = type(body) in (list, tuple) and len(body) == 1
             for data in body:
                 self.write(data)
                 if self.reply.begun and not self.reply.has_body:
                     break
+            is_complete = self.reply.status is not None
         finally:
             if hasattr(body, "close"):
-                body.close()
+                self.close(body, is_complete)
         if self.reply.status is None:
             raise RuntimeError("the WSGI application never called start_response")
         return self.reply.end(self.context, self.whole or b"")

@@ -19,6 +19,21 @@ def endless():
         print("the generator is closed")
 
 
+def wait_for_writer(fifo):
+    with open(fifo):
+        pass
+
+
+def slow_close(environ, start_response):
+    class Body(list):
+        def close(self):
+            wait_for_writer(environ["QUERY_STRING"])
+
+    body = b"x" * int(environ["PATH_INFO"][1:]) + b"end"
+    start_response("200 OK", [("Content-Length", str(len(body)))])
+    return Body([body])
+
+
 def plain(payload, context):
     http = context.http
     if http.path == "/made":
@@ -111,6 +126,8 @@ async def page(scope, body, receive, send):
     await send({"type": "http.response.body", "body": b"x" * BIG if path == "/big" else json.dumps(facts).encode()})
     if path == "/background":
         await asyncio.sleep(3600)
+    if path == "/blocking":
+        wait_for_writer(scope["query_string"])
 
 
 async def send_after_disconnect(receive, send):
