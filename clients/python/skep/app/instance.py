@@ -85,9 +85,10 @@ def _enter(code: str) -> None:
     _warn_of_empty_volumes()
     os.makedirs(workdir := os.path.expandvars(workdir), exist_ok=True)
     os.chdir(workdir)
-    sys.path[:] = [*dict.fromkeys((workdir, home)), *(path for path in sys.path if path != code)]
-    # Other Python processes find the program's modules and this library, too.
-    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, (home, os.environ.get("PYTHONPATH"), os.path.join(code, "_skep_library"))))
+    # Other Python processes find the program's modules, and this library before the node's partial package. Those of multiprocessing get sys.path.
+    library = os.path.join(code, "_skep_library")
+    sys.path[:] = [*dict.fromkeys((workdir, home)), library, *(path for path in sys.path if path not in (code, library))]
+    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, (home, library, os.environ.get("PYTHONPATH"))))
     os.environ["PWD"] = workdir
     if base := os.environ.get("PYTHONUSERBASE"):  # The runner's Python ignores the variable.
         import site

@@ -50,7 +50,8 @@ import skep
 skep.__path__.insert(0, os.path.join(library, "skep"))
 from skep.app import instance
 
-globals().update(instance.start(os.path.dirname(library)))
+if __name__ != "__mp_main__":  # A child of multiprocessing imports its parent's main module.
+    globals().update(instance.start(os.path.dirname(library)))
 """
 # Takes the directories of the sources and of the result, and the sources' relative paths.
 _COMPILE_PROGRAM = """\
