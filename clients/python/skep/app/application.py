@@ -32,6 +32,11 @@ ANY_ENDPOINT = "/-/"  # Followed by a method's name, it reaches that endpoint of
 _CO_GENERATORS = 0x20 | 0x200
 APPS: list[App] = []
 
+if "siblings" in place.INSTANCE:  # A child of multiprocessing ignores PYTHONPATH.
+    from . import sibling_names
+
+    sibling_names.install()
+
 
 def flags_of(raw: Any) -> int:
     """A plain wrapper of a coroutine or a generator returns what the wrapped function does."""

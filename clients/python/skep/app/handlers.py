@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 import skep
 
-from . import place, remote_call, values
+from . import instance, place, remote_call, values
 from .._caller.aio import BLOCKING, END, LOOP, Waits, complete, iterate
 from .application import Unit, flags_of
 from .classes import Obj, settle
@@ -72,6 +72,7 @@ class Served:
         if not self.is_ready:
             self.is_ready = True
             place.set_modal_variables()
+            instance.open_sibling_urls()
             self._check_secrets()
             if self.own is not None:
                 self.own._run_hooks("enter")

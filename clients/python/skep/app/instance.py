@@ -132,6 +132,13 @@ def _run_step(folder: str) -> None:
         asyncio.run(result)
 
 
+def open_sibling_urls() -> None:
+    if "siblings" in INSTANCE:
+        from . import siblings
+
+        siblings.open_urls(INSTANCE["urls"], INSTANCE["siblings"])
+
+
 def start(code: str) -> dict[str, Any]:
     """Returns the handler and the hooks of _skep_start.py. A web_server does not return."""
     if os.path.isdir(ALIAS):  # A deploy adds it only on request.
@@ -147,6 +154,8 @@ def start(code: str) -> dict[str, Any]:
     _allow_many_files()
     _enter(code)
     set_modal_variables()
+    if os.environ.get("SKEP_SNAPSHOT") != "memory":  # Otherwise, the restored instance does that.
+        open_sibling_urls()
     try:
         _import(INSTANCE["module"])
     except Exception as error:  # A failed start quotes only the log's last line, which names the file of the handler.

@@ -131,7 +131,7 @@ class Plan:
         self.watched: set[str] = set()  # the local files and directories that went in
         self.frozen: list[Path] = []  # the copies of the program that put_step has made
         self.rebuilds = False
-        self.wants_urls = False
+        self.url_users: dict[str, _Declared] = {}  # the functions whose code asks for URLs
         self._declared: list[_Declared] = []
         self._images: dict[tuple[int, bool], Built] = {}
         self._image_of: dict[str, tuple[int, bool]] = {}  # by the function's name
@@ -379,6 +379,8 @@ class Plan:
             for group, members in declared.unit.groups().items():
                 if members:
                     self._add_function(declared, group, members)
+        for name, declared in self.url_users.items():
+            self._add_urls(self.functions[name], declared)
         # For a base image whose Python is unknown, the author's version is the best guess.
         pythons = {built.plan.python or library_files.OWN_PYTHON for built in self._images.values()}
         library_files.put(self.stage, sorted(pythons))
@@ -408,6 +410,8 @@ class Plan:
                 "pass name= to one of them"
             )
         self._image_of[name] = declared.image_key()
+        if declared.reach.names & {"get_web_url", "web_url"}:
+            self.url_users[name] = declared
         built = self._images[declared.image_key()]
         keys = self._common_keys(built, given, unit.tag)
         calls = given.get("manifest", {}).get("calls", self._callees(declared.reach))
@@ -439,9 +443,6 @@ class Plan:
         """What an instance reads as `place.INSTANCE`."""
         unit = declared.unit
         sources = {f"{HOME}/{path}"[1:]: source for path, source in declared.sources.items()}
-        wants_urls = bool(declared.reach.names & {"get_web_url", "web_url"})
-        if wants_urls:
-            self.wants_urls = True
         secrets, mounts = declared.given["secrets"], declared.given["volumes"]
         calls_others = any(self._is_of_other_namespace(name) for name in calls or ())
         return {
@@ -453,7 +454,6 @@ class Plan:
             "members": members,
             "files": self.put({**built.files, **sources}),
             "workdir": built.workdir,
-            "urls": wants_urls and self.urls,
             "pickle": unit.pickle,
             "required": [name for secret in secrets for name in secret.required_keys],
             "should_exist": [
@@ -461,6 +461,37 @@ class Plan:
             ],
             "calls_other_namespaces": unit.pickle and calls_others,
         }
+
+    def _siblings_of(self, declared: _Declared) -> list[str]:
+        """The web functions that the code may ask for their URLs. A method can ask `self`."""
+        names = {unit.name() for unit in declared.reach.looked_up()}
+        units = [*declared.reach.units, *([declared.unit] if declared.unit.is_class else [])]
+        for unit in units:
+            if unit.raw is not None and unit.app._top()._names is self.names:
+                names.update(map(unit.name, unit.groups()))
+        known = [name for name in self.functions if self.urls.get(name)]
+        return [name for name in known if self.names.qualified(name) in names]
+
+    def _add_urls(self, keys: dict[str, Any], declared: _Declared) -> None:
+        """Tells the function the URLs, and lets it reach those that are public: see siblings.py."""
+        calls = list(keys.get("calls", ()))
+        may_add_calls = "calls" not in declared.given.get("manifest", {})
+        callees: dict[str, str | None] = {}
+        for name in [] if declared.given.get("block_network") else self._siblings_of(declared):
+            sibling = self.functions[name]
+            is_public = sibling["web"].get("login") == "none"
+            is_same_class = sibling.get("data_class") == keys.get("data_class")
+            callee = self.names.qualified(name) if self.names.qualified(name) in calls else name
+            if is_public and is_same_class and may_add_calls and callee not in calls:
+                calls.append(callee)
+            callees[name] = callee if is_public and callee in calls else None
+        if calls:
+            keys["calls"] = calls
+        settings = json.loads(keys["env"][place.VARIABLE])
+        settings["urls"] = self.urls
+        if callees:
+            settings["siblings"] = callees
+        keys["env"][place.VARIABLE] = json.dumps(settings, separators=(",", ":"))
 
     def _is_of_other_namespace(self, callee: object) -> bool:
         namespace, _, _ = str(callee).rpartition("/")

@@ -137,6 +137,18 @@ def _function_named(plan: manifest.Plan, wanted: str) -> str:
 # ---- Deploys ----
 
 
+def _reduce_for_early_deploy(plan: manifest.Plan, name: str) -> None:
+    """The function starts only for a request, and names no callee that may be missing."""
+    keys = plan.functions[name]
+    for key in ("schedules", "snapshot"):
+        keys.pop(key, None)
+    for key in ("min", "buffer"):
+        keys.get("scaling", {}).pop(key, None)
+    named = keys.pop("calls", None) or ()
+    if calls := [each for each in named if each in plan.urls or each not in plan.functions]:
+        keys["calls"] = calls
+
+
 class _Sender:
     """Sends an application to the cluster, which may take several deploys."""
 
@@ -147,7 +159,7 @@ class _Sender:
         self.has_deployed = False
         self.last_json = b""  # what the last deploy has printed for -o json
 
-    def _words(self, plan: manifest.Plan) -> list[str]:
+    def _words(self, plan: manifest.Plan, only: str | None) -> list[str]:
         choices = self.choices
         words = list(choices.words)
         words += deploy_tool.lease_words(self.run_lease or choices.lease, choices.detach)
@@ -155,13 +167,13 @@ class _Sender:
             words.append("--at-once")
         if plan.rebuilds:
             words.append("--rebuild")
-        if choices.function is not None:
-            words.append(f"--function={_function_named(plan, choices.function)}")
+        if only is not None:
+            words.append(f"--function={only}")
         if choices.check_index is not None and not self.has_deployed:
             words.append(f"--check-index={choices.check_index}")
         return words
 
-    def _run_tool(self, plan: manifest.Plan, words: list[str]) -> None:
+    def _run_tool(self, plan: manifest.Plan, words: list[str], is_quiet: bool) -> None:
         locks = local_files.locks_of(self.app._file)
 
         def run(words: list[str], stdout: IO[bytes] | int | None) -> None:
@@ -175,8 +187,8 @@ class _Sender:
                 suffix=plan.names.suffix,
             )
 
-        if self.choices.json_to is None:
-            run(words, subprocess.DEVNULL if self.run_lease else None)
+        if self.choices.json_to is None or is_quiet:
+            run(words, subprocess.DEVNULL if self.run_lease or is_quiet else None)
             return
         with tempfile.TemporaryFile() as results:
             try:
@@ -185,9 +197,12 @@ class _Sender:
                 results.seek(0)
                 self.last_json = results.read() or self.last_json
 
-    def deploy(self, plan: manifest.Plan) -> None:
+    def deploy(self, plan: manifest.Plan, only: str | None, is_early: bool) -> None:
         _check_count(plan)
-        words = self._words(plan)
+        words = self._words(plan, only)
+        if is_early:
+            words = [word for word in words if word not in ("--no-trial", "--rebuild")]
+            words.append("--no-trial")
         plan.explain(with_node_root=self.choices.is_plan)
         if self.choices.is_locked:
             plan.require_locks()
@@ -201,7 +216,7 @@ class _Sender:
 
         renewer = deploy_tool.Renewer(plan.build_lease()) if plan.build_secrets else None
         try:
-            self._run_tool(plan, words)
+            self._run_tool(plan, words, is_quiet=is_early)
         except BaseException:
             for folder in plan.frozen:  # The next edit may repair a failed step.
                 shutil.rmtree(folder, ignore_errors=True)
@@ -211,12 +226,27 @@ class _Sender:
                 renewer.stop()
         self.has_deployed = True
 
+    def _early_deploys(
+        self, plan: manifest.Plan, urls: dict[str, str], only: str | None
+    ) -> list[str]:
+        """The functions to deploy alone, in this order, before the application.
+
+        A function gets its URL from its first deploy, and `enter` may need that URL. If the new
+        function itself needs URLs, it must know them before a sibling's `enter` sends a request.
+        """
+        if self.choices.is_plan:
+            return []
+        names = [only] if only else plan.functions
+        new = [name for name in names if "web" in plan.functions[name] and name not in urls]
+        return new + [name for name in new if name in plan.url_users]
+
     def send(self, names: place.Names) -> manifest.Plan:
         """Deploys again if build steps can replace package layers that have failed, or if a
         function must learn URLs that were not known yet.
         """
         failed_layers: dict[int, Reason] = {}
         urls: dict[str, str] | None = None
+        early: list[str] = []
         while True:
             with deploy_tool.staging() as stage:
                 plan = manifest.Plan(names.app, stage, names)
@@ -228,22 +258,28 @@ class _Sender:
                 plan.add(self.app)
                 if not plan.functions:
                     return plan
-                if plan.wants_urls and urls is None:
+                only = self.choices.function and _function_named(plan, self.choices.function)
+                if plan.url_users and urls is None:
                     urls = web_urls(plan)
+                    early = self._early_deploys(plan, urls, only)
                     continue
+                if early:
+                    only = early[0]
+                    _reduce_for_early_deploy(plan, only)
                 try:
-                    self.deploy(plan)
+                    self.deploy(plan, only, is_early=bool(early))
                 except deploy_tool.DeployFailed:
                     may_resolve = not self.choices.is_plan and not self.choices.is_locked
-                    only = self.choices.function and _function_named(plan, self.choices.function)
                     if not may_resolve or not plan.give_up_layers(only):
                         raise
                     continue
 
-            if not plan.wants_urls or self.choices.is_plan:
+            if not plan.url_users or self.choices.is_plan:
                 return plan
             known_urls, urls = urls, web_urls(plan)
-            if urls == known_urls:
+            if early:
+                del early[0]
+            elif urls == known_urls:
                 return plan
 
 
