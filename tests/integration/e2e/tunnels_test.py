@@ -16,8 +16,8 @@ from visits import echoes, serve, tunnel, visit
 from skep.app import cluster as library_cluster
 
 OTHER_PROCESS = """
-import sys, urllib.request, skep
-tunnels = skep.Sandbox.from_id(sys.argv[1]).tunnels()
+import urllib.request, skep
+tunnels = skep.Sandbox.from_name("skep", "pages").tunnels()
 print(sorted(tunnels), urllib.request.urlopen(tunnels[8000].url + "/page").read())
 """
 LOGIN = {"Authorization": "Bearer mine", "Cookie": "session=1", "X_API_Key": "key"}
@@ -41,7 +41,7 @@ class Tunnels(SandboxCase):
         library_cluster.offers()["writable_root"] = False  # Building a base image needs a package registry.
         for ports in ([0], ["80"], 80, range(1, 34)):
             self.assertRaisesRegex(skep.Invalid, "ports", skep.Sandbox.create, encrypted_ports=ports)
-        with skep.Sandbox.create(encrypted_ports=[8000], unencrypted_ports=[8000, 8001], h2_ports=[8002], workdir="/tmp") as box:
+        with skep.Sandbox.create(encrypted_ports=[8000], unencrypted_ports=[8000, 8001], h2_ports=[8002], name="pages", workdir="/tmp") as box:
             box.write("page", "text")
             serve(box)
             tunnels = box.tunnels()
@@ -59,7 +59,7 @@ class Tunnels(SandboxCase):
             self.assertRegex(own_host, r"^http://8000-v-\w+\.localhost:\d+/page$")
             self.assertEqual(visit(own_host, Sec_Fetch_Mode="navigate").body, b"text")
 
-            other = run([sys.executable, "-c", OTHER_PROCESS, box.id], env=dict(os.environ))
+            other = run([sys.executable, "-c", OTHER_PROCESS], env=dict(os.environ))
             self.assertEqual(other.stdout, b"[8000, 8001, 8002] b'text'\n", other.stderr)
         self.assertRaises(OSError, urllib.request.urlopen, url)
         self.assertRaises(skep.Gone, box.tunnels)
