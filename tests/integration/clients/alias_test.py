@@ -1,7 +1,9 @@
 """The package `modal` that Skep provides on request, without a cluster. python_apps_test.py runs it with a cluster."""
 
+import contextlib
 import importlib
 import inspect
+import io
 import os
 import pathlib
 import subprocess
@@ -70,6 +72,17 @@ class Names(unittest.TestCase):
     def test_only_the_client_of_the_alias_is_ignored(self):
         modal.Secret.from_name("a", client=modal.Client.from_credentials("id", "secret"))
         self.assertRaisesRegex(skep.Invalid, "client=", modal.Secret.from_name, "a", client=skep.Client("http://127.0.0.1:1", "token"))
+
+    def test_each_lookup_by_id_takes_the_client(self):
+        for kind in (modal.Dict, modal.FunctionCall, modal.Volume):
+            self.assertEqual(kind.from_id("a", modal.Client.from_env()).object_id, "a")
+
+    def test_a_keyword_may_ask_for_what_skep_does_anyway(self):
+        modal.Image.from_registry("a", platform="linux/amd64")
+        self.assertRaisesRegex(skep.Invalid, "platform=", modal.Image.from_registry, "a", platform="linux/arm64")
+        with contextlib.redirect_stderr(io.StringIO()) as said:
+            modal.App("a", tags={"team": "b"})
+        self.assertIn("tags= in App has no effect", said.getvalue())
 
 
 class Processes(unittest.TestCase):

@@ -24,6 +24,13 @@ _ADVICE = {
     "mounts": "use Image.add_local_dir",
     "network_file_systems": "use volumes=",
 }
+# With these values, a keyword asks for what Skep does anyway.
+_AS_IN_SKEP = {
+    "include_source": True,
+    "platform": "linux/amd64",
+    "strategy": "rolling",
+    "version": 0,
+}
 
 
 def caller() -> str:
@@ -47,12 +54,12 @@ class IgnoredClient:
 
 
 def refuse_keywords(what: str, rest: Mapping[str, object]) -> None:
-    """Refuses the first keyword whose value is not None, False or empty."""
+    """Refuses the first keyword that asks for something, unlike None, False or an empty value."""
     for key, value in rest.items():
         if key == "client" and isinstance(value, IgnoredClient):
             continue
-        asks_for_nothing = value is None or value is False or value in ("", (), [], {})
-        if not asks_for_nothing:
+        is_empty = value is None or value is False or value in ("", (), [], {})
+        if not is_empty and value != _AS_IN_SKEP.get(key):
             refuse(f"{key}= in {what}", _ADVICE.get(key, ""))
 
 

@@ -204,7 +204,7 @@ class App:
         pickle: bool = False,
         **rest: None,
     ) -> None:
-        place.refuse_keywords("App", rest)
+        place.refuse_keywords("App", place.without_labels("App", rest))
         self.name = name
         self.image = image or Image.debian_slim()
         self.secrets = list(secrets or ())
@@ -457,8 +457,11 @@ class App:
         """Is not supported, and raises Invalid. Use `skep.web_server`."""
         place.refuse("app.server", "use web_server")
 
-    def include(self, other_app: App) -> App:
-        """Makes the functions of another App part of this App, and returns this App."""
+    def include(self, other_app: App, inherit_tags: bool = True) -> App:
+        """Makes the functions of another App part of this App, and returns this App.
+
+        `inherit_tags` makes no difference, since an App keeps no tags.
+        """
         other_app._host = self
         for unit in other_app._units.values():
             self._add(unit)
@@ -515,7 +518,7 @@ class App:
         """
         from . import session
 
-        place.refuse_keywords("app.deploy", rest)
+        place.refuse_keywords("app.deploy", place.without_labels("app.deploy", rest))
         with cluster.inside(environment_name):
             await waits.thread(session.deploy, self, session.Choices(name=name))
         return self

@@ -187,8 +187,9 @@ class Cls:
         return Obj(self._unit, parameters)
 
     @dual
-    async def hydrate(self, waits: Waits) -> Cls:
+    async def hydrate(self, waits: Waits, client: object = None) -> Cls:
         """Raises NotFoundError unless the class is deployed. Returns this object."""
+        place.refuse_keywords("hydrate", {"client": client})
         await waits.run(Function(self._unit).hydrate)
         return self
 

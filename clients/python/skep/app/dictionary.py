@@ -97,8 +97,9 @@ class Dict:
         return Dict(name)
 
     @staticmethod
-    def from_id(dict_id: str) -> Dict:
+    def from_id(dict_id: str, client: object = None) -> Dict:
         """Returns the Dict that has this `object_id`."""
+        place.refuse_keywords("Dict.from_id", {"client": client})
         return Dict(dict_id)
 
     @scope_static
@@ -136,8 +137,9 @@ class Dict:
             return []
 
     @dual
-    async def hydrate(self, waits: Waits) -> Dict:
+    async def hydrate(self, waits: Waits, client: object = None) -> Dict:
         """Connects now, and not at the first use. Returns this object."""
+        place.refuse_keywords("hydrate", {"client": client})
         await _files().describe(waits, "")
         return self
 

@@ -255,8 +255,9 @@ class Function(AnyFunction, Generic[P, R, L]):
         return self.get_web_url()
 
     @dual
-    async def hydrate(self, waits: Waits) -> Any:
+    async def hydrate(self, waits: Waits, client: object = None) -> Any:
         """On a client, raises NotFoundError unless the function is deployed."""
+        place.refuse_keywords("hydrate", {"client": client})
         if place.is_local():
             await waits.thread(self._unit.row, self._unit.name())
         return self

@@ -63,8 +63,11 @@ class FunctionCall(Generic[R]):
 
     @dual_static
     @staticmethod
-    async def from_id(waits: Waits, function_call_id: str) -> FunctionCall[Any]:
+    async def from_id(
+        waits: Waits, function_call_id: str, client: object = None
+    ) -> FunctionCall[Any]:
         """The call with that `object_id`. No request is sent yet."""
+        place.refuse_keywords("FunctionCall.from_id", {"client": client})
         return FunctionCall(function_call_id)
 
     @dual

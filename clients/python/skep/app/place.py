@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from .._caller import refusals
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from datetime import datetime
 
 VARIABLE = "_SKEP_APP"  # In an instance or a build step: the JSON that manifest.py has written for it.
@@ -26,6 +27,7 @@ CONTEXT: contextvars.ContextVar[object] = contextvars.ContextVar("skep context",
 caller = refusals.caller
 refuse = refusals.refuse
 refuse_keywords = refusals.refuse_keywords
+_LABELS = ("tag", "tags")
 _pickle = bool(INSTANCE.get("pickle"))
 _noted: set[str] = set()
 
@@ -95,6 +97,14 @@ def note(text: str) -> None:
 
         _noted.add(text)
         explain(text)
+
+
+def without_labels(what: str, rest: Mapping[str, object]) -> dict[str, object]:
+    """The keywords other than those that only label something in Modal's dashboard and bills."""
+    for key in _LABELS:
+        if rest.get(key):
+            note(f"{caller()}: {key}= in {what} has no effect")
+    return {key: value for key, value in rest.items() if key not in _LABELS}
 
 
 def remote_path(path: str | os.PathLike[str]) -> str:

@@ -10,7 +10,10 @@ from collections.abc import Callable, Iterable, Mapping
 
 import skep
 
-from . import place
+from .. import exception
+from .._caller.aio import Waits, dual
+from .._caller.refusals import Refused
+from . import cluster, place
 from .cluster import check_environment
 
 
@@ -25,6 +28,15 @@ def _dotenv_file(start: str, filename: str) -> str | None:
 def _as_json(variables: Mapping[str, str | None]) -> tuple[list[str], bytes]:
     kept = {name: value for name, value in variables.items() if value is not None}
     return sorted(kept), json.dumps(kept).encode() if kept else b""
+
+
+def _require(name: str) -> None:
+    try:
+        cluster.query("secrets", name=cluster.qualified(name))
+    except skep.Invalid as error:
+        if error.code == "NOT_FOUND":
+            raise exception.NotFoundError(str(error)) from None
+        raise
 
 
 class Secret:
@@ -115,3 +127,14 @@ class Secret:
             return [filename], _as_json(dotenv.dotenv_values(found))[1]
 
         return Secret(read=read)
+
+    @dual
+    async def hydrate(self, waits: Waits, client: object = None) -> Secret:
+        """Returns this object. On a client, raises NotFoundError if a named secret is missing."""
+        place.refuse_keywords("hydrate", {"client": client})
+        if self.read is None and place.is_local():
+            await waits.thread(_require, self.name)
+        return self
+
+    objects = Refused("use `skep secret set`, `skep secret list` and `skep secret delete`")
+    update = Refused("use `skep secret set`")

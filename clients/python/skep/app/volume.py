@@ -136,8 +136,9 @@ class Volume:
         return volume
 
     @staticmethod
-    def from_id(volume_id: str) -> Volume:
+    def from_id(volume_id: str, client: object = None) -> Volume:
         """Returns the volume that has this `object_id`."""
+        place.refuse_keywords("Volume.from_id", {"client": client})
         return Volume(volume_id)
 
     @scope_static
@@ -199,8 +200,9 @@ class Volume:
         return Files(self.name, self._server or server_of(self.name, mount, "add it to volumes="))
 
     @dual
-    async def hydrate(self, waits: Waits) -> Volume:
+    async def hydrate(self, waits: Waits, client: object = None) -> Volume:
         """Creates the volume now, if it does not exist, and returns this object."""
+        place.refuse_keywords("hydrate", {"client": client})
         await self._files().describe(waits, "")
         return self
 

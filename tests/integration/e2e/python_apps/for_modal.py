@@ -3,6 +3,7 @@
 import multiprocessing
 import subprocess
 import sys
+import unittest
 
 import modal
 from modal.exception import NotFoundError
@@ -29,10 +30,9 @@ def main():
     assert look.remote() == ("skep", "skep", "skep")
     client = modal.Client.from_credentials("id", "secret")
     client.hello()
-    try:
-        modal.App.lookup("absent", client=client)
-    except NotFoundError:
-        print("PASS")
+    unittest.TestCase().assertRaises(NotFoundError, modal.App.lookup, "absent", client=client)
+    unittest.TestCase().assertRaises(NotFoundError, modal.Secret.from_name("absent").hydrate, client)
+    print("PASS")
 
 
 if __name__ == "__main__":
