@@ -96,6 +96,17 @@ class Processes(unittest.TestCase):
             done = python("-c", check, PYTHONPATH=path)
         self.assertEqual(done.stdout, "skep.app.application True None\n", done.stderr)
 
+    def test_the_id_of_an_image_finds_its_steps_but_stores_no_secret(self):
+        with tempfile.TemporaryDirectory() as cache:
+            def evaluate(expression):
+                return python("-c", f"from modal import *; print({expression})", PYTHONPATH=str(LIBRARY / "skep/_as_modal"), XDG_CACHE_HOME=cache)
+
+            plain = evaluate("Image.debian_slim().pip_install('six').object_id").stdout.strip()
+            self.assertEqual(evaluate(f"Image.from_id({plain!r}).steps[1].value").stdout, "['six']\n")
+            with_secret = "Image.debian_slim().run_commands('a', secrets=[Secret.from_dict({'A': 'b'})]).object_id"
+            self.assertEqual(evaluate(f"Image.from_id({with_secret}).steps[1].value").stdout, "['a']\n")
+            self.assertIn("NotFoundError", evaluate(f"Image.from_id({evaluate(with_secret).stdout.strip()!r})").stderr)
+
     def test_a_missing_program_is_named(self):
         done = python("-m", "skep", "as-modal", "--in", "lab", "absent", "--help",
                       PYTHONPATH=str(LIBRARY), SKEP_URL="http://127.0.0.1:1", SKEP_TOKEN="token")

@@ -3,7 +3,7 @@
     application.py  marks.py  options.py  image.py  secret.py     what a program declares
     function.py  classes.py  values.py                            how it calls functions
     volume.py  dictionary.py  sandbox.py                          files, a key-value store, sandboxes
-    reach.py  program_scan.py  image_plan.py                      find what the functions need, and decide how to build their images
+    reach.py  program_scan.py  image_plan.py  image_ids.py        find what the functions need, and decide how to build their images
     manifest.py  function_rules.py  image_keys.py                 turn the declarations into a directory with skep.yaml
     local_files.py  library_files.py  dockerfile_context.py       choose the files of that directory
     deploy_tool.py  session.py  output.py                         deploy that directory, and keep a run alive

@@ -13,12 +13,14 @@ from typing import TYPE_CHECKING, Any, NoReturn, Union
 
 import skep
 
+from .._caller.aio import Waits, dual
 from .._caller.refusals import Refused
 from . import place
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from .application import App
     from .secret import Secret
     from .volume import Volume
 
@@ -27,6 +29,7 @@ FilePath = Union[str, "os.PathLike[str]"]
 Ignore = Union[Sequence[str], Callable[["Path"], bool]]
 FAILED_IMPORTS: list[tuple[Image, Exception]] = []
 SNAPSHOT_PREFIX = "im-"  # of the name of a saved sandbox
+STEPS_PREFIX = "im-steps-"  # of the ID of any other image
 _LOG_IN = "use from_registry, after a login with skopeo or docker"
 _CACHED = "state the image's steps again; they are cached"
 
@@ -177,22 +180,45 @@ class Image:
 
     @staticmethod
     def from_id(image_id: str, client: object = None, **rest: None) -> Image:
-        """Returns an image of `Sandbox.snapshot_filesystem`, by its `object_id`.
+        """Returns an image by its `object_id`.
 
-        It serves only sandboxes, and takes no build steps. `Sandbox.create` raises NotFoundError
-        if the image has expired.
+        An image of `Sandbox.snapshot_filesystem` serves only sandboxes, and takes no build steps.
+        `Sandbox.create` raises NotFoundError if that image has expired. The ID of any other image
+        is valid only on the machine that has read it.
         """
         place.refuse_keywords("Image.from_id", {"client": client, **rest})
         if not isinstance(image_id, str):
             raise skep.Invalid(f"{place.caller()}: an image's ID is a string, and not {image_id!r}")
+        if image_id.startswith(STEPS_PREFIX):
+            from . import image_ids
+
+            return Image(image_ids.steps_of(image_id))
         return Image(())._with("snapshot", image_id)
 
     @property
     def object_id(self) -> str:
-        """The ID for `from_id`. Only an image of `Sandbox.snapshot_filesystem` has an ID."""
-        if self.steps[0].kind != "snapshot":
-            raise AttributeError("only an image of Sandbox.snapshot_filesystem has an object_id")
-        return str(self.steps[0].value)
+        """The ID for `from_id`."""
+        if self.steps[0].kind == "snapshot":
+            return str(self.steps[0].value)
+        from . import image_ids
+
+        return image_ids.remember(self.steps)
+
+    @dual
+    async def build(self, waits: Waits, app: App | None = None) -> Image:
+        """Builds the image now, and not for its first sandbox. Returns this object.
+
+        It starts and ends a sandbox of `app`, so you need the permission to deploy.
+        """
+        box = await waits.run(skep.Sandbox.create, app=app, image=self)
+        await waits.run(box.terminate)
+        return self
+
+    @dual
+    async def hydrate(self, waits: Waits, client: object = None) -> Image:
+        """Returns the image itself, which needs no lookup."""
+        place.refuse_keywords("hydrate", {"client": client})
+        return self
 
     # ---- Packages ----
 
@@ -652,7 +678,6 @@ class Image:
     from_gcp_artifact_registry = Refused(_LOG_IN)
     from_scratch = Refused("use debian_slim")
     from_name = Refused(_CACHED)
-    build = Refused("an image is built when a function or a sandbox first needs it")
 
     def poetry_install_from_file(self, *_: object, **__: object) -> NoReturn:
         """Not supported. Use `pip_install_from_requirements` with the output of `poetry export`."""
