@@ -423,7 +423,7 @@ class Declarations(Case):
 
     def test_a_refusal_names_its_line(self):
         for line in ("skep.Queue.ephemeral()", "from skep import forward; forward(80)", 'app.function(region="eu")', 'Image.debian_slim().pip_install("a", typo=1)',
-                     'Image.debian_slim().entrypoint(["sh"])', 'Image.from_aws_ecr("a")', "skep.Sandbox.list()", "app.function()((lambda: lambda: 0)())",
+                     'Image.debian_slim().entrypoint(["sh"])', 'Image.from_aws_ecr("a")', "skep.Volume.objects.list()", "app.function()((lambda: lambda: 0)())",
                      'skep.Function.from_name("a", "b").with_options(cpu=1)', 'skep.Secret.from_name("a", environment_name="other")'):
             with self.subTest(line), self.assertRaisesRegex(skep.Invalid, "^program.py:2: Skep does not support"):
                 self.load(line)
