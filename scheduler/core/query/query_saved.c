@@ -26,9 +26,9 @@ static void put_stack(const struct core *c, struct table *t, const struct catalo
         bytes += image_is_saved(s) ? s->bytes : 0;
         incomplete = incomplete || (lost != NULL && digests_find(lost, &s->digest) != NULL);
     }
-    put(t, "base", VALUE_TEXT, top->spec.below_count > 0 ? top->spec.below[0].text : "");
     put_number(t, "bytes", bytes);
     put_bool(t, "incomplete", incomplete);
+    put(t, "base", VALUE_TEXT, top->spec.below_count > 0 ? top->spec.below[0].text : "");
 }
 
 struct status ask_saved(const struct core *c, const struct query *q, struct table *t,

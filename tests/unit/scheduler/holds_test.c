@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "common/silence.h"
+#include "proto/codec.h"
 #include "proto/hold_ends.h"
 #include "proto/hold_labels.h"
 #include "proto/holds.h"
@@ -222,6 +223,15 @@ static void tags_are_bounded_and_wait_for_their_cluster_version(void **state)
     struct errmsg msg;
     assert_int_equal(catalog_export(&w->core->catalog, &a, &exported).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &exported, &msg).code, STATUS_OK);
+    struct state_job job;
+    struct buffer frame = {0};
+    jobs_content(&w->core->catalog.jobs, jobs_find(&w->core->catalog.jobs, invocation_n(w, 1)), &a,
+                 &job);
+    assert_int_equal(state_job_encode(&job, &frame).code, STATUS_OK);
+    assert_int_equal(
+        jobs_load(&copy.jobs, bytes_of(frame.data, frame.size), w->now.unix_ms, &msg).code,
+        STATUS_OK);
+    buffer_close(&frame);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&w->core->catalog));
     catalog_close(&copy);
     arena_close(&a);

@@ -635,7 +635,7 @@ static void a_save_keeps_its_package_layers_until_it_expires(void **state)
     spec.saved_for_ms = FOR_MS;
     spec.saved_layers = &(struct pair){.key = "conda", .value = image_n(2)->pin};
     spec.saved_layers_count = 1;
-    spec.run = &(struct image_run){.user = "", .user_error = "unknown"};
+    spec.run = &(struct image_run){.user = "", .user_error = "unknown", .home = ""};
     spec.run_count = 1;
     assert_int_equal(put_on(spec, 3, BASE), STATUS_OK);
     expiry_look(FOR_MS - 1000);
