@@ -7,6 +7,7 @@ A directory imports only from those above it, and _client/ and _runner/ not from
     _runner/    runs a function's handler in an instance, and carries its nested calls
     app/        applications in one Python file
     _cli/       `python -m skep`
+    _as_modal/  modal.py, which makes `import modal` give Skep when the directory is on the path
 
 Each name is loaded at its first use, so that an instance starts without what it does not need.
 """

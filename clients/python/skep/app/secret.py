@@ -136,5 +136,5 @@ class Secret:
             await waits.thread(_require, self.name)
         return self
 
-    objects = Refused("use `skep secret set`, `skep secret list` and `skep secret delete`")
+    objects = Refused("use `skep secret set`")
     update = Refused("use `skep secret set`")
