@@ -45,11 +45,6 @@
  "app.py", .run = verb_serve,
  .details = "Its functions get temporary names in your current cluster, and end with this command. "
             "skep serve --help FILE.py lists the options."},
-{"as-modal", NULL, "[COMMAND...]", TAKES_CONTEXT, "Run a program whose import modal gives Skep",
- "python3 evaluate.py", .run = verb_as_modal,
- .details = "Without COMMAND, prints the directory that does the same in PYTHONPATH. For run, "
-            "serve and deploy of a Python file, pass --as-modal instead.",
- OPTIONS(OPT("in", "NAMESPACE", "Namespace of the program's functions and sandboxes"))},
 {"deploy", NULL, "DIR|FILE.py", ASKS, "Deploy the functions of a directory or a Python file",
  "./greet --in shop", .run = verb_deploy,
  .details = "Prints the function's index and URL, starts an instance if there is capacity, and "

@@ -7,20 +7,6 @@
  .section = "This machine", .run = verb_context_list},
 {"context", "use", "NAME", 0, "Switch the current context", "prod", .run = verb_context_use},
 {"context", "remove", "NAME", 0, "Remove a context", "staging", .run = verb_context_remove},
-{"login", NULL, "[URL|INVITATION]", ASKS, "Log in with an invitation, or by single sign-on",
- "https://skep.example.com",
- .details = "With an invitation of skep invite, or - to read that from stdin, gets an API token. "
-            "With the URL of skep-web, gets a short-lived personal token. With --address, gets a "
-            "short-lived certificate and creates a context. Later logins need no options. Without "
-            "a browser, open the printed address on any machine, and paste the address of the last "
-            "page.", .run = verb_login,
- OPTIONS(OPT("address", "HOST:PORT", "A scheduler of a cluster that has no context yet"),
-         OPT("ca", "FILE", "The CA certificate of that cluster, or of the URL"),
-         OPT("no-browser", NULL, "Only print the address"),
-         OPT("timeout", "TIME", "How long to wait for you to sign in (default 10m)"))},
-{"logout", NULL, "", ASKS, "End your login on this machine",
- "--all", .run = verb_logout,
- OPTIONS(OPT("all", NULL, "Also revoke your logins on all machines"))},
 {"host", "init", "", JSON, "Bootstrap a cluster with this host as its first scheduler",
  "--cluster prod --root alice --web", .run = verb_host_init,
  .details = "Needs root. The cluster is encrypted and enforces access control. Prints a join token "
@@ -66,6 +52,11 @@
          OPT("timeout", "TIME", "Terminate invocations that still run then (default 10m)"))},
 {"init", NULL, "[DIR]", 0, "Write a skep.yaml for a Dockerfile or a Python handler", "./greet",
  .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)"))},
+{"as-modal", NULL, "[COMMAND...]", TAKES_CONTEXT, "Run a program whose import modal gives Skep",
+ "python3 evaluate.py", .run = verb_as_modal,
+ .details = "Without COMMAND, prints the directory that does the same in PYTHONPATH. For run, "
+            "serve and deploy of a Python file, pass --as-modal instead.",
+ OPTIONS(OPT("in", "NAMESPACE", "Namespace of the program's functions and sandboxes"))},
 {"completion", NULL, "bash|zsh|fish", 0, "Print a shell completion script", "bash > skep.bash",
  .details = "To load the script: source <(skep completion bash). The package installs the scripts.",
  .run = verb_completion},

@@ -78,6 +78,20 @@
  .details = "Exits with code 1 if data is too old, a tracer record is found, or a daemon does not "
             "report.", .run = verb_retention_verify},
 
+{"login", NULL, "[URL|INVITATION]", ASKS, "Log in with an invitation, or by single sign-on",
+ "https://skep.example.com",
+ .details = "With an invitation of skep invite, or - to read that from stdin, gets an API token. "
+            "With the URL of skep-web, gets a short-lived personal token. With --address, gets a "
+            "short-lived certificate and creates a context. Later logins need no options. Without "
+            "a browser, open the printed address on any machine, and paste the address of the last "
+            "page.", .run = verb_login,
+ OPTIONS(OPT("address", "HOST:PORT", "A scheduler of a cluster that has no context yet"),
+         OPT("ca", "FILE", "The CA certificate of that cluster, or of the URL"),
+         OPT("no-browser", NULL, "Only print the address"),
+         OPT("timeout", "TIME", "How long to wait for you to sign in (default 10m)"))},
+{"logout", NULL, "", ASKS, "End your login on this machine",
+ "--all", .run = verb_logout,
+ OPTIONS(OPT("all", NULL, "Also revoke your logins on all machines"))},
 {"whoami", NULL, "", ASKS, "Show your identity and roles", "--context prod", .section = "Access",
  SHOW("whoami")},
 {"join", NULL, "", JSON, "Join a cluster as a user", "--token-file token --name bob",

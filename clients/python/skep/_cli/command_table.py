@@ -42,8 +42,6 @@ COMMANDS = (
         Option("port", arg="N", help="Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port"),
         Option("idle", arg="TIME", help="Stop the cluster after this idle time (default 10m)"),)),
     Command("serve", args="FILE.py", summary="Serve a Python application, and reload its edits", example="app.py", details="Its functions get temporary names in your current cluster, and end with this command. skep serve --help FILE.py lists the options.", section="Everyday commands", has_code=True, options=(COMMON["context"],)),
-    Command("as-modal", args="[COMMAND...]", summary="Run a program whose import modal gives Skep", example="python3 evaluate.py", details="Without COMMAND, prints the directory that does the same in PYTHONPATH. For run, serve and deploy of a Python file, pass --as-modal instead.", section="Everyday commands", has_code=True, options=(
-        Option("in", arg="NAMESPACE", help="Namespace of the program's functions and sandboxes", other_name="namespace"), COMMON["context"],)),
     Command("deploy", args="DIR|FILE.py", summary="Deploy the functions of a directory or a Python file", example="./greet --in shop", details="Prints the function's index and URL, starts an instance if there is capacity, and waits until the revision serves calls, or fails to start (exit code 1). A canary release is followed to 100%, a held step, or its rollback (exit code 1). A Python file takes these options, and more: see skep deploy --help FILE.py.", section="Everyday commands", has_code=True, options=(
         Option("in", arg="NAMESPACE", help="Namespace to use if the manifest names none", other_name="namespace"),
         Option("function", arg="NAME", help="Deploy only this function of the manifest"),
@@ -474,6 +472,13 @@ COMMANDS = (
     Command("isolation run", args="[NODE]", summary="Run the isolation checks now", example="n1", details="Exits with code 1 if a check fails.", section="Security", has_code=True, options=(COMMON["context"], COMMON["output"],)),
     Command("retention status", summary="Show the oldest payloads found by the last retention scan", example="-o json", section="Security", has_code=True, options=(COMMON["context"], COMMON["output"], COMMON["watch"],)),
     Command("retention verify", summary="Run a retention scan now", example="--context prod", details="Exits with code 1 if data is too old, a tracer record is found, or a daemon does not report.", section="Security", has_code=True, options=(COMMON["context"], COMMON["output"],)),
+    Command("login", args="[URL|INVITATION]", summary="Log in with an invitation, or by single sign-on", example="https://skep.example.com", details="With an invitation of skep invite, or - to read that from stdin, gets an API token. With the URL of skep-web, gets a short-lived personal token. With --address, gets a short-lived certificate and creates a context. Later logins need no options. Without a browser, open the printed address on any machine, and paste the address of the last page.", section="Security", has_code=True, options=(
+        Option("address", arg="HOST:PORT", help="A scheduler of a cluster that has no context yet"),
+        Option("ca", arg="FILE", help="The CA certificate of that cluster, or of the URL"),
+        Option("no-browser", help="Only print the address"),
+        Option("timeout", arg="TIME", help="How long to wait for you to sign in (default 10m)", letter="t"), COMMON["context"], COMMON["output"],)),
+    Command("logout", summary="End your login on this machine", example="--all", section="Security", has_code=True, options=(
+        Option("all", help="Also revoke your logins on all machines"), COMMON["context"], COMMON["output"],)),
     Command("whoami", summary="Show your identity and roles", example="--context prod", section="Access", query="whoami", options=(COMMON["context"], COMMON["output"],)),
     Command("join", summary="Join a cluster as a user", example="--token-file token --name bob", details="The new context becomes the current context.", section="Access", has_code=True, options=(
         Option("token-file", arg="FILE", help="File with the join token; - is stdin (required)"),
@@ -605,13 +610,6 @@ COMMANDS = (
     Command("context list", summary="List contexts (known clusters)", example="-o json", section="This machine", has_code=True, options=(COMMON["output"], COMMON["watch"],)),
     Command("context use", args="NAME", summary="Switch the current context", example="prod", section="This machine", has_code=True, options=()),
     Command("context remove", args="NAME", summary="Remove a context", example="staging", section="This machine", has_code=True, options=()),
-    Command("login", args="[URL|INVITATION]", summary="Log in with an invitation, or by single sign-on", example="https://skep.example.com", details="With an invitation of skep invite, or - to read that from stdin, gets an API token. With the URL of skep-web, gets a short-lived personal token. With --address, gets a short-lived certificate and creates a context. Later logins need no options. Without a browser, open the printed address on any machine, and paste the address of the last page.", section="This machine", has_code=True, options=(
-        Option("address", arg="HOST:PORT", help="A scheduler of a cluster that has no context yet"),
-        Option("ca", arg="FILE", help="The CA certificate of that cluster, or of the URL"),
-        Option("no-browser", help="Only print the address"),
-        Option("timeout", arg="TIME", help="How long to wait for you to sign in (default 10m)", letter="t"), COMMON["context"], COMMON["output"],)),
-    Command("logout", summary="End your login on this machine", example="--all", section="This machine", has_code=True, options=(
-        Option("all", help="Also revoke your logins on all machines"), COMMON["context"], COMMON["output"],)),
     Command("host init", summary="Bootstrap a cluster with this host as its first scheduler", example="--cluster prod --root alice --web", details="Needs root. The cluster is encrypted and enforces access control. Prints a join token for the root user, also when you repeat the command.", section="This machine", has_code=True, options=(
         Option("cluster", arg="NAME", help="Cluster name (required)"),
         Option("root", arg="USER", help="The first user with the role root (required)"),
@@ -646,6 +644,8 @@ COMMANDS = (
         Option("timeout", arg="TIME", help="Terminate invocations that still run then (default 10m)", letter="t"), COMMON["output"], COMMON["yes"],)),
     Command("init", args="[DIR]", summary="Write a skep.yaml for a Dockerfile or a Python handler", example="./greet", section="This machine", has_code=True, options=(
         Option("name", arg="NAME", help="The function's name (default: the directory's)", letter="n"),)),
+    Command("as-modal", args="[COMMAND...]", summary="Run a program whose import modal gives Skep", example="python3 evaluate.py", details="Without COMMAND, prints the directory that does the same in PYTHONPATH. For run, serve and deploy of a Python file, pass --as-modal instead.", section="This machine", has_code=True, options=(
+        Option("in", arg="NAMESPACE", help="Namespace of the program's functions and sandboxes", other_name="namespace"), COMMON["context"],)),
     Command("completion", args="bash|zsh|fish", summary="Print a shell completion script", example="bash > skep.bash", details="To load the script: source <(skep completion bash). The package installs the scripts.", section="This machine", has_code=True, options=()),
     Command("manual", args="DIR", summary="Write the man pages to an existing directory", example="./man1", section="This machine", has_code=True, options=()),
     Command("version", summary="Print the version", example="-o json", section="This machine", has_code=True, options=(COMMON["output"],)),
