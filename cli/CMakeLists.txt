@@ -52,6 +52,7 @@ skep_library(skep_cli
     commands/login_gateway.c
     commands/restore_advice.c
     commands/verb_access.c
+    commands/verb_app.c
     commands/verb_audit.c
     commands/verb_backup.c
     commands/verb_backup_schedule.c

@@ -70,6 +70,14 @@ enum {
     OPT("packages", "DIR", "Install the Debian packages in this directory instead"),               \
     OPT("user", "USER", "ssh user of the hosts that name none"),                                   \
     OPT("plan", NULL, "Check the hosts and print what would be done")
+#define WITH_INTERNAL OPTIONS(OPT("all", NULL, "Also list Skep's own functions, such as builders"))
+#define LOG_OPTIONS OPT("follow", NULL, "Keep printing new lines, also of new instances",          \
+        .letter = 'f'),                                                                            \
+    OPT("lines", "N", "Print only the last N lines", .letter = 'n'),                               \
+    OPT("grep", "TEXT", "Search all retained lines for this text, in any case"),                   \
+    OPT("tail", "BYTES", "Bytes per instance (default 64 KiB; all with --since or --lines)"),      \
+    OPT("since", "WHEN", "Only lines since a date, or a time ago such as 10m"),                    \
+    OPT("times", NULL, "Prefix each line with its timestamp")
 #define IDS "With - as the ID, the IDs are read from stdin."
 #define WHOLE_BACKLOG OPT("all", NULL, "With --function: do not stop after 1,000")
 /* clang-format on */

@@ -42,7 +42,7 @@ static const struct verb_option common[] = {
 #define SCOPE_IN OPT("in", "SCOPE", "The same as the argument SCOPE")
 #define NO_WAIT OPT("no-wait", NULL, "Return after the commit, without waiting for instances")
 #define LIMITS OPT("limit", "N", "Most rows to print (default 1,000)"),                            \
-    OPT("all", NULL, "Print all rows")
+    OPT("all", NULL, "Print all rows, also those of Skep's own functions")
 #define SCOPES "A scope is cluster, NAMESPACE or NAMESPACE/FUNCTION."
 
 /* Each row begins with: noun, verb, arguments, flags, summary, example. Help follows this order. */

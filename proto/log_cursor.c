@@ -82,6 +82,8 @@ struct log_place *log_cursor_take(struct log_cursor *c, struct log_data *d)
     }
     if (d->data.size > 0) {
         (void)snprintf(p->node.text, sizeof p->node.text, "%s", d->node == NULL ? "" : d->node);
+        (void)snprintf(p->function.text, sizeof p->function.text, "%s",
+                       d->function == NULL ? "" : d->function);
     }
     return p;
 }

@@ -14,6 +14,8 @@ enum {
     LOG_CHUNK_BYTES_MAX = 64 << 10,
     LOG_INSTANCES_MAX = 8192, /* of one request */
     LOG_TAIL_LINES_MAX = 100000,
+    LOG_FUNCTIONS_VERSION = 21, /* from which on agents read Logs.functions */
+    LOG_FUNCTIONS_MAX = 256,
 };
 
 /* Why an extent may differ from what one invocation printed. */
@@ -40,7 +42,7 @@ struct log_place {
     struct id128 instance;
     uint64_t offset;
     /* For the owner: the line that is being assembled. */
-    struct name node;
+    struct name node, function;
     bool in_line, left_out;
     uint32_t attempt;
     uint64_t time_ms; /* of the line's first byte; 0: not known */

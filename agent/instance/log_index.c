@@ -4,6 +4,7 @@
 #include "agent/instance/log_select.h"
 #include "common/hash.h"
 #include "common/mem.h"
+#include "proto/log_cursor.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -30,6 +31,7 @@ struct watch {
     uint64_t evicted_ms; /* logs of the function from before this time were evicted; or 0 */
     struct watched *watched;
     struct watch *prev, *next;
+    struct name functions[]; /* wanted.functions_count */
 };
 
 struct log_index {
@@ -76,7 +78,8 @@ static bool extent_find(struct watch *w, struct watched *k, bool running)
         return k->reported ? !running : whole;
     }
     if (!running && whole && !w->any_function && ended_log_follows_gap(path)) {
-        w->evicted_ms = ended_log_time_ms(path);
+        const uint64_t gap_ms = ended_log_time_ms(path);
+        w->evicted_ms = gap_ms > w->evicted_ms ? gap_ms : w->evicted_ms;
     }
     uint64_t end = logring_end(&ring);
     bool waits = !whole && k->reported && !k->extent.ended, found = false;
@@ -101,10 +104,23 @@ static bool extent_find(struct watch *w, struct watched *k, bool running)
     return changed;
 }
 
+/* *at becomes the function's position in Logs.functions, if the request has that list. */
+static bool watch_selects(const struct watch *w, const char *function, uint32_t *at)
+{
+    for (uint32_t i = 0; i < w->wanted.functions_count; i++) {
+        if (strcmp(function, w->functions[i].text) == 0) {
+            *at = i;
+            return true;
+        }
+    }
+    return w->any_function || strcmp(function, w->function.text) == 0;
+}
+
 static void on_log(void *data, struct id128 instance, const char *function, bool running)
 {
     struct watch *w = data;
-    if (!w->any_function && strcmp(function, w->function.text) != 0) {
+    uint32_t function_at = 0;
+    if (!watch_selects(w, function, &function_at)) {
         return;
     }
     struct watched once = {.extent.instance = instance, .log_end = UINT64_MAX}, *k;
@@ -116,6 +132,7 @@ static void on_log(void *data, struct id128 instance, const char *function, bool
     struct watched *now = k != NULL ? k : &once;
     if (extent_find(w, now, running)) {
         now->reported = true;
+        now->extent.function_at = function_at;
         (void)snprintf(w->function.text, sizeof w->function.text, "%s", function);
         w->index->failed |=
             !status_is_ok(buffer_append(&w->index->extents, &now->extent, sizeof now->extent));
@@ -166,7 +183,10 @@ static void list_receive(struct log_index *x, uint64_t peer, const struct messag
 {
     const struct logs *r = &m->logs;
     log_index_stop(x, peer, m->request);
-    struct watch *w = r->follow && x->count >= LOG_WATCHES_MAX ? NULL : mem_alloc(sizeof *w);
+    const bool fits =
+        r->functions_count <= LOG_FUNCTIONS_MAX && (!r->follow || x->count < LOG_WATCHES_MAX);
+    struct watch *w =
+        fits ? mem_alloc(sizeof *w + r->functions_count * sizeof w->functions[0]) : NULL;
     if (w == NULL) {
         list_send(x, peer, m->request,
                   (struct log_data){.code = STATUS_LIMIT,
@@ -176,6 +196,11 @@ static void list_receive(struct log_index *x, uint64_t peer, const struct messag
     *w = (struct watch){.index = x, .peer = peer, .request = m->request, .wanted = *r};
     w->wanted.selector = NULL;
     w->wanted.positions = NULL;
+    w->wanted.functions = NULL;
+    for (size_t i = 0; i < r->functions_count; i++) {
+        (void)snprintf(w->functions[i].text, sizeof w->functions[i].text, "%s",
+                       r->functions[i].text);
+    }
     w->any_function =
         !id_is_zero(r->instance) || (r->selector[0] == '\0' && !id_is_zero(r->invocation));
     (void)snprintf(w->function.text, sizeof w->function.text, "%s",

@@ -343,7 +343,9 @@ static struct status layer_build(struct driver *r, struct step_layer *l,
     builder_prepare(r, l, forced);
     layer_tell(r, l, key, false);
     const uint64_t since_us = clock_now_us(clock_real());
-    struct step_result result = {.save = {.key = &key, .config = l->config}};
+    char line[IMAGE_STEP_BYTES_MAX + 1];
+    step_layer_line(l, line);
+    struct step_result result = {.save = {.key = &key, .step = line, .config = l->config}};
     const struct status s = layer_run(r, l, &result);
     buffer_close(&result.output);
     TRY(s);

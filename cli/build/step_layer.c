@@ -2,8 +2,10 @@
 
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "common/utf8.h"
 
 #include <endian.h>
+#include <stdio.h>
 #include <string.h>
 
 #define KEY_FORMAT "step 1" /* A new value invalidates all cached steps. */
@@ -17,6 +19,21 @@ size_t step_layer_span(const struct step *steps, size_t count)
         span++;
     }
     return span;
+}
+
+void step_layer_line(const struct step_layer *l, char out[IMAGE_STEP_BYTES_MAX + 1])
+{
+    out[0] = '\0';
+    if (l->count == 0) {
+        return;
+    }
+    const struct step *last = &l->steps[l->count - 1];
+    (void)snprintf(out, IMAGE_STEP_BYTES_MAX + 1, "%s: %s", last->where, last->text);
+    for (char *at = out; *at != '\0'; at += utf8_size(at)) {
+        if (utf8_size(at) == 0) { /* The cut may have split a character. */
+            *at = '?';
+        }
+    }
 }
 
 static void bytes_add(struct digester *d, const void *data, size_t size)

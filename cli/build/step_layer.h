@@ -6,6 +6,7 @@
 
 #include "cli/build/step_files.h"
 #include "proto/hold_mounts.h"
+#include "scheduler/state/images.h"
 
 #define STEP_SOURCE_FOLDER "/.skep-source" /* where a copy has its source stage */
 
@@ -25,6 +26,8 @@ struct step_layer {
 size_t step_layer_span(const struct step *steps, size_t count);
 /* The configuration counts only in a layer without steps, so that a new CMD repeats no step. */
 struct digest step_layer_key(const struct step_layer *l);
+/* The place and text of the last step, cut to fit; empty for a layer without steps. */
+void step_layer_line(const struct step_layer *l, char out[IMAGE_STEP_BYTES_MAX + 1]);
 /* Compares what a front end can set. */
 bool step_layer_config_equals(const struct image_spec *a, const struct image_spec *b);
 

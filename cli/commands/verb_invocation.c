@@ -128,8 +128,7 @@ int verb_invocation_list(struct cli *cli)
     if (code == CLI_DONE && p.cut) {
         (void)fflush(stdout);
         (void)fprintf(stderr, "skep: the list is cut after %zu rows; give --limit N or --all%s\n",
-                      p.answer.records.rows_count,
-                      o->sort == NULL ? ", or --sort -created for the newest" : "");
+                      p.limit, o->sort == NULL ? ", or --sort -created for the newest" : "");
     }
     buffer_close(&p.rows);
     arena_close(&p.answer.arena);

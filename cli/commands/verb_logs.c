@@ -27,6 +27,7 @@ struct log_view {
     uint64_t since_ms;
     struct log_search search;
     struct log_matches last; /* count_max 0: lines are printed as they come */
+    bool of_application;     /* Each line then has its function. */
     bool matched;
     bool untimed;      /* lines were left out because nobody knows how old they are */
     bool default_tail; /* applies, and the user has not been told of a cut */
@@ -65,6 +66,10 @@ static void text_add(struct log_view *l, FILE *out, const struct log_place *s, s
         format_time(s->time_ms, time);
         (void)fprintf(out, "%s ", time);
     }
+    if (begins && l->of_application) {
+        output_text(out, s->function.text);
+        (void)fputc(' ', out);
+    }
     if (begins) {
         char name[ID_STRING_BYTES];
         id_format(s->instance, INSTANCE_PREFIX, name);
@@ -92,7 +97,7 @@ static json_t *json_text(const struct buffer *line)
     return text == NULL ? json_string("") : text;
 }
 
-static void json_print(FILE *out, struct log_place *s)
+static void json_print(const struct log_view *l, FILE *out, struct log_place *s)
 {
     char id[ID_STRING_BYTES], time[DATE_STRING_BYTES + 4];
     id_format(s->instance, INSTANCE_PREFIX, id);
@@ -101,6 +106,9 @@ static void json_print(FILE *out, struct log_place *s)
     json_t *o =
         json_pack("{s:o, s:s, s:s, s:o}", "time", s->time_ms == 0 ? json_null() : json_string(time),
                   "instance", id, "node", s->node.text, "text", json_text(&s->line));
+    if (l->of_application) {
+        (void)json_object_set_new(o, "function", json_string(s->function.text));
+    }
     if (s->attempt != 0) {
         (void)json_object_set_new(o, "attempt", json_integer(s->attempt));
     }
@@ -110,7 +118,7 @@ static void json_print(FILE *out, struct log_place *s)
 static void record_print(struct log_view *l, FILE *out, struct log_place *s)
 {
     if (l->cli->json) {
-        json_print(out, s);
+        json_print(l, out, s);
     } else {
         (void)mem_must(status_is_ok(buffer_put_u8(&s->line, '\n')) ? s : NULL);
         text_add(l, out, s, bytes_of(s->line.data, s->line.size));
@@ -289,9 +297,19 @@ static struct status logs_read(struct log_view *l, struct client *c, struct logs
     return client_follow_logs(c, &request, &l->cursor, on_data, l, msg);
 }
 
-int verb_logs(struct cli *cli)
+/* An older leader would take the application's name for a function's, but refuses this query. */
+static struct status leader_check(struct client *c, const char *name, struct errmsg *msg)
 {
-    struct log_view l = {.cli = cli, .code = CLI_DONE};
+    struct arena a = {0};
+    struct records rows;
+    const struct status s = cli_records_ask(c, "application", name, &a, &rows, msg);
+    arena_close(&a);
+    return s.code == STATUS_INVALID ? s : status_ok();
+}
+
+static int logs_print(struct cli *cli, bool of_application)
+{
+    struct log_view l = {.cli = cli, .of_application = of_application, .code = CLI_DONE};
     struct errmsg msg = {.text = ""};
     const struct options *o = &cli->options;
     struct status s = when_parse("--since", o->since, &l.since_ms, &msg);
@@ -316,10 +334,12 @@ int verb_logs(struct cli *cli)
         return l.code;
     }
     char whole[ID_STRING_BYTES];
-    s = id_lookup_subject(cli, c, &subject, whole, &msg);
+    s = of_application ? leader_check(c, subject, &msg)
+                       : id_lookup_subject(cli, c, &subject, whole, &msg);
     l.default_tail =
         o->tail == 0 && o->since == NULL && o->lines == 0 && l.search.size == 0 && !of_invocation;
     const struct logs request = {.selector = subject,
+                                 .application = of_application,
                                  .follow = o->follow != 0,
                                  .grep = o->grep,
                                  .since_ms = l.since_ms,
@@ -337,4 +357,14 @@ int verb_logs(struct cli *cli)
     view_end(&l);
     client_close(c);
     return l.code;
+}
+
+int verb_logs(struct cli *cli)
+{
+    return logs_print(cli, false);
+}
+
+int verb_app_logs(struct cli *cli)
+{
+    return logs_print(cli, true);
 }

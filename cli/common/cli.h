@@ -261,6 +261,8 @@ int verb_access_grant(struct cli *cli);
 int verb_access_mode(struct cli *cli);
 int verb_access_review(struct cli *cli);
 int verb_access_who(struct cli *cli);
+int verb_app_logs(struct cli *cli);
+int verb_app_show(struct cli *cli);
 int verb_audit_export(struct cli *cli);
 int verb_audit_list(struct cli *cli);
 int verb_audit_verify(struct cli *cli);

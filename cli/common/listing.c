@@ -1,6 +1,9 @@
 /* Prints the rows of a query: selected by --in, sorted by --sort, as a table or as JSON. */
 #include "cli/common/cli.h"
 
+#include "common/readable.h"
+
+#include <stdlib.h>
 #include <string.h>
 
 /* A secret's row may also name a function, which is in the same namespace. */
@@ -49,6 +52,35 @@ void cli_namespace_warn(const struct cli *cli, struct client *c, const struct re
     arena_close(&a);
 }
 
+/* Removes Skep's own functions, or the cached build steps among images. Returns the note that
+ * counts them, which is empty if there were none. */
+static struct errmsg internal_rows_hide(const struct cli *cli, struct records *r)
+{
+    size_t kept = 0;
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < r->rows_count; i++) {
+        if (record_is(&r->rows[i], "internal", "true")) {
+            bytes += strtoull(record_value(&r->rows[i], "bytes"), NULL, 10);
+        } else {
+            r->rows[kept++] = r->rows[i];
+        }
+    }
+    const size_t hidden = r->rows_count - kept;
+    const char *plural = hidden == 1 ? "" : "s";
+    r->rows_count = kept;
+    struct errmsg note = {.text = ""};
+    if (hidden > 0 && cli->of_images) {
+        char size[READABLE_BYTES];
+        readable_bytes(bytes, size);
+        (void)snprintf(note.text, sizeof note.text, "%zu cached build step%s (%s)", hidden, plural,
+                       size);
+    } else if (hidden > 0) {
+        (void)snprintf(note.text, sizeof note.text, "%zu row%s of Skep's own functions", hidden,
+                       plural);
+    }
+    return note;
+}
+
 int cli_listing_print(struct cli *cli, const struct cli_listing *l, struct cli_answer *answer)
 {
     struct errmsg msg = {.text = ""};
@@ -57,13 +89,23 @@ int cli_listing_print(struct cli *cli, const struct cli_listing *l, struct cli_a
         return cli_fail(s, msg.text);
     }
     cli_namespace_warn(cli, answer->client, &answer->records);
+    const bool shows_all = cli->json || cli->options.all != 0 || cli->has_name;
+    struct errmsg hidden = {.text = ""};
+    if (!shows_all) {
+        hidden = internal_rows_hide(cli, &answer->records);
+    }
     if (l->order != NULL && !cli->json && cli->options.sort == NULL) {
         l->order(&answer->records, &answer->arena);
     }
     if (l->tell != NULL && !cli->json) {
         l->tell(&answer->records, &answer->arena);
     }
-    return output_list(cli->json, &answer->records, l->columns, l->none);
+    const int code = output_list(cli->json, &answer->records, l->columns, l->none);
+    if (hidden.text[0] != '\0') {
+        (void)fflush(stdout);
+        (void)fprintf(stderr, "skep: not shown without --all: %s\n", hidden.text);
+    }
+    return code;
 }
 
 static int rows_print(struct cli *cli, struct cli_answer *answer)

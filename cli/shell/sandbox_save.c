@@ -40,6 +40,7 @@ struct status sandbox_save_run(const struct sandbox *s, struct client *c, struct
                       .id = id,
                       .name = save->name,
                       .build_key = bytes_of(save->key, save->key != NULL ? DIGEST_BYTES : 0),
+                      .step = save->step,
                       .config = save->config,
                       .config_count = save->config != NULL ? 1 : 0,
                       .wait_ms = WAIT_MS}};

@@ -11,6 +11,7 @@ enum { SANDBOX_SAVE_PIN_BYTES = 160 };
 struct sandbox_save {
     const char *name;                 /* of a saved sandbox; NULL for a build step */
     const struct digest *key;         /* of a build step; may be NULL */
+    const char *step;                 /* as in struct hold_save; may be NULL */
     struct image_spec *config;        /* as in struct hold_save; NULL keeps the configuration */
     char pin[SANDBOX_SAVE_PIN_BYTES]; /* the result: NAME@sha256:DIGEST */
 };

@@ -8,6 +8,7 @@
 #include "common/share.h"
 #include "proto/log_search.h"
 #include "scheduler/core/cluster/log_stream.h"
+#include "scheduler/core/model/applications.h"
 #include "scheduler/core/model/log_owners.h"
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
@@ -31,7 +32,8 @@ struct log_relay {
     struct log_stream *stream;
     struct logs request; /* without its selector; with positions only in a lookup */
     struct log_position positions[POSITIONS_MAX];
-    bool lookup, old_agents;
+    struct arena arena; /* of request.functions */
+    bool lookup, old_agents, told_partial;
     char grep[LOG_SEARCH_BYTES_MAX + 1];
     bool over;        /* no new log is expected */
     uint32_t attempt; /* the last of which a node has sent something */
@@ -129,6 +131,15 @@ static void old_agents_ask(struct server *s, const struct log_relay *l)
 static void agent_add(struct server *s, struct log_relay *l, const struct session *agent)
 {
     const struct log_node node = node_of(agent);
+    if (l->request.functions_count > 1 && agent->speaks.max < LOG_FUNCTIONS_VERSION &&
+        !l->told_partial) {
+        char text[ERRMSG_BYTES_MAX];
+        (void)snprintf(text, sizeof text,
+                       "older agents, such as on node %s, show only the logs of %s: upgrade them",
+                       node.name, l->relay->function.text);
+        on_tell(l, &(struct log_data){.message = text});
+        l->told_partial = true;
+    }
     if (!node.old) {
         log_stream_node_add(l->stream, &node, now_ms(s));
         return;
@@ -213,6 +224,7 @@ void relay_logs_stop(struct server *s, struct relay *r)
         }
     }
     log_stream_free(l->stream);
+    arena_close(&l->arena);
     mem_free(l);
     r->logs = NULL;
 }
@@ -345,6 +357,9 @@ static void relay_settle(struct server *s, struct relay *r)
                   o.found                                          ? ""
                   : removal_text(s, request->invocation, &removal) ? removal.text
                                                                    : absence_text(request));
+    } else if (request->application) {
+        const bool is_empty = !o.found && !request->follow && request->grep[0] == '\0';
+        relay_end(s, r, STATUS_OK, is_empty ? "no node has a log of this application" : "");
     } else if (request->follow || request->grep[0] != '\0' ||
                core_function_instances(s->core, r->function.text, &any, 1) > 0) {
         relay_end(s, r, STATUS_OK, "");
@@ -361,6 +376,11 @@ static void relay_settle(struct server *s, struct relay *r)
 static bool goes_on(const struct server *s, const struct relay *r)
 {
     const struct catalog *c = core_catalog(s->core);
+    for (size_t k = 0; k < r->logs->request.functions_count; k++) {
+        if (catalog_function_find(c, r->logs->request.functions[k].text) != NULL) {
+            return true;
+        }
+    }
     const struct job *j = jobs_find(&c->jobs, r->logs->request.invocation);
     return is_of_function(&r->logs->request) ? catalog_function_find(c, r->function.text) != NULL
                                              : j != NULL && j->state == INVOCATION_QUEUED;
@@ -383,7 +403,11 @@ static struct relay *relay_open(struct server *s, struct session *from, const st
     struct log_relay *l = share_fits(relay_share(s, r), STREAMS_NODES_MAX / (nodes + 1))
                               ? mem_zalloc(1, sizeof *l)
                               : NULL;
+    struct arena arena = {0};
+    const struct log_members members = log_members_of(s->core, &m->logs, &arena);
     struct logs request = m->logs;
+    request.functions = members.functions;
+    request.functions_count = members.count;
     request.selector = subject->function.text;
     request.instance = subject->instance;
     request.invocation = subject->invocation;
@@ -395,18 +419,21 @@ static struct relay *relay_open(struct server *s, struct session *from, const st
         .lookup = subject->unknown,
         .unconfirmed = subject->unconfirmed,
         .floor_ms = log_floor_ms(s->core, subject),
+        .floors_ms = members.floors_ms,
         .unix_ms = server_now(s).unix_ms,
         .bytes_max = share_of(STREAMS_BYTES_MAX, streams, LOG_STREAM_BYTES_MAX),
         .logs_max = share_of(STREAMS_LOGS_MAX, streams, LOG_INSTANCES_MAX)};
     const struct log_stream_env env = {l, on_ask, on_tell, on_congested};
     struct log_stream *stream = l == NULL ? NULL : log_stream_new(&config, &env);
     if (stream == NULL) {
+        arena_close(&arena);
         mem_free(l);
         relay_free(s, r);
         return NULL;
     }
     *l = (struct log_relay){
         .server = s, .relay = r, .stream = stream, .request = request, .lookup = config.lookup};
+    l->arena = arena;
     l->request.selector = NULL;
     (void)snprintf(l->grep, sizeof l->grep, "%s", request.grep == NULL ? "" : request.grep);
     l->request.grep = l->grep;
@@ -417,6 +444,20 @@ static struct relay *relay_open(struct server *s, struct session *from, const st
     }
     r->logs = l;
     return r;
+}
+
+static struct status application_check(const struct logs *request,
+                                       const struct log_subject *subject, struct errmsg *msg)
+{
+    if (request->application && subject->functions == 0) {
+        return application_unknown(request->selector, msg);
+    }
+    if (subject->functions > LOG_FUNCTIONS_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "the application has more than %d functions; read their logs one by one",
+                           LOG_FUNCTIONS_MAX);
+    }
+    return status_ok();
 }
 
 void logs_receive(struct server *s, struct session *from, const struct message *m)
@@ -432,10 +473,15 @@ void logs_receive(struct server *s, struct session *from, const struct message *
         return;
     }
     const struct log_subject subject = log_subject_of(s->core, &m->logs);
+    const struct status checked = application_check(&m->logs, &subject, &msg);
+    if (!status_is_ok(checked)) {
+        log_end(s, from, m->request, checked.code, msg.text);
+        return;
+    }
     /* A reader that had fallen behind still gets the rest once the function is deleted. */
     const bool resumes = m->logs.positions_count > 0;
     if (!resumes && id_is_zero(subject.instance) && id_is_zero(subject.invocation) &&
-        catalog_function_find(core_catalog(s->core), m->logs.selector) == NULL) {
+        catalog_function_find(core_catalog(s->core), subject.function.text) == NULL) {
         char text[ERRMSG_BYTES_MAX];
         (void)snprintf(text, sizeof text, "no function or instance is named %.80s%s",
                        m->logs.selector,
@@ -506,6 +552,15 @@ static void last_lists_ask(struct server *s, struct log_relay *l)
     }
 }
 
+static struct status reader_check(struct server *s, const struct relay *r, struct errmsg *msg)
+{
+    const struct logs *request = &r->logs->request;
+    for (size_t k = 1; k < request->functions_count; k++) {
+        TRY(core_may_follow(s->core, server_now(s), r->client, request->functions[k].text, msg));
+    }
+    return core_may_follow(s->core, server_now(s), r->client, r->function.text, msg);
+}
+
 static void relay_tick(struct server *s, struct relay *r)
 {
     struct log_relay *l = r->logs;
@@ -514,8 +569,7 @@ static void relay_tick(struct server *s, struct relay *r)
         relay_end(s, r, STATUS_NOT_LEADER, "the leader has changed");
         return;
     }
-    if (!l->lookup &&
-        !status_is_ok(core_may_follow(s->core, server_now(s), r->client, r->function.text, &msg))) {
+    if (!l->lookup && !status_is_ok(reader_check(s, r, &msg))) {
         relay_end(s, r, STATUS_DENIED, msg.text);
         return;
     }

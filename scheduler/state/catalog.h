@@ -200,6 +200,10 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
 NODISCARD struct status catalog_deploy_check(const struct catalog *c,
                                              const struct command_deploy *d, struct errmsg *msg);
 
+/* CONFLICT while unfinished invocations or sandboxes keep a permanent function from deletion. */
+NODISCARD struct status catalog_function_idle(const struct catalog *c,
+                                              const struct catalog_function *f, struct errmsg *msg);
+
 /* No functions, secrets or durable invocations: nothing to back up, and a backup can be
  * restored. */
 bool catalog_is_empty(const struct catalog *c);
@@ -210,6 +214,8 @@ struct catalog_revision *catalog_revision_find(const struct catalog_function *f,
 struct catalog_revision *catalog_current(const struct catalog_function *f);
 /* The revision that gets a share of the calls in an open release; NULL without one. */
 struct catalog_revision *catalog_canary(const struct catalog_function *f);
+/* The result borrows from the function. */
+struct port_user catalog_port_user(const struct catalog *c, const struct catalog_function *f);
 struct catalog_node *catalog_node_find(const struct catalog *c, const char *name);
 bool catalog_has_gateway(const struct catalog *c, const char *name);
 struct catalog_token *catalog_token_find(const struct catalog *c, const char *id);

@@ -257,19 +257,9 @@ static struct status index_check(const struct catalog_function *f, uint64_t chec
                              f->name, f->index, check_index);
 }
 
-struct status catalog_apply_function_delete(struct catalog *c, const struct command *cmd,
-                                            struct errmsg *msg)
+struct status catalog_function_idle(const struct catalog *c, const struct catalog_function *f,
+                                    struct errmsg *msg)
 {
-    const struct command_function_delete *d = &cmd->command_function_delete;
-    struct catalog_function *f;
-    TRY(function_or_fail(c, d->name, &f, msg));
-    TRY(index_check(f, d->check_index, msg));
-    TRY(deploy_lease_match(&f->lease, d->lease, msg));
-    if (f->lease.text[0] != '\0' &&
-        !jobs_function_discard(&c->jobs, c->time_ms, f->name, d->invocations)) {
-        f->deleting = true; /* The leader goes on with the next batch. */
-        return status_ok();
-    }
     const struct job_function *jobs = jobs_function_find(&c->jobs, f->name);
     if (jobs != NULL && jobs->queued > 0) {
         return status_fail(msg, STATUS_CONFLICT,
@@ -283,11 +273,35 @@ struct status catalog_apply_function_delete(struct catalog *c, const struct comm
                            "cancel them: skep cancel --function %s",
                            jobs_holds_queued(jobs), f->name, f->name);
     }
+    return status_ok();
+}
+
+struct port_user catalog_port_user(const struct catalog *c, const struct catalog_function *f)
+{
+    const bool is_run =
+        f->lease.text[0] != '\0' && catalog_cluster_version(c) >= PORT_RUN_OWNER_VERSION;
+    return (struct port_user){f->name, is_run ? catalog_current(f)->by : ""};
+}
+
+struct status catalog_apply_function_delete(struct catalog *c, const struct command *cmd,
+                                            struct errmsg *msg)
+{
+    const struct command_function_delete *d = &cmd->command_function_delete;
+    struct catalog_function *f;
+    TRY(function_or_fail(c, d->name, &f, msg));
+    TRY(index_check(f, d->check_index, msg));
+    TRY(deploy_lease_match(&f->lease, d->lease, msg));
+    if (f->lease.text[0] != '\0' &&
+        !jobs_function_discard(&c->jobs, c->time_ms, f->name, d->invocations)) {
+        f->deleting = true; /* The leader goes on with the next batch. */
+        return status_ok();
+    }
+    TRY(catalog_function_idle(c, f, msg));
     releases_yield(c, f, cmd, NULL);
     jobs_schedules_keep(&c->jobs, f->name, NULL);
     jobs_uploads_forget_function(&c->jobs, f->name);
     exercises_forget_function(c, f->name);
-    port_table_release(&c->ports, f->name, c->time_ms);
+    port_table_release(&c->ports, catalog_port_user(c, f), c->time_ms);
     c->routes_index = catalog_current(f)->spec.web ? c->index : c->routes_index;
     image_uses_end(c, &catalog_current(f)->spec);
     catalog_function_remove(c, f);

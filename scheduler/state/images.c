@@ -145,6 +145,10 @@ struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
     if (s->build_keys.size % DIGEST_BYTES != 0 || s->build_keys.size > keys_max * DIGEST_BYTES) {
         return status_fail(msg, STATUS_INVALID, "build_keys: is not at most %zu digests", keys_max);
     }
+    if (s->step != NULL && strlen(s->step) > IMAGE_STEP_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "step: has more than %d bytes",
+                           IMAGE_STEP_BYTES_MAX);
+    }
     TRY(image_run_check(s->run, s->run_count, msg));
     const struct text workdir = {.text = s->workdir};
     TRY(check_texts("workdir", &workdir, 1, 1, msg));

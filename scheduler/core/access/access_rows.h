@@ -83,6 +83,10 @@
 #define QUERIES(A)                                                                                 \
     A("cluster", SOME, SOMEWHERE, NONE, LOCAL(members_status))                                     \
     A("timeout", SOME, NAMED, NONE, LOCAL(timeout_query))                                          \
+    A("applications", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_applications))                     \
+    A("application", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_application))                       \
+    A("application_functions", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_application_functions))   \
+    A("application_revisions", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_application_revisions))   \
     A("functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_functions))                               \
     A("function", FUNCTION_READ, NAMED, NONE, QUERY(ask_function))                                 \
     A("function_settings", FUNCTION_DEPLOY, NAMED, COUNTED, QUERY(ask_function_settings))          \
@@ -174,6 +178,7 @@
     A("api_tokens", ACCESS_READ, SOMEWHERE, NONE, QUERY(ask_api_tokens))
 
 #define ACTIONS(A)                                                                                 \
+    A("application.delete", FUNCTION_DEPLOY, NAMED, APPLIED, CORE(application_deletion_begin))     \
     A("function.delete", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_delete))           \
     A("function.rollback", FUNCTION_DEPLOY, ROLLBACK, APPLIED, COMMAND(make_function_rollback))    \
     A("function.scale", FUNCTION_DEPLOY, SCALE, APPLIED, COMMAND(make_function_scale))             \

@@ -431,11 +431,15 @@ static void demand_redrive(const struct core *c, const struct peer *p, const str
 
 /* A log whose function nobody knows needs the permission in the cluster. A log of a deleted
  * namespace is gone, even if a node still has it. The log of an instance in another namespace must
- * look the same. */
+ * look the same. The logs of several functions need the permission in their namespace. */
 static void demand_logs(const struct core *c, const struct asker *k, const struct logs *m,
                         struct request *r)
 {
     const struct log_subject s = log_subject_of(c, m);
+    if (s.functions > 1) {
+        demand_namespace(r, m->selector);
+        return;
+    }
     const struct access_scope scope = access_scope_of(s.function.text);
     bool by_instance = !id_is_zero(s.instance), by_id = by_instance || !id_is_zero(s.invocation);
     bool former =
@@ -448,7 +452,8 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     r->named = s.function;
     r->object = s.function.text[0] == '\0' ? m->selector : r->named.text;
     r->lookup = s.unknown && (!k->held || asker_has_somewhere(k, r->row->rights));
-    r->absent = !by_id && catalog_function_find(&c->catalog, m->selector) == NULL;
+    r->absent =
+        !by_id && s.functions == 0 && catalog_function_find(&c->catalog, m->selector) == NULL;
     r->unowned = s.function.text[0] == '\0' && access_any_private(k->access);
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
     if (hidden && !former && access_is_private(k->access, &scope)) {

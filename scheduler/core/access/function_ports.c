@@ -77,11 +77,12 @@ uint32_t function_port(const struct catalog *k, const struct catalog_function *f
     return port != 0 && needs_port(k, f) && obstacle_of(k, f) == NULL ? port : 0;
 }
 
-static struct status port_choose(const struct core *c, struct core_time now, const char *function,
-                                 uint32_t *port, struct errmsg *msg)
+static struct status port_choose(const struct core *c, struct core_time now,
+                                 const struct catalog_function *f, uint32_t *port,
+                                 struct errmsg *msg)
 {
-    return port_table_choose(&c->catalog.ports, range_of(&c->catalog), function,
-                             core_wall_ms(c, now), port, msg);
+    return port_table_choose(&c->catalog.ports, range_of(&c->catalog),
+                             catalog_port_user(&c->catalog, f), core_wall_ms(c, now), port, msg);
 }
 
 /* ---- Gateways ---- */
@@ -135,7 +136,7 @@ struct status function_port_check(const struct core *c, struct core_time now,
     }
     uint32_t port = function_port(&c->catalog, f);
     struct errmsg why;
-    return port != 0 || status_is_ok(port_choose(c, now, f->name, &port, &why))
+    return port != 0 || status_is_ok(port_choose(c, now, f, &port, &why))
                ? status_ok()
                : status_fail(msg, STATUS_LIMIT,
                              "%s; an operator can widen the setting functions.ports, or set "
@@ -168,7 +169,7 @@ static bool try_begin(struct core *c, struct core_time now, const struct catalog
     struct command cmd = {.type = COMMAND_FUNCTION_PORT,
                           .by = "scheduler",
                           .command_function_port = {.function = f->name}};
-    if (!status_is_ok(port_choose(c, now, f->name, &cmd.command_function_port.port, NULL))) {
+    if (!status_is_ok(port_choose(c, now, f, &cmd.command_function_port.port, NULL))) {
         return false;
     }
     (void)snprintf(p->trial.text, sizeof p->trial.text, "%s", f->name);

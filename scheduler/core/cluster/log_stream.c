@@ -37,8 +37,9 @@ struct source {
     uint64_t offset, end;
     uint64_t time_ms; /* of the next line; until a chunk is there, of the line before */
     struct chunk *chunk;
-    uint32_t reserved; /* bytes for the chunk; not 0 from the read on */
-    uint32_t doubts;   /* that the reader was told */
+    uint32_t reserved;    /* bytes for the chunk; not 0 from the read on */
+    uint32_t doubts;      /* that the reader was told */
+    uint32_t function_at; /* in request.functions */
     bool ended, queued, in_line, skipping, pushed;
     RB_ENTRY(source) by_time;
     UT_hash_handle hh;
@@ -79,7 +80,8 @@ static void tell(struct log_stream *s, const struct source *c, struct log_data d
 {
     d.instance = c->instance;
     d.node = c->node == NULL ? "" : c->node->name.text;
-    d.function = s->function.text;
+    d.function = s->request.functions_count > 0 ? s->request.functions[c->function_at].text
+                                                : s->function.text;
     s->env.tell(s->env.data, &d);
 }
 
@@ -377,10 +379,19 @@ static bool is_former(const struct log_stream *s, struct id128 instance)
     return instance.high >> 16 < s->config.floor_ms;
 }
 
+static bool extent_is_wanted(const struct log_stream *s, const struct log_extent *e)
+{
+    if (s->request.functions_count == 0) {
+        return !is_former(s, e->instance);
+    }
+    return e->function_at < s->request.functions_count &&
+           e->instance.high >> 16 >= s->config.floors_ms[e->function_at];
+}
+
 static void extent_take(struct log_stream *s, struct stream_node *n, const struct log_extent *e)
 {
     struct source *c = source_find(s, e->instance);
-    if (is_former(s, e->instance) || (c == NULL && !sources_trim(s))) {
+    if (!extent_is_wanted(s, e) || (c == NULL && !sources_trim(s))) {
         return;
     }
     s->outcome.found = true;
@@ -404,6 +415,7 @@ static void extent_take(struct log_stream *s, struct stream_node *n, const struc
     }
     c->end = e->end > c->end ? e->end : c->end;
     c->ended = e->ended;
+    c->function_at = e->function_at;
     c->pushed = false; /* The agent may have been upgraded. */
     note_doubts(s, c, e->doubts);
     source_settle(s, c);
@@ -619,6 +631,8 @@ struct log_stream *log_stream_new(const struct log_stream_config *config,
     (void)snprintf(s->grep, sizeof s->grep, "%s", r->grep == NULL ? "" : r->grep);
     s->config.request = NULL;
     s->request = (struct logs){.selector = s->function.text,
+                               .functions = r->functions,
+                               .functions_count = r->functions_count,
                                .instance = r->instance,
                                .invocation = r->invocation,
                                .follow = r->follow,

@@ -35,6 +35,8 @@ struct log_stream_config {
     bool lookup;       /* only finds the function of the instance or invocation */
     bool unconfirmed;  /* the agent must name the same function as the request */
     uint64_t floor_ms; /* instances that were started earlier belong to a former owner */
+    /* The same for each of request->functions. Both lists must outlive the stream. */
+    const uint64_t *floors_ms;
     uint64_t unix_ms;
     size_t bytes_max, logs_max;
 };

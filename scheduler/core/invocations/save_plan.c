@@ -64,6 +64,10 @@ static struct status request_check(const struct hold_save *m, const struct funct
     if ((m->build_key.size != 0 && m->build_key.size != DIGEST_BYTES) || m->config_count > 1) {
         return status_fail(msg, STATUS_INVALID, "a step has at most one build_key and one config");
     }
+    if (m->step != NULL && strlen(m->step) > IMAGE_STEP_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "step: has more than %d bytes",
+                           IMAGE_STEP_BYTES_MAX);
+    }
     return m->config_count > 0 ? image_run_check(m->config->run, m->config->run_count, msg)
                                : status_ok();
 }
@@ -120,6 +124,7 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
     const char *target = is_step ? spec->builds_for : "";
     TRY(digest_of((struct bytes[]){bytes_of(target, strlen(target)), m->build_key}, 2, &key));
     TRY(stack_fill(c, top, p));
+    const bool has_line = is_step && core_cluster_version(c) >= IMAGE_STEP_VERSION;
     const struct image_spec image = {.name = is_step ? LAYER_STEP_NAME : LAYER_SAVED_NAME,
                                      .space = space.text,
                                      .built = true,
@@ -129,6 +134,7 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
                                          p->image.with_secrets ||
                                          (is_step && step_sees_secrets(c, &choice.options, spec)),
                                      .build_keys = bytes_of(&key, m->build_key.size),
+                                     .step = has_line ? m->step : "",
                                      .saved_by = is_step ? "" : j->tenant->name,
                                      .saved_name = m->name,
                                      .saved_from = is_step ? "" : spec->name,

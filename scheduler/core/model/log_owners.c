@@ -1,6 +1,7 @@
 #include "scheduler/core/model/log_owners.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/applications.h"
 #include "scheduler/core/model/instances.h"
 
 #include <string.h>
@@ -15,8 +16,22 @@ static struct name name_of(const char *text)
     return name;
 }
 
+static struct log_subject application_subject(const struct core *c, const char *name)
+{
+    struct arena a = {0};
+    const struct application application = application_find(&c->catalog, name, &a);
+    const struct log_subject s = {
+        .function = name_of(application.count > 0 ? application.functions[0]->name : name),
+        .functions = application.count};
+    arena_close(&a);
+    return s;
+}
+
 struct log_subject log_subject_of(const struct core *c, const struct logs *request)
 {
+    if (request->application) {
+        return application_subject(c, request->selector);
+    }
     struct log_subject s = {.instance = request->instance, .invocation = request->invocation};
     bool asked = !id_is_zero(s.instance) || !id_is_zero(s.invocation);
     bool by_id = status_is_ok(id_parse(request->selector, INSTANCE_PREFIX, &s.instance, NULL)) ||
@@ -66,6 +81,26 @@ static uint64_t function_created_ms(const struct core *c, const char *name)
     }
     ms = ms == 0 && count > 0 && count < CATALOG_REVISIONS_MAX ? first_ms : ms;
     return ms > space_ms ? ms : space_ms;
+}
+
+struct log_members log_members_of(const struct core *c, const struct logs *request, struct arena *a)
+{
+    if (!request->application) {
+        return (struct log_members){.count = 0};
+    }
+    struct arena scratch = {0};
+    const struct application found = application_find(&c->catalog, request->selector, &scratch);
+    const struct log_members all = {
+        .functions = mem_must(arena_zalloc(a, found.count + 1, sizeof *all.functions)),
+        .floors_ms = mem_must(arena_zalloc(a, found.count + 1, sizeof *all.floors_ms)),
+        .count = found.count};
+    for (size_t k = 0; k < found.count; k++) {
+        const char *name = found.functions[k]->name;
+        all.functions[k].text = mem_must(arena_text(a, name, strlen(name)));
+        all.floors_ms[k] = function_created_ms(c, name);
+    }
+    arena_close(&scratch);
+    return all;
 }
 
 /* The gate judges a single instance. */

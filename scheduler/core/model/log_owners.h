@@ -13,12 +13,24 @@ struct log_subject {
     struct name function;    /* empty: not known */
     bool unknown;            /* the agents must be asked for the function first */
     bool unconfirmed;        /* only the request names the function */
+    size_t functions; /* of the application that the request names; `function` is the first */
 };
 
-/* A request names a function, an instance or an invocation in `selector`. After the agents were
- * asked, it has the ID in `instance` or `invocation`, and in `selector` the function that they
- * named, if any. */
+/* The functions of an application, for Logs.functions and log_stream_config.floors_ms. */
+struct log_members {
+    struct text *functions;
+    uint64_t *floors_ms;
+    size_t count;
+};
+
+/* A request names an application, a function, an instance or an invocation in `selector`. After the
+ * agents were asked, it has the ID in `instance` or `invocation`, and in `selector` the function
+ * that they named, if any. */
 struct log_subject log_subject_of(const struct core *c, const struct logs *request);
+
+/* Copies into the arena. The list is empty unless the request names an application. */
+struct log_members log_members_of(const struct core *c, const struct logs *request,
+                                  struct arena *a);
 
 /* Whether the instance was started before the function's namespace was created, and so belongs to
  * a deleted namespace of the same name. */

@@ -1,13 +1,17 @@
 #include "scheduler/core/model/usage_accounts.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/applications.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/stats/series.h"
+
+#include <stdio.h>
 
 _Static_assert(ACCOUNTS_COMMAND_MAX * 2 * LEDGER_RECORD_BYTES_MAX < 1000000,
                "a command fits into a log entry");
 
 struct usage_account {
+    struct name row;       /* the function's name in the ledger, which its runs share */
     uint64_t namespace_ms; /* when the function's namespace was created */
     uint64_t since_ms;     /* the sums have the levels up to this monotonic time */
     struct ledger_amounts levels;
@@ -66,7 +70,8 @@ static bool sums_move(struct usage_accounts *all, const struct usage *u, uint32_
         any = any || whole.values[v] != 0;
     }
     if (any && u->account->namespace_ms != UINT64_MAX) {
-        usage_ledger_add(&all->pending, month, u->function->name, u->account->namespace_ms, &whole);
+        usage_ledger_add(&all->pending, month, u->account->row.text, u->account->namespace_ms,
+                         &whole);
     }
     return any;
 }
@@ -77,10 +82,22 @@ static bool account_move(struct usage_accounts *all, const struct usage *u)
     return sums_move(all, u, all->month, &u->account->sums);
 }
 
+/* The account keeps these, since it may outlive the function and the namespace. */
+static void owner_take(const struct core *c, const struct usage *u)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, u->function->name);
+    if (f != NULL) {
+        u->account->row = function_lasting_name(f);
+    } else {
+        (void)snprintf(u->account->row.text, sizeof u->account->row.text, "%s", u->function->name);
+    }
+    u->account->namespace_ms = namespace_created_ms(c, u->function->name);
+}
+
 bool usage_account_open(struct core *c, struct usage *u)
 {
     if (u->account == NULL && (u->account = mem_zalloc(1, sizeof *u->account)) != NULL) {
-        u->account->namespace_ms = namespace_created_ms(c, u->function->name);
+        owner_take(c, u);
     }
     return u->account != NULL;
 }
@@ -169,7 +186,7 @@ static void accounts_move(struct core *c)
         functions += account_move(all, u);
         /* A deleted function's state lasts until its instances have ended, and may be reused. */
         if (u->function->current != NULL) {
-            u->account->namespace_ms = namespace_created_ms(c, u->function->name);
+            owner_take(c, u);
         }
     }
     if (catalog_cluster_version(&c->catalog) < LEDGER_VERSION) {

@@ -84,39 +84,63 @@ struct status ask_function_alerts(const struct core *c, const struct query *q, s
     return status_ok();
 }
 
+/* The ranks of struct health. */
+enum {
+    HEALTH_START_FAILS,
+    HEALTH_CALLS_FAIL,
+    HEALTH_CRASH_LOOP,
+    HEALTH_WAITING,
+    HEALTH_AT_LIMIT,
+    HEALTH_DEAD_LETTERS,
+    HEALTH_STARTING,
+    HEALTH_HEALTHY,
+    HEALTH_IDLE,
+};
+
 /* It asks the rules of the alerts, and not their table, which is bounded. */
-static const char *health_of(const struct core *c, struct core_time now,
-                             const struct function_state *f)
+static struct health health_of(const struct core *c, struct core_time now,
+                               const struct function_state *f)
 {
     char ignored[REASON_BYTES_MAX];
     if (trial_fails(c, now, f)) {
-        return alert_kind_name(ALERT_START_FAILS);
+        return (struct health){alert_kind_name(ALERT_START_FAILS), HEALTH_START_FAILS};
     }
     if (failing_calls_found(now, f)) {
-        return alert_kind_name(ALERT_CALLS_FAIL);
+        return (struct health){alert_kind_name(ALERT_CALLS_FAIL), HEALTH_CALLS_FAIL};
     }
     if (crash_loop_explain(now, f, ignored)) {
-        return alert_kind_name(ALERT_CRASH_LOOP);
+        return (struct health){alert_kind_name(ALERT_CRASH_LOOP), HEALTH_CRASH_LOOP};
     }
     if (allocation_is_short(f) || (f->pending_us != 0 && f->obstacles.never)) {
-        return "waiting";
+        return (struct health){"waiting", HEALTH_WAITING};
     }
     if (f->queued + f->named + f->jobs->waiting > 0 && function_serving(f) >= f->bounds.max) {
-        return "at_limit";
+        return (struct health){"at_limit", HEALTH_AT_LIMIT};
     }
     if (f->jobs->dead > f->jobs->dead_once) {
-        return alert_kind_name(ALERT_DEAD_LETTERS);
+        return (struct health){alert_kind_name(ALERT_DEAD_LETTERS), HEALTH_DEAD_LETTERS};
     }
     if (f->side->starting > 0 && function_serving(f) == 0) {
-        return "starting";
+        return (struct health){"starting", HEALTH_STARTING};
     }
-    return f->instances_count > 0 ? "healthy" : "idle";
+    if (f->instances_count > 0) {
+        return (struct health){"healthy", HEALTH_HEALTHY};
+    }
+    return (struct health){"idle", HEALTH_IDLE};
+}
+
+struct health function_health(const struct core *c, struct core_time now,
+                              const struct function_state *f)
+{
+    if (f == NULL || f->current == NULL) {
+        return (struct health){"idle", HEALTH_IDLE};
+    }
+    return health_of(c, now, f);
 }
 
 void put_health(const struct core *c, struct table *t, const struct function_state *f)
 {
-    put(t, "health", VALUE_TEXT,
-        f == NULL || f->current == NULL ? "idle" : health_of(c, t->now, f));
+    put(t, "health", VALUE_TEXT, function_health(c, t->now, f).name);
 }
 
 void alerts_explain(const struct core *c, const char *object, struct table *t)

@@ -60,6 +60,7 @@ struct status ask_changes(const struct core *c, const struct query *q, struct ta
     qsort(all, count, sizeof *all, newest_first);
     for (size_t k = 0; k < count && k < limit; k++) {
         change_row(t, &all[k]);
+        put_internal(c, t, all[k].function);
     }
     return status_ok();
 }

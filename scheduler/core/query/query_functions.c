@@ -1,11 +1,13 @@
 /* Questions about functions: what was deployed, and what became of it. */
 #include "common/manifest/show.h"
 #include "common/manifest/web.h"
+#include "proto/builders.h"
 #include "proto/nested.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/cluster/deploy_leases.h"
+#include "scheduler/core/model/applications.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -16,7 +18,16 @@
 
 #include <string.h>
 
-static void function_row(const struct core *c, struct table *t, const struct catalog_function *f)
+void put_internal(const struct core *c, struct table *t, const char *function)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, function);
+    /* The sandboxes of build steps outlive their functions, whose names no deploy can take. */
+    if (f != NULL ? function_is_internal(f) : builder_named(function) == BUILDER_STEP) {
+        put_bool(t, "internal", true);
+    }
+}
+
+void function_row_begin(const struct core *c, struct table *t, const struct catalog_function *f)
 {
     const struct catalog_revision *r = catalog_current(f);
     const struct function_state *soft = function_state_find(c, f->name);
@@ -48,6 +59,7 @@ static void function_row(const struct core *c, struct table *t, const struct cat
         put_number(t, "ends_in_ms", deploy_leases_left_ms(c, t->now, f));
     }
     put_health(c, t, soft);
+    put_internal(c, t, f->name);
 }
 
 /* The fetch that the function's next instance waits for. */
@@ -162,13 +174,13 @@ struct status ask_functions(const struct core *c, const struct query *q, struct 
     if (q->name[0] != '\0') {
         const struct catalog_function *f = catalog_function_find(&c->catalog, q->name);
         if (f != NULL) {
-            function_row(c, t, f);
+            function_row_begin(c, t, f);
         }
         return status_ok();
     }
     for (struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
         if (gate_sees(c, f->name)) {
-            function_row(c, t, f);
+            function_row_begin(c, t, f);
         }
     }
     return status_ok();
@@ -217,7 +229,7 @@ struct status ask_function(const struct core *c, const struct query *q, struct t
     const struct catalog_function *f;
     TRY(find_function(c, q->name, &f, msg));
     const struct function_spec *s = &catalog_current(f)->spec;
-    function_row(c, t, f);
+    function_row_begin(c, t, f);
     put_start(c, t, f->name);
     put_calls_fail(c, t, function_state_find(c, f->name));
     put_canary(t, f);
@@ -358,32 +370,38 @@ struct status ask_function_diff(const struct core *c, const struct query *q, str
     return status_ok();
 }
 
-struct status ask_history(const struct core *c, const struct query *q, struct table *t,
-                          struct errmsg *msg)
+void put_revision(const struct core *c, struct table *t, const struct catalog_function *f,
+                  const struct catalog_revision *r)
 {
-    const struct catalog_function *f;
-    TRY(find_function(c, q->name, &f, msg));
     static const char *const proofs[] = {[PROOF_UNKNOWN] = "unknown",
                                          [PROOF_UNTRIED] = "untried",
                                          [PROOF_FAILED] = "failed",
                                          [PROOF_SERVED] = "served"};
     const struct function_state *soft = function_state_find(c, f->name);
-    const struct catalog_revision *r, *canary = catalog_canary(f);
+    const struct catalog_revision *canary = catalog_canary(f);
     const struct catalog_revision *previous =
         canary != NULL ? catalog_current(f) : revision_previous(soft, f);
-    DL_FOREACH(f->revisions, r) {
+    put_digest(t, "revision", &r->id);
+    put_number(t, "index", r->index);
+    put_number(t, "time_ms", r->time_ms);
+    put_bool(t, "current", digest_compare(&r->id, &f->current) == 0);
+    put(t, "state", VALUE_TEXT, proofs[revision_proof(soft, r)]);
+    put_bool(t, "rolled_back", r != canary && revision_is_rolled_back(soft, r));
+    put_bool(t, "rollback_target", r == previous);
+    put_revision_authors(t, f, r);
+    if (r == canary) {
+        put_bool(t, "canary", true);
+    }
+}
+
+struct status ask_history(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg)
+{
+    const struct catalog_function *f;
+    TRY(find_function(c, q->name, &f, msg));
+    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
         row_begin(t);
-        put_digest(t, "revision", &r->id);
-        put_number(t, "index", r->index);
-        put_number(t, "time_ms", r->time_ms);
-        put_bool(t, "current", digest_compare(&r->id, &f->current) == 0);
-        put(t, "state", VALUE_TEXT, proofs[revision_proof(soft, r)]);
-        put_bool(t, "rolled_back", r != canary && revision_is_rolled_back(soft, r));
-        put_bool(t, "rollback_target", r == previous);
-        put_revision_authors(t, f, r);
-        if (r == canary) {
-            put_bool(t, "canary", true);
-        }
+        put_revision(c, t, f, r);
     }
     return status_ok();
 }

@@ -19,6 +19,7 @@ struct image_users {
     const struct catalog_image *image;
     struct in_use_by by;
     const char *first; /* the first function with a stored revision that uses it, or NULL */
+    bool is_root;      /* of a current or a canary revision */
     UT_hash_handle hh;
 };
 
@@ -31,12 +32,15 @@ static void users_add(const struct core *c, struct core_time now, const struct c
                           ? 0
                           : images_of_spec(&c->catalog.images, &r->spec, used);
         const struct in_use_by by = {left > 0 ? in_use_revision(c, now, f, r) : IN_USE_NO, r};
+        const bool serves = r == catalog_current(f) || r == catalog_canary(f);
+        const char *root = serves && query_has(r->spec.image) ? r->spec.image : "";
         for (; left > 0; left--) {
             struct image_users *u;
             HASH_FIND_PTR(table, &used[left - 1], u);
             CHECK(u != NULL);
             u->by = by.how > u->by.how ? by : u->by;
             u->first = u->first != NULL ? u->first : f->name;
+            u->is_root = u->is_root || strcmp(u->image->pin, root) == 0;
         }
     }
 }
@@ -86,6 +90,21 @@ static const char *use_name(const struct image_users *u)
     return in_use_name(u->by.how);
 }
 
+/* A layer that only sets the configuration has no line, and shows that of the step below it. */
+static void put_stack(const struct core *c, struct table *t, const struct catalog_image *top)
+{
+    struct catalog_image *stack[IMAGE_STACK_MAX];
+    const size_t count = images_stack(&c->catalog.images, top, stack);
+    uint64_t bytes = 0;
+    const char *step = "";
+    for (size_t k = 0; k < count; k++) {
+        bytes += stack[k]->spec.bytes;
+        step = query_has(stack[k]->spec.step) ? stack[k]->spec.step : step;
+    }
+    put_number(t, "total_bytes", bytes);
+    put(t, "step", VALUE_TEXT, step);
+}
+
 static void image_row(const struct core *c, struct table *t, const struct image_users *u)
 {
     const struct catalog_image *i = u->image;
@@ -113,6 +132,9 @@ static void image_row(const struct core *c, struct table *t, const struct image_
         : catalog_image_is_layer(i) ? "layer"
                                     : "image");
     put_number(t, "depth", i->spec.below_count + 1);
+    if (catalog_image_is_step(i)) {
+        put_stack(c, t, i);
+    }
     const struct digests *lost = c->member_health.lost_revisions;
     if (lost != NULL && digests_find(lost, &i->spec.digest) != NULL) {
         put_bool(t, "incomplete", true);
@@ -132,6 +154,9 @@ struct status ask_images(const struct core *c, const struct query *q, struct tab
             image_row(c, t, &all[k]);
             if (catalog_image_is_layer(i) && i->needed_ms != IMAGE_NEEDED_NOW) {
                 put_number(t, "unused_since_ms", i->needed_ms);
+            }
+            if (catalog_image_is_step(i) && !all[k].is_root) {
+                put_bool(t, "internal", true);
             }
         }
     }
@@ -159,6 +184,7 @@ static struct status put_spec(struct table *t, struct image_spec spec)
 {
     struct buffer encoded = {0};
     spec.lists = spec.content_lists = spec.build_keys = bytes_of(NULL, 0);
+    spec.step = "";
     const struct command cmd = {.type = COMMAND_IMAGE_PUT, .command_image_put.spec = &spec};
     char *hex = status_is_ok(command_encode(&cmd, &encoded))
                     ? arena_alloc(&t->arena, 2 * encoded.size + 1)
@@ -169,18 +195,6 @@ static struct status put_spec(struct table *t, struct image_spec spec)
     }
     buffer_close(&encoded);
     return status_of(hex == NULL ? STATUS_NOMEM : STATUS_OK);
-}
-
-static void put_stack(const struct core *c, struct table *t, const struct catalog_image *top)
-{
-    struct catalog_image *stack[IMAGE_STACK_MAX];
-    uint64_t bytes = 0;
-    for (size_t k = images_stack(&c->catalog.images, top, stack); k > 0; k--) {
-        bytes += stack[k - 1]->spec.bytes;
-    }
-    put_texts(t, "below", top->spec.below, top->spec.below_count);
-    put_number(t, "total_bytes", bytes);
-    put_bool(t, "built_with_secrets", top->spec.with_secrets);
 }
 
 static void put_user(struct table *t, const struct image_run *run)
@@ -259,7 +273,8 @@ struct status ask_image(const struct core *c, const struct query *q, struct tabl
     }
     image_row(c, t, &users);
     if (catalog_image_is_step(i)) {
-        put_stack(c, t, i);
+        put_texts(t, "below", i->spec.below, i->spec.below_count);
+        put_bool(t, "built_with_secrets", i->spec.with_secrets);
     }
     const struct image_lists stored = image_spec_stored(&i->spec);
     put_number(t, "chunks", image_lists_chunks(&stored));

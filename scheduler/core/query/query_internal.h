@@ -96,6 +96,13 @@ void put_url(const struct core *c, struct table *t, const struct function_spec *
 void put_gateway(const struct core *c, struct table *t);
 void why_web(const struct core *c, const char *function, struct table *t);
 
+/* query_functions.c: begins the function's row of the query `functions`. */
+void function_row_begin(const struct core *c, struct table *t, const struct catalog_function *f);
+/* query_functions.c: the fields of a row of the query `history`. */
+void put_revision(const struct core *c, struct table *t, const struct catalog_function *f,
+                  const struct catalog_revision *r);
+/* query_functions.c: the field internal, only for Skep's own functions. */
+void put_internal(const struct core *c, struct table *t, const char *function);
 /* query_functions.c: the alert calls_fail, for those who may not read alerts. f may be NULL. */
 void put_calls_fail(const struct core *c, struct table *t, const struct function_state *f);
 
@@ -126,6 +133,13 @@ void why_family(const struct core *c, const char *name, struct table *t);
 /* query_alerts.c */
 /* The field health: the worst that is true of the function now. f may be NULL. */
 void put_health(const struct core *c, struct table *t, const struct function_state *f);
+/* The value of that field. A lower rank is worse. */
+struct health {
+    const char *name;
+    unsigned rank;
+};
+struct health function_health(const struct core *c, struct core_time now,
+                              const struct function_state *f);
 /* Fills the answer to the query "alerts" with what the last pass found. */
 NODISCARD struct status alerts_list(const struct core *c, const struct query *q, struct table *t,
                                     struct errmsg *msg);

@@ -106,6 +106,9 @@ static struct status job_rows(const struct core *c, const struct query *q, const
     size_t count = job_search(c, &wanted, j, found, max);
     for (size_t i = 0; i < count; i++) {
         job_row(c, t, found[i]);
+        if (found[i]->state != INVOCATION_DEAD) {
+            put_internal(c, t, found[i]->function->name);
+        }
     }
     return status_ok();
 }

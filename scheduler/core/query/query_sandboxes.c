@@ -52,6 +52,7 @@ static void sandbox_row(const struct core *c, struct table *t, const struct job 
     put_number(t, "memory_bytes", i != NULL ? i->usage.memory_bytes : 0);
     choices_put(c, t, j);
     put_hold_ending(c, t, i);
+    put_internal(c, t, j->function->name);
 }
 
 struct status ask_sandboxes(const struct core *c, const struct query *q, struct table *t,

@@ -10,8 +10,9 @@
 
 struct port_entry {
     uint32_t port;
-    char function[NAME_BYTES_MAX + 1]; /* empty once its namespace is deleted */
-    uint64_t freed_ms;                 /* 0: the function has the port */
+    char function[NAME_BYTES_MAX + 1];  /* empty once its namespace is deleted */
+    uint64_t freed_ms;                  /* 0: the function has the port */
+    char run_owner[2 * NAME_BYTES_MAX]; /* of a freed port, as in struct port_user */
     UT_hash_handle hh;
 };
 
@@ -81,6 +82,7 @@ struct survey {
     struct share_use taken;          /* ports that functions have, or that rest */
     uint32_t unused;                 /* the first port without an entry; 0: there is none */
     const struct port_entry *former; /* the port that the function has lost last */
+    const struct port_entry *of_run; /* the best of those that the owner's runs have freed */
     const struct port_entry *oldest; /* the port that has rested longest, if long enough */
 };
 
@@ -89,9 +91,27 @@ static bool is_taken(const struct port_entry *e, uint64_t now_ms)
     return e->freed_ms == 0 || now_ms < e->freed_ms + PORT_REST_MS;
 }
 
-static struct survey survey_of(const struct port_table *t, struct port_range range,
-                               const char *function, uint64_t now_ms)
+static size_t common_prefix_size(const char *a, const char *b)
 {
+    size_t size = 0;
+    while (a[size] != '\0' && a[size] == b[size]) {
+        size++;
+    }
+    return size;
+}
+
+/* The runs of a function differ only in the end of its name, so the function keeps its URL. */
+static bool is_nearer(const struct port_entry *e, const struct port_entry *best,
+                      const char *function)
+{
+    return best == NULL ||
+           common_prefix_size(e->function, function) > common_prefix_size(best->function, function);
+}
+
+static struct survey survey_of(const struct port_table *t, struct port_range range,
+                               struct port_user user, uint64_t now_ms)
+{
+    const char *function = user.function;
     struct survey s = {.unused = 0};
     struct name space;
     qname_namespace(function, &space);
@@ -111,16 +131,23 @@ static struct survey survey_of(const struct port_table *t, struct port_range ran
             (s.former == NULL || e->freed_ms >= s.former->freed_ms)) {
             s.former = e;
         }
+        const bool is_of_owner = e->run_owner[0] != '\0' &&
+                                 strcmp(e->run_owner, user.run_owner) == 0 &&
+                                 is_of_namespace(e, space.text);
+        if (is_of_owner && is_nearer(e, s.of_run, function)) {
+            s.of_run = e;
+        }
     }
     return s;
 }
 
 struct status port_table_choose(const struct port_table *t, struct port_range range,
-                                const char *function, uint64_t now_ms, uint32_t *out,
+                                struct port_user user, uint64_t now_ms, uint32_t *out,
                                 struct errmsg *msg)
 {
-    const struct survey s = survey_of(t, range, function, now_ms);
-    const struct port_entry *former = port_table_find(t, range, function) == 0 ? s.former : NULL;
+    const struct survey s = survey_of(t, range, user, now_ms);
+    const bool may_return = s.former != NULL && port_table_find(t, range, user.function) == 0;
+    const struct port_entry *former = may_return ? s.former : s.of_run;
     if (former != NULL && is_taken(former, now_ms)) {
         *out = former->port;
         return status_ok();
@@ -150,7 +177,7 @@ static struct status record_check(uint32_t port, const char *function, struct er
                : status_fail(msg, STATUS_INVALID, "%.80s cannot have the port %u", function, port);
 }
 
-static void entry_put(struct port_table *t, uint32_t port, const char *function, uint64_t freed_ms)
+static void entry_put(struct port_table *t, uint32_t port, struct port_user user, uint64_t freed_ms)
 {
     struct port_entry *e = entry_find(t, port);
     if (e == NULL) {
@@ -158,7 +185,8 @@ static void entry_put(struct port_table *t, uint32_t port, const char *function,
         e->port = port;
         HASH_ADD(hh, t->entries, port, sizeof e->port, e);
     }
-    (void)snprintf(e->function, sizeof e->function, "%s", function);
+    (void)snprintf(e->function, sizeof e->function, "%s", user.function);
+    (void)snprintf(e->run_owner, sizeof e->run_owner, "%s", user.run_owner);
     e->freed_ms = freed_ms;
 }
 
@@ -170,16 +198,17 @@ struct status port_table_put(struct port_table *t, const char *function, uint32_
     if (e != NULL && e->freed_ms == 0 && strcmp(e->function, function) != 0) {
         return status_fail(msg, STATUS_CONFLICT, "another function has the port %u", port);
     }
-    port_table_release(t, function, now_ms);
-    entry_put(t, port, function, 0);
+    const struct port_user user = {.function = function, .run_owner = ""};
+    port_table_release(t, user, now_ms);
+    entry_put(t, port, user, 0);
     return status_ok();
 }
 
-void port_table_release(struct port_table *t, const char *function, uint64_t now_ms)
+void port_table_release(struct port_table *t, struct port_user user, uint64_t now_ms)
 {
     for (struct port_entry *e = t->entries; e != NULL; e = e->hh.next) {
-        if (e->freed_ms == 0 && strcmp(e->function, function) == 0) {
-            e->freed_ms = now_ms > 0 ? now_ms : 1;
+        if (e->freed_ms == 0 && strcmp(e->function, user.function) == 0) {
+            entry_put(t, e->port, user, now_ms > 0 ? now_ms : 1);
         }
     }
 }
@@ -202,8 +231,10 @@ struct status port_table_export(const struct port_table *t, struct arena *a, str
         return status_of(STATUS_NOMEM);
     }
     for (const struct port_entry *e = t->entries; e != NULL; e = e->hh.next) {
-        out->ports[out->ports_count++] =
-            (struct state_port){.port = e->port, .function = e->function, .freed_ms = e->freed_ms};
+        out->ports[out->ports_count++] = (struct state_port){.port = e->port,
+                                                             .function = e->function,
+                                                             .freed_ms = e->freed_ms,
+                                                             .run_owner = e->run_owner};
     }
     return status_ok();
 }
@@ -213,7 +244,8 @@ struct status port_table_import(struct port_table *t, const struct state *s, str
     for (size_t i = 0; i < s->ports_count; i++) {
         const struct state_port *r = &s->ports[i];
         TRY(record_check(r->port, r->function, msg));
-        entry_put(t, r->port, r->function, r->freed_ms);
+        const struct port_user user = {r->function, r->run_owner != NULL ? r->run_owner : ""};
+        entry_put(t, r->port, user, r->freed_ms);
     }
     return status_ok();
 }
@@ -224,6 +256,7 @@ uint64_t port_table_digest(const struct port_table *t, uint64_t h)
         const uint64_t numbers[] = {e->port, e->freed_ms};
         h = hash_fnv1a(h, numbers, sizeof numbers);
         h = hash_fnv1a(h, e->function, strlen(e->function) + 1);
+        h = hash_fnv1a(h, e->run_owner, strlen(e->run_owner));
     }
     return h;
 }

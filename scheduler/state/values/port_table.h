@@ -2,7 +2,8 @@
  *
  * A browser keeps storage, service workers and passwords for each port. So the table remembers a
  * freed port: its function can have it back at once, and another function only after PORT_REST_MS
- * and when no unused port is left.
+ * and when no unused port is left. Each run has new names, so the port of a finished run also goes
+ * at once to its owner's next run in that namespace.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_VALUES_PORT_TABLE_H
@@ -15,7 +16,8 @@
 #define PORT_RANGE_DEFAULT "8501-8999"
 
 enum {
-    PORT_TABLE_VERSION = 20, /* of the cluster */
+    PORT_TABLE_VERSION = 20, /* of the cluster, like the next */
+    PORT_RUN_OWNER_VERSION = 21,
     PORT_MIN = 1024,
     PORT_RANGE_MAX = 1000,
     PORT_REST_MS = 24 * 3600 * 1000,
@@ -31,6 +33,12 @@ struct port_table {
     struct port_entry *entries;
 };
 
+/* A function that gets or loses a port. */
+struct port_user {
+    const char *function;
+    const char *run_owner; /* who deployed it, if it is temporary; otherwise empty */
+};
+
 /* Reads "FIRST-LAST" or "none". INVALID. */
 NODISCARD struct status port_range_parse(const char *text, struct port_range *out,
                                          struct errmsg *msg);
@@ -41,14 +49,14 @@ uint32_t port_table_find(const struct port_table *t, struct port_range range, co
 /* Chooses a port for the function, other than the port that it has. LIMIT says whether the range or
  * the namespace's share of it is exhausted. */
 NODISCARD struct status port_table_choose(const struct port_table *t, struct port_range range,
-                                          const char *function, uint64_t now_ms, uint32_t *out,
+                                          struct port_user user, uint64_t now_ms, uint32_t *out,
                                           struct errmsg *msg);
 /* Gives the port to the function, and frees its earlier port. INVALID; CONFLICT if another function
  * has the port. */
 NODISCARD struct status port_table_put(struct port_table *t, const char *function, uint32_t port,
                                        uint64_t now_ms, struct errmsg *msg);
 /* Frees the function's port, if it has any. */
-void port_table_release(struct port_table *t, const char *function, uint64_t now_ms);
+void port_table_release(struct port_table *t, struct port_user user, uint64_t now_ms);
 /* Keeps a later namespace of that name from getting the freed ports back. */
 void port_table_forget_namespace(struct port_table *t, const char *space);
 

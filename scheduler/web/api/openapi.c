@@ -322,7 +322,7 @@ static void paths_write(struct json_out *o, bool spaced)
         if (route_with_path(own, 0) != i) {
             continue;
         }
-        if (spaced && strncmp(own, ROUTE_FUNCTIONS, strlen(ROUTE_FUNCTIONS)) != 0) {
+        if (spaced && !route_repeats_in_namespace(&routes[i])) {
             continue;
         }
         char path[WORD_BYTES];

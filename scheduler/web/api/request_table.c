@@ -27,6 +27,7 @@ static const char *const only_on_links[MESSAGE_TYPE_COUNT_] = {
 /* The leader ignores an argument that it does not know, so skep-web refuses a mistyped one. Actions
  * that no token can send are not listed. */
 static const struct pair arguments[] = {
+    {.key = "application.delete", .value = ""},
     {.key = "function.delete", .value = "if_index"},
     {.key = "function.rollback", .value = "revision if_index application=true"},
     {.key = "function.scale", .value = "min max buffer for reset=true"},

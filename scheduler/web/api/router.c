@@ -45,9 +45,9 @@ static bool path_fits(const char *pattern, const char *path, struct place *p)
 /* The route's path behind a namespace; NULL: the route has none. */
 static const char *pattern_in_namespace(const struct route *k)
 {
-    return begins(k->path, ROUTE_NAMESPACES)  ? strchr(k->path, '}') + 1
-           : begins(k->path, ROUTE_FUNCTIONS) ? k->path + strlen(ROUTE_ROOT)
-                                              : NULL;
+    return begins(k->path, ROUTE_NAMESPACES) ? strchr(k->path, '}') + 1
+           : route_repeats_in_namespace(k)   ? k->path + strlen(ROUTE_ROOT)
+                                             : NULL;
 }
 
 static void place_find(const struct http_request *r, struct place *p)
@@ -99,6 +99,9 @@ static struct status names_take(struct exchange *x, const struct place *p, struc
     }
     if (begins(p->variable, "{function}")) {
         return qualified_take(x, "function", p->value, msg);
+    }
+    if (begins(p->variable, "{application}")) {
+        return qualified_take(x, "application", p->value, msg);
     }
     if (begins(p->variable, "{cache}")) {
         return qualified_take(x, "cache", p->value, msg);

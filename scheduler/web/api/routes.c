@@ -4,6 +4,9 @@
 #include "scheduler/web/api/params.h"
 #include "scheduler/web/api/serve.h"
 
+#include <string.h>
+
+#define APPLICATION_PATH ROUTE_APPLICATIONS "/{application}"
 #define FUNCTION ROUTE_FUNCTIONS "/{function}"
 #define INVOCATION ROUTE_ROOT "/invocations/{invocation}"
 #define POOL ROUTE_ROOT "/pools/{pool}"
@@ -74,6 +77,24 @@ const struct route routes[] = {
     ROUTE("POST", ROUTE_ROOT "/releases", "releaseMany", "Release up to 256 outputs",
           serve_releases, .what = "invocation.release", BODY(RELEASES), ONE(RELEASES_ANSWER),
           .params = PARAM_BIT(LAZY) | PARAM_BIT(FORGET)),
+
+    ROUTE("GET", ROUTE_APPLICATIONS, "listApplications", "List applications and runs",
+          serve_sorted, .what = "applications", .params = PAGED, LIST(APPLICATION)),
+    ROUTE("GET", APPLICATION_PATH, "getApplication", "Show an application",
+          serve_one, .what = "application", ONE(APPLICATION)),
+    ROUTE("DELETE", APPLICATION_PATH, "deleteApplication", "Delete all functions of an application",
+          serve_action, .what = "application.delete", ONE(CHANGE)),
+    ROUTE("GET", APPLICATION_PATH "/functions", "listApplicationFunctions",
+          "List an application's functions with their URLs",
+          serve_list, .what = "application_functions", LIST(APPLICATION_FUNCTION)),
+    ROUTE("GET", APPLICATION_PATH "/revisions", "listApplicationRevisions",
+          "List the revisions of an application's functions",
+          serve_list, .what = "application_revisions", LIST(APPLICATION_REVISION)),
+    ROUTE("GET", APPLICATION_PATH "/logs", "getApplicationLogs",
+          "Read the logs of an application's functions",
+          serve_logs, .params = OF_LOGS, EVENTS(LINE)),
+    ROUTE("GET", APPLICATION_PATH "/logs/download", "downloadApplicationLogs",
+          "Download an application's logs as text", serve_logs, .params = OF_LINES, DOWNLOAD),
 
     ROUTE("GET", ROUTE_FUNCTIONS, "listFunctions", "List functions",
           serve_sorted, .what = "functions", .params = PAGED, LIST(FUNCTION)),
@@ -305,3 +326,14 @@ const struct route routes[] = {
 };
 /* clang-format on */
 const size_t routes_count = sizeof routes / sizeof routes[0];
+
+bool route_is_of_applications(const struct route *r)
+{
+    return strncmp(r->path, ROUTE_APPLICATIONS, strlen(ROUTE_APPLICATIONS)) == 0;
+}
+
+bool route_repeats_in_namespace(const struct route *r)
+{
+    return route_is_of_applications(r) ||
+           strncmp(r->path, ROUTE_FUNCTIONS, strlen(ROUTE_FUNCTIONS)) == 0;
+}

@@ -1,7 +1,8 @@
 /* The API as one table. The router and the OpenAPI document both read it, so a path, a parameter
  * or a header that one knows, the other knows too.
  *
- * Each path that begins with ROUTE_FUNCTIONS also exists below /api/v1/namespaces/{namespace}.
+ * Each path that begins with ROUTE_FUNCTIONS or ROUTE_APPLICATIONS also exists below
+ * /api/v1/namespaces/{namespace}.
  *
  * Thread: any; no shared state. */
 #ifndef SCHEDULER_WEB_API_ROUTES_H
@@ -13,6 +14,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#define ROUTE_APPLICATIONS ROUTE_ROOT "/applications"
 #define ROUTE_FUNCTIONS ROUTE_ROOT "/functions"
 #define ROUTE_NAMESPACES ROUTE_ROOT "/namespaces/"
 
@@ -51,5 +53,9 @@ struct route {
 
 extern const struct route routes[];
 extern const size_t routes_count;
+
+bool route_is_of_applications(const struct route *r);
+/* Whether the path also exists below a namespace. */
+bool route_repeats_in_namespace(const struct route *r);
 
 #endif

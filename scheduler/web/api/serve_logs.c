@@ -86,6 +86,9 @@ static void line_event_add(struct exchange *x, const struct log_place *s, const 
     } else {
         json_out_text(&x->json, "time", time);
     }
+    if (t->request.application) {
+        json_out_text(&x->json, "function", s->function.text);
+    }
     json_out_id(&x->json, "instance", s->instance, INSTANCE_PREFIX);
     json_out_text(&x->json, "node", s->node.text);
     json_out_string(&x->json, "text", bytes_of(s->line.data, s->line.size));
@@ -126,7 +129,10 @@ static void line_end(struct exchange *x, struct log_place *s, uint64_t end, bool
     const size_t before = t->events.size;
     if (t->download) {
         id_format(s->instance, INSTANCE_PREFIX, id);
-        text_add(t, s->time_ms == 0 ? "-" : time, id, bytes_of(s->line.data, s->line.size));
+        char source[sizeof s->function + sizeof id];
+        (void)snprintf(source, sizeof source, "%s %s", s->function.text, id);
+        text_add(t, s->time_ms == 0 ? "-" : time, t->request.application ? source : id,
+                 bytes_of(s->line.data, s->line.size));
     } else {
         log_event_id_advance(&t->id, (struct log_position){s->instance, end}, s->time_ms);
         line_event_add(x, s, time, redrawn);
@@ -422,6 +428,7 @@ void serve_logs(struct exchange *x)
     t->download = x->route->answer == ROUTE_TEXT;
     t->request =
         (struct logs){.selector = x->name.text,
+                      .application = route_is_of_applications(x->route),
                       .grep = params_text(&x->params, PARAM_GREP),
                       .follow = params_number(&x->params, PARAM_FOLLOW, 0) != 0,
                       .since_ms = params_number(&x->params, PARAM_SINCE_MS, 0),

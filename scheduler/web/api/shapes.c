@@ -25,11 +25,19 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .fields[SHAPE_IS_OBJECTS] = "servers security"},
     [SHAPE_PYTHON_PACKAGE] = {.name = "PythonPackage", TEXTS = "file sha256"},
 
+    [SHAPE_APPLICATION] = {.name = "Application",
+        TEXTS = "name kind health owner url?",
+        NUMBERS = "functions web_functions instances queued deployed_ms ends_in_ms?",
+        BOOLS = "internal?"},
+    [SHAPE_APPLICATION_FUNCTION] = {.name = "ApplicationFunction", .base = SHAPE_FUNCTION,
+        TEXTS = "owner url?", NUMBERS = "deployed_ms"},
+    [SHAPE_APPLICATION_REVISION] = {.name = "ApplicationRevision", .base = SHAPE_REVISION,
+        TEXTS = "function"},
     [SHAPE_FUNCTION] = {.name = "Function",
         TEXTS = "name runtime revision health? application? lease?",
         NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
                   "serving ends_in_ms?",
-        BOOLS = "public? lease_detached?"},
+        BOOLS = "public? lease_detached? internal?"},
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
                 "trial? trial_why? failed_instance? scale_overrides? url? restart? "
@@ -66,12 +74,13 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "invocation function tenant state code message key node held? parent? "
                 "parent_function? children? trace_id? sandbox? notice? schedule?",
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
-                  "deadline_ms ended_ms expires_ms children_count? ends_in_ms? scheduled_ms?"},
+                  "deadline_ms ended_ms expires_ms children_count? ends_in_ms? scheduled_ms?",
+        BOOLS = "internal?"},
     [SHAPE_SANDBOX] = {.name = "Sandbox", .states = "waiting running ending",
         TEXTS = "invocation function tenant sandbox state instance node key saved subdirectory "
                 "ports? notice? application? name? tags?",
         NUMBERS = "created_ms memory_bytes left_ms ends_in_ms?",
-        BOOLS = "own"},
+        BOOLS = "own internal?"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
                 "output_base64? sandbox? instance? notice? stalled? stalled_why? revision? canary? "
@@ -211,7 +220,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "state code message node instance revision",
         NUMBERS = "attempt started_ms ended_ms"},
     [SHAPE_FUNCTION_CHANGE] = {.name = "FunctionChange",
-        TEXTS = "function action revision by", NUMBERS = "time_ms"},
+        TEXTS = "function action revision by", NUMBERS = "time_ms", BOOLS = "internal?"},
     [SHAPE_SCHEDULE] = {.name = "Schedule",
         TEXTS = "function schedule cron timezone overlap", NUMBERS = "last_ms next_ms catch_up"},
     [SHAPE_STATUS] = {.name = "Status", .states = "ok no_leader unreachable",
@@ -250,7 +259,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "until_ms"},
 
     [SHAPE_LINE] = {.name = "Line",
-        TEXTS = "instance node text end?", NUMBERS = "attempt?",
+        TEXTS = "function? instance node text end?", NUMBERS = "attempt?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "time"},
     [SHAPE_EVENT] = {.name = "Event", TEXTS = "code", BOOLS = "reset more",
         .fields[SHAPE_IS_OBJECTS] = "put", .fields[SHAPE_IS_TEXTS] = "gone"},

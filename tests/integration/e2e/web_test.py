@@ -186,8 +186,23 @@ class WebTest(WebCase):
         self.assertEqual(released - described, set())
         self.assertEqual(len({name for name, _, _ in described}), len(described))
 
+    def use_application(self, function, prefix):
+        api, path = self.api, f"{prefix}/applications/store"
+        self.deploy(function, application="store")
+        self.call(b"say x\n", f"{prefix}/functions/{function.rpartition('/')[2]}")
+        self.assertIn(api.ok("GET", path)["name"], [row["name"] for row in api.ok("GET", f"{prefix}/applications")["items"]])
+        self.assertEqual([row["name"] for row in api.ok("GET", f"{path}/functions")["items"]], [function])
+        self.assertEqual([row["function"] for row in api.ok("GET", f"{path}/revisions")["items"]], [function])
+        wait_for(lambda: f" {function} i-".encode() in api.ask("GET", f"/api/v1{path}/logs/download").body, "its line")
+        with api.events(f"{path}/logs") as lines:
+            self.assertEqual(list(lines)[0][1]["function"], function)
+        api.ok("DELETE", path)
+        self.refused(404, "NOT_FOUND", "no application is named", "GET", f"{path}/logs")
+
     def test_every_operation_of_the_document_answers_as_described(self):
         api = self.api
+        self.use_application("till", "")
+        self.use_application("team/till", "/namespaces/team")
         self.use_function("one", "", "/functions/one")
         self.use_function("team/two", "/namespaces/team", "/namespaces/team/functions/two")
         self.assertEqual(api.ok("GET", "/namespaces/team/functions")["items"], [])

@@ -119,6 +119,11 @@ static void a_port_stays_with_its_function(void **state)
     shows(w, "function", "b", "url=https://box:8502/ ");
 }
 
+static struct port_user permanent(const char *function)
+{
+    return (struct port_user){function, ""};
+}
+
 static void ports_survive_a_snapshot_and_a_restore(void **state)
 {
     struct world *w = *state;
@@ -133,11 +138,12 @@ static void ports_survive_a_snapshot_and_a_restore(void **state)
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    port_table_release(&copy.ports, "b", 1);
+    port_table_release(&copy.ports, permanent("b"), 1);
     assert_int_not_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
     assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
     assert_int_equal(port_table_find(&restored.ports, range, "b"), 8502);
-    assert_true(status_is_ok(port_table_choose(&restored.ports, range, "c", 0, &port, NULL)));
+    assert_true(
+        status_is_ok(port_table_choose(&restored.ports, range, permanent("c"), 0, &port, NULL)));
     assert_int_equal(port, 8503);
     catalog_close(&copy);
     catalog_close(&restored);
@@ -153,15 +159,56 @@ static void another_function_gets_a_freed_port_only_after_its_rest(void **state)
     assert_int_equal(port_table_put(&t, "shop/a", 8501, 1, NULL).code, STATUS_OK);
     assert_int_equal(port_table_put(&t, "b", 8501, 1, NULL).code, STATUS_CONFLICT);
     assert_int_equal(port_table_put(&t, "b", 443, 1, NULL).code, STATUS_INVALID);
-    port_table_release(&t, "shop/a", 5);
-    assert_int_equal(port_table_choose(&t, range, "shop/a", 5, &port, NULL).code, STATUS_OK);
-    port_table_forget_namespace(&t, "shop");
-    assert_int_equal(port_table_choose(&t, range, "shop/a", 5, &port, NULL).code, STATUS_LIMIT);
-    assert_int_equal(port_table_choose(&t, range, "b", PORT_REST_MS + 4, &port, NULL).code,
-                     STATUS_LIMIT);
-    assert_int_equal(port_table_choose(&t, range, "b", PORT_REST_MS + 5, &port, NULL).code,
+    port_table_release(&t, permanent("shop/a"), 5);
+    assert_int_equal(port_table_choose(&t, range, permanent("shop/a"), 5, &port, NULL).code,
                      STATUS_OK);
+    port_table_forget_namespace(&t, "shop");
+    assert_int_equal(port_table_choose(&t, range, permanent("shop/a"), 5, &port, NULL).code,
+                     STATUS_LIMIT);
+    assert_int_equal(
+        port_table_choose(&t, range, permanent("b"), PORT_REST_MS + 4, &port, NULL).code,
+        STATUS_LIMIT);
+    assert_int_equal(
+        port_table_choose(&t, range, permanent("b"), PORT_REST_MS + 5, &port, NULL).code,
+        STATUS_OK);
     port_table_close(&t);
+}
+
+/* 0: there is no port. */
+static uint32_t choice(const struct port_table *t, const char *function, const char *run_owner)
+{
+    uint32_t port = 0;
+    const struct status s = port_table_choose(
+        t, (struct port_range){8501, 2}, (struct port_user){function, run_owner}, 9, &port, NULL);
+    return status_is_ok(s) ? port : 0;
+}
+
+static void a_finished_run_leaves_its_ports_to_the_next_run_of_its_owner(void **state)
+{
+    struct port_table first = {0}, t = {0};
+    struct arena a = {0};
+    struct state exported = {0};
+    (void)state;
+    assert_int_equal(port_table_put(&first, "shop/api-r1", 8501, 1, NULL).code, STATUS_OK);
+    assert_int_equal(port_table_put(&first, "shop/page-r1", 8502, 1, NULL).code, STATUS_OK);
+    assert_int_equal(choice(&first, "shop/page-r2", "user/ann"), 0);
+    port_table_release(&first, (struct port_user){"shop/api-r1", "user/ann"}, 5);
+    port_table_release(&first, (struct port_user){"shop/page-r1", "user/ann"}, 5);
+    assert_int_equal(port_table_export(&first, &a, &exported).code, STATUS_OK);
+    assert_int_equal(port_table_import(&t, &exported, NULL).code, STATUS_OK);
+
+    assert_int_equal(choice(&t, "shop/page-r2", "user/ann"), 8502);
+    assert_int_equal(choice(&t, "shop/api-r2", "user/ann"), 8501);
+    assert_int_equal(choice(&t, "shop/page-r2", "user/bob"), 0);
+    assert_int_equal(choice(&t, "lab/page-r2", "user/ann"), 0);
+    assert_int_equal(choice(&t, "shop/page", ""), 0);
+    assert_int_equal(port_table_put(&t, "shop/page-r2", 8502, 9, NULL).code, STATUS_OK);
+    assert_int_equal(choice(&t, "shop/page-r3", "user/ann"), 8501);
+    port_table_forget_namespace(&t, "shop");
+    assert_int_equal(choice(&t, "shop/page-r3", "user/ann"), 0);
+    port_table_close(&first);
+    port_table_close(&t);
+    arena_close(&a);
 }
 
 static void a_namespace_leaves_ports_to_the_others(void **state)
@@ -257,6 +304,7 @@ int main(void)
         TEST(a_port_stays_with_its_function),
         TEST(ports_survive_a_snapshot_and_a_restore),
         TEST(another_function_gets_a_freed_port_only_after_its_rest),
+        TEST(a_finished_run_leaves_its_ports_to_the_next_run_of_its_owner),
         TEST(a_namespace_leaves_ports_to_the_others),
         TEST(only_a_new_function_avoids_a_blocked_port),
         TEST(a_url_has_the_host_that_the_user_has_reached),

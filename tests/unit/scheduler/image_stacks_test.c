@@ -254,8 +254,9 @@ static void a_revision_keeps_its_stack_and_unused_steps_go_with_their_base(void 
     assert_int_equal(put_on((struct image_spec){.name = "base"}, 5, 0), STATUS_OK);
     assert_int_equal(deploy_on(3), STATUS_OK);
     assert_true(ask(w, OLGA, "images", ""));
-    expect_records(w, "in_use=true kind=step depth=2\n");
-    expect_records(w, "in_use=false kind=step depth=3 unused_since_ms=");
+    expect_records(w, "in_use=true kind=step depth=2 total_bytes=2048 step= internal=true\n");
+    expect_records(w, "in_use=true kind=step depth=3 total_bytes=3072 step=\n");
+    expect_records(w, "in_use=false kind=step depth=3 total_bytes=3072 step= unused_since_ms=");
     collect();
     assert_string_equal(stored(), "1235");
     assert_int_equal(image_delete("base"), STATUS_CONFLICT);

@@ -52,6 +52,8 @@ def _needs_python_file(args: Arguments) -> int:
 
 _FUNCTIONS: dict[str, Callable[[Arguments], int]] = {
     "access grant": actions.grant_role,
+    "app logs": logs.run_of_application,
+    "app show": queries.application,
     "as-modal": _as_modal,
     "call": call.run,
     "cancel": invocations.act,

@@ -1,4 +1,4 @@
-"""logs: prints the log of a function, an instance or an invocation."""
+"""logs and app logs: print the log of an application, a function, an instance or an invocation."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ def _path(name: str) -> str:
     return f"/invocations/{name}/logs"
 
 
-def _lines(name: str, parameters: dict[str, Any]) -> Iterator[Row]:
+def _lines(path: str, parameters: dict[str, Any]) -> Iterator[Row]:
     """Resumes after a lost connection, and says on standard error what is left out."""
     last_id, breaks = "", 0
     while breaks < _BREAKS_MAX:
-        for event in events(api.client(), _path(name), parameters, last_id):
+        for event in events(api.client(), path, parameters, last_id):
             last_id, breaks = event.get("id", last_id), 0
             kind, fields = event.get("event"), json.loads(event.get("data", "{}"))
             if kind == "line":
@@ -51,7 +51,7 @@ def _lines(name: str, parameters: dict[str, Any]) -> Iterator[Row]:
 
 
 def last_lines(name: str, count: int) -> list[str]:
-    return [line["text"] for line in _lines(name, {"tail_lines": count})]
+    return [line["text"] for line in _lines(_path(name), {"tail_lines": count})]
 
 
 class _Screen:
@@ -87,7 +87,8 @@ class _Screen:
             self.close()
         self._open = instance if goes_on and sys.stdout.isatty() else ""
         end = "" if self._open else "\n"
-        self._output.write(f"{line['time'] or '-'} {instance} {text}{end}".encode(errors="replace"))
+        source = f"{line['function']} {instance}" if "function" in line else instance
+        self._output.write(f"{line['time'] or '-'} {source} {text}{end}".encode(errors="replace"))
 
     def close(self) -> None:
         if self._open:
@@ -117,26 +118,34 @@ def _parameters(args: Arguments) -> dict[str, Any]:
     return {name: value for name, value in parameters.items() if value is not None}
 
 
-def _matches(name: str, parameters: dict[str, Any]) -> Iterator[Row]:
+def _matches(path: str, parameters: dict[str, Any]) -> Iterator[Row]:
     """As `_lines`, but says so if a search finds nothing."""
     has_lines = False
-    for line in _lines(name, parameters):
+    for line in _lines(path, parameters):
         has_lines = True
         yield line
     if parameters.get("grep") and not has_lines:
         console.tell("no line contains that text")
 
 
+def _print(args: Arguments, lines: Iterator[Row]) -> int:
+    if args.wants_json:
+        for line in lines:
+            console.say(json.dumps(line))
+        return 0
+    with contextlib.closing(_Screen()) as screen:
+        for line in lines:
+            screen.show(line)
+    return 0
+
+
 def run(args: Arguments) -> int:
     name, parameters = args.name, _parameters(args)
     if ids.is_meant_as_id(name) and not ids.is_whole(name):
         name = ids.find_subject(name, args.namespace)
+    return _print(args, _matches(_path(name), parameters))
 
-    if args.wants_json:
-        for line in _matches(name, parameters):
-            console.say(json.dumps(line))
-        return 0
-    with contextlib.closing(_Screen()) as screen:
-        for line in _matches(name, parameters):
-            screen.show(line)
-    return 0
+
+def run_of_application(args: Arguments) -> int:
+    path = function_path(args.name, "application") + "/logs"
+    return _print(args, _matches(path, _parameters(args)))

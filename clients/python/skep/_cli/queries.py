@@ -6,7 +6,7 @@ import contextlib
 import json
 
 from .. import _client as skep
-from . import api, cells, console, ids, tables
+from . import api, cells, console, ids, readable, tables
 from .api import Row
 from .arguments import Arguments
 
@@ -25,6 +25,10 @@ _RELEASE_LABELS = {
     "error": "last error",
 }
 _SIDE_COLUMNS = "side revision calls failures p50=p50_us p99=p99_us instances".split()
+_APPLICATION_COLUMNS = (
+    "function=name health revision deployed=deployed_ms ready queued ?durable=durable_queued "
+    "?dead ?url"
+).split()
 _GPU_COLUMNS = (
     "gpu model mig_profile health memory_bytes memory_used_bytes busy_percent temperature_c "
     "power_w processes pci uuid used_by why dirty ?fix"
@@ -63,15 +67,30 @@ def _warn_of_unknown_namespace(args: Arguments) -> None:
             console.warn(f"warning: no namespace that you can see is named {namespace}")
 
 
+def _count_hidden(args: Arguments, hidden: list[Row]) -> None:
+    if args.command.is_of_images:
+        size = readable.number("bytes", sum(row["bytes"] for row in hidden))
+        counted = f"{console.counted(len(hidden), 'cached build step')} ({size})"
+    else:
+        counted = f"{console.counted(len(hidden), 'row')} of Skep's own functions"
+    console.tell(f"not shown without --all: {counted}")
+
+
 def print_listing(args: Arguments, rows: list[Row]) -> int:
     """Prints rows as the command's row in the table describes."""
     command = args.command
     rows = tables.sorted_rows(rows, command.columns, args.text("sort"))
     if not rows:
         _warn_of_unknown_namespace(args)
+    hidden: list[Row] = []
+    if not (args.wants_json or args.has("all") or args.has_name):
+        hidden = [row for row in rows if row.get("internal")]
+        rows = [row for row in rows if not row.get("internal")]
     if command.has_computed_cells and not args.wants_json:
         rows = [row | cells.BY_QUERY[command.query](row) for row in rows]
     tables.print_rows(args, rows, command.columns, command.none)
+    if hidden:
+        _count_hidden(args, hidden)
     return 0
 
 
@@ -154,6 +173,19 @@ def node(args: Arguments) -> int:
     if gpus:
         console.say("")
         tables.print_table(gpus, _GPU_COLUMNS)
+    return 0
+
+
+def application(args: Arguments) -> int:
+    row = api.rows("application", name=args.name)[0]
+    functions = api.rows("application_functions", name=args.name)
+    if args.wants_json:
+        console.print_json([row | {"function_list": functions}], indent=2)
+        return 0
+    row.pop("url", None)  # The table of functions has every URL.
+    tables.print_record(row)
+    console.say("")
+    tables.print_table(functions, _APPLICATION_COLUMNS)
     return 0
 
 

@@ -149,11 +149,11 @@ def in_doubt(error: Error) -> Error:
     return doubt
 
 
-def function_path(name: str) -> str:
-    """The API's path of NAME or NAMESPACE/NAME."""
+def function_path(name: str, kind: str = "function") -> str:
+    """The API's path of NAME or NAMESPACE/NAME. `kind` may also be "application"."""
     namespace, slash, own = name.rpartition("/")
     prefix = f"/namespaces/{path_part('namespace name', namespace)}" if slash else ""
-    return f"{prefix}/functions/{path_part('function name', own)}"
+    return f"{prefix}/{kind}s/{path_part(f'{kind} name', own)}"
 
 
 def trace_headers(given: Trace | None) -> str:

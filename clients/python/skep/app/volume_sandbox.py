@@ -122,6 +122,7 @@ class VolumeSandbox:
         name = self._name()
         keys = {
             **leased.function_keys(_IDLE_S),
+            "env": {"VOLUME_COMMAND": "files"},  # Tables hide only a function that states this.
             "resources": {"cpu": ["250m", "2"]},
             "volumes": {mount_point(self._volume): {"shared": self._volume}},
             **self._more_keys,

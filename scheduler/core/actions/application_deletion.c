@@ -1,0 +1,124 @@
+/* The action application.delete: a command_function_delete for each of the application's functions.
+ * Nothing is proposed unless all of them can be deleted now. What still fails leaves the other
+ * deletions in place, and the request can be repeated. */
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/applications.h"
+#include "scheduler/core/model/submit.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* It lives until the last of its proposals has ended. */
+struct deletion {
+    struct core *core;
+    uint64_t peer, request, index;
+    size_t functions, deleted;
+    size_t open;           /* proposals, and one more while they are being made */
+    struct status failure; /* the first */
+    struct errmsg why;
+};
+
+static void deletion_answer(const struct deletion *d)
+{
+    char text[ERRMSG_BYTES_MAX];
+    if (status_is_ok(d->failure)) {
+        (void)snprintf(text, sizeof text, "%zu function%s", d->functions,
+                       d->functions == 1 ? "" : "s");
+    } else {
+        (void)snprintf(text, sizeof text, "%zu of %zu functions are deleted: %.300s", d->deleted,
+                       d->functions, d->why.text);
+    }
+    pending_reply_send(pending_reply_new(d->core, d->peer, d->request), d->failure, text, d->index);
+}
+
+static void deletion_release(struct deletion *d)
+{
+    if (--d->open == 0) {
+        deletion_answer(d);
+        mem_free(d);
+    }
+}
+
+static void on_deleted(void *data, struct status s, const char *message, uint64_t index)
+{
+    struct deletion *d = data;
+    d->index = index > d->index ? index : d->index;
+    if (status_is_ok(s) || s.code == STATUS_NOT_FOUND) {
+        d->deleted++;
+    } else if (status_is_ok(d->failure)) {
+        d->failure = status_fail(&d->why, s.code, "%s", message);
+    }
+    deletion_release(d);
+}
+
+static struct status deletion_check(const struct core *c, const struct application *application,
+                                    struct errmsg *msg)
+{
+    for (size_t k = 0; k < application->count; k++) {
+        const struct access_scope scope = access_scope_of(application->functions[k]->name);
+        if (!gate_may(c, MAY(FUNCTION_DEPLOY), &scope)) {
+            return status_fail(msg, STATUS_DENIED,
+                               "deleting the application %s requires function.deploy for each of "
+                               "its functions",
+                               application->id.name.text);
+        }
+    }
+    /* A run is deleted together with its work. */
+    for (size_t k = 0; k < application->count && application->id.kind != APPLICATION_RUN; k++) {
+        TRY(status_prefix(msg, catalog_function_idle(&c->catalog, application->functions[k], msg),
+                          "nothing is deleted"));
+    }
+    return status_ok();
+}
+
+static void deletion_propose(struct core *c, struct core_time now, struct deletion *d,
+                             const struct application *application, const char *by)
+{
+    /* A proposal may change the state, so the names are copied first. */
+    struct name *names = mem_must(mem_zalloc(application->count, sizeof *names));
+    for (size_t k = 0; k < application->count; k++) {
+        memcpy(names[k].text, application->functions[k]->name, sizeof names[k].text);
+    }
+    const struct name lease = application->functions[0]->lease;
+    for (size_t k = 0; k < application->count; k++) {
+        const struct command cmd = {
+            .type = COMMAND_FUNCTION_DELETE,
+            .by = by,
+            .command_function_delete = {.name = names[k].text, .lease = lease.text}};
+        d->open++;
+        core_submit(c, now, &cmd, on_deleted, d);
+    }
+    mem_free(names);
+}
+
+void application_deletion_begin(struct core *c, struct core_time now, uint64_t peer,
+                                const struct message *m)
+{
+    const struct peer *from = peer_find(c, peer);
+    if (from == NULL) {
+        return;
+    }
+    struct arena a = {0};
+    struct errmsg msg = {.text = ""};
+    const struct application application = application_find(&c->catalog, m->admin.name, &a);
+    const struct status s = application.count == 0 ? application_unknown(m->admin.name, &msg)
+                                                   : deletion_check(c, &application, &msg);
+    if (status_is_ok(s)) {
+        struct deletion *d = mem_must(mem_zalloc(1, sizeof *d));
+        *d = (struct deletion){.core = c,
+                               .peer = peer,
+                               .request = m->request,
+                               .functions = application.count,
+                               .open = 1,
+                               .failure = status_ok()};
+        deletion_propose(c, now, d, &application, from->by);
+        deletion_release(d);
+    } else {
+        audit_count(c, from->by, m->admin.action, m->admin.name, s.code);
+        send_reply(c, peer, m->request, s.code, msg.text);
+    }
+    arena_close(&a);
+}

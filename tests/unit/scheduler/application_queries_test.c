@@ -1,0 +1,211 @@
+/* Applications as users list, read and delete them. olga owns the namespace a. */
+#include "tests/unit/scheduler/gate_world.h"
+
+#include "proto/version.h"
+#include "proto/volume_command.h"
+#include "scheduler/core/model/applications.h"
+
+enum { HOUR_MS = 3600 * 1000, DORA = 5 };
+
+static struct world *w;
+static unsigned revision;
+
+static void deploy(const char *name, const char *application, const char *lease)
+{
+    struct function_spec spec = w->spec;
+    spec.name = name;
+    spec.application = application;
+    const struct command cmd = {
+        .type = COMMAND_DEPLOY,
+        .by = "user/olga",
+        .time_ms = w->now.unix_ms,
+        .command_deploy = {.spec = &spec, .revision = world_revision(++revision), .lease = lease}};
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+}
+
+static void spawn(const char *function)
+{
+    ALICE_DOES(w, SPAWN, spawn, .invocation = {1, w->index}, .function = function, .tenant = "olga",
+               .key = "", .schedule = "", .priority = SPAWN_PRIORITY_DEFAULT, .ttl_ms = HOUR_MS,
+               .deadline_at_ms = w->now.unix_ms + HOUR_MS);
+}
+
+static void delete_as(uint64_t peer, const char *name)
+{
+    (void)pass(w, peer,
+               &(struct message){.type = MESSAGE_ADMIN,
+                                 .request = 7,
+                                 .admin = {.action = "application.delete", .name = name}});
+}
+
+static bool may_read_logs(uint64_t peer, const char *name)
+{
+    return pass(w, peer,
+                &(struct message){.type = MESSAGE_LOGS,
+                                  .request = 7,
+                                  .logs = {.selector = name, .application = true}});
+}
+
+static void said(const char *text)
+{
+    if (strstr(w->text, text) == NULL) {
+        fail_msg("\"%s\" does not hold \"%s\"", w->text, text);
+    }
+}
+
+static const struct catalog_function *find(const char *function)
+{
+    return catalog_function_find(core_catalog(w->core), function);
+}
+
+static int setup_shop(void **state)
+{
+    begin(state, ACCESS_ENFORCE);
+    w = *state;
+    revision = 0;
+    world_tick(w, 10);
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
+    ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "olga");
+    person_open(w, DORA, "dora");
+    deploy("a/page", "shop", "");
+    deploy("a/cart", "shop", "");
+    deploy("a/lone", "", "");
+    deploy("a/shop-cart-r00beef", "shop-r00beef", "shop-r00beef");
+    deploy("cart", "shop", "");
+    return 0;
+}
+
+static void functions_are_grouped_by_namespace_key_and_lease(void **state)
+{
+    (void)state;
+    assert_true(ask(w, ALICE, "applications", ""));
+    said("rows=4");
+    expect_records(w, "name=a/shop kind=deployed health=idle functions=2 ");
+    expect_records(w, "name=shop kind=deployed health=idle functions=1 ");
+    expect_records(w, "name=a/lone kind=function ");
+    expect_records(w, "name=a/shop-r00beef kind=run health=idle functions=1 web_functions=0 "
+                      "instances=0 queued=0 owner=olga ");
+    assert_true(ask(w, OLGA, "applications", ""));
+    said("rows=3");
+    assert_true(ask(w, OLGA, "application", "shop"));
+    said("NOT_FOUND rows=0 no application is named shop");
+    assert_true(ask(w, OLGA, "application", "a/cart"));
+    said("NOT_FOUND");
+    deploy("a/cart", "shop", "");
+    assert_true(ask(w, OLGA, "application_revisions", "a/shop"));
+    said("rows=3");
+}
+
+static void outsiders_of_a_private_namespace_see_no_application_name(void **state)
+{
+    (void)state;
+    ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "p", .owner = "olga");
+    ALICE_DOES(w, NAMESPACE_SET, namespace_set, .name = "p", .is_private = "yes", .gvisor = "");
+    deploy("p/f", "merger", "");
+    assert_true(ask(w, ALICE, "applications", ""));
+    expect_records(w, "name=p/f kind=function ");
+    assert_null(strstr(w->records, "merger"));
+    assert_true(ask(w, ALICE, "application", "p/merger"));
+    said("NOT_FOUND");
+    assert_false(may_read_logs(ALICE, "p/merger"));
+    assert_true(ask(w, OLGA, "application", "p/merger"));
+    said("rows=1");
+}
+
+static void a_deletion_takes_all_functions_or_none(void **state)
+{
+    (void)state;
+    deploy("a/shop", "", "");
+    spawn("a/page");
+    delete_as(OLGA, "a/shop");
+    said("CONFLICT nothing is deleted: 1 durable invocations of a/page have not finished");
+    assert_non_null(find("a/cart"));
+
+    deploy("a/page", "other", "");
+    deploy("a/mail", "shop", "");
+    delete_as(OLGA, "a/shop");
+    said("OK 2 functions");
+    assert_true(find("a/cart") == NULL && find("a/mail") == NULL);
+    assert_true(find("a/shop") != NULL && find("cart") != NULL && find("a/page") != NULL);
+}
+
+static void a_run_is_deleted_with_its_work(void **state)
+{
+    (void)state;
+    spawn("a/shop-cart-r00beef");
+    delete_as(OLGA, "a/shop-r00beef");
+    said("OK 1 function");
+    world_run(w, 1200);
+    assert_null(find("a/shop-cart-r00beef"));
+    assert_int_equal(jobs_count(&core_catalog(w->core)->jobs), 0);
+}
+
+static void a_role_at_the_name_of_an_application_gives_none_of_its_functions(void **state)
+{
+    (void)state;
+    grant(w, "dora", "developer", "a/shop");
+    grant(w, "dora", "developer", "a/cart");
+    grant(w, "dora", "developer", "a/lone");
+    delete_as(DORA, "a/shop");
+    said("DENIED");
+    assert_non_null(find("a/cart"));
+    assert_false(may_read_logs(DORA, "a/shop"));
+    assert_true(may_read_logs(OLGA, "a/shop"));
+
+    assert_true(may_read_logs(DORA, "a/lone"));
+    delete_as(DORA, "a/lone");
+    assert_null(find("a/lone"));
+}
+
+static void a_name_alone_makes_no_function_internal(void **state)
+{
+    (void)state;
+    deploy("a/skep-files-x", "", "");
+    deploy("a/skep-vol-1", "", "skep-vol-1");
+    w->spec.env = &(struct pair){.key = VOLUME_COMMAND, .value = "ls"};
+    w->spec.env_count = 1;
+    deploy("a/skep-vol-2", "", "");
+    deploy("a/tool", "", "tool");
+    deploy("a/skep-vol-3", "", "skep-vol-3");
+    deploy("a/skep-files-y", "", "skep-files-y");
+    const char *const of_users[] = {"a/skep-files-x", "a/skep-vol-1", "a/skep-vol-2", "a/tool"};
+    for (size_t k = 0; k < COUNT(of_users); k++) {
+        assert_false(function_is_internal(find(of_users[k])));
+    }
+    assert_true(function_is_internal(find("a/skep-vol-3")));
+    assert_true(function_is_internal(find("a/skep-files-y")));
+    assert_string_equal(function_lasting_name(find("a/skep-vol-3")).text, "a/skep.volume");
+}
+
+static void only_a_temporary_function_loses_its_suffix(void **state)
+{
+    static const struct {
+        const char *name, *lease, *lasting;
+    } cases[] = {
+        {"a/x-f-r012abc", "x-r012abc", "a/x-f"},
+        {"a/x-sandbox-0123456789ab", "x-sandbox-0123456789ab", "a/x-sandbox"},
+        {"a/y-r012abc", "", "a/y-r012abc"},
+        {"a/z-r012abc", "trial", "a/z-r012abc"},
+        {"a/x-f-dev-olga", "x-dev-olga", "a/x-f-dev-olga"},
+        {"a/x-record", "x-record", "a/x-record"},
+    };
+    (void)state;
+    for (size_t k = 0; k < COUNT(cases); k++) {
+        deploy(cases[k].name, "", cases[k].lease);
+        assert_string_equal(function_lasting_name(find(cases[k].name)).text, cases[k].lasting);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WITH(setup_shop, functions_are_grouped_by_namespace_key_and_lease),
+        WITH(setup_shop, outsiders_of_a_private_namespace_see_no_application_name),
+        WITH(setup_shop, a_deletion_takes_all_functions_or_none),
+        WITH(setup_shop, a_run_is_deleted_with_its_work),
+        WITH(setup_shop, a_role_at_the_name_of_an_application_gives_none_of_its_functions),
+        WITH(setup_shop, a_name_alone_makes_no_function_internal),
+        WITH(setup_shop, only_a_temporary_function_loses_its_suffix),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
