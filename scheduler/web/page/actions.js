@@ -67,9 +67,28 @@ export const redriveAll = (f) => f.dead > 0 && action("Redrive all", `dead lette
   send: () => send("dead.redrive", "", { function: f.name, all: true }, (counts) => `Redrive of ${f.name}: ${counts}.`),
 });
 
-// ---- Functions ----
+// ---- Applications and functions ----
 
 const deployer = (name) => lacks("function.deploy", name) && "function.deploy";
+
+async function membersChange(a, names) {
+  const { items } = await api.get(route.applicationApi(a.name, "functions"));
+  return items.map((f) => f.name).join() !== names.join() && `${a.name} has other functions now`;
+}
+
+// names: of its functions, in the leader's order.
+export const deleteApplication = (a, names) => action("Delete", a.name, [a.name, ...names].map(deployer).find(Boolean), {
+  title: `Delete ${a.name}?`, verb: "Delete application", danger: true,
+  facts: [["Functions", names.join(", ")], ["Owner", a.owner], ["Instances", format.count(a.instances)]],
+  effect: `Its functions are deleted with their revisions, URLs and schedules${a.kind === "run" ? ", and their unfinished work ends" : ""}. ` +
+    "Volumes and secrets stay. You cannot undo this.",
+  changed: () => membersChange(a, names),
+  async send() {
+    const done = await send("application.delete", a.name, {}, `Deleted ${a.name}.`);
+    if (route.current().name === a.name) location.hash = route.to("applications");
+    return done;
+  },
+});
 
 function revisionText(r) {
   const notes = [r.time_ms && `deployed ${format.age(r.time_ms)} ago`, r.by && `by ${format.user(r.by)}`, r.state === "failed" && "(did not start)"];

@@ -11,6 +11,7 @@ import * as live from "./live.js";
 import * as login from "./login.js";
 import { isShown, needs as findNeeds } from "./needs.js";
 import { accessList } from "./page_access.js";
+import { applicationList, oneApplication } from "./page_applications.js";
 import { auditList } from "./page_audit.js";
 import { cluster } from "./page_cluster.js";
 import { eventList } from "./page_events.js";
@@ -45,7 +46,8 @@ const CIRCLE = "M10 2.5a7.5 7.5 0 1 0 .01 0z";
 // needs: the navigation leaves the page out for a user who has none of these permissions.
 const PAGES = [
   { page: "", title: "Overview", daily: true, all: overview, icon: "M3 3h6v8H3zM13 3h4v4h-4zM13 11h4v6h-4zM3 15h6v2H3z" },
-  { page: "functions", title: "Functions", daily: true, all: functionList, one: oneFunction, icon: "M7 5l-5 5 5 5M13 5l5 5-5 5" },
+  { page: "applications", title: "Applications", daily: true, all: applicationList, one: oneApplication, icon: "M10 2.5l6.5 3.7v7.6L10 17.5l-6.5-3.7V6.2zM3.5 6.2L10 10l6.5-3.8M10 10v7.5" },
+  { page: "functions", title: "Functions", all: functionList, one: oneFunction, icon: "M7 5l-5 5 5 5M13 5l5 5-5 5" },
   { page: "invocations", title: "Invocations", daily: true, all: invocationList, one: oneInvocation, icon: "M3 5h14M3 10h14M3 15h8" },
   { page: "failures", title: "Failed calls", daily: true, all: failureList, icon: `${CIRCLE}M7.5 7.5l5 5M12.5 7.5l-5 5` },
   { page: "releases", title: "Releases", all: releaseList, icon: "M3 16h4v-4h4V8h4V4h2" },

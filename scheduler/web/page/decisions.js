@@ -8,7 +8,10 @@ import * as parts from "./parts.js";
 import * as route from "./route.js";
 import { cut } from "./text.js";
 
+// A sandbox that its owner has closed, or that has used up its timeout or its idle time.
+const SANDBOX_END = /^(?:instance|attempt) [^:]* ended(?: with TIMEOUT)?: (?:the invocation has finished|its timeout has passed|it was idle for \S+ \(sandbox\.idle\))$/;
 const TONES = [
+  ["idle", SANDBOX_END],
   ["bad", /^lost|^dead|failed|did not start|ended with|breach|^instance .* ended|never fits|^cannot/],
   ["warn", /^no node fits|^connection closed|does not fit|gives way|is preempted|is evicted|waits|^back to|held|clock/],
   ["good", /^start an|^registered|^adopted|^waited for/],

@@ -52,7 +52,7 @@ function namespaceFilter({ page, name }) {
   const known = live.asked(route.api("namespaces"), { all: "skep namespace list", everyMs: 30000 }).data?.items.map((n) => n.namespace) ?? [];
   function onchange({ target: { value: ns } }) {
     // The page of a function, and a filter by one, belong to the namespace that is left.
-    const leaves = ns && name && ["functions", "invocations", "instances"].includes(page);
+    const leaves = ns && name && ["applications", "functions", "invocations", "instances"].includes(page);
     location.hash = leaves ? route.to(page === "instances" ? "functions" : page, "", { ns }) : route.filtered({ ns, function: "" });
   }
   return h("select.field", { id: "namespace", class: chosen && "chosen", "aria-label": "Namespace", value: chosen, onchange },

@@ -1,4 +1,4 @@
-// The live log of a function, an instance or an invocation, with its search and its download.
+// The live log of an application, a function, an instance or an invocation, with its search and its download.
 
 import { h } from "./dom.js";
 import { downloadButton } from "./download.js";
@@ -15,12 +15,13 @@ const SINCE = [["", "Any time"], ["900000", "Last 15 min"], ["3600000", "Last ho
 const drawn = new WeakMap();
 
 function line(row, found) {
-  const { number, time, instance, node, text } = row;
+  const { number, time, instance, node, text, function: source } = row;
   const long = text.length > CHARACTERS_SHOWN;
   if (long || !drawn.has(row)) {
     drawn.set(row, h("div", { key: number },
       h("time", { title: time }, time ? format.moment(Date.parse(time)) : "--:--:--"), " ",
       h("a.info.toned", { href: route.to("instances", instance), title: `${instance} on ${node}`, tabindex: -1 }, instance.slice(-4)), " ",
+      source && [h("span.quiet", source.split("/").at(-1)), " "],
       h("span", { class: /error|exception|traceback|fatal|panic/i.test(text) && "bad toned" },
         cut(text, { characters: CHARACTERS_SHOWN, draw: (shown) => colored(shown, found) }))));
   }
@@ -41,11 +42,12 @@ function empty(log, filtered) {
 }
 
 // path: of the log. name: for the file. version: as in log_stream.js. attempts: how many there are to choose from.
-export function logCard({ path, name, version, attempts = 0, tall = false }) {
+// members: an application's functions. A stream has only those that existed when it began.
+export function logCard({ path, name, version, members, attempts = 0, tall = false }) {
   const { find = "", since = "", attempt = "" } = route.current().filters;
   const selection = () => ({ grep: find, attempt, since_ms: Number(since) > 0 && Date.now() - Number(since) });
   const address = (follow) => path + route.query({ ...selection(), follow, tail_lines: LINES_MAX });
-  const log = followLog(JSON.stringify([path, find, since, attempt]), address, version);
+  const log = followLog(JSON.stringify([path, members, find, since, attempt]), address, version);
   const numbers = Array.from({ length: Math.min(attempts, parts.ROWS) }, (_, i) => String(attempts - i));
   return h("section.card", { key: "Log", "aria-label": "Log", class: tall && "tall" },
     h("div.card-head", h("h2", "Log"), log.open && log.answered && parts.badge("good", "live")),

@@ -71,6 +71,16 @@ function revisionsCard(f, most) {
   ].filter(Boolean), all.slice(0, most), (r) => r.revision));
 }
 
+// A web function's requests are also its calls, so the charts of calls appear only if it has others.
+function trafficCards(steps) {
+  const isWeb = steps.some((step) => step.http_2xx !== undefined);
+  const requests = ["2xx", "3xx", "4xx", "5xx"].reduce((all, status) => all + series.total(steps, `http_${status}`), 0);
+  return [
+    isWeb && h("div.card", { key: "http" }, series.httpCharts(steps)),
+    (!isWeb || series.total(steps, "calls") > requests) && h("div.card", { key: "calls" }, series.callsChart(steps), series.durationChart(steps)),
+  ];
+}
+
 function summary(f) {
   const recent = series.recent({ function: f.name });
   const steps = recent.data?.items;
@@ -84,9 +94,7 @@ function summary(f) {
         `${format.plural(series.total(steps, "cold_starts"), "start")} in ${series.range().text}`],
       ["Queued", format.count(f.queued), "calls", durable]),
     h("div.columns",
-      h("div.stack",
-        steps?.some((step) => step.http_2xx !== undefined) && h("div.card", { key: "http" }, series.httpCharts(steps)),
-        h("div.card", { key: "calls" }, steps ? [series.callsChart(steps), series.durationChart(steps)] : parts.missing(recent, "function.read"))),
+      h("div.stack", steps ? trafficCards(steps) : h("div.card", parts.missing(recent, "function.read"))),
       h("div.stack", revisionsCard(f, REVISIONS_IN_SUMMARY), whyCard(f.name, DECISIONS_IN_SUMMARY))),
     log(f, false),
   ];
@@ -119,14 +127,15 @@ const TABS = [
 ];
 
 function traits(f) {
-  const url = /^https?:\/\//.test(f.url) ? h("a.inline", { href: f.url, target: "_blank", rel: "noopener noreferrer" }, f.url) : f.url;
+  const { name, kind } = route.applicationOf(f);
+  const application = kind !== "function" && [kind === "run" ? "temporary, in the run " : "application ", h("a.inline", { href: route.to("applications", name) }, name)];
   const restart = f.restart && f.restart !== "finished" && `restart ${f.restart}`;
   const cpuLimit = f.cpu_limit_millis > f.cpu_millis ? `, up to ${f.cpu_limit_millis}m` : "";
   const statedLimit = f.memory_limit_bytes > f.memory_bytes ? `, up to ${format.bytes(f.memory_limit_bytes)}` : "";
   const memoryLimit = f.sized_by_gpus?.includes("memory") ? ", up to its GPUs' part of the node" : statedLimit;
   return [`revision ${format.short(f.revision)}`, f.runtime, `${f.cpu_millis}m CPU${cpuLimit}`, format.bytes(f.memory_bytes) + memoryLimit,
-    `timeout ${format.duration(f.timeout_ms * 1000)}`, f.application && `application ${f.application}`, f.lease && `temporary (lease ${f.lease})`,
-    f.scale_overrides && `scaling overridden: ${f.scale_overrides}`, restart, url]
+    `timeout ${format.duration(f.timeout_ms * 1000)}`, application,
+    f.scale_overrides && `scaling overridden: ${f.scale_overrides}`, restart, f.url && parts.webLink(f.url)]
     .filter(Boolean).map((trait, i) => [i > 0 && " · ", trait]);
 }
 

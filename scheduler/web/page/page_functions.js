@@ -16,14 +16,14 @@ export const matching = (functions, text = "") => functions.filter((f) => f.name
 
 export function functionList({ filters, functions }) {
   if (!functions) return [parts.heading("Functions"), parts.missing(live.topic("functions"), "function.read")];
-  const found = matching(functions, filters.q);
+  const [found, hidden] = parts.withoutInternal(matching(functions, filters.q));
   const [, , chosen] = FILTERS.find(([value]) => value === filters.state) ?? FILTERS[0];
   const [rows, pager] = parts.paged(usage.sorted(found.filter(chosen), filters.sort));
   const none = `No function matches.${/^[vi]-/.test(filters.q) ? " To open an invocation or an instance, enter its whole ID." : ""}`;
   return [
     parts.heading("Functions"),
     parts.toolbar(parts.chips("state", FILTERS.map(([value, text, holds]) => [value, text, found.filter(holds).length]))),
-    h("div.card", rows.length > 0 ? usage.functionTable(rows, { sortable: true }) : parts.quiet(none)),
+    h("div.card", rows.length > 0 ? usage.functionTable(rows, { sortable: true }) : parts.quiet(none), hidden),
     pager,
   ];
 }

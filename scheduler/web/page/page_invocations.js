@@ -26,7 +26,7 @@ export function invocationList({ filters, functions }) {
   const { state: only, function: name, after } = filters;
   const namespace = !name && route.namespace();
   const answer = live.asked(route.api("invocations", "", { newest: true, limit: parts.ROWS, state: only, function: name, after, namespace }));
-  const rows = answer.data?.items;
+  const [rows, hidden] = answer.data && !name ? parts.withoutInternal(answer.data.items) : [answer.data?.items];
   const counted = functions?.filter((f) => !name || f.name === name);
   const count = (field) => (counted ? format.sum(counted, field) : undefined);
   const longest = Math.max(1, ...(rows ?? []).map(lifeMs));
@@ -51,7 +51,8 @@ export function invocationList({ filters, functions }) {
     h("div.card",
       !rows && parts.missing(answer, "function.read"),
       rows?.length === 0 && parts.quiet("No invocation matches."),
-      rows?.length > 0 && parts.table("Invocations", columns, rows, (v) => v.invocation)),
+      rows?.length > 0 && parts.table("Invocations", columns, rows, (v) => v.invocation),
+      hidden),
     parts.olderPager(answer.data?.next),
   ];
 }

@@ -5,14 +5,14 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
 import { needList } from "./needs.js";
-import { card, command, missing, quiet, tiles } from "./parts.js";
+import { applications, applicationsAnswer, applicationTable, noApplications } from "./page_applications.js";
+import { card, missing, tiles, withoutInternal } from "./parts.js";
 import * as route from "./route.js";
 import * as series from "./series.js";
 import { status } from "./status.js";
-import * as usage from "./usage.js";
 
 const NEEDS_SHOWN = 6;
-const FUNCTIONS_SHOWN = 10;
+const APPLICATIONS_SHOWN = 8;
 const DECISIONS_READ = 500;
 const DECISIONS_SHOWN = 6;
 const DECISIONS_OF_ONE = 2;
@@ -29,6 +29,14 @@ function needsYou(needs, elsewhere, filters) {
       h("div", h("h3", sure ? "No alerts" : "Unknown"), h("p", sure ? well : "There were no alerts when the cluster last responded."))),
     needs?.length > shown?.length &&
       h("p.pager", h("a.inline", { href: route.filtered({ needs: "all" }) }, `Show ${format.count(needs.length - shown.length)} more`)));
+}
+
+function applicationsCard(functions) {
+  const answer = applicationsAnswer();
+  if (!answer.data) return card("Applications", null, missing(answer, "function.read"));
+  const [rows, hidden] = withoutInternal(applications(answer, functions));
+  const all = h("a.aside", { href: route.to("applications") }, `all ${format.count(rows.length)}`);
+  return card("Applications", all, rows.length > 0 ? applicationTable(rows.slice(0, APPLICATIONS_SHOWN)) : noApplications(), hidden);
 }
 
 function numbers(functions, steps) {
@@ -49,20 +57,16 @@ export function overview({ filters, functions, needs, needsElsewhere }) {
   const recent = series.recent();
   const steps = recent.data?.items;
   const why = live.asked(route.api("why", "", { namespace: route.namespace(), limit: DECISIONS_READ }), { everyMs: 5000 });
-  const all = functions && h("a.aside", { href: route.to("functions") }, `all ${format.count(functions.length)}`);
   return [
     h("h1.unseen", { tabindex: -1 }, "Overview"),
     needsYou(needs, needsElsewhere, filters),
+    applicationsCard(functions),
     h("div.section-head", h("h2", "Activity"), series.rangeChips()),
     steps && functions && numbers(functions, steps),
     h("div.columns",
       h("div.card", steps ? [series.callsChart(steps), series.durationChart(steps), series.queueChart(steps)] : missing(recent, "function.read")),
       card("Latest decisions", h("a.aside", { href: route.to("events") }, "all events"),
         why.data ? decisions(varied(newestFirst(why.data.items), DECISIONS_OF_ONE).slice(0, DECISIONS_SHOWN), 110) : missing(why, "function.read"))),
-    card("Functions", all,
-      !functions && missing(live.topic("functions"), "function.read"),
-      functions?.length === 0 && quiet("No functions are deployed. In a directory with a skep.yaml, run: ", command("skep deploy .")),
-      functions?.length > 0 && usage.functionTable(usage.sorted(functions).slice(0, FUNCTIONS_SHOWN))),
     steps && series.resourceCharts(steps),
   ];
 }

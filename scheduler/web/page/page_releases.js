@@ -56,7 +56,7 @@ export function releaseCard(r) {
 // of: {function} or {namespace}.
 export function changesCard(of) {
   const answer = live.asked(route.api("changes", "", { ...of, limit: CHANGES_SHOWN }), { load: api.sinceVersion10(api.get) });
-  const rows = answer.data?.items;
+  const [rows, hidden] = answer.data && !of.function ? parts.withoutInternal(answer.data.items) : [answer.data?.items];
   return parts.card("Latest changes", null,
     !rows && parts.missing(answer, "function.read"),
     rows?.length === 0 && parts.quiet("No change is recorded."),
@@ -65,7 +65,8 @@ export function changesCard(of) {
       !of.function && { title: "Function", cell: (c) => parts.functionLink(c.function) },
       { title: "Change", cell: (c) => [CHANGES[c.action] ?? c.action, " ", parts.revision(c.revision)] },
       { title: "By", cell: (c) => format.user(c.by) || format.NOTHING },
-    ].filter(Boolean), rows, (c) => `${c.function} ${c.time_ms} ${c.action}`));
+    ].filter(Boolean), rows, (c) => `${c.function} ${c.time_ms} ${c.action}`),
+    hidden);
 }
 
 function endedCard(ended) {

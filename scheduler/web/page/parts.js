@@ -10,9 +10,13 @@ import { cut } from "./text.js";
 export const ROWS = 200; // of a list, at once
 
 export const functionLink = (name) => h("a.name", { href: route.to("functions", name) }, name);
+export const applicationLink = (name) => h("a.name", { href: route.to("applications", name) }, name);
 export const poolLink = (name) => h("a.inline", { href: route.to("pools", name) }, name);
 export const badge = (tone, text) => h("span.state", { class: tone }, h("i.dot"), text);
 export const quiet = (...text) => h("p.quiet", text);
+
+// What is no URL, such as "(private)", stays text.
+export const webLink = (url, text = url) => (/^https?:\/\//.test(url) ? h("a.inline", { href: url, target: "_blank", rel: "noopener noreferrer" }, text) : text);
 
 export function nodeLink(name) {
   return live.topic("nodes").denied ? name : h("a.inline", { href: route.to("nodes", name) }, name);
@@ -135,6 +139,17 @@ export function matches(...texts) {
   return texts.some((text) => text.toLowerCase().includes(wanted));
 }
 
+const countOwnRows = (rows) => `${format.plural(rows.length, "row")} of Skep's own functions`;
+
+// The rows without the internal ones, unless the address asks for those; and the line that counts them.
+export function withoutInternal(rows, counted = countOwnRows) {
+  const internal = rows.filter((row) => row.internal);
+  const showsAll = route.current().filters.internal === "shown";
+  const link = h("a.inline", { href: route.filtered({ internal: showsAll ? "" : "shown" }) }, showsAll ? "Hide" : "Show");
+  const line = internal.length > 0 && quiet(h("small", showsAll ? "Including " : "Not shown: ", counted(internal), ". ", link));
+  return [showsAll ? rows : rows.filter((row) => !row.internal), line];
+}
+
 export const toolbar = (...content) => h("div.toolbar", content);
 
 // One page of rows that are all at hand, and the links to its neighbours.
@@ -161,10 +176,10 @@ export function olderPager(next) {
     next && h("a.inline", { href: route.filtered({ after: next }) }, "Older"));
 }
 
-// A card with one page of a list that is all at hand. none: what an empty list says.
-export function listCard(name, columns, all, key, none) {
+// A card with one page of a list that is all at hand. none: what an empty list says. below: the card's last line.
+export function listCard(name, columns, all, key, none, below) {
   const [rows, pager] = paged(all);
-  return [h("div.card", { key: name }, rows.length > 0 ? table(name, columns, rows, key) : quiet(none)), pager];
+  return [h("div.card", { key: name }, rows.length > 0 ? table(name, columns, rows, key) : quiet(none), below), pager];
 }
 
 export const lacks = (permission) => quiet("You lack the permission ", h("code", permission), ".");

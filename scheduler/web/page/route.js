@@ -45,8 +45,19 @@ export function api(path, name = "", parameters = {}) {
   return `api/v1/${path}${name ? `/${encodeURIComponent(name)}` : ""}${query(parameters)}`;
 }
 
-export function functionApi(name, part = "", parameters = {}) {
+function qualifiedApi(list, name, part = "", parameters = {}) {
   const [own, namespace] = name.split(/\/(.*)/s, 2).reverse().map(encodeURIComponent);
-  const path = `${namespace ? `namespaces/${namespace}/` : ""}functions/${own}${part ? `/${part}` : ""}`;
+  const path = `${namespace ? `namespaces/${namespace}/` : ""}${list}/${own}${part ? `/${part}` : ""}`;
   return api(path, "", parameters);
+}
+
+export const functionApi = (...given) => qualifiedApi("functions", ...given);
+export const applicationApi = (...given) => qualifiedApi("applications", ...given);
+
+// The name and kind of a function's application, as in scheduler/core/model/applications.c.
+export function applicationOf({ name, lease, application }) {
+  const prefix = name.slice(0, name.indexOf("/") + 1);
+  if (lease) return { name: prefix + lease, kind: "run" };
+  if (application && application !== "(private)") return { name: prefix + application, kind: "deployed" };
+  return { name, kind: "function" };
 }

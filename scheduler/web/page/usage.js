@@ -23,23 +23,30 @@ const HEALTHS = [
   [null, "unknown", "idle"],
 ];
 
+// Of a function or an application.
+export function healthOf(row) {
+  const rank = HEALTHS.findIndex(([health]) => health === row.health || health === null);
+  const [, state, tone] = HEALTHS[rank];
+  return { rank, state, tone };
+}
+
 export function joined(row, used = UNUSED) {
-  const f = { ...row, used, waiting: row.queued + (used.durable_waiting ?? 0) };
+  const f = { ...row, ...healthOf(row), used, waiting: row.queued + (used.durable_waiting ?? 0) };
   f.rate = (1000 * used.lately_calls) / used.lately_ms;
   f.failed = used.calls > 0 ? used.failures / used.calls : 0;
-  f.rank = HEALTHS.findIndex(([health]) => health === row.health || health === null);
-  [, f.state, f.tone] = HEALTHS[f.rank];
   return f;
 }
 
 export const usedRows = () => live.asked(api("recent/functions"),
   { all: "skep function list", everyMs: live.topic("functions").rows?.length > 1000 ? 30000 : 3000 });
 
-// All functions that the token sees; null until they are known.
-export function functions() {
+export function withUse(rows) {
   const used = new Map((usedRows().data?.items ?? []).map((row) => [row.name, row]));
-  return live.topic("functions").rows?.map((row) => joined(row, used.get(row.name))) ?? null;
+  return rows?.map((row) => joined(row, used.get(row.name))) ?? null;
 }
+
+// All functions that the token sees; null until they are known.
+export const functions = () => withUse(live.topic("functions").rows);
 
 const byName = (a, b) => (a.name < b.name ? -1 : 1);
 const ORDERS = new Map([

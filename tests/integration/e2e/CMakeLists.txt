@@ -46,7 +46,7 @@ list(APPEND themes gateway routing vulns osv_scanner)
 list(APPEND themes sizes volumes shared_volumes network_volumes internet)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)
-  list(APPEND themes prometheus instance_metrics dashboard dashboard_work endpoints session_apps proxies https ec2 sso sso_gateway private_exits calendar returning_hosts ports)
+  list(APPEND themes prometheus instance_metrics dashboard dashboard_apps dashboard_work endpoints session_apps proxies https ec2 sso sso_gateway private_exits calendar returning_hosts ports)
 endif()
 file(GLOB storage_themes CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} storage_*_test.py)
 list(TRANSFORM storage_themes REPLACE "_test.py$" "")

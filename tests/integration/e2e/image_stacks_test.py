@@ -61,7 +61,7 @@ class Stacks(DashboardCase):
             self.assertEqual([saved.name for saved in function.saved()], ["draft"])
             with function.sandbox(saved="draft") as box:
                 self.assertEqual(box.read("/who").decode(), name)
-        self.check_pages({"#/images": ["Saved sandboxes", "draft", "ivy"]})
+        self.check_pages({"#/sandboxes": ["Saved sandboxes", "draft", "ivy"]})
 
         owners["ivy"].delete_saved("draft")
         left, = cluster.rows("saved", "list", "--in", "shop")
