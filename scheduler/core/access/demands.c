@@ -429,15 +429,30 @@ static void demand_redrive(const struct core *c, const struct peer *p, const str
     }
 }
 
+/* The permission is needed in the namespace, or at the application's only function. A refusal
+ * always names the namespace, so it reveals neither the application nor its functions. */
+static void demand_application_logs(const struct asker *k, const char *name,
+                                    const struct log_subject *s, struct request *r)
+{
+    const struct access_scope first = access_scope_of(s->function.text);
+    if (s->functions == 1 && (rights_in(k, &first) & r->row->rights) != 0) {
+        r->named = s->function;
+        demand_named(r, r->row->rights, r->named.text);
+        return;
+    }
+    demand_namespace(r, name);
+    r->absent = s->functions == 0;
+}
+
 /* A log whose function nobody knows needs the permission in the cluster. A log of a deleted
  * namespace is gone, even if a node still has it. The log of an instance in another namespace must
- * look the same. The logs of several functions need the permission in their namespace. */
+ * look the same. */
 static void demand_logs(const struct core *c, const struct asker *k, const struct logs *m,
                         struct request *r)
 {
     const struct log_subject s = log_subject_of(c, m);
-    if (s.functions > 1) {
-        demand_namespace(r, m->selector);
+    if (m->application) {
+        demand_application_logs(k, m->selector, &s, r);
         return;
     }
     const struct access_scope scope = access_scope_of(s.function.text);
@@ -452,8 +467,7 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     r->named = s.function;
     r->object = s.function.text[0] == '\0' ? m->selector : r->named.text;
     r->lookup = s.unknown && (!k->held || asker_has_somewhere(k, r->row->rights));
-    r->absent =
-        !by_id && s.functions == 0 && catalog_function_find(&c->catalog, m->selector) == NULL;
+    r->absent = !by_id && catalog_function_find(&c->catalog, m->selector) == NULL;
     r->unowned = s.function.text[0] == '\0' && access_any_private(k->access);
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
     if (hidden && !former && access_is_private(k->access, &scope)) {
