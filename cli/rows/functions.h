@@ -125,7 +125,7 @@
 {"app", "delete", "NAME", PROMPTS | QUALIFIED, "Delete all functions of an application or a run",
  "shop --yes", .confirm = "Delete application %s with all its functions?",
  .details = "Deletes nothing while a function has unfinished durable invocations or open "
-            "sandboxes, but a run ends with its work. Volumes and secrets stay.",
+            "sandboxes, but a run ends with its work. Volumes and named secrets stay.",
  ACTION("application.delete", "deleted")},
 {"function", "list", "", LISTS | QUALIFIED, "List functions with their instances and queues",
  "--sort -queued", WITH_INTERNAL,

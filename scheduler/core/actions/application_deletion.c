@@ -1,11 +1,13 @@
 /* The action application.delete: a command_function_delete for each of the application's functions.
  * Nothing is proposed unless all of them can be deleted now. What still fails leaves the other
- * deletions in place, and the request can be repeated. */
+ * deletions in place, and the request can be repeated. Once all functions are gone, the secrets
+ * that the application has stored for itself follow. */
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/applications.h"
+#include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/submit.h"
 
 #include <stdio.h>
@@ -15,18 +17,30 @@
 struct deletion {
     struct core *core;
     uint64_t peer, request, index;
-    size_t functions, deleted;
+    struct name application;
+    char by[SECRET_BY_BYTES];
+    bool secrets_are_due;
+    size_t functions, deleted, secrets_deleted;
     size_t open;           /* proposals, and one more while they are being made */
     struct status failure; /* the first */
     struct errmsg why;
 };
 
+static void secrets_propose(struct deletion *d);
+
+static const char *plural(size_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
 static void deletion_answer(const struct deletion *d)
 {
     char text[ERRMSG_BYTES_MAX];
-    if (status_is_ok(d->failure)) {
-        (void)snprintf(text, sizeof text, "%zu function%s", d->functions,
-                       d->functions == 1 ? "" : "s");
+    if (status_is_ok(d->failure) && d->secrets_deleted > 0) {
+        (void)snprintf(text, sizeof text, "%zu function%s and %zu secret%s", d->functions,
+                       plural(d->functions), d->secrets_deleted, plural(d->secrets_deleted));
+    } else if (status_is_ok(d->failure)) {
+        (void)snprintf(text, sizeof text, "%zu function%s", d->functions, plural(d->functions));
     } else {
         (void)snprintf(text, sizeof text, "%zu of %zu functions are deleted: %.300s", d->deleted,
                        d->functions, d->why.text);
@@ -36,6 +50,10 @@ static void deletion_answer(const struct deletion *d)
 
 static void deletion_release(struct deletion *d)
 {
+    if (d->open == 1 && d->secrets_are_due && status_is_ok(d->failure)) {
+        d->secrets_are_due = false;
+        secrets_propose(d);
+    }
     if (--d->open == 0) {
         deletion_answer(d);
         mem_free(d);
@@ -52,6 +70,48 @@ static void on_deleted(void *data, struct status s, const char *message, uint64_
         d->failure = status_fail(&d->why, s.code, "%s", message);
     }
     deletion_release(d);
+}
+
+/* A secret that cannot be deleted stays, and the answer does not count it. */
+static void on_secret_deleted(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)message;
+    struct deletion *d = data;
+    d->index = index > d->index ? index : d->index;
+    d->secrets_deleted += status_is_ok(s);
+    deletion_release(d);
+}
+
+static void secrets_propose(struct deletion *d)
+{
+    struct core *c = d->core;
+    const struct core_time now = c->gate.now;
+    in_use_secrets_mark(c, now);
+    /* A proposal may change the state, so the names are copied first. */
+    const struct secret *all = c->catalog.secrets.secrets;
+    struct name *names = mem_must(mem_zalloc(HASH_COUNT(all) + 1, sizeof *names));
+    size_t count = 0;
+    for (const struct secret *s = all; s != NULL; s = s->hh.next) {
+        if (!s->in_use && application_owns_secret(d->application.text, s)) {
+            memcpy(names[count++].text, s->name, sizeof s->name);
+        }
+    }
+    for (size_t k = 0; k < count; k++) {
+        const struct command cmd = {.type = COMMAND_SECRET_DELETE,
+                                    .by = d->by,
+                                    .command_secret_delete.name = names[k].text};
+        d->open++;
+        core_submit(c, now, &cmd, on_secret_deleted, d);
+    }
+    mem_free(names);
+}
+
+/* The secrets of a run end with its lease. */
+static bool may_delete_secrets(const struct core *c, const struct application *application)
+{
+    const struct access_scope named = access_scope_of(application->id.name.text);
+    const struct access_scope space = access_scope_namespace(&named);
+    return application->id.kind == APPLICATION_DEPLOYED && gate_may(c, MAY(SECRET_WRITE), &space);
 }
 
 static struct status deletion_check(const struct core *c, const struct application *application,
@@ -75,7 +135,7 @@ static struct status deletion_check(const struct core *c, const struct applicati
 }
 
 static void deletion_propose(struct core *c, struct core_time now, struct deletion *d,
-                             const struct application *application, const char *by)
+                             const struct application *application)
 {
     /* A proposal may change the state, so the names are copied first. */
     struct name *names = mem_must(mem_zalloc(application->count, sizeof *names));
@@ -86,7 +146,7 @@ static void deletion_propose(struct core *c, struct core_time now, struct deleti
     for (size_t k = 0; k < application->count; k++) {
         const struct command cmd = {
             .type = COMMAND_FUNCTION_DELETE,
-            .by = by,
+            .by = d->by,
             .command_function_delete = {.name = names[k].text, .lease = lease.text}};
         d->open++;
         core_submit(c, now, &cmd, on_deleted, d);
@@ -111,10 +171,13 @@ void application_deletion_begin(struct core *c, struct core_time now, uint64_t p
         *d = (struct deletion){.core = c,
                                .peer = peer,
                                .request = m->request,
+                               .application = application.id.name,
+                               .secrets_are_due = may_delete_secrets(c, &application),
                                .functions = application.count,
                                .open = 1,
                                .failure = status_ok()};
-        deletion_propose(c, now, d, &application, from->by);
+        (void)snprintf(d->by, sizeof d->by, "%s", from->by);
+        deletion_propose(c, now, d, &application);
         deletion_release(d);
     } else {
         audit_count(c, from->by, m->admin.action, m->admin.name, s.code);

@@ -9,11 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The names of temporary functions, as clients/python/skep/app makes them. */
+/* The names of temporary functions and of secrets, as clients/python/skep/app makes them. */
 #define RUN_MARK "-r"
 #define SANDBOX_WORD "-sandbox"
 #define FILES_PREFIX "skep-files-"
-enum { RUN_DIGITS = 6, SANDBOX_DIGITS = 12 };
+#define SECRET_MARK "-secret-"
+enum { RUN_DIGITS = 6, SANDBOX_DIGITS = 12, SECRET_DIGITS = 6 };
 
 #define VOLUME_TOOLS_NAME "skep.volume"
 
@@ -34,6 +35,19 @@ static bool name_beside(const char *function, const char *name, struct name *out
 static bool begins_with(const char *text, const char *prefix)
 {
     return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* Finds the name's end if that is the mark and so many hexadecimal digits; otherwise NULL. */
+static const char *suffix_find(const char *name, const char *mark, size_t digits)
+{
+    const size_t size = strlen(mark) + digits;
+    if (strlen(name) <= size) {
+        return NULL;
+    }
+    const char *suffix = name + strlen(name) - size;
+    const bool fits =
+        begins_with(suffix, mark) && strspn(suffix + strlen(mark), "0123456789abcdef") == digits;
+    return fits ? suffix : NULL;
 }
 
 /* ---- Applications ---- */
@@ -107,6 +121,12 @@ struct status application_unknown(const char *name, struct errmsg *msg)
                        name);
 }
 
+bool application_owns_secret(const char *application, const struct secret *s)
+{
+    return s->lease.text[0] == '\0' && begins_with(s->name, application) &&
+           suffix_find(s->name, SECRET_MARK, SECRET_DIGITS) == s->name + strlen(application);
+}
+
 /* ---- Skep's own functions, and runs ---- */
 
 static bool has_own_lease(const struct catalog_function *f)
@@ -134,19 +154,6 @@ static bool is_volume_tool(const struct catalog_function *f)
 bool function_is_internal(const struct catalog_function *f)
 {
     return catalog_current(f)->spec.builder != BUILDER_NONE || is_volume_tool(f);
-}
-
-/* Finds the name's end if that is the mark and so many hexadecimal digits; otherwise NULL. */
-static const char *suffix_find(const char *name, const char *mark, size_t digits)
-{
-    const size_t size = strlen(mark) + digits;
-    if (strlen(name) <= size) {
-        return NULL;
-    }
-    const char *suffix = name + strlen(name) - size;
-    const bool fits =
-        begins_with(suffix, mark) && strspn(suffix + strlen(mark), "0123456789abcdef") == digits;
-    return fits ? suffix : NULL;
 }
 
 /* How many bytes at the end of the function's name differ between its runs. */

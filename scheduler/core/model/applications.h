@@ -36,6 +36,10 @@ struct application application_find(const struct catalog *c, const char *name, s
 /* Returns NOT_FOUND with a message. */
 NODISCARD struct status application_unknown(const char *name, struct errmsg *msg);
 
+/* Whether the deploy of a Python App of that name has stored the secret, as for Secret.from_dict.
+ * The secret's name decides that, as it does when a later deploy deletes unused secrets. */
+bool application_owns_secret(const char *application, const struct secret *s);
+
 /* Whether Skep has deployed the function for its own work: a builder, or the tool that reaches a
  * volume. A name alone never decides that. A deployer can imitate the tool, so the answer may
  * shorten a table, but must grant nothing. */

@@ -81,7 +81,7 @@ export const deleteApplication = (a, names) => action("Delete", a.name, [a.name,
   title: `Delete ${a.name}?`, verb: "Delete application", danger: true,
   facts: [["Functions", names.join(", ")], ["Owner", a.owner], ["Instances", format.count(a.instances)]],
   effect: `Its functions are deleted with their revisions, URLs and schedules${a.kind === "run" ? ", and their unfinished work ends" : ""}. ` +
-    "Volumes and secrets stay. You cannot undo this.",
+    "Volumes and named secrets stay. You cannot undo this.",
   changed: () => membersChange(a, names),
   async send() {
     const done = await send("application.delete", a.name, {}, `Deleted ${a.name}.`);

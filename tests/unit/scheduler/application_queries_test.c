@@ -129,6 +129,73 @@ static void a_deletion_takes_all_functions_or_none(void **state)
     assert_true(find("a/shop") != NULL && find("cart") != NULL && find("a/page") != NULL);
 }
 
+static void secret_put(const char *name)
+{
+    ALICE_DOES(w, SECRET_PUT, secret_put, .name = name, .value = bytes_of("x", 1));
+}
+
+static bool has_secret(const char *name)
+{
+    return secrets_find(&core_catalog(w->core)->secrets, name) != NULL;
+}
+
+static void deploy_with_secret(const char *name, const char *application, const char *secret)
+{
+    struct secret_use use = {.name = secret, .env = ""};
+    w->spec.secrets = &use;
+    w->spec.secrets_count = 1;
+    deploy(name, application, "");
+    w->spec.secrets = NULL;
+    w->spec.secrets_count = 0;
+}
+
+static void a_deletion_takes_only_the_unused_secrets_that_the_application_stored(void **state)
+{
+    (void)state;
+    const char *const kept[] = {"a/db", "a/shop-secret-key", "a/shop-x-secret-00000a",
+                                "shop-secret-00000a", "a/shop-secret-00000b"};
+    for (size_t k = 0; k < COUNT(kept); k++) {
+        secret_put(kept[k]);
+    }
+    secret_put("a/shop-secret-00000a");
+    deploy_with_secret("a/cart", "shop", "shop-secret-00000a");
+    deploy_with_secret("a/page", "shop", "db");
+    deploy_with_secret("a/lone", "", "shop-secret-00000b");
+    delete_as(OLGA, "a/shop");
+    said("OK 2 functions and 1 secret");
+    assert_false(has_secret("a/shop-secret-00000a"));
+    for (size_t k = 0; k < COUNT(kept); k++) {
+        assert_true(has_secret(kept[k]));
+    }
+}
+
+static void roles_at_its_functions_delete_no_secret_of_an_application(void **state)
+{
+    (void)state;
+    secret_put("a/shop-secret-00000a");
+    grant(w, "dora", "developer", "a/shop");
+    grant(w, "dora", "developer", "a/cart");
+    grant(w, "dora", "developer", "a/page");
+    delete_as(DORA, "a/shop");
+    said("OK 2 functions");
+    assert_true(has_secret("a/shop-secret-00000a"));
+}
+
+static void a_refusal_of_logs_reveals_no_application_and_no_function(void **state)
+{
+    (void)state;
+    grant(w, "dora", "developer", "default");
+    deploy("a/hidden", "solo", "");
+    assert_false(may_read_logs(DORA, "a/none"));
+    said("DENIED");
+    char of_none[sizeof w->text];
+    memcpy(of_none, w->text, sizeof of_none);
+    assert_false(may_read_logs(DORA, "a/solo"));
+    assert_string_equal(w->text, of_none);
+    assert_false(may_read_logs(DORA, "a/shop"));
+    assert_string_equal(w->text, of_none);
+}
+
 static void a_run_is_deleted_with_its_work(void **state)
 {
     (void)state;
@@ -202,6 +269,9 @@ int main(void)
         WITH(setup_shop, functions_are_grouped_by_namespace_key_and_lease),
         WITH(setup_shop, outsiders_of_a_private_namespace_see_no_application_name),
         WITH(setup_shop, a_deletion_takes_all_functions_or_none),
+        WITH(setup_shop, a_deletion_takes_only_the_unused_secrets_that_the_application_stored),
+        WITH(setup_shop, roles_at_its_functions_delete_no_secret_of_an_application),
+        WITH(setup_shop, a_refusal_of_logs_reveals_no_application_and_no_function),
         WITH(setup_shop, a_run_is_deleted_with_its_work),
         WITH(setup_shop, a_role_at_the_name_of_an_application_gives_none_of_its_functions),
         WITH(setup_shop, a_name_alone_makes_no_function_internal),
