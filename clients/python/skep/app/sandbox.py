@@ -55,9 +55,7 @@ def check_local(what: str) -> None:
 
 async def require_labels(waits: Waits, what: str) -> None:
     if not await waits.thread(cluster.has_sandbox_labels):
-        raise skep.Invalid(
-            f"{place.caller()}: {what} needs cluster version 21; ask your operator"
-        )
+        raise skep.Invalid(f"{place.caller()}: {what} needs cluster version 21; ask your operator")
 
 
 def _egress_rules(ranges: Sequence[str]) -> list[str]:
