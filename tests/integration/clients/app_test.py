@@ -578,3 +578,46 @@ class Calls(Case):
             self.assertEqual(server.facts["echo"]["forgotten"], 0)
             self.assertEqual(f.remote(text)[2], [text])
             self.assertEqual(server.facts["echo"]["forgotten"], 1)
+
+
+class RemoteCalls(Case):
+    def setUp(self):
+        super().setUp()
+        self.server = mock_api.Mock(None)
+        self.addCleanup(self.server.stop)
+        os.environ.update(mock_api.NO_PROXIES)
+        self.client = skep.Client(url=self.server.url, token=mock_api.TOKEN)
+
+    @contextlib.contextmanager
+    def function(self, name):
+        f = skep.Function.from_name("a", "f")
+        with mock.patch.object(cluster, "caller", lambda: self.client), mock.patch.object(f._unit, "name", lambda: name):
+            yield f
+
+    def test_a_task_that_is_canceled_during_its_spawn_cancels_the_invocation(self):
+        async def cancel_early(f):
+            task = asyncio.ensure_future(f.remote.aio(1))
+            await self.client.function("control").acall(["await", "late unanswered"])
+            task.cancel()
+            with self.assertRaises(asyncio.CancelledError):
+                await task
+
+        with self.function("late") as f:
+            asyncio.run(cancel_early(f))
+        self.assertEqual([job.state for job in self.server.jobs.values()], ["canceled"])
+
+    def test_a_spawn_that_may_be_stored_is_not_followed_by_a_call(self):
+        with self.function("broken") as f:
+            self.assertRaisesRegex(skep.Error, "INTERNAL", f.remote, 1)
+        self.assertEqual((len(self.server.jobs), self.server.facts["broken"]["calls"]), (1, 0))
+
+    def test_a_repeated_spawn_omits_the_option_that_an_older_cluster_refuses(self):
+        with self.function("dated") as f:
+            f._unit.has_retries = True
+            self.assertEqual(f.remote(1)[2], [1])
+        self.assertEqual((len(self.server.jobs), self.server.facts["dated"]["refused"]), (1, 2))
+
+    def test_an_output_whose_download_breaks_is_read_again(self):
+        with self.function("echo") as f, mock.patch.object(skep.Invocation, "result", side_effect=[skep.Unknown("lost"), values.dumps(7)]):
+            self.assertEqual(f.remote(1), 7)
+        self.assertEqual(self.server.facts["echo"]["canceled"], 0)

@@ -11,6 +11,8 @@ A function echoes its payload. Its name, up to the first dot, says what goes wro
     problem    a call is answered with the problem that is its payload
     narrow     a proxy refuses bodies above 64 KiB                  sealed     as cramped, for a token that may not release
     mute       a request for a result gets no answer                expiring   the token ends during a wait, which is answered NOT_FOUND
+    late       the first spawn is done, and gets no answer          broken     a spawn is done, and answered INTERNAL
+    dated      a spawn with the option once is refused, the first time for want of a leader
     raw        a call is answered with its payload, in place of HTTP
     items      a call that accepts items gets those that its payload lists as [KIND, LATIN-1 TEXT]; a last "hang" or "drop" breaks the stream off
 
@@ -225,6 +227,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 self.server.perhaps_lose(name)
             if name.startswith("mute") and self.command == "GET":
                 self.hang(name)
+            if name.startswith("late") and parts[-1] == "spawn" and not fields["existing"]:
+                self.note(name, "unanswered")
+                self.hang(name)
+            if name.startswith("broken") and parts[-1] == "spawn":
+                raise Problem(500, "INTERNAL")
             self.answer(200, json.dumps(fields).encode())
         except Problem as problem:
             self.answer(problem.fields["status"], json.dumps(problem.fields).encode())
@@ -291,6 +298,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def durable(self, parts: list[str], query: dict[str, str], body: bytes) -> tuple[str, dict[str, Any]]:
         """The function that it is about, and the answer."""
         mock = self.server
+        if parts[-1] == "spawn" and parts[1].startswith("dated") and "once" in query:
+            self.note(parts[1], "refused")
+            raise Problem(503, "UNAVAILABLE") if mock.facts[parts[1]]["refused"] == 1 else Problem(501, "UNSUPPORTED")
         if parts[-1] == "spawn":
             return parts[1], mock.spawn(parts[1], body, self.headers["Idempotency-Key"].encode("latin-1").decode(), query)
         if parts[-1] == "spawns":

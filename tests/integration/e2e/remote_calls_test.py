@@ -77,6 +77,12 @@ assert notes['crashes'] == 1
         self.program("assert isinstance(next(find('work').map(['fail'], return_exceptions=True)), ValueError)")
         self.assertEqual(self.states("durable-work"), ["done"])  # the second attempt's map
 
+    def test_a_task_that_is_canceled_during_its_spawn_leaves_no_work(self):
+        self.program("import asyncio, durable; asyncio.run(durable.cancel_early(find('stuck')))")
+        self.assertEqual(set(self.states("durable-stuck")), {"canceled"})
+        self.program("find('impatient').remote()")
+        self.assertEqual(set(self.states("durable-stuck")), {"canceled"})
+
     def test_waiting_is_not_running_and_a_chain_has_no_end(self):
         self.assertIn("pages: 20\n", self.skep("run", "durable.py::queues_and_chains").stdout)
 

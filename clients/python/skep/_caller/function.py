@@ -6,7 +6,7 @@ import abc
 
 from . import payloads
 from .errors import Invalid
-from .options import SpawnOptions, checked_output, key_or_random, timeout_of
+from .options import SpawnOptions, checked_output, timeout_of
 from .transport import Call
 from .waiting import run
 
@@ -403,14 +403,26 @@ class Function(abc.ABC):
         """`delete_saved` for asyncio."""
         await self._sandboxes(blocks=False).delete_saved(name)
 
-    async def _spawn_once(self, blocks: bool, payload: bytes, is_hasty: bool) -> Invocation:
-        """The spawn of an application's `remote`, which may wait as long as the cluster allows."""
+    async def _spawn_once(
+        self, blocks: bool, payload: bytes, key: str, fails_fast: bool, only_finds: bool = False
+    ) -> Invocation:
+        """The spawn of an application's `remote`, which may wait as long as the cluster allows.
+
+        only_finds: if no invocation has the key yet, the new invocation expires as its delay ends.
+        """
+        delay, deadline = ("60000ms", "60001ms") if only_finds else (None, "7d")
         options = SpawnOptions(
-            priority=None, deadline="7d", ttl=None, timeout=None, detach=False, trace=None
+            priority=None,
+            deadline=deadline,
+            ttl=None,
+            timeout=None,
+            detach=False,
+            trace=None,
+            delay=delay,
         )
-        options.once, options.is_hasty = True, is_hasty
+        options.once, options.fails_fast = True, fails_fast
         transport = self._blocking if blocks else self._looping
-        return await transport.spawn(self, payload, key_or_random(None), options)
+        return await transport.spawn(self, payload, key, options)
 
     @property
     def _blocking(self) -> Transport:

@@ -68,10 +68,8 @@ def checked_output(output: Output) -> Output:
 class SpawnOptions:
     """The options of a spawn, or of each spawn of a map."""
 
-    once = (
-        False  # The cluster's option: a function without retries does not run again after a crash.
-    )
-    is_hasty = False  # If the cluster refuses the first try, there is no second try.
+    once = False  # A function without retries does not run again after a crash.
+    fails_fast = False  # If the cluster refuses the first try, there is no second try.
 
     def __init__(
         self,

@@ -53,7 +53,7 @@ class Request:
     # the invocations whose outcomes it reads; such a request changes nothing
     ids: list[str] = dataclasses.field(default_factory=list)
     repeatable: bool = True  # twice is harmless
-    is_hasty: bool = False  # as in SpawnOptions
+    fails_fast: bool = False  # as in SpawnOptions
     delayed: bool = False  # it has spent some of its timeout in the queue or on earlier tries
     stream: bool = False  # it asks for the output item by item
     trace: str = ""  # header lines

@@ -278,7 +278,7 @@ class Session:
                     has_renewed = request.delayed = True
                     continue
                 doubt = error._doubted = doubt or isinstance(error, Unknown)
-                if request.is_hasty and error._status and not doubt:
+                if request.fails_fast and error._status and not doubt:
                     error._refused_at_once = True
                     raise
                 now = time.monotonic()

@@ -109,7 +109,7 @@ class HttpsTransport(Transport):
             key=key_or_random(key),
             needs=("invocation",),
             trace=trace_headers(options.trace),
-            is_hasty=options.is_hasty,
+            fails_fast=options.fails_fast,
         )
         if options.once:
             request.parameters["once"] = "true"
@@ -146,7 +146,7 @@ class HttpsTransport(Transport):
         try:
             for number in itertools.count(1):
                 put = Request("PUT", path, "spawn", {**upload, "number": number}, part)
-                put.is_hasty = request.is_hasty
+                put.fails_fast = request.fails_fast
                 await self.send(put)
                 part = await source.part(PAYLOAD_BYTES_MAX)
                 if not part:

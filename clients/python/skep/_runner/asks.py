@@ -248,7 +248,7 @@ class Request:
 
     def __init__(self, parent: Asker, kind: int, *, function: str = "", text: str = "", payload: bytes = b"", invocation: str | None = None,
                  flags: int = 0, repeatable: bool = True, timeout_ms: int = 0, priority: int = 0, delay_ms: int = 0, at_ms: int = 0,
-                 deadline_ms: int = 0, ttl_ms: int = 0, trace: bytes = b"", is_hasty: bool = False) -> None:
+                 deadline_ms: int = 0, ttl_ms: int = 0, trace: bytes = b"", fails_fast: bool = False) -> None:
         parent.check()
         drop_abandoned()
         priority = TAKES_FAILURE_OUTPUT if kind in (CALL, RESULT) else priority
@@ -266,7 +266,7 @@ class Request:
         self.parent, self.kind, self.data = parent, kind, b"".join((front, trace, payload))
         self.trace = slice(len(front), len(front) + len(trace)) if trace else None  # its place in the data
         self.repeatable, self.waits = repeatable, kind == RESULT and timeout_ms > 0
-        self.is_hasty = is_hasty  # as in SpawnOptions
+        self.fails_fast = fails_fast  # as in SpawnOptions
         self.number = 0  # while it is not sent
         self.frame: Frame | None = None
         self.answer: Answer | None = None
@@ -328,7 +328,7 @@ class Request:
             self.failing_since = None  # An output waits for space until the attempt's timeout.
         self.failing_since = self.failing_since or now
         self.in_doubt |= kind is errors.Unknown and self.kind != RESULT
-        if self.is_hasty and not self.in_doubt and kind is not errors.Canceled:
+        if self.fails_fast and not self.in_doubt and kind is not errors.Canceled:
             self.error = answer.error(kind, answer.code)
             self.error._refused_at_once = True
         elif passes and not self.has_streamed and now - self.failing_since < PATIENCE_S:

@@ -148,9 +148,9 @@ async def ainput_of(handler: Handler, context: Context, data: bytes) -> Any:
 class Writer:
     """Sends a payload as its parts fill. Without a function, the payload is the output of the parent."""
 
-    def __init__(self, parent: asks.Asker, function: str = "", upload: str = "", is_hasty: bool = False) -> None:
+    def __init__(self, parent: asks.Asker, function: str = "", upload: str = "", fails_fast: bool = False) -> None:
         self.parent, self.function, self.upload = parent, function, upload
-        self.is_hasty = is_hasty
+        self.fails_fast = fails_fast
         self.size = self.parts = 0
         self.held = bytearray()
         self.open: collections.deque[asks.Request] = collections.deque()
@@ -172,7 +172,7 @@ class Writer:
             answer_of(self.open.popleft())
         self.parts += 1
         self.open.append(asks.Request(self.parent, asks.PART_PUT, function=self.function, text=self.upload, timeout_ms=self.parts, payload=self.held,
-                                      is_hasty=self.is_hasty))
+                                      fails_fast=self.fails_fast))
         self.held = bytearray()
 
     def end(self) -> bytearray | None:
@@ -188,9 +188,9 @@ class Writer:
         asks.abandoned.extend(self.open)
 
 
-def upload(parent: asks.Asker, function: str, data: bytes, is_hasty: bool) -> bytes:
+def upload(parent: asks.Asker, function: str, data: bytes, fails_fast: bool) -> bytes:
     """Stores the large input of a child. Returns what its SPAWN has in place of the payload."""
-    writer = Writer(parent, function, os.urandom(16).hex(), is_hasty)
+    writer = Writer(parent, function, os.urandom(16).hex(), fails_fast)
     writer.write(data)
     writer.end()
     return SIZE.pack(len(data)) + writer.upload.encode()

@@ -79,7 +79,7 @@ class Spawner:
         self.how = transport.how
         self.parent = asks.parent_of(transport.made_in, spawns=True)
         self.flags = (asks.DETACH if options.detach else 0) | (asks.ONCE if options.once else 0)
-        self.is_hasty = options.is_hasty
+        self.fails_fast = options.fails_fast
         self.fields: dict[str, Any] = {
             **options.fields,
             "trace": encode_trace(options.trace, self.parent),
@@ -93,7 +93,7 @@ class Spawner:
             text=key,
             payload=payload,
             flags=self.flags | flags,
-            is_hasty=self.is_hasty,
+            fails_fast=self.fails_fast,
             **self.fields,
         )
 
@@ -108,7 +108,7 @@ class Spawner:
                 return earlier
             large = lazy.large
             upload = await large.waiting(
-                self.how, large.upload, self.parent, self.name, data, self.is_hasty
+                self.how, large.upload, self.parent, self.name, data, self.fails_fast
             )
             return await asks.answer_of(self.how, self.request(upload, key, asks.IN_PARTS))
         except errors.Error as error:

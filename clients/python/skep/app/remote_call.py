@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 import skep
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 CALL, ITEMS, SPAWN = "call", "items", "spawn"
 WANTS_SPAWN = b"spawn"  # The reply to a call of a function with retries, which has not run.
 _OUTAGE_MINUTES = 10  # for which a caller waits for the cluster, while its call runs
+_INLINE_BYTES_MAX = 4 << 20  # of a payload that is sent in one request
+_WITHDRAW_S = 5.0  # for which a canceled task tries to find and cancel its spawn
 
 
 def new_key() -> str | None:
@@ -41,7 +43,13 @@ def new_key() -> str | None:
 
 def fits_a_call(payload: bytes) -> bool:
     """The socket of a server's instance takes a larger input only in a spawn."""
-    return len(payload) <= 4 << 20 or "SKEP_API_SOCKET" not in os.environ
+    return len(payload) <= _INLINE_BYTES_MAX or "SKEP_API_SOCKET" not in os.environ
+
+
+def _stored_nothing(error: skep.Error) -> bool:
+    """After any other error, such as an internal error, the invocation may exist."""
+    refusals = (skep.Unreachable, skep.Busy, skep.Denied, skep.Invalid)
+    return isinstance(error, refusals) and getattr(error, "_refused_at_once", False)
 
 
 async def pieces(waits: Waits, target: Any, payload: bytes) -> AsyncGenerator[bytes, None]:
@@ -72,9 +80,9 @@ class RemoteCall:
         unit, is_denied = self._unit, False
         if self._has_once and not unit.is_spawn_denied:
             try:
-                spawned = await self._spawn_once(self._payload_for(SPAWN), is_hasty=True)
+                spawned = await self._spawn_once(self._payload_for(SPAWN), fails_fast=True)
             except skep.Error as error:
-                if not getattr(error, "_refused_at_once", False):
+                if not _stored_nothing(error):
                     raise
                 is_denied = isinstance(error, skep.Denied)
                 self._has_once = not isinstance(error, skep.Invalid)
@@ -91,13 +99,48 @@ class RemoteCall:
     async def durably(self, payload: bytes) -> bytes:
         """Spawns the payload, also if that takes several tries, and waits for its output."""
         if self._has_once:
-            spawned = await self._spawn_once(payload, is_hasty=False)
-        else:
+            try:
+                spawned = await self._spawn_once(payload, fails_fast=False)
+            except skep.Invalid as error:  # The cluster may be too old for the option.
+                if error._doubted:
+                    raise
+                self._has_once = False
+        if not self._has_once:
             spawned = await self._waits.call(self._target, "spawn", payload, key=new_key())
         return await self._outcome(spawned)
 
-    async def _spawn_once(self, payload: bytes, is_hasty: bool) -> Any:
-        return await self._target._spawn_once(self._waits.blocks, payload, is_hasty)
+    async def _spawn_once(self, payload: bytes, fails_fast: bool) -> Any:
+        key = os.urandom(16).hex()
+        try:
+            return await self._target._spawn_once(self._waits.blocks, payload, key, fails_fast)
+        except (Exception, GeneratorExit):
+            raise
+        except BaseException:  # an interrupt, or a task's cancel
+            # A larger payload would have to be uploaded again.
+            if not self._unit.is_detached and len(payload) <= _INLINE_BYTES_MAX:
+                await self._briefly(self._withdraw(payload, key))
+            raise
+
+    async def _withdraw(self, payload: bytes, key: str) -> None:
+        """Cancels a spawn whose answer has not come.
+
+        The invocation is not forgotten, because its key must stop a spawn that arrives late.
+        """
+        with contextlib.suppress(skep.Error):
+            spawned = await self._target._spawn_once(
+                self._waits.blocks, payload, key, fails_fast=True, only_finds=True
+            )
+            await self._waits.call(spawned, "cancel")
+
+    async def _briefly(self, work: Awaitable[None]) -> None:
+        """An unreachable cluster must not hold up a canceled task. A user can interrupt again."""
+        if self._waits.blocks:
+            await work
+            return
+        import asyncio
+
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(work, _WITHDRAW_S)
 
     async def _try_call(self) -> bytes | None:
         """The output, or None if the function has not run and needs a spawn."""
@@ -119,7 +162,7 @@ class RemoteCall:
             try:
                 output = await self._waits.call(spawned, "result")
                 return output
-            except skep.Unreachable as error:  # after a minute of tries
+            except (skep.Unreachable, skep.Unknown) as error:  # after a minute of tries
                 explain(f"still waiting for {spawned.id}: {error}")
         output = await self._waits.call(spawned, "result")
         return output
@@ -127,8 +170,8 @@ class RemoteCall:
     async def _outcome(self, spawned: Any) -> bytes:
         try:
             output = await self._result(spawned)
-        except skep.Unreachable:
-            raise  # The invocation continues, and the error names it.
+        except (skep.Unreachable, skep.Unknown, GeneratorExit):
+            raise  # The invocation continues. An error names it, and a closed coroutine cannot wait.
         except BaseException as error:
             if isinstance(error, (skep.Failed, skep.Timeout, skep.Canceled)) and error.invocation:
                 await self._forget(spawned, waits_for_it=True)

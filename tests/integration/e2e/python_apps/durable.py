@@ -64,6 +64,25 @@ def brief():
 
 
 @app.function(**small)
+def stuck():
+    await_note("never")
+
+
+async def cancel_early(function):
+    for turns in range(1, 12):
+        task = asyncio.ensure_future(function.remote.aio())
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+@app.function(**small)
+async def impatient():
+    await cancel_early(stuck)
+
+
+@app.function(**small)
 def page(number):
     if number < 20:
         page.spawn(number + 1)
