@@ -18,6 +18,15 @@ handler: main.py:handle
 resources: {{cpu: 100m}}
 functions: {{{0}-cart: {{}}, {0}-mail: {{}}}}
 """
+APP = """import skep
+
+app = skep.App("vault")
+
+
+@app.function(secrets=[skep.Secret.from_dict({"KEY": "value"}), skep.Secret.from_name("db")])
+def read() -> None:
+    pass
+"""
 BOX = {
     "skep.yaml": "name: box\nimage: ./Dockerfile\ncommand: [sh]\nisolation: cell\nresources: {cpu: 100m, memory: 128Mi}\n",
     "Dockerfile": "FROM tiny\nRUN echo first >/first\nRUN echo second >/second\n",
@@ -88,6 +97,13 @@ class Applications(DashboardCase):
 
         wait_for(lambda: sum(calls().values()) == 2, "both calls are counted")
         self.assertEqual(calls(), {"job": 2})
+
+    def test_the_deletion_of_an_app_takes_its_own_secrets(self) -> None:
+        folder = self.project("vault", {"vault.py": APP, "db.env": "PASSWORD=x\n"})
+        self.cluster.skep("secret", "set", "team/db", "--file", folder / "db.env")
+        self.laptop.skep("deploy", folder / "vault.py", "--in", "team")
+        self.assertEqual(self.cluster.skep("app", "delete", "team/vault", "--yes").stdout, b"deleted: 1 function and 1 secret\n")
+        self.assertEqual([row["name"] for row in self.cluster.rows("secret", "list")], ["team/db"])
 
     def test_tables_count_what_they_hide_and_json_keeps_it(self) -> None:
         mine = self.project("mine", {"skep.yaml": "name: skep-files-mine\nruntime: python\nhandler: main.py:handle\n", "main.py": HANDLER})
