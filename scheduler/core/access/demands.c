@@ -463,7 +463,7 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
          log_predates_namespace(c, s.function.text, by_instance ? s.instance : s.invocation));
     r->deleted = former;
     bool hidden =
-        s.function.text[0] == '\0' || former || (by_id && k->held && rights_in(k, &scope) == 0);
+        s.function.text[0] == '\0' || (by_id && (former || (k->held && rights_in(k, &scope) == 0)));
     r->named = s.function;
     r->object = s.function.text[0] == '\0' ? m->selector : r->named.text;
     r->lookup = s.unknown && (!k->held || asker_has_somewhere(k, r->row->rights));

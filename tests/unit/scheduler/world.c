@@ -304,6 +304,10 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
              (unsigned long long)(m->request & ~CORE_SNAPSHOT_REQUEST), m->snapshot_order.action,
              m->snapshot_order.revision.v[0]);
         break;
+    case MESSAGE_LOG_DATA:
+        note(w, "log_data %s %s\n", status_name((enum status_code)m->log_data.code),
+             m->log_data.message == NULL ? "" : m->log_data.message);
+        break;
     default:
         note(w, "%s\n", message_type_name(m->type));
     }
