@@ -2,11 +2,12 @@
  * that many share a message, and a short call has only one. They go in the same turn while the
  * leader's queue may be waiting for a slot of the instance.
  *
- * Without a leader, only sums are kept, by function, user and result. The next registration is
- * followed by a record of each running call, and by those sums. */
+ * Without a leader, only sums are kept, by function, user, result and duration. The next
+ * registration is followed by a record of each running call, and by those sums. */
 #include "agent/core/core_internal.h"
 
 #include "common/arena.h"
+#include "common/duration_bucket.h"
 #include "common/runner/http_head.h"
 #include "common/runner/item_kind.h"
 #include "proto/routed.h"
@@ -18,7 +19,7 @@ enum {
     BATCH_MS = 5,
     BATCH_MAX = 256,
     URGENT_US = 100000, /* after an attempt that the leader has assigned */
-    SUMS_MAX = 4096,    /* beyond these, new users are counted together */
+    SUMS_MAX = 4096,    /* beyond these, new users and durations are counted together */
     MESSAGE_BYTES_MAX = 1024,
 };
 
@@ -26,7 +27,7 @@ struct core_sum {
     struct {
         struct name function;
         char user[CORE_USER_BYTES];
-        uint32_t events, code;
+        uint32_t events, code, bucket;
     } key;
     uint32_t count;
     uint64_t age_us;
@@ -67,8 +68,10 @@ static void sum_add(struct core_records *all, const struct call_record *r, uint3
                     *s;
     (void)snprintf(like.key.function.text, sizeof like.key.function.text, "%s", r->function);
     (void)snprintf(like.key.user, sizeof like.key.user, "%s", event == CALL_TRIED ? r->user : "");
+    like.key.bucket = event == CALL_ENDED ? duration_bucket(r->age_us) : 0;
     HASH_FIND(hh, all->sums, &like.key, sizeof like.key, s);
-    if (s == NULL && HASH_COUNT(all->sums) >= SUMS_MAX && event == CALL_TRIED) {
+    if (s == NULL && HASH_COUNT(all->sums) >= SUMS_MAX) {
+        like.key.bucket = 0;
         memset(like.key.user, 0, sizeof like.key.user);
         memcpy(like.key.user, "unknown", sizeof "unknown");
         HASH_FIND(hh, all->sums, &like.key, sizeof like.key, s);

@@ -264,7 +264,7 @@ void usage_ended(struct core *c, struct core_time now, struct function_state *f,
         uint64_t *counts = meter_counts(c, meters[k]);
         counts[SERIES_CALLS] += times;
         counts[SERIES_FAILURES] += end->code != STATUS_OK ? times : 0;
-        usage_spread_add(&meters[k]->calls, us, end->refused ? 0 : times);
+        usage_spread_add(&meters[k]->step.durations[SERIES_OF_CALLS], us, end->refused ? 0 : times);
     }
     if (!end->refused) {
         usage_account_add(f->usage, LEDGER_CALLS, times);
@@ -327,7 +327,8 @@ void usage_requests(struct core *c, struct core_time now, struct function_state 
                                                           : SERIES_HTTP_5XX;
     for (size_t k = 0; k < meters_count; k++) {
         meter_counts(c, meters[k])[class] += count->count;
-        usage_spread_add(&meters[k]->requests, count->us / count->count, count->count);
+        usage_spread_add(&meters[k]->step.durations[SERIES_OF_REQUESTS], count->us / count->count,
+                         count->count);
     }
     web_totals_add(u->named != NULL ? u->web : &c->usages.others_web, count);
 }

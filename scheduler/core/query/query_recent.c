@@ -19,7 +19,7 @@ enum {
 
 struct totals {
     uint64_t last; /* the number of the step that has begun */
-    struct series_sum sum;
+    struct series_step sum;
     uint64_t trend[TREND_NUMBERS]; /* the newest first */
     uint64_t lately_calls, lately_failures;
 };
@@ -28,7 +28,7 @@ static void on_step(void *data, const struct series_step *step)
 {
     struct totals *all = data;
     const uint64_t ago = all->last - step->number;
-    series_sum_add(&all->sum, step, true);
+    series_step_add(&all->sum, step, true);
     all->trend[ago / TREND_STEPS] += step->values[SERIES_CALLS];
     all->lately_calls += ago < LATELY_STEPS ? step->values[SERIES_CALLS] : 0;
     all->lately_failures += ago < LATELY_STEPS ? step->values[SERIES_FAILURES] : 0;
@@ -73,12 +73,12 @@ static void put_usage(const struct core *c, struct table *t, const struct functi
         used += (size_t)snprintf(trend + used, sizeof trend - used, "%s%" PRIu64,
                                  used == 0 ? "" : " ", all.trend[k]);
     }
-    const struct series_step sum = series_sum_get(&all.sum);
-    put_number(t, "calls", sum.values[SERIES_CALLS]);
-    put_number(t, "failures", sum.values[SERIES_FAILURES]);
-    put_number(t, "cold_starts", sum.values[SERIES_COLD_STARTS]);
-    put_number(t, "p50_us", sum.values[SERIES_P50]);
-    put_number(t, "p99_us", sum.values[SERIES_P99]);
+    const struct usage_spread *durations = &all.sum.durations[SERIES_OF_CALLS];
+    put_number(t, "calls", all.sum.values[SERIES_CALLS]);
+    put_number(t, "failures", all.sum.values[SERIES_FAILURES]);
+    put_number(t, "cold_starts", all.sum.values[SERIES_COLD_STARTS]);
+    put_number(t, "p50_us", usage_spread_percentile(durations, 50));
+    put_number(t, "p99_us", usage_spread_percentile(durations, 99));
     put(t, "trend", VALUE_TEXT, trend);
     put_number(t, "lately_ms",
                (uint64_t)(LATELY_STEPS - 1) * SERIES_STEP_MS + t->now.unix_ms % SERIES_STEP_MS);

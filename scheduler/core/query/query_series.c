@@ -14,7 +14,8 @@ struct chart {
     const struct core *core;
     struct core_time now;
     struct series_reader reader;
-    struct series_sum sums[SERIES_STEPS_MAX];
+    struct series_step sums[SERIES_STEPS_MAX];
+    struct series_step range; /* the sum of the steps that are shown */
     /* Of the cluster or the node, in each step. */
     uint64_t seen_ms[SERIES_STEPS_MAX];
     bool web;
@@ -23,7 +24,7 @@ struct chart {
 static void on_step(void *data, const struct series_step *step)
 {
     struct chart *k = data;
-    series_sum_add(&k->sums[step->number - k->reader.first], step, false);
+    series_step_add(&k->sums[step->number - k->reader.first], step, false);
     k->web = k->web || series_step_requests(step) > 0;
 }
 
@@ -132,6 +133,22 @@ static struct status range_take(struct chart *k, uint64_t range_ms, struct errms
     return status_ok();
 }
 
+static uint64_t value_of(const struct series_step *step, enum series_value value)
+{
+    switch (value) {
+    case SERIES_P50:
+        return usage_spread_percentile(&step->durations[SERIES_OF_CALLS], 50);
+    case SERIES_P99:
+        return usage_spread_percentile(&step->durations[SERIES_OF_CALLS], 99);
+    case SERIES_HTTP_P50:
+        return usage_spread_percentile(&step->durations[SERIES_OF_REQUESTS], 50);
+    case SERIES_HTTP_P99:
+        return usage_spread_percentile(&step->durations[SERIES_OF_REQUESTS], 99);
+    default:
+        return step->values[value];
+    }
+}
+
 static void values_put(struct table *t, const struct series_step *step, uint64_t seen_ms, bool web)
 {
     static const struct {
@@ -162,11 +179,22 @@ static void values_put(struct table *t, const struct series_step *step, uint64_t
         {"gpu_memory_used_bytes", SERIES_GPU_MEMORY, SERIES_MEMORY_UNIT, false},
     };
     for (size_t i = 0; i < sizeof columns / sizeof columns[0]; i++) {
-        const uint64_t value = step->values[columns[i].value];
+        const uint64_t value = value_of(step, columns[i].value);
         const uint64_t mean = seen_ms == 0 ? 0 : (value + seen_ms / 2) / seen_ms;
         if (web || !columns[i].web) {
             put_number(t, columns[i].key, columns[i].unit == 0 ? value : mean * columns[i].unit);
         }
+    }
+}
+
+/* A client cannot compute these from the steps, so the last step has them. */
+static void range_put(struct table *t, const struct chart *k)
+{
+    put_number(t, "range_p50_us", value_of(&k->range, SERIES_P50));
+    put_number(t, "range_p99_us", value_of(&k->range, SERIES_P99));
+    if (k->web) {
+        put_number(t, "range_http_p50_us", value_of(&k->range, SERIES_HTTP_P50));
+        put_number(t, "range_http_p99_us", value_of(&k->range, SERIES_HTTP_P99));
     }
 }
 
@@ -184,15 +212,17 @@ struct status ask_recent(const struct core *c, const struct query *q, struct tab
     TRY(subjects_add(k, q, msg));
     const uint64_t step_ms = series_tiers[k->reader.tier].step_ms;
     for (uint64_t number = k->reader.first; number <= k->reader.last; number++) {
-        const struct series_step step = series_sum_get(&k->sums[number - k->reader.first]);
+        const struct series_step *step = &k->sums[number - k->reader.first];
         const uint64_t seen_ms = k->seen_ms[number - k->reader.first];
         row_begin(t);
         put_number(t, "time_ms", number * step_ms);
         put_number(t, "span_ms", number == k->reader.last ? t->now.unix_ms % step_ms : step_ms);
         put_number(t, "seen_ms", seen_ms);
         if (seen_ms > 0 || q->range_ms == 0) {
-            values_put(t, &step, seen_ms, k->web);
+            values_put(t, step, seen_ms, k->web);
+            series_step_add(&k->range, step, true);
         }
     }
+    range_put(t, k);
     return status_ok();
 }

@@ -11,7 +11,9 @@ enum {
     BATCH_BYTES = 64 << 10, /* A batch is sent once it has so many. */
     COPY_OVERHEAD_BYTES = 96,
     FAILURE_OVERHEAD_BYTES = 224,
-    PART_BYTES_MAX = 1 << 20, /* of a saved batch */
+    PART_BYTES_MAX = 4 << 20, /* of a saved batch */
+    /* Beyond this size, the file has only percentiles, so that no namespace crowds out another. */
+    SAVED_BUCKETS_BYTES_MAX = 128 << 20,
 };
 
 struct follower {
@@ -30,6 +32,13 @@ struct activity_feed {
 };
 
 /* ---- Batches ---- */
+
+/* Until the upgrade is finalized, a follower or a file's next reader may be of an older version. */
+static enum series_form form_of(const struct core *c)
+{
+    return catalog_cluster_version(&c->catalog) >= SERIES_BUCKETS_VERSION ? SERIES_WITH_BUCKETS
+                                                                          : SERIES_WITH_PERCENTILES;
+}
 
 static const char *text_keep(struct activity_feed *feed, const char *text, bool *kept)
 {
@@ -144,7 +153,7 @@ void activity_copies_step(struct core *c, struct activity *a, const struct serie
     struct activity_feed *feed = c->activities->feed;
     if (feed != NULL) {
         uint8_t encoded[SERIES_STEP_BYTES_MAX];
-        batch_add(feed, a, false, bytes_of(encoded, series_step_encode(step, encoded)));
+        batch_add(feed, a, false, bytes_of(encoded, series_step_encode(step, form_of(c), encoded)));
         if (batch_is_full(feed)) {
             batch_send(c, feed->followers, feed->followers_count);
         }
@@ -152,10 +161,10 @@ void activity_copies_step(struct core *c, struct activity *a, const struct serie
     a->failures.unsent = 0;
 }
 
-static void whole_add(struct activity_feed *feed, const struct activity *a)
+static void whole_add(struct activity_feed *feed, const struct activity *a, enum series_form form)
 {
     struct buffer steps = {0};
-    if (a != NULL && status_is_ok(series_encode(&a->series, &steps))) {
+    if (a != NULL && status_is_ok(series_encode(&a->series, form, &steps))) {
         batch_add(feed, a, true, bytes_of(steps.data, steps.size));
     }
     buffer_close(&steps);
@@ -167,10 +176,10 @@ static void copying_continue(struct core *c, struct follower *to)
     while (to->copying && !batch_is_full(feed)) {
         const struct activity *a = to->next;
         if (a == NULL) {
-            whole_add(feed, activity_find(c, ACTIVITY_CLUSTER, ""));
+            whole_add(feed, activity_find(c, ACTIVITY_CLUSTER, ""), form_of(c));
             to->copying = false;
         } else {
-            whole_add(feed, a->key.kind == ACTIVITY_CLUSTER ? NULL : a);
+            whole_add(feed, a->key.kind == ACTIVITY_CLUSTER ? NULL : a, form_of(c));
             to->next = a->hh.next;
         }
     }
@@ -266,10 +275,12 @@ struct status core_activity_save(struct core *c, struct buffer *out, bool *more)
     if (batch == NULL) {
         return status_of(STATUS_NOMEM);
     }
+    const enum series_form form =
+        out->size < SAVED_BUCKETS_BYTES_MAX ? form_of(c) : SERIES_WITH_PERCENTILES;
     all->save_next = out->size == 0 ? all->all : all->save_next;
     for (; all->save_next != NULL && !batch_is_full(batch);
          all->save_next = all->save_next->hh.next) {
-        whole_add(batch, all->save_next);
+        whole_add(batch, all->save_next, form);
     }
     const struct status s = batch_save(batch, out);
     batch_clear(batch);

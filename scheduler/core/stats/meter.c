@@ -25,10 +25,6 @@ static struct series_step step_at(const struct core *c, const struct meter *m, u
     struct series_step step = m->step;
     const uint64_t end_ms = (step.number + 1) * SERIES_STEP_MS;
     areas_add(c, m, m->since_ms, now_ms < end_ms ? now_ms : end_ms, &step);
-    step.values[SERIES_P50] = usage_spread_percentile(&m->calls, 50);
-    step.values[SERIES_P99] = usage_spread_percentile(&m->calls, 99);
-    step.values[SERIES_HTTP_P50] = usage_spread_percentile(&m->requests, 50);
-    step.values[SERIES_HTTP_P99] = usage_spread_percentile(&m->requests, 99);
     return step;
 }
 
@@ -68,8 +64,6 @@ void meter_clear(struct meter *m)
 {
     if (m != NULL) {
         m->step = step_new(m, m->step.number * SERIES_STEP_MS);
-        memset(&m->calls, 0, sizeof m->calls);
-        memset(&m->requests, 0, sizeof m->requests);
     }
 }
 

@@ -14,8 +14,7 @@ struct meter {
     struct series_step step;
     uint64_t levels[SERIES_VALUES]; /* from SERIES_FIRST_LEVEL on */
     uint64_t since_ms;              /* the step has the levels' areas up to this time */
-    struct usage_spread calls, requests;
-    struct meter *prev, *next; /* of usages.open; prev is NULL outside of it */
+    struct meter *prev, *next;      /* of usages.open; prev is NULL outside of it */
 };
 
 /* Creates *m unless it is there. False: no memory. */

@@ -6,6 +6,11 @@
 
 enum { MINUTE_MS = 60000, AREA_UNIT = 1000, GROWTH_BYTES = 128 };
 
+/* The bits of the mask from here on announce the buckets of each timing. */
+enum { FIRST_BUCKETS_BIT = 21 };
+_Static_assert((int)SERIES_VALUES == FIRST_BUCKETS_BIT,
+               "a new value needs a bit after the buckets");
+
 #define NUMBER_MAX (UINT64_MAX / SERIES_STEP_MS / 2)
 
 /* A step's length is a multiple of the length before, and at most the span of that tier. */
@@ -23,31 +28,19 @@ uint64_t series_step_requests(const struct series_step *step)
     return v[SERIES_HTTP_2XX] + v[SERIES_HTTP_3XX] + v[SERIES_HTTP_4XX] + v[SERIES_HTTP_5XX];
 }
 
-void series_sum_add(struct series_sum *sum, const struct series_step *step, bool later)
+void series_step_add(struct series_step *sum, const struct series_step *step, bool later)
 {
     for (unsigned v = 0; v < SERIES_VALUES; v++) {
         const uint64_t value = step->values[v];
-        if (v >= SERIES_P50 && v < SERIES_FIRST_LEVEL && value > 0) {
-            const uint64_t weight =
-                v < SERIES_HTTP_P50 ? step->values[SERIES_CALLS] : series_step_requests(step);
-            usage_spread_add(&sum->spreads[v - SERIES_P50], value,
-                             weight < UINT32_MAX ? (uint32_t)weight : UINT32_MAX);
-        } else if (later && v >= SERIES_FIRST_LEVEL && v < SERIES_FIRST_AREA) {
+        if (later && v >= SERIES_FIRST_LEVEL && v < SERIES_FIRST_AREA) {
             sum->values[v] = value > sum->values[v] ? value : sum->values[v];
         } else {
             sum->values[v] += value;
         }
     }
-}
-
-struct series_step series_sum_get(const struct series_sum *sum)
-{
-    struct series_step step = {.number = 0};
-    memcpy(step.values, sum->values, sizeof step.values);
-    for (unsigned k = 0; k < SERIES_PERCENTILES; k++) {
-        step.values[SERIES_P50 + k] = usage_spread_percentile(&sum->spreads[k], k % 2 ? 99 : 50);
+    for (unsigned k = 0; k < SERIES_TIMINGS; k++) {
+        usage_spread_merge(&sum->durations[k], &step->durations[k]);
     }
-    return step;
 }
 
 /* ---- The encoding ---- */
@@ -76,12 +69,67 @@ static uint64_t varint_take(struct reader *r)
     return 0;
 }
 
-size_t series_step_encode(const struct series_step *step, uint8_t out[SERIES_STEP_BYTES_MAX])
+/* Each bucket that is not empty is one varint: its count, shifted over these flags. */
+enum {
+    BUCKET_IS_LAST = 1,
+    BUCKET_SKIPS = 2, /* the number of empty buckets before it follows */
+    BUCKET_FLAG_BITS = 2,
+};
+
+static size_t buckets_put(uint8_t *out, const struct usage_spread *s)
+{
+    size_t size = 0;
+    uint32_t last = DURATION_BUCKETS - 1, empty = 0;
+    while (last > 0 && s->counts[last] == 0) {
+        last--;
+    }
+    for (uint32_t i = 0; i <= last; i++) {
+        if (s->counts[i] == 0) {
+            empty++;
+            continue;
+        }
+        const uint64_t flags = (i == last ? BUCKET_IS_LAST : 0U) | (empty > 0 ? BUCKET_SKIPS : 0U);
+        size += varint_put(out + size, s->counts[i] << BUCKET_FLAG_BITS | flags);
+        size += empty > 0 ? varint_put(out + size, empty) : 0;
+        empty = 0;
+    }
+    return size;
+}
+
+static void buckets_take(struct reader *r, struct usage_spread *s)
+{
+    uint64_t word = 0;
+    for (uint64_t i = 0; (word & BUCKET_IS_LAST) == 0 && !r->failed; i++) {
+        word = varint_take(r);
+        const uint64_t empty = (word & BUCKET_SKIPS) != 0 ? varint_take(r) : 0;
+        if (empty >= DURATION_BUCKETS - i) {
+            *r = (struct reader){.failed = true};
+            return;
+        }
+        i += empty;
+        s->counts[i] = word >> BUCKET_FLAG_BITS;
+        s->count += s->counts[i];
+    }
+}
+
+size_t series_step_encode(const struct series_step *step, enum series_form form,
+                          uint8_t out[SERIES_STEP_BYTES_MAX])
 {
     uint64_t stored[SERIES_VALUES], mask = 0;
     for (unsigned v = 0; v < SERIES_VALUES; v++) {
         const uint64_t value = step->values[v];
         stored[v] = v < SERIES_FIRST_AREA ? value : (value + AREA_UNIT / 2) / AREA_UNIT;
+    }
+    for (unsigned k = 0; k < SERIES_TIMINGS; k++) {
+        const struct usage_spread *s = &step->durations[k];
+        if (form == SERIES_WITH_PERCENTILES) {
+            stored[SERIES_P50 + 2 * k] = usage_spread_percentile(s, 50);
+            stored[SERIES_P99 + 2 * k] = usage_spread_percentile(s, 99);
+        } else if (s->count > 0) {
+            mask |= UINT64_C(1) << (FIRST_BUCKETS_BIT + k);
+        }
+    }
+    for (unsigned v = 0; v < SERIES_VALUES; v++) {
         mask |= (uint64_t)(stored[v] != 0) << v;
     }
     size_t size = varint_put(out, step->number);
@@ -89,7 +137,27 @@ size_t series_step_encode(const struct series_step *step, uint8_t out[SERIES_STE
     for (unsigned v = 0; v < SERIES_VALUES; v++) {
         size += stored[v] == 0 ? 0 : varint_put(out + size, stored[v]);
     }
+    for (unsigned k = 0; k < SERIES_TIMINGS; k++) {
+        if ((mask >> (FIRST_BUCKETS_BIT + k) & 1) != 0) {
+            size += buckets_put(out + size, &step->durations[k]);
+        }
+    }
     return size;
+}
+
+/* Turns the percentiles of an older step into buckets. */
+static void percentiles_convert(struct series_step *step)
+{
+    const uint64_t counts[SERIES_TIMINGS] = {step->values[SERIES_CALLS],
+                                             series_step_requests(step)};
+    for (unsigned k = 0; k < SERIES_TIMINGS; k++) {
+        uint64_t *p50_us = &step->values[SERIES_P50 + 2 * k];
+        uint64_t *p99_us = &step->values[SERIES_P99 + 2 * k];
+        if (step->durations[k].count == 0) {
+            usage_spread_add_estimate(&step->durations[k], counts[k], *p50_us, *p99_us);
+        }
+        *p50_us = *p99_us = 0;
+    }
 }
 
 /* Skips the values of later versions. False: at the end, or the bytes are malformed. */
@@ -98,14 +166,19 @@ static bool step_take(struct reader *r, struct series_step *out)
     if (r->rest.size == 0) {
         return false;
     }
-    *out = (struct series_step){.number = varint_take(r)};
+    memset(out, 0, sizeof *out);
+    out->number = varint_take(r);
     for (uint64_t mask = varint_take(r); mask != 0; mask &= mask - 1) {
         const unsigned v = (unsigned)__builtin_ctzll(mask);
-        const uint64_t value = varint_take(r);
         if (v < SERIES_VALUES) {
-            out->values[v] = v < SERIES_FIRST_AREA ? value : value * AREA_UNIT;
+            out->values[v] = varint_take(r) * (v < SERIES_FIRST_AREA ? 1 : AREA_UNIT);
+        } else if (v < FIRST_BUCKETS_BIT + SERIES_TIMINGS) {
+            buckets_take(r, &out->durations[v - FIRST_BUCKETS_BIT]);
+        } else {
+            (void)varint_take(r);
         }
     }
+    percentiles_convert(out);
     r->failed = r->failed || out->number > NUMBER_MAX;
     return !r->failed;
 }
@@ -146,7 +219,7 @@ void series_close(struct series *s)
 static void tier_append(struct series_bytes *t, uint32_t steps, const struct series_step *step)
 {
     uint8_t encoded[SERIES_STEP_BYTES_MAX];
-    const size_t size = series_step_encode(step, encoded);
+    const size_t size = series_step_encode(step, SERIES_WITH_BUCKETS, encoded);
     struct reader r = tier_reader(t);
     struct bytes kept = r.rest;
     for (struct series_step old; step_take(&r, &old) && old.number + steps <= step->number;) {
@@ -175,34 +248,27 @@ static bool is_pending(const struct series *s, unsigned k, uint64_t number)
 
 static struct series_step pending_sum(const struct series *s, unsigned k)
 {
-    struct series_sum sum = {0};
-    struct series_step step;
+    struct series_step sum = {.number = number_in(s->tiers[k].last, k, k + 1)}, step;
     for (struct reader r = tier_reader(&s->tiers[k]); step_take(&r, &step);) {
         if (is_pending(s, k, step.number)) {
-            series_sum_add(&sum, &step, true);
+            series_step_add(&sum, &step, true);
         }
     }
-    step = series_sum_get(&sum);
-    step.number = number_in(s->tiers[k].last, k, k + 1);
-    return step;
+    return sum;
 }
 
 /* Adds the step to the newest step of tier 0, which no other tier has yet. */
 static void newest_extend(struct series_bytes *t, const struct series_step *step)
 {
-    struct series_sum sum = {0};
-    struct series_step old = {.number = 0};
+    struct series_step newest = {.number = 0};
     struct reader r = tier_reader(t);
     size_t before = 0;
-    while (step_take(&r, &old) && r.rest.size > 0) {
+    while (step_take(&r, &newest) && r.rest.size > 0) {
         before = t->size - r.rest.size;
     }
-    series_sum_add(&sum, &old, true);
-    series_sum_add(&sum, step, true);
-    struct series_step both = series_sum_get(&sum);
-    both.number = step->number;
+    series_step_add(&newest, step, true);
     t->size = before;
-    tier_append(t, SERIES_STEPS_MAX, &both);
+    tier_append(t, SERIES_STEPS_MAX, &newest);
 }
 
 void series_put(struct series *s, const struct series_step *step)
@@ -228,22 +294,18 @@ void series_put(struct series *s, const struct series_step *step)
 
 /* ---- Reading ---- */
 
-/* The parts of one wanted step. Most have a single part, which needs no sum. */
+/* The parts of one wanted step. */
 struct gathering {
     const struct series_reader *reader;
-    unsigned parts;
-    struct series_step first;
-    struct series_sum sum;
+    bool has_part;
+    struct series_step sum;
 };
 
-static void gathering_end(struct gathering *g)
+static void gathering_end(const struct gathering *g)
 {
-    struct series_step step = g->parts > 1 ? series_sum_get(&g->sum) : g->first;
-    step.number = g->first.number;
-    if (g->parts > 0) {
-        g->reader->visit(g->reader->data, &step);
+    if (g->has_part) {
+        g->reader->visit(g->reader->data, &g->sum);
     }
-    g->parts = 0;
 }
 
 static void gathering_add(struct gathering *g, unsigned tier, const struct series_step *step)
@@ -252,18 +314,14 @@ static void gathering_add(struct gathering *g, unsigned tier, const struct serie
     if (number < g->reader->first || number > g->reader->last) {
         return;
     }
-    if (g->parts == 0 || number != g->first.number) {
-        gathering_end(g);
-        g->first = *step;
-        g->first.number = number;
-    } else {
-        if (g->parts == 1) {
-            memset(&g->sum, 0, sizeof g->sum);
-            series_sum_add(&g->sum, &g->first, true);
-        }
-        series_sum_add(&g->sum, step, true);
+    if (g->has_part && number == g->sum.number) {
+        series_step_add(&g->sum, step, true);
+        return;
     }
-    g->parts++;
+    gathering_end(g);
+    g->has_part = true;
+    g->sum = *step;
+    g->sum.number = number;
 }
 
 void series_read(const struct series *s, const struct series_reader *r)
@@ -287,10 +345,28 @@ void series_read(const struct series *s, const struct series_reader *r)
 
 /* ---- Copies ---- */
 
-struct status series_encode(const struct series *s, struct buffer *out)
+static struct status tier_encode_percentiles(const struct series_bytes *t, struct buffer *out)
 {
-    for (unsigned k = 0; k < SERIES_TIERS; k++) {
-        TRY(buffer_put_blob(out, bytes_of(s->tiers[k].data, s->tiers[k].size)));
+    struct buffer steps = {0};
+    struct series_step step;
+    struct status s = status_ok();
+    for (struct reader r = tier_reader(t); status_is_ok(s) && step_take(&r, &step);) {
+        uint8_t encoded[SERIES_STEP_BYTES_MAX];
+        s = buffer_append(&steps, encoded,
+                          series_step_encode(&step, SERIES_WITH_PERCENTILES, encoded));
+    }
+    if (status_is_ok(s)) {
+        s = buffer_put_blob(out, bytes_of(steps.data, steps.size));
+    }
+    buffer_close(&steps);
+    return s;
+}
+
+struct status series_encode(const struct series *s, enum series_form form, struct buffer *out)
+{
+    for (const struct series_bytes *t = s->tiers; t < s->tiers + SERIES_TIERS; t++) {
+        TRY(form == SERIES_WITH_BUCKETS ? buffer_put_blob(out, bytes_of(t->data, t->size))
+                                        : tier_encode_percentiles(t, out));
     }
     return status_ok();
 }

@@ -2,9 +2,9 @@
  * 2 hours for the last 7 days. A step's number is its Unix time divided by its length.
  *
  * Each tier holds its steps as varints: number, a bit mask of the values that are not 0, and those
- * values. So a step in which nothing happened costs nothing. When a tier gets a step of the next
- * longer step, the steps before are added up into the next tier. Schedulers exchange this encoding:
- * append new values, and never renumber. */
+ * values. So a step in which nothing happened costs nothing. The buckets of its durations follow.
+ * When a tier gets a step of the next longer step, the steps before are added up into the next
+ * tier. Schedulers exchange this encoding: append new values, and never renumber. */
 #ifndef SCHEDULER_CORE_STATS_SERIES_H
 #define SCHEDULER_CORE_STATS_SERIES_H
 
@@ -20,7 +20,7 @@ enum series_value {
     SERIES_HTTP_3XX,
     SERIES_HTTP_4XX,
     SERIES_HTTP_5XX,
-    /* Percentiles in microseconds; 0: nothing was timed. */
+    /* Percentiles in microseconds. Only the encoding SERIES_WITH_PERCENTILES has them. */
     SERIES_P50,
     SERIES_P99,
     SERIES_HTTP_P50,
@@ -41,16 +41,26 @@ enum series_value {
     SERIES_VALUES,
 };
 
+/* What is timed. */
+enum series_timing { SERIES_OF_CALLS, SERIES_OF_REQUESTS, SERIES_TIMINGS };
+
+/* How a step's durations are encoded. Two percentiles stay true for their step, but any sum of such
+ * steps is an estimate. */
+enum series_form {
+    SERIES_WITH_PERCENTILES,
+    SERIES_WITH_BUCKETS, /* since SERIES_BUCKETS_VERSION */
+};
+
 enum {
+    SERIES_BUCKETS_VERSION = 21, /* of the cluster */
     SERIES_FIRST_LEVEL = SERIES_QUEUED,
     SERIES_FIRST_AREA = SERIES_CPU_RESERVED,
-    SERIES_PERCENTILES = SERIES_FIRST_LEVEL - SERIES_P50,
     SERIES_MEMORY_UNIT = 64 << 10,
     SERIES_SEEN_LEVEL = 1000, /* Areas are stored in seconds, and this one keeps its precision. */
     SERIES_STEP_MS = 10000,   /* of tier 0 */
     SERIES_STEPS_MAX = 90,    /* of any tier; tier 0 has so many */
     SERIES_TIERS = 5,
-    SERIES_STEP_BYTES_MAX = (2 + SERIES_VALUES) * 10,
+    SERIES_STEP_BYTES_MAX = (2 + SERIES_VALUES + SERIES_TIMINGS * DURATION_BUCKETS) * 10,
 };
 
 struct series_tier {
@@ -61,16 +71,11 @@ extern const struct series_tier series_tiers[SERIES_TIERS];
 struct series_step {
     uint64_t number;
     uint64_t values[SERIES_VALUES];
+    struct usage_spread durations[SERIES_TIMINGS];
 };
 
-/* Adds up steps. A step's percentile stands for all its calls, so those of a sum are estimates. */
-struct series_sum {
-    uint64_t values[SERIES_VALUES];
-    struct usage_spread spreads[SERIES_PERCENTILES];
-};
-/* later: the step follows the others in time; otherwise it is of another subject. */
-void series_sum_add(struct series_sum *sum, const struct series_step *step, bool later);
-struct series_step series_sum_get(const struct series_sum *sum);
+/* later: the step follows the sum in time; otherwise it is of another subject. */
+void series_step_add(struct series_step *sum, const struct series_step *step, bool later);
 uint64_t series_step_requests(const struct series_step *step);
 
 /* All zeros is an empty series. */
@@ -100,11 +105,13 @@ struct series_reader {
 void series_read(const struct series *s, const struct series_reader *r);
 
 /* Returns the size. */
-size_t series_step_encode(const struct series_step *step, uint8_t out[SERIES_STEP_BYTES_MAX]);
+size_t series_step_encode(const struct series_step *step, enum series_form form,
+                          uint8_t out[SERIES_STEP_BYTES_MAX]);
 /* False: the bytes are not one step. */
 bool series_step_decode(struct bytes encoded, struct series_step *out);
 /* Appends the whole series. NOMEM. */
-NODISCARD struct status series_encode(const struct series *s, struct buffer *out);
+NODISCARD struct status series_encode(const struct series *s, enum series_form form,
+                                      struct buffer *out);
 /* Replaces the series. INVALID, NOMEM; it is unchanged then. */
 NODISCARD struct status series_decode(struct series *s, struct bytes encoded);
 

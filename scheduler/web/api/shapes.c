@@ -212,7 +212,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "p50_us? p99_us? http_2xx? http_3xx? http_4xx? http_5xx? http_p50_us? "
                   "http_p99_us? cpu_used_millis? cpu_reserved_millis? memory_used_bytes? "
                   "memory_reserved_bytes? gpu_busy_millis? gpu_reserved_millis? "
-                  "gpu_memory_used_bytes?"},
+                  "gpu_memory_used_bytes? range_p50_us? range_p99_us? range_http_p50_us? "
+                  "range_http_p99_us?"},
     [SHAPE_FAILURE] = {.name = "Failure",
         TEXTS = "function invocation code message revision instance node trace_id",
         NUMBERS = "time_ms attempt http_status duration_us count", BOOLS = "durable"},

@@ -69,18 +69,10 @@ export function callsTile(steps) {
   return ["Calls", format.count(calls), `in ${range().text}`, failures > 0 ? failed : calls > 0 && "none failed"];
 }
 
-// As the leader estimates it: each step's percentile stands for all of its calls.
-function percentile(steps, field, share) {
-  const timed = steps.filter((step) => step[field] > 0).sort((a, b) => a[field] - b[field]);
-  let left = share * format.sum(timed, "calls");
-  return timed.find((step) => (left -= step.calls) <= 0)?.[field];
-}
-
-// used: the function's totals of 15 minutes, which the list of functions shows too.
-export function durationTile(steps, used) {
-  const listed = !range().chosen && used?.p50_us > 0;
-  const [median, p99] = listed ? [used.p50_us, used.p99_us] : [percentile(steps, "p50_us", 0.5), percentile(steps, "p99_us", 0.99)];
-  if (!median) return ["Duration", format.NOTHING, "", `no finished calls in ${range().text}`];
+// The last step has the percentiles of the whole range, unless the leader is older than cluster version 21.
+export function durationTile(steps) {
+  const { range_p50_us: median, range_p99_us: p99 } = steps.at(-1) ?? {};
+  if (!median) return ["Duration", format.NOTHING, "", median === 0 && `no finished calls in ${range().text}`];
   return ["Duration", format.duration(median), "median", `p99 ${format.duration(p99)}, in ${range().text}`];
 }
 

@@ -1,5 +1,6 @@
 #include "scheduler/web/proxy/request_records.h"
 
+#include "common/duration_bucket.h"
 #include "common/log.h"
 #include "common/manifest/web.h"
 #include "common/mem.h"
@@ -16,7 +17,7 @@ enum { LOGGED_PATH_BYTES = 512 };
 /* All bytes of it are the key. */
 struct count_key {
     char function[NAME_BYTES_MAX + 1];
-    uint64_t status, latency_us;
+    uint64_t status, latency_us, bucket;
 };
 
 struct request_count {
@@ -66,7 +67,8 @@ static bool share_take(struct request_records *r, const char *function)
 static void count_add(struct request_records *r, const struct function_report *report)
 {
     const uint64_t us = report->head_us != 0 ? report->head_us : report->total_us;
-    struct count_key key = {.status = report->status, .latency_us = latency_round(us)};
+    struct count_key key = {
+        .status = report->status, .latency_us = latency_round(us), .bucket = duration_bucket(us)};
     memcpy(key.function, report->function, strnlen(report->function, NAME_BYTES_MAX));
     struct request_count *c;
     HASH_FIND(hh, r->counts, &key, sizeof key, c);

@@ -10,11 +10,18 @@ static void on_step(void *data, const struct series_step *step)
     CHECK(step->number >= r->first && step->number <= r->last);
 }
 
+static void copy_check(struct series *s, enum series_form form)
+{
+    struct buffer copy = {0};
+    CHECK(status_is_ok(series_encode(s, form, &copy)));
+    CHECK(status_is_ok(series_decode(s, bytes_of(copy.data, copy.size))));
+    buffer_close(&copy);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct series s = {0};
     struct series_step step = {.values = {[SERIES_CALLS] = 1}};
-    struct buffer copy = {0};
     if (status_is_ok(series_decode(&s, bytes_of(data, size)))) {
         step.number = s.tiers[0].last + size;
     } else if (!series_step_decode(bytes_of(data, size), &step)) {
@@ -27,9 +34,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         r.data = &r;
         series_read(&s, &r);
     }
-    CHECK(status_is_ok(series_encode(&s, &copy)));
-    CHECK(status_is_ok(series_decode(&s, bytes_of(copy.data, copy.size))));
-    buffer_close(&copy);
+    copy_check(&s, SERIES_WITH_BUCKETS);
+    copy_check(&s, SERIES_WITH_PERCENTILES);
     series_close(&s);
     return 0;
 }

@@ -148,6 +148,30 @@ static void the_range_chooses_the_step(void **state)
     assert_non_null(strstr(w->text, "no namespace is named nowhere"));
 }
 
+static void end_call_after(struct world *w, const char *name, uint64_t us)
+{
+    const struct usage_end end = {.since_us = w->now.mono_us - us};
+    usage_ended(w->core, w->now, function_state_find(w->core, name), &end);
+}
+
+static void one_slow_call_is_not_the_p99_of_a_range_or_of_a_sum(void **state)
+{
+    struct world *w = *state;
+    world_deploy(w, "g", 1);
+    for (unsigned k = 0; k < 200; k++) {
+        world_run(w, 200);
+        end_call_after(w, "f", k == 100 ? 4980736 : 1088);
+        end_call_after(w, "g", 2176);
+    }
+    ASK(w, "recent_functions", .name = "f");
+    expect_row(w, 0, "p50_us=1088 p99_us=1088 ");
+    static const uint64_t ranges_minutes[] = {15, 60, 360, 1440, 10080};
+    for (size_t k = 0; k < COUNT(ranges_minutes); k++) {
+        ASK(w, "recent", .space = "default", .range_ms = ranges_minutes[k] * MINUTE_MS);
+        expect_row(w, 0, "range_p50_us=2176 range_p99_us=2176");
+    }
+}
+
 static void a_new_function_of_the_same_name_begins_empty(void **state)
 {
     struct world *w = *state;
@@ -429,6 +453,7 @@ int main(void)
         WITH(setup_latest, time_that_no_leader_saw_is_a_gap),
         WITH(setup_latest, a_lost_node_has_gaps),
         WITH(setup_latest, the_range_chooses_the_step),
+        WITH(setup_latest, one_slow_call_is_not_the_p99_of_a_range_or_of_a_sum),
         WITH(setup_latest, a_new_function_of_the_same_name_begins_empty),
         WITH(setup_latest, it_begins_empty_also_while_the_old_instances_stop),
         WITH(setup_latest, many_functions_are_summed_up_in_small_pages),
