@@ -77,6 +77,20 @@ const char *failure_quote(const struct core *c, struct table *t, const char *fun
     return line == NULL ? "" : gate_error_shown(c, function, line);
 }
 
+/* Skep's own text stands in for a message that is gone, or that the asker may not read. */
+static const char *message_shown(const struct core *c, const struct found *found, bool reads,
+                                 struct arena *a)
+{
+    const char *message =
+        reads ? gate_error_shown(c, found->function, message_of(c, found, a)) : "";
+    if (message[0] != '\0' || found->failure->code != STATUS_UNKNOWN) {
+        return message;
+    }
+    return found->failure->durable
+               ? "the attempt's node was lost, or its instance was stopped"
+               : "the call's node was lost, or a connection broke; the call may have been done";
+}
+
 static void failure_row(const struct core *c, struct table *t, const struct found *found)
 {
     const struct failure *f = found->failure;
@@ -90,8 +104,7 @@ static void failure_row(const struct core *c, struct table *t, const struct foun
     put_bool(t, "durable", f->durable);
     put(t, "code", VALUE_TEXT, status_name(status_from_wire(f->code)));
     put_number(t, "http_status", f->http_status);
-    put(t, "message", VALUE_TEXT,
-        reads ? gate_error_shown(c, found->function, message_of(c, found, &a)) : "");
+    put(t, "message", VALUE_TEXT, message_shown(c, found, reads, &a));
     put_digest_or_none(t, "revision", &f->revision);
     put_id_or_none(t, "instance", f->instance, INSTANCE_PREFIX);
     put(t, "node", VALUE_TEXT, f->node);

@@ -53,6 +53,17 @@ static void a_failed_call_is_listed_with_where_it_ran(void **state)
     assert_int_equal(ASK(w, "failures", .name = "g"), -1);
 }
 
+static void unknown_without_a_message_is_explained(void **state)
+{
+    struct world *w = *state;
+    const struct usage_end lost = {.code = STATUS_UNKNOWN, .durable = true};
+    usage_ended(w->core, w->now, function_state_find(w->core, "f"), &lost);
+    end_call(w, "f", STATUS_UNKNOWN, "");
+    assert_int_equal(ASK(w, "failures", .name = "f"), 2);
+    expect_row(w, 0, "message=the attempt's node was lost");
+    expect_row(w, 1, "message=the call's node was lost");
+}
+
 static void refusals_in_a_row_are_one_entry(void **state)
 {
     struct world *w = *state;
@@ -332,6 +343,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH(setup_latest, a_failed_call_is_listed_with_where_it_ran),
+        WITH(setup_latest, unknown_without_a_message_is_explained),
         WITH(setup_latest, refusals_in_a_row_are_one_entry),
         WITH(setup_latest, every_function_keeps_its_last_failures_however_many_others_have),
         WITH(setup_latest, the_newest_of_all_functions_come_first),
