@@ -28,6 +28,7 @@ struct core_sum {
         struct name function;
         char user[CORE_USER_BYTES];
         uint32_t events, code, bucket;
+        uint32_t http_status; /* 0 below 500 */
     } key;
     uint32_t count;
     uint64_t age_us;
@@ -68,10 +69,14 @@ static void sum_add(struct core_records *all, const struct call_record *r, uint3
                     *s;
     (void)snprintf(like.key.function.text, sizeof like.key.function.text, "%s", r->function);
     (void)snprintf(like.key.user, sizeof like.key.user, "%s", event == CALL_TRIED ? r->user : "");
-    like.key.bucket = event == CALL_ENDED ? duration_bucket(r->age_us) : 0;
+    if (event == CALL_ENDED) {
+        like.key.bucket = duration_bucket(r->age_us);
+        like.key.http_status = r->http_status >= 500 ? r->http_status : 0;
+    }
     HASH_FIND(hh, all->sums, &like.key, sizeof like.key, s);
     if (s == NULL && HASH_COUNT(all->sums) >= SUMS_MAX) {
         like.key.bucket = 0;
+        like.key.http_status = like.key.http_status != 0 ? 500 : 0;
         memset(like.key.user, 0, sizeof like.key.user);
         memcpy(like.key.user, "unknown", sizeof "unknown");
         HASH_FIND(hh, all->sums, &like.key, sizeof like.key, s);
@@ -271,6 +276,7 @@ void core_records_resume(struct agent_core *c, uint64_t now_us)
         r->user = text_keep(c->records, s->key.user);
         r->events = s->key.events;
         r->code = s->key.code;
+        r->http_status = s->key.http_status;
         r->count = s->count;
         r->age_us = s->age_us / s->count;
         HASH_DEL(sums, s);

@@ -29,6 +29,7 @@
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/invocations/former_calls.h"
 #include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/gateway_reports.h"
 #include "scheduler/core/invocations/gateway_routes.h"
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/nested_cancels.h"
@@ -321,8 +322,12 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
     case MESSAGE_PERMITS_GET:
         gateway_routes_permit(c, now, peer, m);
         break;
-    case MESSAGE_WEB_LIST_GET:
     case MESSAGE_WEB_REPORT:
+        gateway_reports_take(c, now, peer, &m->web_report);
+        gateways_receive(c, now, peer, m);
+        function_ports_step(c, now);
+        break;
+    case MESSAGE_WEB_LIST_GET:
         gateways_receive(c, now, peer, m);
         function_ports_step(c, now);
         break;

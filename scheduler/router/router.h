@@ -13,12 +13,15 @@
 #ifndef SCHEDULER_ROUTER_ROUTER_H
 #define SCHEDULER_ROUTER_ROUTER_H
 
+#include "common/arena.h"
 #include "common/pki/identity.h"
 #include "proto/message.h"
 
 enum {
     ROUTER_TICK_MS = 100,
     ROUTER_QUICK_TICK_MS = 10, /* while router_is_hurried */
+    /* Failed calls that wait for a report singly, divided as common/share.h says. */
+    ROUTER_NOTES_MAX = 8192,
 };
 
 struct router;
@@ -84,6 +87,30 @@ void router_call_tell(struct router *r, struct router_call *c, const struct mess
 /* Takes the answer to an ask: a slot_grant, or a refusal. */
 void router_call_answer(struct router *r, struct router_time now, struct router_call *c,
                         const struct message *m);
+
+/* ---- Failures that no agent reports. Only the calls of admitted callers count. ---- */
+
+/* For an owner that fails the call itself, before it cancels the call. */
+void router_call_note_failure(struct router *r, struct router_time now, struct router_call *c,
+                              enum status_code code, const char *text);
+/* A limit of the gateway has refused the request. */
+void router_note_refusal(struct router *r, struct router_time now,
+                         const struct router_request *request, const char *text);
+struct router_failure {
+    const char *function;
+    struct id128 invocation; /* zero: not known */
+    enum status_code code;
+    const char *text;
+    uint64_t began_us;
+};
+/* For a call that the router has passed to `relay`. */
+void router_note_failure(struct router *r, struct router_time now,
+                         const struct router_failure *failure);
+/* Fills a report for the leader, which borrows from the router until its next event. False: none is
+ * due. Otherwise router_report_end must follow; what was not taken is reported again. */
+bool router_report_begin(struct router *r, struct router_time now, struct arena *a,
+                         struct web_report *out);
+void router_report_end(struct router *r, bool taken);
 
 /* ---- The leader ---- */
 

@@ -103,6 +103,12 @@ bool router_call_is_late(struct router_time now, const struct router_call *c)
     return c->call.timeout_ms != 0 && now.mono_us >= c->began_us + c->call.timeout_ms * MS_US;
 }
 
+struct id128 router_id_new(const struct router *r, struct router_time now)
+{
+    const uint64_t random = r->env.random(r->env.data);
+    return id_make(now.unix_ms, r->env.random(r->env.data), random);
+}
+
 static bool invoke_send(struct router *r, struct router_time now, struct router_call *c,
                         struct router_link *l, struct invoke v)
 {
@@ -133,6 +139,12 @@ static bool invoke_send(struct router *r, struct router_time now, struct router_
     c->link = l;
     c->sent_us = now.mono_us;
     c->timeout_ms = v.timeout_ms;
+    /* A call that names its revision is no result of a release. */
+    const bool has_side = c->call.revision[0] == '\0' && v.origin.size <= sizeof c->origin.bytes;
+    c->origin.size = has_side ? (uint8_t)v.origin.size : 0;
+    if (c->origin.size > 0) {
+        memcpy(c->origin.bytes, v.origin.data, c->origin.size);
+    }
     DL_APPEND(l->calls, c);
     HASH_ADD(hh, r->sent, id, sizeof c->id, c);
     struct router_place *p = place_of(c);
@@ -173,12 +185,11 @@ static bool try_send(struct router *r, struct router_time now, struct router_cal
         return false; /* The leader explains why that agent cannot take it. */
     }
     const uint32_t left_ms = timeout_left_ms(now, c);
-    const uint64_t random = r->env.random(r->env.data);
     c->cold = false;
     c->release_token = 0;
     c->queue_us = now.mono_us - c->began_us;
     struct invoke v = {
-        .invocation = id_make(now.unix_ms, r->env.random(r->env.data), random),
+        .invocation = router_id_new(r, now),
         .attempt = 1,
         .instance = p->said.instance,
         .key = p->said.key,
@@ -348,18 +359,30 @@ static struct call_reply reply_of(const struct router_call *c, enum status_code 
                                .offset = c->output.offset};
 }
 
-void router_call_fail(struct router *r, struct router_call *c, enum status_code code,
-                      const char *text)
+static void failure_end(struct router *r, struct router_time now, struct router_call *c,
+                        enum status_code code, const char *text)
 {
-    cancel_send(r, c);
+    router_call_note_failure(r, now, c, code, text);
     call_end(r, c,
              &(struct message){.type = MESSAGE_CALL_REPLY, .call_reply = reply_of(c, code, text)});
 }
 
-static bool retry(struct router *r, struct router_time now, struct router_call *c)
+void router_call_fail(struct router *r, struct router_time now, struct router_call *c,
+                      enum status_code code, const char *text)
+{
+    cancel_send(r, c);
+    failure_end(r, now, c, code, text);
+}
+
+/* A crash counts against its function although the call is sent again. A lost try does not. */
+static bool retry(struct router *r, struct router_time now, struct router_call *c,
+                  enum status_code after)
 {
     if (c->retries == 0 || c->committed || router_call_is_late(now, c)) {
         return false;
+    }
+    if (after != STATUS_CRASHED) {
+        router_call_note_retry(r, now, c);
     }
     c->retries--;
     link_leave(r, c);
@@ -369,10 +392,9 @@ static bool retry(struct router *r, struct router_time now, struct router_call *
 
 void router_call_lose(struct router *r, struct router_time now, struct router_call *c)
 {
-    if (!retry(r, now, c)) {
-        link_leave(r, c);
-        router_call_fail(
-            r, c, STATUS_UNKNOWN,
+    if (!retry(r, now, c, STATUS_UNKNOWN)) {
+        failure_end(
+            r, now, c, STATUS_UNKNOWN,
             c->committed
                 ? "the stream broke off: the connection to the function's node was lost"
                 : "the connection to the function's node was lost; the call may have been done");
@@ -399,6 +421,9 @@ void router_call_answer(struct router *r, struct router_time now, struct router_
     const struct router_call *twin = NULL;
     CHECK(c->asks);
     ask_end(r, c);
+    if (m->type == MESSAGE_REPLY && m->reply.code == STATUS_UNAVAILABLE) { /* No leader came. */
+        router_call_note_failure(r, now, c, STATUS_UNAVAILABLE, m->reply.message);
+    }
     if (m->type != MESSAGE_SLOT_GRANT) {
         call_end(r, c, m);
         return;
@@ -449,10 +474,10 @@ static void refusal_take(struct router *r, struct router_time now, struct router
                     : c->refused_us != 0      ? c->refused_us
                                               : now.mono_us;
     if (router_call_is_late(now, c)) {
-        router_call_fail(r, c, STATUS_TIMEOUT, ROUTER_LATE_TEXT);
+        router_call_fail(r, now, c, STATUS_TIMEOUT, ROUTER_LATE_TEXT);
     } else if (c->refusals >= REFUSALS_MAX ||
                (c->refused_us != 0 && now.mono_us - c->refused_us >= WAIT_US_MAX)) {
-        router_call_fail(r, c, STATUS_UNAVAILABLE, result->message);
+        router_call_fail(r, now, c, STATUS_UNAVAILABLE, result->message);
     } else {
         ask(r, now, c, true);
     }
@@ -474,6 +499,8 @@ static uint64_t head_take(struct router_time now, struct router_call *c, struct 
     c->http_status = status;
     if (status >= 500) {
         failure_note(now, c);
+    } else {
+        router_note_success(now, c->permit->function);
     }
     return status != 0 && status < 400 ? c->release_token : 0;
 }
@@ -489,7 +516,7 @@ static void result_take(struct router *r, struct router_time now, struct router_
     if (code != STATUS_OK) {
         failure_note(now, c);
     }
-    if ((code == STATUS_UNKNOWN || code == STATUS_CRASHED) && retry(r, now, c)) {
+    if ((code == STATUS_UNKNOWN || code == STATUS_CRASHED) && retry(r, now, c, code)) {
         return;
     }
     const struct name node = c->link->who.name;
@@ -510,6 +537,11 @@ static void result_take(struct router *r, struct router_time now, struct router_
         m.call_reply.release_token =
             code == STATUS_OK && c->output.offset == 0 ? head_take(now, c, result->output) : 0;
     }
+    if (m.call_reply.code == STATUS_UNKNOWN) { /* The agent may have no record of such an end. */
+        router_call_note_failure(r, now, c, STATUS_UNKNOWN, m.call_reply.message);
+    } else if (code == STATUS_OK && c->call.kind != ITEM_KIND_HTTP) {
+        router_note_success(now, c->permit->function);
+    }
     call_end(r, c, &m);
 }
 
@@ -527,7 +559,7 @@ static void items_pass(struct router *r, struct router_time now, struct router_c
     struct message m = {.type = MESSAGE_ITEMS, .items = *items};
     if ((c->call.stream == STREAM_OFF && !c->call.overflows) || items->items_count == 0 ||
         !items_take(&c->output, items)) {
-        router_call_fail(r, c, STATUS_UNKNOWN, GAP_TEXT);
+        router_call_fail(r, now, c, STATUS_UNKNOWN, GAP_TEXT);
         return;
     }
     const bool is_head = items->offset == 0 && c->call.kind == ITEM_KIND_HTTP;

@@ -12,6 +12,14 @@
 
 enum { ROUTER_SILENT_US = 500000 /* without news, after which there is no leader */ };
 
+enum { ROUTER_NOTE_SHARES = 256 /* Namespaces with the same hash have one share. */ };
+
+/* A call's side of a release, which only the leader reads. */
+struct router_origin {
+    uint8_t bytes[15];
+    uint8_t size;
+};
+
 struct router_place {
     struct route_instance said;
     uint32_t load;       /* this router's calls in its slots */
@@ -27,6 +35,8 @@ struct router_function {
     uint64_t term; /* of the leader that keeps the route up to date; 0: none does */
     bool open, affinity, plain;
     uint32_t slots, timeout_ms, turn;
+    uint64_t success_us;
+    uint64_t stall_began_us, stalled_us; /* the latter: its last bad moment; 0: none */
     struct router_place *places;
     size_t places_count;
     struct router_call *waiting;         /* that have a permit, and have asked */
@@ -97,6 +107,7 @@ struct router_call {
     bool committed; /* an item or a credit has come, so it is never sent again */
     bool broken;    /* one of its messages was not sent */
     uint64_t queue_us, release_token;
+    struct router_origin origin;
     uint64_t sent_us;
     uint32_t timeout_ms, http_status;
     bool lasts, body_asked;
@@ -126,8 +137,11 @@ struct router {
     struct router_link *heard; /* in the order of heard_us */
     struct router_call *sent;  /* by ID */
     uint32_t leaderless_links;
-    bool is_outdated; /* since the last news, an agent has refused a permit */
-    bool has_broken;  /* some of them are */
+    bool is_outdated;          /* since the last news, an agent has refused a permit */
+    bool has_broken;           /* some of them are */
+    struct router_note *notes; /* for reports, the oldest first */
+    uint32_t note_shares[ROUTER_NOTE_SHARES];
+    bool is_reporting;
 };
 
 static inline bool router_has_leader(const struct router *r, struct router_time now)
@@ -145,9 +159,10 @@ static inline bool router_takes_nested(const struct router *r)
 /* router_calls.c */
 /* Whether the caller's timeout has passed. */
 bool router_call_is_late(struct router_time now, const struct router_call *c);
-/* Ends the call with an error. The agent is told, if the call has a link. */
-void router_call_fail(struct router *r, struct router_call *c, enum status_code code,
-                      const char *text);
+struct id128 router_id_new(const struct router *r, struct router_time now);
+/* Ends the call with an error, and reports that. The agent is told, if the call has a link. */
+void router_call_fail(struct router *r, struct router_time now, struct router_call *c,
+                      enum status_code code, const char *text);
 /* Its link is gone. It is sent again if its owner allows that. */
 void router_call_lose(struct router *r, struct router_time now, struct router_call *c);
 /* Takes a result, items or credit of the call's agent. */
@@ -155,6 +170,13 @@ void router_call_receive(struct router *r, struct router_time now, struct router
                          const struct message *m);
 /* Without a leader, tries the function's waiting calls. */
 void router_calls_retry(struct router *r, struct router_time now, struct router_function *f);
+
+/* router_reports.c */
+void router_note_success(struct router_time now, struct router_function *f);
+/* The call is about to leave its link, and to be sent again. */
+void router_call_note_retry(struct router *r, struct router_time now, const struct router_call *c);
+void router_reports_tick(struct router *r, struct router_time now);
+void router_reports_free(struct router *r);
 
 /* router_streams.c */
 /* Sends the call to its new link, and then what has been held. */

@@ -276,13 +276,13 @@ void router_links_tick(struct router *r, struct router_time now)
     r->has_broken = false;
     for (struct router_call *c = looks ? r->sent : NULL; c != NULL;) {
         if (c->broken) {
-            router_call_fail(r, c, STATUS_UNKNOWN,
+            router_call_fail(r, now, c, STATUS_UNKNOWN,
                              "the connection to the function's node is congested, or input was "
                              "sent without credit");
             c = r->sent;
         } else if (!c->lasts &&
                    now.mono_us >= c->sent_us + c->timeout_ms * MS_US + ANSWER_GRACE_US) {
-            router_call_fail(r, c, STATUS_TIMEOUT,
+            router_call_fail(r, now, c, STATUS_TIMEOUT,
                              "the call timed out, and its node has not answered");
             c = r->sent;
         } else {

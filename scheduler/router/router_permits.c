@@ -357,7 +357,7 @@ static void streams_end(struct router *r, struct router_time now)
             p = p->next;
             continue;
         }
-        router_call_fail(r, c, offline ? STATUS_UNKNOWN : STATUS_DENIED,
+        router_call_fail(r, now, c, offline ? STATUS_UNKNOWN : STATUS_DENIED,
                          offline
                              ? "the stream was ended: no leader has answered for " OFFLINE_SETTING
                              : "the stream was ended: its caller may no longer call the function");

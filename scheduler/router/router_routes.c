@@ -17,6 +17,7 @@ struct router *router_new(const struct router_env *env)
 
 void router_free(struct router *r)
 {
+    router_reports_free(r);
     router_links_free(r);
     router_permits_free(r);
     mem_free(r);
@@ -71,10 +72,11 @@ void router_tick(struct router *r, struct router_time now)
     if (now.mono_us - r->swept_us >= ROUTER_TICK_MS * MS_US / 2) {
         r->swept_us = now.mono_us;
         for (struct router_call *c; (c = first_late(r, now)) != NULL;) {
-            router_call_fail(r, c, STATUS_TIMEOUT, ROUTER_LATE_TEXT);
+            router_call_fail(r, now, c, STATUS_TIMEOUT, ROUTER_LATE_TEXT);
         }
         router_links_tick(r, now);
         router_permits_tick(r, now);
+        router_reports_tick(r, now);
     }
 }
 

@@ -28,6 +28,7 @@
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/release_tokens.h"
 #include "scheduler/core/scaling/trials.h"
+#include "scheduler/core/stats/counted_calls.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -135,6 +136,22 @@ void calls_count_ends(struct core *c, enum status_code code, uint64_t count)
     *counter += count;
 }
 
+/* A gateway reports a routed call that it fails, and a relayed call that ends with UNKNOWN. */
+static void end_count(struct core *c, struct core_time now, const struct attempt *a,
+                      const struct usage_end *end)
+{
+    if (counted_calls_have(c, a->id)) {
+        return;
+    }
+    calls_count_ends(c, end->code, 1);
+    usage_ended(c, now, a->function, end);
+    const bool may_be_reported =
+        a->routed == ROUTED_BEGUN ? end->code != STATUS_OK : end->code == STATUS_UNKNOWN;
+    if (may_be_reported && c->leader) {
+        counted_calls_add(c, now, a->function->name, a->id);
+    }
+}
+
 /* Answers the client and frees the call, which has left its list. */
 static void call_end(struct core *c, struct core_time now, struct attempt *a,
                      const struct call_reply *reply)
@@ -162,8 +179,7 @@ static void call_end(struct core *c, struct core_time now, struct attempt *a,
                                   .since_us = a->arrived_us,
                                   .attempt = a,
                                   .message = answer.call_reply.message};
-    calls_count_ends(c, end.code, 1);
-    usage_ended(c, now, a->function, &end);
+    end_count(c, now, a, &end);
     uint64_t until = a->sent_us != 0 ? a->sent_us : now.mono_us;
     answer.call_reply.queue_us = until > a->arrived_us ? until - a->arrived_us : 0;
     if (a->routed != ROUTED_BEGUN) {

@@ -29,6 +29,7 @@
 #include "scheduler/core/scaling/preemption.h"
 #include "scheduler/core/scaling/release_results.h"
 #include "scheduler/core/scaling/rollout.h"
+#include "scheduler/core/stats/counted_calls.h"
 
 enum { CALLS_PER_JOB = 3 }; /* when both wait, calls take so many slots for each durable attempt */
 
@@ -87,6 +88,26 @@ static void release_count(struct core *c, struct core_time now, struct attempt *
 {
     if (a->function->release_group != NULL) {
         release_results_end(c, now, a, code, message);
+    }
+}
+
+static void failing_count(const struct core *c, struct core_time now, const struct attempt *a,
+                          enum status_code code)
+{
+    if (!counted_calls_have(c, a->id)) {
+        failing_calls_note(now, a, a->instance, code);
+    }
+}
+
+/* A call is lost with its node. It counts as if its gateway had reported that first. */
+static void loss_count(struct core *c, struct core_time now, const struct attempt *a)
+{
+    if (counted_calls_have(c, a->id) || a->function->hold != HOLD_NONE) {
+        return;
+    }
+    failing_calls_note_lost(now, a->function, STATUS_UNKNOWN);
+    if (a->release.by != SIDE_BY_CALLER) {
+        release_results_lost(c, now, a->function, a->release.tag, now.mono_us - a->sent_us);
     }
 }
 
@@ -204,7 +225,7 @@ void dispatch_count_result(struct core *c, struct core_time now, struct attempt 
                                                      : output_queue_verdict(a->output, code),
                       r->message);
         if (!queued_children_judge(c, now, a, code).excused) {
-            failing_calls_note(now, a, i, code);
+            failing_count(c, now, a, code);
             health_count(c, now, a, code, r->final);
         }
     }
@@ -328,7 +349,9 @@ void dispatch_fail_one(struct core *c, struct core_time now, struct attempt *a,
         return;
     }
     if (code == STATUS_CRASHED) {
-        failing_calls_note(now, a, i, code);
+        failing_count(c, now, a, code);
+    } else if (a->job == NULL && i->node->lost) {
+        loss_count(c, now, a);
     }
     release_count(c, now, a, code == STATUS_CRASHED ? code : STATUS_UNKNOWN, message);
     attempt_leave(a);

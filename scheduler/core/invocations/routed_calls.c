@@ -223,12 +223,14 @@ static void sum_take(struct core *c, struct core_time now, const struct call_rec
     if ((r->events & CALL_TRIED) != 0) {
         tries_count(c, f->name, r);
     }
-    if ((r->events & CALL_ENDED) != 0) {
+    /* A caller that leaves is no failure, and the gateways report the calls that they have lost. */
+    if ((r->events & CALL_ENDED) != 0 && r->code != STATUS_CANCELED && r->code != STATUS_UNKNOWN) {
         const struct usage_end end = {.code = status_from_wire(r->code),
                                       .since_us =
                                           now.mono_us - (r->age_us < now.mono_us ? r->age_us : 0),
                                       .message = "the call ran while the node had no leader",
-                                      .more = r->count - 1};
+                                      .more = r->count - 1,
+                                      .http_status = r->http_status};
         calls_count_ends(c, end.code, r->count);
         usage_ended(c, now, f, &end);
     }

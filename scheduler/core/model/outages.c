@@ -7,12 +7,18 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/usage.h"
 
-enum { LATELY_US = 10000000, GAP_US_MAX = 15000000 };
+enum { LATELY_US = 10000000, GAP_US_MAX = 15000000, PAUSE_US_MIN = 1000000 };
+
+/* Whether a span has ended lately, and is longer than the other. */
+static bool outlasts(struct core_time now, struct outage_span span, struct outage_span other)
+{
+    return span.to_us - span.from_us > other.to_us - other.from_us &&
+           now.mono_us - span.to_us < LATELY_US;
+}
 
 struct outage_span outages_worst(struct core_time now, const struct outages *o)
 {
-    const bool is_longer = o->longest.to_us - o->longest.from_us > o->open.to_us - o->open.from_us;
-    return is_longer && now.mono_us - o->longest.to_us < LATELY_US ? o->longest : o->open;
+    return outlasts(now, o->longest, o->open) ? o->longest : o->open;
 }
 
 static bool goes_on(const struct outages *o, uint64_t at_us)
@@ -20,16 +26,19 @@ static bool goes_on(const struct outages *o, uint64_t at_us)
     return o->open.to_us != 0 && at_us <= o->open.to_us + GAP_US_MAX;
 }
 
-static void span_extend(struct outages *o, uint64_t from_us, uint64_t now_us)
+static void span_extend(struct outages *o, uint64_t from_us, uint64_t to_us)
 {
     from_us = from_us > o->success_us ? from_us : o->success_us;
     o->open.from_us = goes_on(o, from_us) && o->open.from_us < from_us ? o->open.from_us : from_us;
-    o->open.to_us = now_us;
+    o->open.to_us = to_us > o->open.to_us ? to_us : o->open.to_us;
 }
 
 void outages_note_success(struct core_time now, struct function_state *f)
 {
     struct outages *o = &f->outages;
+    const struct outage_span pause = {o->success_us, now.mono_us};
+    o->longest_pause = outlasts(now, o->longest_pause, pause) ? o->longest_pause : pause;
+    o->last_pause = pause.to_us - pause.from_us >= PAUSE_US_MIN ? pause : o->last_pause;
     o->successes++;
     o->success_us = now.mono_us;
     o->longest = o->open.to_us != 0 ? outages_worst(now, o) : o->longest;
@@ -40,18 +49,44 @@ void outages_note_end(struct core_time now, struct function_state *f, const stru
 {
     struct outages *o = &f->outages;
     const struct attempt *a = end->attempt;
+    o->unrouted += end->durable || (a != NULL && a->routed == ROUTED_NOT);
     if (a != NULL && a->stream.kind == ITEM_KIND_HTTP && stream_has_begun(&a->stream) &&
         a->stream.http_status < 500) {
         return; /* It has counted at its head. */
     }
-    if (end->code == STATUS_OK && (a == NULL || !attempt_has_failed(a, end->code))) {
+    if (end->reported != NULL) {
+        o->errors += end->more + UINT64_C(1); /* The gateway's stall says when that was. */
+    } else if (end->code == STATUS_OK && end->http_status < 500 &&
+               (a == NULL || !attempt_has_failed(a, end->code))) {
         outages_note_success(now, f);
+        o->successes += end->more;
     } else if (end->code != STATUS_CANCELED) {
         /* A handler that fails has worked until then. */
         const bool waited = (end->code == STATUS_UNKNOWN || end->code == STATUS_TIMEOUT) &&
                             (a == NULL || !stream_has_begun(&a->stream));
-        o->errors += !end->durable;
+        o->errors += end->durable ? 0 : end->more + UINT64_C(1);
         span_extend(o, waited && end->since_us != 0 ? end->since_us : now.mono_us, now.mono_us);
+    }
+}
+
+static void overlap_note(struct core_time now, struct outages *o, struct outage_span stall,
+                         struct outage_span pause)
+{
+    const struct outage_span part = {stall.from_us > pause.from_us ? stall.from_us : pause.from_us,
+                                     stall.to_us < pause.to_us ? stall.to_us : pause.to_us};
+    if (part.from_us < part.to_us && !outlasts(now, o->longest, part)) {
+        o->longest = part;
+    }
+}
+
+/* A success may overtake the report. The part of the stall before that success still counts. */
+void outages_note_stall(struct core_time now, struct function_state *f, struct outage_span stall)
+{
+    struct outages *o = &f->outages;
+    overlap_note(now, o, stall, o->longest_pause);
+    overlap_note(now, o, stall, o->last_pause);
+    if (stall.to_us >= o->success_us) {
+        span_extend(o, stall.from_us, stall.to_us);
     }
 }
 

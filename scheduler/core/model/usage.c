@@ -254,7 +254,12 @@ void usage_ended(struct core *c, struct core_time now, struct function_state *f,
     struct meter *meters[USAGE_METERS_MAX];
     outages_note_end(now, f, end);
     c->usages.now_ms = now.unix_ms;
-    const size_t count = c->leader ? usage_meters(c, f, i == NULL ? NULL : i->node, meters) : 0;
+    struct node *n = i == NULL ? NULL : i->node;
+    if (end->reported != NULL) {
+        i = instance_find(c, end->reported->instance);
+        n = node_find(c, end->reported->node);
+    }
+    const size_t count = c->leader ? usage_meters(c, f, n, meters) : 0;
     if (count == 0) {
         return;
     }
@@ -274,7 +279,8 @@ void usage_ended(struct core *c, struct core_time now, struct function_state *f,
     (end->durable ? totals->attempts : totals->calls)[outcome_of(end)] += times;
     totals->durations[range_of(us)] += end->refused ? 0 : times;
     totals->duration_us += us * times;
-    if (end->code != STATUS_OK || (a != NULL && attempt_has_failed(a, end->code))) {
+    if (end->code != STATUS_OK || end->http_status >= 500 ||
+        (a != NULL && attempt_has_failed(a, end->code))) {
         failures_note(c, now, f, i, end);
     }
 }

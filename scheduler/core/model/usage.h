@@ -56,7 +56,9 @@ struct usage_end {
     bool durable, refused;
     const struct attempt *attempt; /* may be NULL, like the next */
     const char *message;
-    uint32_t more; /* further calls that ended alike */
+    uint32_t more;                           /* further calls that ended alike */
+    uint32_t http_status;                    /* without an attempt */
+    const struct reported_failure *reported; /* NULL unless a gateway has failed the call itself */
 };
 void usage_ended(struct core *c, struct core_time now, struct function_state *f,
                  const struct usage_end *end);

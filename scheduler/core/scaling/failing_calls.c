@@ -78,18 +78,9 @@ static void minutes_note(struct core_time now, struct failing_minutes *m, bool f
     m->failed += failed;
 }
 
-void failing_calls_note(struct core_time now, const struct attempt *a, const struct instance *i,
+static void result_note(struct core_time now, struct failing_calls *k, bool failed,
                         enum status_code code)
 {
-    struct failing_calls *k = &i->function->failing;
-    const bool failed = attempt_has_failed(a, code);
-    /* The retries of one bad input are not several failures. */
-    const bool repeated = a->job != NULL && a->job->failures + a->job->crashes > 0;
-    if (!instance_is_current(i) || i->forced || (failed ? repeated : code != STATUS_OK)) {
-        return;
-    }
-    k->current.count++;
-    k->current.failed += failed;
     k->recent = k->recent << 1 | failed;
     k->recent_count += k->recent_count < RECENT_MAX;
     minutes_note(now, &k->minutes, failed);
@@ -107,6 +98,26 @@ void failing_calls_note(struct core_time now, const struct attempt *a, const str
         k->recent = 0;
         k->recent_count = SUCCESSES_MIN;
     }
+}
+
+void failing_calls_note(struct core_time now, const struct attempt *a, const struct instance *i,
+                        enum status_code code)
+{
+    struct failing_calls *k = &i->function->failing;
+    const bool failed = attempt_has_failed(a, code);
+    /* The retries of one bad input are not several failures. */
+    const bool repeated = a->job != NULL && a->job->failures + a->job->crashes > 0;
+    if (!instance_is_current(i) || i->forced || (failed ? repeated : code != STATUS_OK)) {
+        return;
+    }
+    k->current.count++;
+    k->current.failed += failed;
+    result_note(now, k, failed, code);
+}
+
+void failing_calls_note_lost(struct core_time now, struct function_state *f, enum status_code code)
+{
+    result_note(now, &f->failing, true, code);
 }
 
 static bool is_worse(const struct call_results *r, const struct call_results *before)

@@ -35,6 +35,8 @@ struct failing_calls {
 /* Counts the attempt, which has ended with that code in that instance. */
 void failing_calls_note(struct core_time now, const struct attempt *a, const struct instance *i,
                         enum status_code code);
+/* Counts a call that was sent to an instance and got no answer. Its revision is not to blame. */
+void failing_calls_note_lost(struct core_time now, struct function_state *f, enum status_code code);
 /* Called when another revision has become the function's current one, or none. */
 void failing_calls_changed(struct function_state *f);
 

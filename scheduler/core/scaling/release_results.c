@@ -1,5 +1,6 @@
 #include "scheduler/core/scaling/release_results.h"
 
+#include "common/silence.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
@@ -8,6 +9,7 @@
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/core/scaling/release_tokens.h"
+#include "scheduler/core/stats/counted_calls.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
@@ -137,7 +139,7 @@ static bool result_count(struct core *c, struct core_time now, struct attempt *a
     if (a->release.window != 0) {
         release_results_close(a);
     }
-    if (!is_compared(a) || (again && outcome != RELEASE_FAILURE) ||
+    if (!is_compared(a) || counted_calls_have(c, a->id) || (again && outcome != RELEASE_FAILURE) ||
         (!is_root && (f->canary == NULL || repeats_sibling(c, a, outcome != RELEASE_SUCCESS))) ||
         (outcome == RELEASE_REJECTION && a->release.by == SIDE_BY_BROWSER &&
          repeats_browser(g, a))) {
@@ -203,6 +205,30 @@ void release_results_caller_left(struct core *c, struct core_time now, struct at
         (void)result_count(c, now, a,
                            outcome_of_status(a, is_socket ? RELEASE_SUCCESS : RELEASE_UNFINISHED),
                            STATUS_OK);
+    }
+}
+
+/* A revision can bring its node down, but mostly has not. So the figures show each call, and the
+ * evidence gets one failure. The next result judges it. */
+void release_results_lost(struct core *c, struct core_time now, struct function_state *f,
+                          struct release_tag tag, uint64_t duration_us)
+{
+    if (f->canary == NULL || !release_tag_decides(f, tag)) {
+        return;
+    }
+    struct release_run *run = f->release;
+    const size_t side = tag.canary ? SIDE_CANARY : SIDE_OLD;
+    struct release_losses *losses = &run->losses[side];
+    usage_spread_add(&run->durations[side], duration_us, 1);
+    if (losses->first_us != 0 &&
+        now.mono_us - losses->first_us < SILENCE_LONG_MS * UINT64_C(1000)) {
+        losses->repeats++;
+        return;
+    }
+    losses->first_us = now.mono_us;
+    release_evidence_add_late(&run->evidence, tag.canary, RELEASE_FAILURE);
+    if (tag.canary) {
+        release_run_error_note(c, now, run, status_name(STATUS_UNKNOWN), "its node was lost");
     }
 }
 

@@ -59,6 +59,7 @@ static void results_forget(struct release_run *run)
 {
     run->evidence = (struct release_evidence){0};
     memset(run->durations, 0, sizeof run->durations);
+    memset(run->losses, 0, sizeof run->losses);
     run->old_roots = run->error_ms = 0;
     run->failed_starts = 0;
     run->error[0] = '\0';
@@ -195,8 +196,8 @@ void release_run_figures(const struct release_run *r, struct release_figures out
         const struct release_count *count =
             side == SIDE_CANARY ? &r->evidence.total.canary : &r->evidence.total.old;
         out[side] =
-            (struct release_figures){.calls = count->results,
-                                     .failures = count->failures,
+            (struct release_figures){.calls = count->results + r->losses[side].repeats,
+                                     .failures = count->failures + r->losses[side].repeats,
                                      .p50_us = usage_spread_percentile(&r->durations[side], 50),
                                      .p99_us = usage_spread_percentile(&r->durations[side], 99)};
     }

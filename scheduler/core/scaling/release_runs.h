@@ -26,6 +26,10 @@ struct release_run {
     /* release_results.c */
     struct release_evidence evidence;
     struct usage_spread durations[RELEASE_SIDES];
+    struct release_losses {
+        uint64_t first_us; /* of the last lost node's calls; 0: none */
+        uint64_t repeats;  /* lost calls that are not in the evidence */
+    } losses[RELEASE_SIDES];
     uint64_t old_roots; /* release_view */
     bool worse;         /* release_rule_is_worse has been true in this step */
     uint64_t open;      /* attempts on the canary that are not counted yet */

@@ -114,6 +114,7 @@ void activities_tick(struct core *c, struct core_time now)
         return;
     }
     all->sweep_due_us = now.mono_us + SLICE_EVERY_US;
+    counted_calls_expire(&all->counted, now);
     all->sweep_next = all->sweep_next != NULL ? all->sweep_next : all->all;
     for (unsigned k = 0; k < SLICE_SUBJECTS && all->sweep_next != NULL; k++) {
         struct activity *a = all->sweep_next;
@@ -131,6 +132,7 @@ void activities_close(struct core *c)
     while (c->activities->all != NULL) {
         activity_free(c, c->activities->all);
     }
+    counted_calls_close(&c->activities->counted);
     mem_free(c->activities);
     c->activities = NULL;
 }

@@ -9,6 +9,7 @@
 #define SCHEDULER_CORE_STATS_ACTIVITY_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/stats/counted_calls.h"
 #include "scheduler/core/stats/failures.h"
 #include "scheduler/core/stats/series.h"
 
@@ -39,6 +40,7 @@ struct activity {
 struct activities {
     struct activity *all;
     struct failure_shares failure_shares;
+    struct counted_calls counted;
     struct activity *sweep_next;
     uint64_t sweep_due_us;
     struct activity *save_next; /* of core_activity_save */

@@ -125,6 +125,18 @@ uint64_t usage_end_us(struct core_time now, const struct usage_end *end)
     return !end->refused && now.mono_us > end->since_us ? now.mono_us - end->since_us : 0;
 }
 
+/* The instance is usually gone with its node, and its revision is then unknown. */
+static void report_take(const struct reported_failure *from, struct failure *to)
+{
+    const uint64_t ago_ms = from->ago_us / 1000;
+    to->time_ms -= ago_ms < to->time_ms ? ago_ms : 0;
+    to->invocation = from->invocation;
+    to->attempt = from->node[0] != '\0';
+    to->instance = from->instance;
+    to->node = from->node;
+    to->trace_id = from->trace_id;
+}
+
 void failures_note(struct core *c, struct core_time now, const struct function_state *f,
                    const struct instance *i, const struct usage_end *end)
 {
@@ -135,8 +147,8 @@ void failures_note(struct core *c, struct core_time now, const struct function_s
     /* A flood of refusals must not displace the failures of calls that ran. */
     struct failure *last = own->failures.unsent == 0 ? NULL : &own->failures.entries->prev->failure;
     const struct attempt *a = end->attempt;
-    if (end->refused && last != NULL && id_is_zero(last->invocation)) {
-        last->count++;
+    if (end->refused && last != NULL && last->code == end->code && id_is_zero(last->invocation)) {
+        last->count += end->more + UINT64_C(1);
         return;
     }
     char trace_id[TRACE_ID_STRING_BYTES] = "", message[REASON_BYTES_MAX] = "";
@@ -146,7 +158,8 @@ void failures_note(struct core *c, struct core_time now, const struct function_s
                               .message = message,
                               .node = i == NULL ? "" : i->node->name,
                               .duration_us = usage_end_us(now, end),
-                              .count = 1,
+                              .http_status = end->http_status,
+                              .count = end->more + UINT64_C(1),
                               .trace_id = trace_id};
     if (end->message != NULL && !end->durable) {
         message_keep(c, failure.time_ms, f, i, end->message, message);
@@ -156,6 +169,9 @@ void failures_note(struct core *c, struct core_time now, const struct function_s
         failure.attempt = a->attempt;
         failure.http_status = a->stream.http_status;
         trace_context_id(attempt_trace(a), trace_id);
+    }
+    if (end->reported != NULL) {
+        report_take(end->reported, &failure);
     }
     if (i != NULL) {
         failure.instance = i->id;

@@ -595,6 +595,7 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
                              .local_port = local_port,
                              .follows_setting = true,
                              .serves_ports = true,
+                             .reports_stalls = true,
                              .blocked_why = e->ports.blocked_why.text,
                              .host = e->url_host,
                              .uncertified = e->uncertified,

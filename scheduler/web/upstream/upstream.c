@@ -290,6 +290,7 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
                                      const struct message *m, struct errmsg *msg)
 {
     CHECK(r->upstream == NULL);
+    r->granted = false;
     if (upstream_router_takes(u, r, m)) {
         return upstream_router_start(u, r, m, msg);
     }
@@ -391,6 +392,7 @@ static void lost_answer(struct upstream *u)
             m.reply.code = STATUS_DENIED;
             m.reply.detail = bytes_of(TOKEN_REFUSAL_DETAIL, strlen(TOKEN_REFUSAL_DETAIL));
         }
+        upstream_router_see_end(u, r, &m);
         request_forget(r);
         r->answered(r, &m);
     }
@@ -549,6 +551,7 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
         lost_answer(u);
         return;
     } else {
+        upstream_router_see_end(u, r, m);
         request_forget(r);
     }
     r->answered(r, m);

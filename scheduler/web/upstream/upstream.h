@@ -48,6 +48,8 @@ struct upstream_request {
      * and credits of a call come before its reply. */
     void (*answered)(struct upstream_request *r, const struct message *answer);
     void *data;
+    /* Not NULL at a cancel: the owner has failed the call with TIMEOUT, for this reason. */
+    const char *timed_out;
 
     struct upstream *upstream;     /* NULL: not under way */
     struct routed_request *routed; /* not NULL: the router has the call, and the rest is unused */
@@ -60,6 +62,7 @@ struct upstream_request {
     bool repeatable;
     bool asks;    /* for a slot, which runs nothing */
     bool visits;  /* a sandbox, whose node a new leader may not know yet */
+    bool granted; /* a leader has given this relayed call a slot */
     bool maybe;   /* it may have been done */
     bool streams; /* an item of the call has come */
     unsigned hops;

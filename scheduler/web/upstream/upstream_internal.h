@@ -65,6 +65,9 @@ NODISCARD struct status upstream_router_start(struct upstream *u, struct upstrea
                                               const struct message *m, struct errmsg *msg);
 void upstream_router_cancel(struct upstream_request *r);
 void upstream_router_tell(struct upstream_request *r, const struct message *m);
+/* Sees the last answer to a request, and reports a relayed call that its leader may not count. */
+void upstream_router_see_end(struct upstream *u, const struct upstream_request *r,
+                             const struct message *m);
 /* Settles the address for agents, which is by default in the network of that scheduler. Over
  * loopback, that is the host which the scheduler advertises. */
 void upstream_router_meet(struct upstream *u, const struct link *scheduler, const char *advertised);

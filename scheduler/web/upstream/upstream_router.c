@@ -59,7 +59,7 @@ struct upstream_router {
     struct revocations *revoked;
     uint64_t handle_last;
     struct fair_queue_pool waiting;
-    struct upstream_request renewal;
+    struct upstream_request renewal, report;
     struct buffer encoded;
     struct arena decoded;
     uint64_t random[RANDOM_WORDS];
@@ -125,10 +125,13 @@ static bool env_is_queued(void *data, uint64_t handle)
     return o != NULL && fair_queue_holds(o, CALL_BY_INVOCATION);
 }
 
+static void report_send(struct upstream_router *g);
+
 static void on_tick(uv_timer_t *timer)
 {
     struct upstream_router *g = timer->data;
     router_tick(g->router, now_of(g));
+    report_send(g);
     tick_arm(g);
 }
 
@@ -289,6 +292,53 @@ static bool env_permits_get(void *data, const struct message *m)
     return status_is_ok(upstream_request_start(g->upstream, &g->renewal, m, NULL));
 }
 
+static void on_reported(struct upstream_request *r, const struct message *m)
+{
+    const struct upstream_router *g = r->data;
+    if (m->type != MESSAGE_NOTICE) {
+        router_report_end(g->router, m->type == MESSAGE_REPLY && m->reply.code == STATUS_OK);
+    }
+}
+
+/* A report has times relative to its sending, so it does not wait long for a leader. */
+static void report_send(struct upstream_router *g)
+{
+    struct arena a = {0};
+    struct message m = {.type = MESSAGE_WEB_REPORT};
+    if (router_report_begin(g->router, now_of(g), &a, &m.web_report)) {
+        g->report = (struct upstream_request){.version_min = ROUTED_VERSION,
+                                              .relayed = true,
+                                              .hurry_ms = ROUTER_TICK_MS,
+                                              .answered = on_reported,
+                                              .data = g};
+        if (!status_is_ok(upstream_request_start(g->upstream, &g->report, &m, NULL))) {
+            router_report_end(g->router, false);
+        }
+    }
+    arena_close(&a);
+}
+
+/* A former leader counts nothing. A leader that has counted the call knows its ID. */
+void upstream_router_see_end(struct upstream *u, const struct upstream_request *r,
+                             const struct message *m)
+{
+    if (!r->granted || u->router == NULL) {
+        return;
+    }
+    const struct verdict v = verdict_of(m, m->type);
+    const bool is_own = m->type == MESSAGE_REPLY && v.code == STATUS_UNAVAILABLE;
+    if (is_own || v.code == STATUS_UNKNOWN) {
+        const struct router_failure failure = {.function = r->function.text,
+                                               .invocation = m->type == MESSAGE_CALL_REPLY
+                                                                 ? m->call_reply.invocation
+                                                                 : (struct id128){0},
+                                               .code = v.code,
+                                               .text = v.text,
+                                               .began_us = r->started_ms * 1000};
+        router_note_failure(u->router->router, now_of(u->router), &failure);
+    }
+}
+
 void upstream_router_hear(struct upstream *u, const struct message *m)
 {
     struct upstream_router *g = u->router;
@@ -313,6 +363,7 @@ static void env_relay(void *data, void *owner, const struct call *call, unsigned
 {
     struct upstream_request *r = owner_take(owner);
     r->retries = retries;
+    r->granted = true;
     upstream_leg_start(((struct upstream_router *)data)->upstream, r,
                        &(struct message){.type = MESSAGE_CALL, .call = *call});
 }
@@ -370,10 +421,15 @@ struct status upstream_router_start(struct upstream *u, struct upstream_request 
 {
     struct router_request request = {.call = &m->call, .retries = r->retries};
     TRY(r->credential != NULL ? token_of(r->credential, &request.token) : status_ok());
-    TRY(open_requests_add(
+    struct errmsg why = {.text = ""};
+    const struct status added = open_requests_add(
         &u->open, r->credential != NULL ? r->credential : m->call.caller->function, m,
         m->call.payload.size + 2 * m->call.release_tokens.size + sizeof(struct routed_request),
-        &r->counted, msg));
+        &r->counted, &why);
+    if (!status_is_ok(added)) {
+        router_note_refusal(u->router->router, now_of(u->router), &request, why.text);
+        return status_fail(msg, added.code, "%s", why.text);
+    }
     struct routed_request *q = request.owner = mem_must(mem_zalloc(1, sizeof *q));
     q->router = u->router;
     q->owner = r;
@@ -388,7 +444,12 @@ struct status upstream_router_start(struct upstream *u, struct upstream_request 
 
 void upstream_router_cancel(struct upstream_request *r)
 {
-    router_call_cancel(r->routed->router->router, r->routed->call);
+    const struct upstream_router *g = r->routed->router;
+    if (r->timed_out != NULL) {
+        router_call_note_failure(g->router, now_of(g), r->routed->call, STATUS_TIMEOUT,
+                                 r->timed_out);
+    }
+    router_call_cancel(g->router, r->routed->call);
     open_requests_remove(&owner_take(r->routed)->counted);
     r->upstream = NULL;
 }
@@ -564,6 +625,7 @@ void upstream_router_close(struct upstream *u)
             agent_calls_close(&a->calls);
         }
         upstream_request_cancel(&g->renewal);
+        upstream_request_cancel(&g->report);
         CHECK(uv_timer_stop(&g->tick) == 0);
         link_hub_close(g->hub, on_hub_closed, g);
     }

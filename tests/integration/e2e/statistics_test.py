@@ -1,9 +1,13 @@
-"""What takes real seconds: a step of the statistics ends and is copied, and a leader hangs."""
+"""What takes real seconds: a step of the statistics ends and is copied, a leader hangs, and a node dies."""
 
+import json
 import os
+import pathlib
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
-from cluster import wait_for
+from cluster import HOLD, ClusterCase, wait_for
+from sandboxes_test import skep
 from web_test import WebCase
 
 
@@ -28,3 +32,38 @@ class Statistics(WebCase):
         wait_for(is_replaced, "the status names another leader, and the one that hangs")
         self.assertIn("as asked", self.api.ok("GET", f"/failures?invocation={failed}")["items"][0]["message"])
         self.assertEqual(self.failures_of_closed_steps(), 1)
+
+
+class LostNode(ClusterCase):
+    AGENTS = 1
+    CALLS = 20  # of each function
+
+    def failures(self, name):
+        listed = [(row["code"], row["node"]) for row in self.cluster.rows("function", "failures", name)]
+        return sum(step.get("failures", 0) for step in self.cluster.rows("stats", name)), listed
+
+    def test_each_call_that_dies_with_its_node_counts_once(self):
+        cluster, names = self.cluster, ["stuck", "team/stuck"]
+        cluster.skep("namespace", "create", "team")
+        for name in names:
+            cluster.deploy_python(name, HOLD + "def handle(waits):\n    return hold('call') if waits else 1",
+                                  resources="{cpu: 50m}", scaling=f"{{min: 1, max: 1, concurrency: {2 * self.CALLS}}}")
+        client = self.enterContext(skep.Client(**json.loads(pathlib.Path(cluster.contexts).with_name("web.json").read_text())))
+        pool = self.enterContext(ThreadPoolExecutor(2 * self.CALLS * len(names)))
+
+        def send(count):
+            return [pool.submit(client.function(name).call, True, timeout=120) for name in names for _ in range(count)]
+
+        for name in names:
+            client.function(name).call(False)
+        calls = send(self.CALLS)
+        wait_for(lambda: [cluster.holding(name, "call") for name in names] == [self.CALLS] * len(names), "the leader may know all calls")
+        os.kill(cluster.pid("n1"), signal.SIGSTOP)
+        calls += send(1)  # No agent records these.
+        wait_for(lambda: cluster.nodes()["n1"]["state"] != "ready", "the node is silent")
+        cluster.kill("n1")
+        self.addCleanup(cluster.restart, "n1")
+        self.assertEqual({type(call.exception()) for call in calls}, {skep.Unknown})
+        wait_for(lambda: cluster.nodes()["n1"]["state"] == "lost", "the leader has given the calls up too")
+        wanted = self.CALLS + 1, [("UNKNOWN", "n1")] * (self.CALLS + 1)
+        wait_for(lambda: [self.failures(name) for name in names] == [wanted] * len(names), "the figures are those of the client")

@@ -121,4 +121,5 @@ target_link_options(scheduler_uploads_test PRIVATE LINKER:--wrap=server_now,--wr
 foreach(test exhaustion_test namespace_deletions_test namespace_limits_test)
   skep_test(scheduler_${test} SOURCES ${test}.c LINK scheduler_world)
 endforeach()
+skep_test(scheduler_gateway_reports_test SOURCES gateway_reports_test.c LINK scheduler_world)
 skep_test(scheduler_router_test SOURCES router_test.c LINK scheduler_router skep_proto)

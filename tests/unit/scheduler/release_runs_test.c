@@ -4,6 +4,8 @@
 #include "scheduler/core/invocations/streams.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/release_groups.h"
+#include "scheduler/core/scaling/release_results.h"
 #include "scheduler/core/scaling/release_rule.h"
 #include "tests/unit/scheduler/release_kit.h"
 
@@ -64,6 +66,23 @@ static void an_instance_that_fails_its_probe_is_replaced_on_either_side(void **s
         assert_true(kit_instances(k, 1, NULL) > 0 && kit_instances(k, 2, NULL) > 0);
     }
     kit_expect_status(k, "open=true");
+}
+
+static void the_calls_of_a_lost_node_are_failures_and_roll_nothing_back(void **state)
+{
+    enum { LOST = 20 };
+    struct kit *k = kit_serving(state, 1, 2);
+    kit_release(k, 2, false);
+    kit_run_until(k, RELEASE_SHIFTING, 0, 500);
+    struct core *c = k->world->core;
+    struct function_state *f = function_state_find(c, "f");
+    for (unsigned n = 0; n < LOST; n++) {
+        release_results_lost(c, k->world->now, f, (struct release_tag){f->release_group->key, true},
+                             1000);
+    }
+    kit_run_until(k, RELEASE_DONE, 1, UINT64_C(10) * MINUTE_MS);
+    assert_int_equal(kit_record(k)->figures[SIDE_CANARY].failures, LOST);
+    assert_int_equal(kit_record(k)->figures[SIDE_OLD].failures, 0);
 }
 
 static void without_traffic_the_steps_end_by_time(void **state)
@@ -551,6 +570,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         KIT_TEST(a_good_revision_goes_through_its_steps),
         KIT_TEST(an_instance_that_fails_its_probe_is_replaced_on_either_side),
+        KIT_TEST(the_calls_of_a_lost_node_are_failures_and_roll_nothing_back),
         KIT_TEST(without_traffic_the_steps_end_by_time),
         KIT_TEST(a_held_release_waits_at_each_step),
         KIT_TEST(at_most_one_percent_of_equal_revisions_are_rolled_back),

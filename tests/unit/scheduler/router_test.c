@@ -595,6 +595,113 @@ static void a_caller_in_a_release_asks(void **state)
     child_expect(b, app, "ask");
 }
 
+/* ---- Reports ---- */
+
+/* The sums of the report that is due, which the leader takes or not. */
+struct reported {
+    uint64_t failed, sent_again, stall_ms;
+    struct reported_failure last; /* without its texts */
+};
+
+static struct reported report(struct bench *b, bool taken)
+{
+    struct reported all = {.failed = 0};
+    struct arena a = {0};
+    struct web_report m;
+    if (!router_report_begin(b->router, b->now, &a, &m)) {
+        return all;
+    }
+    for (size_t k = 0; k < m.failures_count; k++) {
+        all.last = m.failures[k];
+        *(all.last.code == STATUS_OK ? &all.sent_again : &all.failed) += all.last.count;
+    }
+    all.stall_ms = m.stalls_count > 0 ? m.stalls[0].duration_us / 1000 : 0;
+    router_report_end(b->router, taken);
+    arena_close(&a);
+    return all;
+}
+
+static void a_call_that_dies_with_its_node_is_reported_until_a_leader_takes_it(void **state)
+{
+    struct bench *b = *state;
+    start(b, 0);
+    b->agent_is_silent = true;
+    pass(b, 5000);
+    const struct reported waiting = report(b, true);
+    assert_int_equal(waiting.failed, 0);
+    assert_int_equal(waiting.stall_ms, 5000);
+    pass(b, 20000);
+    router_link_close(b->router, b->now, LINK, true);
+    expect(b, "try UNKNOWN");
+    assert_int_equal(report(b, false).failed, 1);
+    const struct reported lost = report(b, true);
+    assert_int_equal(lost.failed, 1);
+    assert_int_equal(lost.stall_ms, 25000);
+    assert_int_equal(lost.last.duration_us, 25000000);
+    assert_int_equal(id_compare(lost.last.invocation, b->invocation), 0);
+    assert_true(lost.last.node_lost);
+    assert_int_equal(report(b, true).failed, 0);
+}
+
+static void a_call_that_is_sent_again_is_reported_as_no_failure(void **state)
+{
+    struct bench *b = *state;
+    b->retries = 1;
+    start(b, 0);
+    b->agent_is_silent = true;
+    pass(b, 4000);
+    const struct reported all = report(b, true);
+    assert_int_equal(all.failed, 0);
+    assert_int_equal(all.sent_again, 1);
+    assert_in_range(all.stall_ms, SILENCE_SHORT_MS, 4000);
+}
+
+static void the_failure_of_a_handler_is_left_to_its_agent(void **state)
+{
+    start(*state, 0);
+    result(*state, STATUS_FAILED);
+    assert_int_equal(report(*state, true).failed, 0);
+}
+
+static void failures_beyond_the_limit_wait_for_a_leader_as_sums(void **state)
+{
+    enum { CALLS = 2 * ROUTER_NOTES_MAX };
+    struct bench *b = *state;
+    const struct message no_leader = {.type = MESSAGE_REPLY,
+                                      .reply = {.code = STATUS_UNAVAILABLE, .message = "none"}};
+    b->rights_index++;
+    pass(b, ROUTER_TICK_MS);
+    b->has_leader = false;
+    pass(b, 1000);
+    for (unsigned k = 0; k < CALLS; k++) {
+        start(b, 0);
+        router_call_answer(b->router, b->now, b->call, &no_leader);
+        b->call = NULL;
+    }
+    assert_int_equal(report(b, true).failed, 0);
+    b->has_leader = true;
+    pass(b, ROUTER_TICK_MS);
+    uint64_t failed = 0;
+    for (unsigned k = 0; k < ROUTER_NOTES_MAX / 1024 + 1; k++) {
+        failed += report(b, true).failed;
+    }
+    assert_int_equal(failed, CALLS);
+}
+
+static void only_the_refusals_of_an_admitted_token_are_reported(void **state)
+{
+    struct bench *b = *state;
+    const struct call call = {.function = "f", .kind = ITEM_KIND_HTTP};
+    const struct router_request known = {.token = token, .call = &call};
+    const struct router_request stranger = {.token = {{2}}, .call = &call};
+    router_note_refusal(b->router, b->now, &stranger, "full");
+    router_note_refusal(b->router, b->now, &known, "full");
+    router_note_refusal(b->router, b->now, &known, "full");
+    const struct reported all = report(b, true);
+    assert_int_equal(all.failed, 2);
+    assert_int_equal(all.last.count, 2);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -621,6 +728,11 @@ int main(void)
         TEST(a_pause_of_the_gateway_is_no_silence),
         TEST(a_new_link_takes_the_calls_of_a_silent_link),
         TEST(a_closed_route_is_tried_once_its_agent_has_no_leader),
+        TEST(a_call_that_dies_with_its_node_is_reported_until_a_leader_takes_it),
+        TEST(a_call_that_is_sent_again_is_reported_as_no_failure),
+        TEST(the_failure_of_a_handler_is_left_to_its_agent),
+        TEST(failures_beyond_the_limit_wait_for_a_leader_as_sums),
+        TEST(only_the_refusals_of_an_admitted_token_are_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
