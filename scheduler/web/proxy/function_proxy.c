@@ -46,6 +46,7 @@ struct proxied {
     uint64_t taken_bytes; /* of the response, by the client, when web.idle was last due */
     bool doubted;         /* the leader is being asked about the token */
     bool undrained;       /* the client has not taken all that was written */
+    bool lasts;           /* it is a WebSocket or an event stream */
     bool input_ended;
     char texts[]; /* of the target */
 };
@@ -242,6 +243,8 @@ static void on_idle_due(uv_timer_t *timer)
     (void)snprintf(text, sizeof text, "web.idle has passed: %s nothing for %" PRIu64 " ms",
                    p->undrained ? "the client has read" : "the function has sent",
                    p->target.idle_ms);
+    /* Idle WebSockets and event streams, and slow clients, are not the function's failures. */
+    p->upstream_request.timed_out = p->undrained || p->lasts ? NULL : text;
     refuse(p, STATUS_TIMEOUT, 0, text);
 }
 
@@ -443,6 +446,7 @@ static void items_note(struct proxied *p, const struct items *items)
     bool tunnel = p->report.status == 101;
     const bool lasts = p->http != NULL && items->offset == 0 && items->items_count > 0 &&
                        strcmp(p->http->method, "GET") == 0 && http_head_lasts(items->items[0].data);
+    p->lasts = p->lasts || tunnel || lasts;
     p->active_ms = uv_now(p->front->loop);
     if (p->http != NULL && p->timer == NULL && (tunnel || lasts || p->report.sent_bytes > 0)) {
         timer_start(p, on_idle_due, p->target.idle_ms);
