@@ -14,7 +14,7 @@ const FUNCTIONS_OFFERED = 8;
 export const failureCode = (c) => (c.http_status > 0 ? `HTTP ${c.http_status}` : c.code);
 
 function call(c) {
-  if (!c.invocation) return h("span.quiet", `${format.count(c.count)} refused`);
+  if (!c.invocation) return h("span.quiet", c.code === "LIMIT" ? `${format.count(c.count)} refused` : format.plural(c.count, "call"));
   return [parts.invocationLink(c.invocation, { attempt: c.durable && c.attempt }), c.durable && h("small", ` attempt ${c.attempt}`)];
 }
 
