@@ -19,14 +19,15 @@ enum {
 
 struct user_function {
     struct name name;
-    uint64_t term, successes, errors; /* the leader's counters, as last read */
-    uint64_t ok, failed;              /* from the first fault on */
-    uint64_t ok_early, failed_early;  /* in the run, before that */
-    uint64_t ok_late, failed_late;    /* of ok and failed, those outside a fault's grace */
+    uint64_t term, successes, errors, unrouted; /* the leader's counters, as last read */
+    uint64_t ok, failed;                        /* from the first fault on */
+    uint64_t ok_early, failed_early;            /* in the run, before that */
+    uint64_t ok_late, failed_late; /* of ok and failed, those outside a fault's grace */
     uint64_t outage_us;
     bool unproven; /* nothing has succeeded since its last failure */
     bool down;     /* and that was a moment ago */
     bool failed_before, fails_too_often;
+    bool needs_leader; /* to be seen: some of its work has bypassed the gateways' reports */
     /* Sets of steps. While the fault lasted: */
     uint32_t placed;  /* it had an instance on a target, then or just before */
     uint32_t remains; /* it still ran on a drained node at the last read */
@@ -190,11 +191,14 @@ void user_functions_take(struct user_functions *u, struct trial *t, const struct
     }
     if (f->term != u->term) {
         f->term = u->term;
-        f->successes = f->errors = 0;
+        f->successes = f->errors = f->unrouted = 0;
     }
     const uint64_t ok = counter_take(&f->successes, record_number(row, "successes"));
     const uint64_t failed = counter_take(&f->errors, record_number(row, "errors"));
     const bool on_nodes = record_number(row, "on_nodes") > 0;
+    const uint64_t unrouted = counter_take(&f->unrouted, record_number(row, "unrouted"));
+    f->needs_leader |=
+        !record_is(row, "gateways_watch", "true") || (unrouted > 0 && u->read_us != 0);
     if (t->during_us == 0) {
         faults_take(u, f, t, false, on_nodes);
         f->ok_early += u->read_us != 0 ? ok : 0;
@@ -234,10 +238,11 @@ void user_functions_taken(struct user_functions *u, struct trial *t)
         (u->is_new_term || now_us - u->read_us > GAP_US)) {
         const uint64_t from_us = u->is_new_term ? unseen_from(u, t) : u->read_us;
         u->unseen_us = now_us - from_us > u->unseen_us ? now_us - from_us : u->unseen_us;
-        trial_note(t,
-                   "No leader reported on the functions from %.1fs to %.1fs. Only checks and the "
-                   "probe cover that time.",
-                   (double)from_us / 1e6, (double)now_us / 1e6);
+        trial_note(
+            t,
+            "No leader reported on the functions from %.1fs to %.1fs. Only the gateways, checks "
+            "and the probe cover that time.",
+            (double)from_us / 1e6, (double)now_us / 1e6);
     }
     for (size_t i = 0; i < t->steps_count; i++) {
         u->seen_us[i] = trial_step_lasts(&t->steps[i], now_us) ? now_us : u->seen_us[i];
@@ -361,7 +366,7 @@ static void subject_add(const struct user_functions *u, struct trial *t,
     s->spared = f->remains != 0 ? "it still ran on a drained node" : NULL;
     s->was_down = f->lacks != 0;
     s->is_blind = (s->hit & steps_unseen(u, t)) != 0;
-    s->unseen_us = u->unseen_us;
+    s->unseen_us = f->needs_leader || s->is_blind ? u->unseen_us : 0;
     s->fails_too_often = f->fails_too_often;
 }
 

@@ -2,6 +2,7 @@
  * nodes. `stranded` lists the functions with traffic that cannot run without these nodes. */
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/gateways.h"
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
@@ -41,10 +42,21 @@ static uint64_t instances_on(const struct function_state *f, const char *nodes)
     return count;
 }
 
+static bool gateways_report_stalls(const struct core *c)
+{
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if (!g->said.reports_stalls) {
+            return false;
+        }
+    }
+    return true;
+}
+
 struct status ask_outages(const struct core *c, const struct query *q, struct table *t,
                           struct errmsg *msg)
 {
     (void)msg;
+    const bool gateways_watch = gateways_report_stalls(c);
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
         const struct outages *o = &f->outages;
         if (f->current == NULL || o->successes + o->open.to_us == 0 || !gate_sees(c, f->name)) {
@@ -62,6 +74,8 @@ struct status ask_outages(const struct core *c, const struct query *q, struct ta
         put_bool(t, "down", o->open.to_us != 0 && t->now.mono_us - o->open.to_us < DOWN_US);
         put_bool(t, "has_traffic", has_traffic(f, t->now));
         put_number(t, "on_nodes", instances_on(f, q->node));
+        put_number(t, "unrouted", o->unrouted);
+        put_bool(t, "gateways_watch", gateways_watch);
         const struct access_scope scope = access_scope_of(f->name);
         put_url(c, t, &f->current->spec, gate_reads_code(c, &scope));
     }

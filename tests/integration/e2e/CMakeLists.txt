@@ -72,6 +72,7 @@ if(NOT SKEP_SANITIZE)
   set_tests_properties(e2e_base_image e2e_large_model e2e_modal_libraries e2e_readme_model e2e_real_models e2e_pypi_projects e2e_vite_example e2e_vllm PROPERTIES TIMEOUT 5400)
   # A run that the machine stalls measures nothing.
   set_tests_properties(e2e_exercise_verdicts e2e_model_failover PROPERTIES RUN_SERIAL ON TIMEOUT 1800)
+  set_tests_properties(e2e_exercise_verdicts PROPERTIES TIMEOUT 2700)
 endif()
 # A scheduler with a damaged segment does not start: libraft forgets a little then.
 set_property(TEST e2e_disaster APPEND PROPERTY

@@ -1,12 +1,18 @@
-"""Each shipped exercise with two apps: `sturdy` survives the fault, and `frail` does not. Their verdicts must differ."""
+"""Each shipped exercise with two apps: `sturdy` survives the fault, and `frail` does not. Their verdicts must differ.
+
+Each also runs with an independent client, whose figures must be those of the report.
+"""
 
 import glob
 import json
 import os
 import tempfile
+import threading
+import time
 from pathlib import Path
 
 from cluster import DONE, FAILED, UNKNOWN, ClusterCase, wait_for
+from sandboxes_test import skep
 from web_apps import Site
 
 SHIPPED = Path(__file__).resolve().parents[3] / "deploy/exercises"
@@ -29,7 +35,7 @@ NEEDS_THE_HOST = "def handle(is_out): assert not is_out"
 SPAWNS = "import skep\ndef handle(_):\n    skep.function('sturdy').spawn(1)\n    return 1"
 
 
-class Verdicts(ClusterCase):
+class Shipped(ClusterCase):
     SCHEDULERS, AGENTS, ELECTION_TIMEOUT = 3, 3, None
 
     @classmethod
@@ -72,14 +78,6 @@ class Verdicts(ClusterCase):
         self.assertEqual(result.returncode, {"passed": DONE, "failed": FAILED, "aborted": FAILED, "not measured": UNKNOWN}.get(report["verdict"], 6))
         return report
 
-    def verdicts(self, report, kind):
-        return {s["name"]: s["verdict"] for s in report.get("workload", []) if s["kind"] == kind}
-
-    def deny_pass(self, report):
-        """No busy machine excuses a pass of the frail app, so this gets no other try."""
-        got = report["verdict"], self.verdicts(report, "function").get("frail"), self.verdicts(report, "check").get("check-2")
-        self.assertNotIn("passed", got, self.said)
-
     def insist(self, attempt):
         """A busy machine may stall the run or move the leader. `attempt` returns what it got, and what it wanted."""
         for _ in range(TRIES):
@@ -89,6 +87,20 @@ class Verdicts(ClusterCase):
                 return
             print(f"{got} instead of {wanted}:\n{self.said}", flush=True)
         self.fail(f"none of {TRIES} tries gave {wanted}")
+
+    def expect_a_test_for_each_exercise(self):
+        for path in SHIPPED.glob("*.yaml"):
+            self.assertEqual(hasattr(self, "test_" + path.stem.replace("-", "_")), "\nsteps:" in path.read_text(), path.stem)
+
+
+class Verdicts(Shipped):
+    def verdicts(self, report, kind):
+        return {s["name"]: s["verdict"] for s in report.get("workload", []) if s["kind"] == kind}
+
+    def deny_pass(self, report):
+        """No busy machine excuses a pass of the frail app, so this gets no other try."""
+        got = report["verdict"], self.verdicts(report, "function").get("frail"), self.verdicts(report, "check").get("check-2")
+        self.assertNotIn("passed", got, self.said)
 
     def differ(self, name, *options, frail="skep call frail --data 1", sturdy="skep call sturdy --data 1"):
         report = self.exercise(name, *options, "--check", sturdy, "--check", frail)
@@ -206,5 +218,92 @@ class Verdicts(ClusterCase):
         self.insist(attempt)
 
     def test_each_shipped_exercise_with_a_fault_has_a_test(self):
-        for path in SHIPPED.glob("*.yaml"):
-            self.assertEqual(hasattr(self, "test_" + path.stem.replace("-", "_")), "\nsteps:" in path.read_text(), path.stem)
+        self.expect_a_test_for_each_exercise()
+
+
+class OwnClient(threading.Thread):
+    """Makes one call after another through the gateway, and keeps its own figures."""
+
+    def __init__(self, function):
+        super().__init__(daemon=True)
+        self.function, self.ends = function, threading.Event()
+        self.failures, self.longest_gap, self.last_success = 0, 0.0, None
+
+    def run(self):
+        while not self.ends.wait(0.05):
+            try:
+                self.function.call(1)
+            except skep.Error:
+                self.failures += 1
+                continue
+            now = time.monotonic()
+            self.longest_gap = max(self.longest_gap, now - (self.last_success or now))
+            self.last_success = now
+
+    def __enter__(self):
+        self.start()
+        wait_for(lambda: self.last_success, "the client gets an answer")
+        return self
+
+    def __exit__(self, *_):
+        self.ends.set()
+        self.join(RUN_SECONDS)
+
+
+class Figures(Shipped):
+    """The report's failures and recovery time are those of the function's only client."""
+
+    def run_with_client(self, name, *options):
+        self.deploy("steady", STURDY, "n2")
+        web = json.loads(Path(self.cluster.contexts).with_name("web.json").read_text())
+        with skep.Client(**web) as connection, OwnClient(connection.function("steady")) as client:
+            report = self.exercise(name, *options)
+        row = next((s for s in report.get("workload", []) if (s["kind"], s["name"]) == ("function", "steady")), None)
+        print(f"{name}: the client: {client.failures} failed, longest gap {client.longest_gap:.2f} s; the report: {row}", flush=True)
+        return client, row
+
+    def agree(self, name, *options, failures_min=0):
+        def attempt():
+            client, row = self.run_with_client(name, *options)
+            got = row and (row["failed"], abs(row["recovery_us"] / 1e6 - client.longest_gap) <= 1)
+            return got, (max(client.failures, failures_min), True)
+
+        self.insist(attempt)
+
+    def test_node_lost(self):
+        self.agree("node-lost", "--function", "steady")
+
+    def test_zone_lost(self):
+        self.agree("zone-lost", "--scale", "0.025", "--function", "steady")
+
+    def test_nodes_drained(self):
+        self.agree("nodes-drained", "--scale", "0.1", "--function", "steady")
+
+    def test_leader_killed(self):
+        self.agree("leader-killed", "--scale", "0.2")
+
+    def test_leader_cut(self):
+        self.agree("leader-cut", "--scale", "0.3")
+
+    def test_leader_paused(self):
+        self.agree("leader-paused", "--scale", "0.5")
+
+    def test_disk_full(self):
+        self.agree("disk-full", "--scale", "0.2")
+
+    def test_disk_slow(self):
+        self.agree("disk-slow", "--scale", "0.2")
+
+    def test_function_fails(self):
+        self.agree("function-fails", "--scale", "0.15", "--function", "steady", failures_min=1)
+
+    def test_quorum_lost(self):
+        """No leader sees the function during the fault, so the report must claim no figures."""
+        def attempt():
+            _, row = self.run_with_client("quorum-lost", "--scale", "0.3")
+            return row and (row["verdict"], row["failed"], row["recovered"]), ("not measured", None, False)
+
+        self.insist(attempt)
+
+    def test_each_shipped_exercise_with_a_fault_has_a_test(self):
+        self.expect_a_test_for_each_exercise()

@@ -253,6 +253,29 @@ static void a_function_is_unseen_without_a_quorum(void **state)
     assert_int_equal(t.verdict, VERDICT_NOT_MEASURED);
 }
 
+/* The leader changes, and the function has had so much work that no gateway has routed. */
+static uint64_t unseen_with(const char *unrouted, const char *gateways_watch)
+{
+    struct pair fields[] = {{.key = "name", .value = "model"},
+                            {.key = "successes", .value = "1"},
+                            {.key = "unrouted", .value = unrouted},
+                            {.key = "gateways_watch", .value = gateways_watch}};
+    begin(LIMITS);
+    t.during_us = u.read_us = trial_now_us(&t);
+    u.unseen_us = 4 * SECOND_US;
+    user_functions_take(&u, &t, &(struct record){fields, sizeof fields / sizeof fields[0]});
+    judge();
+    return t.subjects[0].unseen_us;
+}
+
+static void the_gateways_watch_a_function_whose_calls_they_all_route(void **state)
+{
+    (void)state;
+    assert_int_equal(unseen_with("0", "true"), 0);
+    assert_int_equal(unseen_with("1", "true"), 4 * SECOND_US);
+    assert_int_equal(unseen_with("0", "false"), 4 * SECOND_US);
+}
+
 static void a_check_is_hit_only_with_all_functions_that_it_may_call(void **state)
 {
     (void)state;
@@ -451,6 +474,8 @@ int main(void)
                                   teardown),
         cmocka_unit_test_teardown(a_function_on_another_node_proves_nothing, teardown),
         cmocka_unit_test_teardown(a_drain_hits_a_function_only_once_it_has_left, teardown),
+        cmocka_unit_test_teardown(the_gateways_watch_a_function_whose_calls_they_all_route,
+                                  teardown),
         cmocka_unit_test_teardown(a_function_is_unseen_without_a_quorum, teardown),
         cmocka_unit_test_teardown(a_check_is_hit_only_with_all_functions_that_it_may_call,
                                   teardown),
