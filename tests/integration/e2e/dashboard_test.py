@@ -107,6 +107,7 @@ class Dashboard(DashboardCase):
         b.shows(".log", "ValueError: no stamp")
         self.cluster.call("mailer", '"fine"')
         b.shows(".log", "got fine")
+        b.shows(".tiles", "median", "p99")
         b.type(".chart", LEFT)
         self.assertRegex(b.text(".chart .when"), r"^\d\d:\d\d:\d\d")
         b.type(".chart", RIGHT)  # The cluster may be younger than the step before the last.

@@ -442,6 +442,7 @@ class FilesOfVersionTwenty(FilesOfVersionNineteen):
         self.shows("exercise list", name="slow-calls", verdict="failed", failing="the platform", failed_ms=3817302806104)
         scheduled = self.rows("invocation", "list", "greet")[-1]["invocation"]
         self.shows(f"invocation show {scheduled}", schedule="yearly", scheduled_ms=3817302787000)
+        self.assertNotIn("the saved statistics are left out", self.log())
 
     def test_a_web_function_keeps_its_port(self):
         """A URL has the port only while a gateway is connected, without a domain or single sign-on. A new assignment would begin at 8501."""
