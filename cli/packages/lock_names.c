@@ -158,12 +158,45 @@ static const char *name_choose(struct build *b, const struct function_spec *cons
     return name;
 }
 
+/* A run of a Python application appends -rHEX or -dev-USER to the names of the application and of
+ * its functions. That suffix would sort f-b before f, and so give each the other's lock file. */
+static size_t size_without_run_suffix(const struct function_spec *s)
+{
+    enum { RUN_DIGITS = 6 };
+    const size_t size = strlen(s->name);
+    const char *end = s->application != NULL ? strchr(s->application, '-') : NULL;
+    for (; end != NULL; end = strchr(end + 1, '-')) {
+        const size_t end_size = strlen(end);
+        const bool is_of_run = end[1] == 'r' && end_size == 2 + RUN_DIGITS &&
+                               strspn(end + 2, "0123456789abcdef") == RUN_DIGITS;
+        const bool is_of_serve = strncmp(end, "-dev-", strlen("-dev-")) == 0;
+        const bool ends_name = end_size < size && strcmp(s->name + size - end_size, end) == 0;
+        if ((is_of_run || is_of_serve) && ends_name) {
+            return size - end_size;
+        }
+    }
+    return size;
+}
+
+static int name_compare(const struct function_spec *x, const struct function_spec *y)
+{
+    const size_t x_size = size_without_run_suffix(x), y_size = size_without_run_suffix(y);
+    const int order = strncmp(x->name, y->name, x_size < y_size ? x_size : y_size);
+    if (order != 0) {
+        return order;
+    }
+    if (x_size != y_size) {
+        return x_size < y_size ? -1 : 1;
+    }
+    return strcmp(x->name, y->name);
+}
+
 /* The number of functions that come before m->specs[place] by name. */
 static size_t rank_of(const struct manifest_functions *m, size_t place)
 {
     size_t rank = 0;
     for (size_t i = 0; i < m->count; i++) {
-        const int order = strcmp(m->specs[i].name, m->specs[place].name);
+        const int order = name_compare(&m->specs[i], &m->specs[place]);
         rank += order < 0 || (order == 0 && i < place);
     }
     return rank;

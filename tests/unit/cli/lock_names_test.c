@@ -84,6 +84,19 @@ static void the_order_of_functions_does_not_matter(void **state)
                  "b.npm.lock | b.npm.lock | npm.lock | ");
 }
 
+static void the_suffix_of_a_run_does_not_change_the_order(void **state)
+{
+    (void)state;
+    expect_names("application: a-r12ab34\n"
+                 "functions: {a-f-r12ab34: {packages: {npm: [x]}}, "
+                 "a-f-b-r12ab34: {packages: {npm: [y]}}}",
+                 "npm.lock | a-f-b-r12ab34.npm.lock | ");
+    expect_names("application: a-dev-ann\n"
+                 "functions: {a-f-dev-ann: {packages: {npm: [x]}}, "
+                 "a-f-b-dev-ann: {packages: {npm: [y]}}}",
+                 "npm.lock | a-f-b-dev-ann.npm.lock | ");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -91,6 +104,7 @@ int main(void)
         cmocka_unit_test(files_with_one_stem_get_two_lock_files),
         cmocka_unit_test(functions_share_a_lock_file_only_if_they_resolve_alike),
         cmocka_unit_test(the_order_of_functions_does_not_matter),
+        cmocka_unit_test(the_suffix_of_a_run_does_not_change_the_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
