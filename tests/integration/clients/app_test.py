@@ -326,6 +326,12 @@ class ImagePlans(Case):
         self.assertNotIn("packages", self.image(f'.pip_install("six").add_local_file("program.py", "{packages}/six.py")'))
         self.assertEqual(self.steps_with(self.image('.run_commands("ln -s /usr/bin/python3 /usr/local/bin/python")'), packages), [])
 
+    def test_the_links_leave_a_programs_own_link_and_other_programs_alone(self):
+        for commands, links in ((["ln -s $(which python3) /usr/local/bin/python"], 0), (["ln -sv /usr/bin/pip '/usr/local/bin/pip3'"], 0),
+                                (["/usr/local/bin/piper --help"], 0), (["ln -s /usr/local/bin/python /bin/py"], 1),
+                                (["ln -s a b", "env /usr/local/bin/python"], 1), (["ln -sf /usr/bin/python3 /usr/local/bin/python"], 1)):
+            self.assertEqual(len(self.steps_with(self.image(f".run_commands({commands})"), "ln -s dist-packages")), links, commands)
+
 
 class Bytecode(Case):
     COMPILES_LIBRARY = True
@@ -365,8 +371,8 @@ class LocalFiles(Case):
         size = 9 << 20
         self.write({"shipped/small": "x", "shipped/weights": "x" * size, "shipped/index": "SQLite format 3\0".ljust(size),
                     "shipped/table": "checksumDUCK".ljust(size)})
-        for free, links in ((2 * size, ["weights"]), (2 * size - 1, ["index", "table", "weights"])):
-            with mock.patch.object(os, "statvfs", return_value=mock.Mock(f_bavail=free, f_frsize=1)):
+        for free, links in ((3 * size, ["weights"]), (3 * size - 1, ["index", "table", "weights"])):
+            with mock.patch.object(os, "statvfs", return_value=mock.Mock(f_bavail=free, f_blocks=4 * size, f_frsize=1)):
                 instance._place_files(str(self.folder / "shipped"), "placed", set())
             self.assertEqual(sorted(path.name for path in (self.folder / "placed").iterdir() if path.is_symlink()), links)
             self.assertEqual(os.path.getsize("placed/index"), size)
@@ -469,6 +475,10 @@ class Locks(Case):
         self.assertEqual(self.deploy("--plan"), ["pip-old.lock"])
         self.assertEqual(self.deploy("--locked"), ["pip-old.lock"])
         self.assertEqual(self.deploy(), [])
+
+    def test_the_lock_file_of_an_image_stays_whatever_its_name(self):
+        self.write({"program.skep-locks/image.conda-forge_base.lock": ""})
+        self.assertEqual(self.deploy(), ["image.conda-forge_base.lock"])
 
     def test_all_runs_share_the_lock_file_of_one_function(self):
         locks, tool = self.folder / "program.skep-locks", self.folder / "tool"

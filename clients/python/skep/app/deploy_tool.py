@@ -202,8 +202,10 @@ def _keep_locks(stage: Path, locks: Path, prunes: bool) -> None:
         for lock in stage.glob("*.lock"):
             kept = locks / lock.name
             stem = lock.stem.rpartition(".")[2]
-            if prunes and stem.startswith(("pip-", "conda-")) and stem not in inputs:
-                kept.unlink()
+            is_of_image = lock.name.startswith("image.")
+            is_of_packages = stem.startswith(("pip-", "conda-")) and not is_of_image
+            if prunes and is_of_packages and stem not in inputs:
+                kept.unlink(missing_ok=True)
             elif not kept.exists() or kept.read_bytes() != lock.read_bytes():
                 locks.mkdir(exist_ok=True)
                 shutil.copyfile(lock, kept)

@@ -34,7 +34,10 @@ _MAY_COMPILE = re.compile(
     r"\b(pip3?|uv|make|cmake|gcc|cc|g\+\+|c\+\+|configure|cargo|npm|setup\.py|\w+\.sh)(?![\w-])"
 )
 _FOR_INSTALLERS = re.compile(r"PIP_|UV_|CMAKE|C(XX)?FLAGS|CC$|CXX$|.*BUILD|.*CUDA")
-_OWN_LINK = re.compile(r"\bln -s \S+ /usr/local/bin/(python|pip)")  # fails if the link exists
+# Without -f, this command fails if the link exists.
+_OWN_LINK = re.compile(
+    r"""\bln(?! +-\w*f)( +-\S+)* +[^-\s][^;&|\n]* ["']?/usr/local/bin/(python|pip)[\d.]*(?![\w-])"""
+)
 _INSTALLER_SETTINGS = ("PIP_", "UV_")
 # The kinds of steps that may change installed packages, or that packages may need.
 _COMMANDS = {
@@ -47,6 +50,12 @@ _COMMANDS = {
 
 def digest(*value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:12]
+
+
+def _text_of(step: Step) -> str:
+    if step.kind == "commands":
+        return "\n".join(step.value)
+    return str(step.options.get("remote", step.value))
 
 
 def _installer_settings(env: Mapping[str, str | None]) -> dict[str, str | None]:
@@ -260,7 +269,7 @@ class ImagePlan:
         if self.base.kind != "debian" or not self.can_build:
             return None
         steps = self._of_kind("commands", "instructions", "env", "files")
-        texts = [str(step.options.get("remote", step.value)) for step in steps]
+        texts = [_text_of(step) for step in steps]
         if any(_OWN_LINK.search(text) for text in texts):
             return None
         for step, text in zip(steps, texts):

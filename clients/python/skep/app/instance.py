@@ -17,7 +17,7 @@ _PIECE_BYTES = 1 << 20
 
 
 def _needs_copy(source: str, size: int, folder: str) -> bool:
-    """A link leads to a read-only layer, and programs open a database for writing even to read it. Half of the space stays for the program."""
+    """A link leads to a read-only layer, and programs open a database for writing even to read it. Half of the whole space stays for the program."""
     if size < _COPY_BYTES_MAX:
         return True
     with open(source, "rb") as file:
@@ -25,7 +25,7 @@ def _needs_copy(source: str, size: int, folder: str) -> bool:
     if head != b"SQLite format 3\0" and head[8:12] != b"DUCK":
         return False
     space = os.statvfs(folder)
-    return size <= space.f_bavail * space.f_frsize // 2
+    return space.f_bavail * space.f_frsize - size >= space.f_blocks * space.f_frsize // 2
 
 
 def _place_files(source: str, target: str, is_mounted: set[str]) -> None:

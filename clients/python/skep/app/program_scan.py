@@ -38,7 +38,7 @@ _LINK = re.compile(r"""(\b(href|src|action|hx-\w+)=|\bfetch\()["']/[^"']*""")
 _ABSOLUTE_PATH = re.compile(r"""(?:^|(?<=["' >]))/[A-Za-z][\w./-]*""", re.ASCII)
 _INSTALLER = re.compile(r"\bapt-get\b|\bpip3?\W+install\b")
 _PIP_COMMAND = re.compile(r"(^|[;&|(/]|-m |\buv |\bsudo )\s*pip3? +(-\S+ +)*(un)?install\b", re.M)
-PYTHON_IN_USR_LOCAL = re.compile(r"/usr/local/(bin/(python|pip)|lib/python)")
+PYTHON_IN_USR_LOCAL = re.compile(r"/usr/local/(bin/(python|pip)(?![a-z])|lib/python)")
 _UNKNOWN = "\0"  # stands for a part of a text that is not a constant
 
 
