@@ -11,6 +11,7 @@ import sys
 import tempfile
 import typing
 import unittest
+from unittest import mock
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIBRARY = HERE.parents[2] / "clients/python"
@@ -57,6 +58,27 @@ class Names(unittest.TestCase):
         for use in (modal.Queue, modal.Queue.from_name, modal.Queue.objects.list.aio, Mine):
             self.assertRaisesRegex(skep.Invalid, "Skep does not support Queue; use spawn or map", use)
         self.assertRaisesRegex(skep.Invalid, "Skep does not support billing.workspace_billing_report", modal.billing.workspace_billing_report)
+
+    def test_an_unsupported_enumeration_refuses_a_loop(self):
+        self.assertRaisesRegex(skep.Invalid, "Skep does not support", iter, modal.call_graph.InputStatus)
+
+    def test_an_empty_list_of_allowed_visitors_is_not_ignored(self):
+        self.assertRaisesRegex(skep.Invalid, "inbound_cidr_allowlist=", modal.Sandbox.create, inbound_cidr_allowlist=[])
+
+    def test_a_build_does_not_start_the_entry_point(self):
+        created = []
+
+        async def create(*, app, image):
+            created.append(image)
+            raise LookupError
+
+        async def run(_waits, function, **keywords):
+            return await create(**keywords)
+
+        waits = importlib.import_module("skep._caller.aio").Waits
+        with mock.patch.object(waits, "run", run), self.assertRaises(LookupError):
+            modal.Image.debian_slim().cmd(["migrate"]).build()
+        self.assertEqual(importlib.import_module("skep.app.sandbox").SandboxMaker.default_command(created[0]), ())
 
     def test_a_name_that_modal_has_removed_is_absent_and_names_its_replacement(self):
         self.assertFalse(hasattr(modal, "Stub"))
@@ -106,6 +128,13 @@ class Processes(unittest.TestCase):
             with_secret = "Image.debian_slim().run_commands('a', secrets=[Secret.from_dict({'A': 'b'})]).object_id"
             self.assertEqual(evaluate(f"Image.from_id({with_secret}).steps[1].value").stdout, "['a']\n")
             self.assertIn("NotFoundError", evaluate(f"Image.from_id({evaluate(with_secret).stdout.strip()!r})").stderr)
+
+    def test_modals_variable_chooses_the_namespace_unless_an_option_does(self):
+        variables = {"PYTHONPATH": str(LIBRARY), "SKEP_URL": "http://127.0.0.1:1", "SKEP_TOKEN": "token", "MODAL_ENVIRONMENT": "staging"}
+        self.assertIn("namespace staging\n", python("-m", "skep", "as-modal", "true", **variables).stderr)
+        self.assertIn("namespace lab\n", python("-m", "skep", "as-modal", "--in", "lab", "true", **variables).stderr)
+        change = "import modal; from skep.app.cluster import namespace as n; print(n(), modal.config.config.override_locally('environment', 'b') or n())"
+        self.assertEqual(python("-m", "skep", "as-modal", sys.executable, "-BSc", change, **variables).stdout, "staging b\n")
 
     def test_a_missing_program_is_named(self):
         done = python("-m", "skep", "as-modal", "--in", "lab", "absent", "--help",

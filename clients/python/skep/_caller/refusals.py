@@ -59,6 +59,8 @@ def refuse_keywords(what: str, rest: Mapping[str, object]) -> None:
         if key == "client" and isinstance(value, IgnoredClient):
             continue
         is_empty = value is None or value is False or value in ("", (), [], {})
+        if key == "inbound_cidr_allowlist":  # An empty list may be meant to admit nobody.
+            is_empty = value is None
         if not is_empty and value != _AS_IN_SKEP.get(key):
             refuse(f"{key}= in {what}", _ADVICE.get(key, ""))
 
@@ -103,3 +105,7 @@ class RefusedClass(type):
 
     def __getitem__(cls, _: object) -> Any:
         return cls
+
+    def __iter__(cls) -> NoReturn:
+        """Otherwise, a loop over an enumeration would call __getitem__ without end."""
+        refuse(cls._what, cls._advice)

@@ -121,11 +121,11 @@ def _act(words: list[str], at: int) -> None:
     command, (target, _, name), after = words[0], words[at].partition("::"), words[at + 1:]
     parser = app_options.parser(command)
     args = parser.parse_args(words[1:at] + (after if command != "run" else []))
+    if args.as_modal or "--as-modal" in after:
+        place.enable_alias()
     app_options.choices(args)  # The import may already use the namespace.
     if not getattr(args, "reload_to", None):
         connect()
-    if args.as_modal or "--as-modal" in after:
-        place.enable_alias()
     sys.argv = [target, *after]
     output.enable_output()
     if command == "deploy":

@@ -30,8 +30,8 @@ def run(args: Arguments, program: list[str] | None = None) -> int:
         return 0
     if args.namespace:
         os.environ[cluster.NAMESPACE_VARIABLE] = args.namespace
-    apps.connect()
     place.enable_alias()
+    apps.connect()
     try:
         if os.name == "nt":  # Its exec starts another process, and does not wait.
             return subprocess.call(program)

@@ -54,6 +54,9 @@ class Config:
 
     def override_locally(self, key: str, value: str) -> None:
         os.environ[f"MODAL_{key.upper()}"] = value
+        if key == "environment":
+            cluster.namespace.cache_clear()
+            cluster.offers.cache_clear()
 
     def to_dict(self) -> dict[str, str | None]:
         return {key: self.get(key) for key in ("environment", "token_id", "token_secret")}

@@ -45,9 +45,11 @@ def query(what: str, **parameters: object) -> list[dict[str, Any]]:
 
 @functools.lru_cache(maxsize=None)
 def namespace() -> str:
-    """That of --in or the variable. Otherwise `default`, unless you have no role there, and use or deploy in only one other namespace."""
+    """That of --in or a variable. Otherwise `default`, unless you have no role there, and use or deploy in only one other namespace."""
     if given := place.INSTANCE.get("namespace") or os.environ.get(NAMESPACE_VARIABLE):
         return str(given)
+    if place.has_alias() and (environment := os.environ.get("MODAL_ENVIRONMENT", "")) not in ("", "main"):
+        return environment
     scopes = set(re.findall(r"@([a-z0-9._-]+)", query("whoami")[0]["roles"]))
     if len(scopes) > 1 and not scopes & {"cluster", "default"}:
         scopes = {row["scope"].partition("/")[0] for row in query("permissions") if "function.deploy" in row["may"].split(",")}

@@ -208,9 +208,10 @@ class Image:
     async def build(self, waits: Waits, app: App | None = None) -> Image:
         """Builds the image now, and not for its first sandbox. Returns this object.
 
-        It starts and ends a sandbox of `app`, so you need the permission to deploy.
+        It starts and ends a sandbox of `app`, so you need the permission to deploy. The command of
+        `cmd` does not run.
         """
-        box = await waits.run(skep.Sandbox.create, app=app, image=self)
+        box = await waits.run(skep.Sandbox.create, app=app, image=self.cmd([]))
         await waits.run(box.terminate)
         return self
 
