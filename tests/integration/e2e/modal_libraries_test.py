@@ -1,4 +1,7 @@
-"""Libraries from PyPI that use Modal as a backend run without an edit. They reach only the cluster's gateway."""
+"""Libraries from PyPI that use Modal as a backend run without an edit.
+
+They reach only the cluster's gateway. The build steps and sandboxes that they create have the network of any function.
+"""
 
 import json
 import os
@@ -11,6 +14,7 @@ from projects import write_files
 
 HERE = pathlib.Path(__file__).resolve().parent
 ONLY_PORT = HERE.parents[1] / "lib/only_port.py"
+CONSTRAINTS = HERE / "modal_libraries/constraints.txt"
 SWE_REX = "swe-rex==1.4.0"
 # SWE-ReX imports aiohttp and boto3 without requiring them. The alias must win over Modal's client.
 PACKAGES = (SWE_REX, "harbor[modal]==0.26.0", "modal==1.7.1", "aiohttp", "boto3")
@@ -34,7 +38,7 @@ class Libraries(ClusterCase):
         cls.cluster.environ["XDG_CACHE_HOME"] = str(cls.folder / "cache")
         uv = pathlib.Path(cls.cluster.programs).resolve().parent / "lib/skep/uv"
         for words in (["micromamba", "create", "-y", "-r", cls.folder / "mamba", "-p", cls.programs.parent, "-c", "conda-forge", "python=3.13"],
-                      [uv, "pip", "install", "--python", cls.programs / "python", *PACKAGES]):
+                      [uv, "pip", "install", "--python", cls.programs / "python", "--only-binary=:all:", "--constraints", CONSTRAINTS, *PACKAGES]):
             done = run(words, timeout=INSTALL_SECONDS, env=cls.cluster.environ, text=True)
             if done.returncode != 0:
                 raise AssertionError(done.stderr)
