@@ -19,7 +19,7 @@ READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM = range(1, 9)
 ASK, ANSWER, SPAWN, CHILD_RESULT, PART_GET, PART_PUT = 9, 10, 2, 3, 8, 9
 FIRST, MORE, OUTPUT_IN_PARTS, INPUT_IN_PARTS = 1, 2, 64, 128
 PACKET, PART = 32 << 10, 4 << 20
-BEGUN = 14
+BEGUN, BUSY = 14, 15
 OK, TIMEOUT, CANCELED, UNKNOWN, FAILED = 0, 7, 8, 9, 14
 FINAL, NEVER_MS, DEADLINE_S = 1, 3600000, 60
 
@@ -92,6 +92,8 @@ class RunnerCase(unittest.TestCase):
             data += packet[HEADER.size:]
         if kind == BEGUN:
             self.begun.append([ident for ident, in struct.iter_unpack("<Q", data)])
+            return self.receive()
+        if kind == BUSY:
             return self.receive()
         return kind, status, ident, arg, bytes(data)
 
@@ -684,7 +686,7 @@ def h(_):
 """)
         of_client, lacking, same_errors = self.answers(None)[0]
         self.assertEqual(of_client, ["Client", "Command", "Completed", "Duration", "Held", "Notice", "Output", "Process", "Sandbox", "SandboxInfo",
-                                     "Saved", "Trace", "attach"])
+                                     "Saved", "Trace", "Tunnel", "attach"])
         self.assertEqual([name for name in lacking if not re.search("sandbox|hold|saved", name)], [])
         self.assertTrue(same_errors)
 
