@@ -57,6 +57,43 @@ class Siblings(AppCase):
         self.assertEqual(json.loads(self.cluster.call("siblings-client", "{}")), expected)
 
 
+USER = """
+import skep
+app = skep.App("{}")
+
+@app.function(cpu=0.1)
+def user():
+    return globals()["site"].get_web_url()
+"""
+SITE = """
+@app.function(cpu=0.1)
+@skep.wsgi_app()
+def site():
+    return site.get_web_url()
+"""
+
+
+class EarlyDeploys(AppCase):
+    def deploy(self, source, *words, check=True):
+        (self.folder / "early.py").write_text(source)
+        return self.skep("deploy", "early.py", *words, check=check)
+
+    def test_a_failed_deploy_leaves_no_new_web_function(self):
+        source = USER.format("broken")
+        self.deploy(source, "--at-once")
+        self.assertIn("--check-index", self.deploy(source + SITE, "--public", "--check-index=0", check=False).stderr)
+        self.assertIn("no start", self.deploy(source + SITE + "assert skep.is_local(), 'no start'", "--public", check=False).stderr)
+        self.assertEqual(self.names("function", "broken-"), ["broken-user"])
+
+    def test_a_first_deploy_is_no_release_and_a_private_sibling_is_not_served(self):
+        source = USER.format("early").replace('globals()["site"]', "site") + SITE
+        self.deploy(source, "--public", "--hold", "--no-trial")
+        self.assertNotIn("early-site", [row["function"] for row in self.cluster.rows("release", "status")])
+        self.assertIn("without a token", self.deploy(source, "--function=site", "--at-once").stderr)
+        plan = self.deploy(source, "--function=user", "--public", "--plan").stdout
+        self.assertFalse(json.JSONDecoder().raw_decode(plan)[0]["functions"]["early-user"].get("calls"))
+
+
 class SiblingsOnPorts(Siblings):
     """The URLs are https://HOST:PORT."""
 

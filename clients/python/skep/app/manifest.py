@@ -132,6 +132,7 @@ class Plan:
         self.frozen: list[Path] = []  # the copies of the program that put_step has made
         self.rebuilds = False
         self.url_users: dict[str, _Declared] = {}  # the functions whose code asks for URLs
+        self.staying_private: set[str] = set()  # need a token, and this deploy leaves them out
         self._declared: list[_Declared] = []
         self._images: dict[tuple[int, bool], Built] = {}
         self._image_of: dict[str, tuple[int, bool]] = {}  # by the function's name
@@ -479,7 +480,7 @@ class Plan:
         callees: dict[str, str | None] = {}
         for name in [] if declared.given.get("block_network") else self._siblings_of(declared):
             sibling = self.functions[name]
-            is_public = sibling["web"].get("login") == "none"
+            is_public = sibling["web"].get("login") == "none" and name not in self.staying_private
             is_same_class = sibling.get("data_class") == keys.get("data_class")
             callee = self.names.qualified(name) if self.names.qualified(name) in calls else name
             if is_public and is_same_class and may_add_calls and callee not in calls:

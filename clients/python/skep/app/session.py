@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from typing import IO, TextIO
+from typing import IO, Any, TextIO
 
 import skep
 
@@ -84,6 +84,12 @@ def _plain_name(row: dict[str, str]) -> str:
     return row["name"].rpartition("/")[2]
 
 
+def _deployed(names: place.Names) -> dict[str, dict[str, Any]]:
+    """The rows of the application's functions, by their names."""
+    rows = cluster.query("functions", space=names.namespace)
+    return {_plain_name(row): row for row in rows if row.get("application") == names.of()}
+
+
 def _check_count(plan: manifest.Plan) -> None:
     if len(plan.functions) > _FUNCTIONS_MAX:
         raise skep.Invalid(
@@ -149,6 +155,20 @@ def _reduce_for_early_deploy(plan: manifest.Plan, name: str) -> None:
         keys["calls"] = calls
 
 
+def _without_release(words: list[str]) -> list[str]:
+    return [word for word in words if word.partition("=")[0] not in ("--canary", "--hold")]
+
+
+def _warn_of_closing(plan: manifest.Plan, name: str, row: dict[str, Any]) -> None:
+    """For a deploy of this function alone."""
+    needs_token = plan.functions[name].get("web", {}).get("login") != "none"
+    if row.get("public") and needs_token and plan.url_users.keys() - {name}:
+        place.note(
+            f"functions that ask for the URL of {plan.titles[name]} still reach that URL without "
+            "a token, until you deploy them too"
+        )
+
+
 class _Sender:
     """Sends an application to the cluster, which may take several deploys."""
 
@@ -158,15 +178,22 @@ class _Sender:
         self.run_lease = run_lease
         self.has_deployed = False
         self.last_json = b""  # what the last deploy has printed for -o json
+        self.before: dict[str, dict[str, Any]] = {}  # as of _deployed, if a function asks for URLs
+        self.ahead: set[str] = set()  # the new functions that early deploys have created
 
-    def _words(self, plan: manifest.Plan, only: str | None) -> list[str]:
+    def _words(self, plan: manifest.Plan, only: str | None, is_early: bool) -> list[str]:
         choices = self.choices
         words = list(choices.words)
+        is_first_deploy = self.ahead and not self.before
+        if is_early or is_first_deploy:
+            words = _without_release(words)
         words += deploy_tool.lease_words(self.run_lease or choices.lease, choices.detach)
-        if self.run_lease:
+        if (self.run_lease or is_early) and "--at-once" not in words:
             words.append("--at-once")
         if plan.rebuilds:
             words.append("--rebuild")
+        if is_early:
+            words = [word for word in words if word != "--rebuild"]
         if only is not None:
             words.append(f"--function={only}")
         if choices.check_index is not None and not self.has_deployed:
@@ -199,10 +226,7 @@ class _Sender:
 
     def deploy(self, plan: manifest.Plan, only: str | None, is_early: bool) -> None:
         _check_count(plan)
-        words = self._words(plan, only)
-        if is_early:
-            words = [word for word in words if word not in ("--no-trial", "--rebuild")]
-            words.append("--no-trial")
+        words = self._words(plan, only, is_early)
         plan.explain(with_node_root=self.choices.is_plan)
         if self.choices.is_locked:
             plan.require_locks()
@@ -234,11 +258,37 @@ class _Sender:
         A function gets its URL from its first deploy, and `enter` may need that URL. If the new
         function itself needs URLs, it must know them before a sibling's `enter` sends a request.
         """
-        if self.choices.is_plan:
-            return []
         names = [only] if only else plan.functions
+        will_be_refused = self.choices.check_index is not None and len(names) > 1
+        if self.choices.is_plan or will_be_refused:
+            return []
         new = [name for name in names if "web" in plan.functions[name] and name not in urls]
         return new + [name for name in new if name in plan.url_users]
+
+    def _delete_ahead(self, names: place.Names) -> None:
+        """Deletes nothing if another function has a new revision, which may need those URLs."""
+        rows = _deployed(names)
+        for name in rows.keys() - self.ahead:
+            if rows[name]["revision"] != self.before.get(name, {}).get("revision"):
+                return
+        for name in sorted(self.ahead):
+            if row := rows.get(name):
+                body = {"name": row["name"], "args": {"if_index": str(row["index"])}}
+                cluster.request("POST", "/actions/function.delete", body)
+            self.ahead.remove(name)
+
+    def undo_early_deploys(self, names: place.Names, is_interrupted: bool) -> None:
+        """A release goes on after an interrupt. The functions of a run end with its lease."""
+        if not self.ahead or self.run_lease:
+            return
+        if not is_interrupted:
+            with contextlib.suppress(skep.Error):
+                self._delete_ahead(names)
+        for name in map(names.qualified, sorted(self.ahead)):
+            place.note(
+                f"the new function {name} stays deployed, and may lack its schedules; "
+                f"deploy again, or run: skep function delete {name}"
+            )
 
     def send(self, names: place.Names) -> manifest.Plan:
         """Deploys again if build steps can replace package layers that have failed, or if a
@@ -247,12 +297,14 @@ class _Sender:
         failed_layers: dict[int, Reason] = {}
         urls: dict[str, str] | None = None
         early: list[str] = []
+        staying_private: set[str] = set()
         while True:
             with deploy_tool.staging() as stage:
                 plan = manifest.Plan(names.app, stage, names)
                 plan.is_public = self.choices.public
                 plan.failed_layers = failed_layers
                 plan.urls = urls or {}
+                plan.staying_private = staying_private
                 if "--remote" in self.choices.words:
                     plan.builds_here = False
                 plan.add(self.app)
@@ -261,7 +313,12 @@ class _Sender:
                 only = self.choices.function and _function_named(plan, self.choices.function)
                 if plan.url_users and urls is None:
                     urls = web_urls(plan)
+                    self.before = _deployed(names)
                     early = self._early_deploys(plan, urls, only)
+                    if only:
+                        public = {name for name, row in self.before.items() if row.get("public")}
+                        staying_private = urls.keys() - public - {only}
+                        _warn_of_closing(plan, only, self.before.get(only, {}))
                     continue
                 if early:
                     only = early[0]
@@ -276,6 +333,7 @@ class _Sender:
 
             if not plan.url_users or self.choices.is_plan:
                 return plan
+            self.ahead.update(early[:1])
             known_urls, urls = urls, web_urls(plan)
             if early:
                 del early[0]
@@ -289,6 +347,9 @@ def send(app: App, names: place.Names, choices: Choices, lease: str | None = Non
     sender = _Sender(app, choices, lease)
     try:
         return sender.send(names)
+    except BaseException as error:
+        sender.undo_early_deploys(names, is_interrupted=not isinstance(error, Exception))
+        raise
     finally:
         if sender.last_json:
             print(json.dumps(json.loads(sender.last_json)), file=choices.json_to, flush=True)
