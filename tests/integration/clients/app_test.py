@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
@@ -19,7 +20,7 @@ from unittest import mock
 import mock_api
 import skep
 from skep._cli import entry_options
-from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, values
+from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, sibling_certificate, siblings, values
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -491,6 +492,33 @@ class Locks(Case):
             with mock.patch.dict(os.environ, SKEP_PROGRAM=str(tool), SUFFIX=suffix):
                 deploy_tool.run({"app-f" + suffix: {}}, stage, [], locks, suffix=suffix)
             self.assertEqual({path.name: path.read_text() for path in locks.iterdir()}, {"app-f.conda-a.lock": "resolved by -r1\n"})
+
+
+class Siblings(Case):
+    def test_a_slow_or_restarting_gateway_keeps_the_requests_that_need_it(self):
+        public, private = (siblings.Sibling("f", "https", "f.example.test", 443, port) for port in (1, None))
+        for error, served in ((socket.timeout, [public]), (ConnectionRefusedError, [public]), (socket.gaierror, [public, private]), (None, [])):
+            with mock.patch.object(socket, "create_connection", side_effect=error), mock.patch.object(siblings, "_PROBE_S", 60):
+                self.assertEqual(siblings._unreachable([public, private]), served)
+
+    def test_the_host_of_a_gateway_keeps_its_address(self):
+        self.assertFalse(siblings._has_own_host(siblings.Sibling("app-f", "https", "n1.example.test", 7500, 1)))
+        self.assertTrue(siblings._has_own_host(siblings.Sibling("app-f", "https", "app-f.example.test", 7500, 1)))
+
+    def test_a_request_has_only_the_forwarded_headers_of_the_relay(self):
+        forged = [name + b": forged" for name in (b"Forwarded", b"X-Real-IP", b"X_Forwarded_For", b"X-Forwarded-Host", b"Proxy")]
+        head = siblings._forwarded([b"GET / HTTP/1.1", b"Host: f.test", *forged], "https")
+        self.assertNotIn(b"forged", head)
+        self.assertIn(b"\r\nx-forwarded-host: f.test\r\n", head)
+
+    def test_clients_keep_the_certificates_that_they_trusted(self):
+        system, chosen, own = (sibling_certificate.make([host])[0] for host in ("a.test", "b.test", "c.test"))
+        self.write({"system.pem": system.decode(), "chosen.pem": chosen.decode()})
+        with mock.patch.dict(os.environ, {"CURL_CA_BUNDLE": "chosen.pem"}, clear=True), mock.patch.object(siblings, "_SYSTEM_BUNDLES", ["system.pem"] * 2):
+            siblings._trust(str(self.folder), own)
+            usual, of_requests = (pathlib.Path(os.environ[name]).read_bytes() for name in ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"))
+        self.assertEqual([usual.count(each) for each in (system, chosen, own)], [1, 0, 1])
+        self.assertEqual([of_requests.count(each) for each in (system, chosen, own)], [0, 1, 1])
 
 
 class Calls(Case):

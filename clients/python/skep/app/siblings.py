@@ -28,9 +28,13 @@ from urllib.parse import urlsplit
 from . import sibling_certificate, sibling_names
 
 _LOOPBACK = "127.0.0.1"
+_OWN_HOSTS = (_LOOPBACK, "::1", "localhost")
 _PROBE_S = 1.0
 _PIECE_BYTES = 64 << 10  # also the limit of a request's head
 _TRUST_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
+_SYSTEM_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
+# A gateway drops these too: scheduler/web/proxy/function_headers.c.
+_DROPPED_HEADERS = (b"connection:", b"forwarded:", b"x-forwarded-", b"x-real-ip:", b"proxy:")
 
 
 class Sibling(NamedTuple):
@@ -53,25 +57,29 @@ def sibling_of(name: str, url: str, callee: str | None) -> Sibling:
 
 
 def _unreachable(siblings: list[Sibling]) -> list[Sibling]:
-    """The others keep their way through a gateway. The resolver may hang, so threads ask."""
-    reached = set()
+    """The others keep their way through a gateway. The resolver may hang, so threads ask.
+
+    A sibling without a base URL has only that way, and keeps it if a gateway is slow or restarts.
+    """
+    probed = [sibling for sibling in siblings if not sibling.host.endswith(".localhost")]
+    kept = {each for each in probed if each.base_port is None and each.host not in _OWN_HOSTS}
 
     def probe(sibling: Sibling) -> None:
-        with contextlib.suppress(OSError):
+        try:
             socket.create_connection((sibling.host, sibling.port), _PROBE_S).close()
-            reached.add(sibling)
+        except OSError as error:
+            if not isinstance(error, (socket.timeout, ConnectionError)):
+                kept.discard(sibling)
+        else:
+            kept.add(sibling)
 
-    threads = [
-        threading.Thread(target=probe, args=(sibling,), daemon=True)
-        for sibling in siblings
-        if not sibling.host.endswith(".localhost")
-    ]
+    threads = [threading.Thread(target=probe, args=(sibling,), daemon=True) for sibling in probed]
     for thread in threads:
         thread.start()
     end = time.monotonic() + _PROBE_S
     for thread in threads:
         thread.join(max(0.0, end - time.monotonic()))
-    return [sibling for sibling in siblings if sibling not in reached]
+    return [sibling for sibling in siblings if sibling not in kept]
 
 
 # ---- Requests ----
@@ -93,9 +101,14 @@ def _forwarded(lines: list[bytes], scheme: str) -> bytes:
     """A connection carries one request, so only its first head needs to be read."""
     connection = b"upgrade" if _header(lines, b"upgrade") else b"close"
     kept = [
-        line for line in lines if not line.lower().startswith((b"connection:", b"x-forwarded-"))
+        line for line in lines if not line.lower().replace(b"_", b"-").startswith(_DROPPED_HEADERS)
     ]
-    added = [b"connection: " + connection, b"x-forwarded-proto: " + scheme.encode()]
+    added = [
+        b"connection: " + connection,
+        b"x-forwarded-for: " + _LOOPBACK.encode(),
+        b"x-forwarded-host: " + _header(lines, b"host").encode("latin-1"),
+        b"x-forwarded-proto: " + scheme.encode(),
+    ]
     return b"\r\n".join([*kept, *added, b"", b""])
 
 
@@ -177,13 +190,25 @@ def _read(path: str | None) -> bytes:
         return b""
 
 
+def _usual_bundle() -> bytes:
+    """What Python, curl, requests and pip trust without a variable."""
+    paths = [ssl.get_default_verify_paths().openssl_cafile, *_SYSTEM_BUNDLES]
+    for package, file in (("certifi", "cacert.pem"), ("pip", "_vendor/certifi/cacert.pem")):
+        spec = importlib.util.find_spec(package)
+        if spec is not None and spec.origin:
+            paths.append(os.path.join(os.path.dirname(spec.origin), file))
+    # Each client parses the whole bundle, and the files mostly have the same certificates.
+    text = b"".join(map(_read, paths))
+    return b"".join(dict.fromkeys(re.findall(rb"(?s)-----BEGIN .*?-----END [^\n]*\n", text)))
+
+
 def _trust(folder: str, certificate: bytes) -> None:
     """Adds the certificate to those that clients have trusted so far."""
-    usual = _read(ssl.get_default_verify_paths().cafile)
-    certifi = importlib.util.find_spec("certifi")
-    if certifi is not None and certifi.origin:
-        usual += _read(os.path.join(os.path.dirname(certifi.origin), "cacert.pem"))
-    bundle = _write(folder, "bundle.pem", usual + certificate)
+    bundle = _write(folder, "bundle.pem", _usual_bundle() + certificate)
+    if "CURL_CA_BUNDLE" in os.environ:  # requests falls back on that variable.
+        os.environ.setdefault("REQUESTS_CA_BUNDLE", os.environ["CURL_CA_BUNDLE"])
+    if "SSL_CERT_FILE" in os.environ:  # So does curl, on this variable.
+        os.environ.setdefault("CURL_CA_BUNDLE", os.environ["SSL_CERT_FILE"])
     for name in _TRUST_VARIABLES:
         if name not in os.environ:
             os.environ[name] = bundle
@@ -203,13 +228,18 @@ def _tls(folder: str, hosts: list[str]) -> ssl.SSLContext:
     return context
 
 
-def _redirect(folder: str, routes: list[tuple[str, int, int]]) -> None:
+def _has_own_host(sibling: Sibling) -> bool:
+    """Otherwise the URL has a gateway's host name, whose other ports must stay reachable."""
+    return sibling.port in (80, 443) or sibling.name in sibling.host.partition(".")[0]
+
+
+def _redirect(folder: str, routes: list[tuple[str, int, int]], own_hosts: set[str]) -> None:
     """routes: a URL's host and port, and the port on the loopback.
 
     /etc/hosts serves any program, but may be read-only, and cannot redirect an address or a port.
     So Python and curl also get the routes in their own ways.
     """
-    names = {host for host, port, own_port in routes if port == own_port}
+    names = {host for host, port, own_port in routes if port == own_port} & own_hosts
     with contextlib.suppress(OSError), open("/etc/hosts", "a", encoding="utf-8") as hosts:
         hosts.writelines(f"{_LOOPBACK} {name}\n" for name in sorted(names))
 
@@ -238,7 +268,7 @@ def open_urls(urls: dict[str, str], callees: dict[str, str | None]) -> None:
     tls = _tls(folder, secure_hosts) if secure_hosts else None
     listeners = {port: _listen(port) for port in {sibling.port for sibling in siblings}}
     routes = [(each.host, each.port, listeners[each.port].getsockname()[1]) for each in siblings]
-    _redirect(folder, routes)
+    _redirect(folder, routes, {sibling.host for sibling in siblings if _has_own_host(sibling)})
     run = asyncio.SelectorEventLoop().run_until_complete
     serving = _serve(listeners, siblings, tls)
     threading.Thread(target=run, args=(serving,), name="skep-urls", daemon=True).start()
