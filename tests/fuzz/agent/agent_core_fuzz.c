@@ -17,7 +17,8 @@ enum {
     DURABLE_FROM = 8,
     CPU = 1000,
     MEMORY = 1000,
-    STREAM_EVENTS_FROM = 56, /* of the kinds of instance events */
+    BACKGROUND_EVENTS_FROM = 50, /* of the kinds of instance events */
+    STREAM_EVENTS_FROM = 56,
 };
 
 struct world {
@@ -138,7 +139,7 @@ static void commands(struct world *w, uint8_t what, uint8_t arg, uint8_t which)
                                  .cpu_millis = 100U * (1 + which % 5),
                                  .memory_bytes = 300,
                                  .concurrency = 1 + which % 3,
-                                 .timeout_ms = 50,
+                                 .timeout_ms = which < 192 ? 50 : 600,
                                  .startup_timeout_ms = 40};
     struct message m = {.request = which};
     bool durable = which % INVOCATIONS >= DURABLE_FROM;
@@ -184,7 +185,11 @@ static void commands(struct world *w, uint8_t what, uint8_t arg, uint8_t which)
 static void instance_events(struct world *w, uint8_t what, uint8_t which)
 {
     struct id128 id = {0, which % INSTANCES};
-    if (what % 3 == 0) {
+    if (what >= BACKGROUND_EVENTS_FROM) {
+        static const uint64_t left_ms[] = {0, 1, 30, 1000, UINT64_MAX / 1000 + 1, UINT64_MAX};
+        agent_core_instance_background(w->core, w->now_us, id,
+                                       left_ms[what - BACKGROUND_EVENTS_FROM]);
+    } else if (what % 3 == 0) {
         agent_core_instance_ready(w->core, w->now_us, id, which & 3, 1, NULL);
     } else if (what % 3 == 1) {
         if (w->lives[id.low]) {

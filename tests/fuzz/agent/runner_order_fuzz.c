@@ -91,6 +91,13 @@ static void on_result(void *data, const struct result *r)
     w->invocations[r->invocation.low] = DONE;
 }
 
+static void on_background(void *data, struct id128 instance, uint64_t left_ms)
+{
+    const struct world *w = data;
+    (void)left_ms;
+    CHECK(id_compare(instance, w->id) == 0 && !w->ended);
+}
+
 static void on_closed(void *data)
 {
     struct world *w = data;
@@ -118,7 +125,7 @@ static void step_frame(const struct world *w, const uint8_t *p, bool part)
 {
     static const uint8_t types[] = {RUNNER_READY, RUNNER_RESULT, RUNNER_RESTORED, RUNNER_PARK,
                                     RUNNER_WARM,  RUNNER_RESULT, RUNNER_INVOKE,   RUNNER_STOP};
-    const struct runner_header h = {.type = types[p[0] % 8],
+    const struct runner_header h = {.type = p[0] >= 240 ? RUNNER_BUSY : types[p[0] % 8],
                                     .flags = part ? p[0] / 8 % 4 : RUNNER_FLAG_FIRST,
                                     .status = p[2] % 32,
                                     .size = p[2] < 128    ? 0
@@ -285,8 +292,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(uv_loop_init(&w.loop) == 0);
     const struct instance_table_config config = {
         .loop = &w.loop, .data = folder, .node = "n1", .cell_program = "/nothing"};
-    const struct instance_table_events events = {
-        .data = &w, .ready = on_ready, .parked = on_parked, .ended = on_ended, .result = on_result};
+    const struct instance_table_events events = {.data = &w,
+                                                 .ready = on_ready,
+                                                 .parked = on_parked,
+                                                 .ended = on_ended,
+                                                 .result = on_result,
+                                                 .background = on_background};
     CHECK(status_is_ok(instance_table_open(&w.table, &config, &events, &msg)));
     instance_begin(&w, reader_u8(&in));
     for (unsigned i = 0; i < STEPS_MAX && in.rest.size >= 4; i++) {
