@@ -217,6 +217,12 @@ static void note_isolation_check(struct world *w, const struct isolation_check *
     note(w, "\n");
 }
 
+static void note_log_data(struct world *w, const struct log_data *d)
+{
+    note(w, "log_data %s %s\n", status_name((enum status_code)d->code),
+         d->message == NULL ? "" : d->message);
+}
+
 static void on_send(void *data, uint64_t peer, const struct message *m)
 {
     struct world *w = data;
@@ -305,8 +311,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
              m->snapshot_order.revision.v[0]);
         break;
     case MESSAGE_LOG_DATA:
-        note(w, "log_data %s %s\n", status_name((enum status_code)m->log_data.code),
-             m->log_data.message == NULL ? "" : m->log_data.message);
+        note_log_data(w, &m->log_data);
         break;
     default:
         note(w, "%s\n", message_type_name(m->type));
