@@ -49,7 +49,7 @@ const struct option_field option_fields[] = {
     FLAG("no-trial", 0, no_trial), FLAG("no-images", 0, no_images),
     TEXT("lease", 0, lease), FLAG("lease-detached", 0, lease_detached),
     FLAG("locked", 0, locked), FLAG("rebuild", 0, rebuild), FLAG("remote", 0, remote),
-    COMMANDS_OF("build-env", build_env),
+    COMMANDS_OF("build-env", build_env), FLAG("verbose", 0, verbose),
     TEXTS("canary", canary), TEXT("call-revision", 0, revision),
     TEXT("certificate", 0, certificate), TEXT("preview-port", 0, preview_port),
     TEXTS("scheduler-hosts", scheduler_hosts), TEXTS("agent-hosts", agent_hosts),

@@ -57,16 +57,21 @@ static struct status archive_fetch(struct extraction *x)
     AUTO_CLOSE int archive =
         open(installer_archive(b, b->tree), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     TRY(empty >= 0 && archive >= 0 ? status_ok() : build_file_fail(b, b->work));
+    struct tool_output errors;
     const struct builder_command command = {.arg = {words, sizeof words / sizeof words[0]},
                                             .env = x->deployment->variables,
                                             .input = empty,
-                                            .output = archive};
+                                            .output = archive,
+                                            .errors = &errors};
     int code = EXIT_DISK_TOO_SMALL;
     builder_hold_close(&x->deployment->installer);
     for (unsigned size = 0; size < BUILDER_STEPS && code == EXIT_DISK_TOO_SMALL; size++) {
         struct builder_hold hold;
         TRY(hold_open(x, size, &hold));
+        tool_output_begin(&errors, TOOL_OF_SKEP, "base image", "downloading");
         const struct status s = builder_hold_run(&hold, &command, &code, b->msg);
+        const bool repeats = code == EXIT_DISK_TOO_SMALL && size + 1 < BUILDER_STEPS;
+        tool_output_end(&errors, !status_is_ok(s) || (code != 0 && !repeats));
         builder_hold_close(&hold);
         TRY(s);
     }

@@ -7,6 +7,7 @@
 #include "cli/deploy/deploy_settings.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/deploy/step_outcomes.h"
+#include "cli/image/tool_output.h"
 #include "common/clock.h"
 #include "common/function/image_ref.h"
 #include "common/manifest/sizes.h"
@@ -350,7 +351,7 @@ static struct status layer_build(struct driver *r, struct step_layer *l,
     buffer_close(&result.output);
     TRY(s);
     TRY(step_blame(r, last, step_image_find(r->planning, result.save.pin, image)));
-    if (l->count > 0) {
+    if (l->count > 0 && tool_output_is_verbose()) {
         char took[READABLE_BYTES], size[READABLE_BYTES];
         readable_duration(clock_now_us(clock_real()) - since_us, took);
         readable_bytes((*image)->bytes, size);

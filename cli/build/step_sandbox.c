@@ -4,6 +4,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/deploy/deployment.h"
 #include "cli/image/meter.h"
+#include "cli/image/tool_output.h"
 #include "common/clock.h"
 #include "common/manifest/step_needs.h"
 #include "common/mem.h"
@@ -28,8 +29,8 @@ struct step_sandbox {
     struct step_layer *layer;
     struct step_result *result;
     struct builder_hold hold;
-    bool line_open;     /* the output does not end in a newline */
-    const char *advice; /* for an error in the output; or NULL */
+    struct tool_output output; /* of the running step */
+    const char *advice;        /* for an error in the output; or NULL */
 };
 
 static bool is_secret(const struct step_layer *l, const char *name, size_t size)
@@ -105,7 +106,7 @@ static struct exec_message request_make(const struct step_sandbox *b, const stru
     return m;
 }
 
-static void output_show(struct step_sandbox *b, const uint8_t *text, size_t size)
+static void output_read(struct step_sandbox *b, const uint8_t *text, size_t size)
 {
     static const char network[] =
         "; the setting builder.egress says which hosts a step can reach, within the "
@@ -115,8 +116,7 @@ static void output_show(struct step_sandbox *b, const uint8_t *text, size_t size
                                         {.key = "Temporary failure", .value = network},
                                         {.key = "Could not resolve", .value = network},
                                         {.key = "etwork is unreachable", .value = network}};
-    (void)fwrite(text, 1, size, stderr);
-    b->line_open = text[size - 1] != '\n';
+    tool_output_write(&b->output, bytes_of(text, size));
     for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
         if (memmem(text, size, signs[i].key, strlen(signs[i].key)) != NULL) {
             b->advice = signs[i].value;
@@ -136,7 +136,7 @@ static struct status output_take(struct step_sandbox *b, struct sandbox_exchange
                            OUTPUT_BYTES_MAX >> 20);
     }
     if (r->data.size > kept) {
-        output_show(b, r->data.data + kept, r->data.size - kept);
+        output_read(b, r->data.data + kept, r->data.size - kept);
     }
     x->request.out = r->out + r->out_size;
     x->request.err = r->err + r->data.size - r->out_size;
@@ -200,13 +200,12 @@ static struct status step_run(struct step_sandbox *b, size_t at)
     (void)snprintf(key, sizeof key, "%zu", at);
     x.request.key = key;
     b->result->step = at;
+    tool_output_begin(&b->output, TOOL_OF_USER, step->where, "running");
     if (sends) {
         meter_begin(step->where, "sending files", b->layer->files.bytes);
     }
     struct status s = process_follow(b, &x, sends ? &input : NULL);
-    meter_end();
-    (void)fputs(b->line_open ? "\n" : "", stderr);
-    b->line_open = false;
+    tool_output_end(&b->output, !status_is_ok(s) || x.response.code != 0);
     s = status_is_ok(s) ? exit_check(b, &x.response) : s;
     buffer_close(&input.pending);
     arena_close(&x.arena);

@@ -19,7 +19,6 @@
 #include "common/manifest/root.h"
 #include "common/manifest/web.h"
 
-#include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
@@ -132,8 +131,7 @@ static void commit_tell(struct deployment *d, bool deployed, json_t *rows)
         return;
     }
     if (!d->cli->json) {
-        (void)printf("%s is deployed: revision %.12s, index %" PRIu64 "\n", d->spec.name,
-                     d->revision, d->index);
+        (void)printf("%s is deployed: revision %.12s\n", d->spec.name, d->revision);
         if (url[0] != '\0') {
             url_print(d, url);
         }

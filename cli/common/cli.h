@@ -52,7 +52,7 @@ struct options {
     char *zone, *share, *scale, *check, *except;
     char *grep, *range, *state, *month, *by;
     int attempt, limit, no_wait;
-    int locked, rebuild, remote;
+    int locked, rebuild, remote, verbose;
     char *build_env;
     char *saved, *save_as, *subdirectory;
     char *canary, *revision;

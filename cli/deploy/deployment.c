@@ -11,6 +11,7 @@
 #include "cli/deploy/layer_upload.h"
 #include "cli/deploy/reservation.h"
 #include "cli/deploy/space_check.h"
+#include "cli/image/tool_output.h"
 #include "common/clock.h"
 #include "common/file.h"
 #include "common/formats/yamldoc.h"
@@ -390,6 +391,7 @@ bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
 {
     struct errmsg msg = {.text = ""};
     *d = (struct deployment){.cli = cli, .folder = folder};
+    tool_output_set_verbose(cli->options.verbose != 0);
     struct status s = prepare(d, folder, choice, &msg);
     if (!status_is_ok(s)) {
         *code = cli_fail(s, msg.text);

@@ -5,6 +5,7 @@
 #include "cli/deploy/space_check.h"
 #include "cli/image/image_saved.h"
 #include "cli/image/meter.h"
+#include "cli/image/tool_output.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/readable.h"
@@ -197,7 +198,7 @@ static bool stack_send(struct layer_upload *u, const struct deployment_layer *ba
         ok = layer_send(u, u->queue[u->done], finished_renew, &counts, code);
     }
     meter_end();
-    if (ok && counts.sent > 0) {
+    if (ok && counts.sent > 0 && tool_output_is_verbose()) {
         char size[READABLE_BYTES];
         readable_bytes(counts.sent_bytes, size);
         (void)fprintf(stderr, "%s: uploaded %u of %u chunks (%s)\n", base->name, counts.sent,

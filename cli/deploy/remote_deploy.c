@@ -98,7 +98,8 @@ static void words_fill(struct remote *r)
         o->plan != 0 ? "plan" : NULL,         o->locked != 0 ? "locked" : NULL,
         o->rebuild != 0 ? "rebuild" : NULL,   o->hold != 0 ? "hold" : NULL,
         o->no_trial != 0 ? "no-trial" : NULL, o->at_once != 0 ? "at-once" : NULL,
-        o->no_wait != 0 ? "no-wait" : NULL,   o->lease_detached != 0 ? "lease-detached" : NULL};
+        o->no_wait != 0 ? "no-wait" : NULL,   o->lease_detached != 0 ? "lease-detached" : NULL,
+        o->verbose != 0 ? "verbose" : NULL};
     r->count = 0;
     word_add(r, "deploy");
     word_add(r, ".");

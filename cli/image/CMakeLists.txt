@@ -14,6 +14,7 @@ skep_library(skep_image
     packed.c
     parallel.c
     run_derive.c
+    tool_output.c
     tree_drain.c
     unpack.c
     work_folder.c

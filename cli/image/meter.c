@@ -9,10 +9,12 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { PIPE_PERIOD_S = 10 };
+enum { PIPE_FIRST_S = 30, PIPE_PERIOD_S_MAX = 300, COLUMNS_USUAL = 80, LINE_BYTES = 512 };
 
 static struct {
     char subject[128];
@@ -22,32 +24,79 @@ static struct {
     bool running;
     sem_t ended;
     pthread_t thread;
-} phase;
+    pthread_mutex_t lock; /* of the next two, and of standard error */
+    char detail[200];
+    bool shown; /* the terminal's line has our text */
+} phase = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static void line_print(unsigned seconds, bool terminal)
+/* 0: standard error does not lead to a terminal. */
+static unsigned terminal_columns(void)
 {
-    char done[READABLE_BYTES], total[READABLE_BYTES];
+    struct winsize size;
+    if (isatty(STDERR_FILENO) == 0) {
+        const char *given = getenv(METER_COLUMNS_VARIABLE);
+        return given != NULL ? (unsigned)strtoul(given, NULL, 10) : 0;
+    }
+    const bool known = ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 0;
+    return known ? size.ws_col : COLUMNS_USUAL;
+}
+
+static void line_format(unsigned seconds, char out[LINE_BYTES])
+{
+    char done[READABLE_BYTES], total[READABLE_BYTES], amount[2 * READABLE_BYTES + 8] = "";
     const bool known = phase.total > 0;
     readable_bytes(known && phase.done > phase.total ? phase.total : phase.done, done);
     readable_bytes(phase.total, total);
-    (void)fprintf(stderr, "%s: %s, %s%s%s, %u s%s", phase.subject, atomic_load(&phase.activity),
-                  done, known ? " of " : "", known ? total : "", seconds, terminal ? "" : "\n");
-    terminal_filter_bypass(stderr, terminal ? "\033[K\r" : "");
+    if (known) {
+        (void)snprintf(amount, sizeof amount, "%s of %s, ", done, total);
+    } else if (phase.done > 0) {
+        (void)snprintf(amount, sizeof amount, "%s, ", done);
+    }
+    (void)snprintf(out, LINE_BYTES, "%s: %s, %s%u s%s%s", phase.subject,
+                   atomic_load(&phase.activity), amount, seconds,
+                   phase.detail[0] != '\0' ? ": " : "", phase.detail);
+}
+
+/* A line that wraps could not be replaced. */
+static void line_print(unsigned seconds)
+{
+    char line[LINE_BYTES];
+    const unsigned columns = terminal_columns();
+    (void)pthread_mutex_lock(&phase.lock);
+    line_format(seconds, line);
+    if (columns == 0) {
+        (void)fprintf(stderr, "%s\n", line);
+    } else {
+        (void)fprintf(stderr, "%.*s", (int)(columns - 1), line);
+        terminal_filter_bypass(stderr, "\033[K\r");
+        phase.shown = true;
+    }
+    (void)pthread_mutex_unlock(&phase.lock);
+}
+
+static void line_erase(void)
+{
+    if (phase.shown) {
+        terminal_filter_bypass(stderr, "\033[K\r");
+    }
+    phase.shown = false;
 }
 
 static void *lines_print(void *unused)
 {
-    const bool terminal = isatty(STDERR_FILENO) != 0;
-    const unsigned period_s = terminal ? 1 : PIPE_PERIOD_S;
-    for (unsigned seconds = period_s;; seconds += period_s) {
+    const bool terminal = terminal_columns() > 0;
+    for (unsigned seconds = 0;;) {
+        const unsigned doubled_s = seconds + PIPE_FIRST_S;
+        const unsigned pipe_wait_s = doubled_s < PIPE_PERIOD_S_MAX ? doubled_s : PIPE_PERIOD_S_MAX;
+        const unsigned wait_s = terminal ? 1 : pipe_wait_s;
         struct timespec until;
         (void)clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec += period_s;
+        until.tv_sec += wait_s;
         if (TEMP_FAILURE_RETRY(sem_clockwait(&phase.ended, CLOCK_MONOTONIC, &until)) == 0) {
-            terminal_filter_bypass(stderr, terminal && seconds > period_s ? "\033[K" : "");
             return unused;
         }
-        line_print(seconds, terminal);
+        seconds += wait_s;
+        line_print(seconds);
     }
 }
 
@@ -57,6 +106,7 @@ void meter_begin(const char *subject, const char *activity, uint64_t total_bytes
     (void)snprintf(phase.subject, sizeof phase.subject, "%s", subject);
     phase.activity = activity;
     phase.done = 0;
+    phase.detail[0] = '\0';
     phase.total = total_bytes;
     phase.running = sem_init(&phase.ended, 0, 0) == 0 &&
                     pthread_create(&phase.thread, NULL, lines_print, NULL) == 0;
@@ -72,6 +122,21 @@ void meter_activity(const char *activity)
     phase.activity = activity;
 }
 
+void meter_detail(const char *line)
+{
+    (void)pthread_mutex_lock(&phase.lock);
+    (void)snprintf(phase.detail, sizeof phase.detail, "%s", line);
+    (void)pthread_mutex_unlock(&phase.lock);
+}
+
+void meter_interject(const char *line)
+{
+    (void)pthread_mutex_lock(&phase.lock);
+    line_erase();
+    (void)fprintf(stderr, "%s\n", line);
+    (void)pthread_mutex_unlock(&phase.lock);
+}
+
 void meter_end(void)
 {
     if (phase.running) {
@@ -79,5 +144,6 @@ void meter_end(void)
         (void)pthread_join(phase.thread, NULL);
         (void)sem_destroy(&phase.ended);
         phase.running = false;
+        line_erase();
     }
 }

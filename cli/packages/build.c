@@ -9,6 +9,7 @@
 #include "cli/image/layout.h"
 #include "cli/image/meter.h"
 #include "cli/image/parallel.h"
+#include "cli/image/tool_output.h"
 #include "cli/image/work_folder.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
@@ -29,7 +30,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { TOOL_POLL_MS = 10 * 1000 };
+enum { PIPE_READS_MAX = 32, TOOL_POLL_MS = 10 * 1000 };
 
 /* ---- Texts ---- */
 
@@ -340,13 +341,32 @@ struct status build_need_tool(struct build *b, const char *program, const char *
                              advice, build_tool_hint());
 }
 
-/* A download can take longer than the leader keeps the layers that the deploy has uploaded. */
-static void layers_renew_until_exit(const struct deployment *d, pid_t pid)
+/* Passes on what the pipe has, up to a limit. Returns what the last read returned. */
+static ssize_t pipe_read(int from, struct tool_output *to)
+{
+    uint8_t piece[1 << 16];
+    ssize_t size = 1;
+    for (int reads = 0; size > 0 && reads < PIPE_READS_MAX; reads++) {
+        size = read(from, piece, sizeof piece);
+        tool_output_write(to, bytes_of(piece, size > 0 ? (size_t)size : 0));
+    }
+    return size;
+}
+
+/* The tool's exit ends the wait, since a daemon that it has started may keep the pipe open. A
+ * download can take longer than the leader keeps the layers that the deploy has uploaded. */
+static void tool_follow(const struct deployment *d, pid_t pid, int from, struct tool_output *to)
 {
     AUTO_CLOSE int process = pidfd_open(pid, 0);
-    struct pollfd exit = {.fd = process, .events = POLLIN};
-    while (process >= 0 && poll(&exit, 1, TOOL_POLL_MS) == 0) {
-        layer_upload_renew(d);
+    struct pollfd events[] = {{.fd = process, .events = POLLIN}, {.fd = from, .events = POLLIN}};
+    while (events[0].revents == 0 && (process >= 0 || events[1].fd >= 0)) {
+        (void)poll(events, sizeof events / sizeof events[0], TOOL_POLL_MS);
+        if (pipe_read(from, to) == 0) {
+            events[1].fd = -1;
+        }
+        if (d != NULL) {
+            layer_upload_renew(d);
+        }
     }
 }
 
@@ -358,19 +378,27 @@ struct status build_run(struct build *b, const char *tool, const char *folder,
     WORDS_ADD(b, &argv, "/usr/bin/env", "--unset=SKEP_TOKEN", "--unset=SKEP_TOKEN_FILE", "--chdir",
               folder);
     words_add_all(b, &argv, command->items);
-    const struct child_options files = {.fds = {-1, STDERR_FILENO, STDERR_FILENO},
-                                        .count = 3,
-                                        .env = (char *const *)(uintptr_t)b->environment.items};
-    pid_t pid;
-    TRY(child_spawn(argv.items[0], argv.items, &files, &pid, b->msg));
-    work_folder_tool_add(pid);
-    if (b->project->deployment != NULL) {
-        layers_renew_until_exit(b->project->deployment, pid);
-    }
-    const int outcome = work_folder_tool_wait(pid);
-    if (outcome < 0) {
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0) {
         return build_file_fail(b, tool);
     }
+    AUTO_CLOSE int from = ends[0];
+    (void)fcntl(from, F_SETFL, O_NONBLOCK);
+    const int to = tool_output_is_verbose() ? STDERR_FILENO : ends[1];
+    const struct child_options files = {
+        .fds = {-1, to, to}, .count = 3, .env = (char *const *)(uintptr_t)b->environment.items};
+    pid_t pid;
+    const struct status spawned = child_spawn(argv.items[0], argv.items, &files, &pid, b->msg);
+    (void)close(ends[1]);
+    TRY(spawned);
+    work_folder_tool_add(pid);
+    struct tool_output output;
+    tool_output_begin(&output, TOOL_OF_SKEP, build_subject(b), build_text(b, "running %s", tool));
+    tool_follow(b->project->deployment, pid, from, &output);
+    const int outcome = work_folder_tool_wait(pid);
+    const struct status waited = outcome < 0 ? build_file_fail(b, tool) : status_ok();
+    tool_output_end(&output, outcome != 0);
+    TRY(waited);
     return outcome == 0
                ? status_ok()
                : status_fail(b->msg, STATUS_FAILED, "%s failed; see its output above", tool);
@@ -404,9 +432,14 @@ struct status build_python(struct build *b, const char *program, const char *con
     return status_prefix(b->msg, s, "python3");
 }
 
+const char *build_subject(struct build *b)
+{
+    return build_text(b, "packages.%s", b->ecosystem->name);
+}
+
 void build_progress(struct build *b, const char *activity, uint64_t total_bytes)
 {
-    meter_begin(build_text(b, "packages.%s", b->ecosystem->name), activity, total_bytes);
+    meter_begin(build_subject(b), activity, total_bytes);
 }
 
 static void compiler_follow(struct build *b, int taken)

@@ -3,7 +3,8 @@
  *     ecosystem.inputs -> (neither cache nor cluster has the layer) -> ecosystem.install -> the
  *     tree is packed
  *
- * Thread: one, blocking; starts the ecosystems' tools, which write to our standard error. */
+ * Thread: one, blocking; starts the ecosystems' tools, whose output goes through
+ * cli/image/tool_output.h. */
 #ifndef CLI_PACKAGES_BUILD_H
 #define CLI_PACKAGES_BUILD_H
 
@@ -189,6 +190,8 @@ char *build_ask(struct build *b, const char *const *argv);
 /* Runs one of programs.h, and gives its standard output. FAILED with its last words. */
 NODISCARD struct status build_python(struct build *b, const char *program, const char *const *words,
                                      char **out);
+/* What the lines about this build begin with. */
+const char *build_subject(struct build *b);
 /* Begins a phase of cli/image/meter.h. */
 void build_progress(struct build *b, const char *activity, uint64_t total_bytes);
 /* Compiles the Python files of trees that will be mounted at `target`, on all CPUs. */

@@ -141,6 +141,7 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     order = line.size > 0 ? build_text(b, "%.*s%s", (int)line.size, line.data, order) : order;
     buffer_close(&line);
     TRY(written);
+    struct tool_output errors;
     const struct builder_command command = {.arg = {words, 1},
                                             .env = d->variables,
                                             .head = bytes_of(order, strlen(order)),
@@ -148,6 +149,7 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
                                             .files = files,
                                             .folder = b->project->folder,
                                             .output = output,
+                                            .errors = &errors,
                                             .on_errors = builder_disk_read,
                                             .on_wait = layers_renew,
                                             .data = d};
@@ -156,7 +158,10 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     if (archive < 0 || ftruncate(output, 0) != 0 || lseek(output, 0, SEEK_SET) != 0) {
         return build_file_fail(b, BUILDER_ARCHIVE_FILE);
     }
-    TRY(builder_hold_run(&d->installer, &command, &code, b->msg));
+    tool_output_begin(&errors, TOOL_OF_SKEP, build_subject(b), "installing");
+    const struct status ran = builder_hold_run(&d->installer, &command, &code, b->msg);
+    tool_output_end(&errors, !status_is_ok(ran) || code != 0);
+    TRY(ran);
     TRY(builder_hold_result(&d->installer, &result, b->msg));
     const char *error = json_string_value(json_object_get(result, "error"));
     const char *lock = json_string_value(json_object_get(result, "lock"));

@@ -189,6 +189,7 @@ int installer_main(void)
     struct installer n = {.folder = SOURCE, .project = {.arena = {.bytes_max = SIZE_MAX / 2}}};
     n.project.folder = n.folder;
     (void)unlink(BUILDER_RESULT_FILE);
+    tool_output_set_verbose(true); /* The builder reads the output, and holds it back. */
     const struct status s = install(&n);
     if (builder_disk_is_short(!status_is_ok(s))) {
         (void)builder_result_set("needs_disk", json_true());

@@ -3,6 +3,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/image/meter.h"
 #include "cli/image/parallel.h"
+#include "cli/image/tool_output.h"
 #include "cli/packages/ecosystems.h"
 #include "cli/packages/file_tree.h"
 #include "cli/packages/installer.h"
@@ -235,7 +236,7 @@ static uint64_t tree_bytes(const struct layer_stack *k, const char *tree)
     return file_tree_bytes(k->remote ? installer_archive(k->build, tree) : tree);
 }
 
-/* Says what will be packed, and returns its size. */
+/* Returns the size of what will be packed. --verbose says what that is. */
 static uint64_t packing_announce(const struct layer_stack *k)
 {
     struct build *b = k->build;
@@ -246,6 +247,9 @@ static uint64_t packing_announce(const struct layer_stack *k)
         bytes += b->parts[i].missing ? tree_bytes(k, parts_tree(b, i)) : 0;
         reused_bytes += k->base->parts[i].bytes;
         reused += !b->parts[i].missing;
+    }
+    if (!tool_output_is_verbose()) {
+        return bytes;
     }
     readable_bytes(bytes, size);
     readable_bytes(reused_bytes, reused_size);

@@ -7,6 +7,7 @@
 #include "cli/deploy/space_check.h"
 #include "cli/image/beneath.h"
 #include "cli/image/meter.h"
+#include "cli/image/tool_output.h"
 #include "cli/packages/file_tree.h"
 #include "cli/packages/installer.h"
 #include "cli/packages/layer_cache.h"
@@ -141,6 +142,9 @@ static struct status disk_check(struct build *b)
 /* The size is 0 if it is not known, or if the layer has only directories and links. */
 static void layer_announce(struct build *b, size_t index)
 {
+    if (b->parts_count == 1 && !tool_output_is_verbose()) {
+        return;
+    }
     const struct build_part *part = &b->parts[index];
     const char *size = part->bytes > 0 ? build_text(b, " (%s)", size_text(b, part->bytes)) : "";
     (void)fprintf(stderr, "packages.%s: layer %zu of %zu: %s%s\n", b->ecosystem->name, index + 1,

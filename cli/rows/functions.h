@@ -38,6 +38,7 @@
          OPT("watch", NULL, "Run again when an uploaded file or --file changes, until Ctrl-C"),
          OPT("locked", NULL, "Fail if a lock file of packages is missing or out of date"),
          OPT("rebuild", NULL, "Install packages and run build steps without the cache"),
+         OPT("verbose", NULL, "Print the output, sizes and times of all steps and tools"),
          OPT("port", "N", "Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port",
              .field = "preview-port"),
          OPT("idle", "TIME", "Stop the cluster after this idle time (default 10m)"))},
@@ -47,7 +48,7 @@
             "skep serve --help FILE.py lists the options."},
 {"deploy", NULL, "DIR|FILE.py", ASKS, "Deploy the functions of a directory or a Python file",
  "./greet --in shop", .run = verb_deploy,
- .details = "Prints the function's index and URL, starts an instance if there is capacity, and "
+ .details = "Prints the function's revision and URL, starts an instance if there is capacity, and "
             "waits until the revision serves calls, or fails to start (exit code 1). A "
             "canary release is followed to 100%, a held step, or its rollback (exit code 1). A "
             "Python file takes these options, and more: see skep deploy --help FILE.py.",
@@ -56,6 +57,7 @@
          OPT("plan", NULL, "Print what would change and list the files, without deploying"),
          OPT("locked", NULL, "Fail if a lock file of packages is missing or out of date"),
          OPT("rebuild", NULL, "Install packages and run build steps without the cache"),
+         OPT("verbose", NULL, "Print the output, sizes and times of all steps and tools"),
          OPT("remote", NULL, "Send the directory to the cluster, and build its packages there"),
          OPT("build-env", "NAME[=VALUE]", "Variable for package tools and steps; may be repeated"),
          OPT("check-index", "N", "Fail unless the function has this index; 0: unless it is new"),

@@ -207,7 +207,11 @@ static struct status output_take(const struct builder_command *k, struct sandbox
     meter_add(out.size);
     x->request.out += out.size;
     x->request.err += err.size;
-    (void)fwrite(err.size > 0 ? (const char *)err.data : "", 1, err.size, stderr);
+    if (k->errors != NULL) {
+        tool_output_write(k->errors, err);
+    } else if (err.size > 0) {
+        (void)fwrite(err.data, 1, err.size, stderr);
+    }
     if (k->on_errors != NULL) {
         k->on_errors(err);
     }
@@ -217,6 +221,12 @@ static struct status output_take(const struct builder_command *k, struct sandbox
     }
     return file_write(k->output, out) ? status_ok()
                                       : file_error(msg, "write", "the installed packages");
+}
+
+/* The progress line of a command whose output is held back is about that command. */
+static bool shows_files(const struct builder_command *k)
+{
+    return k->errors == NULL && builder_preamble_sent_bytes(k->files) > 0;
 }
 
 static struct status command_follow(struct builder_hold *h, const struct builder_command *k,
@@ -235,9 +245,9 @@ static struct status command_follow(struct builder_hold *h, const struct builder
         }
         m->op = "io";
         m->arg = m->env = (struct exec_words){0};
-        meter_add(r->in - m->in);
+        meter_add(k->errors == NULL ? r->in - m->in : 0);
         m->in = r->in;
-        if (r->closed != 0 && k->files != NULL) {
+        if (r->closed != 0 && shows_files(k)) {
             meter_end();
         }
     } while (r->exited == 0);
@@ -258,11 +268,11 @@ struct status builder_hold_run(struct builder_hold *h, const struct builder_comm
                                              .signal = SIGINT,
                                              .wait_ms = WAIT_MS},
                                  .patience_ms = CLIENT_REQUEST_MS};
-    if (builder_preamble_sent_bytes(k->files) > 0) {
+    if (shows_files(k)) {
         meter_begin(h->function.text, "receiving files", builder_preamble_sent_bytes(k->files));
     }
     const struct status s = command_follow(h, k, &x, msg);
-    if (k->files != NULL) {
+    if (shows_files(k)) {
         meter_end();
     }
     *code = (int)(x.response.code & 0xff);

@@ -9,6 +9,7 @@
 #ifndef CLI_SHELL_BUILDER_HOLD_H
 #define CLI_SHELL_BUILDER_HOLD_H
 
+#include "cli/image/tool_output.h"
 #include "cli/shell/sandbox.h"
 
 #include <jansson.h>
@@ -43,11 +44,12 @@ NODISCARD struct status builder_hold_ask(struct client *c, const struct message 
 
 struct builder_command {
     struct exec_words arg, env;
-    struct bytes head;  /* the start of its standard input */
-    int input;          /* a file that follows */
-    json_t *files;      /* as in a preamble, or NULL: the sent files come last */
-    const char *folder; /* of those files */
-    int output;         /* gets its standard output; its standard error goes to ours */
+    struct bytes head;                    /* the start of its standard input */
+    int input;                            /* a file that follows */
+    json_t *files;                        /* as in a preamble, or NULL: the sent files come last */
+    const char *folder;                   /* of those files */
+    int output;                           /* gets its standard output */
+    struct tool_output *errors;           /* gets its standard error; NULL: ours does */
     void (*on_errors)(struct bytes text); /* sees its standard error too; may be NULL */
     void (*on_wait)(const void *data);    /* between requests; may be NULL */
     const void *data;

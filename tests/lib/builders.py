@@ -48,8 +48,8 @@ class BuilderCase(ProjectCase):
         return pathlib.Path(super().project(name, packages, files, imports, SMALL + more))
 
     def remote(self, folder, *args, laptop=None):
-        """Returns the revision, and what the command said."""
-        done = (laptop or self.mac).skep("deploy", folder, "--no-trial", "-o", "json", *args, timeout=BUILD_SECONDS)
+        """Returns the revision, and what the command and its tools said."""
+        done = (laptop or self.mac).skep("deploy", folder, "--no-trial", "--verbose", "-o", "json", *args, timeout=BUILD_SECONDS)
         return json.loads(done.stdout)["revision"], done.stderr.decode(errors="replace")
 
     def refused(self, code, folder, *args, says, laptop=None):

@@ -144,8 +144,8 @@ class ProjectCase(ClusterCase):
         return folder
 
     def deploy(self, folder, *args):
-        """Returns the revision, and what the command said."""
-        done = self.cluster.skep("deploy", "--no-trial", folder, "-o", "json", *args, timeout=280)
+        """Returns the revision, and what the command and its tools said."""
+        done = self.cluster.skep("deploy", "--no-trial", "--verbose", folder, "-o", "json", *args, timeout=280)
         return json.loads(done.stdout)["revision"], done.stderr.decode()
 
     def value(self, name, expression):

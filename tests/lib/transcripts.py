@@ -24,6 +24,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # What differs from run to run.
 MASKS = (
     (r"(?m)^skep: \S+: (it took \S+ to load;|it serves; waiting for).*\n", ""),  # any deploy on a slow machine
+    (r"(?m)^.*: (running|downloading|installing|uploading|packing|compiling|hashing)\b.*, \d+ s(: .*)?\n", ""),  # the progress of a slow step
     (r"[ \t]+", " "),
     (r"\b([iv])-[0-9A-Z]{26}\b", r"\1-ID"),
     (r"\b[0-9a-f]{12}\b(, index| )? ?\d*", "REVISION"),

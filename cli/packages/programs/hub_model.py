@@ -285,7 +285,7 @@ class Model:
             for path in self.downloads().rglob("*"):
                 with contextlib.suppress(FileNotFoundError):
                     size += path.stat().st_size
-            self.say(f"downloaded {size / (1 << 20):.1f} MiB, {len(paths) - len(waiting)} of {len(paths)} files")
+            print(f"{self.name}: downloaded {size / (1 << 20):.1f} MiB, {len(paths) - len(waiting)} of {len(paths)} files", file=sys.stderr, flush=True)
 
     def fetch(self, tree: str) -> None:
         """The client's own records stay out: they differ between its versions, and would mark a model without its other formats as incomplete."""

@@ -260,7 +260,7 @@ class Agents(ClusterCase):
             wait_for(lambda: caller.good > 0, "calls succeed")
             broken = cluster.deploy_python("api", "raise RuntimeError('no database configured')\n", check=False, **settings)
             self.assertEqual(broken.returncode, FAILED)
-            self.assertRegex(broken.stdout, rb"^api is deployed: revision [0-9a-f]{12}, index \d+\n$")
+            self.assertRegex(broken.stdout, rb"^api is deployed: revision [0-9a-f]{12}\n$")
             self.assertRegex(broken.stderr.decode(), r"did not start: .*no database configured \(3 tries\); revision \w+ still serves \(2 instances\)")
             good = caller.good
             wait_for(lambda: caller.good > good, "calls go on")

@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import select
 import shutil
 import signal
 import subprocess
@@ -45,7 +46,7 @@ class StepCase(BuilderCase):
 
     def build(self, folder: pathlib.Path, *args: str, laptop: Laptop | None = None) -> list[int]:
         """Returns the lines that ran."""
-        done = (laptop or self.cluster).skep("deploy", folder, "-o", "json", *args, timeout=BUILD_SECONDS)
+        done = (laptop or self.cluster).skep("deploy", folder, "--verbose", "-o", "json", *args, timeout=BUILD_SECONDS)
         self.said, answer = done.stderr.decode(), json.loads(done.stdout)
         rows = answer if isinstance(answer, list) else [answer]
         self.revision = rows[0]["revision"]
@@ -61,7 +62,7 @@ class StepCase(BuilderCase):
         """Returns once WAITS has shown its output. The step ends when the mirror's gate is set."""
         self.mirrors.gate.clear()
         self.addCleanup(self.mirrors.gate.set)
-        process = self.enterContext(self.cluster.start_skep("deploy", folder, *args, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE))
+        process = self.enterContext(self.cluster.start_skep("deploy", folder, "--verbose", *args, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE))
         self.addCleanup(process.kill)
         self.assertIn(b"started-42\n", process.stderr)
         return process
@@ -138,6 +139,30 @@ class Steps(StepCase):
         self.fails(FAILED, "deploy", self.app("fails", "RUN cat /dev/zero > /full\n"), says="Dockerfile:2: .*builder.disk")
         self.assertEqual(self.shell("fails", "cat /age"), "old")
         self.assertEqual(self.build(self.app("fails", "RUN echo new > /age\n")), [])
+
+    def test_a_step_shows_its_output_only_if_it_fails(self) -> None:
+        for args in [], ["--remote"]:
+            folder = self.app("quiet", f"RUN echo {args} fine-$((6 * 7))\nRUN seq 3; printf broken-$((6 * 7)) >&2; false\n")
+            said = self.fails(FAILED, "deploy", folder, *args, says="Dockerfile:3: .*exit code 1", timeout=BUILD_SECONDS)
+            self.assertRegex(said, r"Dockerfile:2: RUN echo")
+            self.assertNotIn("fine-42", said)
+            self.assertIn("1\n2\n3\nbroken-42\n", said)
+
+    def test_a_slow_step_shows_its_latest_line_on_a_terminal(self) -> None:
+        self.mirrors.gate.clear()
+        self.addCleanup(self.mirrors.gate.set)
+        screen, terminal = os.openpty()
+        self.addCleanup(os.close, screen)
+        folder = self.app("slow", f"RUN echo slow-$((6 * 7)); wget -q -O /index http://{PUBLIC}/simple/base/\n")
+        process = self.enterContext(self.cluster.start_skep("deploy", folder, "--no-trial", stdout=subprocess.DEVNULL, stderr=terminal))
+        self.addCleanup(process.kill)
+        os.close(terminal)
+        shown = b""
+        while not re.search(rb"Dockerfile:2: running, \d+ s: slow-42\x1b\[K\r", shown):
+            self.assertTrue(select.select([screen], [], [], BUILD_SECONDS)[0], shown)
+            shown += os.read(screen, 4096)
+        self.mirrors.gate.set()
+        self.assertEqual(process.wait(BUILD_SECONDS), 0)
 
     def test_a_step_that_fills_its_disk_gets_a_larger_one(self) -> None:
         self.cluster.skep("setting", "set", "builder.disk", "")
@@ -278,7 +303,7 @@ class Unencrypted(StepCase):
         word = "token" + os.urandom(8).hex()
         for code, args in (0, []), (FAILED, ["--remote"]):
             folder = self.app("prints", f"RUN echo $TOKEN | tee /dev/stderr; exit {code}\n")
-            done = self.cluster.skep("deploy", folder, "--build-env", f"TOKEN={word}", *args, timeout=BUILD_SECONDS, check=False)
+            done = self.cluster.skep("deploy", folder, "--verbose", "--build-env", f"TOKEN={word}", *args, timeout=BUILD_SECONDS, check=False)
             self.assertEqual((done.returncode, done.stderr.decode().count(word)), (code, 2), done.stderr)
         for text, stored in (word, False), ("skep.step-", True):
             found = subprocess.run(["grep", "-rlsF", text, self.cluster.data], stdout=subprocess.PIPE).stdout

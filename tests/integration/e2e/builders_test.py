@@ -9,6 +9,7 @@ import sys
 import tarfile
 
 from build_steps_test import WAITS, StepCase
+from builders import BUILD_SECONDS
 from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE, wait_for
 from projects import programs_showing
 from sandboxes_test import Terminal, skep
@@ -67,6 +68,17 @@ class Authors(StepCase):
         self.cluster.skep("setting", "set", "namespace.idle.cpu", "1")
         self.assertEqual(limit(), 250)
         self.cluster.skep("function", "delete", "idle/plain", "--yes")
+
+    def test_a_package_tool_shows_its_output_only_if_it_fails(self):
+        for laptop in self.cluster, self.mac:
+            folder = self.project("quiet", "{python: [top]}")
+            said = laptop.skep("deploy", folder, "--no-trial", "--rebuild", timeout=BUILD_SECONDS).stderr.decode()
+            self.assertIn(" with uv\n", said)
+            self.assertNotIn("top==1.0", said)
+        broken = self.project("loud", "{python: [nowhere]}")
+        self.fails(FAILED, "deploy", broken, says="(?s)nowhere.*see its output above")
+        self.refused(FAILED, broken, says="(?s)nowhere.*see its output above")
+        self.cluster.skep("function", "delete", "quiet", "--yes")
 
     def test_an_author_on_windows_needs_only_python(self):
         self.cluster.skep("namespace", "create", "shop")

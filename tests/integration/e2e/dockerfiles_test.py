@@ -53,7 +53,7 @@ class Dockerfiles(ClusterCase):
         return folder
 
     def deploy(self, folder: pathlib.Path, *options: str) -> str:
-        return self.cluster.skep("deploy", folder, "--no-trial", *options, timeout=SECONDS).stderr.decode()
+        return self.cluster.skep("deploy", folder, "--no-trial", "--verbose", *options, timeout=SECONDS).stderr.decode()
 
     def image(self, name: str) -> str:
         return self.cluster.rows("function", "show", name)[0]["image"]

@@ -54,7 +54,7 @@ class Environments(ProjectCase):
         folder = self.project("offline", "{python: [private]}")
         write_wheel(f"{folder}/wheels", "private", "4")
         environ.update(PIP_INDEX_URL=f"http://127.0.0.1:{free_ports(1)[0]}", PIP_RETRIES="0")
-        self.assertIn(b"+ private==4", self.cluster.skep("deploy", folder, "--no-trial", env=environ).stderr)
+        self.assertIn(b"+ private==4", self.cluster.skep("deploy", folder, "--no-trial", "--verbose", env=environ).stderr)
 
     def test_what_pip_accepts_and_uv_alone_refuses(self) -> None:
         top = pathlib.Path(self.cluster.folder, "lenient")

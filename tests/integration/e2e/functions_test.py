@@ -81,7 +81,7 @@ class Functions(ProjectCase):
         folder = self.write(MANIFEST + "  last: {command: [cat], arguments: named}\n")
         self.fails(USAGE, "deploy", folder, says=r"arguments: requires runtime: python \(function last\)")
         self.write(MANIFEST + "  last: {handler: 'main.py:front', secrets: [absent]}\n")
-        said = self.fails(FAILED, "deploy", folder, says="(?s)no secret absent.*nothing was deployed")
+        said = self.fails(FAILED, "deploy", folder, "--verbose", says="(?s)no secret absent.*nothing was deployed")
         self.assertEqual([said.count(text) for text in ("packing the layer", "packages.python: uploaded", "uploaded 1 chunk")], [1, 1, 1])
         self.assertLess(said.index("packages.python: uploaded"), said.index("uploaded 1 chunk"), "code that waits for a layer may be collected")
         self.assertEqual(c.rows("function", "list"), [])

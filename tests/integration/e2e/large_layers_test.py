@@ -87,7 +87,7 @@ class LargeLayers(BuilderCase):
         self.mirrors.requests.clear()
         self.mirrors.gate.clear()
         self.addCleanup(self.mirrors.gate.set)
-        process = self.enterContext(self.cluster.start_skep("deploy", self.needing("cut", "absent"), stderr=subprocess.PIPE))
+        process = self.enterContext(self.cluster.start_skep("deploy", self.needing("cut", "absent"), "--verbose", stderr=subprocess.PIPE))
         self.addCleanup(process.kill)
         wait_for(lambda: self.mirrors.requests, "the installer asks the mirror")
         self.assertTrue(list(Path(self.cache).glob("skep/layers/work.*")))

@@ -34,7 +34,7 @@ class Images(python_apps_test.AppCase):
         self.assertIn("because the layers have failed", first.stderr)
         locks = {path: path.read_text() for path in (self.folder / "packages.skep-locks").iterdir()}
         self.assertEqual(sorted(re.findall(r"(?m)^(\w+)==", "".join(locks.values()))), ["idna", "pylibacl", "six"])
-        again = self.skep("deploy", "packages.py", "--locked", timeout=BUILD_SECONDS)
+        again = self.skep("deploy", "packages.py", "--locked", "--verbose", timeout=BUILD_SECONDS)
         self.assertNotRegex(again.stderr, "resolving|done in")
         lock = next(path for path, text in locks.items() if "six==" in text)
         lock.write_text(re.sub("six==.*", "six==1.15.0", locks[lock]))

@@ -1,6 +1,7 @@
 """Types the README's model as it stands there, with the real packages and weights."""
 
 import os
+import re
 
 from host_python import INSTALL_SECONDS
 from tutorials_test import OwnCluster
@@ -8,6 +9,8 @@ from tutorials_test import OwnCluster
 # How this machine reaches package indexes and the model hub.
 DOWNLOAD_SETTINGS = ("HF_", "PIP_", "UV_", "SSL_", "REQUESTS_", "HTTP", "NO_PROXY", "SKEP_DEBIAN")
 PERSONAL_SETTINGS = ("HF_TOKEN", "HF_TOKEN_PATH", "HF_HOME", "HF_HUB_CACHE")
+DEPLOY_LINES_MAX = 20
+SLOW_STEP = re.compile(r", \d+ s(: | left$|$)")  # How many progress lines there are depends on the machine.
 
 
 class Readme(OwnCluster):
@@ -16,8 +19,17 @@ class Readme(OwnCluster):
                  if name.upper().startswith(DOWNLOAD_SETTINGS)
                  and name not in PERSONAL_SETTINGS} | {"HF_HUB_DISABLE_TELEMETRY": "1"}
 
+    def enter(self, command):
+        code, output = super().enter(command)
+        if command.startswith("skep deploy"):
+            self.deploy_output = output
+        return code, output
+
     def test_the_model_gets_a_snapshot_and_answers(self):
         self.check("skep dev --detach", "...\n")
         self.follow("README.md", "A model in one file")
+        lines = [line for line in self.deploy_output.splitlines() if not SLOW_STEP.search(line)]
+        self.assertLessEqual(len(lines), DEPLOY_LINES_MAX, self.deploy_output)
+        self.assertNotRegex(self.deploy_output, r"index \d")
         self.check("skep dev stop", "...\n")
         self.assert_nothing_is_left()

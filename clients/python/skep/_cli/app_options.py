@@ -23,7 +23,7 @@ _SUMMARIES = {
     "deploy": "Deploy the file's functions, and delete those that the application no longer has.",
 }
 _DEPLOY_OPTIONS = next(command.options for command in COMMANDS if command.name == "deploy")
-_OF_ALL_COMMANDS = ("remote", "rebuild", "locked", "build-env")
+_OF_ALL_COMMANDS = ("remote", "rebuild", "locked", "build-env", "verbose")
 # The full program has taken --context, and --in has another default here.
 _NOT_PASSED = ("context", "in")
 # The library acts on these options itself. All others go to the deploy as they are.

@@ -39,15 +39,17 @@ COMMANDS = (
         Option("watch", help="Run again when an uploaded file or --file changes, until Ctrl-C"),
         Option("locked", help="Fail if a lock file of packages is missing or out of date"),
         Option("rebuild", help="Install packages and run build steps without the cache"),
+        Option("verbose", help="Print the output, sizes and times of all steps and tools"),
         Option("port", arg="N", help="Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port"),
         Option("idle", arg="TIME", help="Stop the cluster after this idle time (default 10m)"),)),
     Command("serve", args="FILE.py", summary="Serve a Python application, and reload its edits", example="app.py", details="Its functions get temporary names in your current cluster, and end with this command. skep serve --help FILE.py lists the options.", section="Everyday commands", has_code=True, options=(COMMON["context"],)),
-    Command("deploy", args="DIR|FILE.py", summary="Deploy the functions of a directory or a Python file", example="./greet --in shop", details="Prints the function's index and URL, starts an instance if there is capacity, and waits until the revision serves calls, or fails to start (exit code 1). A canary release is followed to 100%, a held step, or its rollback (exit code 1). A Python file takes these options, and more: see skep deploy --help FILE.py.", section="Everyday commands", has_code=True, options=(
+    Command("deploy", args="DIR|FILE.py", summary="Deploy the functions of a directory or a Python file", example="./greet --in shop", details="Prints the function's revision and URL, starts an instance if there is capacity, and waits until the revision serves calls, or fails to start (exit code 1). A canary release is followed to 100%, a held step, or its rollback (exit code 1). A Python file takes these options, and more: see skep deploy --help FILE.py.", section="Everyday commands", has_code=True, options=(
         Option("in", arg="NAMESPACE", help="Namespace to use if the manifest names none", other_name="namespace"),
         Option("function", arg="NAME", help="Deploy only this function of the manifest"),
         Option("plan", help="Print what would change and list the files, without deploying"),
         Option("locked", help="Fail if a lock file of packages is missing or out of date"),
         Option("rebuild", help="Install packages and run build steps without the cache"),
+        Option("verbose", help="Print the output, sizes and times of all steps and tools"),
         Option("remote", help="Send the directory to the cluster, and build its packages there"),
         Option("build-env", arg="NAME[=VALUE]", help="Variable for package tools and steps; may be repeated"),
         Option("check-index", arg="N", help="Fail unless the function has this index; 0: unless it is new", bounds=(0, 9223372036854775807)),

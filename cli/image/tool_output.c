@@ -1,0 +1,137 @@
+#include "cli/image/tool_output.h"
+
+#include "cli/image/meter.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+static bool shows_all;
+
+void tool_output_set_verbose(bool verbose)
+{
+    shows_all = verbose;
+}
+
+bool tool_output_is_verbose(void)
+{
+    return shows_all;
+}
+
+/* ---- Lines ---- */
+
+static bool is_for_the_user(const char *line)
+{
+    static const char *const starts[] = {"warning: ", "note: ", "packages.", "skep: "};
+    for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
+        if (strncmp(line, starts[i], strlen(starts[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Gives the meter the line without its indentation, colors and other control sequences. An empty
+ * line leaves the earlier line there. */
+static void detail_set(const char *line)
+{
+    char plain[TOOL_OUTPUT_LINE_BYTES_MAX + 1];
+    size_t size = 0;
+    for (const char *at = line; *at != '\0'; at++) {
+        if (at[0] == '\033' && at[1] == '[') {
+            at += 2 + strspn(at + 2, "0123456789;?");
+            at -= *at == '\0';
+        } else if (*at == ' ' || *at == '\t') {
+            plain[size] = ' ';
+            size += size > 0;
+        } else if (isascii(*at) && isprint((unsigned char)*at)) {
+            plain[size++] = *at;
+        }
+    }
+    plain[size] = '\0';
+    if (size > 0) {
+        meter_detail(plain);
+    }
+}
+
+static void held_append(struct tool_output *o, struct bytes text)
+{
+    if (o->held.size + text.size > TOOL_OUTPUT_BYTES_MAX) {
+        buffer_consume(&o->held, o->held.size / 2);
+        o->is_cut = true;
+    }
+    if (!status_is_ok(buffer_append(&o->held, text.data, text.size))) {
+        o->is_cut = true;
+    }
+}
+
+/* end: the newline or carriage return, or nothing where a long line continues. */
+static void line_finish(struct tool_output *o, struct bytes end)
+{
+    o->line[o->line_size] = '\0';
+    if (o->kind == TOOL_OF_SKEP && end.size > 0 && is_for_the_user(o->line)) {
+        meter_interject(o->line);
+    } else {
+        detail_set(o->line);
+        held_append(o, bytes_of(o->line, o->line_size));
+        held_append(o, end);
+    }
+    o->line_size = 0;
+}
+
+static void text_show(struct tool_output *o, struct bytes text)
+{
+    if (text.size > 0) {
+        (void)fwrite(text.data, 1, text.size, stderr);
+        o->line_open = text.data[text.size - 1] != '\n';
+    }
+}
+
+/* ---- A tool ---- */
+
+void tool_output_begin(struct tool_output *o, enum tool_kind kind, const char *subject,
+                       const char *activity)
+{
+    *o = (struct tool_output){.kind = kind};
+    if (!shows_all) {
+        meter_begin(subject, activity, 0);
+    }
+}
+
+void tool_output_write(struct tool_output *o, struct bytes text)
+{
+    if (shows_all) {
+        text_show(o, text);
+        return;
+    }
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] == '\n' || text.data[i] == '\r') {
+            line_finish(o, bytes_of(&text.data[i], 1));
+            continue;
+        }
+        if (o->line_size == TOOL_OUTPUT_LINE_BYTES_MAX) {
+            line_finish(o, bytes_of("", 0));
+        }
+        o->line[o->line_size++] = (char)text.data[i];
+    }
+    o->line[o->line_size] = '\0';
+    detail_set(o->line); /* A tool that hangs may be asking a question. */
+}
+
+void tool_output_end(struct tool_output *o, bool failed)
+{
+    meter_end();
+    if (o->line_size > 0) {
+        line_finish(o, bytes_of("\n", 1));
+    }
+    if (failed && o->is_cut) {
+        (void)fputs("skep: the start of this output is left out; --verbose shows it\n", stderr);
+    }
+    if (failed) {
+        text_show(o, bytes_of(o->held.data, o->held.size));
+    }
+    if (o->line_open) {
+        (void)fputc('\n', stderr);
+    }
+    buffer_close(&o->held);
+}

@@ -1,0 +1,88 @@
+/* What a deploy shows of a tool's output. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cli/image/tool_output.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The tool prints the text so many times, in pieces that split its lines. The caller frees. */
+static char *shown(enum tool_kind kind, const char *text, size_t times, bool failed)
+{
+    char *said = NULL;
+    size_t size = 0;
+    FILE *real = stderr;
+    struct tool_output o;
+    stderr = open_memstream(&said, &size);
+    tool_output_begin(&o, kind, "step", "running");
+    for (size_t i = 0; i < times; i++) {
+        tool_output_write(&o, bytes_of(text, 3));
+        tool_output_write(&o, bytes_of(text + 3, strlen(text) - 3));
+    }
+    tool_output_end(&o, failed);
+    (void)fclose(stderr);
+    stderr = real;
+    return said;
+}
+
+static void expect(enum tool_kind kind, const char *text, bool failed, const char *wanted)
+{
+    char *said = shown(kind, text, 1, failed);
+    assert_string_equal(said, wanted);
+    free(said);
+}
+
+static void only_a_failure_shows_the_output(void **state)
+{
+    (void)state;
+    expect(TOOL_OF_USER, "warning: one\n\033[1mtwo\r\nthree\033[", false, "");
+    expect(TOOL_OF_USER, "warning: one\ntwo\r\nthree", true, "warning: one\ntwo\r\nthree\n");
+}
+
+static void warnings_of_package_tools_are_shown_once(void **state)
+{
+    (void)state;
+    expect(TOOL_OF_SKEP, "warning: one\ntwo\n", false, "warning: one\n");
+    expect(TOOL_OF_SKEP, "warning: one\ntwo\n", true, "warning: one\ntwo\n");
+}
+
+static void verbose_shows_everything(void **state)
+{
+    (void)state;
+    tool_output_set_verbose(true);
+    expect(TOOL_OF_USER, "one\ntwo", false, "one\ntwo\n");
+    expect(TOOL_OF_SKEP, "warning: one\n", true, "warning: one\n");
+    tool_output_set_verbose(false);
+}
+
+static void endless_output_keeps_its_end(void **state)
+{
+    (void)state;
+    static char line[2 * TOOL_OUTPUT_LINE_BYTES_MAX + 1];
+    memset(line, 'x', sizeof line - 1);
+    const size_t fitting = TOOL_OUTPUT_BYTES_MAX / strlen(line) - 1;
+    char *said = shown(TOOL_OF_USER, line, fitting, true);
+    assert_int_equal(strlen(said), fitting * strlen(line) + 1);
+    free(said);
+    said = shown(TOOL_OF_USER, line, 2 * fitting, true);
+    assert_non_null(strstr(said, "--verbose shows it\nxxx"));
+    assert_in_range(strlen(said), TOOL_OUTPUT_BYTES_MAX / 2, TOOL_OUTPUT_BYTES_MAX + 100);
+    free(said);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_a_failure_shows_the_output),
+        cmocka_unit_test(warnings_of_package_tools_are_shown_once),
+        cmocka_unit_test(verbose_shows_everything),
+        cmocka_unit_test(endless_output_keeps_its_end),
+    };
+    return cmocka_run_group_tests_name("tool_output", tests, NULL, NULL);
+}
