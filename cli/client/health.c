@@ -252,7 +252,9 @@ static void describe(struct health *h, const struct findings *f)
                                              : "chunks and payloads");
     }
     if (spare == 0) {
-        (void)snprintf(h->why, sizeof h->why, "%s%s leads, none may fail", wrong, f->leader);
+        (void)snprintf(h->why, sizeof h->why,
+                       "%s%s leads, without redundancy: the cluster stops if a scheduler fails",
+                       wrong, f->leader);
     } else {
         (void)snprintf(h->why, sizeof h->why, "%s%s leads, %u more may fail", wrong, f->leader,
                        spare);

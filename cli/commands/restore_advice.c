@@ -81,8 +81,9 @@ void restore_advice_print(FILE *to, struct client *c, enum restore_kind kind, ui
     const struct records functions = cli_rows(c, "functions", "", CLIENT_REQUEST_MS, &a);
     if (has_web_function(&functions) &&
         records_find(&settings, "key", FUNCTIONS_DOMAIN_SETTING) == NULL) {
-        (void)fputs("unless web.yaml has a domain, web functions lack their default hosts until "
-                    "you run: skep setting set " FUNCTIONS_DOMAIN_SETTING " DOMAIN\n",
+        (void)fputs("unless web.yaml has a domain, each web function's URL has a port of its own; "
+                    "for host names instead, run: skep setting set " FUNCTIONS_DOMAIN_SETTING
+                    " DOMAIN\n",
                     to);
     }
     arena_close(&a);

@@ -70,6 +70,11 @@ static void step_enter(struct rolling_item *item, size_t step)
     item->since_ms = item->told_ms = rolling_now_ms();
 }
 
+bool rolling_tells_soon(const struct rolling_item *item)
+{
+    return rolling_now_ms() - item->told_ms >= TELL_MS - TELL_MS / 10;
+}
+
 /* STEP_WAIT or, after the step's limit, STEP_FAILED. */
 static enum step_result waited(const struct rolling *r, struct rolling_item *item)
 {

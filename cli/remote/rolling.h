@@ -57,6 +57,9 @@ bool rolling_run(const struct rolling *r, struct rolling_item *const *items, siz
 NODISCARD struct status rolling_share_parse(const char *option, const char *text, size_t count,
                                             size_t *out, struct errmsg *msg);
 
+/* Whether the reason of a step that waits is about to be printed, so that a question pays off. */
+bool rolling_tells_soon(const struct rolling_item *item);
+
 /* Prints "NAME: TEXT" as a line of progress. */
 void rolling_say(const char *name, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Sets the item's why, and returns the result. */

@@ -452,7 +452,10 @@ static struct status gateway_name_add(struct up *u, const char *name, struct err
                               .args = &(struct pair){.key = "value", .value = value},
                               .args_count = 1};
     TRY(cluster_view_act(&u->view, &set, NULL, msg));
-    rolling_say(u->known.cluster, "added %s to the setting " GATEWAY_NAMES_SETTING, name);
+    rolling_say(u->known.cluster, "added %s to the setting " GATEWAY_NAMES_SETTING ", so %s", name,
+                u->is_hostless || has[0] == '\0'
+                    ? "function URLs and invitations use that name from now on"
+                    : "clients can reach a gateway under that name too");
     return status_ok();
 }
 

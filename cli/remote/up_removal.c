@@ -174,12 +174,29 @@ static enum step_result leave(struct remote_host *h, unsigned roles, const char 
     return STEP_DONE;
 }
 
+/* The host's command drains its node, and only the leader tells what that waits for. */
+static void drain_tell(struct up *u, struct rolling_item *item)
+{
+    struct records r;
+    if (!status_is_ok(cluster_view_ask(&u->view, "drain", item->name, &r, NULL)) ||
+        r.rows_count == 0 || record_is(r.rows, "function", "")) {
+        return;
+    }
+    (void)step_because(item, STEP_WAIT, "the node's drain, with %zu instance%s left; %s: %s",
+                       r.rows_count, r.rows_count == 1 ? "" : "s", record_value(r.rows, "function"),
+                       record_value(r.rows, "waits"));
+}
+
 static enum step_result step_leave(void *data, struct rolling_item *item)
 {
-    (void)data;
     struct remote_host *h = remote_host_of(item);
-    return leave(h, h->removal.roles & (h->removal.leaves_itself ? ~0U : ~ROLE_BIT(HOST_SCHEDULER)),
-                 NULL);
+    const unsigned roles =
+        h->removal.roles & (h->removal.leaves_itself ? ~0U : ~ROLE_BIT(HOST_SCHEDULER));
+    const enum step_result result = leave(h, roles, NULL);
+    if (result == STEP_WAIT && (roles & ROLE_BIT(HOST_AGENT)) != 0 && rolling_tells_soon(item)) {
+        drain_tell(data, item);
+    }
+    return result;
 }
 
 /* The command's output warns if the scheduler may have the only copy of some data. */

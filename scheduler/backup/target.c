@@ -237,6 +237,12 @@ static int newest_first(const void *a, const void *b)
 static struct status folder_fail(const struct target *t, const char *what, int error,
                                  struct errmsg *msg)
 {
+    if (error == EACCES) {
+        return status_fail(msg, status_from_errno(error),
+                           "%s: %s: %s; give the directory to the scheduler's user, as with: sudo "
+                           "chown -R skep: %s",
+                           t->folder, what, strerror(error), t->folder);
+    }
     return status_fail(msg, status_from_errno(error), "%s: %s: %s", t->folder, what,
                        strerror(error));
 }

@@ -120,6 +120,11 @@ static void subject_format(const struct call *c, char subject[SUBJECT_BYTES])
     }
 }
 
+/* The C library tries that socket for each host name, and does without it. */
+static const char route_advice[] =
+    "; this is harmless unless the program needs the list of network "
+    "interfaces, and network.interfaces: yes allows it";
+
 struct answer call_refuse(struct sentry *s, const struct call *c)
 {
     const struct syscall_row *row = syscall_find(c->number);
@@ -129,7 +134,7 @@ struct answer call_refuse(struct sentry *s, const struct call *c)
         const bool route =
             c->number == SYS_socket && c->a[0] == AF_NETLINK && c->a[2] == NETLINK_ROUTE;
         subject_format(c, subject);
-        log_once(s, c->number, error, subject, route ? "; network.interfaces: yes allows it" : "");
+        log_once(s, c->number, error, subject, route ? route_advice : "");
     }
     return answer(-error);
 }

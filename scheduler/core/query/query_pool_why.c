@@ -100,18 +100,24 @@ static void growth_row(const struct catalog_pool *p, const struct pool_figures *
                        const char *subject, struct table *t)
 {
     struct line l = {.text = ""};
+    const char *boot = p->boot_ms != 0 ? "measured" : "assumed";
     if (f->bursts) {
         line_say(&l,
                  "the load comes in bursts, so the pool holds the machines that were enough in "
                  "%.10g%% of the last 10 minutes",
                  (double)f->spare_milli / 10);
+    } else if (milli(f->prepared) <= milli(f->load)) {
+        line_say(&l,
+                 "the pool keeps no spare capacity, since it expects no more load while a machine "
+                 "boots (%" PRIu64 " s, %s); the load fills %.2f machines",
+                 seconds(pool_boot_ms(p)), boot, f->load);
     } else {
         line_say(&l,
-                 "in %.10g%% of boot times (%" PRIu64
-                 " s, %s) the load grew by at most %.2f times: "
-                 "in the last 10 s it filled %.2f machines, and the pool prepares for %.2f",
-                 (double)f->spare_milli / 10, seconds(pool_boot_ms(p)),
-                 p->boot_ms != 0 ? "measured" : "assumed", f->growth, f->load, f->prepared);
+                 "the load fills %.2f machines, and the pool prepares for %.2f: while a machine "
+                 "boots (%" PRIu64 " s, %s), the load may grow %.2f times, which was enough in "
+                 "%.10g%% of the time",
+                 f->load, f->prepared, seconds(pool_boot_ms(p)), boot, f->growth,
+                 (double)f->spare_milli / 10);
     }
     line_row(t, subject, "pool_growth", &l);
     put_number(t, "spare_milli", f->spare_milli);

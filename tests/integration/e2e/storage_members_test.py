@@ -89,7 +89,7 @@ class LastCopy(ClusterCase):
         for name in ("s1", "s2"):
             os.remove(min(glob.glob(f"{cluster.data}/{name}/data/chunks/??/*")))
             cluster.restart(name)
-        wait_for(lambda: re.search("degraded: .*s1 lacks 1 chunk and 0 payloads.*none may fail", verdict(cluster)), "the status names s1")
+        wait_for(lambda: re.search("degraded: .*s1 lacks 1 chunk and 0 payloads.*without redundancy", verdict(cluster)), "the status names s1")
         self.assertEqual(alerts(cluster, "data_lost"), {})
         self.assertRegex(cluster.skep("cluster", "remove", "s3", "--yes").stderr.decode(), "at risk.*lacks 1 chunk.*Keep the data directory of s3")
         self.assertIn("function digest", wait_for(lambda: alerts(cluster, "data_lost"), "the loss is reported")["chunks"])
@@ -113,7 +113,7 @@ class FullLeader(ClusterCase):
             self.assertRegex(wait_for(lambda: alerts(cluster, "disk_low"), "a warning")["s2"], f"{disk.path}, and will soon refuse")
             self.assertEqual(verdict(cluster), "healthy: s2 leads, 1 more may fail")
             disk.fill(leave_mib=50)
-            wait_for(lambda: re.match(r"degraded: s2 has a full disk .*; s[13] leads, none may fail", verdict(cluster)), "a handover")
+            wait_for(lambda: re.match(r"degraded: s2 has a full disk .*; s[13] leads, without redundancy", verdict(cluster)), "a handover")
             deploy(cluster, os.urandom(MIB).hex())
             self.assertIn("refuses writes", alerts(cluster, "disk_low")["s2"])
             disk.free()

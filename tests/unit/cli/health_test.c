@@ -147,7 +147,9 @@ static void only_members_with_healthy_storage_may_fail(void **state)
     leader_says(2, "complete_index", "69");
     expect(HEALTH_DEGRADED, "still catching up: s3; s1 leads, 1 more may fail");
     leader_says(2, "storage_why", "has a full disk");
-    expect(HEALTH_DEGRADED, "s3 has a full disk; s1 leads, none may fail");
+    expect(
+        HEALTH_DEGRADED,
+        "s3 has a full disk; s1 leads, without redundancy: the cluster stops if a scheduler fails");
     judge(views, 0);
     leader_says(0, "chunks_lost", "2");
     expect(HEALTH_DATA_LOST, "chunks are lost (skep alerts); s1 leads, 1 more may fail");
@@ -196,13 +198,16 @@ static void who_is_silent_or_has_no_vote_is_named(void **state)
 {
     (void)state;
     judge((struct view[]){{1, 1, "4", "9", "2", NULL}, {0}, {3, 1, "4", "9", NULL, NULL}}, 0);
-    expect(HEALTH_DEGRADED, "no answer from s2; s1 leads, none may fail");
+    expect(
+        HEALTH_DEGRADED,
+        "no answer from s2; s1 leads, without redundancy: the cluster stops if a scheduler fails");
     assert_string_equal(shown(1, "answered"), "false");
     judge((struct view[]){{1, 1, "4", "9", NULL, "3"},
                           {2, 1, "4", "9", NULL, "3"},
                           {3, 1, "4", "9", NULL, "3"}},
           0);
-    expect(HEALTH_DEGRADED, "without a vote (skep cluster promote): s3; s1 leads, none may fail");
+    expect(HEALTH_DEGRADED, "without a vote (skep cluster promote): s3; s1 leads, without "
+                            "redundancy: the cluster stops if a scheduler fails");
 }
 
 static void a_lost_majority_is_no_leader(void **state)

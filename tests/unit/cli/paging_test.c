@@ -83,7 +83,7 @@ static void the_advice_after_a_restore_sees_the_last_page(void **state)
     assert_non_null(to);
     restore_advice_print(to, NULL, RESTORE_SAME_CA, 0);
     assert_int_equal(fclose(to), 0);
-    assert_non_null(strstr(text, "web functions lack their default hosts"));
+    assert_non_null(strstr(text, "each web function's URL has a port of its own"));
 }
 
 static void the_view_of_a_cluster_has_all_pages(void **state)

@@ -105,7 +105,7 @@ static void a_backlog_beyond_a_quota_is_no_load(void **state)
     add((struct load){.name = "lab/b", .cpu = 500, .max = 20, .ms = LONG_MS, .backlog = 20});
     expect_steady("cpu", 1);
     ask("why", "pool/cpu");
-    expect_records(provider.world, "it filled 1.00 machines");
+    expect_records(provider.world, "the load fills 1.00 machines");
 }
 
 static void work_that_fits_other_nodes_holds_no_machine(void **state)

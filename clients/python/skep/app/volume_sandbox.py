@@ -209,7 +209,10 @@ class VolumeSandbox:
         except skep.Gone as error:
             self._box = None
             if not isinstance(error, _Undelivered) and not _only_reads(request):
-                raise
+                raise skep.Gone(
+                    f"volume {self._volume}: the instance that served the request has ended, and "
+                    "the change may be incomplete; repeat it"
+                ) from None
             answer = await self._exchange(waits, message)
         line, _, data = answer.partition(b"\n")
         return Answer(json.loads(line), data)
